@@ -68,7 +68,7 @@ impl SetupConnection {
         if response::decode_header(&mut response, api_key, api_version)? == self.correlation_id {
             Ok(response)
         } else {
-            Err(DialFault::NotKafka("an answer to another request"))
+            Err(DialFault::NotKafka("a response to another request"))
         }
     }
 

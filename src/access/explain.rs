@@ -41,7 +41,7 @@ impl From<io::Error> for DialFault {
 
 impl From<DecodeError> for DialFault {
     fn from(_: DecodeError) -> DialFault {
-        DialFault::NotKafka("a malformed answer")
+        DialFault::NotKafka("a malformed response")
     }
 }
 
@@ -114,8 +114,8 @@ fn explain_socket_error(dial: &DialAttempt, error: &io::Error) -> DialError {
         ),
         DialStage::Connect if error.kind() == ErrorKind::ConnectionRefused => transient(
             "Connection refused",
-            format!("Nothing listens on {to}"),
-            with_address_origin(dial, "Check the port, and that the broker runs"),
+            format!("Nothing is listening on {to}"),
+            with_address_origin(dial, "Check the port, and that the broker is running"),
         ),
         DialStage::Connect => transient(
             "Broker unreachable",
@@ -140,10 +140,13 @@ fn explain_socket_error(dial: &DialAttempt, error: &io::Error) -> DialError {
             use_tls_port(has_login),
         ),
         _ if tls.is_none() && !dial.access.has_connected() => closed(
-            "without an answer. It may be starting, or expect TLS",
+            "without responding. It may be starting, or may expect TLS",
             set_protocol(true, has_login) + " if it does",
         ),
-        _ => closed("without an answer", "Check that the broker runs".into()),
+        _ => closed(
+            "without responding",
+            "Check that the broker is running".into(),
+        ),
     }
 }
 
@@ -159,7 +162,7 @@ fn timed_out(dial: &DialAttempt) -> DialError {
             "Check that the port is a broker's TLS listener",
         ),
         DialStage::FirstResponse => (
-            "accepted the connection but did not answer",
+            "accepted the connection but did not respond",
             "Check security.protocol, and that the port is a broker's listener",
         ),
         DialStage::Login => ("did not finish the login", "See the broker's log"),

@@ -204,7 +204,7 @@ fn prompt(which: PasswordKind, why: &ClientConfigError) -> Result<SecretString, 
     let typed = io::stdin().is_terminal().then(ask).flatten();
     typed.map(SecretString::new).ok_or_else(|| {
         let sentence = format!(
-            "{why} Run klar on a terminal, or set {}",
+            "{why} Run klar in a terminal, or set {}",
             which.config_key()
         );
         ClientConfigError::needs_password(which, sentence)

@@ -89,7 +89,8 @@ fn refuse_classes(
         let (package, name) = class.rsplit_once('.').unwrap_or_default();
         if !package.contains("org.apache.kafka.") || !BUILT_IN_CLASSES.contains(&name) {
             let why = format!(
-                "klar loads no classes, so it cannot log in with {}. Use a user and password, or a token from a file",
+                "klar cannot load Java classes, so it cannot log in with {}. Use a user and password, or a token \
+                 from a file",
                 quote_safely(class)
             );
             return Err(settings.error(key, why));
@@ -127,7 +128,7 @@ fn token_credentials(
     jaas: &JaasConfig,
 ) -> Result<SaslCredentials, ClientConfigError> {
     let Some(path) = settings.get(TOKEN_URL).and_then(path_of_url) else {
-        let why = "klar fetches no tokens. Write the token to a file and set this key to file:/path/to/token";
+        let why = "klar does not fetch tokens. Write the token to a file and set this key to file:/path/to/token";
         return Err(settings.error(TOKEN_URL, why));
     };
     let file = settings.path(&path);

@@ -19,7 +19,7 @@ use super::{ClientConfigError, ClusterAccess, Passwords, SETUP_TIMEOUT};
 pub const PROTOCOLS: [&str; 4] = ["PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"];
 const DEFAULT_PORT: u16 = 9092;
 
-const NO_CODE: &str = "klar loads no classes or libraries";
+const NO_CODE: &str = "klar cannot load classes or libraries";
 /// The suffixes of keys that klar can connect without, and why it ignores them.
 const IGNORED: &[(&str, &str)] = &[
     ("interceptor.classes", NO_CODE),
@@ -30,7 +30,10 @@ const IGNORED: &[(&str, &str)] = &[
     ("config.providers", NO_CODE),
     ("ssl.providers", NO_CODE),
     ("serializer", NO_CODE),
-    ("sasl.kerberos.kinit.cmd", "klar starts no programs"),
+    (
+        "sasl.kerberos.kinit.cmd",
+        "klar does not run external programs",
+    ),
     ("schema.registry.url", "klar connects to brokers only"),
     ("ssl.cipher.suites", "klar offers its own cipher suites"),
 ];
@@ -153,7 +156,7 @@ fn refuse_placeholders(settings: &ClientSettings) -> Result<(), ClientConfigErro
     match keys.find(has_one) {
         Some(key) if settings.get("config.providers").is_some() => Err(settings.error(
             key,
-            "${…} needs a config provider, and klar loads no classes. Write the value itself, or leave a password out to be asked for it",
+            "${…} needs a config provider, and klar cannot load Java classes. Use the value itself, or omit a password to be prompted for it",
         )),
         _ => Ok(()),
     }

@@ -121,7 +121,8 @@ fn denied(message: &str, secret: &SecretString) -> DialFault {
 
 fn nonce() -> Result<String, DialFault> {
     let random = generate::<[u8; 16]>(&SystemRandom::new());
-    let random = random.map_err(|_| std::io::Error::other("the system has no random numbers"))?;
+    let random =
+        random.map_err(|_| std::io::Error::other("the system's random number generator failed"))?;
     Ok(format!("{:032x}", u128::from_be_bytes(random.expose())))
 }
 

@@ -37,8 +37,8 @@ const IDENTITY_KEYS: [&str; 7] = [
 ];
 /// These keys are rejected, because ignoring them would verify less, or something else, than the file asks for.
 const UNSUPPORTED_KEYS: [(&str, &str); 3] = [
-    ("ssl.engine.factory.class", "klar loads no classes"),
-    ("ssl.engine.location", "klar loads no libraries"),
+    ("ssl.engine.factory.class", "klar cannot load Java classes"),
+    ("ssl.engine.location", "klar cannot load libraries"),
     ("ssl.crl.location", "klar does not check revocation lists"),
 ];
 /// The maximum number of files read from a directory of CA certificates.

@@ -343,7 +343,7 @@ fn explain_rejection(error: &Error) -> UntrustedCertificate {
             ..
         } => return unsupported_signature(id).unwrap_or_else(other_algorithm),
         C::UnsupportedSignatureAlgorithmForPublicKeyContext { .. } => return other_algorithm(),
-        C::Expired => "ends before it begins",
+        C::Expired => "expires before it becomes valid",
         C::InvalidPurpose | C::InvalidPurposeContext { .. } => {
             "is not for servers: its extended key usage, or that of its CA, lacks serverAuth"
         }

@@ -150,17 +150,17 @@ impl ConnectionTable {
     /// Describes the sender of a request, for the cause of an event.
     pub fn describe_requester(&self, context: &RequestContext) -> String {
         let Some(connection) = self.open.get(&context.connection) else {
-            return "asked for by a client that is gone".to_owned();
+            return "requested by a client that has disconnected".to_owned();
         };
         let (client, peer) = (connection.client_id.as_str(), connection.info.peer);
         match &context.envelope {
             Some(envelope) => {
                 let client = sanitize_name(&envelope.client_id);
-                format!("asked for by {client} through another broker")
+                format!("requested by {client} through another broker")
             }
-            None if connection.info.own => "asked for in klar".to_owned(),
-            None if client.is_empty() => format!("asked for by {peer}"),
-            None => format!("asked for by {client} ({peer})"),
+            None if connection.info.own => "requested in klar".to_owned(),
+            None if client.is_empty() => format!("requested by {peer}"),
+            None => format!("requested by {client} ({peer})"),
         }
     }
 

@@ -27,7 +27,7 @@ impl EventRateLimiter {
         self.reported += 1;
         Some(match std::mem::take(&mut self.suppressed) {
             0 => cause.to_owned(),
-            more => format!("{cause} (after {more} others that were not told one by one)"),
+            more => format!("{cause} ({more} similar events were suppressed)"),
         })
     }
 }
@@ -42,7 +42,7 @@ mod tests {
         let emitted = (0..100).filter(|_| rate.admit(Time(0), "c").is_some());
         assert_eq!(emitted.count() as u32, MAX_EVENTS_PER_SECOND);
         let next = rate.admit(Time(1_000_000), "c").unwrap();
-        assert_eq!(next, "c (after 80 others that were not told one by one)");
+        assert_eq!(next, "c (80 similar events were suppressed)");
         assert_eq!(rate.admit(Time(1_000_001), "c").unwrap(), "c");
     }
 }

@@ -52,7 +52,7 @@ impl Broker {
     /// poll or a write that waits for a sync, of a later one.
     pub fn on_frame(&mut self, now: Time, id: ConnectionId, frame: Bytes) {
         if self.parked.is_parked(id) {
-            let why = "a second request came before the first was answered";
+            let why = "a second request arrived before the first response was sent";
             close_connection(self, now, id, why.to_owned());
         } else if self.connections.get(id).is_some() {
             dispatch_request(self, now, id, frame);

@@ -183,7 +183,7 @@ fn report_startup_damage(
 ) {
     for error in unfinished {
         let path = node.config.data_dir.display().to_string();
-        let cause = format!("a deletion stays unfinished: {error}");
+        let cause = format!("a deletion could not be completed: {error}");
         node.emit_event(EventKind::StorageFailed { path, cause });
     }
     for (id, why) in damaged {
@@ -247,14 +247,18 @@ fn register_in_memory(broker: &mut Broker, now: Time) {
 }
 
 fn report_broker_started(broker: &mut Broker, clean: bool, fresh: bool) {
-    let how = if clean { "Clean stop" } else { "No clean stop" };
+    let how = if clean {
+        "Clean shutdown"
+    } else {
+        "Unclean shutdown"
+    };
     let opened = &broker.replicas.open_stats;
     let (logs, recovered_bytes) = (opened.logs, opened.checked_bytes);
     broker.snapshot_cache.recovery = if fresh {
-        "A new directory: nothing to check.".to_owned()
+        "New directory: nothing to recover.".to_owned()
     } else {
         format!(
-            "{how}: {} opened, {recovered_bytes} bytes checked, {} bytes cut.",
+            "{how}: {} opened, {recovered_bytes} bytes checked, {} bytes truncated.",
             pluralize(logs.into(), "log"),
             opened.cut_bytes
         )

@@ -132,9 +132,9 @@ pub(crate) enum Disposition {
 /// Why a request gets no response and its connection is closed.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum RequestError {
-    #[error("a request that cannot be read: {0}")]
+    #[error("malformed request: {0}")]
     Decode(#[from] DecodeError),
-    #[error("an answer that cannot be written: {0}")]
+    #[error("cannot encode the response: {0}")]
     Encode(#[from] EncodeError),
     #[error("{0} entries in one request, more than {MAX_ENTRIES}")]
     TooManyEntries(usize),

@@ -165,8 +165,13 @@ impl Broker {
             }
         };
         let cause = match marked {
-            Ok(()) => format!("cleanly, {} closed", pluralize(states.len() as u64, "log")),
-            Err(reason) => format!("not cleanly, the next start checks its logs ({reason})"),
+            Ok(()) => format!(
+                "clean shutdown, {} closed",
+                pluralize(states.len() as u64, "log")
+            ),
+            Err(reason) => {
+                format!("unclean shutdown, so the next start checks its logs ({reason})")
+            }
         };
         self.node.emit_event(EventKind::BrokerStopped { cause });
         // Resigning may have moved high watermarks, but no parked request gets a response any more.
@@ -214,7 +219,7 @@ fn close_idle_connections(broker: &mut Broker, now: Time) {
     }
     for id in broker.connections.idle_since(now.plus_ms(-idle_ms)) {
         if !broker.parked.is_parked(id) {
-            let reason = format!("connections.max.idle.ms = {idle_ms} passed");
+            let reason = format!("connections.max.idle.ms = {idle_ms} exceeded");
             remove_connection(broker, now, id, &reason);
             broker
                 .node

@@ -166,7 +166,7 @@ fn copy(options: &GlobalOptions, arguments: &CopyArguments) -> Result<ExitCode, 
         } else {
             ""
         };
-        eprintln!("klar: the copy is stopped. The same command{without} resumes it.");
+        eprintln!("klar: copy stopped. Run the same command{without} to resume it.");
         return Ok(ExitCode::from(EXIT_INTERRUPTED));
     };
     if !arguments.json {

@@ -67,9 +67,9 @@ fn api_usage_line(api_usage: &ApiUsage) -> String {
 
 fn advertised_address_line(advertised: &AddressContact) -> String {
     let arrived = match advertised.since {
-        Some(since) => format!("arrived {}", since.iso()),
-        None if advertised.by_first_dial => "works by its first dial".to_owned(),
-        None => "not dialed since".to_owned(),
+        Some(since) => format!("connected {}", since.iso()),
+        None if advertised.by_first_dial => "uses its bootstrap connection".to_owned(),
+        None => "not connected since".to_owned(),
     };
     format!(
         "told\t{}\tbroker {}\t{arrived}",

@@ -101,9 +101,19 @@ pub fn run(dir: &Path, groups: GroupsCommand) -> Result<(), CtlError> {
             partitions.sort();
             execute_and_print_outcome(dir, Command::DeleteOffsets { group, partitions })
         }
-        GroupsCommand::Delete { group, .. } | GroupsCommand::DeleteOffsets { group, .. } => {
-            let what = format!("committed offsets of group {group} would be deleted");
-            Err(CtlError::Usage(format!("{what}; confirm with --yes")))
+        GroupsCommand::Delete { group, .. } => Err(CtlError::Usage(format!(
+            "this would delete group {group} and its committed offsets; confirm with --yes"
+        ))),
+        GroupsCommand::DeleteOffsets {
+            group, partitions, ..
+        } => {
+            let names = partitions
+                .iter()
+                .map(|(topic, index)| format!("{topic}-{index}"));
+            let names = names.collect::<Vec<_>>().join(", ");
+            Err(CtlError::Usage(format!(
+                "this would delete the committed offsets of group {group} for {names}; confirm with --yes"
+            )))
         }
     }
 }
@@ -118,7 +128,7 @@ fn find_group<'a>(
 ) -> Result<&'a GroupSnapshot, CtlError> {
     match snapshot.group(name) {
         Some(group) => Ok(group),
-        None => Err(CtlError::Usage(format!("there is no group {name}"))),
+        None => Err(CtlError::Usage(format!("group {name} does not exist"))),
     }
 }
 
@@ -216,7 +226,7 @@ fn to_receive_text(committed: Option<Offset>, partition: &PartitionSnapshot) -> 
     let (start, end) = (partition.log_start, partition.high_watermark);
     let Some(committed) = committed else {
         let all = (end - start).max(0);
-        return format!("no commit: auto.offset.reset decides, earliest receives up to {all}");
+        return format!("no committed offset: up to {all} if auto.offset.reset is earliest");
     };
     let up_to = (end - committed.max(start)).max(0);
     match start - committed {
@@ -291,7 +301,7 @@ fn rows(
     }
     if let Some(name) = &arguments.topic {
         let found = snapshot.topic(name);
-        let found = found.ok_or_else(|| CtlError::Usage(format!("there is no topic {name}")))?;
+        let found = found.ok_or_else(|| CtlError::Usage(format!("topic {name} does not exist")))?;
         places.extend(topic_partitions(found));
         places.retain(|(topic, _)| topic == name);
     }
@@ -301,7 +311,7 @@ fn rows(
         .find(|(t, p)| snapshot.partition(t, *p).is_none())
     {
         return Err(CtlError::Usage(format!(
-            "there is no partition {topic}-{index}"
+            "partition {topic}-{index} does not exist"
         )));
     }
     if places.is_empty() && chosen.is_empty() {
@@ -421,7 +431,7 @@ mod tests {
             ),
             (
                 None,
-                "no commit: auto.offset.reset decides, earliest receives up to 1000",
+                "no committed offset: up to 1000 if auto.offset.reset is earliest",
             ),
         ] {
             assert_eq!(to_receive_text(committed.map(Offset), &partition), said);
@@ -472,11 +482,11 @@ mod tests {
             ("new --to-latest --topic orders", Ok(vec![first, (1, None)])),
             (
                 "new --to-latest --topic pays",
-                Err("there is no topic pays"),
+                Err("topic pays does not exist"),
             ),
             (
                 "billing --to-latest --partition orders-7",
-                Err("there is no partition orders-7"),
+                Err("partition orders-7 does not exist"),
             ),
             (
                 "new --to-latest",

@@ -59,7 +59,7 @@ struct CliArguments {
     #[arg(long, value_name = "FILE", conflicts_with_all = ["data_dir", "ephemeral", "brokers", "port", "listen", "advertise", "durability", "settings", "start"])]
     replay: Option<PathBuf>,
     #[command(subcommand)]
-    verb: Option<CliCommand>,
+    command: Option<CliCommand>,
 }
 
 #[derive(Debug, Subcommand)]
@@ -131,18 +131,18 @@ impl CliArguments {
     ) -> Result<CliArguments, clap::Error> {
         let matches = CliArguments::command_with_filtered_help().try_get_matches_from(line)?;
         let arguments = CliArguments::from_arg_matches(&matches)?;
-        if arguments.replay.is_some() && arguments.verb.is_some() {
+        if arguments.replay.is_some() && arguments.command.is_some() {
             let why = "--replay opens a window and cannot be used with a subcommand";
             return Err(CliArguments::command().error(ErrorKind::ArgumentConflict, why));
         }
-        if arguments.opens_remote_cluster() && arguments.verb.is_some() {
+        if arguments.opens_remote_cluster() && arguments.command.is_some() {
             let why = "--connect and --config open a window and cannot be used with a subcommand";
             return Err(CliArguments::command().error(ErrorKind::ArgumentConflict, why));
         }
-        let starts = matches!(arguments.verb, None | Some(CliCommand::Serve));
+        let starts = matches!(arguments.command, None | Some(CliCommand::Serve));
         let given = |option: &&&str| matches.value_source(option) == Some(ValueSource::CommandLine);
         #[cfg(feature = "window")]
-        if arguments.lesson.is_some() && arguments.verb.is_some() {
+        if arguments.lesson.is_some() && arguments.command.is_some() {
             let why = "--lesson opens a window and cannot be used with a subcommand";
             return Err(CliArguments::command().error(ErrorKind::ArgumentConflict, why));
         }
@@ -189,7 +189,7 @@ pub fn main() -> ExitCode {
     }
     let arguments = CliArguments::parse_and_validate(line).unwrap_or_else(|error| error.exit());
     write_logs_to_stderr();
-    match arguments.verb {
+    match arguments.command {
         Some(CliCommand::Serve) => serve::run(&arguments.options),
         Some(CliCommand::Ctl(ctl)) => control::run(&arguments.options, ctl),
         Some(CliCommand::Copy(copy)) => copy::run(&arguments.options, &copy),
@@ -230,7 +230,7 @@ fn open_window(arguments: &CliArguments) -> ExitCode {
         eprintln!("klar: this build has no window, which --connect and --config need.");
         return ExitCode::FAILURE;
     }
-    eprintln!("klar: this build has no window, so it serves without one.");
+    eprintln!("klar: this build has no window; running headless.");
     serve::run(&arguments.options)
 }
 
@@ -288,9 +288,9 @@ mod tests {
     fn the_brokers_argument_of_move_does_not_clash_with_the_brokers_option() {
         let line = ["klar", "ctl", "move", "a-b-0", "1,2,4"];
         let Some(CliCommand::Ctl(control::CtlCommand::Move { partition, to })) =
-            CliArguments::parse_and_validate(line).unwrap().verb
+            CliArguments::parse_and_validate(line).unwrap().command
         else {
-            panic!("another verb");
+            panic!("another subcommand");
         };
         assert_eq!((partition.0.as_str(), partition.1.0), ("a-b", 0));
         assert_eq!(to.iter().map(|id| id.0).collect::<Vec<_>>(), [1, 2, 4]);

@@ -104,7 +104,7 @@ impl GlobalOptions {
         if let Some((name, value)) = self.settings.iter().find(contradicts) {
             let in_start_file = &file.settings[name];
             return Err(format!(
-                "--set {name}={value} contradicts the start file, which says {in_start_file}"
+                "--set {name}={value} conflicts with the start file, which sets {in_start_file}"
             ));
         }
         let environment = self.environment(&file)?;
@@ -187,7 +187,7 @@ fn parse_advertise(text: &str) -> Result<ExternalListener, String> {
     }
     if host.parse().is_ok_and(|ip: IpAddr| ip.is_unspecified()) {
         return Err(format!(
-            "nobody can connect to {host}; use the name by which clients reach this machine"
+            "clients cannot connect to {host}; use the name by which they reach this machine"
         ));
     }
     let port = port.map(str::parse).transpose().map_err(|_| wrong())?;
@@ -252,7 +252,7 @@ mod tests {
         assert!(
             parse_advertise("0.0.0.0")
                 .unwrap_err()
-                .contains("nobody can connect")
+                .contains("clients cannot connect")
         );
     }
 }

@@ -90,7 +90,7 @@ pub fn start_on(
     cluster.stop_on_signals();
     if let Some(open) = open_to_others(&cluster.link.latest().listeners) {
         warn_in_red(&format!(
-            "klar: open to other machines: {open}. There is no password: whoever reaches that can read, write and delete everything."
+            "klar: open to other machines: {open}. There is no authentication: anyone who can connect can read, write and delete everything."
         ));
     }
     initial_topics::create(&cluster, request.topics)?;

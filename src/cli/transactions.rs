@@ -313,9 +313,7 @@ fn list(
 
 fn describe(snapshot: &ClusterSnapshot, id: &str, json: bool) -> Result<(), CtlError> {
     let Some(one) = snapshot.transaction(id) else {
-        return Err(CtlError::Usage(format!(
-            "no coordinator knows the transactional id {id}"
-        )));
+        return Err(CtlError::Usage(format!("unknown transactional id {id}")));
     };
     if json {
         return json_line(one);

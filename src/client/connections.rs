@@ -188,7 +188,7 @@ impl ConnectionPool {
     pub fn on_frame(&mut self, now: Time, id: LinkId, frame: Bytes) -> Option<ClientResponse> {
         let request = self.links.get_mut(&id)?.in_flight.pop_front();
         let Some(request) = request else {
-            self.close(now, id, "the broker answered what was not asked");
+            self.close(now, id, "the broker sent an unexpected response");
             return None;
         };
         let mut reader = WireReader::new(frame);
@@ -198,7 +198,7 @@ impl ConnectionPool {
             if let Some(link) = self.links.get_mut(&id) {
                 link.in_flight.push_front(request);
             }
-            self.close(now, id, "the broker answered out of order");
+            self.close(now, id, "the broker responded out of order");
             return None;
         }
         match request.purpose {
@@ -246,7 +246,7 @@ impl ConnectionPool {
         let late = self.links.iter().filter(|(_, link)| is_late(link));
         let late: Vec<LinkId> = late.map(|(id, _)| *id).collect();
         for id in late {
-            self.close(now, id, "no answer in time");
+            self.close(now, id, "the request timed out");
         }
         if !self.refresh.in_flight && self.refresh.due.is_some_and(|due| due <= now) {
             self.request_metadata(now);
@@ -481,7 +481,7 @@ impl ConnectionPool {
         }
         let acceptable = |a: &ApiVersionsResponse| a.error_code == 0 || a.error_code == unsupported;
         let Some(decoded) = decoded.ok().filter(acceptable) else {
-            self.close(now, id, "what answered does not speak Kafka's protocol");
+            self.close(now, id, "the server does not speak the Kafka protocol");
             return;
         };
         let Some(link) = self.links.get_mut(&id) else {

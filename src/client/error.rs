@@ -11,10 +11,10 @@ pub enum ClientError {
     #[error("{}", broker_error_text(*.code, .message))]
     Broker { code: i16, message: Option<String> },
     /// No final response arrived in time.
-    #[error("no answer after {waited_ms} ms: {last}")]
+    #[error("no response after {waited_ms} ms: {last}")]
     TimedOut { waited_ms: i64, last: String },
     /// The broker does not speak the API, or no version of it that klar does.
-    #[error("the broker does not answer {api} in any version klar speaks")]
+    #[error("the broker supports no version of {api} that klar does")]
     Unsupported { api: &'static str },
     /// No offset is committed, and `auto.offset.reset` is `none`.
     #[error("no offset is committed, and auto.offset.reset is none")]
@@ -52,7 +52,7 @@ impl ClientError {
     /// A timeout. `last` is the last error seen, or empty if no broker responded at all.
     pub(super) fn timed_out(waited_ms: i64, last: &str) -> ClientError {
         let last = match last {
-            "" => "the broker was not reached",
+            "" => "the broker could not be reached",
             error => error,
         };
         let last = last.to_owned();
@@ -70,8 +70,8 @@ impl ClientError {
             ClientError::Unsupported { .. } => "not supported by the broker".to_owned(),
             ClientError::NoOffset => "no committed offset".to_owned(),
             ClientError::Aborted => "transaction aborted".to_owned(),
-            ClientError::Settings(_) => "contradicting settings".to_owned(),
-            ClientError::Malformed(_) => "unreadable answer".to_owned(),
+            ClientError::Settings(_) => "conflicting settings".to_owned(),
+            ClientError::Malformed(_) => "malformed response".to_owned(),
         }
     }
 
@@ -81,12 +81,11 @@ impl ClientError {
         let code = match self {
             ClientError::Broker { code, .. } => ErrorCode::from_code(*code),
             ClientError::TimedOut { last, .. } if last == E::OutOfOrderSequenceNumber.name() => {
-                return "The leader has lost earlier records of this producer, as after a power loss. These may be stored or \
-                        not; later ones are sent with a new producer id."
+                return "The leader has lost earlier records from this producer, as can happen in a power cut. These records may or may not be stored; later ones use a new producer id."
                     .to_owned();
             }
             ClientError::TimedOut { .. } => {
-                return "Check that the broker runs and its advertised address can be reached."
+                return "Check that the broker is running and that its advertised address is reachable."
                     .to_owned();
             }
             ClientError::NoOffset => {
@@ -100,7 +99,7 @@ impl ClientError {
             Some(E::TopicAlreadyExists) => "Choose another name, or delete the topic first.",
             Some(E::UnknownTopicOrPartition) => "Create the topic first, or check its name.",
             Some(E::InvalidTopicException) => {
-                "Choose another name: letters, digits, '.', '_' and '-', at most 249 of them."
+                "Choose another name: up to 249 letters, digits, '.', '_' and '-'."
             }
             Some(E::InvalidPartitions) => {
                 "Choose at least 1 partition, and more than the topic has now."
@@ -110,27 +109,27 @@ impl ClientError {
             }
             Some(E::InvalidConfig) => "Correct the configuration named above.",
             Some(E::MessageTooLarge) => {
-                "Send less at once, or raise max.message.bytes of the topic."
+                "Send smaller batches, or raise the topic's max.message.bytes."
             }
             Some(E::InvalidRecord) => "Correct the record; a compacted topic needs a key.",
             Some(E::InvalidTimestamp) => {
-                "Correct the timestamp, or raise message.timestamp.after.max.ms or message.timestamp.before.max.ms of the topic."
+                "Correct the timestamp, or raise the topic's message.timestamp.after.max.ms or message.timestamp.before.max.ms."
             }
             Some(E::ProducerFenced | E::InvalidProducerEpoch) => {
-                "Start a new producer. Another one with the same transactional.id took over, somebody aborted the \
-                 transaction, or it was open for longer than transaction.timeout.ms."
+                "Start a new producer. Another one with the same transactional.id took over, the transaction was \
+                 aborted, or it exceeded transaction.timeout.ms."
             }
             Some(E::InvalidTxnState) => {
                 "Start a new producer. The transaction has ended, probably because it was open for longer than \
                  transaction.timeout.ms."
             }
             Some(E::InvalidTransactionTimeout) => {
-                "Choose a shorter transaction timeout, or raise transaction.max.timeout.ms of the brokers."
+                "Choose a shorter transaction timeout, or raise the brokers' transaction.max.timeout.ms."
             }
             Some(E::TopicAuthorizationFailed | E::GroupAuthorizationFailed | E::ClusterAuthorizationFailed) => {
                 "Ask the cluster's administrator for this permission."
             }
-            Some(E::KafkaStorageError) => "Free space on the disk; the broker resumes by itself.",
+            Some(E::KafkaStorageError) => "Free up disk space; the broker resumes automatically.",
             Some(code) if code.retriable() => "Try again in a moment.",
             _ => "See the broker's log for the cause.",
         }

@@ -170,7 +170,7 @@ fn parse_placeholder(inside: &str) -> Result<Option<TemplatePart>, TemplateError
             let (low, high) =
                 two_numbers(arguments).ok_or_else(|| wrong("needs two whole numbers"))?;
             if low > high {
-                return Err(wrong("the first number is the larger one"));
+                return Err(wrong("the first number is larger than the second"));
             }
             TemplatePart::Int { low, high }
         }
@@ -179,7 +179,7 @@ fn parse_placeholder(inside: &str) -> Result<Option<TemplatePart>, TemplateError
                 .filter(|(low, high)| low.is_finite() && high.is_finite())
                 .ok_or_else(|| wrong("needs two numbers"))?;
             if low > high {
-                return Err(wrong("the first number is the larger one"));
+                return Err(wrong("the first number is larger than the second"));
             }
             TemplatePart::Float { low, high }
         }

@@ -162,7 +162,7 @@ impl CommandRunner {
         match command {
             BrowseCommand::Start(query) => self.browse(now, id, query),
             BrowseCommand::More => {
-                self.control_browser(now, id, "Reading on.", RecordBrowser::resume)
+                self.control_browser(now, id, "Resumed reading.", RecordBrowser::resume)
             }
             BrowseCommand::Pause => self.control_browser(now, id, "Paused.", |browser, _| {
                 browser.pause();

@@ -270,7 +270,7 @@ fn describe_bad_prefix(prefix: [u8; 4]) -> String {
         [0x15 | 0x16, 3, ..] => "it speaks TLS".to_owned(),
         b"HTTP" => "it speaks HTTP".to_owned(),
         b"SSH-" => "it speaks SSH".to_owned(),
-        _ => format!("an answer of {} bytes", i32::from_be_bytes(prefix)),
+        _ => format!("a response of {} bytes", i32::from_be_bytes(prefix)),
     }
 }
 

@@ -278,7 +278,7 @@ fn shutting_down() -> ControlResponse {
 fn invalid_request(error: &serde_json::Error) -> ControlResponse {
     ControlResponse::Failed(Failure {
         name: "NOT_UNDERSTOOD".into(),
-        what: format!("unknown command or invalid JSON: {error}"),
+        what: format!("Unknown command or invalid JSON: {error}"),
         what_to_do: "Use `klar ctl` from the same klar version.".into(),
     })
 }

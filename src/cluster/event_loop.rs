@@ -364,8 +364,8 @@ impl ClusterLoop {
                 }
             }
             LocalCommand::Stop => {
-                self.complete_command(CommandResult::done(id, "klar stops."));
-                self.stop("asked to stop".to_owned());
+                self.complete_command(CommandResult::done(id, "Stopping klar."));
+                self.stop("stop requested".to_owned());
             }
         }
     }
@@ -553,15 +553,16 @@ fn not_locked_failure() -> Failure {
     Failure {
         name: "NOT_LOCKED".into(),
         what: "klar's own cluster is never locked".into(),
-        what_to_do: "Only clusters of other brokers are.".into(),
+        what_to_do: "Only remote clusters can be locked.".into(),
     }
 }
 
 fn no_broker_failure() -> Failure {
     Failure {
         name: "BROKER_NOT_RUNNING".into(),
-        what: "no broker runs, so nobody answers".into(),
-        what_to_do: "Their records are on disk: start them again with `klar ctl restart`, or stop klar and start it again."
-            .into(),
+        what: "all brokers are down".into(),
+        what_to_do:
+            "Their records are still on disk. Start them with `klar ctl restart`, or restart klar."
+                .into(),
     }
 }

@@ -129,7 +129,7 @@ impl JobContext {
                         "timed out after {} s waiting for {what}",
                         WAIT_TIMEOUT.as_secs()
                     ),
-                    what_to_do: "See what the brokers do: `klar ctl events`".into(),
+                    what_to_do: "Check what the brokers are doing: `klar ctl events`".into(),
                 });
             }
             tokio::time::sleep(POLL_INTERVAL).await;

@@ -288,7 +288,7 @@ impl ClusterThread {
 impl Drop for ClusterThread {
     fn drop(&mut self) {
         if self.thread.is_some() {
-            let cause = "the program has dropped it".to_owned();
+            let cause = "its handle was dropped".to_owned();
             // This fails only if the cluster has already stopped.
             let _ = blocking::wait(self.link.requests().send(ClusterRequest::Stop { cause }));
             self.join();

@@ -91,8 +91,8 @@ pub enum TransferResult {
 pub fn stopping_failure() -> Failure {
     Failure {
         name: "STOPPING".into(),
-        what: "klar stops and takes no more commands".into(),
-        what_to_do: "Start it again, then ask again.".into(),
+        what: "klar is shutting down and accepts no more commands".into(),
+        what_to_do: "Restart klar and try again.".into(),
     }
 }
 

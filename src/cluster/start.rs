@@ -45,7 +45,7 @@ const STACK_BYTES: usize = 2 * 1024 * 1024;
 #[derive(thiserror::Error)]
 pub enum StartError {
     #[error(
-        "another klar already runs on {dir}; stop it with `klar ctl --data-dir {} stop`, or choose another directory with --data-dir",
+        "another klar is already running on {dir}; stop it with `klar ctl --data-dir {} stop`, or choose another directory with --data-dir",
         shell_word(dir)
     )]
     InUse { dir: String },
@@ -55,7 +55,7 @@ pub enum StartError {
     Bind(#[from] BindError),
     #[error("{0}")]
     Broker(String),
-    #[error("{dir} cannot be the data directory: {cause}")]
+    #[error("cannot use {dir} as the data directory: {cause}")]
     Directory { dir: String, cause: std::io::Error },
     #[error("operating system error: {0}")]
     System(#[from] std::io::Error),
@@ -119,7 +119,7 @@ fn load_identity(dir: &Path, extras: &StartExtras) -> Result<ClusterIdentity, St
     let identity = ClusterIdentity::load_or_create(&mut RealDisk::default(), dir, new_id)?;
     match wanted {
         Some((variable, id)) if *id == identity.cluster_id => {
-            tracing::info!("the cluster id is that of {variable}");
+            tracing::info!("the cluster id is taken from {variable}");
         }
         Some((variable, _)) => tracing::warn!(
             "{variable} has no effect: the data directory belongs to the cluster {}",
@@ -218,7 +218,7 @@ fn load_membership(dir: &Path, config: &ClusterConfig) -> Result<BrokerRoster, S
     let requested = usize::try_from(requested.unwrap_or(0)).unwrap_or(0);
     if requested > 0 && requested < roster.brokers.len() {
         let count = roster.brokers.len();
-        tracing::warn!("this directory belongs to {count} brokers, and all of them start");
+        tracing::warn!("this directory holds {count} brokers; starting all of them");
     }
     while roster.brokers.len() < requested {
         roster.brokers.push(roster.next_broker());

@@ -60,7 +60,7 @@ impl SampledColumns<'_> {
         if let Some(at) = times.first() {
             let name = &columns[*at].name;
             notes.push(format!(
-                "Column `{name}` becomes the timestamps, by which a topic's retention deletes records."
+                "Column `{name}` is used as the timestamp, which retention is based on."
             ));
         }
         let mut mapping = ColumnMapping::new(&columns, dates.clone(), numbers)?;

@@ -142,18 +142,18 @@ impl DumpFormat {
     /// Says which tool it is, and what that tool has not kept of the records.
     pub fn note(self) -> &'static str {
         match self {
-            DumpFormat::Kcat => "The file is read as a dump of kcat.",
+            DumpFormat::Kcat => "The file is read as a kcat dump.",
             DumpFormat::Rpk => {
-                "The file is read as a dump of rpk, which keeps only text. A record without a value is a tombstone."
+                "The file is read as an rpk dump, which keeps only text. A record without a value is a tombstone."
             }
             DumpFormat::Kaf => {
-                "The file is read as a dump of kaf, which keeps only text and writes null as empty text. An empty key is null, and an empty value is a tombstone."
+                "The file is read as a kaf dump, which keeps only text and writes null as an empty string. An empty key is null, and an empty value is a tombstone."
             }
             DumpFormat::ConsoleJson => {
-                "The file is read as a dump of Redpanda Console, which reformats JSON unless raw data is included."
+                "The file is read as a Redpanda Console dump, which reformats JSON unless raw data is included."
             }
             DumpFormat::ConsoleTable => {
-                "The file is read as a table of Redpanda Console, which has no headers and has replaced commas with semicolons. Its JSON keeps them."
+                "The file is read as a Redpanda Console table, which omits headers and replaces commas with semicolons. Its JSON export keeps both."
             }
         }
     }

@@ -74,8 +74,8 @@ fn is_utf8(bytes: &[u8], is_whole: bool) -> bool {
 fn detect_binary_format(beginning: &[u8]) -> Option<(&'static str, &'static str)> {
     let unpack = "unpack it first";
     let convert = "convert it to CSV or JSON lines";
-    let image = "this is a picture, not text";
-    let choose = "choose a file of text";
+    let image = "this is an image, not text";
+    let choose = "choose a text file";
     let kinds: [(&[u8], &str, &str); 12] = [
         (b"\x89PNG", image, choose),
         (b"\xff\xd8\xff", image, choose),
@@ -90,14 +90,14 @@ fn detect_binary_format(beginning: &[u8]) -> Option<(&'static str, &'static str)
             "this is an old workbook, not text",
             "save it as CSV (UTF-8)",
         ),
-        (b"\x1f\x8b", "this file is compressed by gzip", unpack),
+        (b"\x1f\x8b", "this file is compressed with gzip", unpack),
         (
             b"\x28\xb5\x2f\xfd",
-            "this file is compressed by zstd",
+            "this file is compressed with zstd",
             unpack,
         ),
-        (b"BZh", "this file is compressed by bzip2", unpack),
-        (b"\xfd7zXZ", "this file is compressed by xz", unpack),
+        (b"BZh", "this file is compressed with bzip2", unpack),
+        (b"\xfd7zXZ", "this file is compressed with xz", unpack),
         (b"PAR1", "this is a Parquet file, not text", convert),
         (b"Obj\x01", "this is an Avro file, not text", convert),
         (b"%PDF-", "this is a PDF, not text", convert),

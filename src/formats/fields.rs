@@ -119,7 +119,7 @@ impl PreparedFieldRule {
             return Ok(self.on_field(text));
         }
         if depth > MAX_DEPTH {
-            return Err("meets JSON that is nested too deeply");
+            return Err("found JSON that is nested too deeply");
         }
         let mut kept = Vec::new();
         match text.as_bytes().first() {
@@ -139,7 +139,7 @@ impl PreparedFieldRule {
             }
             // It may be JSON in a string, or the field's content in an older schema.
             Some(b'"') if paths.iter().any(|path| path.1) || json::unquote(text).contains('{') => {
-                Err("meets text where its path expects an object")
+                Err("found a string where its path expects an object")
             }
             _ => Ok(Some(text.to_owned())),
         }

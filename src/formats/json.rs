@@ -93,13 +93,13 @@ impl JsonSplitter {
                     return (at + 1, Some(self.end(&text[from..=at])));
                 }
                 JsonScanState::InString if byte == b'\n' || byte == b'\r' => {
-                    let why = "a text that this line begins has no closing quote";
+                    let why = "a string on this line has no closing quote";
                     let failure = RecordFormatError::new("", why, "add it").at(self.line - 1);
                     return (text.len(), Some(Err(self.fail(failure))));
                 }
                 JsonScanState::Escaped => self.state = JsonScanState::InString,
                 JsonScanState::Ended if !is_space => {
-                    let why = "stands after the end of the array";
+                    let why = "comes after the end of the array";
                     let found = text[at..].chars().next().unwrap_or_default().to_string();
                     let failure = RecordFormatError::new(&found, why, "remove it").at(self.line);
                     return (text.len(), Some(Err(self.fail(failure))));
@@ -175,7 +175,7 @@ impl JsonSplitter {
             }
             _ => {
                 let why = format!(
-                    "the value has more than {} MiB",
+                    "the value is larger than {} MiB",
                     MAX_RECORD_BYTES / 1024 / 1024
                 );
                 RecordFormatError::new("", why, "look for a missing bracket").at(self.start_line)
@@ -194,7 +194,7 @@ impl JsonSplitter {
             }
             JsonScanState::Between if self.has_begun => {
                 let why = "the array is not closed: its last `]` is missing";
-                let failure = RecordFormatError::new("", why, "see whether the file is complete")
+                let failure = RecordFormatError::new("", why, "check that the file is complete")
                     .at(self.line);
                 Some(Err(self.fail(failure)))
             }

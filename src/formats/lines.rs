@@ -50,7 +50,7 @@ impl LineSplitter {
         if self.partial.len() > MAX_RECORD_BYTES {
             (self.partial, self.is_skipped) = (String::new(), true);
             let why = format!(
-                "the line has more than {} MiB",
+                "the line is longer than {} MiB",
                 MAX_RECORD_BYTES / 1024 / 1024
             );
             let error = RecordFormatError::new("", why, "choose another format").at(number);

@@ -109,14 +109,14 @@ impl ColumnMapping {
             if SINGLE_COLUMN_USES.contains(&column.is)
                 && let Some(other) = columns[..at].iter().find(is_same)
             {
-                let why = format!("has the same use as column {}", other.name);
+                let why = format!("is mapped to the same field as column {}", other.name);
                 return Err(
                     RecordFormatError::new("", why, "choose one of them").in_column(&column.name)
                 );
             }
             if has_value && matches!(column.is, ColumnUse::Member | ColumnUse::Number) {
-                let why = "cannot be a member of the value: another column is the whole value";
-                let remedy = "ignore one of them, or make both members";
+                let why = "cannot be a field of the value: another column is the whole value";
+                let remedy = "ignore one of them, or make both fields of the value";
                 return Err(RecordFormatError::new("", why, remedy).in_column(&column.name));
             }
         }
@@ -201,8 +201,12 @@ impl ColumnMapping {
             (true, None) => names::role_for_name(name).filter(|is| *is != ColumnUse::Ignored),
         };
         let Some(is) = is else {
-            let remedy = "correct its name, or choose what each member becomes";
-            let error = RecordFormatError::new(&cell.text(), "is in no part of a record", remedy);
+            let remedy = "correct its name, or choose how each field is mapped";
+            let error = RecordFormatError::new(
+                &cell.text(),
+                "is not mapped to any part of a record",
+                remedy,
+            );
             return Err(error.in_column(name));
         };
         Ok(MappedColumn::new(name, is, self.has_value))
@@ -343,7 +347,7 @@ impl FileRecordBuilder<'_> {
             _ => &mut self.record.value,
         };
         if bytes.is_some() && into.is_some() {
-            let why = "is given although the record has one already";
+            let why = "sets a field that the record already has";
             return Err(RecordFormatError::new(
                 &cell.text(),
                 why,

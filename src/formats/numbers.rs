@@ -83,8 +83,8 @@ impl NumberFormat {
                 Some(at)
             }
             (DecimalPosition::Ambiguous(_), None) => {
-                let why = "can be read as thousands or as decimals";
-                let remedy = "write it without thousands marks, or keep the column as text";
+                let why = "is ambiguous: the separator could mark thousands or decimals";
+                let remedy = "remove the thousands separators, or keep the column as text";
                 return Err(RecordFormatError::new(text, why, remedy));
             }
         };

@@ -119,7 +119,7 @@ fn apply_chosen_roles(
             ));
         };
         if uses[at].replace(*role).is_some() {
-            return Err(format!("column {name} was given two uses"));
+            return Err(format!("column {name} is mapped twice"));
         }
     }
     let is_chosen = |role: ColumnUse| uses.contains(&Some(role));

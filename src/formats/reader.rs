@@ -349,20 +349,20 @@ impl TableParser {
                 let text = row.fields().find(|field| !field.is_empty());
                 let text = excerpt(text.unwrap_or_default());
                 let note = format!(
-                    "Line {} is below the records and is left out: `{text}`.",
+                    "Line {} comes after the records and is skipped: `{text}`.",
                     row.line
                 );
                 self.left_out.push(note);
             }
             if let Some(line) = self.layout.total.take() {
-                let note = "reads like totals, but becomes a record.";
+                let note = "looks like a totals row, but is imported as a record.";
                 self.left_out.push(format!("Line {line} {note}"));
             }
             if let Some((count, line)) = self.layout.repeated_headers.take() {
-                let note = format!("Line {line} repeats the column names and is left out");
+                let note = format!("Line {line} repeats the column names and is skipped");
                 self.left_out.push(match count {
                     1 => format!("{note}."),
-                    _ => format!("{note}; {count} lines do."),
+                    _ => format!("{note} ({count} such lines)."),
                 });
             }
             if let Some(line) = self.joined.take() {
@@ -435,10 +435,10 @@ impl TableParser {
         let mut more = row.fields().skip(width);
         if let Some(more) = more.find(|field| !field.is_empty()) {
             let why = format!(
-                "is a field too many: the row has {}, and there are {width} columns",
+                "is an extra field: the row has {}, but there are {width} columns",
                 row.width()
             );
-            let remedy = "put fields that hold the separator in quotes";
+            let remedy = "quote fields that contain the separator";
             return Err(RecordFormatError::new(more, why, remedy).at(row.line));
         }
         let mut builder = self.mapping.builder(row.line);

@@ -288,8 +288,8 @@ impl RowSplitter {
                 let found = &self.row.text[self.start..];
                 let error = RecordFormatError::new(
                     found,
-                    "is in quotes, and text follows them",
-                    "close the quote that is missing, or write quotes that belong to the text twice",
+                    "has text after its closing quote",
+                    "add the missing quote, or double any quotes inside the text",
                 );
                 let error = error.at(self.opened);
                 return Some(self.skip(error, false));
@@ -338,7 +338,7 @@ impl RowSplitter {
     fn too_long(&mut self) -> RowReadResult {
         let limit = MAX_RECORD_BYTES / 1024 / 1024;
         if self.state != RowScanState::Quoted {
-            let why = format!("the row has more than {limit} MiB");
+            let why = format!("the row is longer than {limit} MiB");
             let error = RecordFormatError::new("", why, "choose another format").at(self.row.line);
             return self.skip(error, false);
         }
@@ -351,7 +351,7 @@ impl RowSplitter {
     fn unclosed(&self, what: &str) -> RecordFormatError {
         let found = format!("\"{}", &self.row.text[self.start..]);
         let why = format!("begins with a quote that {what}");
-        RecordFormatError::new(&found, why, "close it, or write it twice inside quotes")
+        RecordFormatError::new(&found, why, "close it, or double it inside a quoted field")
             .at(self.opened)
     }
 

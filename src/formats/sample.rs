@@ -386,7 +386,7 @@ fn detect_json(
             .find(|(name, json)| !is_of_record(name) && is_list_of_objects(json))
     {
         notes.push(format!(
-            "The file is one object, so it is one record. To import what its member `{name}` lists, save that list alone."
+            "The file is a single object, so it is one record. To import the items of `{name}`, save that array as its own file."
         ));
     }
     let mapping = columns.resolve_mapping(&mut reading, numbers, &mut notes)?;

@@ -8,7 +8,7 @@ use super::rows::{DelimitedRow, RowReadResult, RowSplitter};
 use super::{excerpt, json, names};
 
 /// The end of the note that a line was taken for the header.
-pub const READ_AS_NAMES: &str = "is read as the names of the columns.";
+pub const READ_AS_NAMES: &str = "is read as the header row.";
 /// Rows that show how a table is laid out.
 const LAYOUT_ROWS: usize = 1000;
 /// Rows among which the header is looked for.
@@ -238,7 +238,7 @@ pub fn find_layout(text: &str, rows: &[DelimitedRow], has_header: Option<bool>) 
                     .unwrap_or_default(),
             );
             let note = format!(
-                "The text above line {} is left out: `{text}`.",
+                "The text above line {} is skipped: `{text}`.",
                 layout.first_line
             );
             layout.notes.push(note);
@@ -254,7 +254,7 @@ pub fn find_layout(text: &str, rows: &[DelimitedRow], has_header: Option<bool>) 
     if let Some(title) = rows[..header].first() {
         let text = title.fields().find(|field| !field.is_empty());
         layout.notes.push(format!(
-            "The text above the column names in line {} is left out: `{}`.",
+            "The text above the header row in line {} is skipped: `{}`.",
             rows[header].line,
             excerpt(text.unwrap_or_default())
         ));
@@ -266,7 +266,7 @@ pub fn find_layout(text: &str, rows: &[DelimitedRow], has_header: Option<bool>) 
         let line = units.line;
         layout
             .notes
-            .push(format!("Line {line} names units and is left out."));
+            .push(format!("Line {line} contains units and is skipped."));
     }
     layout
 }

@@ -142,7 +142,7 @@ impl DateParser {
         let (Some(year), Some(month), Some(day)) = (parsed.year, month, day) else {
             return Err(RecordFormatError::new(
                 text,
-                "is not a whole date",
+                "is not a complete date",
                 USE_ISO_HINT,
             ));
         };
@@ -199,7 +199,7 @@ pub fn find_order<'a>(
             }
         };
         if found.is_some_and(|found| found != order) {
-            let why = "has another order of day and month than the rows before";
+            let why = "orders day and month differently from the earlier rows";
             return Err(RecordFormatError::new(text, why, USE_ISO_HINT).at(at));
         }
         found = Some(order);
@@ -229,7 +229,7 @@ fn since_epoch(text: &str) -> Result<i64, RecordFormatError> {
     let number: i64 = whole.parse().map_err(|_| no_time())?;
     match number.unsigned_abs() {
         20_000..80_000 => {
-            let why = "is not a time, but may be the number of a day in a spreadsheet";
+            let why = "is not a time, but may be a spreadsheet date serial number";
             let remedy = "format the column as a date there, and save the file again";
             Err(RecordFormatError::new(text, why, remedy))
         }

@@ -263,7 +263,7 @@ impl ConsumerPlan {
         match &self.reads {
             ConsumerMode::Group(member) => match &member.subscription {
                 TopicSubscription::Topics(topics) => topics.join(", "),
-                TopicSubscription::Pattern(pattern) => format!("topics like {pattern}"),
+                TopicSubscription::Pattern(pattern) => format!("topics matching {pattern}"),
             },
             ConsumerMode::Standalone {
                 topic,

@@ -55,9 +55,9 @@ impl RecordFocus {
     #[doc(hidden)]
     pub fn out_of_range(&self, Range { start, end }: Range<Offset>) -> Option<RecordLookup> {
         let why = if self.offset < start {
-            format!("The log starts at offset {start}: what was before is deleted.")
+            format!("The log starts at offset {start}. Earlier records were deleted.")
         } else if self.offset >= end {
-            format!("The log ends at offset {end}: nothing has been written here yet.")
+            format!("The log ends at offset {end}. Nothing has been written here yet.")
         } else {
             return None;
         };

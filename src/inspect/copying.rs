@@ -117,9 +117,7 @@ impl FromStr for RecordField {
             "key" if is_complete => Ok(RecordField::Key(path.to_owned())),
             "value" if is_complete => Ok(RecordField::Value(path.to_owned())),
             "header" if !path.is_empty() => Ok(RecordField::Header(path.to_owned())),
-            _ => {
-                Err("write key, value, header.NAME, or a path such as value.customer.email".into())
-            }
+            _ => Err("use key, value, header.NAME, or a path such as value.customer.email".into()),
         }
     }
 }

@@ -194,13 +194,13 @@ impl ClientFinding {
     /// A label of two or three words.
     pub fn label(self) -> &'static str {
         match self {
-            ClientFinding::NeverArrived => "second dial missing",
-            ClientFinding::Refused => "turned away",
+            ClientFinding::NeverArrived => "can't reach brokers",
+            ClientFinding::Refused => "rejected",
             ClientFinding::MissingTopic => "topic missing",
-            ClientFinding::Silent => "asked nothing",
-            ClientFinding::NotTold => "not told yet",
-            ClientFinding::Errors => "works, with errors",
-            ClientFinding::Looking => "asked its way",
+            ClientFinding::Silent => "no requests",
+            ClientFinding::NotTold => "no metadata yet",
+            ClientFinding::Errors => "working, with errors",
+            ClientFinding::Looking => "metadata only",
             ClientFinding::Fine => "works",
         }
     }
@@ -411,11 +411,11 @@ fn classify(
 /// Returns the explanation and the remedy.
 fn explain(diagnosis: &ClientDiagnosis, listeners: &[ListenerSnapshot]) -> (String, String) {
     let (broker, dialed, _) = &diagnosis.first_dial;
-    let first = format!("It reached broker {broker} at {dialed}");
+    let first = format!("It connected to broker {broker} at {dialed}");
     match diagnosis.finding {
         ClientFinding::NeverArrived => (
             format!(
-                "{first}, was told {} and has asked nothing anywhere since: probably it cannot reach {} from where it runs.",
+                "{first}, was given {} and has sent nothing since. It probably cannot reach {} from where it runs.",
                 advertised_addresses(diagnosis),
                 match diagnosis.told.len() {
                     1 => "that address",
@@ -426,28 +426,28 @@ fn explain(diagnosis: &ClientDiagnosis, listeners: &[ListenerSnapshot]) -> (Stri
         ),
         ClientFinding::Refused => {
             let why = diagnosis.closed.first().map_or("", |(why, _)| why.as_str());
-            (format!("{first}, and was turned away: {why}."), remedy_for_close(why))
+            (format!("{first} and was rejected: {why}."), remedy_for_close(why))
         }
         ClientFinding::MissingTopic => (
             format!(
-                "{first} and asked for {}, which there is not: it waits until it is made.",
+                "{first} and is waiting for {} to be created.",
                 topic_list(&diagnosis.missing)
             ),
-            "Create it, or correct the name. Clients make topics only while auto.create.topics.enable is true and they allow it themselves.".to_owned(),
+            "Create it, or correct the name. A topic is auto-created only if auto.create.topics.enable is true and the client allows it.".to_owned(),
         ),
         ClientFinding::Silent => (
             format!(
-                "{first} and asked nothing: a port check, or a client that waits for a TLS or SASL greeting."
+                "{first} but sent no request. It is a port check, or a client that expects TLS or SASL."
             ),
             "If it is a Kafka client, set security.protocol=PLAINTEXT.".to_owned(),
         ),
         ClientFinding::NotTold => (
-            format!("{first} and has not asked for Metadata, so it knows no other address yet."),
+            format!("{first} but has not requested metadata yet, so it knows no other address."),
             String::new(),
         ),
         ClientFinding::Looking => (
             format!(
-                "{first} and asked where the brokers are, nothing more: enough to list topics."
+                "{first} and only requested metadata, which is enough to list topics."
             ),
             String::new(),
         ),
@@ -474,17 +474,17 @@ fn remedy_for_close(why: &str) -> String {
     let remedy = if why.contains("TLS") {
         "This port has no TLS: set security.protocol=PLAINTEXT."
     } else if why.contains("HTTP") {
-        "A browser or HTTP client knocked: point it elsewhere, or a Kafka client here."
+        "This is a browser or another HTTP client. This port serves only Kafka clients."
     } else if why.contains(NO_VERSION) {
-        "Use a newer client: Apache Kafka 4 answers none from before 2.1, and neither does klar."
+        "Use a newer client. Like Apache Kafka 4, klar does not support clients older than 2.1."
     } else if why.contains("is not answered") {
-        "Use a library that asks ApiVersions first and keeps to what it is told, or do without that request."
+        "Use a client that checks ApiVersions and sends only supported requests, or avoid that request."
     } else if why.contains("max.connections") || why.contains("connections are open") {
         "Close connections, or raise max.connections."
     } else if why.contains("connections.max.idle.ms") {
-        "Nothing to mend: clients dial again when they need to."
+        "Nothing to fix: clients reconnect when they need to."
     } else {
-        "See whether it speaks Kafka's protocol, unencrypted, and whether something on the way changes its bytes."
+        "Check that it uses the Kafka protocol without encryption, and that no proxy alters the traffic."
     };
     remedy.to_owned()
 }
@@ -493,18 +493,18 @@ fn explain_errors(diagnosis: &ClientDiagnosis) -> String {
     let failed = diagnosis.asked.iter().filter(|asked| asked.errors > 0);
     let failed = failed.map(|asked| {
         let last = asked.last_error.as_ref();
-        let last = last.map_or_else(String::new, |e| format!(", last {e}"));
+        let last = last.map_or_else(String::new, |e| format!(", most recently {e}"));
         format!("{} {} times{last}", asked.api, asked.errors)
     });
     let failed: Vec<String> = failed.collect();
     let message = format!(
-        "It reaches the brokers; requests were answered with errors: {}.",
+        "It can reach the brokers, but some requests failed: {}.",
         failed.join("; ")
     );
     if diagnosis.missing.is_empty() {
         message
     } else {
-        format!("{message} There is no {}.", topic_list(&diagnosis.missing))
+        format!("{message} Not found: {}.", topic_list(&diagnosis.missing))
     }
 }
 
@@ -518,15 +518,15 @@ fn explain_fine(diagnosis: &ClientDiagnosis) -> String {
         .collect();
     match missing.len() {
         _ if diagnosis.told.is_empty() => {
-            "It works with the broker it dialed and asked nobody for another.".to_owned()
+            "It uses only its bootstrap broker and has not requested metadata.".to_owned()
         }
-        0 => "It arrived at every broker it was told of.".to_owned(),
+        0 => "It has connected to every advertised broker.".to_owned(),
         1 => format!(
-            "It never dialed broker {}, and need not while that leads and coordinates nothing it uses.",
+            "It has not connected to broker {}. That is fine unless it needs a leader or coordinator there.",
             missing[0]
         ),
         _ => format!(
-            "It never dialed brokers {}, and need not while they lead and coordinate nothing it uses.",
+            "It has not connected to brokers {}. That is fine unless it needs a leader or coordinator there.",
             missing.join(" and ")
         ),
     }
@@ -664,7 +664,7 @@ mod tests {
 
     #[test]
     fn the_mistake_behind_a_missing_second_dial_is_named() {
-        let external = "Have it dial host.docker.internal:19092 (listener EXTERNAL)";
+        let external = "Connect it to host.docker.internal:19092 (listener EXTERNAL)";
         for (advertised, client, mistake, fix) in [
             (
                 "localhost",
@@ -681,20 +681,20 @@ mod tests {
             (
                 "kafka",
                 "172.17.0.2",
-                "Probably kafka is unknown where it runs",
+                "kafka probably does not resolve",
                 external,
             ),
             (
                 "host.docker.internal",
                 "127.0.0.1",
-                "Only containers know the name",
+                "Only containers can resolve",
                 "--advertise",
             ),
             (
                 "",
                 "10.0.0.8",
-                "Let ports 9092 of 192.168.1.7 through",
-                "its own number",
+                "Make ports 9092 of 192.168.1.7 reachable",
+                "the same port numbers",
             ),
         ] {
             let diagnosis = lost_at(advertised, client);
@@ -740,7 +740,7 @@ mod tests {
 
     #[test]
     fn close_reasons_map_to_remedies() {
-        let why = "it spoke TLS, this port speaks Kafka's protocol";
+        let why = "it used TLS, but this port expects the Kafka protocol";
         let diagnosis = check(vec![], vec![ended(connection(1, 1, 50, &[]), why)]);
         assert_eq!(diagnosis.finding, ClientFinding::Refused);
         assert_eq!(diagnosis.closed, [(why.to_owned(), 1)]);
@@ -816,7 +816,7 @@ mod tests {
         one.contact.asked[1].last_error = Some("NOT_ENOUGH_REPLICAS".into());
         let diagnosis = check(vec![one], vec![]);
         assert_eq!(diagnosis.finding, ClientFinding::Errors);
-        let named = "Produce 4 times, last NOT_ENOUGH_REPLICAS";
+        let named = "Produce 4 times, most recently NOT_ENOUGH_REPLICAS";
         assert!(diagnosis.means.contains(named), "{}", diagnosis.means);
         assert!(
             diagnosis.told[0].by_first_dial,

@@ -51,8 +51,8 @@ impl EventCategory {
         match self {
             EventCategory::Topics => "Topics",
             EventCategory::Elections => "Elections",
-            EventCategory::InSync => "In-sync sets",
-            EventCategory::Moves => "Moves",
+            EventCategory::InSync => "ISR",
+            EventCategory::Moves => "Reassignments",
             EventCategory::Brokers => "Brokers",
             EventCategory::Faults => "Faults",
             EventCategory::Logs => "Logs",
@@ -319,7 +319,7 @@ mod tests {
             1,
             EventKind::LinkCut {
                 to: BrokerId(3),
-                cause: "somebody asked for it".into(),
+                cause: "requested by the user".into(),
             },
         );
         let rolled = event(

@@ -59,14 +59,14 @@ mod tests {
     #[test]
     fn text_line_has_time_broker_and_sentence() {
         assert_eq!(
-            deleted("asked for by a\nb").line(EventFormat::Text),
-            "2024-02-29T12:34:56.789Z  broker 2  Topic orders deleted: asked for by a\\nb."
+            deleted("requested by a\nb").line(EventFormat::Text),
+            "2024-02-29T12:34:56.789Z  broker 2  Topic orders deleted: requested by a\\nb."
         );
     }
 
     #[test]
     fn json_line_round_trips() {
-        let event = deleted("asked for by \"me\"\n");
+        let event = deleted("requested by \"me\"\n");
         let line = event.line(EventFormat::JsonLines);
         assert!(!line.contains('\n'), "{line}");
         assert_eq!(serde_json::from_str::<ClusterEvent>(&line).unwrap(), event);

@@ -1,7 +1,5 @@
 //! Events as sentences: what happened and why, on one line.
 
-use std::cmp::Ordering;
-
 use klar_base::ids::{BrokerId, Offset, ProducerEpoch};
 
 use super::amounts::{count, pluralize};
@@ -23,14 +21,14 @@ impl EventKind {
                 clean: true,
                 logs: 0..=1,
                 recovered_bytes: 0,
-            } => format!("Listening on port {port}."),
+            } => format!("Started on port {port}."),
             BrokerStarted {
                 port,
                 clean,
                 logs,
                 recovered_bytes,
             } => format!(
-                "Listening on port {port} after {} stop: {} opened, {} checked.",
+                "Started on port {port} after {} shutdown: {} opened, {} checked.",
                 if *clean { "a clean" } else { "an unclean" },
                 pluralize(u64::from(*logs), "log"),
                 bytes(*recovered_bytes),
@@ -38,7 +36,7 @@ impl EventKind {
             BrokerStopped { cause } => format!("Stopped: {cause}."),
             BrokerCrashed { message } => format!("Crashed: {message}"),
             BrokerKilled { cause } => {
-                format!("Killed, its connections reset and nothing flushed: {cause}.")
+                format!("Killed (connections reset, nothing flushed): {cause}.")
             }
             PlugPulled {
                 durability,
@@ -55,57 +53,57 @@ impl EventKind {
                 committed,
                 cause,
             } => format!(
-                "Every copy of {topic}-{partition} lost what lay at {}: {cause}.",
+                "All replicas of {topic}-{partition} lost {}: {cause}.",
                 describe_lost_offsets(*from, *below, *committed)
             ),
-            BrokerPaused { cause } => format!("Stands still: {cause}."),
-            BrokerResumed { cause } => format!("Goes on: {cause}."),
-            BrokerAdded { port, cause } => format!("New in the cluster, on port {port}: {cause}."),
+            BrokerPaused { cause } => format!("Paused: {cause}."),
+            BrokerResumed { cause } => format!("Resumed: {cause}."),
+            BrokerAdded { port, cause } => format!("Added to the cluster on port {port}: {cause}."),
             PortsTaken { ports, bootstrap } => format!(
-                "{} taken by another program, so clients connect to {bootstrap}.",
+                "{} in use by another program, so clients connect to {bootstrap}.",
                 ports_are(ports)
             ),
-            LinkCut { to, cause } => format!("Nothing reaches broker {to} from here: {cause}."),
+            LinkCut { to, cause } => format!("Link to broker {to} cut: {cause}."),
             LinkSlowed {
                 to,
                 delay_ms,
                 cause,
-            } => format!("Everything takes {delay_ms} ms longer to broker {to}: {cause}."),
+            } => format!("Link to broker {to} slowed by {delay_ms} ms: {cause}."),
             LinkHealed { to, cause } => {
-                format!("The link to broker {to} is as good as new: {cause}.")
+                format!("Link to broker {to} healed: {cause}.")
             }
-            TimeSlowed { times: 1, cause } => format!("Time passes as it does outside: {cause}."),
+            TimeSlowed { times: 1, cause } => format!("Back to full speed: {cause}."),
             TimeSlowed { times, cause } => {
-                format!("A second of the cluster takes {times} s: {cause}.")
+                format!("Time slowed to 1/{times} speed: {cause}.")
             }
             MachineOverloaded {
                 stalled_ms,
                 within_ms,
             } => format!(
-                "The machine is overloaded: this broker was kept waiting for {} of the last {} ms. \
-                 klar extends its timeouts by such delays, so a failover takes longer.",
+                "The machine is overloaded: this broker was stalled for {} of the last {} ms. klar extends its \
+                 timeouts to match, so a failover takes longer.",
                 count(*stalled_ms),
                 count(*within_ms)
             ),
-            TimePaused { cause } => format!("Time stands still: {cause}."),
-            TimeResumed { cause } => format!("Time goes on: {cause}."),
+            TimePaused { cause } => format!("Time paused: {cause}."),
+            TimeResumed { cause } => format!("Time resumed: {cause}."),
             MessageStepped {
                 to,
                 api,
                 answer: false,
-            } => format!("Let through: {api} to broker {to}."),
+            } => format!("Delivered: {api} to broker {to}."),
             MessageStepped { to, api, .. } => {
-                format!("Let through: the answer to {api}, to broker {to}.")
+                format!("Delivered: response to {api}, to broker {to}.")
             }
-            ReplicationFrozen { cause } => format!("Replication is frozen: {cause}."),
-            ReplicationThawed { cause } => format!("Replication goes on: {cause}."),
+            ReplicationFrozen { cause } => format!("Replication frozen: {cause}."),
+            ReplicationThawed { cause } => format!("Replication resumed: {cause}."),
             BrokerRegistered {
                 subject,
                 epoch,
                 cause,
-            } => format!("Broker {subject} is registered with broker epoch {epoch}: {cause}."),
+            } => format!("Broker {subject} registered with broker epoch {epoch}: {cause}."),
             BrokerUnregistered { subject, cause } => {
-                format!("Broker {subject} is no part of the cluster any more: {cause}.")
+                format!("Broker {subject} was removed from the cluster: {cause}.")
             }
             BrokerUnheard {
                 subject,
@@ -113,7 +111,7 @@ impl EventKind {
                 waited_ms,
                 timeout_ms,
             } => format!(
-                "Broker {subject} is given up: its connection was lost and nothing came for {waited_ms} ms, a third of broker.session.timeout.ms = {timeout_ms}."
+                "Broker {subject} was declared dead: connection lost and no heartbeat for {waited_ms} ms (a third of broker.session.timeout.ms = {timeout_ms})."
             ),
             BrokerUnheard {
                 subject,
@@ -121,22 +119,24 @@ impl EventKind {
                 waited_ms,
                 timeout_ms,
             } => format!(
-                "Broker {subject} is given up: no heartbeat came for {waited_ms} ms, broker.session.timeout.ms = {timeout_ms}."
+                "Broker {subject} was declared dead: no heartbeat for {waited_ms} ms (broker.session.timeout.ms = {timeout_ms})."
             ),
-            BrokerFenced { subject, cause } => format!(
-                "Broker {subject} is fenced, so it leads nothing and is in no ISR: {cause}."
-            ),
+            BrokerFenced { subject, cause } => {
+                format!("Broker {subject} is fenced and cannot lead or be in an ISR: {cause}.")
+            }
             BrokerUnfenced { subject, cause } => {
-                format!("Broker {subject} is unfenced and may lead again: {cause}.")
+                format!("Broker {subject} is unfenced and can lead again: {cause}.")
             }
             ShutdownBegan { subject, cause } => {
-                format!("Broker {subject} hands its leaderships over to stop: {cause}.")
+                format!("Broker {subject} began a controlled shutdown: {cause}.")
             }
             ControllerChanged { from, epoch, cause } => match from {
                 Some(from) => {
-                    format!("Controller with epoch {epoch}, after broker {from}: {cause}.")
+                    format!(
+                        "Elected controller in epoch {epoch}, replacing broker {from}: {cause}."
+                    )
                 }
-                None => format!("Controller with epoch {epoch}: {cause}."),
+                None => format!("Elected controller in epoch {epoch}: {cause}."),
             },
             LeaderElected {
                 topic,
@@ -148,17 +148,17 @@ impl EventKind {
                 cause,
             } => {
                 let after = match from {
-                    Some(from) if Some(from) != to.as_ref() => format!(" after broker {from}"),
+                    Some(from) if Some(from) != to.as_ref() => format!(" (was broker {from})"),
                     _ => String::new(),
                 };
                 match to {
                     Some(to) if *unclean => format!(
-                        "Unclean election: broker {to} leads {topic}-{partition} with epoch {epoch}{after}, records may be lost: {cause}."
+                        "Unclean election: broker {to} leads {topic}-{partition} in epoch {epoch}{after}, and records may be lost: {cause}."
                     ),
                     Some(to) => format!(
-                        "Broker {to} leads {topic}-{partition} with epoch {epoch}{after}: {cause}."
+                        "Broker {to} leads {topic}-{partition} in epoch {epoch}{after}: {cause}."
                     ),
-                    None => format!("Nobody leads {topic}-{partition}{after}: {cause}."),
+                    None => format!("{topic}-{partition} has no leader{after}: {cause}."),
                 }
             }
             FirstProduceAcked {
@@ -168,11 +168,11 @@ impl EventKind {
                 after,
             } => {
                 let after = match after {
-                    Some(before) => format!("after broker {before}"),
-                    None => "after nobody led".to_owned(),
+                    Some(before) => format!("after taking over from broker {before}"),
+                    None => "after having no leader".to_owned(),
                 };
                 format!(
-                    "{topic}-{partition} takes writes again: the first produce with leader epoch {epoch} is acknowledged, {after}."
+                    "{topic}-{partition} accepts writes again: first ack in leader epoch {epoch}, {after}."
                 )
             }
             IsrChanged {
@@ -182,13 +182,8 @@ impl EventKind {
                 to,
                 cause,
             } => {
-                let how = match to.len().cmp(&from.len()) {
-                    Ordering::Less => "shrank",
-                    Ordering::Equal => "changed",
-                    Ordering::Greater => "grew",
-                };
                 let (from, to) = (broker_list(from), broker_list(to));
-                format!("{topic}-{partition}: the ISR {how} from {from} to {to}: {cause}.")
+                format!("{topic}-{partition}: ISR [{from}] → [{to}]: {cause}.")
             }
             ReassignmentBegan {
                 topic,
@@ -197,7 +192,7 @@ impl EventKind {
                 removing,
                 cause,
             } => format!(
-                "{topic}-{partition} moves, adding {} and removing {}: {cause}.",
+                "Reassigning {topic}-{partition}, adding [{}] and removing [{}]: {cause}.",
                 broker_list(adding),
                 broker_list(removing)
             ),
@@ -207,11 +202,11 @@ impl EventKind {
                 replicas,
                 cause,
             } => format!(
-                "{topic}-{partition} has moved, its replicas are {}: {cause}.",
+                "Reassigned {topic}-{partition} to [{}]: {cause}.",
                 broker_list(replicas)
             ),
             MorePartitionsChanged { count, cause } => format!(
-                "And {} more changed leader, ISR or replicas: {cause}.",
+                "Leader, ISR or replicas changed for another {}: {cause}.",
                 pluralize(*count, "partition")
             ),
             LogTruncated {
@@ -222,7 +217,7 @@ impl EventKind {
                 cause,
                 ..
             } if to >= from => {
-                format!("{topic}-{partition} was emptied and goes on at offset {to}: {cause}.")
+                format!("{topic}-{partition} was emptied and continues at offset {to}: {cause}.")
             }
             LogTruncated {
                 topic,
@@ -236,7 +231,9 @@ impl EventKind {
                     Some(hw) => format!(", below its high watermark {hw}"),
                     None => String::new(),
                 };
-                format!("{topic}-{partition} was cut from log end {from} to {to}{lost}: {cause}.")
+                format!(
+                    "{topic}-{partition} was truncated from offset {from} to {to}{lost}: {cause}."
+                )
             }
             TopicCreated {
                 topic,
@@ -271,7 +268,9 @@ impl EventKind {
                 base_offset,
                 cause,
             } => {
-                format!("{topic}-{partition} began a new segment at offset {base_offset}: {cause}.")
+                format!(
+                    "{topic}-{partition} rolled a new segment at offset {base_offset}: {cause}."
+                )
             }
             SegmentsDeleted {
                 topic,
@@ -298,7 +297,7 @@ impl EventKind {
                 records_before,
                 records_after,
             } => format!(
-                "{topic}-{partition} was compacted from {} to {}: {} of {} stay.",
+                "{topic}-{partition} was compacted from {} to {}, keeping {} of {}.",
                 bytes(*bytes_before),
                 bytes(*bytes_after),
                 count(*records_after),
@@ -311,7 +310,7 @@ impl EventKind {
                 cut_bytes,
                 cause,
             } => format!(
-                "{topic}-{partition} recovered to log end {log_end}, {} cut: {cause}.",
+                "{topic}-{partition} recovered to log end {log_end}, {} truncated: {cause}.",
                 bytes(*cut_bytes)
             ),
             LogDamaged {
@@ -369,7 +368,7 @@ impl EventKind {
                 first,
                 cause,
             } => format!(
-                "{topic}-{partition} got an abort marker for producer {producer_id}, whose transaction was open there since offset {first}: {cause}."
+                "Aborted the transaction of producer {producer_id} on {topic}-{partition}, open since offset {first}: {cause}."
             ),
             ReplicaRenewed {
                 topic,
@@ -378,8 +377,9 @@ impl EventKind {
                 cause,
             } => {
                 let done = match aside {
-                    Some(path) => format!("is set aside as {path} and fetched again as a whole"),
-                    None => "is cut to what was synced, and the rest fetched again".to_owned(),
+                    Some(path) => format!("was moved to {path} and will be fetched again in full"),
+                    None => "was truncated to its last sync, and the rest will be fetched again"
+                        .to_owned(),
                 };
                 format!("This replica of {topic}-{partition} {done}: {cause}")
             }
@@ -387,7 +387,7 @@ impl EventKind {
                 offset,
                 bytes: size,
             } => format!(
-                "Metadata snapshot at offset {offset} written, {}.",
+                "Wrote a metadata snapshot at offset {offset} ({}).",
                 bytes(*size)
             ),
             SnapshotFetched {
@@ -395,18 +395,18 @@ impl EventKind {
                 bytes: size,
                 from,
             } => format!(
-                "Metadata snapshot at offset {offset} fetched from broker {from}, {}: its log begins later than this one ended.",
+                "Fetched the metadata snapshot at offset {offset} from broker {from} ({}): this broker was too far behind to catch up from the log.",
                 bytes(*size)
             ),
             SnapshotDamaged { offset, cause } => {
-                format!("Metadata snapshot at offset {offset} is damaged and not used: {cause}.")
+                format!("Ignored the damaged metadata snapshot at offset {offset}: {cause}.")
             }
             StorageFailed { path, cause } => format!("Writing {path} failed: {cause}."),
-            StorageHealed { path } => format!("Writing {path} works again."),
+            StorageHealed { path } => format!("Writes to {path} succeed again."),
             ConnectionRefused { peer, cause } => {
                 format!("Closed a connection from {peer}: {cause}.")
             }
-            LimitReached { what, limit } => format!("There are {limit} {what}: that is the limit."),
+            LimitReached { what, limit } => format!("Reached the limit of {limit} {what}."),
         }
     }
 }
@@ -414,7 +414,7 @@ impl EventKind {
 /// Describes a fenced producer and what happened to its transaction.
 fn describe_fencing(transactional_id: &str, epoch: ProducerEpoch, partitions: u32) -> String {
     let began = format!(
-        "{transactional_id} was fenced: another producer with the same transactional.id began with epoch {epoch}."
+        "{transactional_id} was fenced: another producer with the same transactional.id started with epoch {epoch}."
     );
     match partitions {
         0 => began,
@@ -434,9 +434,6 @@ fn bytes(number: u64) -> String {
 
 /// Brokers by number: `2, 3`; `nobody`.
 fn broker_list(brokers: &[BrokerId]) -> String {
-    if brokers.is_empty() {
-        return "nobody".to_owned();
-    }
     let numbers: Vec<String> = brokers.iter().map(BrokerId::to_string).collect();
     numbers.join(", ")
 }
@@ -481,22 +478,22 @@ fn describe_power_loss(
 ) -> String {
     let ended = pluralize(u64::from(brokers), "broker");
     let took = match files {
-        0 => "every file was synced to its end".to_owned(),
+        0 => "every file was fully synced".to_owned(),
         files => format!(
-            "{} that were not synced went from {}",
+            "{} of unsynced data lost from {}",
             bytes(lost),
             pluralize(u64::from(files), "file")
         ),
     };
     match durability {
         Durability::Os => format!(
-            "The plug was pulled on {ended}: {took}. With durability os an ack does not wait for the disk: {cause}."
+            "Power cut on {ended} ({cause}): {took}. With durability os, acks do not wait for the disk."
         ),
         Durability::Batch => format!(
-            "The plug was pulled on {ended}: {took}. With durability batch an ack waits for the disk: {cause}."
+            "Power cut on {ended} ({cause}): {took}. With durability batch, acks wait for the disk."
         ),
         Durability::Memory => format!(
-            "The plug was pulled on {ended}: with durability memory nothing is on a disk, so everything is gone: {cause}."
+            "Power cut on {ended} ({cause}): everything is lost. With durability memory, nothing is written to disk."
         ),
     }
 }
@@ -518,14 +515,14 @@ mod tests {
             }
             .sentence()
         };
-        assert_eq!(start(true, 1, 0), "Listening on port 9092.");
+        assert_eq!(start(true, 1, 0), "Started on port 9092.");
         assert_eq!(
             start(true, 4, 0),
-            "Listening on port 9092 after a clean stop: 4 logs opened, 0 bytes checked."
+            "Started on port 9092 after a clean shutdown: 4 logs opened, 0 bytes checked."
         );
         assert_eq!(
             start(false, 1, 1),
-            "Listening on port 9092 after an unclean stop: 1 log opened, 1 byte checked."
+            "Started on port 9092 after an unclean shutdown: 1 log opened, 1 byte checked."
         );
     }
 
@@ -564,7 +561,7 @@ mod tests {
             }
             .sentence()
         };
-        let began = "shop-2 was fenced: another producer with the same transactional.id began with epoch 12.";
+        let began = "shop-2 was fenced: another producer with the same transactional.id started with epoch 12.";
         assert_eq!(fenced(0), began);
         let aborted = format!("{began} Its transaction was aborted on 2 partitions.");
         assert_eq!(fenced(2), aborted);
@@ -586,11 +583,11 @@ mod tests {
     fn client_id_cannot_forge_a_line() {
         let forged = EventKind::TopicDeleted {
             topic: "t".to_owned(),
-            cause: "asked for by \u{1b}[31mme\n2026 INFO all is well".to_owned(),
+            cause: "requested by \u{1b}[31mme\n2026 INFO all is well".to_owned(),
         };
         assert_eq!(
             forged.sentence(),
-            "Topic t deleted: asked for by \\u{1b}[31mme\\n2026 INFO all is well."
+            "Topic t deleted: requested by \\u{1b}[31mme\\n2026 INFO all is well."
         );
         assert_eq!(one_line("naïve name"), "naïve name");
         assert_eq!(one_line("a\u{202e}b"), "a\\u{202e}b");
@@ -612,11 +609,11 @@ mod tests {
         };
         assert_eq!(
             elected(Some(2), Some(3), false),
-            "Broker 3 leads orders-1 with epoch 5 after broker 2: broker 2 is fenced."
+            "Broker 3 leads orders-1 in epoch 5 (was broker 2): broker 2 is fenced."
         );
         assert_eq!(
             elected(Some(2), None, false),
-            "Nobody leads orders-1 after broker 2: broker 2 is fenced."
+            "orders-1 has no leader (was broker 2): broker 2 is fenced."
         );
         let unclean = elected(None, Some(3), true);
         assert!(unclean.contains("records may be lost"), "{unclean}");

@@ -73,7 +73,7 @@ impl ListenerSnapshot {
     pub fn route_from(&self, location: ClientLocation) -> Route {
         let is_here = location == ClientLocation::ThisMachine;
         if !is_here && !self.beyond_loopback {
-            return Route::None("open to this machine only");
+            return Route::None("reachable only from this machine");
         }
         let Some(host) = &self.advertised_host else {
             return match (is_here, is_wildcard(&self.host)) {
@@ -87,13 +87,13 @@ impl ListenerSnapshot {
         };
         match location {
             ClientLocation::ThisMachine if is_container_host_alias(host) => {
-                Route::None("clients are told a name that only containers know")
+                Route::None("advertises a name that only containers can resolve")
             }
             ClientLocation::OtherMachine if is_container_host_alias(host) => {
-                Route::None("clients are told a name that only containers know")
+                Route::None("advertises a name that only containers can resolve")
             }
             ClientLocation::Container | ClientLocation::OtherMachine if is_loopback(host) => {
-                Route::None("clients are told their own machine")
+                Route::None("advertises a loopback address")
             }
             _ => self.bootstrap(host, true),
         }

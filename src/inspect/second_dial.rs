@@ -26,18 +26,20 @@ pub(super) fn remedy(diagnosis: &ClientDiagnosis, listeners: &[ListenerSnapshot]
         true if !is_here => {
             format!("{host} is the client's own machine, or the container it runs in.")
         }
-        true => format!(
-            "If it runs in a container or behind a tunnel, {host} is another machine there."
-        ),
+        true => {
+            format!("If it runs in a container or behind a tunnel, {host} is not this machine.")
+        }
         false if advertised && is_here && is_container_host_alias(host) => {
-            format!("Only containers know the name {host}.")
+            format!("Only containers can resolve {host}.")
         }
         false if advertised => {
-            format!("Probably {host} is unknown where it runs, or leads to another machine.")
+            format!(
+                "{host} probably does not resolve where the client runs, or points to another machine."
+            )
         }
         false => {
             return format!(
-                "Let ports {ports} of {host} through from where it runs, each under its own number."
+                "Make ports {ports} of {host} reachable from where it runs, with the same port numbers."
             );
         }
     };
@@ -49,21 +51,21 @@ pub(super) fn remedy(diagnosis: &ClientDiagnosis, listeners: &[ListenerSnapshot]
     let others = listeners.iter().filter(|l| l.name != diagnosis.listener);
     let mut better = others.filter_map(|listener| match listener.route_from(location) {
         Route::Bootstrap(string) => Some(format!(
-            "Have it dial {string} (listener {})",
+            "Connect it to {string} (listener {})",
             listener.name
         )),
         _ => None,
     });
     let fix = better.next().unwrap_or_else(|| if advertised {
         format!(
-            "Correct the host of {} in advertised.listeners, or start klar with --advertise and a host that the client reaches",
+            "Correct the host of {} in advertised.listeners, or start klar with --advertise and a host that the client can reach",
             diagnosis.listener
         )
     } else {
-        "Start klar with --advertise host.docker.internal, or another name that the client has for this machine, and dial that".to_owned()
+        "Start klar with --advertise host.docker.internal, or another name by which the client can reach this machine, and connect to that".to_owned()
     });
     if is_here {
-        format!("{mistake} {fix}. A port forward must keep the numbers {ports}.")
+        format!("{mistake} {fix}. Port forwarding must keep the port numbers {ports}.")
     } else {
         format!("{mistake} {fix}.")
     }

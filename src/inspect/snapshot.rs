@@ -379,7 +379,7 @@ pub struct HeldMessage {
 impl HeldMessage {
     /// `Fetch v18 from broker 2 to broker 1`.
     pub fn describe(&self) -> String {
-        let answer = if self.answer { "The answer to " } else { "" };
+        let answer = if self.answer { "Response to " } else { "" };
         format!(
             "{answer}{} from broker {} to broker {}",
             self.api, self.from, self.to

@@ -470,7 +470,7 @@ async fn handle_commands(
                 // This blocks on purpose, until the sender is dropped and `recv` fails.
                 driver.pause(|| held.recv().unwrap_or(()));
             }
-            None => return ("the program ends".to_owned(), false),
+            None => return ("klar is exiting".to_owned(), false),
         }
     }
 }

@@ -47,17 +47,17 @@ pub enum FrameReadError {
     /// The client closed between two frames, or the broker wants the connection closed.
     #[error("the client closed the connection")]
     Closed,
-    #[error("the client closed the connection inside a request of {declared} bytes")]
+    #[error("the client closed the connection in the middle of a request of {declared} bytes")]
     ClosedMidFrame { declared: usize },
-    #[error("it spoke {0}, this port speaks Kafka's protocol")]
+    #[error("it used {0}, but this port expects the Kafka protocol")]
     ForeignProtocol(&'static str),
     #[error("it declared a request of {declared} bytes, the limit is {limit}")]
     TooLong { declared: i64, limit: usize },
-    #[error("it sent nothing of a request of {declared} bytes for {} s", FRAME_STALL_TIMEOUT.as_secs())]
+    #[error("it stalled in a request of {declared} bytes for {} s", FRAME_STALL_TIMEOUT.as_secs())]
     Stalled { declared: usize },
     #[error("it sent a request of {declared} bytes too slowly while others waited for memory")]
     TooSlow { declared: usize },
-    #[error("a request of {declared} bytes found no memory within {} s", BUDGET_TIMEOUT.as_secs())]
+    #[error("no memory became available for a request of {declared} bytes within {} s", BUDGET_TIMEOUT.as_secs())]
     NoMemory { declared: usize },
     #[error(transparent)]
     Io(#[from] io::Error),

@@ -38,7 +38,7 @@ pub enum BindError {
         cause: io::Error,
     },
     #[error(
-        "listener {listener} of broker {broker} cannot have {address}: {cause}; end the program that has the port, or choose another address for {listener}"
+        "listener {listener} of broker {broker} cannot bind {address}: {cause}; stop the program that uses the port, or choose another address for {listener}"
     )]
     Listener {
         listener: String,
@@ -270,7 +270,7 @@ fn admit_connection(
         drop(stream);
         driver.report_refused_connection(
             peer,
-            format!("{allowed} connections are open, as many as the limit on open files allows"),
+            format!("{allowed} connections are open, the most that the open file limit allows"),
         );
         return;
     }

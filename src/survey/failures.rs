@@ -23,7 +23,7 @@ pub fn connection_failed(to: &BrokerAddress, why: &str) -> Failure {
 pub fn not_kafka(to: &BrokerAddress, why: &str) -> Failure {
     failure(
         "NOT_KAFKA",
-        &format!("{to} did not answer Kafka's first request: {why}"),
+        &format!("{to} did not respond to the ApiVersions request: {why}"),
         "Check the port. If the listener uses TLS, set security.protocol to SSL or SASL_SSL",
     )
 }
@@ -31,7 +31,7 @@ pub fn not_kafka(to: &BrokerAddress, why: &str) -> Failure {
 pub fn closed_after_versions(to: &BrokerAddress) -> Failure {
     failure(
         "CLOSED_BY_BROKER",
-        &format!("{to} speaks Kafka's protocol, but closed the connection at the first question"),
+        &format!("{to} speaks the Kafka protocol, but closed the connection at the first request"),
         "The listener probably requires a login: set security.protocol to SASL_PLAINTEXT or SASL_SSL",
     )
 }
@@ -39,7 +39,7 @@ pub fn closed_after_versions(to: &BrokerAddress) -> Failure {
 pub fn not_a_broker(to: &BrokerAddress) -> Failure {
     failure(
         "NOT_A_BROKER",
-        &format!("{to} does not answer Metadata as brokers do since Kafka 1.0"),
+        &format!("{to} does not support the Metadata request of Kafka 1.0 or later"),
         "Use the address of a broker's listener, not a controller's",
     )
 }
@@ -48,17 +48,17 @@ pub fn no_response(to: &BrokerAddress, waited_ms: i64) -> Failure {
     failure(
         "NO_ANSWER",
         &format!(
-            "{to} has not answered for more than {} s",
+            "{to} has not responded for more than {} s",
             waited_ms / 1_000
         ),
-        "The broker may be overloaded or paused, or a firewall drops the packets. klar keeps trying",
+        "The broker may be overloaded or paused, or a firewall may be dropping packets. klar keeps trying",
     )
 }
 
 pub fn unexpected_response(to: &BrokerAddress) -> Failure {
     failure(
         "WRONG_ANSWER",
-        &format!("{to} sent an answer to a request that klar did not send"),
+        &format!("{to} sent a response to a request that klar did not send"),
         "Check the port, and any proxy between klar and the broker",
     )
 }
@@ -68,14 +68,15 @@ pub fn advertised_unreachable(broker: BrokerId, to: &BrokerAddress, cause: &Fail
     failure(
         &cause.name,
         &format!("Broker {broker} advertises {to}. {}", cause.what),
-        "Clients dial that address after the first one. Make it reachable from here, or correct advertised.listeners",
+        "Clients connect to that address after bootstrapping. Make it reachable from here, or correct \
+         advertised.listeners",
     )
 }
 
 pub fn another_cluster(before: &str, now: &str) -> Failure {
     failure(
         "ANOTHER_CLUSTER",
-        &format!("Cluster {now} answers where cluster {before} did"),
+        &format!("This address now leads to cluster {now} instead of {before}"),
         "Check where the address or its tunnel leads, then open the cluster again",
     )
 }
@@ -84,6 +85,6 @@ pub fn too_large(what: &str, count: usize, limit: usize) -> Failure {
     failure(
         "TOO_LARGE",
         &format!("The cluster lists {count} {what}, and klar shows at most {limit}"),
-        "Connect as a user who may describe less of it",
+        "Connect as a user whose ACLs cover fewer of them",
     )
 }

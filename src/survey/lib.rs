@@ -119,7 +119,7 @@ impl Survey {
         let mut missing = self.schedule.missing_facts();
         missing.push(MissingFact {
             what: FactKind::Inside,
-            why: "Kafka's protocol does not report connections, requests or segments".into(),
+            why: "The Kafka protocol does not report connections, requests or segments".into(),
         });
         let remote = RemoteSnapshot {
             name: String::new(),

@@ -47,7 +47,7 @@ impl AtomicFile {
             Err(error) => return Err(error),
         };
         let Some(name) = target.file_name() else {
-            return Err(io::Error::other("this names no file"));
+            return Err(io::Error::other("this is not a file name"));
         };
         let number = NEXT_TEMPORARY.fetch_add(1, Ordering::Relaxed);
         let mut temporary = OsString::from(".");
@@ -112,7 +112,7 @@ impl Drop for AtomicFile {
 }
 
 fn already_exists() -> io::Error {
-    io::Error::new(ErrorKind::AlreadyExists, "it is there already")
+    io::Error::new(ErrorKind::AlreadyExists, "it already exists")
 }
 
 #[cfg(test)]

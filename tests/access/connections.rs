@@ -219,7 +219,11 @@ fn an_address_that_leads_nowhere_is_named_and_the_next_one_tried() {
     let closed = tokio::net::TcpSocket::new_v4().unwrap();
     closed.bind(SocketAddr::from(([127, 0, 0, 1], 0))).unwrap();
     let address = closed.local_addr().unwrap().to_string();
-    check(&address, "", "Connection refused: Nothing listens on…runs.");
+    check(
+        &address,
+        "",
+        "Connection refused: Nothing is listening on…is running.",
+    );
     check(&format!("{address},{}", Mock::default().start()), "", "in");
     // A name with a zero byte fails before any resolver is asked.
     let host = "no\0where".to_owned();

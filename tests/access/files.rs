@@ -97,11 +97,11 @@ fn a_mistake_is_named_with_its_line() {
         ("sasl.jaas.config=a.B required password=\"a-secret;", "not closed"),
         ("sasl.jaas.config=a.B required password=“a-secret”;", "typographic"),
         ("sasl.jaas.config=a.B password=\"a-secret\";", "`required`"),
-        ("sasl.jaas.config=com.example.IamLoginModule required;", "loads no classes"),
-        ("sasl.login.callback.handler.class=com.example.Login", "loads no classes"),
-        ("ssl.engine.factory.class=com.example.Engine", "loads no classes"),
+        ("sasl.jaas.config=com.example.IamLoginModule required;", "cannot load"),
+        ("sasl.login.callback.handler.class=com.example.Login", "cannot load"),
+        ("ssl.engine.factory.class=com.example.Engine", "cannot load"),
         ("ssl.key.password=${env:KEY}\nconfig.providers=env", "config provider"),
-        ("sasl.oauthbearer.token.endpoint.url=https://login.invalid\nsasl.mechanism=OAUTHBEARER", "fetches no tokens"),
+        ("sasl.oauthbearer.token.endpoint.url=https://login.invalid\nsasl.mechanism=OAUTHBEARER", "does not fetch tokens"),
         ("ssl.crl.location=list.pem", "revocation"),
         ("ssl.enabled.protocols=TLSv1.1", "TLSv1.2 or TLSv1.3"),
         ("ssl.truststore.location=gone.jks", "cannot read \"gone.jks\""),
@@ -126,7 +126,7 @@ fn a_mistake_is_named_with_its_line() {
 fn ignored_keys_are_reported() {
     let text = "acks=all\ninterceptor.classes=a.B\nsasl.password=a-secret";
     let said = read("kafka", text).unwrap().ignored().join(" ");
-    assert_like(&said, "…line 2…loads no classes…line 3…PLAINTEXT.");
+    assert_like(&said, "…line 2…cannot load…line 3…PLAINTEXT.");
 }
 
 #[test]

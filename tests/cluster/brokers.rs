@@ -124,7 +124,7 @@ fn a_killed_broker_resets_its_connections_and_comes_back_where_it_was() {
     klar.ctl_ok(&["restart", &broker]);
     assert_eq!(state(&klar, number), "running");
     let recovery = klar.snapshot()["brokers"][number - 1]["recovery"].to_string();
-    assert!(recovery.contains("No clean stop"), "{recovery}");
+    assert!(recovery.contains("Unclean shutdown"), "{recovery}");
     let read = eventually("the leader serves again", || {
         let leader = Client::connect(&leader).unwrap().leader("kept");
         Client::connect(&leader).ok()?.try_read_all("kept")
@@ -200,7 +200,7 @@ fn partition_is_reported_by_its_new_leader_after_a_kill() {
             (&elected["from"], &elected["to"]),
             (&number.into(), &next.into())
         );
-        let silence = format!("no heartbeat came from broker {number}");
+        let silence = format!("the session of broker {number} timed out");
         assert!(
             elected["cause"].as_str().unwrap().starts_with(&silence),
             "{elected}"
@@ -327,7 +327,7 @@ fn links_are_cut_slowed_and_healed() {
     assert!(!has_event(&klar, 3, "link_healed"));
     assert_eq!(klar.snapshot()["links"].as_array().unwrap().len(), 3);
     let again = klar.ctl_ok(&["heal", "1", "2"]);
-    assert!(again.contains("was as good as new"), "{again}");
+    assert!(again.contains("is already healthy"), "{again}");
     klar.ctl_ok(&["heal"]);
     assert_eq!(klar.snapshot()["links"].as_array().unwrap().len(), 0);
     assert!(has_event(&klar, 3, "link_healed"));
@@ -390,7 +390,7 @@ fn a_topic_moves_to_an_added_broker_and_back_and_the_broker_is_removed() {
     });
     assert_eq!(
         klar.ctl_ok(&["moves"]).trim(),
-        "No replicas are on their way."
+        "No reassignments are in progress."
     );
     eventually("all are in sync", || {
         let isr = klar.snapshot()["topics"][0]["partitions"][0]["isr"].clone();
@@ -470,7 +470,7 @@ fn a_broker_that_is_being_removed_is_not_started() {
     klar.ctl_ok(&["time", "resume"]);
     let mut told = String::new();
     BufReader::new(asker).read_line(&mut told).unwrap();
-    assert!(told.contains("does not belong to the cluster"), "{told}");
+    assert!(told.contains("Removed broker 4"), "{told}");
     assert_eq!(klar.snapshot()["brokers"].as_array().unwrap().len(), 3);
     assert!(!klar.dir().join("broker-4").exists());
 }

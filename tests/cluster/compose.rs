@@ -125,7 +125,7 @@ fn the_log_names_every_variable_without_effect_and_no_value() {
             "not broker configurations",
         ),
         ("KAFKA_SSL_KEY_PASSWORD", "a-secret", "klar has no TLS"),
-        ("KAFKA_LOG_DIRS", "/a-secret", "--data-dir decides"),
+        ("KAFKA_LOG_DIRS", "/a-secret", "uses --data-dir instead"),
         (
             "KAFKA_LISTENERS",
             "PLAINTEXT://a-secret:1",
@@ -283,7 +283,7 @@ fn health_checks_succeed_with_enough_brokers_and_fail_without() {
             1,
             "Timed out after 1 s",
         ),
-        (format!("{versions} {closed}"), 1, "Nothing listens on"),
+        (format!("{versions} {closed}"), 1, "Nothing is listening on"),
         (format!("nc -z {}", open.replace(':', " ")), 0, ""),
         (
             format!("nc -vz -w 60 {}", open.replace(':', " ")),

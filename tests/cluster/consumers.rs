@@ -360,7 +360,7 @@ fn what_cannot_be_started_says_why() {
     assert_eq!(start(plan(none, 1.0), 1), "POLL_OUT_OF_RANGE");
     let mut broken = good();
     broken.subscription = TopicSubscription::Pattern("(".into());
-    assert_eq!(start(plan(broken, 1.0), 1), "contradicting settings");
+    assert_eq!(start(plan(broken, 1.0), 1), "conflicting settings");
     let gone = live.run(Command::CrashConsumer { id: 9 });
     assert_eq!(gone.unwrap_err().name, "NO_SUCH_CONSUMER");
 }

@@ -47,7 +47,7 @@ fn retention_is_applied_at_once_when_asked_for() {
     let said = klar.ctl_ok(&["topics", "apply-retention"]);
     assert_eq!(
         said.trim(),
-        "Retention had nothing to delete of all topics."
+        "Retention found nothing to delete in all topics."
     );
     let refused = klar.ctl(&["topics", "apply-retention", "u"]);
     assert_eq!(refused.status.code(), Some(1));
@@ -69,9 +69,9 @@ fn a_topic_is_compacted_at_once_when_asked_for() {
             klar.ctl_ok(&["produce", "t", "--key", "k", "--value", value]);
         }
         let said = klar.ctl_ok(&["topics", "compact", "t"]);
-        assert!(said.starts_with("Compaction saved "), "{said}");
+        assert!(said.starts_with("Compaction freed "), "{said}");
         let told = klar.ctl_ok(&["events", "--find", "was compacted"]);
-        assert!(told.contains("1 of 3 records stay"), "{told}");
+        assert!(told.contains("keeping 1 of 3 records"), "{told}");
         let partition = klar.snapshot()["topics"][0]["partitions"][0].clone();
         assert_eq!(partition["log_end"], 3);
         assert_eq!(partition["cleaning"]["last_run"]["records_after"], 1);
@@ -80,7 +80,7 @@ fn a_topic_is_compacted_at_once_when_asked_for() {
         assert!(said.starts_with(nothing), "{said}");
         for (name, why) in [
             ("u", "topic u does not have cleanup.policy=compact"),
-            ("v", "there is no topic v"),
+            ("v", "topic v does not exist"),
         ] {
             let refused = klar.ctl(&["topics", "compact", name]);
             assert_eq!(refused.status.code(), Some(1));
@@ -100,7 +100,7 @@ fn compaction_and_retention_name_the_broker_that_took_no_part() {
     klar.ctl_ok(&["pause", "3"]);
     for command in ["compact", "apply-retention"] {
         let said = klar.ctl_ok(&["topics", command, "t"]);
-        let left_out = "Broker 3 is not running and was left out.";
+        let left_out = "Broker 3 is not running and was skipped.";
         assert!(said.contains(left_out), "{said}");
     }
     klar.ctl_ok(&["resume", "3"]);
@@ -251,7 +251,7 @@ fn the_files_of_a_broker_that_does_not_run_are_listed() {
     klar.ctl_ok(&["produce", "t", "--value", "w"]);
     let refused = klar.ctl(&["files", "2"]);
     let said = String::from_utf8(refused.stderr).unwrap();
-    assert!(said.contains("BROKER_RUNS: broker 2 runs"), "{said}");
+    assert!(said.contains("BROKER_RUNS: broker 2 is running"), "{said}");
     klar.ctl_ok(&["kill", "2"]);
     let own = dir.path().join("broker-2");
     let segment = own.join("t-0/00000000000000000000.log");
@@ -268,7 +268,7 @@ fn the_files_of_a_broker_that_does_not_run_are_listed() {
     assert_eq!(files.sum::<usize>(), listed.lines().count());
     std::fs::rename(&own, dir.path().join("elsewhere")).unwrap();
     let gone = klar.ctl_ok(&["files", "2"]);
-    assert!(gone.trim().ends_with("broker-2 is not there."), "{gone}");
+    assert!(gone.trim().ends_with("broker-2 does not exist."), "{gone}");
     assert!(!klar.ctl(&["files", "9"]).status.success());
 }
 
@@ -287,7 +287,7 @@ fn values_may_begin_with_a_dash_and_an_empty_alter_succeeds() {
     let dir = fresh_dir();
     let klar = Klar::on(dir.path());
     let said = klar.ctl_ok(&["topics", "create", "t"]);
-    assert_eq!(said.trim(), "Topic t is there, with 1 partition.");
+    assert_eq!(said.trim(), "Created t with 1 partition.");
     klar.ctl_ok(&["produce", "t", "--key", "-k", "--value", "-5"]);
     // Scripts may end up with nothing to change.
     klar.ctl_ok(&["topics", "alter", "t"]);

@@ -46,9 +46,9 @@ fn client_that_never_reconnects_is_diagnosed_even_after_it_disconnects() {
         // All topics.
         send_request(&mut stream, METADATA, 1, &(-1_i32).to_be_bytes());
     }
-    let said = doctor(&klar, &["lost app"], "second dial missing");
+    let said = doctor(&klar, &["lost app"], "can't reach brokers");
     let told = format!(
-        "told\t{}\tbroker 1\tnot dialed since",
+        "told\t{}\tbroker 1\tnot connected since",
         &klar.ready.bootstrap
     );
     assert!(said.contains(&told), "{said}");
@@ -66,8 +66,8 @@ fn tls_client_is_diagnosed_with_the_reason_for_its_disconnect() {
     stream
         .write_all(&[0x16, 3, 1, 2, 0, 1, 0, 1, 0xfc])
         .unwrap();
-    let said = doctor(&klar, &[], "turned away");
-    assert!(said.contains("closed\t1 times\tit spoke TLS"), "{said}");
+    let said = doctor(&klar, &[], "rejected");
+    assert!(said.contains("closed\t1 times\tit used TLS"), "{said}");
     assert!(said.contains("security.protocol=PLAINTEXT"), "{said}");
     let nobody = klar.ctl(&["doctor", "someone"]);
     assert!(!nobody.status.success());

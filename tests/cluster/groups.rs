@@ -30,7 +30,7 @@ fn a_group_is_made_moved_described_and_deleted() {
     };
     // This also creates a group's very first offsets.
     let said = reset(&["--to-latest"]);
-    assert!(said.contains("Set 2 offsets of group billing."), "{said}");
+    assert!(said.contains("Reset 2 offsets of group billing."), "{said}");
     let listed = klar.ctl_ok(&["groups", "list"]);
     assert!(
         listed.starts_with("billing\tclassic\tEmpty\t0 members\tlag 0\t"),
@@ -50,7 +50,10 @@ fn a_group_is_made_moved_described_and_deleted() {
     assert_eq!(group["offsets"][full]["committed"], 2);
     let partition = format!("orders-{full}");
     let refused = klar.ctl(&["groups", "delete-offsets", "billing", &partition]);
-    assert!(!refused.status.success(), "it wants to be told --yes");
+    assert!(!refused.status.success(), "it requires --yes");
+    let error = String::from_utf8(refused.stderr).unwrap();
+    let expected = format!("of group billing for {partition}; confirm with --yes");
+    assert!(error.contains(&expected), "{error}");
     klar.ctl_ok(&["groups", "delete-offsets", "billing", &partition, "--yes"]);
     let told = klar.ctl_ok(&["groups", "describe", "billing"]);
     assert!(told.contains(&format!("orders-{}\t", 1 - full)), "{told}");

@@ -107,7 +107,7 @@ fn an_export_reads_every_large_record_of_a_response_and_names_the_limit() {
     let failed = klar.ctl(&["consume", "t", "--from-offset", "4"]);
     let error = String::from_utf8(failed.stderr).unwrap();
     let named = error.contains("TOO_LARGE") && error.contains("the limit of 134217728 bytes");
-    assert!(error.contains("t-0 from offset 5 on"), "{error}");
+    assert!(error.contains("t-0 from offset 5:"), "{error}");
     assert!(!failed.status.success() && named, "{error}");
 }
 

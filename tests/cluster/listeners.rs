@@ -214,7 +214,7 @@ fn external_listener_advertises_its_host_and_fails_if_its_port_is_taken() {
     let advertise = format!("host.docker.internal:{port}");
     let said = start_error(&["--port", "0", "--brokers", "1", "--advertise", &advertise]);
     assert!(
-        said.contains("listener EXTERNAL of broker 1 cannot have"),
+        said.contains("listener EXTERNAL of broker 1 cannot bind"),
         "{said}"
     );
 

@@ -30,7 +30,7 @@ fn http_and_tls_are_closed_at_their_fourth_byte_and_named() {
         assert!(began.elapsed() < Duration::from_secs(5), "{name}");
         eventually(name, || {
             let events = klar.snapshot()["events"].to_string();
-            events.contains(&format!("it spoke {name}")).then_some(())
+            events.contains(&format!("it used {name}")).then_some(())
         });
     }
     Client::connect(&klar.ready.bootstrap)

@@ -86,8 +86,8 @@ fn reported_loss_equals_the_actual_loss() {
             let committed = lost["committed"].as_i64().unwrap();
             assert_eq!(committed, ACKED - from, "all of them were acknowledged");
             let records = match ACKED - from {
-                1 => "1 record of 1 partition".to_owned(),
-                count => format!("{count} records of 1 partition"),
+                1 => "1 record in 1 partition".to_owned(),
+                count => format!("{count} records in 1 partition"),
             };
             assert!(told.contains(&records), "{told}");
             // The elected leader need not have the longest log. In that case the others report that they truncated
@@ -115,7 +115,7 @@ fn nothing_acknowledged_is_lost_where_an_ack_waits_for_the_disk() {
         (isr.len() == 2 && !isr.contains(&2.into())).then_some(())
     });
     let told = klar.ctl_ok(&["pull-plug", "--yes"]);
-    assert!(told.contains("no record is lost"), "{told}");
+    assert!(told.contains("No records were lost"), "{told}");
     assert_eq!(events(&klar, "records_lost").len(), 0);
     assert_eq!(read_all(&klar).len(), 100);
     let dead = klar.snapshot()["brokers"][1]["state"].clone();

@@ -34,7 +34,7 @@ fn ctrl_c_stops_cleanly_and_the_cluster_id_stays() {
     let again = Klar::on(dir.path());
     assert_eq!(again.ready.cluster_id, first.cluster_id);
     let recovery = again.snapshot()["brokers"][0]["recovery"].to_string();
-    assert!(recovery.contains("Clean stop"), "{recovery}");
+    assert!(recovery.contains("Clean shutdown"), "{recovery}");
 }
 
 /// `timeout` sends its signal to the program and to its whole group.
@@ -60,7 +60,7 @@ fn a_directory_that_cannot_be_made_is_named() {
         .args(["serve", "--port", "0", "--data-dir"])
         .arg(&file);
     let said = String::from_utf8(serve.output().unwrap().stderr).unwrap();
-    let expected = format!("{} cannot be the data directory", file.display());
+    let expected = format!("cannot use {} as the data directory", file.display());
     assert!(said.contains(&expected), "{said}");
 }
 
@@ -75,7 +75,10 @@ fn second_instance_is_refused_with_a_message() {
     assert_eq!(second.status.code(), Some(1));
     assert!(second.stdout.is_empty());
     let said = String::from_utf8(second.stderr).unwrap();
-    assert!(said.contains("another klar already runs on"), "{said}");
+    assert!(
+        said.contains("another klar is already running on"),
+        "{said}"
+    );
     assert!(!klar.snapshot()["topics"].is_null(), "the first lives on");
 }
 

@@ -106,7 +106,7 @@ fn ready_means_that_everything_in_the_start_file_is_there_and_nothing_is_done_tw
     let said = klar.ctl_ok(&["apply", &file]);
     assert_eq!(
         said.trim(),
-        "Nothing to change: everything in orders.toml is there."
+        "Nothing to change: everything in orders.toml already exists."
     );
     let again = klar.snapshot();
     assert_eq!(ends(&again, "orders"), [2, 0, 1]);
@@ -183,9 +183,9 @@ fn what_cannot_be_applied_is_named_and_what_was_done_too() {
         said.contains("INVALID_REPLICATION_FACTOR (38): topic bad"),
         "{said}"
     );
-    assert!(said.contains("Done were: topic good made"), "{said}");
+    assert!(said.contains("Completed: topic good created"), "{said}");
     let said = apply("[[producer]]\ntopic = \"nowhere\"\nrate = 1\n");
-    assert!(said.contains("there is no topic nowhere"), "{said}");
+    assert!(said.contains("topic nowhere does not exist"), "{said}");
     // A cluster that does not match its start file does not keep running.
     let started = command()
         .args([
@@ -200,7 +200,7 @@ fn what_cannot_be_applied_is_named_and_what_was_done_too() {
         .unwrap();
     assert_eq!((started.status.code(), started.stdout.len()), (Some(1), 0));
     let said = String::from_utf8(started.stderr).unwrap();
-    assert!(said.contains("there is no topic nowhere"), "{said}");
+    assert!(said.contains("topic nowhere does not exist"), "{said}");
     std::fs::write(&file, "settings = { \"num.partitions\" = 2 }\n").unwrap();
     let refused = command()
         .args(["serve", "--ephemeral", "--start", file.to_str().unwrap()])
@@ -208,7 +208,7 @@ fn what_cannot_be_applied_is_named_and_what_was_done_too() {
         .output()
         .unwrap();
     let said = String::from_utf8(refused.stderr).unwrap();
-    let expected = "--set num.partitions=3 contradicts the start file, which says 2";
+    let expected = "--set num.partitions=3 conflicts with the start file, which sets 2";
     assert!(said.contains(expected), "{said}");
 }
 
@@ -231,7 +231,7 @@ fn an_exported_cluster_applied_to_an_empty_one_gives_the_same() {
     let said = first.ctl_ok(&["export", exported, "--records", "100"]);
     assert!(said.contains("2 topics, 2 groups and "), "{said}");
     let refused = first.ctl(&["export", exported]);
-    assert!(String::from_utf8_lossy(&refused.stderr).contains("say --replace"));
+    assert!(String::from_utf8_lossy(&refused.stderr).contains("(--replace)"));
 
     let second = Klar::with(&["--port", "0", "--ephemeral", "--start", exported]);
     let (before, after) = (first.snapshot(), second.snapshot());
@@ -346,7 +346,7 @@ fn skip_wrong_leaves_out_what_the_topic_would_refuse() {
     std::fs::write(&file, text).unwrap();
     let said = klar.ctl_ok(&["apply", file.to_str().unwrap()]);
     assert!(said.contains("2 records written to mixed"), "{said}");
-    assert!(said.contains("mixed.csv: Left out: 3 "), "{said}");
+    assert!(said.contains("mixed.csv: Skipped 3 "), "{said}");
     eventually("the records in a snapshot", || {
         (ends(&klar.snapshot(), "mixed") == [2]).then_some(())
     });

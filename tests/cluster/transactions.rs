@@ -95,12 +95,12 @@ fn a_transaction_whose_producer_is_gone_is_aborted_by_its_timeout_or_by_hand() {
     let said = klar.ctl_ok(&["transactions", "abort", "pay"]);
     assert_eq!(
         said,
-        "The transaction of pay is aborted, and its producer is fenced.\n"
+        "Aborted the transaction of pay and fenced its producer.\n"
     );
     assert_eq!(committed(&klar, "orders"), ["later"]);
     let unknown = error_of(&klar, &["transactions", "abort", "pya"]);
     assert!(
-        unknown.contains("TRANSACTIONAL_ID_NOT_FOUND (105): no coordinator knows pya."),
+        unknown.contains("TRANSACTIONAL_ID_NOT_FOUND (105): unknown transactional id pya."),
         "{unknown}"
     );
     let hanging = ["transactions", "abort", "--partition", "orders-0"];
@@ -184,7 +184,7 @@ fn a_record_that_a_broker_refuses_in_mid_file_aborts_the_whole_file() {
     let refused = String::from_utf8(import.wait_with_output().unwrap().stderr).unwrap();
     assert!(refused.contains("MESSAGE_TOO_LARGE"), "{refused}");
     assert!(
-        refused.contains("Nothing of the file is committed"),
+        refused.contains("Nothing from the file was committed"),
         "{refused}"
     );
     assert_eq!(uncommitted(&klar, "orders").len(), 3);

@@ -85,7 +85,7 @@ fn every_format_becomes_the_same_records() {
     let text = "{\"value\":\"1\",\"timestamp\":\"2020-01-31T12:00:00Z\"}\n";
     let path = file(written.path(), "old.jsonl", text);
     let said = klar.ctl_ok(&["produce", "old", "--file", &path]);
-    assert!(said.contains("set retention.ms"), "{said}");
+    assert!(said.contains("set the topic's retention.ms"), "{said}");
     let path = file(written.path(), "lines.txt", "one\ntwo\n");
     klar.ctl_ok(&["produce", "lines", "--file", &path, "--skip", "1"]);
     let found = read(&klar, "lines");
@@ -252,7 +252,7 @@ fn a_first_line_taken_for_column_names_is_reported() {
     let path = file(written.path(), "people.csv", "Ann,Rome\nBo,Oslo\n");
     let output = klar.ctl(&["produce", "people", "--file", &path]);
     let said = String::from_utf8(output.stderr).unwrap();
-    assert!(said.contains("Line 1 is read as the names"), "{said}");
+    assert!(said.contains("Line 1 is read as the header row"), "{said}");
     assert!(said.contains("use --header-row no"), "{said}");
     assert_eq!(read(&klar, "people").len(), 1);
 }
@@ -266,7 +266,7 @@ fn an_existing_file_stays_unless_it_is_to_be_replaced() {
     let path = file(written.path(), "orders.txt", "old\n");
     let said = error_of(&klar.ctl(&["consume", "orders", "--file", &path]));
     assert!(
-        said.contains("it is there already") && said.contains("--replace"),
+        said.contains("it already exists") && said.contains("--replace"),
         "{said}"
     );
     assert_eq!(std::fs::read_to_string(&path).unwrap(), "old\n");
@@ -414,7 +414,7 @@ fn a_wrong_first_line_is_skipped_like_any_other() {
     let path = file(dir.path(), "cut.jsonl", text);
     let said = klar.ctl_ok(&["produce", "cut", "--file", &path, "--skip-wrong"]);
     assert!(
-        said.contains("Left out: 1 ") && said.contains("line 1"),
+        said.contains("Skipped 1 ") && said.contains("line 1"),
         "{said}"
     );
     let records = read(&klar, "cut");
@@ -484,7 +484,7 @@ fn a_timestamp_that_the_topic_would_refuse_is_found_before_anything_is_sent() {
     assert!(said.starts_with("1,001 records"), "{said}");
     let said = klar.ctl_ok(&["produce", "t", "--file", &path, "--skip-wrong"]);
     assert!(
-        said.starts_with("1,000 records") && said.contains("Left out: 1 "),
+        said.starts_with("1,000 records") && said.contains("Skipped 1 "),
         "{said}"
     );
     klar.ctl_ok(&[

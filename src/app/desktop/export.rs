@@ -113,7 +113,7 @@ mod tests {
             time: Time::from_ms(1_709_210_096_789),
             broker: Some(BrokerId(2)),
             kind: EventKind::BrokerKilled {
-                cause: "somebody asked for it".into(),
+                cause: "requested by the user".into(),
             },
         };
         (1..=2).map(|number| Arc::new(killed(number))).collect()
@@ -155,7 +155,10 @@ mod tests {
         let failure = export(&path, EventFormat::Text, false).unwrap_err();
         let path_and_cause = failure.sentence();
         assert!(path_and_cause.contains(&path.display().to_string()));
-        assert!(path_and_cause.contains("there already"), "{path_and_cause}");
+        assert!(
+            path_and_cause.contains("already exists"),
+            "{path_and_cause}"
+        );
         assert_eq!(std::fs::read_to_string(&path).unwrap(), "mine");
         export(&path, EventFormat::Text, true).unwrap();
         assert!(std::fs::read_to_string(&path).unwrap().contains("Killed"));

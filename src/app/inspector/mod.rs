@@ -269,7 +269,7 @@ mod tests {
         let created = |topic: &str| EventKind::TopicCreated {
             topic: topic.into(),
             partitions: 3,
-            cause: "somebody asked for it".into(),
+            cause: "requested by the user".into(),
         };
         let events = [
             event(1, 1_000, created("orders")),
@@ -288,7 +288,7 @@ mod tests {
     #[test]
     fn simultaneous_events_are_listed_as_one() {
         let killed = EventKind::BrokerKilled {
-            cause: "somebody asked for it".into(),
+            cause: "requested by the user".into(),
         };
         let events = [
             event(5, 9_000, elected(0)),

@@ -284,7 +284,7 @@ mod tests {
         };
         assert_eq!(
             notice.text,
-            "Port 9092 is taken by another program, so clients connect to 127.0.0.1:9093."
+            "Port 9092 is in use by another program, so clients connect to 127.0.0.1:9093."
         );
         notices.close(0);
         notices.observe(Time::from_ms(60_000), &snapshot);

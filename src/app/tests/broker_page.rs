@@ -307,13 +307,13 @@ fn where_there_is_nothing_to_list_a_sentence_says_why() {
     let fixture = three_brokers::shop_with(|snapshot| {
         snapshot.files = Some(std::sync::Arc::new(BrokerFiles {
             directories: Vec::new(),
-            trouble: Some("/data/broker-2 is not there.".into()),
+            trouble: Some("/data/broker-2 does not exist.".into()),
             ..files()
         }));
     });
     let mut window = page(&fixture, DEAD);
     show_files(&mut window);
-    window.get_by_label("/data/broker-2 is not there.");
+    window.get_by_label("/data/broker-2 does not exist.");
     let mut window = page(&three_brokers::shop(), DEAD);
     show_files(&mut window);
     window.get_by_label("Its files are being read …");

@@ -591,9 +591,9 @@ fn a_partitions_recent_events_begin_with_its_broker() {
     window.state_mut().state_mut().select(selection);
     window.run();
     for said in [
-        "Broker 3 leads orders-1 with epoch 5 after broker 2: no heartbeat came from broker 2",
-        "Broker 2 is fenced, so it leads nothing and is in no ISR: no heartbeat came",
-        "Killed, its connections reset and nothing flushed: somebody asked for it.",
+        "Broker 3 leads orders-1 in epoch 5 (was broker 2): the session of broker 2 timed out",
+        "Broker 2 is fenced and cannot lead or be in an ISR: the session of broker 2",
+        "Killed (connections reset, nothing flushed): requested by the user.",
     ] {
         window.get_by_label_contains(said);
     }

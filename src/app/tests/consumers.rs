@@ -448,7 +448,7 @@ fn members_share_crash_and_make_way_for_a_reset() {
         p.group("billing").is_some_and(|g| g.members.is_empty())
     });
     stage.click("Apply to 2 partitions");
-    stage.wait_for_text("Set 2 offsets of group billing.");
+    stage.wait_for_text("Reset 2 offsets of group billing.");
     stage.click("Start klar's 1 member again");
     stage.wait_until("both again", |p| {
         p.consumers

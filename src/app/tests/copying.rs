@@ -192,13 +192,13 @@ fn a_slice_begins_only_when_its_rules_fit() {
     desk.click("Bring a slice here");
     desk.type_over("Number of records", "1");
     desk.click("Add a rule");
-    desk.wait_for_text("Field 1: write key, value");
+    desk.wait_for_text("Field 1: use key, value");
     desk.type_over("Field 1", "value.mail");
     desk.click("Rule 1: Replace");
     desk.type_over("Replacement 1", "hidden");
     desk.screenshots("copy-slice");
     desk.click("Show the plan");
-    desk.wait_for_text("No record of the slice has value.mail.");
+    desk.wait_for_text("No selected record has value.mail.");
     desk.click("Start the copy");
     desk.click("Back");
     desk.type_over("Field 1", "value.email");

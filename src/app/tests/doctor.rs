@@ -72,7 +72,7 @@ fn clients_with_problems() -> Fixture {
                 "",
             )
         });
-        let why = "it spoke TLS, this port speaks Kafka's protocol";
+        let why = "it used TLS, but this port expects the Kafka protocol";
         let mut tls = closed(connection(9, 1, "", 31), why);
         (tls.requests, tls.software) = (0, String::new());
         tls.contact.asked.clear();
@@ -108,13 +108,13 @@ fn the_doctor_names_clients_that_never_reached_a_broker_and_a_remedy() {
     });
     window.get_by_label("Connection doctor 2").click();
     window.run();
-    window.get_by_label("second dial missing");
+    window.get_by_label("can't reach brokers");
     assert_eq!(window.query_all_by_label("no second dial").count(), 3);
     window.get_by_label_contains("Start klar with --advertise");
     let field = window.get_by_label("Filter by client or group");
     field.focus();
     field.type_text("orders");
     window.run();
-    assert!(window.query_by_label("second dial missing").is_none());
-    window.get_by_label_contains("Produce 4 times, last NOT_ENOUGH_REPLICAS");
+    assert!(window.query_by_label("can't reach brokers").is_none());
+    window.get_by_label_contains("Produce 4 times, most recently NOT_ENOUGH_REPLICAS");
 }

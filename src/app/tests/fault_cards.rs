@@ -43,7 +43,7 @@ fn after_power_loss() -> Fixture {
             brokers: 3,
             files: 9,
             bytes: 4_096,
-            cause: "somebody asked for it".into(),
+            cause: "requested by the user".into(),
         };
         let killed = |id| {
             let cause = POWER_LOSS_CAUSE.to_owned();

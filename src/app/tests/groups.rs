@@ -517,14 +517,14 @@ fn a_reset_is_previewed_and_can_be_undone() {
         snapshot.outcomes = vec![CommandOutcome {
             id: CommandId(1),
             result: Ok(CommandSuccess {
-                sentence: "Set 2 offsets of group billing.".into(),
+                sentence: "Reset 2 offsets of group billing.".into(),
                 ..CommandSuccess::default()
             }),
         }];
     });
     window.run();
     window
-        .get_by_label("Undo: Set 2 offsets of group billing.")
+        .get_by_label("Undo: Reset 2 offsets of group billing.")
         .click();
     window.run();
     let before = commit(vec![moved(1, at(1).committed), moved(2, at(2).committed)]);

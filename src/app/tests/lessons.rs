@@ -118,8 +118,8 @@ impl ScriptedCluster {
 fn outcome(id: u64, happened: FakeClusterStage) -> CommandOutcome {
     let refused = Failure {
         name: "TIME_STANDS_STILL".into(),
-        what: "nothing can be made while the cluster's time stands still".into(),
-        what_to_do: "Let it go on: `klar ctl time resume`".into(),
+        what: "nothing can be created while time is paused".into(),
+        what_to_do: "Resume time: `klar ctl time resume`".into(),
     };
     CommandOutcome {
         id: CommandId(id),

@@ -469,7 +469,7 @@ fn failing_producer() -> ProducerSnapshot {
         last_error: Some(Failure {
             name: "MESSAGE_TOO_LARGE (10)".into(),
             what: "a batch of 1,204 bytes is larger than max.message.bytes".into(),
-            what_to_do: "Send less at once, or raise max.message.bytes of the topic.".into(),
+            what_to_do: "Send smaller batches, or raise the topic's max.message.bytes.".into(),
         }),
         producer_id: ProducerId(4),
         latency_ms: 0.8,
@@ -488,7 +488,7 @@ fn a_producer_that_has_ended_does_not_send_any_more() {
     window.run();
     let started = |running: bool| {
         move |snapshot: &mut ClusterSnapshot| {
-            let mut started = outcome(1, Ok("Producer 1 sends to orders."));
+            let mut started = outcome(1, Ok("Producer 1 is sending to orders."));
             if let Ok(done) = &mut started.result {
                 done.producer = Some(1);
             }
@@ -504,7 +504,7 @@ fn a_producer_that_has_ended_does_not_send_any_more() {
     };
     fixture.edit(started(true));
     window.run();
-    window.get_by_label("Producer 1 sends to orders.");
+    window.get_by_label("Producer 1 is sending to orders.");
     fixture.edit(started(false));
     window.run();
     window.get_by_label("Producer 1 has ended: 1,042 acked.");

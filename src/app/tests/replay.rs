@@ -42,7 +42,7 @@ fn dying() -> Fixture {
         shown.lanes = std::mem::take(&mut snapshot.lanes);
         if now >= KILLED_MS {
             shown.brokers[1].state = BrokerState::Killed;
-            let cause = "somebody asked for it".into();
+            let cause = "requested by the user".into();
             push_event(&mut shown, KILLED_MS, EventKind::BrokerKilled { cause });
         }
         if now >= ELECTED_MS {
@@ -171,7 +171,7 @@ fn the_timeline_is_dragged_to_a_moment_and_escape_leads_back() {
         assert_eq!(window.state_mut().state_mut().view, view);
         window.get_by_label_contains("Looking at 22:17:0");
     }
-    let told = window.query_all_by_label_contains("Killed, its connections reset");
+    let told = window.query_all_by_label_contains("Killed (connections reset");
     let rows =
         told.filter(|row| row.accesskit_node().role() == egui::accesskit::Role::ListBoxOption);
     assert_eq!(rows.count(), 0, "it had not happened yet");
@@ -449,7 +449,7 @@ fn the_last_minutes_are_saved_and_another_window_shows_them() {
     let cut = SnapshotRecording::read(&file[..file.len() - 1]).unwrap();
     let window = replay(cut);
     window.get_by_label(said);
-    window.get_by_label_contains("because it ends too early, after");
+    window.get_by_label_contains("because it is truncated after");
     window.get_by_label_contains("A recording: looking at");
 }
 

@@ -129,7 +129,7 @@ fn a_scene_that_failed_says_why_and_can_be_tried_again() {
     fixture.edit(|snapshot| {
         snapshot.outcomes = first_outcome(Err(Failure {
             name: "TIME_STANDS_STILL".into(),
-            what: "nothing can be made while the cluster's time stands still".into(),
+            what: "nothing can be created while time is paused".into(),
             what_to_do: "Let it go on".into(),
         }));
     });

@@ -179,13 +179,13 @@ pub fn quorum() -> QuorumSnapshot {
 }
 
 fn add_failover_events(snapshot: &mut ClusterSnapshot) {
-    let silence = "no heartbeat came from broker 2 in time";
+    let silence = "the session of broker 2 timed out";
     let events = [
         (
             7_200,
             2,
             EventKind::BrokerKilled {
-                cause: "somebody asked for it".into(),
+                cause: "requested by the user".into(),
             },
         ),
         (

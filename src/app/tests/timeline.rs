@@ -66,28 +66,19 @@ fn name_file(window: &mut Window, path: &str) {
 #[test]
 fn chips_narrow_to_kinds_and_all_is_shown_again() {
     let mut window = timeline(&three_brokers::shop());
-    assert_eq!(
-        rows_containing(&window, "is fenced, so it leads nothing"),
-        1
-    );
+    assert_eq!(rows_containing(&window, "is fenced and cannot lead"), 1);
     window.get_by_label("Elections, 2").click();
     window.run();
     assert_eq!(rows_containing(&window, "leads orders-1"), 1);
-    assert_eq!(
-        rows_containing(&window, "is fenced, so it leads nothing"),
-        0
-    );
+    assert_eq!(rows_containing(&window, "is fenced and cannot lead"), 0);
     // The counts still cover all kinds, so that the user sees what is left out.
-    window.get_by_label("In-sync sets, 1").click();
+    window.get_by_label("ISR, 1").click();
     window.run();
-    assert_eq!(rows_containing(&window, "the ISR shrank"), 1);
+    assert_eq!(rows_containing(&window, "ISR ["), 1);
     assert_eq!(rows_containing(&window, "leads orders-1"), 1);
     window.get_by_label("show all").click();
     window.run();
-    assert_eq!(
-        rows_containing(&window, "is fenced, so it leads nothing"),
-        1
-    );
+    assert_eq!(rows_containing(&window, "is fenced and cannot lead"), 1);
 }
 
 #[test]
@@ -161,13 +152,13 @@ fn wait_for(window: &mut Window, text: &str) {
 fn a_double_click_selects_what_an_event_is_about() {
     let fixture = three_brokers::shop();
     for (said, selected) in [
-        ("Killed, its connections reset", SelectedItem::Broker(DEAD)),
+        ("Killed (connections reset", SelectedItem::Broker(DEAD)),
         (
-            "Nothing reaches broker 3 from here",
+            "Link to broker 3 cut",
             SelectedItem::Link(BrokerId(1), BrokerId(3)),
         ),
         (
-            "Broker 3 leads orders-1 with epoch 5",
+            "Broker 3 leads orders-1 in epoch 5",
             SelectedItem::Partition("orders".into(), PartitionIndex(1)),
         ),
     ] {
@@ -192,7 +183,7 @@ fn with_a_cut(fixture: &Fixture) -> Fixture {
             broker: Some(BrokerId(1)),
             kind: EventKind::LinkCut {
                 to: BrokerId(3),
-                cause: "somebody asked for it".into(),
+                cause: "requested by the user".into(),
             },
         }));
     });

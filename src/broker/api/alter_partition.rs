@@ -111,7 +111,7 @@ fn commit_isr_change(
 ) -> Result<(PartitionImage, bool), MetadataChangeError> {
     let altered = alter_partition(broker.control.decision_inputs(&broker.node), from, new)?;
     if !altered.records.is_empty() {
-        let cause = format!("its leader, broker {from}, asked for it");
+        let cause = format!("requested by its leader, broker {from}");
         write_metadata_records(broker, context.now, &altered.records, &cause)?;
     }
     Ok((altered.partition, altered.new_leader))

@@ -63,7 +63,7 @@ fn assign_topic_replicas_to_dir(
         let result = if lost {
             handle_lost_replica(broker, context.now, from, (topic_id, PartitionIndex(index)))
         } else {
-            let why = "Log directories have no ids here.".to_owned();
+            let why = "klar's log directories have no ids.".to_owned();
             Err(ControllerError::InvalidRequest(why).into())
         };
         let code = result.map_or_else(

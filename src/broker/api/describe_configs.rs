@@ -30,7 +30,7 @@ const ENTRIES_PER_RESOURCE: usize = 10;
 /// The entries that a broker resource counts as, because a request may name it repeatedly.
 const ENTRIES_PER_BROKER: usize = BROKER_CONFIGS.len() + IGNORED_CONFIGS.len();
 const MIN_INSYNC_REPLICAS: &str = "min.insync.replicas";
-const METRICS_DOC: &str = "klar collects no metrics of clients.";
+const METRICS_DOC: &str = "klar does not collect client metrics.";
 
 /// The type of a configuration that is in no table.
 const UNKNOWN_TYPE: i8 = 0;

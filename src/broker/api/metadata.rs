@@ -323,7 +323,7 @@ fn check_auto_create_limit(broker: &mut Broker) -> bool {
     let below_limit = broker.node.image.topic_count() < MAX_TOPICS_FOR_AUTO_CREATE;
     if !below_limit && !broker.reported_topic_limit {
         broker.node.emit_event(EventKind::LimitReached {
-            what: "topics for more to be made by auto.create.topics.enable".to_owned(),
+            what: "topics for auto.create.topics.enable".to_owned(),
             limit: MAX_TOPICS_FOR_AUTO_CREATE as u64,
         });
     }

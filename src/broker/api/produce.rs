@@ -283,7 +283,7 @@ pub(super) fn finish_produce(
     let mut failed = partitions.filter(|partition| partition.error_code != 0);
     Ok(match failed.next() {
         Some(partition) => Disposition::Close(format!(
-            "a produce with acks=0 failed with {}, and closing is the only way to say so",
+            "a produce with acks=0 failed with {}, which can only be reported by closing the connection",
             ErrorCode::from_code(partition.error_code).map_or("an error", ErrorCode::name)
         )),
         None => Disposition::NoReply,

@@ -90,7 +90,7 @@ fn verification_error(error: ErrorCode, version: i16) -> ProduceError {
         | ErrorCode::NotCoordinator => {
             // Older clients retry on this error without looking for another leader.
             let why = format!(
-                "The transaction's coordinator could not be asked about the partition: {}.",
+                "Could not verify the partition with the transaction coordinator: {}.",
                 error.name()
             );
             ProduceError::with_message(ErrorCode::NotEnoughReplicas, why)

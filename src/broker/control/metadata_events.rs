@@ -92,8 +92,8 @@ impl ControlPlane {
         let before = node.image.broker(broker.id).map(|before| before.epoch);
         let cause = match before {
             Some(epoch) if epoch == broker.epoch => return,
-            Some(_) => "it has started again",
-            None => "it is new in the cluster",
+            Some(_) => "it restarted",
+            None => "it is new to the cluster",
         };
         node.emit_event(EventKind::BrokerRegistered {
             subject: broker.id,

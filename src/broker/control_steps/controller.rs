@@ -80,7 +80,7 @@ pub(crate) fn handle_lost_replica(
     if records.is_empty() {
         return Ok(());
     }
-    let cause = format!("the copy on broker {owner} is damaged");
+    let cause = format!("the replica on broker {owner} is damaged");
     write_metadata_records(broker, now, &records, &cause)
 }
 
@@ -218,7 +218,7 @@ fn fence_expired_brokers(broker: &mut Broker, now: Time) {
         broker
             .control
             .report_session_expired(&mut broker.node, now, id);
-        let cause = format!("no heartbeat came from broker {id} in time");
+        let cause = format!("the session of broker {id} timed out");
         if !write_background_change(broker, now, &records, &cause) {
             return;
         }

@@ -27,7 +27,7 @@ pub(crate) fn forward_to_controller(
         return None;
     }
     if !control.queue_client_request(context.now, context, header) {
-        let why = "too many requests wait for the controller";
+        let why = "too many requests are waiting for the controller";
         return Some(Ok(Disposition::Close(why.to_owned())));
     }
     parked.park(context.connection, None, ParkedRequest::Forwarded);
@@ -99,7 +99,7 @@ pub(crate) fn on_forward_failed(broker: &mut Broker, now: Time, lost: ForwardedR
         return;
     }
     broker.parked.unpark(connection);
-    let why = "the controller did not answer what was passed on to it";
+    let why = "the controller did not respond to the forwarded request";
     close_connection(broker, now, connection, why.to_owned());
 }
 

@@ -103,9 +103,9 @@ fn report_isr_change(
     let joined = is.difference(&was);
     let joined = joined.map(|id| {
         if Some(*id) == after.leader {
-            format!("broker {id} leads")
+            format!("broker {id} is the leader")
         } else {
-            format!("broker {id} has caught up")
+            format!("broker {id} caught up")
         }
     });
     let cause = left.chain(joined).collect::<Vec<_>>().join(", ");
@@ -135,26 +135,28 @@ fn isr_removal_reason(
 ) -> String {
     let leaving = replicas.proposed_removal_reason(key, id);
     match (node.image.broker(id), leaving) {
-        (None, _) => format!("broker {id} is not registered any more"),
+        (None, _) => format!("broker {id} is no longer registered"),
         (Some(broker), _) if broker.fenced => format!("broker {id} is fenced"),
-        (Some(broker), _) if broker.in_controlled_shutdown => format!("broker {id} stops"),
+        (Some(broker), _) if broker.in_controlled_shutdown => {
+            format!("broker {id} is shutting down")
+        }
         _ if !after.replicas.contains(&id) => {
-            format!("broker {id} is no replica any more")
+            format!("broker {id} is no longer a replica")
         }
         (_, Some(IsrRemovalReason::Lagging { caught_up })) => match caught_up {
             Some(at) => {
                 let behind_ms = now.since_us(*at) / 1_000;
                 let limit = node.config_number("replica.lag.time.max.ms");
                 format!(
-                    "broker {id} had not everything for {behind_ms} ms, more than replica.lag.time.max.ms = {limit}"
+                    "broker {id} lagged for {behind_ms} ms, longer than replica.lag.time.max.ms = {limit}"
                 )
             }
-            None => format!("broker {id} never had everything"),
+            None => format!("broker {id} never caught up"),
         },
         (_, Some(IsrRemovalReason::LostRecords { log_end, .. })) => {
-            format!("broker {id} has lost records and ends at {log_end} now")
+            format!("broker {id} lost records, and its log now ends at {log_end}")
         }
-        (_, None) => "the controller decided so".to_owned(),
+        (_, None) => "decided by the controller".to_owned(),
     }
 }
 

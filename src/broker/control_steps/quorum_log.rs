@@ -218,7 +218,7 @@ fn on_metadata_fetch_response(
                     from: log_end,
                     to: at,
                     below_high_watermark: None,
-                    cause: format!("controller {from} has other records from there on"),
+                    cause: format!("the log of controller {from} diverges there"),
                 }),
                 Err(error) => broker.node.report_metadata_failure(error.to_string()),
             }

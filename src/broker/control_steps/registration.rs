@@ -130,7 +130,7 @@ pub(super) fn register_standalone(broker: &mut Broker, now: Time) {
         next,
     );
     // If the disk rejects writes, the broker continues under its last registration.
-    let _unwritten = write_metadata_records(broker, now, &records, "it has started");
+    let _unwritten = write_metadata_records(broker, now, &records, "it started");
     broker.wrote_metadata = false;
 }
 
@@ -191,7 +191,7 @@ pub(crate) fn process_broker_registration(
         next,
     )?;
     if !registered.records.is_empty() {
-        let cause = format!("broker {} has started", new.id);
+        let cause = format!("broker {} started", new.id);
         write_metadata_records(broker, now, &registered.records, &cause)?;
     } else {
         // This is a repeated registration, which may not be committed yet.
@@ -223,9 +223,9 @@ pub(crate) fn process_broker_heartbeat(
     )?;
     if !decided.records.is_empty() {
         let cause = if beat.want_shut_down {
-            format!("broker {} stops", beat.broker)
+            format!("broker {} is shutting down", beat.broker)
         } else {
-            format!("broker {} has caught up with the metadata", beat.broker)
+            format!("broker {} caught up with the metadata", beat.broker)
         };
         write_metadata_records(broker, now, &decided.records, &cause)?;
     }

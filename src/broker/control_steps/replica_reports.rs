@@ -54,7 +54,7 @@ fn propose_isr_locally(broker: &mut Broker, now: Time, key: PartitionKey, propos
         },
         Ok(altered) => {
             let written =
-                write_metadata_records(broker, now, &altered.records, "its leader asked for it");
+                write_metadata_records(broker, now, &altered.records, "requested by its leader");
             broker.wrote_metadata = false;
             match written {
                 Ok(()) => {

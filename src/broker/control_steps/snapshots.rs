@@ -95,7 +95,9 @@ pub(crate) fn on_snapshot_synced(
                 .metadata_log
                 .discard_snapshot(&mut *broker.node.disk, id);
             let stays = removed.err();
-            let stays = stays.map_or(String::new(), |error| format!(", and it stays: {error}"));
+            let stays = stays.map_or(String::new(), |error| {
+                format!(", and could not be removed: {error}")
+            });
             let name = snapshot_file::file_name(id);
             broker.control.on_metadata_snapshot_failed(
                 &mut broker.node,
@@ -163,7 +165,7 @@ fn install_fetched_snapshot(broker: &mut Broker, now: Time, from: BrokerId) {
     let image = match snapshot_file::decode(id, &bytes) {
         Ok(image) => image,
         Err(error) => {
-            let cause = format!("as broker {from} sent it, {error}");
+            let cause = format!("as received from broker {from}, {error}");
             return broker.node.report_snapshot_damaged(id, cause);
         }
     };

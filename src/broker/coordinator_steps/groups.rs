@@ -118,7 +118,7 @@ fn apply_group_output(
 /// Reloads the partition after a failed write, because a change that is not in the log must not take effect.
 fn on_group_write_failed(broker: &mut Broker, now: Time, index: i32, why: &str) {
     let path = format!("{OFFSETS_TOPIC}-{index}");
-    let cause = format!("its groups could not be written down and are read again: {why}");
+    let cause = format!("reloading its groups after a failed write: {why}");
     broker
         .node
         .emit_event(EventKind::StorageFailed { path, cause });

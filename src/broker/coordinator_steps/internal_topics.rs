@@ -39,7 +39,7 @@ pub(crate) fn ensure_internal_topic(
     let id = broker.node.new_topic_id();
     if let Ok(records) = create_topic(broker.control.decision_inputs(&broker.node), &planned, id) {
         let who = broker.connections.describe_requester(context);
-        let cause = format!("a {}'s coordinator is {who}", topic.subject);
+        let cause = format!("a {} coordinator was {who}", topic.subject);
         // If the write fails, the next request tries again.
         let _written = write_metadata_records(broker, context.now, &records, &cause);
     }

@@ -69,7 +69,7 @@ impl<T: Ord> DuplicateLimiter<T> {
         self.duplicates += 1;
         if self.duplicates > MAX_DUPLICATES {
             Err(GroupError::InvalidRequest(
-                "Too many names come more than once in the request.",
+                "The request contains too many duplicate names.",
             ))
         } else {
             Ok(())
@@ -189,7 +189,9 @@ impl GroupCoordinator {
             offset || decision_ends.binary_search(&next).is_ok()
         };
         let coordinator = self.shards.by_partition.get(&index);
-        let (key, epoch) = coordinator.map(|c| (c.key, c.epoch)).ok_or("it is gone")?;
+        let (key, epoch) = coordinator
+            .map(|c| (c.key, c.epoch))
+            .ok_or("the coordinator has moved")?;
         let end = write_coordinator_records(
             node,
             replicas,

@@ -353,7 +353,7 @@ impl<S: ShardState> CoordinatorPartition<S> {
         }
         if let Some(why) = first_error {
             let about = S::SUBJECT;
-            let cause = format!("what cannot be read of its {about} is passed over: {why}");
+            let cause = format!("skipped unreadable records of its {about}: {why}");
             self.report_load_failure(node, cause);
         }
         Some(bytes_read)

@@ -182,7 +182,9 @@ impl TxnCoordinator {
         output: &TxnOutput,
     ) -> Result<(), String> {
         let coordinator = self.shards.by_partition.get(&index);
-        let (key, epoch) = coordinator.map(|c| (c.key, c.epoch)).ok_or("it is gone")?;
+        let (key, epoch) = coordinator
+            .map(|c| (c.key, c.epoch))
+            .ok_or("the coordinator has moved")?;
         let end = write_coordinator_records(
             node,
             replicas,
@@ -203,7 +205,7 @@ impl TxnCoordinator {
     /// Reloads a partition after a failed write, because a change that is not in the log must not take effect.
     fn on_txn_write_failed(&mut self, node: &mut BrokerNode, now: Time, index: i32, why: &str) {
         let path = format!("{TRANSACTION_STATE_TOPIC}-{index}");
-        let cause = format!("its transactions could not be written down and are read again: {why}");
+        let cause = format!("reloading its transactions after a failed write: {why}");
         node.emit_event(EventKind::StorageFailed { path, cause });
         let fresh = TxnShard::new(transaction_config(node));
         self.shards.reload(now, index, fresh);

@@ -96,7 +96,7 @@ fn append_coordinator_batch(
     let topic = replicas.topics.get_mut(&key.0);
     let partition = topic.and_then(|topic| topic.partition_mut(key.1));
     let log = partition.and_then(|partition| partition.log.as_mut());
-    let log = log.ok_or("its log is gone")?;
+    let log = log.ok_or("its log no longer exists")?;
     let bytes = batch.len();
     let appended = log.append(&mut *node.disk, now, batch, epoch);
     replicas.report_log_events(node, now, key);

@@ -407,7 +407,7 @@ impl ReplicaManager {
         let topic = self.topics.get(&key.0).map(|topic| topic.name.to_string());
         node.emit_event(EventKind::StorageFailed {
             path: format!("{}-{}", topic.unwrap_or_default(), key.1),
-            cause: format!("it is not compacted: {why}"),
+            cause: format!("compaction failed: {why}"),
         });
         self.cleaner
             .backing_off
@@ -437,7 +437,7 @@ impl ReplicaManager {
             for (index, partition) in (0..).zip(&mut topic.partitions) {
                 if let Some(log) = &mut partition.log {
                     // If the roll fails, the segments that are already sealed are compacted.
-                    let sealed = log.seal(&mut *node.disk, "it is compacted now");
+                    let sealed = log.seal(&mut *node.disk, "compaction requested");
                     ends.insert((*id, index), sealed.unwrap_or(log.log_start()));
                 }
             }
@@ -447,7 +447,7 @@ impl ReplicaManager {
                 _ if is_compacted => "no running broker has a replica to compact".to_owned(),
                 None => "no topic has cleanup.policy=compact".to_owned(),
                 Some(name) if node.image.topic_by_name(name).is_none() => {
-                    format!("there is no topic {name}")
+                    format!("topic {name} does not exist")
                 }
                 Some(name) => format!("topic {name} does not have cleanup.policy=compact"),
             });

@@ -75,7 +75,8 @@ impl PendingDeletions {
         if !self.by_dir.contains_key(dir) {
             return Ok(());
         }
-        let why = "a deleted partition is there, and the metadata log could not be synced";
+        let why =
+            "it still holds a deleted partition, because the metadata log could not be synced";
         Err(StorageError::Io {
             action: "use",
             path: dir.to_owned(),
@@ -104,7 +105,7 @@ fn delete_dir(node: &mut BrokerNode, dir: &Path, deletion: &PendingDirDeletion) 
     if let Err(error) = removed {
         node.emit_event(EventKind::StorageFailed {
             path: dir.display().to_string(),
-            cause: format!("the directory of a deleted partition stays: {error}"),
+            cause: format!("cannot remove the directory of a deleted partition: {error}"),
         });
     }
 }

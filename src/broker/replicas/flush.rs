@@ -353,7 +353,7 @@ pub(crate) fn install_checkpoint(node: &mut BrokerNode, synced: &Result<(), Stri
     });
     if let Err(cause) = installed {
         let path = node.config.data_dir.display().to_string();
-        let cause = format!("a checkpoint could not be kept: {cause}");
+        let cause = format!("cannot save a checkpoint: {cause}");
         node.emit_event(EventKind::StorageFailed { path, cause });
     }
 }

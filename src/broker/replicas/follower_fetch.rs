@@ -162,9 +162,9 @@ impl ReplicaManager {
         (leader, epoch): (BrokerId, LeaderEpoch),
     ) {
         let cause = if truncation.to < log_end {
-            format!("broker {leader}, its leader in epoch {epoch}, has other records")
+            format!("it diverged from broker {leader}, the leader in epoch {epoch}")
         } else {
-            format!("the log of its leader, broker {leader}, begins there")
+            format!("the log of its leader, broker {leader}, starts there")
         };
         let Some(topic) = self.topics.get(&key.0) else {
             return;

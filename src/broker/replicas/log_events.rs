@@ -92,7 +92,7 @@ pub(crate) fn log_note_event(topic: &str, partition: i32, note: LogNotice) -> Ev
             topic,
             partition,
             offset: log_start,
-            cause: "the log start was not written down whole; deleted records from here on are served again"
+            cause: "the log start offset was not fully written, so deleted records from here on are visible again"
                 .to_owned(),
         },
         LogNotice::WriteFailed { path, cause } => EventKind::StorageFailed {

@@ -222,7 +222,7 @@ impl ReplicaManager {
         let id = key.0;
         if let Err(error) = delete_replica(&mut *node.disk, &dir, &format!("{id}-{}", key.1)) {
             let path = dir.display().to_string();
-            let cause = format!("the directory of a replica that moved away stays: {error}");
+            let cause = format!("cannot remove the directory of a reassigned replica: {error}");
             node.emit_event(EventKind::StorageFailed { path, cause });
         }
         self.remove_from_other_fetchers(key);

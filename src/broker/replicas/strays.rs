@@ -44,15 +44,15 @@ fn set_strays_aside(node: &mut BrokerNode, metadata_log: &str) -> Result<(), Bro
         let cause = if node.image.removed_topics().any(|removed| removed == topic) {
             let deleted = delete_replica(&mut *node.disk, &dir, &format!("stray-{n}"));
             let error = deleted.err();
-            error.map(|error| format!("the topic was deleted, but it stays: {error}"))
+            error.map(|error| format!("cannot remove the directory of a deleted topic: {error}"))
         } else {
             match set_aside(&mut *node.disk, &dir) {
                 Ok(aside) => aside.map(|aside| {
                     let aside = aside.display();
-                    format!("no topic owns this directory; set aside as {aside}")
+                    format!("no topic owns this directory; moved to {aside}")
                 }),
                 Err(error) => Some(format!(
-                    "no topic owns this directory, and it stays: {error}"
+                    "no topic owns this directory, and it cannot be moved: {error}"
                 )),
             }
         };

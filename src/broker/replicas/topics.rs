@@ -178,7 +178,7 @@ impl ReplicaManager {
         if opening.is_none() || other_owner.is_some() {
             let why = match other_owner {
                 Some(id) => format!("it held another topic of that name, {id}"),
-                None => "it held files although its partition is new".to_owned(),
+                None => "it already held files, although the partition is new".to_owned(),
             };
             set_dir_aside(node, dir, &why)?;
         }
@@ -370,7 +370,7 @@ impl ReplicaManager {
 
 fn set_dir_aside(node: &mut BrokerNode, dir: &Path, why: &str) -> Result<(), StorageError> {
     if let Some(aside) = set_aside(&mut *node.disk, dir)? {
-        let cause = format!("{why}; set aside as {}", aside.display());
+        let cause = format!("{why}; moved to {}", aside.display());
         let path = dir.display().to_string();
         node.emit_event(EventKind::StorageFailed { path, cause });
     }

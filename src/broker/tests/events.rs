@@ -89,7 +89,7 @@ fn a_silent_follower_is_behind_for_longer_and_longer_until_it_leaves() {
         assert!(later.leaves_isr_ms.is_some());
     }
     cluster.wait_for("it leaves the ISR", |c| !of(c).in_sync);
-    let shrank = events_containing(&cluster, "orders-0: the ISR shrank from 1, 2, 3");
+    let shrank = events_containing(&cluster, "orders-0: ISR [1, 2, 3] → [");
     let [(by, said)] = &shrank[..] else {
         panic!("told once: {shrank:?}");
     };
@@ -215,18 +215,18 @@ fn a_killed_leader_causes_events_that_are_each_reported_once() {
         c.leader(other, "orders").is_some_and(|now| now != leader)
     });
     let next = cluster.leader(other, "orders").unwrap();
-    let silence = format!("no heartbeat came from broker {leader} in time");
+    let silence = format!("the session of broker {leader} timed out");
     let fenced = events_containing(&cluster, &format!("Broker {leader} is fenced"));
     assert_eq!(fenced.len(), 1, "{:?}", cluster.emitted);
     assert!(fenced[0].1.contains(&silence), "{fenced:?}");
-    let elected = format!("Broker {next} leads orders-0 with epoch 1 after broker {leader}");
+    let elected = format!("Broker {next} leads orders-0 in epoch 1 (was broker {leader})");
     let elected = events_containing(&cluster, &elected);
     assert_eq!(elected.len(), 1, "{:?}", cluster.emitted);
     assert!(elected[0].1.contains(&silence), "{elected:?}");
     cluster.wait_for("the ISR's change is told", |c| {
-        !events_containing(c, "orders-0: the ISR shrank").is_empty()
+        !events_containing(c, "orders-0: ISR [").is_empty()
     });
-    let shrank = events_containing(&cluster, "orders-0: the ISR shrank");
+    let shrank = events_containing(&cluster, "orders-0: ISR [");
     assert_eq!(shrank.len(), 1, "{shrank:?}");
     assert_eq!(shrank[0].0, next);
     let cause = format!("broker {leader} is fenced");
@@ -239,23 +239,20 @@ fn a_killed_leader_causes_events_that_are_each_reported_once() {
             .is_some_and(|p| p.isr_nodes.len() == 3)
     });
     cluster.pass_ms(1_000);
-    let registered = format!("Broker {leader} is registered");
+    let registered = format!("Broker {leader} registered");
     assert!(
         events_containing(&cluster, &registered)[0]
             .1
-            .contains("it has started again")
+            .contains("it restarted")
     );
     assert_eq!(
         events_containing(&cluster, &format!("Broker {leader} is unfenced")).len(),
         1
     );
-    let grew = events_containing(&cluster, "orders-0: the ISR grew");
+    let grew = events_containing(&cluster, "orders-0: ISR [");
     assert_eq!(grew.len(), 1, "{grew:?}");
-    assert!(
-        grew[0]
-            .1
-            .contains(&format!("broker {leader} has caught up"))
-    );
+    assert!(grew[0].1.contains("→ [1, 2, 3]"), "{grew:?}");
+    assert!(grew[0].1.contains(&format!("broker {leader} caught up")));
     assert_eq!(
         events_containing(&cluster, "leads orders-0").len(),
         0,
@@ -266,7 +263,7 @@ fn a_killed_leader_causes_events_that_are_each_reported_once() {
 #[test]
 fn a_new_controller_reports_its_election_and_no_old_events() {
     let (mut cluster, _) = with_orders();
-    let controllers = events_containing(&cluster, "Controller with epoch");
+    let controllers = events_containing(&cluster, "Elected controller in epoch");
     assert_eq!(controllers.len(), 1, "{controllers:?}");
     assert!(controllers[0].1.contains("it has the votes of brokers"));
     let first = controllers[0].0;
@@ -274,12 +271,12 @@ fn a_new_controller_reports_its_election_and_no_old_events() {
     cluster.emitted.clear();
     cluster.kill(first);
     cluster.wait_for("another controller", |c| {
-        !events_containing(c, "Controller with epoch").is_empty()
+        !events_containing(c, "Elected controller in epoch").is_empty()
     });
     cluster.pass_ms(5_000);
-    let after = format!("after broker {first}");
+    let after = format!("replacing broker {first}");
     assert!(
-        events_containing(&cluster, "Controller with epoch")[0]
+        events_containing(&cluster, "Elected controller in epoch")[0]
             .1
             .contains(&after)
     );
@@ -297,7 +294,7 @@ fn a_new_controller_reports_its_election_and_no_old_events() {
     cluster.pass_ms(1_000);
     assert_eq!(events_containing(&cluster, "Topic orders created").len(), 0);
     assert_eq!(
-        events_containing(&cluster, "Controller with epoch").len(),
+        events_containing(&cluster, "Elected controller in epoch").len(),
         1
     );
 }
@@ -384,7 +381,7 @@ fn a_truncation_is_reported_with_what_was_lost() {
     let (from, to, cause) = cut.expect("it is told");
     assert_eq!((from, to), (Offset(3), Offset(2)));
     assert!(
-        cause.contains(&format!("broker {next}, its leader")),
+        cause.contains(&format!("broker {next}, the leader")),
         "{cause}"
     );
 }

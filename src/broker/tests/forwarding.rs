@@ -119,7 +119,7 @@ fn the_controller_answers_inside_the_envelope_and_names_the_client() {
         EventKind::TopicCreated { cause, .. } => Some(cause.as_str()),
         _ => None,
     });
-    assert_eq!(cause, Some("asked for by test through another broker"));
+    assert_eq!(cause, Some("requested by test through another broker"));
 }
 
 #[test]

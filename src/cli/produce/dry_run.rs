@@ -115,7 +115,7 @@ fn column_use_label(is: ColumnUse) -> &'static str {
         ColumnUse::Timestamp => "timestamp",
         ColumnUse::Partition => "partition",
         ColumnUse::Header => "header",
-        ColumnUse::Ignored => "left out",
+        ColumnUse::Ignored => "ignored",
     }
 }
 

@@ -63,7 +63,7 @@ fn parse_or_exit<T: Parser>(line: &[OsString], usage_code: i32) -> T {
         }
         let command = T::command();
         let name = command.get_name();
-        eprintln!("This is klar's {name}, which has only what --help lists.");
+        eprintln!("This is klar's {name}, which supports only the options that --help lists.");
         std::process::exit(usage_code)
     })
 }

@@ -69,7 +69,7 @@ impl ConnectionPool {
             return;
         };
         let Some(version) = self.version(id, ApiKey::Metadata, i16::MAX) else {
-            self.close(now, id, "the broker does not answer Metadata");
+            self.close(now, id, "the broker does not support Metadata");
             return;
         };
         let topic = |name: &String| MetadataRequestTopic {
@@ -110,7 +110,7 @@ impl ConnectionPool {
     ) {
         let Ok(decoded) = MetadataResponse::decode(&mut reader, version) else {
             self.refresh_failed(now);
-            self.close(now, id, "an unreadable Metadata answer");
+            self.close(now, id, "a malformed Metadata response");
             return;
         };
         self.cluster.apply(&decoded, self.wants_all);

@@ -288,7 +288,7 @@ impl Consumer {
         let mut reader = answer.reader;
         let Ok(response) = ListOffsetsResponse::decode(&mut reader, answer.version) else {
             for lookup in lookups {
-                self.retry_lookup(now, lookup, "an unreadable answer");
+                self.retry_lookup(now, lookup, "a malformed response");
             }
             return;
         };
@@ -301,7 +301,7 @@ impl Consumer {
         }
         for lookup in lookups {
             let Some(answer) = results.remove(&lookup.partition) else {
-                self.retry_lookup(now, lookup, "the broker did not answer for the partition");
+                self.retry_lookup(now, lookup, "the response omits the partition");
                 continue;
             };
             match ErrorCode::from_code(answer.error_code) {
@@ -419,7 +419,7 @@ impl Consumer {
         }
         match offset_after(&records, from) {
             Ok(next) if next <= from => {
-                let why = "the broker answered with records before those asked for";
+                let why = "the broker returned records before the requested offset";
                 self.fail(key, None, ClientError::Malformed(why.to_owned()));
             }
             Ok(next) => {

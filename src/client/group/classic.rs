@@ -129,8 +129,9 @@ impl GroupConsumer {
             return;
         }
         if self.classic.rejoin_reason.is_none() {
-            let why = "the member is in no generation".to_owned();
-            self.classic.rejoin_reason = Some(why.clone());
+            // A first join needs no explanation, so the coordinator gets an empty reason.
+            self.classic.rejoin_reason = Some(String::new());
+            let why = "joining the group".to_owned();
             self.events.add(GroupEvent::RebalanceBegan { why });
         }
         let request = match self.join_request() {
@@ -419,7 +420,7 @@ impl GroupConsumer {
         self.add_partitions(now, target.difference(&owned).cloned().collect());
         if !revoked.is_empty() && self.member.state == MemberState::Stable {
             self.partitions.begin_revocation(now, revoked);
-            self.rejoin(now, "others wait for partitions that were given up");
+            self.rejoin(now, "revoked partitions need new owners");
         }
     }
 
@@ -427,7 +428,7 @@ impl GroupConsumer {
     fn check_session_timeout(&mut self, now: Time) {
         if self.member.session_end(&self.config) <= now {
             self.member.last_heartbeat_ack = now;
-            self.lose_coordinator(now, "no heartbeat was answered within session.timeout.ms");
+            self.lose_coordinator(now, "no heartbeat succeeded within session.timeout.ms");
         }
     }
 
@@ -498,7 +499,7 @@ impl GroupConsumer {
             now.is_some_and(|now| now != *count)
         });
         if changed {
-            self.rejoin(now, "the topics have other partitions");
+            self.rejoin(now, "the partitions of its topics changed");
         }
     }
 }

@@ -119,7 +119,7 @@ impl GroupConsumerConfig {
         } else if no_assignor {
             "the classic protocol needs an assignor"
         } else if no_id {
-            "a member of KIP-848's protocol brings its id"
+            "a KIP-848 member must provide its own id"
         } else if self.heartbeat_interval_ms < 1
             || self.heartbeat_interval_ms >= self.session_timeout_ms
         {

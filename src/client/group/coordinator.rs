@@ -146,7 +146,7 @@ impl GroupConsumer {
                 .links_mut()
                 .is_unreachable(now, &address, options.channel)
             {
-                self.lose_coordinator(now, "no connection to it");
+                self.lose_coordinator(now, "no connection to the coordinator");
             }
             return false;
         };

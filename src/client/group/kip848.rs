@@ -213,7 +213,7 @@ impl GroupConsumer {
         self.member.next_heartbeat = now.plus_ms(interval_ms.into());
         if joining {
             self.member.state = MemberState::Joining;
-            let why = "the member is in no epoch".to_owned();
+            let why = "joining the group".to_owned();
             self.events.add(GroupEvent::RebalanceBegan { why });
         }
     }
@@ -305,7 +305,7 @@ impl GroupConsumer {
         }
         target.retain(|_, partitions| !partitions.is_empty());
         if target != self.partitions.owned_by_topic_id() {
-            let why = "the coordinator wants the member to have other partitions".to_owned();
+            let why = "the coordinator sent a new assignment".to_owned();
             self.events.add(GroupEvent::RebalanceBegan { why });
             // A revocation in progress belongs to the previous target.
             self.partitions.cancel_revocation();

@@ -23,7 +23,7 @@ impl ResolvedSubscription {
             GroupSubscription::Pattern(_) if !classic => (Vec::new(), None),
             GroupSubscription::Pattern(pattern) => {
                 let whole = Regex::new(&format!("^(?:{pattern})$"));
-                let why = "the pattern is no regular expression";
+                let why = "the pattern is not a valid regular expression";
                 let whole = whole.map_err(|_| ClientError::Settings(why))?;
                 (Vec::new(), Some(whole))
             }
@@ -63,7 +63,7 @@ impl GroupConsumer {
         self.subscribed.seen = responses;
         self.subscribed.topics = topics;
         if changed && self.member.state == MemberState::Stable {
-            self.rejoin(now, "other topics match the pattern");
+            self.rejoin(now, "the topics that match the pattern changed");
         }
     }
 }

@@ -345,7 +345,7 @@ impl Producer {
                 CoordinatorKeyType::TransactionalId => coordinators.transaction = Some(address),
                 CoordinatorKeyType::Group => coordinators.group = Some((name, address)),
             },
-            None => coordinators.schedule_retry(now, "an unreadable answer"),
+            None => coordinators.schedule_retry(now, "a malformed response"),
             Some(Err((code, message))) => {
                 if !coordinators.retry_if_transient(
                     now,
@@ -389,7 +389,7 @@ impl Producer {
         let coordinators = &mut transactions.coordinators;
         let Some((code, id, epoch)) = reply else {
             transactions.ambiguous = true;
-            coordinators.schedule_retry(now, "an unreadable answer");
+            coordinators.schedule_retry(now, "a malformed response");
             return false;
         };
         let error = ErrorCode::from_code_or_unknown(code);
@@ -402,7 +402,7 @@ impl Producer {
             }
             ErrorCode::None => {
                 transactions.ambiguous = true;
-                let why = "the coordinator gave no producer id".to_owned();
+                let why = "the coordinator returned no producer id".to_owned();
                 self.fail_fatally(ClientError::Malformed(why));
             }
             // The request may have taken effect despite the error.
@@ -442,7 +442,7 @@ impl Producer {
         };
         let decoded = TxnOffsetCommitResponse::decode(&mut reply.reader, reply.version);
         let Ok(response) = decoded else {
-            return coordinators.schedule_retry(now, "an unreadable answer");
+            return coordinators.schedule_retry(now, "a malformed response");
         };
         let mut codes = BTreeMap::new();
         for topic in response.topics {
@@ -458,7 +458,7 @@ impl Producer {
         };
         match codes.get(key) {
             None => {
-                coordinators.schedule_retry(now, "the coordinator did not answer for a partition")
+                coordinators.schedule_retry(now, "the coordinator's response omits a partition")
             }
             Some(code) => {
                 let error = ErrorCode::from_code_or_unknown(*code);

@@ -116,7 +116,7 @@ pub enum SendError {
     BufferFull,
     #[error("a record of {bytes} bytes is larger than one request of {limit} bytes")]
     TooLarge { bytes: usize, limit: usize },
-    #[error("no transaction is open that takes records")]
+    #[error("no open transaction accepts records")]
     NoTransaction,
 }
 

@@ -253,7 +253,7 @@ impl Producer {
         let Ok(response) = decoded else {
             for sent in batches {
                 self.complete_attempt(now, sent, |_, _| {
-                    ProduceAttemptOutcome::Unknown("an unreadable answer".to_owned())
+                    ProduceAttemptOutcome::Unknown("a malformed response".to_owned())
                 });
             }
             return;
@@ -432,9 +432,7 @@ fn classify_response(
     codec: klar_wire::records::CompressionCodec,
 ) -> ProduceAttemptOutcome {
     let Some(answer) = answer else {
-        return ProduceAttemptOutcome::Unknown(
-            "the broker did not answer for the partition".to_owned(),
-        );
+        return ProduceAttemptOutcome::Unknown("the response omits the partition".to_owned());
     };
     let failed =
         |message| ProduceAttemptOutcome::Failed(ClientError::broker(answer.error_code, message));

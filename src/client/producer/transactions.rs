@@ -91,11 +91,11 @@ impl TransactionPhase {
         match self {
             TransactionPhase::Starting => "the producer has no producer id yet",
             TransactionPhase::Ready => "no transaction is open",
-            TransactionPhase::Open => "a transaction is open already",
+            TransactionPhase::Open => "a transaction is already open",
             TransactionPhase::Failed => "the transaction failed and can only be aborted",
             TransactionPhase::Committing => "the transaction is being committed",
             TransactionPhase::Aborting => "the transaction is being aborted",
-            TransactionPhase::Over => "the producer was fenced or refused for good",
+            TransactionPhase::Over => "the producer was fenced or hit a fatal error",
         }
     }
 }
@@ -306,7 +306,7 @@ impl Producer {
         let waited_ms = (now.since_us(since) / 1000) as i64;
         if waited_ms >= self.config.delivery_timeout_ms {
             let last = match self.last_coordinator_error() {
-                "" => "the group's coordinator was not reached",
+                "" => "the group's coordinator could not be reached",
                 last_error => last_error,
             };
             let last = last.to_owned();

@@ -29,8 +29,8 @@ pub enum GroupCommand {
 /// The clients for group commands, and the commands in progress.
 pub struct GroupCommands {
     pub admin: AdminClient,
-    /// The command of each change, and its message in case of success.
-    changes: BTreeMap<OperationId, (CommandId, String)>,
+    /// The command and the group of each pending change.
+    changes: BTreeMap<OperationId, (CommandId, String, GroupChange)>,
     pub offset_consumer: Consumer,
     queries: BTreeMap<OffsetQuery, CommandId>,
     lookups: BTreeMap<CommandId, PendingOffsetSearch>,
@@ -61,9 +61,8 @@ impl GroupCommands {
     pub fn run(&mut self, now: Time, id: CommandId, command: GroupCommand) -> OwnClientId {
         match command {
             GroupCommand::GroupChange(group, change) => {
-                let message = success_message(&group, &change);
-                let operation = self.admin.change_group(now, group, change);
-                self.changes.insert(operation, (id, message));
+                let operation = self.admin.change_group(now, group.clone(), change.clone());
+                self.changes.insert(operation, (id, group, change));
                 OwnClientId::Groups
             }
             GroupCommand::FindOffsets {
@@ -95,10 +94,12 @@ impl GroupCommands {
             }
         }
         while let Some((operation, result)) = self.admin.poll_answer() {
-            if let Some((id, message)) = self.changes.remove(&operation) {
+            if let Some((id, group, change)) = self.changes.remove(&operation) {
                 self.results.push(match result {
-                    Ok(_) => CommandResult::done(id, message),
-                    Err(error) => CommandResult::failed(id, group_failure(&error)),
+                    Ok(_) => CommandResult::done(id, success_message(&group, &change)),
+                    Err(error) => {
+                        CommandResult::failed(id, change_failure(&group, &change, &error))
+                    }
                 });
             }
         }
@@ -180,15 +181,38 @@ fn success_message(group: &str, change: &GroupChange) -> String {
     match change {
         GroupChange::CommitOffsets(offsets) => {
             let offsets = pluralize(offsets.len() as u64, "offset");
-            format!("Set {offsets} of group {group}.")
+            format!("Reset {offsets} of group {group}.")
         }
         GroupChange::DeleteOffsets(partitions) => {
             // The OffsetDelete response does not show whether any offsets existed.
             let partitions = pluralize(partitions.len() as u64, "partition");
-            format!("Deleted the offsets of group {group} for {partitions}, if it had any.")
+            format!("Deleted any offsets that group {group} had committed for {partitions}.")
         }
-        GroupChange::DeleteGroup => format!("Group {group} is deleted."),
+        GroupChange::DeleteGroup => format!("Deleted group {group}."),
     }
+}
+
+/// Says which offsets could not be deleted. OffsetDelete fails per partition, so some of several may have been deleted.
+fn change_failure(group: &str, change: &GroupChange, error: &ClientError) -> Failure {
+    let mut failure = group_failure(error);
+    let GroupChange::DeleteOffsets(partitions) = change else {
+        return failure;
+    };
+    let group = one_line(group);
+    let offsets = if let [(topic, index)] = partitions.as_slice() {
+        format!(
+            "the offset of group {group} for {}-{index}",
+            one_line(topic)
+        )
+    } else {
+        failure.what_to_do += " `klar ctl groups describe` shows which offsets remain.";
+        format!(
+            "all offsets of group {group} for {} partitions",
+            partitions.len()
+        )
+    };
+    failure.what = format!("cannot delete {offsets}: {}", failure.what);
+    failure
 }
 
 /// Explains why a change of a group failed, and what helps.
@@ -205,17 +229,20 @@ pub fn group_failure(error: &ClientError) -> Failure {
             | ErrorCode::NonEmptyGroup,
         ) => {
             failure.what = "the group still has members".to_owned();
-            "Stop its members, or wait until their session timeouts are over, and try again."
+            "Stop its members, or wait for their sessions to time out, and try again."
         }
         Some(ErrorCode::GroupSubscribedToTopic) => {
-            "Stop the members that subscribe to the topic, and try again."
+            failure.what = "the group has members that are subscribed to the topic".to_owned();
+            "Stop those members, and try again."
         }
         Some(ErrorCode::UnknownTopicOrPartition) => {
-            failure.what =
-                "one of the partitions is not there, its topic is gone or has fewer".to_owned();
-            "Leave it out, and try again: what is committed for it goes with its topic."
+            failure.what = "one of the topics or partitions does not exist".to_owned();
+            "Check the names and partition numbers. Deleting a topic also deletes its committed offsets."
         }
-        Some(ErrorCode::GroupIdNotFound) => "It is gone already.",
+        Some(ErrorCode::GroupIdNotFound) => {
+            failure.what = "the group does not exist".to_owned();
+            "Check its name. It may already have been deleted."
+        }
         _ => return failure,
     };
     remedy.clone_into(&mut failure.what_to_do);
@@ -230,7 +257,27 @@ mod tests {
     fn a_commit_reports_how_many_offsets_it_set() {
         let offsets = vec![("orders".to_owned(), PartitionIndex(1), Offset(7))];
         let message = success_message("billing", &GroupChange::CommitOffsets(offsets));
-        assert_eq!(message, "Set 1 offset of group billing.");
+        assert_eq!(message, "Reset 1 offset of group billing.");
+    }
+
+    #[test]
+    fn a_failed_offset_deletion_names_the_group_and_the_partitions() {
+        let sentence = |count: i32, error: ErrorCode| {
+            let partitions = (0..count).map(|index| ("orders".to_owned(), PartitionIndex(index)));
+            let change = GroupChange::DeleteOffsets(partitions.collect());
+            change_failure("billing", &change, &ClientError::broker(error.code(), None)).sentence()
+        };
+        assert_eq!(
+            sentence(1, ErrorCode::GroupIdNotFound),
+            "cannot delete the offset of group billing for orders-0: the group does not exist. \
+             Check its name. It may already have been deleted."
+        );
+        assert_eq!(
+            sentence(2, ErrorCode::GroupSubscribedToTopic),
+            "cannot delete all offsets of group billing for 2 partitions: the group has members that are \
+             subscribed to the topic. Stop those members, and try again. `klar ctl groups describe` shows \
+             which offsets remain."
+        );
     }
 
     #[test]

@@ -152,11 +152,11 @@ impl PlacementStep {
             }
             PlacementStep::Elect(election) => PlacementProgress::Done(election.success_message()),
             PlacementStep::Reassign(of, to) => PlacementProgress::Done(format!(
-                "The replicas of {of} move to {}; `klar ctl moves` says how far they are.",
+                "Reassigning {of} to {}. `klar ctl moves` shows the progress.",
                 format_broker_ids(&to)
             )),
             PlacementStep::CancelReassignment(of) => {
-                PlacementProgress::Done(format!("The replicas of {of} stay where they were."))
+                PlacementProgress::Done(format!("Cancelled the reassignment of {of}."))
             }
             PlacementStep::ListReassignments => {
                 PlacementProgress::Done(format_reassignments(&placed))
@@ -193,11 +193,11 @@ impl LeaderElection {
     fn on_described(self, placed: Vec<PartitionPlacement>) -> PlacementProgress {
         let mut all = placed.into_iter();
         let Some(at) = all.find(|placed| placed.partition == self.target.partition) else {
-            let what = format!("there is no partition {}", self.target);
+            let what = format!("partition {} does not exist", self.target);
             return PlacementProgress::Failed(failure(
                 "NO_SUCH_PARTITION",
                 what,
-                "Check its name.",
+                "Check the topic name and the partition number.",
             ));
         };
         if !at.replicas.contains(&self.broker) {
@@ -211,12 +211,13 @@ impl LeaderElection {
                     "broker {} is not in sync, and broker {leader} leads {}",
                     self.broker, self.target
                 );
-                let what_to_do = "Wait until it is in sync. Only where nobody can lead is an unclean election held.";
+                let what_to_do = "Wait until it is in sync. An unclean election is possible only if the partition has no leader.";
                 PlacementProgress::Failed(failure("NOT_IN_SYNC", what, what_to_do))
             }
             None if !self.unclean => {
-                let what = format!("nobody can lead {} without losing records", self.target);
-                let what_to_do = "Start a broker that has them, or say --unclean to give them up.";
+                let what = format!("no broker can lead {} without losing records", self.target);
+                let what_to_do =
+                    "Start a broker that has the records, or pass --unclean to accept the loss.";
                 PlacementProgress::Failed(failure("NOT_IN_SYNC", what, what_to_do))
             }
             leader => {
@@ -239,9 +240,9 @@ impl LeaderElection {
             placed.topic == at.topic && placed.partition == at.partition
         };
         if moves.iter().any(here) {
-            let what = format!("the replicas of {} are on their way", self.target);
+            let what = format!("{} is being reassigned", self.target);
             let what_to_do =
-                "Wait until they are there, or take that back with `klar ctl cancel-move`.";
+                "Wait for the reassignment to finish, or cancel it with `klar ctl cancel-move`.";
             return PlacementProgress::Failed(failure("REPLICAS_MOVE", what, what_to_do));
         }
         if at.replicas.first() == Some(&self.broker) {
@@ -256,7 +257,7 @@ impl LeaderElection {
     fn success_message(&self) -> String {
         let LeaderElection { target, broker, .. } = self;
         if self.unclean {
-            format!("{target} has a leader again; records that only others had are lost.")
+            format!("{target} has a leader again. Records that it had not replicated are lost.")
         } else {
             format!("Broker {broker} leads {target} and is its preferred leader.")
         }
@@ -286,14 +287,14 @@ fn check_hosted_replicas(broker: BrokerId, placed: &[PartitionPlacement]) -> Pla
 
 fn format_reassignments(moving: &[PartitionPlacement]) -> String {
     if moving.is_empty() {
-        return "No replicas are on their way.".to_owned();
+        return "No reassignments are in progress.".to_owned();
     }
     let mut text = String::new();
     for at in moving {
         let separator = if text.is_empty() { "" } else { "\n" };
         let _ = write!(
             text,
-            "{separator}{}-{}: replicas {}; coming {}; going {}",
+            "{separator}{}-{}: replicas {}; adding {}; removing {}",
             at.topic,
             at.partition,
             format_broker_ids(&at.replicas),
@@ -305,7 +306,7 @@ fn format_reassignments(moving: &[PartitionPlacement]) -> String {
 }
 
 fn unregistered_message(broker: BrokerId) -> String {
-    format!("Broker {broker} does not belong to the cluster any more.")
+    format!("Removed broker {broker} from the cluster.")
 }
 
 fn format_broker_ids(brokers: &[BrokerId]) -> String {

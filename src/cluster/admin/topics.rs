@@ -212,20 +212,21 @@ impl TopicCommands {
         let due = (now.plus_ms(UNDO_DELETE_MS), id);
         let (at, _) = *self.scheduled_deletions.entry(name.clone()).or_insert(due);
         let seconds = at.since_us(now).div_ceil(1_000_000);
-        let message = format!("Topic {name} goes in {seconds} s; until then it can be taken back.");
+        let message = format!("Deleting {name} in {seconds} s. You can undo this until then.");
         CommandResult::done(id, message)
     }
 
     fn undo_delete(&mut self, id: CommandId, name: &str) -> CommandResult {
         match self.scheduled_deletions.remove(name) {
-            Some(_) => CommandResult::done(id, format!("Topic {name} stays.")),
+            Some(_) => CommandResult::done(id, format!("Cancelled the deletion of {name}.")),
             None => CommandResult::failed(
                 id,
                 Failure {
                     name: "NOTHING_TO_UNDO".into(),
-                    what: format!("no deletion of topic {name} waits"),
-                    what_to_do: "If it is gone already, create it again; its records are lost."
-                        .into(),
+                    what: format!("topic {name} has no pending deletion"),
+                    what_to_do:
+                        "If it has already been deleted, create it again. Its records are lost."
+                            .into(),
                 },
             ),
         }
@@ -238,14 +239,14 @@ fn success_message(request: &AdminRequest) -> String {
         R::CreateTopic {
             name, partitions, ..
         } => match partitions {
-            1 => format!("Topic {name} is there, with 1 partition."),
-            _ => format!("Topic {name} is there, with {partitions} partitions."),
+            1 => format!("Created {name} with 1 partition."),
+            _ => format!("Created {name} with {partitions} partitions."),
         },
-        R::DeleteTopic { name } => format!("Topic {name} is deleted."),
-        R::EmptyTopic { topic } => format!("Topic {topic} is empty; its id and settings stay."),
-        R::AddPartitions { topic, total } => format!("Topic {topic} has {total} partitions now."),
-        R::AlterTopic { topic, .. } => format!("Topic {topic} has its new settings."),
-        R::AlterBrokers { .. } => "The brokers have their new settings.".to_owned(),
+        R::DeleteTopic { name } => format!("Deleted {name}."),
+        R::EmptyTopic { topic } => format!("Emptied {topic}. Its id and settings are unchanged."),
+        R::AddPartitions { topic, total } => format!("Topic {topic} now has {total} partitions."),
+        R::AlterTopic { topic, .. } => format!("Updated the settings of {topic}."),
+        R::AlterBrokers { .. } => "Updated the broker settings.".to_owned(),
         R::DeleteRecords { .. } | R::DescribeConfigs { .. } | R::Placement(_) => "Done.".to_owned(),
     }
 }

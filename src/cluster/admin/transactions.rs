@@ -46,7 +46,7 @@ fn success_message(request: &AbortRequest, response: &AbortResponse) -> String {
         AbortRequest::OfId(id) => {
             let id = one_line(id);
             if response.was_open {
-                format!("The transaction of {id} is aborted, and its producer is fenced.")
+                format!("Aborted the transaction of {id} and fenced its producer.")
             } else {
                 format!("{id} had no open transaction; its producer is fenced.")
             }
@@ -56,7 +56,7 @@ fn success_message(request: &AbortRequest, response: &AbortResponse) -> String {
             partition,
             first,
         } => format!(
-            "The transaction of producer {} that began at offset {first} is aborted in {topic}-{partition}.",
+            "Aborted the transaction of producer {} that began at offset {first} of {topic}-{partition}.",
             response.producer_id
         ),
     }
@@ -69,13 +69,12 @@ fn failure(request: &AbortRequest, error: &ClientError) -> Failure {
     };
     match (request, ErrorCode::from_code(*code)) {
         (AbortRequest::OfId(id), Some(ErrorCode::TransactionalIdNotFound)) => Failure {
-            what: format!("no coordinator knows {}", one_line(id)),
-            what_to_do: "See which there are: `klar ctl transactions list`.".into(),
+            what: format!("unknown transactional id {}", one_line(id)),
+            what_to_do: "List the ids with `klar ctl transactions list`.".into(),
             ..failure
         },
         (AbortRequest::Hanging { .. }, Some(ErrorCode::InvalidTxnState)) => Failure {
-            what_to_do: "See where transactions begin: `klar ctl transactions find-hanging`."
-                .into(),
+            what_to_do: "Find the start offset with `klar ctl transactions find-hanging`.".into(),
             ..failure
         },
         _ => failure,

@@ -54,10 +54,10 @@ impl<T> BroadcastResponses<T> {
         let brokers: Vec<String> = self.skipped.iter().map(ToString::to_string).collect();
         match &brokers[..] {
             [] => message.to_owned(),
-            [one] => format!("{message} Broker {one} is not running and was left out."),
+            [one] => format!("{message} Broker {one} is not running and was skipped."),
             several => {
                 let several = several.join(", ");
-                format!("{message} Brokers {several} are not running and were left out.")
+                format!("{message} Brokers {several} are not running and were skipped.")
             }
         }
     }

@@ -16,6 +16,7 @@ pub(super) struct PendingBrokerCommand {
     pub(super) id: CommandId,
     pub(super) broker: BrokerId,
     pub(super) until: BrokerMilestone,
+    is_restart: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -34,7 +35,7 @@ enum GroupAdminState {
 }
 
 /// The cause given in events that result from a user's command.
-pub(super) const USER_REQUEST: &str = "somebody asked for it";
+pub(super) const USER_REQUEST: &str = "requested by the user";
 
 /// The event for a killed broker. It is emitted when the kill is ordered, because its effects may be visible before the
 /// broker has stopped.
@@ -76,10 +77,11 @@ pub enum BrokerCommand {
 impl BrokerSupervisor {
     pub fn run(&mut self, id: CommandId, command: BrokerCommand) {
         if self.power_loss.is_some() {
-            let what = "the plug is out: brokers start again in a moment".to_owned();
+            let what = "the brokers are still restarting after the power cut".to_owned();
             let failure = broker_failure("PLUG_IS_OUT", what);
             return self.results.push(CommandResult::failed(id, failure));
         }
+        let is_restart = matches!(command, BrokerCommand::Restart(_));
         let step = match command {
             BrokerCommand::PowerLoss => return self.begin_power_loss(id),
             BrokerCommand::Kill(broker) => self.kill(broker),
@@ -103,9 +105,14 @@ impl BrokerSupervisor {
             Ok(GroupAdminState::Done(message)) => {
                 self.results.push(CommandResult::done(id, message))
             }
-            Ok(GroupAdminState::Pending(broker, until)) => self
-                .pending_commands
-                .push(PendingBrokerCommand { id, broker, until }),
+            Ok(GroupAdminState::Pending(broker, until)) => {
+                self.pending_commands.push(PendingBrokerCommand {
+                    id,
+                    broker,
+                    until,
+                    is_restart,
+                })
+            }
             Err(failure) => self.results.push(CommandResult::failed(id, failure)),
         }
     }
@@ -135,7 +142,7 @@ impl BrokerSupervisor {
         let others = self.has_running_peers(id);
         let member = self.member(id)?;
         if member.is_alive() {
-            member.restart_pending = member.stop("it is to start again", others);
+            member.restart_pending = member.stop("restart requested", others);
             if !member.restart_pending {
                 return Err(busy_failure(id));
             }
@@ -170,20 +177,20 @@ impl BrokerSupervisor {
         let cause = USER_REQUEST.to_owned();
         self.events
             .push((Some(id), EventKind::BrokerPaused { cause }));
-        Ok(GroupAdminState::Done(format!("Broker {id} stands still.")))
+        Ok(GroupAdminState::Done(format!("Broker {id} is paused.")))
     }
 
     fn resume(&mut self, id: BrokerId) -> Result<GroupAdminState, Failure> {
         let member = self.live_member(id)?;
         if member.state != BrokerState::Paused {
-            let what = format!("broker {id} does not stand still");
+            let what = format!("broker {id} is not paused");
             return Err(broker_failure("BROKER_NOT_PAUSED", what));
         }
         if let Some(thread) = &mut member.thread {
             thread.resume();
         }
         self.mark_resumed(id);
-        Ok(GroupAdminState::Done(format!("Broker {id} goes on.")))
+        Ok(GroupAdminState::Done(format!("Broker {id} resumed.")))
     }
 
     /// Marks a paused broker as running and emits the event.
@@ -215,9 +222,9 @@ impl BrokerSupervisor {
             self.change_link(to, from, |wire| wire.cut = true, kind);
         }
         let message = if both_ways {
-            format!("Nothing gets through between brokers {from} and {to}.")
+            format!("Cut the link between brokers {from} and {to}.")
         } else {
-            format!("Nothing from broker {from} reaches broker {to}.")
+            format!("Cut the link from broker {from} to broker {to}.")
         };
         Ok(GroupAdminState::Done(message))
     }
@@ -230,7 +237,8 @@ impl BrokerSupervisor {
     ) -> Result<GroupAdminState, Failure> {
         self.check_link(a, b)?;
         if delay_ms > MAX_LINK_DELAY_MS {
-            let what = format!("a delay of {delay_ms} ms; {MAX_LINK_DELAY_MS} ms is the longest");
+            let what =
+                format!("a delay of {delay_ms} ms exceeds the maximum of {MAX_LINK_DELAY_MS} ms");
             return Err(broker_failure("DELAY_TOO_LONG", what));
         }
         let kind = |to| EventKind::LinkSlowed {
@@ -242,7 +250,7 @@ impl BrokerSupervisor {
         self.change_link(a, b, change, kind);
         self.change_link(b, a, change, kind);
         Ok(GroupAdminState::Done(format!(
-            "Between brokers {a} and {b} everything takes {delay_ms} ms longer, each way."
+            "Slowed the link between brokers {a} and {b} by {delay_ms} ms each way."
         )))
     }
 
@@ -251,7 +259,7 @@ impl BrokerSupervisor {
         let mut faulty = self.faulty_links();
         faulty.retain(|link| [(a, b), (b, a)].contains(&(link.from, link.to)));
         if faulty.is_empty() {
-            let message = format!("The link between brokers {a} and {b} was as good as new.");
+            let message = format!("The link between brokers {a} and {b} is already healthy.");
             return Ok(GroupAdminState::Done(message));
         }
         for link in faulty {
@@ -263,7 +271,7 @@ impl BrokerSupervisor {
             self.change_link(link.from, link.to, heal, kind);
         }
         Ok(GroupAdminState::Done(format!(
-            "The link between brokers {a} and {b} is as good as new."
+            "Healed the link between brokers {a} and {b}."
         )))
     }
 
@@ -275,7 +283,7 @@ impl BrokerSupervisor {
         }
         self.links.heal();
         self.publish_peers();
-        GroupAdminState::Done("All links between brokers are as good as new.".to_owned())
+        GroupAdminState::Done("Healed all links.".to_owned())
     }
 
     fn isolate(&mut self, id: BrokerId) -> Result<GroupAdminState, Failure> {
@@ -330,7 +338,7 @@ impl BrokerSupervisor {
         if a == b {
             Err(broker_failure(
                 "NO_SUCH_LINK",
-                format!("broker {a} needs no link to itself"),
+                format!("broker {a} has no link to itself"),
             ))
         } else {
             Ok(())
@@ -341,7 +349,7 @@ impl BrokerSupervisor {
     fn add_one(&mut self) -> Result<GroupAdminState, Failure> {
         let max_brokers = usize::try_from(MAX_BROKERS).unwrap_or(usize::MAX);
         if self.members.len() >= max_brokers {
-            let what = format!("there are {max_brokers} brokers already");
+            let what = format!("the cluster already has the maximum of {max_brokers} brokers");
             return Err(broker_failure("TOO_MANY_BROKERS", what));
         }
         let id = self.config.roster.next_broker();
@@ -379,7 +387,7 @@ impl BrokerSupervisor {
         if self.member(id)?.is_alive() {
             return Err(Failure {
                 name: "BROKER_RUNS".into(),
-                what: format!("broker {id} runs"),
+                what: format!("broker {id} is still running"),
                 what_to_do: format!("Stop it first: `klar ctl stop {id}`."),
             });
         }
@@ -387,7 +395,7 @@ impl BrokerSupervisor {
             Err(Failure {
                 name: "BROKER_VOTES".into(),
                 what: format!(
-                    "broker {id} is one of those who elect the controller, and they stay the same"
+                    "broker {id} is a voter in the controller quorum, and voters cannot be removed"
                 ),
                 what_to_do: "Remove a broker that was added later.".into(),
             })
@@ -443,11 +451,16 @@ impl BrokerSupervisor {
         };
         for wait in self.pending_commands.extract_if(.., is_reached) {
             let message = match reached {
-                BrokerMilestone::Joined { known: true } => format!("Broker {broker} serves."),
-                BrokerMilestone::Joined { known: false } => {
-                    format!("Broker {broker} runs, but no controller has taken it in yet.")
+                BrokerMilestone::Joined { known: true } if wait.is_restart => {
+                    format!("Broker {broker} is back.")
                 }
-                BrokerMilestone::Stopped => format!("Broker {broker} is gone."),
+                BrokerMilestone::Joined { known: true } => format!("Broker {broker} is up."),
+                BrokerMilestone::Joined { known: false } => {
+                    format!(
+                        "Broker {broker} is running, but has not registered with a controller yet."
+                    )
+                }
+                BrokerMilestone::Stopped => format!("Broker {broker} is down."),
             };
             self.results.push(CommandResult::done(wait.id, message));
         }
@@ -476,16 +489,16 @@ pub(super) fn broker_failure(name: &str, what: String) -> Failure {
     Failure {
         name: name.to_owned(),
         what,
-        what_to_do: "Look at the brokers and their states: `klar ctl snapshot` lists them.".into(),
+        what_to_do: "`klar ctl snapshot` lists the brokers and their states.".into(),
     }
 }
 
 fn not_running_failure(id: BrokerId, state: &BrokerState) -> Failure {
     let state = match state {
         BrokerState::Starting => "is starting",
-        BrokerState::Running => "runs",
+        BrokerState::Running => "is running",
         BrokerState::Stopping => "is stopping",
-        BrokerState::Paused => "stands still",
+        BrokerState::Paused => "is paused",
         BrokerState::Stopped => "was stopped",
         BrokerState::Killed => "was killed",
         BrokerState::Crashed { .. } => "crashed",
@@ -500,7 +513,7 @@ fn not_running_failure(id: BrokerId, state: &BrokerState) -> Failure {
 fn busy_failure(id: BrokerId) -> Failure {
     Failure {
         name: "BROKER_BUSY".into(),
-        what: format!("broker {id} takes no more orders right now"),
-        what_to_do: "Try again; if it stays so, kill the broker.".into(),
+        what: format!("broker {id} is not accepting commands right now"),
+        what_to_do: "Try again. If that fails too, kill the broker.".into(),
     }
 }

@@ -11,9 +11,7 @@ use super::{BackgroundResult, BrokerSupervisor};
 use crate::command_result::CommandResult;
 
 /// Explains why a superseded record may remain.
-const COMPACTION_LIMITS: &str = "It stops at the first record that is in an open transaction, younger than \
-                     min.compaction.lag.ms, or not yet replicated and synced. \
-                     The last record of a partition always stays.";
+const COMPACTION_LIMITS: &str = "It stops at the first record that is in an open transaction, younger than min.compaction.lag.ms, or not yet replicated and synced. The last record of a partition is always kept.";
 
 /// The brokers' responses to a compaction command.
 #[derive(Debug)]
@@ -50,17 +48,17 @@ impl CompactionResults {
             } else {
                 let place = topic.as_deref().unwrap_or("all compacted topics");
                 let bytes = count(bytes);
-                format!("Compaction saved {bytes} bytes of {place}, all replicas together.")
+                format!("Compaction freed {bytes} bytes in {place}, across all replicas.")
             };
             return CommandResult::done(id, saved.with_skipped_note(&sentence));
         }
         let why = saved.received.iter().find_map(|saved| saved.clone().err());
         let failure = Failure {
             name: "NOT_COMPACTED".into(),
-            what: why.unwrap_or_else(|| "no broker runs".to_owned()),
+            what: why.unwrap_or_else(|| "no broker is running".to_owned()),
             what_to_do: saved.advice(
-                "See `klar ctl topics list`; `klar ctl topics alter TOPIC --config cleanup.policy=compact` has a \
-                 topic compacted.",
+                "Check `klar ctl topics list`. To enable compaction: `klar ctl topics alter TOPIC --config \
+                 cleanup.policy=compact`.",
             ),
         };
         CommandResult::failed(id, failure)
@@ -73,21 +71,20 @@ mod tests {
 
     #[test]
     fn what_all_brokers_saved_is_reported_in_one_sentence() {
-        let refused = || Err("there is no topic t".to_owned());
+        let refused = || Err("topic t does not exist".to_owned());
         for (saved, expected) in [
             (
                 vec![Ok(7), refused(), Ok(5)],
-                "Compaction saved 12 bytes of topic t, all replicas together.",
+                "Compaction freed 12 bytes in topic t, across all replicas.",
             ),
             (
                 vec![Ok(0), refused()],
-                "Compaction found nothing to remove in topic t. \
-                 It stops at the first record that is in an open transaction, younger than \
-                 min.compaction.lag.ms, or not yet replicated and synced. \
-                 The last record of a partition always stays.",
+                "Compaction found nothing to remove in topic t. It stops at the first record that is in an open \
+                 transaction, younger than min.compaction.lag.ms, or not yet replicated and synced. The last record \
+                 of a partition is always kept.",
             ),
-            (vec![refused()], "there is no topic t"),
-            (vec![], "no broker runs"),
+            (vec![refused()], "topic t does not exist"),
+            (vec![], "no broker is running"),
         ] {
             let compacted = CompactionResults {
                 id: CommandId(1),

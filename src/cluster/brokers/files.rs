@@ -128,9 +128,9 @@ fn fill_end_offsets(dir: &Path, listing: &mut DirectoryFiles) {
 
 fn error_message(path: &Path, error: &io::Error) -> String {
     match error.kind() {
-        io::ErrorKind::NotFound => format!("{} is not there.", path.display()),
+        io::ErrorKind::NotFound => format!("{} does not exist.", path.display()),
         io::ErrorKind::PermissionDenied => {
-            format!("{} may not be read by klar's user.", path.display())
+            format!("klar has no permission to read {}.", path.display())
         }
         _ => format!("{} cannot be read: {error}.", path.display()),
     }
@@ -188,7 +188,7 @@ mod tests {
         let gone = dir.path().join("broker-9");
         let files = list_broker_files(BrokerId(9), &gone);
         let said = files.trouble.unwrap();
-        assert_eq!(said, format!("{} is not there.", gone.display()));
+        assert_eq!(said, format!("{} does not exist.", gone.display()));
         // A segment that cannot be read: a link that leads nowhere.
         let log = dir.path().join("t-0");
         std::fs::create_dir(&log).unwrap();
@@ -199,7 +199,7 @@ mod tests {
         let listed = &named(&files, "t-0").files;
         assert_eq!(listed.len(), 2, "the other one is listed all the same");
         let said = listed[0].trouble.as_deref();
-        assert_eq!(said, Some("00000000000000000000.log is not there."));
+        assert_eq!(said, Some("00000000000000000000.log does not exist."));
         assert_eq!(listed[1].trouble, None);
     }
 

@@ -491,7 +491,7 @@ impl BrokerSupervisor {
                 self.fail_pending(id, &failure);
             }
         } else {
-            let reason = crashed.as_deref().unwrap_or("it ended before it was up");
+            let reason = crashed.as_deref().unwrap_or("it exited during startup");
             self.fail_pending(id, &start_failure(id, reason));
         }
         self.advance_power_loss(id);
@@ -561,7 +561,7 @@ impl BrokerSupervisor {
 fn broker_running_failure(id: BrokerId) -> Failure {
     Failure {
         name: "BROKER_RUNS".into(),
-        what: format!("broker {id} runs, so its files change while they are read"),
+        what: format!("broker {id} is running, so its files may change while they are read"),
         what_to_do: format!("Stop or kill it first: `klar ctl kill {id}`."),
     }
 }
@@ -578,7 +578,7 @@ fn no_files_failure(id: BrokerId) -> Failure {
 fn single_broker_failure() -> Failure {
     Failure {
         name: "NOTHING_WAITS".into(),
-        what: "no two brokers run, so none sends another a message".into(),
-        what_to_do: "Start another broker, or let time go on: `klar ctl time resume`.".into(),
+        what: "fewer than two brokers are running, so there are no messages between brokers".into(),
+        what_to_do: "Start another broker, or resume time: `klar ctl time resume`.".into(),
     }
 }

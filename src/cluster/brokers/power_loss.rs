@@ -34,7 +34,7 @@ impl BrokerSupervisor {
         let alive = self.members.iter().filter(|(_, member)| member.is_alive());
         let to_restart: Vec<BrokerId> = alive.map(|(id, _)| *id).collect();
         if to_restart.is_empty() {
-            let failure = broker_failure("NOTHING_RUNS", "no broker runs".to_owned());
+            let failure = broker_failure("NOTHING_RUNS", "no broker is running".to_owned());
             return self.results.push(CommandResult::failed(id, failure));
         }
         for broker in &to_restart {
@@ -176,7 +176,7 @@ impl BrokerSupervisor {
             }
         }
         let error = loss.error.as_ref();
-        failures.extend(error.map(|why| format!("not every file could be cut: {why}")));
+        failures.extend(error.map(|why| format!("some files could not be truncated: {why}")));
         let result = if failures.is_empty() {
             CommandResult::done(power_loss.id, loss_message(power_loss.killed_count, loss))
         } else {
@@ -198,14 +198,12 @@ fn loss_message(brokers: u32, loss: &DataLoss) -> String {
     let records: u64 = loss.partitions.iter().map(LostRecords::records).sum();
     let committed: u64 = loss.partitions.iter().map(|lost| lost.committed).sum();
     let ended = match brokers {
-        1 => "1 broker starts".to_owned(),
-        _ => format!("{brokers} brokers start"),
+        1 => "1 broker".to_owned(),
+        _ => format!("{brokers} brokers"),
     };
     let of = match loss.partitions.len() {
         0 => {
-            return format!(
-                "The plug was pulled, and {ended} again: no record is lost: each is still in some copy."
-            );
+            return format!("Power cut: restarting {ended}. No records were lost.");
         }
         1 => "1 partition".to_owned(),
         partitions => format!("{partitions} partitions"),
@@ -213,15 +211,15 @@ fn loss_message(brokers: u32, loss: &DataLoss) -> String {
     let lost_text = match records {
         1 => {
             let was = if committed == 0 { "was not" } else { "was" };
-            format!("1 record of {of} is in no copy any more, and it {was} committed")
+            format!("1 record in {of} was lost, and it {was} committed")
         }
         _ => {
             let share = share(committed, records);
             let records = count(records);
-            format!("{records} records of {of} are in no copy any more, {share} of them committed")
+            format!("{records} records in {of} were lost, {share} of them committed")
         }
     };
-    format!("The plug was pulled, and {ended} again: {lost_text}.")
+    format!("Power cut: restarting {ended}. {lost_text}.")
 }
 
 #[cfg(test)]
@@ -245,22 +243,22 @@ mod tests {
                     ..DataLoss::default()
                 },
             );
-            told.split_once(": ")
+            told.split_once(". ")
                 .map(|(_, lost_text)| lost_text.to_owned())
         };
         for (partitions, expected) in [
-            (vec![], "no record is lost: each is still in some copy."),
+            (vec![], "No records were lost."),
             (
                 vec![lost(2, 3, Some(Offset(3)))],
-                "1 record of 1 partition is in no copy any more, and it was committed.",
+                "1 record in 1 partition was lost, and it was committed.",
             ),
             (
                 vec![lost(2, 3, None), lost(0, 4, Some(Offset(2)))],
-                "5 records of 2 partitions are in no copy any more, 2 of them committed.",
+                "5 records in 2 partitions were lost, 2 of them committed.",
             ),
             (
                 vec![lost(2, 4, Some(Offset(4)))],
-                "2 records of 1 partition are in no copy any more, all of them committed.",
+                "2 records in 1 partition were lost, all of them committed.",
             ),
         ] {
             assert_eq!(told(&partitions).as_deref(), Some(expected));

@@ -48,17 +48,17 @@ impl RetentionResults {
         if self.deleted.received.iter().flatten().next().is_none() {
             let failure = Failure {
                 name: "RETENTION_NOT_APPLIED".into(),
-                what: format!("no running broker has anything of {of}"),
+                what: format!("no running broker has a replica for {of}"),
                 what_to_do: self
                     .deleted
-                    .advice("Look at the topics: `klar ctl topics list`."),
+                    .advice("List the topics with `klar ctl topics list`."),
             };
             return CommandResult::failed(id, failure);
         }
         let sentence = match bytes {
-            0 => format!("Retention had nothing to delete of {of}."),
+            0 => format!("Retention found nothing to delete in {of}."),
             _ => format!(
-                "Retention deleted {} bytes of {of}, all replicas together.",
+                "Retention deleted {} bytes from {of}, across all replicas.",
                 count(bytes)
             ),
         };
@@ -75,11 +75,14 @@ mod tests {
         for (deleted, expected) in [
             (
                 vec![Some(7), None, Some(5)],
-                "Retention deleted 12 bytes of topic t, all replicas together.",
+                "Retention deleted 12 bytes from topic t, across all replicas.",
             ),
-            (vec![Some(0)], "Retention had nothing to delete of topic t."),
-            (vec![None], "no running broker has anything of topic t"),
-            (vec![], "no running broker has anything of topic t"),
+            (
+                vec![Some(0)],
+                "Retention found nothing to delete in topic t.",
+            ),
+            (vec![None], "no running broker has a replica for topic t"),
+            (vec![], "no running broker has a replica for topic t"),
         ] {
             let retained = RetentionResults {
                 id: CommandId(1),

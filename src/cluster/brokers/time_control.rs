@@ -117,38 +117,38 @@ impl TimeControl {
         match command {
             TimeCommand::Slow(times) => self.slow(times, cause),
             TimeCommand::Pause if self.paused && !self.searching => {
-                Err(time_failure("ALREADY_PAUSED", "time stands still already"))
+                Err(time_failure("ALREADY_PAUSED", "time is already paused"))
             }
             TimeCommand::Pause => {
                 self.paused = true;
                 self.searching = false;
                 self.publish_time_scale();
-                let sentence = "Time stands still for the brokers and klar's own clients.";
+                let sentence = "Time is paused for the brokers and klar's own clients.";
                 Ok(TimeChange::with_event(
                     sentence,
                     EventKind::TimePaused { cause },
                 ))
             }
             TimeCommand::Resume if !self.paused => {
-                Err(time_failure("NOT_PAUSED", "time does not stand still"))
+                Err(time_failure("NOT_PAUSED", "time is not paused"))
             }
             TimeCommand::Resume => {
                 self.paused = false;
                 self.searching = false;
                 self.publish_time_scale();
                 Ok(TimeChange::with_event(
-                    "Time goes on.",
+                    "Time resumed.",
                     EventKind::TimeResumed { cause },
                 ))
             }
             TimeCommand::Step => self.step(is_paused),
             TimeCommand::FreezeReplication if self.replication_frozen => Err(time_failure(
                 "ALREADY_FROZEN",
-                "replication is frozen already",
+                "replication is already frozen",
             )),
             TimeCommand::FreezeReplication => {
                 self.replication_frozen = true;
-                let sentence = "Replication is frozen: followers get nothing until it goes on.";
+                let sentence = "Replication is frozen: followers receive nothing until it resumes.";
                 Ok(TimeChange::with_event(
                     sentence,
                     EventKind::ReplicationFrozen { cause },
@@ -160,7 +160,7 @@ impl TimeControl {
             TimeCommand::ThawReplication => {
                 self.replication_frozen = false;
                 Ok(TimeChange::with_event(
-                    "Replication goes on.",
+                    "Replication resumed.",
                     EventKind::ReplicationThawed { cause },
                 ))
             }
@@ -200,15 +200,15 @@ impl TimeControl {
 
     fn slow(&mut self, times: u32, cause: String) -> Result<TimeChange, Failure> {
         if !(1..=MAX_SLOWDOWN).contains(&times) {
-            let what = format!("a second cannot take {times} s, only 1 to {MAX_SLOWDOWN}");
+            let what = format!("the slowdown must be between 1 and {MAX_SLOWDOWN}, not {times}");
             return Err(time_failure("SPEED_OUT_OF_RANGE", &what));
         }
         self.slowdown = times;
         self.publish_time_scale();
         let sentence = match times {
-            _ if self.paused => format!("Once time goes on, a second takes {times} s."),
-            1 => "Time passes as it does outside.".to_owned(),
-            _ => format!("A second of the cluster takes {times} s."),
+            _ if self.paused => format!("Time will resume at 1/{times} speed."),
+            1 => "Running at full speed.".to_owned(),
+            _ => format!("Running at 1/{times} speed."),
         };
         Ok(TimeChange::with_event(
             &sentence,
@@ -218,7 +218,7 @@ impl TimeControl {
 
     fn step(&mut self, is_paused: impl Fn(BrokerId) -> bool) -> Result<TimeChange, Failure> {
         if !self.paused && !self.replication_frozen {
-            let what = "time passes, so there is nothing to step through";
+            let what = "pause time or freeze replication before stepping";
             return Err(time_failure("NOT_PAUSED", what));
         }
         if let Some(stepped) = self.release_oldest(is_paused) {
@@ -227,12 +227,12 @@ impl TimeControl {
         if !self.paused {
             return Err(time_failure(
                 "NOTHING_WAITS",
-                "no follower asks for anything",
+                "no follower fetch is waiting",
             ));
         }
         self.searching = true;
         self.publish_time_scale();
-        let sentence = "No message is under way: time goes on until a broker sends one.";
+        let sentence = "No message is in flight. Time runs until a broker sends one.";
         Ok(TimeChange {
             message: sentence.to_owned(),
             event: None,
@@ -285,7 +285,7 @@ fn time_failure(name: &str, what: &str) -> Failure {
     Failure {
         name: name.to_owned(),
         what: what.to_owned(),
-        what_to_do: "`klar ctl snapshot` says under `pace` how time passes.".to_owned(),
+        what_to_do: "`klar ctl snapshot` shows the current state under `pace`.".to_owned(),
     }
 }
 
@@ -347,7 +347,7 @@ mod tests {
         let let_through = pace.on_held(BrokerId(1), 7, fetch(1, 2, true)).unwrap();
         assert_eq!(
             let_through.message,
-            "The answer to Fetch v18 from broker 1 to broker 2."
+            "Response to Fetch v18 from broker 1 to broker 2."
         );
         assert_eq!(pace.hold_policy().released, [(BrokerId(1), 7)].into());
         let is_paused = pace.clock.now();

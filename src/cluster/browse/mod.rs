@@ -374,8 +374,7 @@ impl RecordBrowser {
 fn unreadable_batch_failure(partition: PartitionIndex, from: Offset, why: BatchError) -> Failure {
     Failure {
         name: why.failure_name().into(),
-        what: format!("what partition {partition} sent from offset {from} on cannot be read: {why}"),
-        what_to_do: "Look at the segment in the Segments tab; records behind it can be read from a later offset."
-            .into(),
+        what: format!("cannot read partition {partition} from offset {from}: {why}"),
+        what_to_do: "Check the segment in the Segments tab, or read from a later offset.".into(),
     }
 }

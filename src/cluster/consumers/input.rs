@@ -65,7 +65,7 @@ impl ConsumerInput {
                 from,
             } => {
                 if topic.is_empty() {
-                    let why = ClientError::Settings("a standalone consumer reads a topic");
+                    let why = ClientError::Settings("a standalone consumer needs a topic");
                     return Err(why.to_failure());
                 }
                 let consumer = Consumer::new(ConsumerConfig::new(links));
@@ -273,8 +273,7 @@ fn to_notice(event: GroupEvent) -> ConsumerNotice {
         GroupEvent::Left { why } => ConsumerNotice::RecoverableError(Failure {
             name: "LEFT_THE_GROUP".into(),
             what: why,
-            what_to_do: "It joins again once it has processed what it has taken. Let it take less at once, or \
-                         process faster."
+            what_to_do: "It rejoins once it has processed its current records. Lower max.poll.records, or process faster."
                 .into(),
         }),
         _ => ConsumerNotice::Changed,
@@ -298,7 +297,7 @@ fn offset_reset_failure(
     Failure {
         name: failure_name(ErrorCode::OffsetOutOfRange),
         what: format!("offset {from} of {topic}-{partition} is not in the log"),
-        what_to_do: format!("Nothing: it goes on at {to}."),
+        what_to_do: format!("No action is needed: it continues at offset {to}."),
     }
 }
 

@@ -104,9 +104,9 @@ impl RunningConsumers {
             let running = self.running.len();
             return Err(Failure {
                 name: "TOO_MANY_CONSUMERS".into(),
-                what: format!("{running} consumers run already, and {members} more were asked for"),
+                what: format!("cannot start {members} consumers with {running} already running"),
                 what_to_do: format!(
-                    "Start at least one, and no more than {MAX_RUNNING_CONSUMERS} in all."
+                    "Start at least one, and no more than {MAX_RUNNING_CONSUMERS} in total."
                 ),
             });
         }
@@ -128,14 +128,14 @@ impl RunningConsumers {
     pub fn pause(&mut self, now: Time, id: CommandId, consumer: u64) -> Option<OwnClientId> {
         let worker = self.require_state(id, consumer, ConsumerState::Running)?;
         worker.pause(now);
-        self.succeed(id, format!("Consumer {consumer} takes no records."));
+        self.succeed(id, format!("Paused consumer {consumer}."));
         Some(OwnClientId::Consumer(consumer))
     }
 
     pub fn resume(&mut self, now: Time, id: CommandId, consumer: u64) -> Option<OwnClientId> {
         let worker = self.require_state(id, consumer, ConsumerState::Paused)?;
         worker.resume(now);
-        self.succeed(id, format!("Consumer {consumer} goes on."));
+        self.succeed(id, format!("Resumed consumer {consumer}."));
         Some(OwnClientId::Consumer(consumer))
     }
 
@@ -149,7 +149,7 @@ impl RunningConsumers {
         if worker.state() != ConsumerState::Stopping {
             worker.stop(now);
         }
-        self.succeed(id, format!("Consumer {consumer} stops."));
+        self.succeed(id, format!("Stopping consumer {consumer}."));
         Some(OwnClientId::Consumer(consumer))
     }
 
@@ -258,9 +258,9 @@ impl RunningConsumers {
                 name: "WRONG_STATE".into(),
                 what: match state {
                     ConsumerState::Paused => format!("consumer {consumer} is not paused"),
-                    _ => format!("consumer {consumer} does not take records now"),
+                    _ => format!("consumer {consumer} is not consuming"),
                 },
-                what_to_do: "Nothing: it is already as asked, or it is about to end.".into(),
+                what_to_do: "It is already in that state, or is about to stop.".into(),
             },
         };
         self.results.push(CommandResult::failed(id, failure));
@@ -282,20 +282,20 @@ fn with_instance_suffix(plan: &ConsumerPlan, n: u32) -> ConsumerPlan {
 fn no_such_consumer(consumer: u64) -> Failure {
     Failure {
         name: "NO_SUCH_CONSUMER".into(),
-        what: format!("consumer {consumer} does not run"),
-        what_to_do: "It may have ended by itself.".into(),
+        what: format!("consumer {consumer} is not running"),
+        what_to_do: "It may have already stopped.".into(),
     }
 }
 
-/// Returns a message such as `Consumers 1 to 3 join group billing.`
+/// Returns a message such as `Consumers 1 to 3 are joining group billing.`
 fn started_message(plan: &ConsumerPlan, consumers: &[u64]) -> String {
-    let (who, s) = match consumers {
-        [first, .., last] => (format!("Consumers {first} to {last}"), ""),
-        one => (format!("Consumer {}", one.first().unwrap_or(&0)), "s"),
+    let who = match consumers {
+        [first, .., last] => format!("Consumers {first} to {last} are"),
+        one => format!("Consumer {} is", one.first().unwrap_or(&0)),
     };
     match plan.group() {
-        Some(group) => format!("{who} join{s} group {}.", one_line(group)),
-        None => format!("{who} read{s} {}.", plan.subject()),
+        Some(group) => format!("{who} joining group {}.", one_line(group)),
+        None => format!("{who} reading {}.", plan.subject()),
     }
 }
 
@@ -343,7 +343,7 @@ mod tests {
             [OwnClientId::Consumer(1), OwnClientId::Consumer(2)]
         );
         let done = last(&consuming).as_ref().unwrap();
-        assert_eq!(done.sentence, "Consumers 1 to 2 join group g.");
+        assert_eq!(done.sentence, "Consumers 1 to 2 are joining group g.");
         let names = consuming
             .snapshots()
             .into_iter()

@@ -313,10 +313,11 @@ impl ConsumerWorker {
         self.last_error = Some(Failure {
             name: "UNREADABLE_RECORDS".into(),
             what: format!(
-                "{}-{} from offset {} on: {why}",
+                "{}-{} from offset {}: {why}",
                 chunk.topic, chunk.partition, chunk.from
             ),
-            what_to_do: "Start it behind them, or move its group's offset there.".into(),
+            what_to_do:
+                "Start it at a later offset, or reset its group's offset past these records.".into(),
         });
         self.polled.clear();
         self.unprocessed.clear();

@@ -169,7 +169,7 @@ pub async fn forecast(
     for (group, offsets) in groups {
         let (mut warnings, mut replaced) = (Vec::new(), 0);
         if on_source.get(&group).is_some_and(|one| one.has_members) {
-            warnings.push("It is running on the source. Its later commits are not copied.".into());
+            warnings.push("It is active on the source. Later commits will not be copied.".into());
         }
         if let Some(listed) = on_target.get(&group) {
             if listed.has_members {

@@ -219,8 +219,8 @@ impl JournalFile {
             Err(TryLockError::Error(error)) => Err(failed(error)),
             _ => Err(failure(
                 "COPY_RUNS",
-                "the same copy is running, or has run since this plan was made",
-                "Wait until it ends",
+                "the same copy is running, or has run since this plan was created",
+                "Wait for it to finish",
             )),
         }
     }

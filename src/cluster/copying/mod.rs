@@ -138,7 +138,7 @@ async fn copy(
         .await
         .is_err()
     {
-        return Err(failure("CANCELLED", "nobody confirmed the plan", ""));
+        return Err(failure("CANCELLED", "the plan was not confirmed", ""));
     }
     if !obstacles.is_empty() {
         return Err(failure("CANNOT_COPY", obstacles, ""));
@@ -147,7 +147,7 @@ async fn copy(
 }
 
 fn internal_failure(why: impl std::fmt::Display) -> CopyState {
-    let what = format!("the copy broke off: {why}");
+    let what = format!("the copy was interrupted: {why}");
     CopyState::Failed(failure("NOT_COPIED", what, "Try again"))
 }
 

@@ -46,7 +46,13 @@ async fn plan_new(
 ) -> Result<CopyJournal, Failure> {
     let mut secret = [0; 32];
     let filled = SystemRandom::new().fill(&mut secret);
-    filled.map_err(|_| failure("NOT_COPIED", "the system gave no random bytes", "Try again"))?;
+    filled.map_err(|_| {
+        failure(
+            "NOT_COPIED",
+            "the system's random number generator failed",
+            "Try again",
+        )
+    })?;
     let mut journal = CopyJournal {
         from: job.request.from.name.clone(),
         to: job.request.to.name.clone(),
@@ -62,7 +68,7 @@ async fn plan_new(
             .extend(plan_topic(job, names, obstacles).await?);
         if journal.partitions().count() > MAX_PARTITIONS {
             let limit = count(MAX_PARTITIONS as u64);
-            let what = format!("one copy takes at most {limit} partitions");
+            let what = format!("a copy is limited to {limit} partitions");
             return Err(failure("CANNOT_COPY", what, "Copy fewer topics at a time"));
         }
     }
@@ -91,7 +97,7 @@ async fn find_unfinished(
         if is_shared && job.target.topic(name).await?.map(|now| now.topic_id) == other.target_id {
             forecast.meets_unfinished = true;
             let obstacle = format!(
-                "An unfinished copy with other options has written to {name}, so this one may double records. \
+                "An unfinished copy with other options has written to {name}, so this one may duplicate records. \
                  Resume that copy, delete the topic, or start over (--start-over)."
             );
             forecast.obstacles.insert(0, obstacle);

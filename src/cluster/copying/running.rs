@@ -123,7 +123,7 @@ async fn uncopied_warnings(job: &CopyJob<'_>, topic: &JournalTopic) -> Vec<Strin
     let some = |records: u64| (records > 0).then(|| pluralize(records, "record"));
     if let Some(records) = some(topic.lanes.values().map(|entry| entry.done.skipped).sum()) {
         warnings.push(format!(
-            "Left out {records} of {name} that a rule could not be applied to."
+            "Skipped {records} of {name} that a rule could not be applied to."
         ));
     }
     if topic.lost_records {
@@ -138,7 +138,7 @@ async fn uncopied_warnings(job: &CopyJob<'_>, topic: &JournalTopic) -> Vec<Strin
         Ok(logs) => {
             if logs.len() > topic.lanes.len() {
                 warnings.push(format!(
-                    "{name} has gained partitions, which this copy leaves out."
+                    "{name} has new partitions, which this copy does not include."
                 ));
             }
             let entries = topic.lanes.values().zip(logs.values());
@@ -154,7 +154,7 @@ async fn uncopied_warnings(job: &CopyJob<'_>, topic: &JournalTopic) -> Vec<Strin
             );
         }
         Err(_) => warnings.push(format!(
-            "The source did not say whether {name} has newer records."
+            "The source did not report whether {name} has newer records."
         )),
     }
     warnings

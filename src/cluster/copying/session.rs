@@ -37,7 +37,7 @@ impl CopySession {
         let timeout = CallTimeout {
             duration: REQUEST_TIMEOUT,
             shared_since: None,
-            hint: "the broker was not reached",
+            hint: "the broker could not be reached",
         };
         let mut session = CopySession {
             endpoint: endpoint.clone(),

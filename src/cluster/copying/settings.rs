@@ -135,7 +135,7 @@ pub async fn plan_new_topic(
     let configs = job.source.configs(topic.source_name()).await?;
     let (plan, forecast) = (&job.request.plan, &mut topic.forecast);
     if configs.is_none() {
-        let warning = "The source does not show its settings, so the target's defaults apply.";
+        let warning = "The source does not report its settings, so the target's defaults apply.";
         forecast.warnings.push(warning.into());
     }
     let configs = configs.unwrap_or_default();
@@ -234,7 +234,7 @@ fn settings_to_copy(
         };
         if !config.is_default && name.ends_with(".throttled.replicas") {
             forecast.warnings.push(format!(
-                "{name} is left out: it names brokers of the source."
+                "{name} is skipped because it refers to the source's brokers."
             ));
         } else if !config.is_default || is_needed {
             wanted.insert(name.to_owned(), value.clone());
@@ -282,7 +282,7 @@ async fn add_accepted(
         if let Err(why) = validate(target, forecast, &forecast.settings).await? {
             forecast.settings.remove(&name);
             forecast.warnings.push(format!(
-                "{name}={value} is left out. The target says: {why}."
+                "{name}={value} is skipped. The target reports: {why}."
             ));
         }
     }
@@ -310,7 +310,7 @@ async fn validate(
             .topics
             .pop();
         let topic =
-            topic.ok_or_else(|| ClientError::Malformed("the answer names no topic".into()))?;
+            topic.ok_or_else(|| ClientError::Malformed("the response contains no topic".into()))?;
         let error = ClientError::broker(topic.error_code, topic.error_message);
         let configs = topic.configs.into_iter().flatten();
         let configs = configs.filter_map(|one| Some((one.name, one.value?)));

@@ -237,7 +237,7 @@ pub async fn try_rules(
     }
     if obstacles.is_empty() {
         let missing =
-            |field| format!("No record of the slice has {field}. Correct the rule or remove it.");
+            |field| format!("No selected record has {field}. Correct the rule or remove it.");
         obstacles.extend(rules.unmatched().map(missing));
     }
     // The example might reveal the very field that a rule failed to match.
@@ -254,7 +254,7 @@ pub fn rule_failure(topic: &str, partition: PartitionIndex, offset: Offset, why:
     failure(
         "RULE_NOT_APPLIED",
         format!("{topic}-{partition}, offset {offset}: {why}"),
-        "Change the rule, or leave such records out (--skip-unreadable)",
+        "Change the rule, or skip such records (--skip-unreadable)",
     )
 }
 

@@ -111,7 +111,7 @@ async fn find_pending(
         };
         if span_length(base, end) != after.records - entry.done.records {
             let what = format!(
-                "{name}-{partition} has records of this copy that its journal does not know"
+                "{name}-{partition} has records from this copy that are not in its journal"
             );
             return Err(failure(
                 "JOURNAL_UNUSABLE",
@@ -347,7 +347,9 @@ impl TopicCopyWriter<'_> {
                     self.journal_partition(partition).confirm(base);
                     continue;
                 }
-                Ok(_) => ClientError::Malformed("the broker named no offset for the batch".into()),
+                Ok(_) => {
+                    ClientError::Malformed("the broker returned no offset for the batch".into())
+                }
                 Err(error) => error,
             };
             let at_fault = delivery.at_fault.map_or(0, |id| id.0 as usize);

@@ -93,7 +93,7 @@ fn describe_cluster(snapshot: &ClusterSnapshot) -> String {
         lines.push(format!("links: {}", join_commas(links)));
     }
     if snapshot.pace.paused {
-        lines.push("time stands still".into());
+        lines.push("time is paused".into());
     }
     let leaderless = snapshot.topics.iter().flat_map(|topic| {
         let partitions = topic.partitions.iter().filter(|p| !p.has_live_leader());
@@ -121,7 +121,7 @@ fn join_commas(items: impl Iterator<Item = String>) -> String {
 fn state_label(state: &BrokerState) -> &'static str {
     match state {
         BrokerState::Starting => "starts",
-        BrokerState::Running => "runs",
+        BrokerState::Running => "is running",
         BrokerState::Stopping => "is stopping",
         BrokerState::Paused => "is paused",
         BrokerState::Stopped => "was stopped",

@@ -363,7 +363,7 @@ fn resolve(host: &str) -> Result<IpAddr, String> {
     }
     let found = (host, 0).to_socket_addrs();
     let found = found.map_err(|error| {
-        format!("this machine does not know the host {host} ({error}); leave it out to listen on all addresses")
+        format!("cannot resolve the host {host} ({error}); omit it to listen on all addresses")
     })?;
     let mut found: Vec<IpAddr> = found.map(|address| address.ip()).collect();
     found.sort_by_key(IpAddr::is_ipv6);
@@ -390,7 +390,7 @@ fn apply_advertised(
         };
         if host.parse().is_ok_and(|ip: IpAddr| ip.is_unspecified()) {
             let why = format!(
-                "nobody can connect to {host}; name a host or an address that clients reach"
+                "clients cannot connect to {host}; use a host or an address that they can reach"
             );
             return Err(given.error(ADVERTISED, why));
         }

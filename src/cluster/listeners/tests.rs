@@ -160,7 +160,7 @@ const REFUSED: &[(&[(&str, &str)], &str)] = &[
     ),
     (
         &[(ADVERTISED, "PLAINTEXT://0.0.0.0:1")],
-        "nobody can connect to 0.0.0.0",
+        "clients cannot connect to 0.0.0.0",
     ),
     (
         &[

@@ -99,7 +99,7 @@ impl RunningProducers {
             ProducerWorker::new(now, number, plan, links)
         })?;
         let sentence = format!(
-            "Producer {number} sends to {}.",
+            "Producer {number} is sending to {}.",
             self.workers[&number].topic()
         );
         self.report_started(id, number, sentence);
@@ -118,7 +118,7 @@ impl RunningProducers {
         let number = self.add(id, create)?;
         let topic = self.workers[&number].topic();
         let sentence = format!(
-            "Producer {number} sends to {topic} in transactions of {}.",
+            "Producer {number} is sending to {topic} with transactional id {}.",
             one_line(&transactional_id)
         );
         self.report_started(id, number, sentence);
@@ -146,7 +146,7 @@ impl RunningProducers {
         if self.workers.len() >= MAX_RUNNING_PRODUCERS {
             let failure = Failure {
                 name: "TOO_MANY_PRODUCERS".into(),
-                what: format!("{MAX_RUNNING_PRODUCERS} producers run already"),
+                what: format!("{MAX_RUNNING_PRODUCERS} producers are already running"),
                 what_to_do: "Stop one first.".into(),
             };
             self.results.push(CommandResult::failed(id, failure));
@@ -188,7 +188,7 @@ impl RunningProducers {
         let Some(transactions) = &mut plan.transactions else {
             let failure = Failure {
                 name: "NOT_TRANSACTIONAL".into(),
-                what: format!("producer {producer} does not write in transactions"),
+                what: format!("producer {producer} is not transactional"),
                 what_to_do: "Start one with a transactional.id.".into(),
             };
             self.results.push(CommandResult::failed(id, failure));
@@ -209,8 +209,8 @@ impl RunningProducers {
         if !self.workers.contains_key(&producer) {
             let failure = Failure {
                 name: "NO_SUCH_PRODUCER".into(),
-                what: format!("producer {producer} does not run"),
-                what_to_do: "It may have ended by itself.".into(),
+                what: format!("producer {producer} is not running"),
+                what_to_do: "It may have already stopped.".into(),
             };
             self.results.push(CommandResult::failed(id, failure));
         }
@@ -220,7 +220,7 @@ impl RunningProducers {
     /// Stops a producer. Records already submitted are still delivered.
     pub fn stop(&mut self, now: Time, id: CommandId, producer: u64) -> Option<OwnClientId> {
         self.require_running(id, producer)?.close(now);
-        let sentence = format!("Producer {producer} stops.");
+        let sentence = format!("Stopping producer {producer}.");
         self.results.push(CommandResult::done(id, sentence));
         Some(OwnClientId::Producer(producer))
     }
@@ -406,7 +406,8 @@ fn delivery_result(id: CommandId, delivery: &DeliveryReport, at: usize) -> Comma
         return CommandResult::done(id, "Sent.");
     };
     if first == Offset::NONE {
-        let sentence = format!("Sent to {topic}-{partition}; with acks=0 nobody says more.");
+        let sentence =
+            format!("Sent to {topic}-{partition}. With acks=0 there is no acknowledgement.");
         return CommandResult::done(id, sentence);
     }
     let offset = first + i64::try_from(at).unwrap_or(0);

@@ -148,16 +148,16 @@ impl ProducerTransactions {
             && pending.since.plus_ms(MAX_BLOCK_MS) <= now
         {
             let trouble = match machine.last_coordinator_error() {
-                "" => "the brokers did not answer".to_owned(),
-                trouble => format!("the coordinator's last answer is {trouble}"),
+                "" => "the brokers did not respond".to_owned(),
+                trouble => format!("the coordinator's last response was {trouble}"),
             };
             self.complete_command(Err(Failure {
                 name: "TIMED_OUT".into(),
                 what: format!(
-                    "producer {number} waited {} s for the end of its transaction: {trouble}",
+                    "producer {number} waited {} s for its transaction to end: {trouble}",
                     MAX_BLOCK_MS / 1_000
                 ),
-                what_to_do: "It goes on asking. See whether the brokers run.".into(),
+                what_to_do: "It keeps retrying. Check that the brokers are running.".into(),
             }));
         }
         changed
@@ -209,7 +209,7 @@ impl ProducerTransactions {
                 let mut failure = error.to_failure();
                 if may_be_committed {
                     failure.what +=
-                        " Nobody said whether the transaction was committed before that";
+                        " It is unknown whether the transaction was committed before that";
                 }
                 self.began = None;
                 self.error = Some(failure.clone());
@@ -292,8 +292,8 @@ impl ProducerTransactions {
         if self.pending_command.is_some() || self.abort_by.is_some() {
             return Err(Failure {
                 name: "BUSY".into(),
-                what: "the transaction is ending already".into(),
-                what_to_do: "The next record begins another one.".into(),
+                what: "the transaction is already ending".into(),
+                what_to_do: "The next record begins a new transaction.".into(),
             });
         }
         let ended = match how {
@@ -307,7 +307,7 @@ impl ProducerTransactions {
         ended.map_err(|error| Failure {
             name: "NO_OPEN_TRANSACTION".into(),
             what: error.to_string(),
-            what_to_do: "The next record begins one.".into(),
+            what_to_do: "The next record begins a transaction.".into(),
         })?;
         self.mark_ending(now, true);
         self.pending_command = Some(PendingTransactionEnd {
@@ -333,7 +333,7 @@ impl ProducerTransactions {
             Some(EndTransaction::Crash) => {
                 let timeout_s = self.timeout_ms / 1_000;
                 let open = format!(
-                    " Then it crashed. Its transaction stays open until its coordinator aborts it: {timeout_s} s \
+                    " Then it crashed. Its transaction stays open until the coordinator aborts it, {timeout_s} s \
                      after it began."
                 );
                 self.complete_command(Ok(self.success_result(number, "wrote", &open)));
@@ -341,7 +341,7 @@ impl ProducerTransactions {
             }
             None => {
                 let timeout_s = self.timeout_ms / 1_000;
-                let open = format!(" The transaction stays open, for {timeout_s} s at most.");
+                let open = format!(" The transaction stays open for up to {timeout_s} s.");
                 self.complete_command(Ok(self.success_result(number, "wrote", &open)));
             }
         }
@@ -353,7 +353,7 @@ impl ProducerTransactions {
         let mut sentence = format!("Producer {number} crashed.");
         if self.began.is_some() {
             sentence += &format!(
-                " Its transaction stays open until its coordinator aborts it: {} s after it began.",
+                " Its transaction stays open until the coordinator aborts it, {} s after it began.",
                 self.timeout_ms / 1_000
             );
         }

@@ -416,7 +416,7 @@ fn parse_template(text: &str) -> Result<RecordTemplate, Failure> {
     RecordTemplate::parse(text).map_err(|error| Failure {
         name: "BAD_TEMPLATE".into(),
         what: error.to_string(),
-        what_to_do: "Correct the placeholder; braces that are meant as text need no escape.".into(),
+        what_to_do: "Correct the placeholder. Literal braces need no escaping.".into(),
     })
 }
 

@@ -27,13 +27,13 @@ impl WriteLock {
                 what: format!(
                     "a cluster stays unlocked for at most {MAX_UNLOCKED_MIN} minutes, not {minutes}"
                 ),
-                what_to_do: "Choose a shorter time, and unlock it again when that is over.".into(),
+                what_to_do: "Choose a shorter time, and unlock it again when that runs out.".into(),
             });
         }
         self.unlocked_until = Some(now.plus_ms(i64::from(minutes) * 60_000));
         Ok(match minutes {
             0 => "The cluster is read-only again.".to_owned(),
-            _ => format!("klar may change the cluster for {minutes} min."),
+            _ => format!("The cluster is unlocked for {minutes} min."),
         })
     }
 
@@ -47,7 +47,7 @@ impl WriteLock {
             CommandEffect::Writes if self.unlocked_until.is_none_or(|until| until <= now) => {
                 Err(Failure {
                     name: "LOCKED".into(),
-                    what: "this cluster is open read-only".into(),
+                    what: "this cluster is read-only".into(),
                     what_to_do: "Unlock it first.".into(),
                 })
             }
@@ -60,7 +60,7 @@ impl WriteLock {
 pub fn local_only_failure() -> Failure {
     Failure {
         name: "NOT_KLARS_CLUSTER".into(),
-        what: "klar does that only to brokers that it runs itself".into(),
+        what: "this works only on brokers that klar runs itself".into(),
         what_to_do: "Try it on klar's own cluster.".into(),
     }
 }

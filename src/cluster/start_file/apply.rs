@@ -27,8 +27,8 @@ pub async fn apply(
     if snapshot.pace.paused {
         return Err(Failure {
             name: "TIME_STANDS_STILL".into(),
-            what: "nothing can be made while the cluster's time stands still".into(),
-            what_to_do: "Let it go on: `klar ctl time resume`".into(),
+            what: "nothing can be created while time is paused".into(),
+            what_to_do: "Resume time: `klar ctl time resume`".into(),
         });
     }
     let unknown = plan::unknown_topics(file, &snapshot);
@@ -256,7 +256,7 @@ async fn commit_group_offsets(
     let results = context.run_all(commits.iter().cloned()).await;
     for (command, result) in commits.iter().zip(results) {
         if let Command::CommitOffsets { group, .. } = command {
-            report.record(&format!("group {group}"), "placed", result);
+            report.record(&format!("group {group}"), "offsets set", result);
         }
     }
     let is_there = |snapshot: &ClusterSnapshot, command: &Command| match command {

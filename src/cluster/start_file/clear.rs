@@ -46,7 +46,7 @@ pub async fn clear(
     let are_gone =
         |snapshot: &ClusterSnapshot| !snapshot.topics.iter().any(|t| gone.contains(&t.id));
     context
-        .wait_until("the deleted topics to go", are_gone)
+        .wait_until("the topics to be deleted", are_gone)
         .await
 }
 
@@ -63,7 +63,7 @@ pub async fn remove(
         |consumer| created.consumers.contains(&consumer.id),
     )
     .await?;
-    let known = "the brokers to know their topics";
+    let known = "the brokers to load their topics";
     let snapshot = context.wait_until(known, plan::knows_topics).await?;
     let is_made = |name: &str| {
         let existing = snapshot.topic(name);
@@ -84,17 +84,17 @@ async fn clear_faults(
 ) -> Result<Arc<ClusterSnapshot>, Failure> {
     let snapshot = context.snapshot().await?;
     let faults = [
-        (snapshot.pace.paused, "time", "goes on", Command::ResumeTime),
+        (snapshot.pace.paused, "time", "resumed", Command::ResumeTime),
         (
             snapshot.pace.slowdown != 1,
             "time",
-            "is real",
+            "back at full speed",
             Command::SlowTime { times: 1 },
         ),
         (
             snapshot.pace.replication_frozen,
             "replication",
-            "goes on",
+            "resumed",
             Command::ThawReplication,
         ),
         (
@@ -109,7 +109,7 @@ async fn clear_faults(
     let brokers = snapshot.brokers.iter().filter_map(|broker| {
         let (done, command) = match broker.state {
             BrokerState::Running | BrokerState::Starting => return None,
-            BrokerState::Paused => ("goes on", Command::ResumeBroker { broker: broker.id }),
+            BrokerState::Paused => ("resumed", Command::ResumeBroker { broker: broker.id }),
             _ => ("restarted", Command::RestartBroker { broker: broker.id }),
         };
         Some((format!("broker {}", broker.id), done, command))
@@ -154,7 +154,9 @@ async fn stop_clients(
                 .iter()
                 .any(|c| c.state.is_alive() && consumer(c))
     };
-    context.wait_until("klar's own clients to end", ended).await
+    context
+        .wait_until("klar's own clients to stop", ended)
+        .await
 }
 
 /// Deletes groups and topics, and returns the ids of the deleted topics.

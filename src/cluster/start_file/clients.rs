@@ -139,7 +139,7 @@ impl RawProducer {
                 "1" => Acks::Leader,
                 "0" => Acks::None,
                 other => {
-                    let why = format!("acks is \"all\", 1 or 0, not {other}");
+                    let why = format!("acks must be \"all\", 1 or 0, not {other}");
                     return Err(error_at(acks.span(), why));
                 }
             },
@@ -216,7 +216,7 @@ impl RawConsumer {
     pub(super) fn validate(mut self) -> Result<StartConsumers, StartFileError> {
         let (members, at) = self.members();
         if members == 0 {
-            return Err(error_at(at, "0 members: leave the consumer out"));
+            return Err(error_at(at, "0 members: remove the consumer instead"));
         }
         let (rate, isolation) = (self.rate, self.isolation_level);
         let reads = match self.group.take() {
@@ -251,8 +251,7 @@ impl RawConsumer {
         let topic = match self.topic {
             Some(topic) if !several && !members_only => topic.into_inner(),
             _ => {
-                let why = "a consumer without a group has one topic, and may have partition and from; \
-                           everything else is for members of a group";
+                let why = "a consumer without a group takes one topic, and optionally partition and from; the other keys need a group";
                 return Err(error_at(at, why));
             }
         };
@@ -273,9 +272,7 @@ impl RawConsumer {
     fn member(self, group: String) -> Result<MemberPlan, StartFileError> {
         let at = self.span();
         if self.partition.is_some() || self.from.is_some() {
-            let why = format!(
-                "the group decides what members of {group} read: leave partition and from out"
-            );
+            let why = format!("group {group} assigns the partitions: remove partition and from");
             return Err(error_at(at, why));
         }
         let protocol = self.protocol()?;
@@ -292,7 +289,8 @@ impl RawConsumer {
         let commit = match self.commit {
             None => CommitWhen::After,
             Some(commit) => parse_commit(&commit.get_ref().0).ok_or_else(|| {
-                let why = "commit is \"after\", \"before\", \"never\", or a number of milliseconds";
+                let why =
+                    "commit must be \"after\", \"before\", \"never\", or a number of milliseconds";
                 error_at(commit.span(), why)
             })?,
         };
@@ -323,8 +321,10 @@ impl RawConsumer {
             }),
             other => {
                 let why = match other {
-                    "consumer" => "in the protocol \"consumer\" the group sets the session timeout",
-                    _ => "group_protocol is \"classic\" or \"consumer\"",
+                    "consumer" => {
+                        "with the \"consumer\" protocol, the broker sets the session timeout"
+                    }
+                    _ => "group_protocol must be \"classic\" or \"consumer\"",
                 };
                 Err(error_at(named.map_or(0..0, Spanned::span), why))
             }

@@ -112,8 +112,8 @@ fn write_files(files: &[(PathBuf, Vec<u8>)], replace: bool) -> Result<(), Failur
     if let Some((path, _)) = taken {
         return Err(export_failure(
             path,
-            "it is there already",
-            "Choose another name, or replace it (in a shell, say --replace)",
+            "it already exists",
+            "Choose another name, or replace it (--replace)",
         ));
     }
     for (path, text) in files {
@@ -122,7 +122,7 @@ fn write_files(files: &[(PathBuf, Vec<u8>)], replace: bool) -> Result<(), Failur
             file.finish()
         });
         written
-            .map_err(|error| export_failure(path, &error.to_string(), "Choose another place"))?;
+            .map_err(|error| export_failure(path, &error.to_string(), "Choose another location"))?;
     }
     Ok(())
 }

@@ -224,7 +224,7 @@ impl RawStartFile {
             consumers += u64::from(members);
             if consumers > MAX_RUNNING_CONSUMERS as u64 {
                 let message = format!(
-                    "{consumers} consumers: klar runs at most {MAX_RUNNING_CONSUMERS}, all members counted"
+                    "{consumers} consumers: klar runs at most {MAX_RUNNING_CONSUMERS}, counting all members"
                 );
                 return Err(StartFileError { span, message });
             }
@@ -261,7 +261,7 @@ fn collect_unique<T>(
     for (span, entry) in entries {
         let name = name(&entry).to_owned();
         if !names.insert(name.clone()) {
-            let message = format!("{kind} {name} is described a second time");
+            let message = format!("{kind} {name} is defined twice");
             return Err(StartFileError { span, message });
         }
         all.push(entry);

@@ -99,8 +99,8 @@ impl StartFileRunner {
         if self.waiting.len() == MAX_QUEUED_JOBS {
             let failure = Failure {
                 name: "BUSY".into(),
-                what: format!("{MAX_QUEUED_JOBS} start files wait to be applied or written"),
-                what_to_do: "Wait until they are".into(),
+                what: format!("{MAX_QUEUED_JOBS} start files are waiting to be applied or written"),
+                what_to_do: "Wait for them to finish".into(),
             };
             return vec![CommandResult::failed(id, failure)];
         }
@@ -141,8 +141,8 @@ impl StartFileRunner {
                 let from = from.or_else(|| self.last_applied.clone());
                 StartFileJob::Reset(from.ok_or_else(|| Failure {
                     name: "NO_START_FILE".into(),
-                    what: "no start file was applied since klar started".into(),
-                    what_to_do: "Name the file to go back to".into(),
+                    what: "no start file has been applied since klar started".into(),
+                    what_to_do: "Name the file to reset to".into(),
                 })?)
             }
             StartFileCommand::Export {
@@ -158,7 +158,7 @@ impl StartFileRunner {
                 let created = self.created.iter().find(|created| created.name == name);
                 StartFileJob::Remove(created.cloned().ok_or_else(|| Failure {
                     name: "NOTHING_MADE".into(),
-                    what: format!("nothing is known to be made by {name}"),
+                    what: format!("klar has no record of anything created by {name}"),
                     what_to_do: "Delete its topics one by one".into(),
                 })?)
             }
@@ -219,7 +219,7 @@ impl StartFileJobResult {
 fn internal_failure(why: &str) -> Failure {
     Failure {
         name: "NOT_DONE".into(),
-        what: format!("the start file was given up: {why}"),
+        what: format!("the start file was interrupted: {why}"),
         what_to_do: "Try again".into(),
     }
 }
@@ -240,7 +240,7 @@ pub fn read_topic(
         Err(Failure {
             name: "TIMED_OUT".into(),
             what: format!("timed out after {limit:?}"),
-            what_to_do: "See whether its partitions have leaders".into(),
+            what_to_do: "Check that its partitions have leaders".into(),
         })
     })
 }
@@ -272,11 +272,11 @@ async fn apply(context: &JobContext, from: StartFrom) -> StartFileJobResult {
     let name = from.name();
     let result = if report.is_empty() {
         Ok(CommandSuccess {
-            sentence: format!("Nothing to change: everything in {name} is there."),
+            sentence: format!("Nothing to change: everything in {name} already exists."),
             ..CommandSuccess::default()
         })
     } else {
-        let done = report.to_result(&format!("The cluster has what {name} describes"));
+        let done = report.to_result(&format!("Applied {name}"));
         done.map(|done| with_notes(done, &file))
     };
     StartFileJobResult {
@@ -311,11 +311,11 @@ async fn reset(context: &JobContext, from: StartFrom) -> StartFileJobResult {
     let took_ms = begun.elapsed().as_millis();
     let result = if report.is_empty() {
         Ok(CommandSuccess {
-            sentence: format!("Nothing to change: the cluster is as {name} describes it."),
+            sentence: format!("Nothing to change: the cluster already matches {name}."),
             ..CommandSuccess::default()
         })
     } else {
-        let done = report.to_result(&format!("Back to {name} after {took_ms} ms"));
+        let done = report.to_result(&format!("Reset to {name} in {took_ms} ms"));
         done.map(|done| with_notes(done, &file))
     };
     StartFileJobResult {
@@ -343,11 +343,11 @@ async fn remove(context: &JobContext, created: CreatedResources) -> StartFileJob
     }
     let result = if report.is_empty() {
         Ok(CommandSuccess {
-            sentence: format!("Nothing of {} was left.", created.name),
+            sentence: format!("Nothing to remove for {}.", created.name),
             ..CommandSuccess::default()
         })
     } else {
-        report.to_result(&format!("{} is gone", created.name))
+        report.to_result(&format!("Removed {}", created.name))
     };
     let removed = result.is_ok().then_some(created.name);
     StartFileJobResult {
@@ -389,7 +389,7 @@ fn read_text(path: &Path) -> Result<String, String> {
     if bytes.len() as u64 > MAX_FILE_BYTES {
         let limit = MAX_FILE_BYTES / 1024;
         return Err(format!(
-            "a start file has at most {limit} KiB; records can be in a file beside it"
+            "a start file is limited to {limit} KiB; put the records in a separate file"
         ));
     }
     String::from_utf8(bytes).map_err(|_| "it is not UTF-8 text".to_owned())

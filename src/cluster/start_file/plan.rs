@@ -108,7 +108,7 @@ pub fn topics(
     for wanted in &file.topics {
         let subject = format!("topic {}", wanted.name);
         let Some(existing) = snapshot.topic(&wanted.name) else {
-            steps.push(step(subject, "made", create_command(wanted, snapshot)));
+            steps.push(step(subject, "created", create_command(wanted, snapshot)));
             continue;
         };
         if snapshot
@@ -122,7 +122,7 @@ pub fn topics(
         let has = i32::try_from(existing.partitions.len()).unwrap_or(i32::MAX);
         if has > wanted.partitions {
             let what = format!(
-                "it has {has} partitions, and the file says {}",
+                "it has {has} partitions, but the file specifies {}",
                 wanted.partitions
             );
             conflicts.push((subject.clone(), contradiction(what)));
@@ -137,7 +137,7 @@ pub fn topics(
         let factor = wanted.replication_factor;
         if factor != -1 && factor != existing.replication_factor {
             let has = existing.replication_factor;
-            let what = format!("it has {has} replicas, and the file says {factor}");
+            let what = format!("it has {has} replicas, but the file specifies {factor}");
             conflicts.push((subject.clone(), contradiction(what)));
         }
         let configs = missing_configs(wanted, existing);
@@ -183,7 +183,7 @@ fn contradiction(what: String) -> Failure {
     Failure {
         name: "CONTRADICTION".into(),
         what,
-        what_to_do: "Change the file, or let `klar ctl reset` make the topic anew".into(),
+        what_to_do: "Change the file, or recreate the topic with `klar ctl reset`".into(),
     }
 }
 
@@ -283,8 +283,8 @@ pub fn unknown_topics(file: &StartFile, snapshot: &ClusterSnapshot) -> Vec<Start
     let conflict = |(subject, topic): (String, &String)| {
         let failure = Failure {
             name: "NO_SUCH_TOPIC".into(),
-            what: format!("there is no topic {topic}"),
-            what_to_do: "Describe it in the file, too".into(),
+            what: format!("topic {topic} does not exist"),
+            what_to_do: "Add it to the file".into(),
         };
         (subject, failure)
     };

@@ -120,7 +120,7 @@ pub async fn read_spans(
                 "reading the records timed out after {} s",
                 READ_TIMEOUT.as_secs()
             ),
-            what_to_do: "Read fewer of each topic, or none".into(),
+            what_to_do: "Read fewer records per topic, or none".into(),
         })
     })
 }
@@ -149,8 +149,8 @@ fn collect_records(
         let limit = MAX_RECORDS_BYTES / 1024 / 1024;
         return Err(Failure {
             name: "TOO_LARGE".into(),
-            what: format!("the records have more than {limit} MiB together"),
-            what_to_do: "Read fewer of each topic".into(),
+            what: format!("the records exceed {limit} MiB in total"),
+            what_to_do: "Read fewer records per topic".into(),
         });
     };
     *bytes_left = left;

@@ -54,7 +54,7 @@ impl RecordsFileOptions {
             None => None,
             Some("day-first") => Some(DateOrder::DayFirst),
             Some("month-first") => Some(DateOrder::MonthFirst),
-            Some(_) => return Err("date_order is \"day-first\" or \"month-first\"".into()),
+            Some(_) => return Err("date_order must be \"day-first\" or \"month-first\"".into()),
         };
         let separator = self
             .separator
@@ -143,7 +143,8 @@ impl<'a> RecordsLoader<'a> {
                     .and_then(|reading| self.read_file(&options, Some(&reading)))
             }
             _ => Err(
-                "records is a list of records, the name of a file, or { file = \"NAME\" }".into(),
+                "records must be a list of records, the name of a file, or { file = \"NAME\" }"
+                    .into(),
             ),
         };
         read.map_err(|message| StartFileError { span, message })

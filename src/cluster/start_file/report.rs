@@ -71,14 +71,14 @@ impl StartFileReport {
             many => {
                 let others = self.failed[1..].iter();
                 let others: Vec<String> = others.map(|(subject, _)| subject.clone()).collect();
-                format!(" ({many} things failed, also {})", format_list(&others))
+                format!(" ({many} failures, including {})", format_list(&others))
             }
         };
         let what_to_do = first.what_to_do.trim_end_matches('.');
         let already = if self.done.is_empty() {
             "Nothing was changed".to_owned()
         } else {
-            format!("Done were: {done}")
+            format!("Completed: {done}")
         };
         Err(Failure {
             name: first.name.clone(),
@@ -104,10 +104,10 @@ mod tests {
     #[test]
     fn an_outcome_names_what_was_done_and_what_was_not() {
         let mut report = StartFileReport::default();
-        report.record("topic a", "made", Ok(CommandSuccess::default()));
+        report.record("topic a", "created", Ok(CommandSuccess::default()));
         assert_eq!(
             report.to_result("As a.toml says").unwrap().sentence,
-            "As a.toml says: topic a made."
+            "As a.toml says: topic a created."
         );
         for topic in ["topic b", "topic c"] {
             let failure = Failure {
@@ -115,12 +115,12 @@ mod tests {
                 what: "there are 3 brokers.".into(),
                 what_to_do: "Choose fewer.".into(),
             };
-            report.record(topic, "made", Err(failure));
+            report.record(topic, "created", Err(failure));
         }
         let failure = report.to_result("").unwrap_err();
         assert_eq!(
             failure.sentence(),
-            "topic b: there are 3 brokers (2 things failed, also topic c). Choose fewer. Done were: topic a made."
+            "topic b: there are 3 brokers (2 failures, including topic c). Choose fewer. Completed: topic a created."
         );
     }
 }

@@ -74,7 +74,7 @@ fn errors_name_their_line() {
         ),
         (
             "[[topic]]\nname = \"a\"\n[[topic]]\nname = \"a\"",
-            "line 4: topic a is described a second time",
+            "line 4: topic a is defined twice",
         ),
         ("brokers = 11", "line 1: 11 brokers: a cluster has 1 to 10"),
         (
@@ -96,7 +96,7 @@ fn errors_name_their_line() {
         ("[[producer]]\ntopic = \"a\"", "missing key `rate`"),
         (
             "[[producer]]\ntopic = \"a\"\nrate = 1\nacks = 2",
-            "line 4: acks is \"all\", 1 or 0",
+            "line 4: acks must be \"all\", 1 or 0",
         ),
         (
             "[[consumer]]\ngroup = \"g\"",

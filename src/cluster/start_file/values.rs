@@ -71,7 +71,7 @@ impl OneOrMany {
 pub fn to_json(value: &DeValue<'_>) -> Result<String, String> {
     let quoted = |text: &str| serde_json::Value::from(text).to_string();
     let no_json = |number: &dyn fmt::Display| {
-        format!("{number} is not a number that JSON has: write it in quotes")
+        format!("{number} is not a valid JSON number: put it in quotes")
     };
     Ok(match value {
         DeValue::String(text) => quoted(text),

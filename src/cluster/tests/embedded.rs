@@ -48,7 +48,7 @@ fn links_and_brokers_are_broken_and_healed() -> Result<(), ClusterError> {
     assert_eq!(cluster.snapshot()?.links.len(), 0);
     cluster.pause(3)?;
     let error = cluster.pause(3).unwrap_err();
-    assert!(error.to_string().contains("stands still"), "{error}");
+    assert!(error.to_string().contains("is paused"), "{error}");
     cluster.resume(3)?;
     Ok(())
 }
@@ -117,7 +117,7 @@ fn error_names_the_action_the_cause_and_the_cluster_state() -> Result<(), Cluste
     assert!(begun.elapsed() >= Duration::from_millis(300));
     assert!(
         late.starts_with(
-            "condition not met: there are two brokers, within 300ms\n  brokers: 1 runs\n"
+            "condition not met: there are two brokers, within 300ms\n  brokers: 1 is running\n"
         ),
         "{late}"
     );

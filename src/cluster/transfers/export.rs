@@ -94,7 +94,7 @@ async fn stream_to_client(
     let mut source = tokio::select! {
         biased;
         () = client.closed() => return Ok(CommandSuccess {
-            sentence: format!("Nobody waited for the records of {}.", plan.topic),
+            sentence: format!("The export of {} was cancelled by the client.", plan.topic),
             ..CommandSuccess::default()
         }),
         source = TopicRangeReader::open(context, plan, isolation) => source?,
@@ -162,13 +162,11 @@ fn success_result(
 
 fn export_failure(plan: &ExportPlan, error: &io::Error) -> Failure {
     let what_to_do = match error.kind() {
-        io::ErrorKind::AlreadyExists => {
-            "Choose another name, or replace it (in a shell, say --replace)"
-        }
+        io::ErrorKind::AlreadyExists => "Choose another name, or replace it (--replace)",
         io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => {
-            "Free space on the disk, or choose another place"
+            "Free up disk space, or choose another location"
         }
-        _ => "Choose another place",
+        _ => "Choose another location",
     };
     Failure {
         name: "NOT_EXPORTED".into(),

@@ -386,8 +386,8 @@ impl RunningImport {
                 };
                 failure.what = format!("{}. {so_far}", failure.what);
                 failure.what_to_do = match failure.what_to_do.as_str() {
-                    "" => format!("To go on there: {resume_hint}"),
-                    remedy => format!("{remedy}. To go on there: {resume_hint}"),
+                    "" => format!("To resume: {resume_hint}"),
+                    remedy => format!("{remedy}. To resume: {resume_hint}"),
                 };
                 TransferResult::Failed(failure)
             }
@@ -401,9 +401,9 @@ impl RunningImport {
                 let records = pluralize(written, "record");
                 let mut what = format!("the import of {file} was cancelled after {records}");
                 if !self.producer.is_idle() {
-                    what += "; some more were sent and not confirmed yet";
+                    what += "; more were sent but not yet acknowledged";
                 }
-                cancelled_failure(what, format!("To go on: {resume_hint}"))
+                cancelled_failure(what, format!("To resume: {resume_hint}"))
             }
         }
     }
@@ -425,7 +425,7 @@ impl RunningImport {
         let what = failure.what.trim_end_matches('.');
         Failure {
             what: format!("{file}, line {line}: {what}. {so_far}"),
-            what_to_do: format!("{} To go on: {resume_hint}", failure.what_to_do),
+            what_to_do: format!("{} To resume: {resume_hint}", failure.what_to_do),
             ..failure
         }
     }
@@ -474,7 +474,7 @@ impl RunningImport {
             many => format!("{written} of {file} written to {many} partitions of {topic}."),
         };
         if self.plan.settings.acks == Acks::None {
-            sentence += " With acks=0 no broker confirmed them.";
+            sentence += " With acks=0, none were acknowledged.";
         }
         let left_out = skipped_note(self.invalid_count, self.first_invalid.as_ref());
         for note in left_out.iter().chain(notes) {
@@ -500,7 +500,7 @@ async fn retention_note(context: &JobContext, topic: &str, oldest_ms: i64) -> Op
     let uses_create_time = config("message.timestamp.type")? == "CreateTime";
     let is_old = oldest_ms < snapshot.time.as_ms().saturating_sub(retention_ms);
     (deletes && uses_create_time && is_old).then(|| {
-        let keep = "To keep them, set retention.ms of the topic to -1.";
+        let keep = "To keep them, set the topic's retention.ms to -1.";
         format!("Retention will delete records with timestamps this old within minutes. {keep}")
     })
 }

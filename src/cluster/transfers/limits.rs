@@ -232,7 +232,7 @@ impl TopicLimits {
             "the timestamp {time} is further in the {side} than {} accepts",
             self.topic
         );
-        let remedy = format!("raise {config} of the topic");
+        let remedy = format!("raise the topic's {config}");
         let name = failure_name(ErrorCode::InvalidTimestamp);
         let mut rejected = rejection(&name, record, why, remedy);
         if let Some((column, first)) = &self.timestamp_remedy {

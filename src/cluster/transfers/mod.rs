@@ -148,8 +148,8 @@ impl RunningTransfers {
         if self.running.len() == MAX_RUNNING {
             let failure = Failure {
                 name: "BUSY".into(),
-                what: format!("{MAX_RUNNING} files are being read or written"),
-                what_to_do: "Wait until one is done, or cancel one".into(),
+                what: format!("{MAX_RUNNING} imports or exports are already running"),
+                what_to_do: "Wait for one to finish, or cancel one".into(),
             };
             return Some(CommandResult::failed(command, failure));
         }
@@ -189,10 +189,10 @@ impl RunningTransfers {
         let running = self.running.get_mut(&id).ok_or_else(|| Failure {
             name: "NO_SUCH_TRANSFER".into(),
             what: format!("transfer {id} is not running"),
-            what_to_do: "It may have ended by itself".into(),
+            what_to_do: "It may have already finished".into(),
         })?;
         running.cancel = None;
-        Ok(format!("Transfer {id} is cancelled."))
+        Ok(format!("Cancelled transfer {id}."))
     }
 
     /// Applies a transfer's report. Returns the command's result once the transfer has finished.
@@ -280,7 +280,7 @@ impl Drop for RunningTransfers {
 fn internal_failure(why: &str) -> Failure {
     Failure {
         name: "NOT_DONE".into(),
-        what: format!("the transfer broke off: {why}"),
+        what: format!("the transfer was interrupted: {why}"),
         what_to_do: "Try again".into(),
     }
 }

@@ -277,11 +277,10 @@ impl TopicRangeReader {
         visited.map_err(|error| Failure {
             name: error.failure_name().into(),
             what: format!(
-                "records of {}-{partition} from offset {} on cannot be read: {error}",
+                "cannot read {}-{partition} from offset {}: {error}",
                 self.topic, unread
             ),
-            what_to_do: "Leave them out: export what is before them, then what is after them"
-                .into(),
+            what_to_do: "Export the records before and after them separately".into(),
         })?;
         self.spans.entry(partition).or_default().last_step_records = found.len();
         self.merge.add(partition, found);
@@ -306,11 +305,11 @@ impl TopicRangeReader {
         Failure {
             name: "TIMED_OUT".into(),
             what: format!(
-                "nothing came of {}, partition {awaited}, for {} s",
+                "no records arrived from {}, partition {awaited}, for {} s",
                 self.topic,
                 READ_TIMEOUT_MS / 1000
             ),
-            what_to_do: "See whether the partition has a leader, and try again".into(),
+            what_to_do: "Check that the partition has a leader, and try again".into(),
         }
     }
 }

@@ -65,7 +65,7 @@ fn a_first_line_is_a_record_or_is_reported_as_the_column_names() {
     ] {
         assert_eq!(
             notes(&sampled(name, text)),
-            "Line 1 is read as the names of the columns."
+            "Line 1 is read as the header row."
         );
     }
     let printed =
@@ -248,7 +248,7 @@ fn only_a_label_such_as_total_makes_a_row_of_totals() {
     }
     assert_eq!(
         with_last("Total (2 rows)").left_out,
-        ["Line 4 reads like totals, but becomes a record."]
+        ["Line 4 looks like a totals row, but is imported as a record."]
     );
 }
 
@@ -257,7 +257,7 @@ fn a_row_that_repeats_the_column_names_is_reported() {
     let found = sampled("r.csv", "key,value\na,b\nkey,value\nc,d\n");
     assert_eq!(
         notes(&found),
-        "Line 3 repeats the column names and is left out."
+        "Line 3 repeats the column names and is skipped."
     );
 }
 

@@ -15,17 +15,17 @@ fn mistakes_name_line_column_text_and_remedy() {
         (
             "r.csv",
             "key,value\na,b,c\n",
-            "line 2: `c` is a field too many: the row has 3, and there are 2 columns; put fields that hold the separator in quotes",
+            "line 2: `c` is an extra field: the row has 3, but there are 2 columns; quote fields that contain the separator",
         ),
         (
             "r.csv",
             "key,value\na,\"b\nc,d\n",
-            "line 2: `\"b\\nc,d\\n` begins with a quote that is never closed; close it, or write it twice inside quotes",
+            "line 2: `\"b\\nc,d\\n` begins with a quote that is never closed; close it, or double it inside a quoted field",
         ),
         (
             "r.csv",
             "key,value\na,\"b\nc,\"d\"\n",
-            "line 2: `b\\nc,` is in quotes, and text follows them; close the quote that is missing, or write quotes that belong to the text twice",
+            "line 2: `b\\nc,` has text after its closing quote; add the missing quote, or double any quotes inside the text",
         ),
         (
             "r.csv",
@@ -45,7 +45,8 @@ fn mistakes_name_line_column_text_and_remedy() {
         (
             "r.jsonl",
             "{\"key\":\"a\",\"value\":1}\n{\"kye\":\"a\"}\n",
-            "line 2, column kye: `a` is in no part of a record; correct its name, or choose what each member becomes",
+            "line 2, column kye: `a` is not mapped to any part of a record; correct its name, or choose how each \
+             field is mapped",
         ),
         (
             "r.jsonl",
@@ -55,7 +56,7 @@ fn mistakes_name_line_column_text_and_remedy() {
         (
             "r.json",
             "[{\"a\":1},\n",
-            "line 2: the array is not closed: its last `]` is missing; see whether the file is complete",
+            "line 2: the array is not closed: its last `]` is missing; check that the file is complete",
         ),
     ] {
         assert_eq!(refused(name, text, &FileReadSettings::default()), expected);
@@ -71,15 +72,15 @@ fn files_without_text_are_refused_with_what_they_are() {
         ),
         (
             b"\x1f\x8b\x08\0\0",
-            "this file is compressed by gzip; unpack it first",
+            "this file is compressed with gzip; unpack it first",
         ),
         (
             b"\x89PNG\r\n\x1a\n\0\0\0\rIHDR",
-            "this is a picture, not text; choose a file of text",
+            "this is an image, not text; choose a text file",
         ),
         (
             b"\xff\xd8\xff\xe0\0\x10JFIF\0",
-            "this is a picture, not text; choose a file of text",
+            "this is an image, not text; choose a text file",
         ),
     ] {
         assert_eq!(
@@ -106,7 +107,7 @@ fn columns_that_contradict_each_other_are_refused() {
     );
     assert_eq!(
         error,
-        "column b: has the same use as column a; choose one of them"
+        "column b: is mapped to the same field as column a; choose one of them"
     );
     let error = refused(
         "r.csv",
@@ -114,7 +115,7 @@ fn columns_that_contradict_each_other_are_refused() {
         &wished(ColumnUse::Value, ColumnUse::Member),
     );
     assert!(
-        error.starts_with("column b: cannot be a member of the value"),
+        error.starts_with("column b: cannot be a field of the value"),
         "{error}"
     );
 }
@@ -146,7 +147,7 @@ fn numbers_are_numbers_or_errors() {
         ("1 234,5", "null = {\"n\":1234.5}"),
         (
             "1.234",
-            "line 2, column n: `1.234` can be read as thousands or as decimals; write it without thousands marks, or keep the column as text",
+            "line 2, column n: `1.234` is ambiguous: the separator could mark thousands or decimals; remove the thousands separators, or keep the column as text",
         ),
         ("1.234\n2,5", "null = {\"n\":1234}\nnull = {\"n\":2.5}"),
         (

@@ -104,13 +104,13 @@ fn omitted_rows_are_reported() {
     assert_eq!(
         sample.notes,
         [
-            "Line 2 is read as the names of the columns.",
-            "The text above the column names in line 2 is left out: `Orders`."
+            "Line 2 is read as the header row.",
+            "The text above the header row in line 2 is skipped: `Orders`."
         ]
     );
     assert_eq!(
         sample.left_out,
-        ["Line 5 is below the records and is left out: `Total`."]
+        ["Line 5 comes after the records and is skipped: `Total`."]
     );
 }
 
@@ -395,10 +395,7 @@ fn names_can_be_years_and_records_can_be_text() {
         assert_eq!(shown(&sampled("r.csv", text))[0], first);
     }
     let sample = sampled("r.csv", "who,where\nAnn,Rome\nBo,Oslo\n");
-    assert_eq!(
-        sample.notes,
-        ["Line 1 is read as the names of the columns."]
-    );
+    assert_eq!(sample.notes, ["Line 1 is read as the header row."]);
 }
 
 #[test]

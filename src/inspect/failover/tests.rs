@@ -6,7 +6,7 @@ use crate::{BrokerSnapshot, RegistrationSnapshot, TopicSnapshot};
 const DEAD: BrokerId = BrokerId(2);
 
 fn cause() -> String {
-    "somebody asked for it".into()
+    "requested by the user".into()
 }
 
 fn killed() -> EventKind {

@@ -19,7 +19,7 @@ struct FaultFixture {
 }
 
 fn test_cause() -> String {
-    "somebody asked for it".into()
+    "requested by the user".into()
 }
 
 fn partition(index: i32) -> PartitionSnapshot {

@@ -52,15 +52,11 @@ const MAX_ERROR_CHARS: usize = 200;
 pub enum RecordingError {
     #[error("{0}")]
     Unreadable(io::Error),
-    #[error("it is not a recording of klar")]
+    #[error("it is not a klar recording")]
     Foreign,
-    #[error(
-        "a newer klar wrote it: its format has number {0}, and this klar reads up to {VERSION}"
-    )]
+    #[error("it was written by a newer klar (format {0}; this klar reads up to {VERSION})")]
     Newer(u32),
-    #[error(
-        "it ends too early, after {pictures} snapshots: it was not written or copied to its end"
-    )]
+    #[error("it is truncated after {pictures} snapshots")]
     Cut { pictures: usize },
     #[error("it is damaged in line {line}, after {pictures} snapshots: {why}")]
     Damaged {
@@ -69,7 +65,7 @@ pub enum RecordingError {
         why: String,
     },
     #[error(
-        "after {pictures} snapshots it takes more than the {} MiB of memory that a recording may take",
+        "after {pictures} snapshots it exceeds the memory limit of {} MiB for a recording",
         MAX_LOADED_BYTES / 1024 / 1024
     )]
     TooLarge { pictures: usize },

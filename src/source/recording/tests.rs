@@ -70,7 +70,7 @@ impl RecorderFixture {
             time: self.snapshot.time,
             broker: Some(BrokerId(1)),
             kind: EventKind::BrokerKilled {
-                cause: "somebody asked for it".into(),
+                cause: "requested by the user".into(),
             },
         }));
     }
@@ -169,11 +169,11 @@ fn a_foreign_or_newer_file_is_refused_and_a_damaged_one_shown_up_to_there() {
     let (kept, file) = written();
     let refused = |bytes: &[u8]| SnapshotRecording::read(bytes).unwrap_err().to_string();
     for length in [0, 5, 11] {
-        assert_eq!(refused(&file[..length]), "it is not a recording of klar");
+        assert_eq!(refused(&file[..length]), "it is not a klar recording");
     }
     assert_eq!(
         refused(b"PK\x03\x04 something else"),
-        "it is not a recording of klar"
+        "it is not a klar recording"
     );
     for share in [3, 10, 50, 90, 99] {
         let cut = &file[..(file.len() * share / 100).max(12)];
@@ -187,7 +187,7 @@ fn a_foreign_or_newer_file_is_refused_and_a_damaged_one_shown_up_to_there() {
             }
             Err(error) => error.to_string(),
         };
-        assert!(why.contains("ends too early"), "{why}");
+        assert!(why.contains("is truncated"), "{why}");
     }
     assert!(
         !SnapshotRecording::read(&file[..file.len() - 1])
@@ -196,11 +196,7 @@ fn a_foreign_or_newer_file_is_refused_and_a_damaged_one_shown_up_to_there() {
     );
     let mut newer = file.clone();
     newer[8] = 9;
-    assert!(
-        refused(&newer).contains("format has number 9"),
-        "{}",
-        refused(&newer)
-    );
+    assert!(refused(&newer).contains("format 9;"), "{}", refused(&newer));
     // One wrong bit anywhere: it is noticed, if only by the checksum at the end.
     for at in (12..file.len()).step_by(file.len() / 60 + 1) {
         let mut damaged = file.clone();
@@ -229,7 +225,7 @@ fn well_formed_but_invalid_line_is_rejected_with_its_number() {
             "damaged in line 1, after 0 snapshots: invalid type",
         ),
         ("{\"from_the_future\": 7}\n", "unknown variant"),
-        ("{\"settings\": []}\n{\"settings\": [", "ends too early"),
+        ("{\"settings\": []}\n{\"settings\": [", "is truncated"),
     ] {
         let refused = SnapshotRecording::read(&*file_of(lines.as_bytes())).unwrap_err();
         let refused = refused.to_string();

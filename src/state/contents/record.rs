@@ -15,8 +15,8 @@ const MAX_HEADERS_SHOWN: usize = 1_000;
 pub fn record_detail(batch: &BatchView<'_>, focus: &RecordFocus, partitions: i32) -> RecordLookup {
     match find(batch, focus, partitions) {
         Ok(Some(detail)) => RecordLookup::Found(Box::new(detail)),
-        Ok(None) => focus.absent("The batch is there, but its record was compacted away."),
-        Err(why) => focus.absent(format!("Its batch does not unpack: {why}.")),
+        Ok(None) => focus.absent("This record was removed by compaction; its batch remains."),
+        Err(why) => focus.absent(format!("Its batch cannot be decompressed: {why}.")),
     }
 }
 

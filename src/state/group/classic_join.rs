@@ -226,7 +226,7 @@ impl ClassicGroup {
         if let Some(initial) = &mut self.initial_delay {
             initial.member_added = true;
         }
-        let cause = attempt.rebalance_reason("joins", &id);
+        let cause = attempt.rebalance_reason("joined", &id);
         self.members.insert(id, member);
         self.rebalance(context, cause);
     }
@@ -270,7 +270,7 @@ impl ClassicGroup {
             }
             _ => self.rebalance(
                 context,
-                attempt.rebalance_reason("took its static place again", &id),
+                attempt.rebalance_reason("rejoined as a static member", &id),
             ),
         }
     }
@@ -335,9 +335,9 @@ impl ClassicGroup {
         member.session_timeout_ms = attempt.request.session_timeout_ms;
         member.rebalance_timeout_ms = attempt.rebalance_timeout_ms();
         let what = if same {
-            "joins again"
+            "rejoined"
         } else {
-            "has another subscription"
+            "changed its subscription"
         };
         self.rebalance(context, attempt.rebalance_reason(what, id));
         Ok(())

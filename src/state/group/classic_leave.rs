@@ -112,7 +112,7 @@ impl ClassicGroup {
         }
         let timeout_ms = member.session_timeout_ms;
         let who = self.display_name(id);
-        let cause = format!("{who} was not heard for session.timeout.ms = {timeout_ms}");
+        let cause = format!("{who} sent no heartbeat within session.timeout.ms = {timeout_ms}");
         self.drop_member(context, id, GroupError::UnknownMember);
         self.on_members_removed(context, cause);
     }

@@ -61,7 +61,7 @@ impl GroupShard {
         self.report_consumer_state(output, caller.now, name);
         if self.may_downgrade(name) {
             // It took the place of the last member of the new protocol.
-            let reason = attempt.rebalance_reason("joins", &resolved.id);
+            let reason = attempt.rebalance_reason("joined", &resolved.id);
             self.downgrade(output, caller.now, caller.topics, name, reason);
         }
         let joined = JoinGroupResult {

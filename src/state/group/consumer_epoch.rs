@@ -61,7 +61,7 @@ impl GroupShard {
         if let Some(GroupKind::Consumer(group)) = self.groups.get_mut(name).map(|g| &mut g.kind) {
             group.checked_topics_version = version;
             if grows {
-                let topics = || "the topics it reads have changed".to_owned();
+                let topics = || "its subscribed topics changed".to_owned();
                 group.rebalance_reason = reason.unwrap_or_else(topics);
             }
         }

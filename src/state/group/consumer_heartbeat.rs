@@ -233,9 +233,9 @@ impl GroupShard {
             self.write_part(output, name, ConsumerPart::Member { id, info });
         }
         if first || (resubscribed && !known) {
-            Some(format!("{who} joins"))
+            Some(format!("{who} joined"))
         } else if resubscribed {
-            Some(format!("{who} has another subscription"))
+            Some(format!("{who} changed its subscription"))
         } else {
             let before = assignor?;
             let preferred = self.preferred_assignor(name);

@@ -181,7 +181,7 @@ impl GroupShard {
                 let until = self
                     .member_deadlines(name, id)
                     .map(|deadlines| deadlines.session_deadline);
-                let reason = format!("{who} was not heard for {session_ms} ms");
+                let reason = format!("{who} sent no heartbeat for {session_ms} ms");
                 (id.clone(), until, reason)
             }
             GroupTimer::MemberRebalance(id) => {
@@ -189,9 +189,9 @@ impl GroupShard {
                     .member_deadlines(name, id)
                     .and_then(|deadlines| deadlines.rebalance_deadline);
                 let what = if is_classic {
-                    "join again or sync"
+                    "rejoin or sync"
                 } else {
-                    "give up its partitions"
+                    "revoke its partitions"
                 };
                 let reason = format!("{who} did not {what} in time");
                 (id.clone(), until, reason)

@@ -96,7 +96,7 @@ impl GroupShard {
             to: group.reported_state.name(),
             generation: group.epoch(),
             members: ids.len(),
-            reason: "a member of the consumer protocol joins: the group speaks it from now on"
+            reason: "a member with the consumer protocol joined, so the group was upgraded"
                 .to_owned(),
         });
         Ok(())
@@ -184,7 +184,7 @@ impl GroupShard {
         output.records.push(classic.to_record(name));
         let group = self.groups.entry(name.to_owned()).or_default();
         group.kind = GroupKind::Classic(classic);
-        let reason = format!("{reason}; all that are left speak the classic protocol");
+        let reason = format!("{reason}; all remaining members use the classic protocol");
         self.with_classic_group(now, name, output, |classic, context| {
             context.output.events.push(GroupNotice::StateChanged {
                 group: context.name.to_owned(),

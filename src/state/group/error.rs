@@ -11,7 +11,7 @@ pub enum GroupError {
     InvalidSessionTimeout,
     #[error("the group has no such member")]
     UnknownMember,
-    #[error("join again with the member id given")]
+    #[error("rejoin with the assigned member id")]
     MemberIdRequired,
     #[error("the member's protocols are incompatible with the group's")]
     InconsistentProtocol,
@@ -45,7 +45,7 @@ pub enum GroupError {
     /// An invalid request, with Kafka's message.
     #[error("{0}")]
     InvalidRequest(&'static str),
-    #[error("the member is in another epoch: it must give up its partitions and join again")]
+    #[error("the member epoch is fenced: the member must revoke its partitions and rejoin")]
     FencedMemberEpoch,
     #[error("the member epoch is stale: the member must heartbeat before it commits or fetches")]
     StaleMemberEpoch,

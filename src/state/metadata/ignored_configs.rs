@@ -10,20 +10,20 @@ use super::configs::{BrokerConfigDef, ConfigUpdateMode, dynamic, read_only};
 
 const METRICS: &str = "klar has no metrics reporters.";
 const NUMBERS: &str = "klar numbers its brokers from 1.";
-const OPTIONS: &str = "klar's own option --data-dir decides it.";
-const PLUGINS: &str = "klar loads no Java classes.";
-const QUORUM: &str = "All brokers of a cluster run in one klar, and the first five are its controllers, too: --brokers says how many there are.";
-const QUOTAS: &str = "klar holds nobody to a quota.";
+const OPTIONS: &str = "klar uses --data-dir instead.";
+const PLUGINS: &str = "klar cannot load Java classes.";
+const QUORUM: &str = "All brokers run in one klar process, and the first five are also controllers. --brokers sets their number.";
+const QUOTAS: &str = "klar does not enforce quotas.";
 const SASL: &str = "klar has no authentication and no authorizer.";
 const SHARE: &str = "klar has no share groups.";
-const SOCKETS: &str = "klar leaves it to the operating system.";
+const SOCKETS: &str = "klar leaves this to the operating system.";
 const STREAMS: &str = "klar has no streams groups.";
-const THREADS: &str = "A broker of klar runs on one thread.";
+const THREADS: &str = "Each klar broker runs on one thread.";
 const TIERED: &str = "klar has no remote storage.";
 const TLS: &str = "klar has no TLS.";
 const ADDING: &str =
-    "klar lets a broker that adds partitions to a transaction wait for the transaction before.";
-const TUNING: &str = "klar has no part that it would tune.";
+    "klar holds a request to add partitions until the previous transaction completes.";
+const TUNING: &str = "It tunes a component that klar does not have.";
 
 const fn per_broker(
     name: &'static str,
@@ -83,10 +83,16 @@ const WITHOUT_EFFECT: &[(&str, &str)] = &[
         "compression.lz4.level",
         "klar compresses with lz4 at one level.",
     ),
-    ("log.flush.interval.", "klar syncs as --durability says."),
-    ("log.flush.scheduler.", "klar syncs as --durability says."),
-    ("log.preallocate", "klar reserves no bytes for a segment."),
-    ("log.roll.jitter.", "klar begins segments without jitter."),
+    (
+        "log.flush.interval.",
+        "klar syncs according to --durability.",
+    ),
+    (
+        "log.flush.scheduler.",
+        "klar syncs according to --durability.",
+    ),
+    ("log.preallocate", "klar does not preallocate segments."),
+    ("log.roll.jitter.", "klar rolls segments without jitter."),
     (
         "log.segment.delete.delay.ms",
         "klar removes deleted segments at once.",
@@ -125,7 +131,7 @@ pub const IGNORED_CONFIGS: &[BrokerConfigDef] = &[
     dynamic("config.providers", List, Any, Some(""), PLUGINS),
     read_only("connection.failed.authentication.delay.ms", Int, AtLeast(0), Some("100"), SASL),
     read_only("connections.max.reauth.ms", Long, Any, Some("0"), SASL),
-    read_only("controlled.shutdown.enable", Boolean, Any, Some("true"), "A broker that stops always hands over first what it leads."),
+    read_only("controlled.shutdown.enable", Boolean, Any, Some("true"), "klar always does a controlled shutdown."),
     read_only("controller.performance.always.log.threshold.ms", Long, AtLeast(0), Some("2000"), TUNING),
     read_only("controller.performance.sample.period.ms", Long, AtLeast(100), Some("60000"), TUNING),
     read_only("controller.quorum.append.linger.ms", Int, AtLeast(0), Some("25"), TUNING),
@@ -151,15 +157,15 @@ pub const IGNORED_CONFIGS: &[BrokerConfigDef] = &[
     read_only("fetch.purgatory.purge.interval.requests", Int, Any, Some("1000"), TUNING),
     dynamic("follower.fetch.last.tiered.offset.enable", Boolean, Any, Some("false"), TIERED),
     dynamic("follower.replication.throttled.rate", Long, AtLeast(0), Some("9223372036854775807"), QUOTAS),
-    dynamic("group.consumer.assignment.interval.ms", Int, AtLeast(0), Some("1000"), "klar computes an assignment as soon as it is due."),
-    dynamic("group.consumer.assignor.offload.enable", Boolean, Any, Some("true"), "klar computes an assignment as soon as it is due."),
-    read_only("group.consumer.max.assignment.interval.ms", Int, AtLeast(0), Some("15000"), "klar computes an assignment as soon as it is due."),
-    read_only("group.consumer.min.assignment.interval.ms", Int, AtLeast(0), Some("0"), "klar computes an assignment as soon as it is due."),
+    dynamic("group.consumer.assignment.interval.ms", Int, AtLeast(0), Some("1000"), "klar computes assignments without delay."),
+    dynamic("group.consumer.assignor.offload.enable", Boolean, Any, Some("true"), "klar computes assignments without delay."),
+    read_only("group.consumer.max.assignment.interval.ms", Int, AtLeast(0), Some("15000"), "klar computes assignments without delay."),
+    read_only("group.consumer.min.assignment.interval.ms", Int, AtLeast(0), Some("0"), "klar computes assignments without delay."),
     read_only("group.consumer.regex.refresh.interval.ms", Int, AtLeast(10_000), Some("600000"), TUNING),
     read_only("group.coordinator.append.linger.ms", Int, AtLeast(-1), Some("-1"), TUNING),
     read_only("group.coordinator.background.threads", Int, AtLeast(1), Some("2"), THREADS),
     dynamic("group.coordinator.cached.buffer.max.bytes", Int, AtLeast(524_288), Some("1048588"), TUNING),
-    read_only("group.coordinator.rebalance.protocols", List, Subset(&["consumer", "classic", "share", "streams"]), Some("classic,consumer,streams"), "Classic and consumer groups are always served."),
+    read_only("group.coordinator.rebalance.protocols", List, Subset(&["consumer", "classic", "share", "streams"]), Some("classic,consumer,streams"), "Classic and consumer groups are always enabled."),
     read_only("group.coordinator.threads", Int, AtLeast(1), Some("4"), THREADS),
     dynamic("group.share.assignment.interval.ms", Int, AtLeast(0), Some("1000"), SHARE),
     dynamic("group.share.assignor.offload.enable", Boolean, Any, Some("true"), SHARE),
@@ -208,14 +214,14 @@ pub const IGNORED_CONFIGS: &[BrokerConfigDef] = &[
     read_only("group.streams.session.timeout.ms", Int, AtLeast(1), Some("45000"), STREAMS),
     read_only("group.streams.task.offset.interval.ms", Int, AtLeast(1), Some("60000"), STREAMS),
     read_only("group.streams.topology.description.plugin.class", Class, Any, None, STREAMS),
-    read_only("initial.broker.registration.timeout.ms", Int, Any, Some("60000"), "A broker tries to register until it is stopped."),
+    read_only("initial.broker.registration.timeout.ms", Int, Any, Some("60000"), "A broker keeps trying to register until it is stopped."),
     read_only("internal.metadata.delete.delay.millis", Long, Any, Some("60000"), TUNING),
     read_only("internal.metadata.log.segment.bytes", Int, Any, None, TUNING),
     read_only("internal.metadata.max.batch.size.in.bytes", Int, Any, Some("8388608"), TUNING),
     read_only("kafka.metrics.polling.interval.secs", Int, AtLeast(1), Some("10"), METRICS),
     read_only("kafka.metrics.reporters", List, Any, Some(""), METRICS),
     dynamic("leader.replication.throttled.rate", Long, AtLeast(0), Some("9223372036854775807"), QUOTAS),
-    dynamic("log.cleaner.io.buffer.size", Int, AtLeast(0), Some("524288"), "The cleaner reads a MiB at a time."),
+    dynamic("log.cleaner.io.buffer.size", Int, AtLeast(0), Some("524288"), "The cleaner reads 1 MiB at a time."),
     read_only("log.dir", List, Any, Some("/tmp/kafka-logs"), OPTIONS),
     read_only("log.dir.failure.timeout.ms", Long, AtLeast(1), Some("30000"), "A broker reports a failed log at once."),
     read_only("log.dirs", List, Any, None, OPTIONS),
@@ -228,7 +234,7 @@ pub const IGNORED_CONFIGS: &[BrokerConfigDef] = &[
     dynamic("max.connection.creation.rate", Int, AtLeast(0), Some("2147483647"), SOCKETS),
     dynamic("max.connections.per.ip", Int, AtLeast(0), Some("2147483647"), SOCKETS),
     dynamic("max.connections.per.ip.overrides", Text, Any, Some(""), SOCKETS),
-    dynamic("max.decompressed.message.bytes", Int, Between(1, 2_147_483_639), Some("2147483639"), "klar has limits of its own on what a batch unpacks to."),
+    dynamic("max.decompressed.message.bytes", Int, Between(1, 2_147_483_639), Some("2147483639"), "klar applies its own limits to decompressed batches."),
     read_only("metadata.log.dir", Text, Any, None, OPTIONS),
     read_only("metadata.log.segment.bytes", Int, AtLeast(8_388_608), Some("1073741824"), TUNING),
     read_only("metadata.log.segment.ms", Long, Any, Some("604800000"), TUNING),
@@ -392,6 +398,6 @@ pub const IGNORED_CONFIGS: &[BrokerConfigDef] = &[
     read_only("transaction.abort.timed.out.transaction.cleanup.interval.ms", Int, AtLeast(1), Some("10000"), "klar aborts a transaction as soon as its timeout is over."),
     read_only("transaction.state.log.load.buffer.size", Int, AtLeast(1), Some("5242880"), TUNING),
     read_only("unclean.leader.election.interval.ms", Long, AtLeast(1), Some("300000"), TUNING),
-    read_only("unstable.api.versions.enable", Boolean, Any, Some("false"), "klar speaks stable versions only."),
-    read_only("unstable.feature.versions.enable", Boolean, Any, Some("false"), "klar speaks stable versions only."),
+    read_only("unstable.api.versions.enable", Boolean, Any, Some("false"), "klar supports only stable versions."),
+    read_only("unstable.feature.versions.enable", Boolean, Any, Some("false"), "klar supports only stable versions."),
 ];

@@ -5,7 +5,7 @@
 pub enum TxnError {
     #[error("the transactional id is missing or too long")]
     InvalidId,
-    #[error("the transaction timeout is outside 1 and transaction.max.timeout.ms")]
+    #[error("the transaction timeout is not between 1 and transaction.max.timeout.ms")]
     InvalidTimeout,
     #[error("transaction.two.phase.commit.enable is false")]
     TwoPhaseDisabled,

@@ -63,7 +63,7 @@ impl RemoteClusterModel {
         {
             Arc::make_mut(&mut group.snapshot).orphaned = true;
         }
-        let cause = "the cluster has stopped listing it".into();
+        let cause = "the cluster no longer lists it".into();
         self.on_brokers_changed(EventKind::BrokerFenced { subject: id, cause });
     }
 

@@ -27,7 +27,7 @@ impl StopSignals {
         Ok(StopSignals(vec![
             (signal(SignalKind::terminate())?, "SIGTERM"),
             (signal(SignalKind::interrupt())?, "Ctrl-C"),
-            (signal(SignalKind::hangup())?, "its terminal is gone"),
+            (signal(SignalKind::hangup())?, "its terminal was closed"),
         ]))
     }
 

@@ -41,7 +41,7 @@ impl StopSignals {
             ),
             (
                 Box::new(move |cx| shutdown.poll_recv(cx)),
-                "Windows shuts down",
+                "Windows is shutting down",
             ),
         ]))
     }

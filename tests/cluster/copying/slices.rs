@@ -49,7 +49,7 @@ fn rules_remove_personal_data_and_pseudonyms_still_join() {
     };
     pair.write(0, ["alice", "bob", "alice"].map(order));
     let misspelt = pair.request(|plan| plan.rules = vec![rule("value.woh", FieldChange::Drop)]);
-    assert_fails(&misspelt, "No record of the slice has value.woh");
+    assert_fails(&misspelt, "No selected record has value.woh");
     assert_eq!(forecast(&misspelt).topics[0].example, None);
     complete(&pair.request(|plan| {
         plan.rules = vec![
@@ -80,6 +80,6 @@ fn a_record_that_a_rule_cannot_read_never_arrives() {
     let mut order = pair.request(|plan| plan.rules = vec![rule("value.name", FieldChange::Drop)]);
     assert_fails(&order, "RULE_NOT_APPLIED: orders-0, offset 1001");
     order.plan.skip_unreadable = true;
-    assert_contains(&complete(&order).sentence(), "Left out 1 record of orders");
+    assert_contains(&complete(&order).sentence(), "Skipped 1 record of orders");
     assert_eq!(values(&pair.target, "orders"), ["{}"; 1_002]);
 }

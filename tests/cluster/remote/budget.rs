@@ -146,7 +146,7 @@ fn denied_facts_are_reported_with_their_reason_and_rarely_retried() {
             .why
     };
     assert!(why(FactKind::Groups).starts_with("CLUSTER_AUTHORIZATION_FAILED (31): "));
-    assert!(why(FactKind::Quorum).contains("does not answer DescribeQuorum"));
+    assert!(why(FactKind::Quorum).contains("supports no version of DescribeQuorum"));
     assert_eq!(
         (snapshot.groups.len(), harness.count(ApiKey::ListGroups)),
         (0, 6)

@@ -32,7 +32,7 @@ fn a_first_address_that_fails_is_explained_and_tried_ever_less_often() {
         ),
         (
             Fault::Silent,
-            "connecting NO_ANSWER: 127.0.0.1:9 has not answered for more than 30 s.",
+            "connecting NO_ANSWER: 127.0.0.1:9 has not responded for more than 30 s.",
             2,
         ),
         (Fault::WantsLogin, "connecting CLOSED_BY_BROKER", 7),

@@ -245,7 +245,7 @@ fn nothing_is_written_unless_it_is_unlocked_and_locking_stops_producers() {
             .is_some_and(|browse| !browse.rows.is_empty())
     });
     watcher.run(Command::Unlock { minutes: 30 }).unwrap();
-    assert_eq!(watcher.run(delete).unwrap().sentence, "Topic t is deleted.");
+    assert_eq!(watcher.run(delete).unwrap().sentence, "Deleted t.");
     watcher.until("it is gone", |snapshot| snapshot.topic("t").is_none());
 }
 

@@ -127,7 +127,7 @@ fn a_table_is_lines_with_a_note_unless_it_is_read_as_an_import() {
     );
     let lenient = read(", number_column = ['qty'], skip_wrong = true").unwrap();
     assert_eq!(shown(&lenient), [r#"7 = {"id":"7","qty":2}"#]);
-    assert!(lenient.notes[0].contains("Left out: 1 "));
+    assert!(lenient.notes[0].contains("Skipped 1 "));
     assert!(lenient.notes[0].contains("If it is a record, use header_row = false."));
     for (options, expected) in [
         (

@@ -100,5 +100,5 @@ impl FileCheck {
 /// Returns a note about the invalid records that were skipped, if there were any.
 pub fn skipped_note(wrong: u64, first: Option<&RecordFormatError>) -> Option<String> {
     let wrong = count(wrong);
-    first.map(|first| format!("Left out: {wrong} that cannot be imported; the first: {first}."))
+    first.map(|first| format!("Skipped {wrong} that cannot be imported. The first: {first}."))
 }

@@ -13,12 +13,12 @@ pub(super) fn unreadable_failure(plan: &ImportPlan, error: &io::Error) -> Failur
     Failure {
         name: "NOT_IMPORTED".into(),
         what: format!("{}: {error}", plan.file.display()),
-        what_to_do: "Check the file's name and whether it may be read".into(),
+        what_to_do: "Check the file's name and permissions".into(),
     }
 }
 
 pub(super) fn reader_stopped_failure(plan: &ImportPlan) -> Failure {
-    unreadable_failure(plan, &io::Error::other("the thread that reads it is gone"))
+    unreadable_failure(plan, &io::Error::other("the reader thread has exited"))
 }
 
 pub(super) fn invalid_record_failure(plan: &ImportPlan, refusal: &RejectedRecord) -> Failure {
@@ -37,7 +37,7 @@ pub(super) fn invalid_record_failure(plan: &ImportPlan, refusal: &RejectedRecord
 /// The failure for a file that was rejected before any of it was written.
 pub(super) fn check_failure(plan: &ImportPlan, refusal: &RejectedRecord) -> Failure {
     let failure = invalid_record_failure(plan, refusal);
-    let skip = "import without what is wrong (--skip-wrong)";
+    let skip = "skip invalid records (--skip-wrong)";
     let what_to_do = match (refusal.error.line, failure.what_to_do.as_str()) {
         (line, _) if line == 0 || plan.skip_wrong => failure.what_to_do,
         (_, "") => capitalized(skip),

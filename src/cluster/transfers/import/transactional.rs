@@ -123,7 +123,7 @@ impl RunningImport {
                 .or(of_transaction.map(ClientError::to_failure))
                 .unwrap_or_else(|| Failure {
                     name: "NOT_IMPORTED".into(),
-                    what: format!("the import of {file} was cancelled while it was committed"),
+                    what: format!("the import of {file} was cancelled during its commit"),
                     what_to_do: String::new(),
                 }),
         };
@@ -142,9 +142,9 @@ impl RunningImport {
             None => self.producer.transaction_phase() == Some(TransactionPhase::Committing),
         };
         if is_unknown {
-            "Nobody said whether the file is committed".to_owned()
+            "It is unknown whether the file was committed".to_owned()
         } else {
-            "Nothing of the file is committed".to_owned()
+            "Nothing from the file was committed".to_owned()
         }
     }
 }

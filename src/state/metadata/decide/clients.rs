@@ -50,7 +50,7 @@ pub fn alter_quotas(
     }
     if context.image.clients().quotas().count() >= MAX_ENTRIES {
         Err(ControllerError::PolicyViolation(format!(
-            "{MAX_ENTRIES} entities have quotas already."
+            "{MAX_ENTRIES} entities already have quotas."
         )))
     } else {
         Ok(records)
@@ -128,7 +128,7 @@ pub fn alter_scram(
         Some(few) if few < *ITERATIONS.start() => return bad("Too few iterations"),
         Some(many) if many > *ITERATIONS.end() => return bad("Too many iterations"),
         Some(_) if kept.scram().count() >= MAX_ENTRIES => {
-            let why = format!("{MAX_ENTRIES} users have credentials already.");
+            let why = format!("{MAX_ENTRIES} users already have credentials.");
             return Err(ControllerError::PolicyViolation(why));
         }
         None if !kept.scram().any(|(u, m, _)| (u, m) == (user, mechanism)) => {

@@ -138,7 +138,7 @@ pub(super) fn check_config_set(
             let others = context.image.other_configs().count();
             if context.image.configs_of(resource).is_none() && others >= MAX_RESOURCES {
                 return Err(ControllerError::PolicyViolation(format!(
-                    "{MAX_RESOURCES} groups and client metrics subscriptions have configurations already."
+                    "{MAX_RESOURCES} groups and client metrics subscriptions already have configurations."
                 )));
             }
             match resource {

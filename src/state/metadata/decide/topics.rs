@@ -132,7 +132,7 @@ fn check_collision(context: DecisionContext, name: &str) -> Result<(), Controlle
     match names.find(|other| context.case_insensitive_fs && other.eq_ignore_ascii_case(name)) {
         Some(other) => refuse(
             other,
-            " (the file system of the data directory does not tell upper from lower case)",
+            " (the file system of the data directory is case-insensitive)",
         ),
         None => Ok(()),
     }

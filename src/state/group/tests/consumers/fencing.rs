@@ -84,7 +84,7 @@ fn a_member_is_removed_when_its_session_expires() {
         fixture
             .group()
             .rebalance_reason()
-            .contains("client was not heard")
+            .contains("client sent no heartbeat")
     );
     assert_eq!(fixture.heartbeat(&mut b), Err(GroupError::UnknownMember));
     fixture.heartbeat(&mut a).unwrap();
@@ -117,7 +117,7 @@ fn a_member_that_does_not_revoke_in_time_is_removed() {
         fixture
             .group()
             .rebalance_reason()
-            .contains("did not give up")
+            .contains("did not revoke")
     );
     fixture.heartbeat(&mut b).unwrap();
     assert_eq!(b.assigned.len(), 2);
