@@ -113,7 +113,7 @@ looks: build-packages
 	KLAR_WRITE_LOOKS=1 cargo test --locked --workspace --test window looks
 
 screenshots: build-packages
-	cargo test --profile sim --locked -p klar-app --test window screenshots::for_the_docs -- --ignored --exact --nocapture
+	cargo test --profile sim --locked -p klar-app --test window screenshots:: -- --ignored --test-threads 1 --nocapture
 
 .PHONY: image
 image: build-packages

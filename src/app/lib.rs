@@ -16,6 +16,7 @@
 //! - `actions`: one table of everything that shortcuts and the palette can do.
 //! - `desktop`: the native window, the settings file and file dialogs.
 //! - `panels`, `inspector`, `views`, `dialogs` and `shell`: what is drawn, from the parts to the frame around them.
+//! - `image_export`: the same drawing off screen, saved as PNG or GIF.
 //! - `clusters`: the whole window, with one [`App`] per open cluster.
 //!
 //! Every view follows these rules. Nothing moves or changes its meaning under the pointer within a second of a click.
@@ -33,6 +34,7 @@ pub mod dialogs;
 pub mod format;
 pub mod forms;
 pub mod history;
+pub mod image_export;
 pub mod input;
 pub mod inspector;
 pub mod panels;
@@ -307,7 +309,10 @@ impl App {
             WindowClock::Running { .. } => snapshot_age_us(snapshot),
             WindowClock::Frozen => 0,
         };
-        let saves = self.state.dialog == Some(DialogKind::SaveRecording);
+        let saves = matches!(
+            self.state.dialog,
+            Some(DialogKind::SaveRecording | DialogKind::SaveImage(_))
+        );
         let held = saves || self.state.playback.is_some();
         self.recorder.observe(wall, late_us, snapshot, held);
     }

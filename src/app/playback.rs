@@ -161,7 +161,7 @@ fn advance_position(
 }
 
 /// The indices of the snapshots from which rates are computed, newest first. Always includes `nth`.
-fn rate_snapshot_indices(recording: &SnapshotRecording, nth: usize) -> Vec<usize> {
+pub fn rate_snapshot_indices(recording: &SnapshotRecording, nth: usize) -> Vec<usize> {
     let mut leading = vec![nth];
     let seen = |nth: usize| recording.frame(nth).map_or(Time(0), |moment| moment.seen);
     let mut last = seen(nth);

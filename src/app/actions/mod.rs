@@ -13,6 +13,7 @@ pub mod faults;
 pub mod follow_key;
 pub mod global;
 pub mod groups;
+pub mod images;
 pub mod lessons;
 pub mod presenter;
 pub mod producers;
@@ -70,6 +71,7 @@ pub const ACTION_TABLE: &[ActionSection] = &[
     for_all_views(faults::ACTIONS),
     for_all_views(time_control::ACTIONS),
     for_all_views(reassignment::ACTIONS),
+    for_all_views(images::ACTIONS),
     for_all_views(remote::ACTIONS),
     for_all_views(start::ACTIONS),
     for_all_views(transfers::ACTIONS),

@@ -3,7 +3,7 @@
 use std::io::{self, BufWriter, Write};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::mpsc::{Receiver, Sender, channel};
+use std::sync::mpsc::{Receiver, Sender, TryRecvError, channel};
 
 use klar_inspect::{ClusterEvent, EventFormat, Failure};
 use klar_system::AtomicFile;
@@ -48,9 +48,18 @@ impl FileExportTask {
         FileExportTask { receiver }
     }
 
-    /// The export's result, once it has finished.
+    /// The export's result, once it has finished. Do not call it again after that.
     pub fn try_result(&self) -> Option<FileExportResult> {
-        self.receiver.try_recv().ok()
+        match self.receiver.try_recv() {
+            Ok(result) => Some(result),
+            Err(TryRecvError::Empty) => None,
+            // The thread has panicked.
+            Err(TryRecvError::Disconnected) => Some(Err(Failure {
+                name: "NOT_EXPORTED".into(),
+                what: "The export stopped because of a bug in klar".into(),
+                what_to_do: "klar's log has the details.".into(),
+            })),
+        }
     }
 }
 
@@ -90,8 +99,8 @@ fn write(target: &FileExportTarget, contents: ContentWriter) -> io::Result<Strin
 fn failure(path: &Path, error: &io::Error) -> Failure {
     let what_to_do = match error.kind() {
         io::ErrorKind::AlreadyExists => "Choose another name.",
-        io::ErrorKind::NotFound => "Choose a directory that is there.",
-        _ => "Choose another place.",
+        io::ErrorKind::NotFound => "Choose a folder that exists.",
+        _ => "Choose a folder that you can write to.",
     };
     Failure {
         name: "NOT_EXPORTED".into(),

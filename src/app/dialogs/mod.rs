@@ -15,6 +15,7 @@ mod moves;
 mod palette;
 mod power_loss;
 mod remove_broker;
+mod save_image;
 mod save_recording;
 mod shortcuts;
 mod spread_replicas;
@@ -55,6 +56,7 @@ pub struct DialogHost {
     copying: copying::CopyDialogs,
     export_events: export_events::ExportEventsDialog,
     recording: save_recording::SaveRecordingDialog,
+    image: save_image::SaveImageDialog,
     start_file: start_file::StartFileDialogs,
 }
 
@@ -66,6 +68,7 @@ impl DialogHost {
         self.export_records.poll(view);
         self.export_events.poll(view);
         self.recording.poll(view);
+        self.image.poll(view);
         self.start_file.poll();
         if view.state.dialog != self.last_dialog {
             let before = std::mem::replace(&mut self.last_dialog, view.state.dialog.clone());
@@ -128,6 +131,7 @@ impl DialogHost {
             DialogKind::Copy(start) => self.copying.draw(ui, view, start),
             DialogKind::ExportEvents => self.export_events.draw(ui, view),
             DialogKind::SaveRecording => self.recording.draw(ui, view),
+            DialogKind::SaveImage(kind) => self.image.draw(ui, view, *kind),
             DialogKind::OpenStartFile => self.start_file.draw_open(ui, view),
             DialogKind::SaveStartFile => self.start_file.draw_save(ui, view),
             DialogKind::PowerLoss => power_loss::draw(ui, view),
@@ -190,6 +194,7 @@ impl DialogHost {
         match &view.state.dialog.clone() {
             Some(DialogKind::ExportEvents) => self.export_events.on_open(view.now),
             Some(DialogKind::Copy(start)) => self.copying.on_open(view, start),
+            Some(DialogKind::SaveImage(kind)) => self.image.on_open(view.now, *kind),
             Some(DialogKind::SaveRecording) => self.recording.on_open(view.now),
             Some(DialogKind::ImportRecords(file, topic)) => {
                 let was_open = matches!(before, Some(DialogKind::ImportRecords(..)));
@@ -209,6 +214,7 @@ impl DialogHost {
         match dialog {
             DialogKind::ConfirmDestructive(_) | DialogKind::Copy(_) => true,
             DialogKind::CreateTopic => self.create.has_unsaved_input(),
+            DialogKind::SaveImage(_) => self.image.is_saving(),
             DialogKind::Reassign(..) => self.moves.has_unsaved_input(),
             DialogKind::ImportRecords(..) => self.import_records.has_unsaved_input(),
             _ => false,

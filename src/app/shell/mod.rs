@@ -22,6 +22,7 @@ pub use file_drop::handle_file_drop;
 pub use glossary_popup::draw_glossary_popup;
 pub use notices::draw_notices;
 pub use presenter::draw_keys_and_clicks;
+pub use transfers::progress_bar;
 
 use super::input::click_guard;
 use super::input::shortcut_scope::ScopeRegions;

@@ -83,6 +83,7 @@ pub enum DialogKind {
     ExportEvents,
     /// Saves the snapshots of the last minutes.
     SaveRecording,
+    SaveImage(ImageKind),
     /// A start file to apply.
     OpenStartFile,
     /// A start file to write.
@@ -104,6 +105,15 @@ pub enum DialogKind {
     AbortTransaction(String),
     /// Confirms aborting this producer's hanging transaction.
     AbortHanging(ProducerId),
+}
+
+/// What is saved as an image.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ImageKind {
+    /// The cluster diagram, as a PNG.
+    Diagram,
+    /// The last failover, as an animated GIF.
+    Failover,
 }
 
 /// A form that takes the inspector's place.

@@ -24,6 +24,8 @@ pub struct ShownKeyPress {
 #[derive(Debug, Clone, Default)]
 pub struct PresenterState {
     pub is_on: bool,
+    /// Whether the frame becomes an image file, which has no use for controls.
+    pub is_exporting: bool,
     /// The index of the lesson answer that the arrow keys have marked.
     pub marked_answer: usize,
     pressed: VecDeque<ShownKeyPress>,

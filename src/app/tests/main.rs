@@ -28,6 +28,7 @@ mod groups;
 mod harness;
 mod heatmap;
 mod idle;
+mod images;
 mod keyboards;
 mod keys;
 mod legibility;

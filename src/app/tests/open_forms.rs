@@ -34,7 +34,8 @@ fn dialogs() -> impl IntoIterator<Item = DialogKind> {
         Palette, Shortcuts, Connect, Clusters, Glossary("ISR"), CreateTopic, AddPartitions(orders()), EmptyTopic(orders()),
         ApplyRetention(orders()), CompactNow(orders()),
         Reassign(orders(), FIRST, vec![BrokerId(1)]), MoveLeader(orders(), FIRST), SpreadReplicas, ImportRecords(None, None),
-        ExportRecords(orders(), None), Copy(CopyDialogMode::Move(None)), ExportEvents, SaveRecording, OpenStartFile,
+        ExportRecords(orders(), None), Copy(CopyDialogMode::Move(None)), ExportEvents, SaveRecording,
+        SaveImage(klar_app::state::ImageKind::Diagram), OpenStartFile,
         SaveStartFile, PowerLoss, RemoveBroker(BrokerId(3)), DeleteGroup("billing".into()), ConfirmDestructive(String::new()), Unlock,
         DeleteOffset("billing".into(), orders(), FIRST), AbortTransaction("shop".into()), AbortHanging(ProducerId(1)),
     )

@@ -9,7 +9,10 @@ use std::time::Duration;
 
 use image::DynamicImage;
 use image::codecs::png::{CompressionType, FilterType, PngEncoder};
-use klar_app::state::{SelectedItem, ThemeChoice, TopicTab, TopicViewOptions, UiState, ViewKey};
+use klar_app::query::scenes;
+use klar_app::state::{
+    ImageKind, SelectedItem, ThemeChoice, TopicTab, TopicViewOptions, UiState, ViewKey,
+};
 use klar_base::ids::PartitionIndex;
 use klar_cluster::ClusterConfig;
 use klar_inspect::failover::{self, Failover};
@@ -17,12 +20,14 @@ use klar_inspect::*;
 use klar_source::SnapshotSource as _;
 
 use crate::failover_story::LiveWindow;
+use crate::images::{kill_a_leader, save_image};
 
 /// How long the shop runs before a screenshot, which is the span that the timeline shows. Rendering a screenshot leaves
 /// a gap in it.
 const WARM_UP: Duration = Duration::from_secs(60);
 /// How long the window shows a view before its screenshot. After a failover, this is enough to see which replica lags.
 const SETTLE_TIME: Duration = Duration::from_secs(6);
+const MAX_ANIMATION_BYTES: u64 = 1_500_000;
 /// Eight customers, each with a colour of its own, two or three on each partition.
 const CUSTOMERS: &str = "{pick tom|leo|hugo|kim|mia|sam|bob|jan}";
 
@@ -67,6 +72,34 @@ fn for_the_docs() {
     });
     take_screenshot(&mut stage, "cluster", ThemeChoice::Dark);
     stage.close();
+}
+
+/// The README's first picture, saved through the window's own dialog.
+#[test]
+#[ignore = "overwrites screenshots/failover.gif: make screenshots runs it"]
+fn failover_animation() {
+    let mut live = LiveWindow::on(ClusterConfig::default());
+    let state = state_of(&mut live);
+    state.preferences.theme = ThemeChoice::Dark;
+    state.go_to(ViewKey::Cluster);
+    live.send(scenes::SCENES[0].apply_command());
+    live.wait_until("full lanes", |snapshot| {
+        let topic = snapshot.topics.iter().find(|topic| !topic.internal);
+        topic.is_some_and(|topic| topic.partitions.iter().all(|p| p.high_watermark.0 > 20))
+    });
+    live.run_for(SETTLE_TIME);
+    kill_a_leader(&mut live);
+    live.run_for(Duration::from_secs(2));
+
+    let dir = tempfile::tempdir().unwrap();
+    let saved = dir.path().join("failover.gif");
+    save_image(&mut live, ImageKind::Failover, &saved);
+    live.close();
+    let bytes = std::fs::metadata(&saved).unwrap().len();
+    assert!(bytes < MAX_ANIMATION_BYTES, "{bytes} bytes");
+    let path = screenshot_path("failover").with_extension("gif");
+    std::fs::copy(saved, &path).unwrap();
+    println!("{}: {bytes} bytes", path.display());
 }
 
 fn state_of(stage: &mut LiveWindow) -> &mut UiState {

@@ -1,0 +1,173 @@
+//! Tests saving the diagram as a PNG and a failover as a GIF, through the window's dialog.
+
+use std::fs::File;
+use std::path::Path;
+use std::time::Duration;
+
+use egui_kittest::kittest::Queryable;
+use klar_app::image_export::{ANIMATION_SIZE, DIAGRAM_SIZE};
+use klar_app::state::{DialogKind, ImageKind, ViewKey};
+use klar_app::theme::ColorTheme;
+use klar_inspect::Command;
+use klar_inspect::failover::{Failover, FailoverStage};
+use klar_source::SnapshotSource as _;
+
+use crate::cluster::{healthy, palette, show};
+use crate::failover_story::{LiveWindow, TOPIC, in_sync, orders_gen};
+use crate::fixture::{Fixture, fake_topic};
+use crate::harness::{
+    SIZES, Window, check_every_theme_and_size, open, screenshot_path, screenshots_are_wanted,
+};
+
+/// How often a test looks whether its export has finished, and how many times at most.
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+const MAX_POLLS: u32 = 3_000;
+
+fn three_brokers() -> Fixture {
+    healthy(vec![fake_topic("orders", 3, 1_042, 50.0)], 3, 3)
+}
+
+/// Opens the dialog, types the path and clicks Save. It only steps, because a live window never comes to rest.
+fn start_saving(window: &mut Window, kind: ImageKind, path: &Path) {
+    window.state_mut().state_mut().dialog = Some(DialogKind::SaveImage(kind));
+    window.run_steps(5);
+    window.get_by_label("File to write").focus();
+    window.step();
+    window.key_press_modifiers(egui::Modifiers::COMMAND, egui::Key::A);
+    window.step();
+    let path = path.to_str().unwrap();
+    window.get_by_label("File to write").type_text(path);
+    window.step();
+    window.get_by_label("Save").click();
+    window.step();
+}
+
+fn step_until(window: &mut Window, what: &str, test: impl Fn(&Window) -> bool) {
+    for _ in 0..MAX_POLLS {
+        window.step();
+        if test(window) {
+            return;
+        }
+        std::thread::sleep(POLL_INTERVAL);
+    }
+    panic!("{what} did not happen");
+}
+
+fn wait_until_saved(window: &mut Window) {
+    step_until(window, "saving", |window| {
+        assert!(window.query_by_label("NOT_EXPORTED").is_none());
+        window.query_by_label("File to write").is_none()
+    });
+}
+
+pub fn save_image(live: &mut LiveWindow, kind: ImageKind, path: &Path) {
+    start_saving(&mut live.window, kind, path);
+    wait_until_saved(&mut live.window);
+}
+
+/// Kills the leader of a partition, if possible not the controller, and waits until writes have resumed.
+pub fn kill_a_leader(live: &mut LiveWindow) {
+    let snapshot = live.source.latest();
+    let topic = snapshot.topics.iter().find(|one| !one.internal).unwrap();
+    let leaders = topic.partitions.iter().filter_map(|one| one.leader);
+    let broker = leaders.min_by_key(|id| Some(*id) == snapshot.controller);
+    let broker = broker.unwrap();
+    live.send(Command::KillBroker { broker });
+    live.wait_until("writes to resume", |snapshot| {
+        let failover = Failover::of_broker(snapshot, broker);
+        failover.is_some_and(|one| {
+            one.step(FailoverStage::Acked)
+                .is_some_and(|s| s.time.is_some())
+        })
+    });
+}
+
+#[test]
+fn the_dialog_in_every_theme_and_size() {
+    check_every_theme_and_size("save-image", &three_brokers(), |window| {
+        show(window);
+        palette(window, "Save diagram as PNG");
+        window.get_by_label_contains("1920 × 1080 pixels");
+    });
+}
+
+#[test]
+fn the_diagram_is_saved_in_the_windows_theme_whatever_the_windows_size() {
+    let dir = tempfile::tempdir().unwrap();
+    for (dark, size) in [(true, SIZES[0]), (false, SIZES[2])] {
+        let mut window = open(&three_brokers(), size, dark, |_| {});
+        show(&mut window);
+        let path = dir.path().join(format!("{dark}.png"));
+        start_saving(&mut window, ImageKind::Diagram, &path);
+        wait_until_saved(&mut window);
+        if screenshots_are_wanted() {
+            std::fs::copy(&path, screenshot_path("saved-diagram", dark, size)).unwrap();
+        }
+        let image = image::open(&path).unwrap().into_rgba8();
+        assert_eq!([image.width(), image.height()], DIAGRAM_SIZE.map(u32::from));
+        let theme = ColorTheme::for_mode(dark);
+        for color in [theme.card, theme.ok, theme.text] {
+            assert!(image.pixels().any(|pixel| pixel.0 == color.to_array()));
+        }
+    }
+}
+
+#[test]
+fn a_path_that_cannot_be_written_is_reported_in_the_dialog() {
+    let dir = tempfile::tempdir().unwrap();
+    let taken = dir.path().join("taken.png");
+    std::fs::write(&taken, "mine").unwrap();
+    for (path, advice) in [
+        (
+            dir.path().join("missing/a.png"),
+            "Choose a folder that exists.",
+        ),
+        (taken.clone(), "Choose another name."),
+    ] {
+        let mut window = open(&three_brokers(), SIZES[0], true, |_| {});
+        start_saving(&mut window, ImageKind::Diagram, &path);
+        step_until(&mut window, advice, |window| {
+            window.query_by_label_contains(advice).is_some()
+        });
+        window.get_by_label("File to write");
+    }
+    assert_eq!(std::fs::read_to_string(taken).unwrap(), "mine");
+}
+
+#[test]
+fn without_a_failover_the_dialog_says_how_to_get_one() {
+    let mut window = open(&three_brokers(), SIZES[0], true, |_| {});
+    palette(&mut window, "Save failover as GIF");
+    window.get_by_label_contains("Kill a broker, then try again.");
+}
+
+#[test]
+fn a_real_failover_is_saved_as_an_animation() {
+    let mut live = LiveWindow::open(3);
+    live.window.state_mut().state_mut().go_to(ViewKey::Cluster);
+    live.send(Command::CreateTopic {
+        name: TOPIC.into(),
+        partitions: 1,
+        replication_factor: 3,
+        configs: Vec::new(),
+    });
+    live.wait_until("the topic", |snapshot| in_sync(snapshot) == 3);
+    live.send(Command::StartProducer(orders_gen()));
+    live.wait_until("some records", |now| {
+        now.producers.iter().any(|one| one.acked > 5)
+    });
+    kill_a_leader(&mut live);
+
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("failover.gif");
+    save_image(&mut live, ImageKind::Failover, &path);
+    live.close();
+    let mut decoder = gif::Decoder::new(File::open(path).unwrap()).unwrap();
+    assert_eq!([decoder.width(), decoder.height()], ANIMATION_SIZE);
+    let mut changing_frames = 0;
+    while let Some(frame) = decoder.read_next_frame().unwrap() {
+        let mut pixels = frame.buffer.iter();
+        changing_frames += usize::from(pixels.any(|index| Some(*index) != frame.transparent));
+    }
+    assert!(changing_frames >= 2, "{changing_frames}");
+}
