@@ -6,9 +6,9 @@
 
 use std::collections::BTreeMap;
 
-use egui::{Align, Layout as Place, Rect, ScrollArea, Sense, Ui, UiBuilder, vec2};
+use egui::{Rect, ScrollArea, Sense, Ui, UiBuilder, vec2};
 use klar_base::ids::BrokerId;
-use klar_inspect::{BrokerSnapshot, Command};
+use klar_inspect::BrokerSnapshot;
 
 use super::MainView;
 use super::topics::step_index;
@@ -18,7 +18,7 @@ use crate::query::empty_state::no_filter_match;
 use crate::query::replicas::ReplicaDisplayRole;
 use crate::query::reported;
 use crate::state::{DialogKind, SelectedItem, ViewKey};
-use crate::theme::{self, ColorTheme, cluster as measure, size, space};
+use crate::theme::{size, space};
 use crate::view_context::ViewContext;
 use crate::widgets::{self, lane_paint};
 
@@ -32,6 +32,7 @@ mod drag;
 mod fault_bar;
 mod fault_card;
 mod groups;
+mod header;
 pub mod heatmap;
 pub mod lanes;
 mod layout;
@@ -248,64 +249,6 @@ fn step_selection(view: &mut ViewContext<'_>) -> Option<usize> {
     let next = step_index(selected, by, brokers.len());
     view.state.select(SelectedItem::Broker(brokers[next].id));
     Some(next)
-}
-
-impl ClusterOverview {
-    fn draw_header(&mut self, ui: &mut Ui, view: &mut ViewContext<'_>, hint: &str) {
-        ui.horizontal(|ui| {
-            widgets::title(ui, "Cluster");
-            ui.add_space(space::S);
-            let [least, most] = measure::FILTER;
-            let width = (ui.available_width() / 5.0).clamp(least, most);
-            let field = widgets::search_field(ui, &mut self.filter, hint, width);
-            if std::mem::take(&mut view.state.focus_filter) {
-                field.request_focus();
-            }
-            let (topics, partitions) = (
-                view.partition_stats().topics,
-                view.partition_stats().partitions,
-            );
-            let summary = format!(
-                "{} · {}",
-                format::pluralize(topics as u64, "topic"),
-                format::pluralize(partitions as u64, "partition")
-            );
-            ui.with_layout(Place::right_to_left(Align::Center), |ui| {
-                if view.abilities.break_things {
-                    if widgets::button(ui, "Add a broker").clicked() {
-                        view.send(Command::AddBroker);
-                    }
-                    if widgets::button(ui, "Pull the plug").clicked() {
-                        view.state.dialog = Some(DialogKind::PowerLoss);
-                    }
-                }
-                draw_key_legend_and_summary(ui, view, &summary);
-            });
-        });
-    }
-}
-
-/// Draws the legend of record keys, and the summary text beside it if that leaves enough space for the legend.
-fn draw_key_legend_and_summary(ui: &mut Ui, view: &mut ViewContext<'_>, summary: &str) {
-    let theme = ColorTheme::of(ui);
-    let painter = ui.painter();
-    let summary = painter.layout_no_wrap(summary.to_owned(), theme::small(), theme.muted);
-    let (room, wanted) = (ui.available_width(), summary.size().x + space::M);
-    let has_keys = view
-        .snapshot
-        .lanes
-        .iter()
-        .any(|lane| !lane.cells.is_empty());
-    let both = room >= wanted + if has_keys { measure::LEGEND } else { 0.0 };
-    if has_keys {
-        let room = room - if both { wanted } else { 0.0 };
-        widgets::key_legend(ui, &mut view.state.key_palette, room);
-    }
-    if both {
-        ui.with_layout(Place::left_to_right(Align::Center), |ui| {
-            ui.add(egui::Label::new(summary));
-        });
-    }
 }
 
 impl ClusterOverview {

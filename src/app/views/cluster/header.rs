@@ -1,0 +1,128 @@
+//! The Cluster view's header: the title, the filter, the legend of record keys and the buttons.
+//!
+//! [`header_buttons`] lists the buttons. Those that do not fit go into a *More* menu, so the header is always one row.
+
+use egui::{Align, Layout, Ui};
+use klar_inspect::Command;
+
+use super::ClusterOverview;
+use crate::state::DialogKind;
+use crate::theme::{self, ColorTheme, cluster as measure, space};
+use crate::view_context::ViewContext;
+use crate::{format, widgets};
+
+const MENU_LABEL: &str = "More";
+
+/// A button of the header, or an entry of its menu.
+struct HeaderButton {
+    label: &'static str,
+    tooltip: &'static str,
+    run: fn(&mut ViewContext<'_>),
+}
+
+/// The buttons that apply now, the most important first.
+fn header_buttons(view: &ViewContext<'_>) -> Vec<HeaderButton> {
+    let mut buttons = vec![HeaderButton {
+        label: "Present",
+        tooltip: "Show the diagram alone and large, for a projector (F5)",
+        run: |view| view.state.toggle_presenter_mode(),
+    }];
+    if view.abilities.break_things {
+        buttons.push(HeaderButton {
+            label: "Add a broker",
+            tooltip: "Start one more broker",
+            run: |view| {
+                view.send(Command::AddBroker);
+            },
+        });
+        buttons.push(HeaderButton {
+            label: "Pull the plug",
+            tooltip: "Simulate a power cut on all brokers",
+            run: |view| view.state.dialog = Some(DialogKind::PowerLoss),
+        });
+    }
+    buttons
+}
+
+impl ClusterOverview {
+    /// Draws the header. `hint` is the filter's placeholder.
+    pub(super) fn draw_header(&mut self, ui: &mut Ui, view: &mut ViewContext<'_>, hint: &str) {
+        ui.horizontal(|ui| {
+            widgets::title(ui, "Cluster");
+            ui.add_space(space::S);
+            let [least, most] = measure::FILTER;
+            let width = (ui.available_width() / 5.0).clamp(least, most);
+            let field = widgets::search_field(ui, &mut self.filter, hint, width);
+            if std::mem::take(&mut view.state.focus_filter) {
+                field.request_focus();
+            }
+            ui.with_layout(Layout::right_to_left(Align::Center), |ui| {
+                draw_buttons(ui, view);
+                draw_key_legend_and_summary(ui, view);
+            });
+        });
+    }
+}
+
+/// Draws the buttons from right to left, beginning with the menu.
+fn draw_buttons(ui: &mut Ui, view: &mut ViewContext<'_>) {
+    let buttons = header_buttons(view);
+    let (visible, in_menu) = buttons.split_at(count_visible(ui, &buttons));
+    let mut draw = |ui: &mut Ui, button: &HeaderButton| {
+        let response = widgets::button(ui, button.label).on_hover_text(button.tooltip);
+        if response.clicked() {
+            (button.run)(view);
+        }
+    };
+    if !in_menu.is_empty() {
+        ui.menu_button(MENU_LABEL, |ui| {
+            in_menu.iter().for_each(|button| draw(ui, button));
+        });
+    }
+    visible.iter().rev().for_each(|button| draw(ui, button));
+}
+
+/// How many buttons fit beside the key legend and the menu; always at least one.
+fn count_visible(ui: &Ui, buttons: &[HeaderButton]) -> usize {
+    let width = |label: &str| {
+        let color = ColorTheme::of(ui).text;
+        let painter = ui.painter();
+        let text = painter.layout_no_wrap(label.to_owned(), theme::body(), color);
+        text.size().x + 2.0 * ui.spacing().button_padding.x + ui.spacing().item_spacing.x
+    };
+    let mut room = ui.available_width() - measure::LEGEND;
+    if buttons.iter().map(|one| width(one.label)).sum::<f32>() <= room {
+        return buttons.len();
+    }
+    room -= width(MENU_LABEL);
+    let fitting = buttons.iter().take_while(|button| {
+        room -= width(button.label);
+        room >= 0.0
+    });
+    fitting.count().max(1)
+}
+
+/// Draws the legend of record keys, and the number of topics if that leaves enough space for the legend.
+fn draw_key_legend_and_summary(ui: &mut Ui, view: &mut ViewContext<'_>) {
+    let stats = view.partition_stats();
+    let summary = format!(
+        "{} · {}",
+        format::pluralize(stats.topics as u64, "topic"),
+        format::pluralize(stats.partitions as u64, "partition")
+    );
+    let muted = ColorTheme::of(ui).muted;
+    let summary = ui.painter().layout_no_wrap(summary, theme::small(), muted);
+    let (room, wanted) = (ui.available_width(), summary.size().x + space::M);
+    let mut lanes = view.snapshot.lanes.iter();
+    let has_keys = lanes.any(|lane| !lane.cells.is_empty());
+    let both = room >= wanted + if has_keys { measure::LEGEND } else { 0.0 };
+    if has_keys {
+        let room = room - if both { wanted } else { 0.0 };
+        widgets::key_legend(ui, &mut view.state.key_palette, room);
+    }
+    if both {
+        ui.with_layout(Layout::left_to_right(Align::Center), |ui| {
+            ui.add(egui::Label::new(summary));
+        });
+    }
+}

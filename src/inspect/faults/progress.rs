@@ -1,0 +1,218 @@
+//! A fault's progress while it happens: which steps of the failover are done, which one is under way, and why.
+//!
+//! Finished steps come from events. The countdown comes from the controller's deadline in the snapshot.
+
+use klar_base::ids::{BrokerId, PartitionIndex, Time};
+
+use super::fault::{FaultKind, TrackedFault};
+use super::phrases::{brokers, brokers_capitalized, format_elapsed};
+use crate::{BrokerSessionSnapshot, ClusterSnapshot};
+
+/// The state of a failover at one moment.
+#[derive(Debug, Clone, PartialEq)]
+#[non_exhaustive]
+pub struct FailoverProgress {
+    /// What is happening now, or what the outcome was.
+    pub sentence: String,
+    /// In the order in which they happen, including those that are still to come.
+    pub steps: Vec<ProgressStep>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq)]
+#[non_exhaustive]
+pub struct ProgressStep {
+    pub label: &'static str,
+    pub state: ProgressState,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq)]
+#[non_exhaustive]
+pub enum ProgressState {
+    /// The step happened this long after the fault began.
+    Done { after_us: u64 },
+    /// The step happens when a timeout expires. `elapsed` is the share of the timeout that has passed.
+    CountingDown { left_us: u64, elapsed: f32 },
+    /// The step is the next one.
+    Waiting,
+    /// The step cannot happen until a broker is back.
+    Blocked,
+    /// The step comes after another that has not happened yet.
+    Pending,
+    /// The failover ended without this step.
+    Skipped,
+}
+
+/// The steps that follow a kill.
+pub const KILL_STEP_LABELS: [&str; 5] = [
+    "Killed",
+    CONNECTION_LOST,
+    DECLARED_DEAD,
+    NEW_LEADER,
+    WRITES_RESUME,
+];
+const CONNECTION_LOST: &str = "Connection lost";
+const DECLARED_DEAD: &str = "Declared dead";
+const NEW_LEADER: &str = "New leader";
+/// The label of a failover's last step.
+pub const WRITES_RESUME: &str = "Writes resume";
+
+#[doc(hidden)]
+impl TrackedFault {
+    /// The failover's progress at `now`. `snapshot` is the newest one at that time.
+    pub fn progress(&self, snapshot: &ClusterSnapshot, now: Time) -> FailoverProgress {
+        let session = self.session(snapshot);
+        let mut is_next = true;
+        let steps = self.step_times(session).into_iter().map(|(label, time)| {
+            let state = match time {
+                Some(time) => ProgressState::Done {
+                    after_us: time.since_us(self.began),
+                },
+                None if self.is_skipped(label) => ProgressState::Skipped,
+                None if std::mem::take(&mut is_next) => self.next_state(label, session, now),
+                None => ProgressState::Pending,
+            };
+            ProgressStep { label, state }
+        });
+        let steps = steps.collect();
+        let sentence = self.waiting_sentence(snapshot, session, now);
+        FailoverProgress {
+            sentence: sentence.unwrap_or_else(|| self.report().headline),
+            steps,
+        }
+    }
+
+    /// The broker that took this partition over, for as long as the failed broker is not back.
+    pub fn successor(&self, topic: &str, partition: PartitionIndex) -> Option<BrokerId> {
+        let outage = self.outages.get(&(topic.to_owned(), partition))?;
+        outage.leader.filter(|_| self.is_open())
+    }
+
+    /// Whether too few voters run to elect anything.
+    pub fn lacks_quorum(&self) -> bool {
+        self.votes.is_some()
+    }
+
+    /// Whether the cluster still has to notice that the broker failed.
+    fn awaits_detection(&self) -> bool {
+        let has_failover = !self.single_broker && !self.is_power_loss();
+        has_failover
+            && self.kind != FaultKind::Stopped
+            && self.is_open()
+            && self.is_undetected()
+            && self.declared_dead.is_none()
+    }
+
+    /// The failed broker's session, while a running controller waits for it to expire.
+    fn session(&self, snapshot: &ClusterSnapshot) -> Option<BrokerSessionSnapshot> {
+        let quorum = snapshot.quorum.as_ref()?;
+        let has_controller = quorum.leader.is_some_and(|id| !self.brokers.contains(&id));
+        if !has_controller || !self.awaits_detection() || self.lacks_quorum() {
+            return None;
+        }
+        let mut sessions = quorum.sessions.iter().copied();
+        sessions.find(|session| self.brokers.contains(&session.broker))
+    }
+
+    /// The steps that this kind of fault has, each with its time if it has happened.
+    fn step_times(
+        &self,
+        session: Option<BrokerSessionSnapshot>,
+    ) -> Vec<(&'static str, Option<Time>)> {
+        let first = match self.kind {
+            FaultKind::Killed => KILL_STEP_LABELS[0],
+            FaultKind::Crashed { .. } => "Crashed",
+            FaultKind::Stopped => "Stop requested",
+            FaultKind::Paused => "Paused",
+            FaultKind::Cut { .. } => "Link cut",
+            FaultKind::Silent => "No heartbeat",
+            FaultKind::Plug { .. } => "Power cut",
+        };
+        let mut steps = vec![(first, Some(self.began))];
+        if self.single_broker || self.is_power_loss() {
+            steps.push(("Running again", self.back));
+            return steps;
+        }
+        if matches!(self.kind, FaultKind::Killed | FaultKind::Crashed { .. }) {
+            let reported = self.declared_dead.and_then(|detection| detection.lost);
+            let lost = reported.or(session.and_then(|session| session.disconnected_at));
+            steps.push((CONNECTION_LOST, lost));
+        }
+        if self.kind != FaultKind::Stopped {
+            let declared = self.declared_dead.map(|detection| detection.time);
+            steps.push((DECLARED_DEAD, declared.or(self.fenced)));
+        }
+        steps.push((NEW_LEADER, self.last_election_time(self.user_outages())));
+        let resumed = self.write_resumed_time();
+        steps.push((WRITES_RESUME, resumed.map(|(time, _)| time)));
+        steps
+    }
+
+    /// Whether a step that has not happened never will.
+    fn is_skipped(&self, label: &str) -> bool {
+        let is_detected = self.declared_dead.is_some() || !self.is_undetected();
+        let has_no_outage = self.user_outages().next().is_none();
+        match label {
+            CONNECTION_LOST | DECLARED_DEAD => is_detected || !self.is_open(),
+            NEW_LEADER | WRITES_RESUME => {
+                has_no_outage && (!self.is_open() || is_detected && self.led.is_empty())
+            }
+            _ => false,
+        }
+    }
+
+    /// The state of the step that comes next.
+    fn next_state(
+        &self,
+        label: &str,
+        session: Option<BrokerSessionSnapshot>,
+        now: Time,
+    ) -> ProgressState {
+        let is_leaderless = self.user_outages().any(|(_, one)| one.leader.is_none());
+        match (label, session) {
+            (CONNECTION_LOST | DECLARED_DEAD | NEW_LEADER, _)
+                if self.lacks_quorum() || is_leaderless =>
+            {
+                ProgressState::Blocked
+            }
+            (DECLARED_DEAD, Some(session)) => {
+                let since = session.disconnected_at.unwrap_or(self.began);
+                let total_us = session.expires_at.since_us(since).max(1);
+                let left_us = session.expires_at.since_us(now).min(total_us);
+                let elapsed = 1.0 - left_us as f32 / total_us as f32;
+                ProgressState::CountingDown { left_us, elapsed }
+            }
+            _ => ProgressState::Waiting,
+        }
+    }
+
+    /// Describes the wait for the controller; `None` once it has decided, or if it cannot.
+    fn waiting_sentence(
+        &self,
+        snapshot: &ClusterSnapshot,
+        session: Option<BrokerSessionSnapshot>,
+        now: Time,
+    ) -> Option<String> {
+        if !self.awaits_detection() || self.lacks_quorum() {
+            return None;
+        }
+        let effect = match self.led.len() {
+            0 => format!("{} is down.", brokers_capitalized(&self.brokers)),
+            1 => format!("{} has no working leader.", self.led_partition_names()),
+            _ => format!("{} have no working leader.", self.led_partition_names()),
+        };
+        let broker = brokers(&self.brokers);
+        let controller = snapshot.controller;
+        let wait = match session.map(|session| session.expires_at.since_us(now)) {
+            Some(0) => format!("The controller is declaring {broker} dead."),
+            Some(left_us) => format!(
+                "The controller waits {} more before it declares {broker} dead.",
+                format_elapsed(left_us)
+            ),
+            None if controller.is_none_or(|id| self.brokers.contains(&id)) => {
+                "The other brokers must first elect a new controller.".to_owned()
+            }
+            None => format!("The controller is still waiting for a heartbeat from {broker}."),
+        };
+        Some(format!("{effect} {wait}"))
+    }
+}
