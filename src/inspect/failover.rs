@@ -262,10 +262,10 @@ impl FailoverStepBuilder<'_> {
     fn began(&self) -> FailoverStep {
         let what = match self.span.cause {
             FailoverCause::Killed => "its thread ended, its connections were reset",
-            FailoverCause::Crashed => "it ended by itself",
-            FailoverCause::Paused => "it stands still, its connections stay",
-            FailoverCause::Stopped => "it told the controller that it stops",
-            FailoverCause::Cut => "a link of it was cut",
+            FailoverCause::Crashed => "it crashed",
+            FailoverCause::Paused => "it was paused with its connections open",
+            FailoverCause::Stopped => "it requested a controlled shutdown",
+            FailoverCause::Cut => "one of its links was cut",
         };
         let event = self.span.events.first().map(AsRef::as_ref);
         step(FailoverStage::Began, event, what.to_owned())
@@ -281,7 +281,7 @@ impl FailoverStepBuilder<'_> {
             self.span.cause,
             FailoverCause::Killed | FailoverCause::Crashed
         );
-        let what = format!("{} decides instead", event.reporter());
+        let what = format!("{} became the controller", event.reporter());
         let mut step = step(FailoverStage::ControllerElected, Some(event), what);
         step.governs = match (self.span.cause, reset) {
             (FailoverCause::Stopped, _) => None,
@@ -329,7 +329,7 @@ impl FailoverStepBuilder<'_> {
             matches!(kind, EventKind::BrokerRegistered { subject, .. } if *subject == self.broker)
         });
         let what = match back {
-            Some(_) => "it registered anew before it was missed",
+            Some(_) => "it registered again before its session expired",
             None => "not yet",
         };
         step(FailoverStage::Detected, back, what.to_owned())
@@ -343,7 +343,7 @@ impl FailoverStepBuilder<'_> {
             return step(FailoverStage::Fenced, None, "not yet".to_owned());
         };
         let what = match self.span.cause {
-            FailoverCause::Stopped => "it was let go",
+            FailoverCause::Stopped => "its controlled shutdown completed",
             _ => "it leads nothing and is in no ISR",
         };
         let mut step = step(FailoverStage::Fenced, Some(event), what.to_owned());
@@ -367,8 +367,8 @@ impl FailoverStepBuilder<'_> {
             all.partition(|event| self.is_internal(&event.kind));
         let Some(first) = users.first().or(internal.first()) else {
             let what = match (self.is_fenced(), self.leaderless()) {
-                (_, Some(place)) => format!("nobody may lead {place}"),
-                (true, None) => "it led nothing".to_owned(),
+                (_, Some(place)) => format!("no replica is eligible to lead {place}"),
+                (true, None) => "it led no partition".to_owned(),
                 (false, None) => "not yet".to_owned(),
             };
             return step(FailoverStage::Elected, None, what);
@@ -424,7 +424,7 @@ impl FailoverStepBuilder<'_> {
             return step(
                 FailoverStage::Acked,
                 None,
-                "nobody has written yet".to_owned(),
+                "no write was acknowledged yet".to_owned(),
             );
         };
         let at = match event.kind.topic() {

@@ -292,6 +292,31 @@ pub struct QuorumSnapshot {
     pub snapshot: Option<MetadataSnapshotId>,
     /// The voters, then the observers, each sorted by id.
     pub replicas: Vec<QuorumReplica>,
+    /// The active controller's sessions with the other unfenced brokers, sorted by id.
+    #[doc(hidden)]
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub sessions: Vec<BrokerSessionSnapshot>,
+}
+
+/// When the controller will fence a broker, unless a heartbeat arrives first.
+#[doc(hidden)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct BrokerSessionSnapshot {
+    pub broker: BrokerId,
+    pub expires_at: Time,
+    /// When the controller lost its connection to the broker, if there has been no heartbeat since.
+    pub disconnected_at: Option<Time>,
+}
+
+impl BrokerSessionSnapshot {
+    pub fn new(broker: BrokerId, expires_at: Time, disconnected_at: Option<Time>) -> Self {
+        BrokerSessionSnapshot {
+            broker,
+            expires_at,
+            disconnected_at,
+        }
+    }
 }
 
 /// The id of a metadata snapshot: the offset that it ends before, and the epoch of its last record.

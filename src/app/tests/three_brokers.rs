@@ -165,6 +165,7 @@ pub fn quorum() -> QuorumSnapshot {
         log_end: Offset(118),
         log_start: Offset(0),
         snapshot: None,
+        sessions: Vec::new(),
         replicas: (1..=3)
             .map(|id| QuorumReplica {
                 broker: BrokerId(id),

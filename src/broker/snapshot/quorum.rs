@@ -2,7 +2,7 @@
 
 use klar_base::ids::{ConnectionId, Offset, PartitionIndex, Time};
 use klar_inspect::{
-    IN_FLIGHT_PARTITIONS, IN_FLIGHT_SHOWN, InFlightRequest, MetadataSnapshotId, QuorumReplica,
+    BrokerSessionSnapshot, IN_FLIGHT_PARTITIONS, IN_FLIGHT_SHOWN, InFlightRequest, MetadataSnapshotId, QuorumReplica,
     QuorumSnapshot, RegistrationSnapshot, Requester, WaitReason,
 };
 use klar_state::quorum::{QuorumReplicaView, QuorumView};
@@ -30,9 +30,25 @@ pub(crate) fn snapshot_quorum(
             end_offset: id.end,
             epoch: id.epoch,
         }),
+        sessions: snapshot_sessions(node, control),
         ..QuorumSnapshot::default()
     };
     snapshot_quorum_members(now, &control.quorum_view(node, now), base)
+}
+
+/// The sessions of the other unfenced brokers; empty unless this broker is the active controller.
+fn snapshot_sessions(node: &BrokerNode, control: &ControlPlane) -> Vec<BrokerSessionSnapshot> {
+    let Some(controller) = &control.controller else {
+        return Vec::new();
+    };
+    let others = node.image.brokers();
+    let others = others.filter(|broker| !broker.fenced && broker.id != node.config.id);
+    let sessions = others.filter_map(|broker| {
+        let expires_at = controller.sessions.expires_at(broker.id)?;
+        let lost = controller.sessions.silence(broker.id)?.disconnected_at;
+        Some(BrokerSessionSnapshot::new(broker.id, expires_at, lost))
+    });
+    sessions.collect()
 }
 
 /// Every broker as the applied metadata has it.

@@ -164,13 +164,15 @@ fn visible_in_flight<'a>(
         })
 }
 
-/// Compares quorums, ignoring the time since each replica fetched.
+/// Compares quorums, ignoring the time since each replica fetched and the deadlines that every heartbeat renews.
 fn same_quorum(before: &QuorumSnapshot, after: &QuorumSnapshot) -> bool {
     let without_timers = |quorum: &QuorumSnapshot| {
         let mut quorum = quorum.clone();
         for replica in &mut quorum.replicas {
             (replica.fetched_ms, replica.caught_up_ms) = (None, None);
         }
+        let sessions = &mut quorum.sessions;
+        sessions.retain(|session| session.disconnected_at.is_some());
         quorum
     };
     before == after || without_timers(before) == without_timers(after)

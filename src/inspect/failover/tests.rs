@@ -179,7 +179,7 @@ fn a_silent_broker_is_detected_when_its_session_is_over() {
         ]
     );
     let elected = failover.step(FailoverStage::Elected).expect("there is one");
-    assert_eq!(elected.what, "it led nothing");
+    assert_eq!(elected.what, "it led no partition");
 }
 
 #[test]
@@ -203,7 +203,7 @@ fn what_has_not_happened_yet_is_missing_and_last() {
     let elected = failover.step(FailoverStage::Elected).expect("there is one");
     assert_eq!(
         (elected.time, elected.what.as_str()),
-        (None, "nobody may lead orders-0")
+        (None, "no replica is eligible to lead orders-0")
     );
 }
 
@@ -222,7 +222,7 @@ fn controller_failure_adds_an_election_step() {
     let controller = failover
         .step(FailoverStage::ControllerElected)
         .expect("there is one");
-    assert_eq!(controller.what, "broker 1 decides instead");
+    assert_eq!(controller.what, "broker 1 became the controller");
     let governs = controller.governs.as_ref().map(GoverningSetting::describe);
     assert_eq!(
         governs.as_deref(),

@@ -8,6 +8,7 @@ mod clients;
 mod fault;
 mod losses;
 mod phrases;
+mod progress;
 mod queries;
 mod report;
 mod timeline;
@@ -19,6 +20,10 @@ pub use fault::{FaultKind, TrackedFault};
 use klar_base::ids::{BrokerId, Time};
 pub use losses::LostRange;
 pub use phrases::{format_elapsed, list};
+#[doc(hidden)]
+pub use progress::{
+    FailoverProgress, KILL_STEP_LABELS, ProgressState, ProgressStep, WRITES_RESUME,
+};
 pub use report::{FaultReport, SETTINGS};
 pub use timeline::{AvailabilityPeriod, FaultStep, LeaderAvailability};
 

@@ -79,6 +79,7 @@ fn to_quorum_snapshot(described: &PartitionResult) -> QuorumSnapshot {
     let mut replicas: Vec<QuorumReplica> = voters.chain(observers).collect();
     replicas.sort_by_key(|replica| (!replica.voter, replica.broker));
     QuorumSnapshot {
+        sessions: Vec::new(),
         leader: Some(BrokerId(described.leader_id)).filter(|id| id.0 >= 0),
         epoch: LeaderEpoch(described.leader_epoch),
         high_watermark: valid_offset(described.high_watermark).unwrap_or(Offset::NONE),

@@ -212,6 +212,11 @@ impl BrokerSessions {
         })
     }
 
+    /// When a broker's session expires, unless it sends a heartbeat first.
+    pub fn expires_at(&self, broker: BrokerId) -> Option<Time> {
+        Some(self.brokers.get(&broker)?.expires_at)
+    }
+
     /// When a broker last made contact.
     pub fn last_contact(&self, broker: BrokerId) -> Option<Time> {
         self.brokers.get(&broker)?.last_contact
