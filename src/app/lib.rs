@@ -64,6 +64,7 @@ use self::history::MetricsHistory;
 use self::history::request_animations::RequestAnimations;
 use self::input::click_guard;
 use self::playback::SnapshotPlayer;
+use self::query::replicas::has_session_countdown;
 use self::query::scenes;
 use self::state::lessons::{ALL_LESSONS, LessonInput};
 use self::state::notices::NoticeQueue;
@@ -458,6 +459,9 @@ impl App {
                 ANIMATION_FRAME_MS
             };
             ctx.request_repaint_after(Duration::from_millis(pause));
+        }
+        if has_session_countdown(&snapshot) && self.is_live && !snapshot.pace.paused {
+            ctx.request_repaint_after(Duration::from_millis(ANIMATION_FRAME_MS));
         }
         if self.state.lessons.is_busy() && self.state.playback.is_none() {
             ctx.request_repaint_after(Duration::from_millis(LESSON_FRAME_MS));

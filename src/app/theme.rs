@@ -280,15 +280,23 @@ pub mod cluster {
     pub const GAP: f32 = 12.0;
     pub const GAP_MAX: f32 = 40.0;
     /// A card's head: name, state, buttons.
-    pub const HEAD: f32 = 36.0;
+    pub const HEAD: f32 = 32.0;
     pub const BUTTON: [f32; 2] = [58.0, 24.0];
-    /// Where the links between brokers run.
-    pub const GUTTER: f32 = 104.0;
-    /// The wider gutter between two columns of cards, where most links cross.
+    /// The distance between two links that run side by side through stacked cards.
+    pub const LINK_TRACK: f32 = 8.0;
+    /// The gutter between two columns of cards, where their links run.
     pub const GUTTER_WIDE: f32 = 136.0;
     /// The minimum height of a replica's lane.
     pub const LANE: f32 = 17.0;
-    pub const LANE_MAX: f32 = 32.0;
+    pub const LANE_MAX: f32 = 44.0;
+    /// From this height on, a lane's records are labelled; from the next, its name and badge are larger, too.
+    pub const LANE_LABELLED: f32 = 18.0;
+    pub const LANE_LARGE: f32 = 24.0;
+    /// The gap between labelled records, and their width as a multiple of their height.
+    pub const RECORD_GAP: f32 = 3.0;
+    pub const RECORD_ASPECT: f32 = 1.25;
+    /// The width that a labelled record gets for each character of its key.
+    pub const RECORD_CHAR: f32 = 7.0;
     /// The minimum width of a replica's lane.
     pub const LANE_WIDTH: f32 = 272.0;
     pub const BAR: f32 = 13.0;
@@ -307,26 +315,29 @@ pub mod cluster {
     /// A step of brightness in the legend; its height is a tile's side there.
     pub const TILE_LEGEND: [f32; 2] = [8.0, 12.0];
     pub const BADGE: [f32; 2] = [18.0, 14.0];
+    pub const BADGE_LARGE: [f32; 2] = [22.0, 19.0];
     pub const NAME: f32 = 104.0;
     pub const NUMBER: f32 = 50.0;
     /// Width of the note that says what is wrong with a replica.
     pub const NOTE: f32 = 76.0;
     /// A card narrower than this has no room for notes.
-    pub const MIN_WIDTH_FOR_NOTES: f32 = 440.0;
+    pub const MIN_WIDTH_FOR_NOTES: f32 = 416.0;
+    /// A narrower lane of labelled records shows its note instead of its log end offset.
+    pub const MIN_WIDTH_FOR_LABELS_AND_NOTES: f32 = 600.0;
     /// Cards at least this wide have port and role in their head.
     pub const MIN_WIDTH_FOR_HEAD_DETAILS: f32 = 240.0;
-    /// A client's card left of the brokers, and the gutter in which its connection lines run.
-    pub const CLIENT: [f32; 2] = [124.0, 52.0];
-    pub const CLIENT_GUTTER: f32 = 52.0;
-    /// A consumer group right of the brokers.
-    pub const GROUP: [f32; 2] = [132.0, 66.0];
+    /// The least and the greatest width of a client's box, and its share of the diagram's width between them.
+    pub const CLIENT_WIDTH: [f32; 2] = [108.0, 156.0];
+    pub const CLIENT_SHARE: f32 = 0.135;
+    pub const CLIENT_HEIGHT: f32 = 66.0;
+    /// The gutter on either side of the cards, in which the lines to the clients run.
+    pub const CLIENT_GUTTER: f32 = 44.0;
     /// The maximum distance from one client or group card to the next.
     pub const PITCH_MAX: f32 = 150.0;
     /// How far before a card a connection line to several of its rows forks.
     pub const FORK_DISTANCE: f32 = 16.0;
-    /// A narrower diagram omits the clients; one narrower than the next constant cannot show both clients and groups.
-    pub const MIN_WIDTH_FOR_CLIENTS: f32 = 860.0;
-    pub const MIN_WIDTH_FOR_CLIENTS_AND_GROUPS: f32 = 880.0;
+    /// A narrower diagram omits the clients.
+    pub const MIN_WIDTH_FOR_CLIENTS: f32 = 700.0;
     /// The widths of the filter and the key legend above the diagram.
     pub const FILTER: [f32; 2] = [112.0, 200.0];
     pub const LEGEND: f32 = 220.0;
@@ -336,13 +347,15 @@ pub mod cluster {
     pub const LINK_HIT_RADIUS: f32 = 7.0;
     /// A request on a link.
     pub const REQUEST: f32 = 5.0;
-    /// Height of the fault card below the diagram, expanded and collapsed.
-    pub const FAULT: f32 = 204.0;
-    pub const FAULT_SHORT: f32 = 48.0;
-    /// A narrower diagram shows only the fault card's headline.
+    /// The height of the fault's card below the diagram, and of the sentence in it.
+    pub const FAULT: f32 = 88.0;
+    pub const FAULT_SENTENCE: f32 = 36.0;
+    /// A narrower fault card has smaller text and fewer buttons.
     pub const MIN_WIDTH_FOR_FAULT_DETAILS: f32 = 640.0;
-    /// Height of the bar that shows who led when.
-    pub const FAULT_BAR: f32 = 14.0;
+    /// The height of a step's bar in the fault's card.
+    pub const STEP_BAR: f32 = 5.0;
+    /// The opacity of the tint behind a partition that has no working leader.
+    pub const LEADERLESS_TINT: f32 = 0.14;
     /// The opacity at which a dead broker's replicas are drawn.
     pub const DIMMED: f32 = 0.45;
 }
@@ -384,6 +397,7 @@ pub mod font {
     /// A letter on a cell of a lane, between its edges.
     pub const LETTER: f32 = 9.0;
     pub const HEADING: f32 = 13.0;
+    pub const HEADLINE: f32 = 15.0;
     pub const TITLE: f32 = 18.0;
     pub const MONO: f32 = 12.0;
     pub const MONO_SMALL: f32 = 11.0;
@@ -419,6 +433,11 @@ pub fn small_heading() -> FontId {
 /// Letters within cells.
 pub fn letter() -> FontId {
     FontId::new(font::LETTER, semibold_family())
+}
+
+/// A sentence that an audience reads.
+pub fn headline() -> FontId {
+    FontId::new(font::HEADLINE, semibold_family())
 }
 
 /// Page titles.

@@ -11,7 +11,7 @@ const GROUP: &str = "Present";
 
 pub const ACTIONS: &[UiAction] = &[
     UiAction {
-        name: "Present: the picture alone, and large",
+        name: "Start or end presenter mode",
         group: GROUP,
         shortcut: Some(KeyShortcut::plain(Key::F5)),
         is_enabled: |_| true,

@@ -69,6 +69,7 @@ pub fn can_replay_from(view: &ViewContext<'_>, began: Time) -> bool {
 pub fn replay_from(view: &mut ViewContext<'_>, began: Time) {
     view.state.open_broker = None;
     view.state.go_to(ViewKey::Cluster);
+    view.state.fault_cards.replay(began);
     view.state.show_past(PlaybackPosition {
         at: began.plus_ms(-LEAD_IN_MS),
         is_playing: true,
@@ -105,7 +106,8 @@ pub fn adjacent_snapshot_time(view: &ViewContext<'_>, forward: bool) -> Option<T
     Some(view.recording.frame(next?)?.at)
 }
 
-fn last_failover(view: &ViewContext<'_>) -> Option<Time> {
+/// When the last failover began, if it can be replayed.
+pub fn last_failover(view: &ViewContext<'_>) -> Option<Time> {
     let began = Failover::newest(view.newest().snapshot)?.began();
     Some(began).filter(|began| can_replay_from(view, *began))
 }
@@ -125,7 +127,7 @@ const fn action(
     is_enabled: fn(&ViewContext<'_>) -> bool,
     run: fn(&mut ViewContext<'_>),
 ) -> UiAction {
-    with_shortcut("The last minutes", name, keys, is_enabled, run)
+    with_shortcut("Replay", name, keys, is_enabled, run)
 }
 
 /// The replay actions, available in every view. While the past is shown, these keys have no other meaning.
@@ -137,13 +139,13 @@ pub const ACTIONS: &[UiAction] = &[
         back_to_now,
     ),
     action(
-        "Look back: the picture before",
+        "Previous snapshot",
         KeyShortcut::plain(Key::Comma),
         |view| adjacent_snapshot_time(view, false).is_some(),
         |view| step(view, false),
     ),
     action(
-        "The picture after",
+        "Next snapshot",
         KeyShortcut::plain(Key::Period),
         |view| view.state.playback.is_some(),
         |view| step(view, true),
@@ -155,7 +157,7 @@ pub const ACTIONS: &[UiAction] = &[
         toggle_playback,
     ),
     action(
-        "Stop playing",
+        "Pause the replay",
         KeyShortcut::plain(Key::Space),
         |view| is_playing(view) == Some(true),
         toggle_playback,
@@ -183,7 +185,7 @@ pub const ACTIONS: &[UiAction] = &[
         },
     ),
     action(
-        "Save the last minutes",
+        "Save the recording",
         KeyShortcut::shift(Key::S),
         |view| !view.recording.is_empty(),
         |view| view.state.dialog = Some(DialogKind::SaveRecording),

@@ -2,7 +2,6 @@
 
 use egui::{Color32, Role, Ui, WidgetInfo};
 use klar_base::ids::BrokerId;
-use klar_inspect::failover::Failover;
 use klar_inspect::{BrokerSnapshot, BrokerState, ClusterSnapshot, Durability};
 
 use super::{draw_fault_actions, draw_recent_events, header, missing_item_panel};
@@ -20,7 +19,7 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, id: BrokerId) {
     let Some(broker) = snapshot.broker(id) else {
         let mut nodes = snapshot.quorum.iter().flat_map(|quorum| &quorum.replicas);
         if view.is_remote() && nodes.any(|node| node.broker == id) {
-            let sentence = "This node takes part in the metadata quorum. The cluster does not list it as a broker.";
+            let sentence = "This node is a member of the metadata quorum. The cluster does not list it as a broker.";
             return missing_item_panel(ui, &format!("Node {id}"), "node", sentence);
         }
         missing_item_panel(
@@ -58,8 +57,7 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, id: BrokerId) {
         }
     }
     draw_fault_actions(ui, view);
-    let failover = Failover::of_broker(&snapshot, id);
-    draw_recent_events(ui, view, failover.as_ref(), |event| {
+    draw_recent_events(ui, view, |event| {
         let of_broker = event.kind.topic().is_none();
         (of_broker && event.about() == Some(id)) || event.kind.affected_brokers().contains(&id)
     });
@@ -85,7 +83,7 @@ pub fn state_label(state: &BrokerState, theme: &ColorTheme) -> (&'static str, Co
 fn draw_local_facts(ui: &mut Ui, view: &ViewContext<'_>, broker: &BrokerSnapshot) {
     let snapshot = view.snapshot;
     widgets::divider(ui);
-    widgets::heading(ui, "By itself");
+    widgets::heading(ui, "Process and storage");
     widgets::property_list(ui, |facts| {
         facts.mono("Listens on", &format!("{}:{}", broker.host, broker.port));
         facts.mono("Started", &format::moment(view.now, broker.started.as_ms()));
@@ -108,12 +106,12 @@ pub fn add_cluster_facts(
     theme: &ColorTheme,
 ) {
     match broker.registration {
-        Some(one) if one.fenced => facts.coloured("To the others", "fenced", theme.warning),
+        Some(one) if one.fenced => facts.coloured("Fenced", "yes", theme.warning),
         Some(one) if one.in_controlled_shutdown => {
-            facts.coloured("To the others", "handing over", theme.warning);
+            facts.coloured("Fenced", "no, shutting down", theme.warning);
         }
-        Some(_) => facts.text("To the others", "in use"),
-        None => facts.coloured("To the others", "not registered", theme.warning),
+        Some(_) => facts.text("Fenced", "no"),
+        None => facts.coloured("Fenced", "not registered", theme.warning),
     }
     if let Some(one) = broker.registration {
         facts.mono("Broker epoch", &format::signed(one.epoch.0));
@@ -146,7 +144,7 @@ pub fn add_cluster_facts(
 pub fn no_log_dir_text(durability: Durability) -> &'static str {
     match durability {
         Durability::Memory => "none: in memory",
-        _ => "a temporary one",
+        _ => "temporary",
     }
 }
 

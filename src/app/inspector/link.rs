@@ -49,5 +49,5 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, a: BrokerId, b: BrokerId) {
         }
     }
     let link = EventSubject::Link(a, b);
-    draw_recent_events(ui, view, None, |event| link.matches(event));
+    draw_recent_events(ui, view, |event| link.matches(event));
 }

@@ -5,7 +5,6 @@ pub mod broker;
 mod connection;
 mod consumer;
 mod event;
-pub mod failover;
 mod group;
 mod link;
 mod partition;
@@ -19,7 +18,6 @@ mod transaction;
 use std::sync::Arc;
 
 use egui::{Role, ScrollArea, Ui, WidgetInfo};
-use klar_inspect::failover::Failover;
 use klar_inspect::{ClusterEvent, ClusterSnapshot, EventKind};
 
 use super::format;
@@ -121,7 +119,7 @@ fn draw_no_selection(ui: &mut Ui, view: &mut ViewContext<'_>) {
         ui,
         "Click a broker, a topic, a partition, a record or a tick of the timeline to see its facts here.",
     );
-    draw_recent_events(ui, view, None, |_| true);
+    draw_recent_events(ui, view, |_| true);
 }
 
 /// Draws the buttons that inject or repair faults of the selection.
@@ -147,11 +145,10 @@ pub fn draw_fault_actions(ui: &mut Ui, view: &mut ViewContext<'_>) {
 }
 
 /// Draws the newest events that concern the selection, newest first, each with its cause. Simultaneous events of one
-/// kind are merged, since a broker's death affects many partitions. The timing of a failover comes first.
+/// kind are merged, since a broker's death affects many partitions.
 pub fn draw_recent_events(
     ui: &mut Ui,
     view: &mut ViewContext<'_>,
-    failover: Option<&Failover>,
     concerns: impl Fn(&ClusterEvent) -> bool,
 ) {
     let snapshot = view.snapshot.clone();
@@ -172,15 +169,11 @@ pub fn draw_recent_events(
     let (hidden, visible): (Vec<&ClusterEvent>, Vec<&ClusterEvent>) =
         concerning.partition(is_hidden);
     let listed = coalesce_events(visible.into_iter());
-    if listed.is_empty() && hidden.is_empty() && failover.is_none() {
+    if listed.is_empty() && hidden.is_empty() {
         return;
     }
     widgets::divider(ui);
     widgets::heading(ui, "What just happened");
-    if let Some(failover) = failover {
-        failover::draw(ui, view, failover);
-        ui.add_space(space::S);
-    }
     for (event, more) in listed {
         ui.scope(|ui| {
             ui.spacing_mut().item_spacing.y = 0.0;

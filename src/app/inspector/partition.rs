@@ -2,7 +2,6 @@
 
 use egui::{Role, Ui, WidgetInfo};
 use klar_base::ids::{BrokerId, Offset, PartitionIndex};
-use klar_inspect::failover::Failover;
 use klar_inspect::{EventKind, PartitionSnapshot, ReplicaSnapshot};
 
 use super::{draw_recent_events, header, missing_item_panel};
@@ -55,8 +54,7 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, topic_name: &str, index: Pa
         super::remote::draw_replicas(ui, view, partition);
     }
     let holders: Vec<BrokerId> = partition.replicas.iter().map(|r| r.broker).collect();
-    let failover = Failover::of_partition(view.snapshot, topic_name, index);
-    draw_recent_events(ui, view, failover.as_ref(), |event| {
+    draw_recent_events(ui, view, |event| {
         let holds = |broker| holders.contains(&broker);
         event.kind.topic() == Some((topic_name, Some(index)))
             || (affects_broker_availability(&event.kind) && event.about().is_some_and(holds))

@@ -42,7 +42,7 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, name: &str) {
             facts.mono(config.name, &config.value);
         }
     });
-    draw_recent_events(ui, view, None, |event| {
+    draw_recent_events(ui, view, |event| {
         event.kind.topic().is_some_and(|(about, _)| about == name)
     });
     if view.state.open_topic.as_deref() != Some(name) {

@@ -41,9 +41,7 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, id: &str) {
         draw_problem(ui, open.problem);
         draw_blocked_groups(ui, view, &snapshot, open);
     }
-    draw_recent_events(ui, view, None, |event| {
-        event.kind.transactional_id() == Some(id)
-    });
+    draw_recent_events(ui, view, |event| event.kind.transactional_id() == Some(id));
 }
 
 /// Draws an open transaction that no coordinator knows of.

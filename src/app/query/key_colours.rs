@@ -167,6 +167,13 @@ impl KeyPalette {
         shown.map(|(hue, hued)| (hue, &hued.key))
     }
 
+    /// The length of the longest name of a key that has a hue, in characters. Keys that have just left the view count,
+    /// too, so that the result rarely changes.
+    pub fn longest_name_chars(&self) -> usize {
+        let names = self.by_hue.iter().flatten().map(|hued| &hued.key.name);
+        names.map(|name| name.chars().count()).max().unwrap_or(0)
+    }
+
     /// All keys whose bytes are known, those with a hue first.
     pub fn in_view(&self) -> impl Iterator<Item = &RecordKey> {
         self.legend().map(|(_, key)| key).chain(&self.others)

@@ -246,6 +246,14 @@ pub fn has_isr_countdown(partition: &PartitionSnapshot) -> bool {
     replicas.any(|replica| replica.in_sync && replica.leaves_isr_ms.is_some_and(|ms| ms > 0))
 }
 
+/// Whether the controller is waiting for the session of a broker that is down to expire.
+pub fn has_session_countdown(snapshot: &ClusterSnapshot) -> bool {
+    let is_running = |id| snapshot.broker(id).is_some_and(|one| is_up(&one.state));
+    let mut sessions = snapshot.quorum.iter().flat_map(|quorum| &quorum.sessions);
+    snapshot.controller.is_some_and(is_running)
+        && sessions.any(|one| !is_running(one.broker) && one.expires_at > snapshot.time)
+}
+
 /// Whether a connection comes from another broker. Brokers use a characteristic client id and, unlike client libraries,
 /// send no software name and version.
 pub fn is_inter_broker(snapshot: &ClusterSnapshot, connection: &ConnectionSnapshot) -> bool {
@@ -267,16 +275,6 @@ pub fn peer_broker(
     let named = named.filter(|_| connection.software.is_empty() && !connection.own);
     let id = named.and_then(|id| id.parse().ok()).map(BrokerId);
     id.filter(|id| snapshot.broker(*id).is_some())
-}
-
-/// The number of partitions whose ISR contains one of these brokers. A dead broker counts until the controller notices.
-pub fn count_isrs_containing(snapshot: &ClusterSnapshot, brokers: &[&BrokerSnapshot]) -> usize {
-    let partitions = snapshot.partitions();
-    let counted = partitions.filter(|partition| {
-        let mut isr = partition.isr.iter();
-        isr.any(|id| brokers.iter().any(|broker| broker.id == *id))
-    });
-    counted.count()
 }
 
 /// How many of these partitions a broker leads, and of how many it holds a replica.
@@ -302,26 +300,6 @@ mod tests {
         assert_eq!(brokers_text(&ids[..1]), "broker 1");
         assert_eq!(brokers_text(&ids[..2]), "brokers 1 and 2");
         assert_eq!(brokers_text(&ids), "brokers 1, 2 and 3");
-    }
-
-    #[test]
-    fn a_dead_broker_is_counted_in_sync_until_that_is_noticed() {
-        let partition = |isr: &[i32]| PartitionSnapshot {
-            isr: isr.iter().copied().map(BrokerId).collect(),
-            ..PartitionSnapshot::default()
-        };
-        let topic = TopicSnapshot {
-            partitions: vec![partition(&[1, 2]), partition(&[1, 3])],
-            ..TopicSnapshot::default()
-        };
-        let snapshot = ClusterSnapshot {
-            topics: vec![Arc::new(topic)],
-            ..ClusterSnapshot::default()
-        };
-        let dead = BrokerSnapshot::running(BrokerId(2));
-        assert_eq!(count_isrs_containing(&snapshot, &[&dead]), 1);
-        let other = BrokerSnapshot::running(BrokerId(4));
-        assert_eq!(count_isrs_containing(&snapshot, &[&other]), 0);
     }
 
     #[test]

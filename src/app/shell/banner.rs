@@ -1,18 +1,18 @@
 //! Banners above the view for as long as something is wrong: brokers that are down, and links that are cut or slow.
 //!
-//! Each banner says what the problem means. A banner about a fault has a button that repairs it.
+//! A banner about a fault has a button that repairs it. The cluster diagram shows faults itself and must not move, so
+//! it gets none of those.
 
 use egui::{Color32, CornerRadius, Frame, Label, Margin, RichText, Role, Stroke, Ui, WidgetInfo};
-use klar_inspect::{BrokerSnapshot, BrokerState, ClusterSnapshot, PartitionSnapshot};
+use klar_inspect::{BrokerSnapshot, BrokerState, PartitionSnapshot};
 
 use crate::actions::faults::perform;
 use crate::query::compaction::percent;
 use crate::query::faults::{self, ClusterOperation, OperationKind};
-use crate::query::internal_topics::ProblemsByTopicKind;
-use crate::query::replicas::{self, broker_state_label, is_up};
+use crate::query::replicas::{self, is_up};
 use crate::query::{reassignment, time_control};
 use crate::state::lessons::ALL_LESSONS;
-use crate::state::{ClusterTab, SelectedItem};
+use crate::state::{ClusterTab, SelectedItem, ViewKey};
 use crate::theme::{self, ColorTheme, radius, size, space};
 use crate::view_context::ViewContext;
 use crate::{format, widgets};
@@ -28,11 +28,14 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
     }
     hidden_lesson_banner(ui, view);
     time_scale_banner(ui, view);
+    reassignments_banner(ui, view);
+    if view.state.view == ViewKey::Cluster && view.state.open_broker.is_none() {
+        return;
+    }
     // With a single broker, the top bar already shows its state.
     if view.snapshot.brokers.len() > 1 {
         brokers_down_banner(ui, view);
         link_faults_banner(ui, view);
-        reassignments_banner(ui, view);
     }
     loading_banner(ui, view);
 }
@@ -66,7 +69,7 @@ fn hidden_lesson_banner(ui: &mut Ui, view: &mut ViewContext<'_>) {
     };
     let name = &ALL_LESSONS[nth].name;
     let color = ColorTheme::of(ui).accent;
-    let detail = "the experiment goes on where you left it".to_owned();
+    let detail = "the experiment continues where you left it".to_owned();
     if draw_banner(
         ui,
         view,
@@ -117,7 +120,6 @@ fn brokers_down_banner(ui: &mut Ui, view: &mut ViewContext<'_>) {
     } else {
         theme.warning
     };
-    let detail = brokers_down_text(view, &snapshot, &down, &problems);
     let mut undo_actions = faults::recovery_operations(&snapshot);
     if let [only] = &mut undo_actions[..] {
         // The banner's title already names the broker.
@@ -128,11 +130,13 @@ fn brokers_down_banner(ui: &mut Ui, view: &mut ViewContext<'_>) {
         view,
         color,
         &brokers_down_title(&down),
-        std::slice::from_ref(&detail),
+        &[],
         &undo_actions,
         true,
     );
     if shown {
+        view.state.open_broker = None;
+        view.state.go_to(ViewKey::Cluster);
         view.state.select(SelectedItem::Broker(first.id));
     }
     ui.add_space(space::S);
@@ -191,8 +195,8 @@ fn reassignments_banner(ui: &mut Ui, view: &mut ViewContext<'_>) {
         return;
     };
     let title = match view.partition_stats().moving {
-        1 => format!("{topic}-{} moves", partition.index),
-        several => format!("{several} partitions move"),
+        1 => format!("Moving {topic}-{}", partition.index),
+        several => format!("Moving {several} partitions"),
     };
     let cancels = moving.iter().take(MAX_UNDO_BUTTONS);
     let mut undo_actions: Vec<ClusterOperation> = cancels
@@ -252,7 +256,7 @@ pub(super) fn draw_banner(
         .corner_radius(CornerRadius::same(radius::CONTROL))
         .inner_margin(Margin::symmetric(space::M as i8, space::XS as i8));
     let buttons = |ui: &mut Ui| {
-        let show = has_show_link.then(|| widgets::link(ui, "show"));
+        let show = has_show_link.then(|| widgets::link(ui, "Show"));
         if let Some(show) = &show {
             let name = format!("Show {}", title.replacen('B', "b", 1));
             show.widget_info(|| WidgetInfo::labeled(Role::Button, true, &name));
@@ -270,9 +274,11 @@ pub(super) fn draw_banner(
         ui.with_layout(left_to_right, |ui| {
             let heading = RichText::new(title).font(theme::heading());
             ui.add(Label::new(heading.color(color)));
+            let Some(detail) = variants.first().map(String::as_str) else {
+                return;
+            };
             let room = ui.available_width() - space::S;
             let line = widgets::first_that_fits(ui, variants, theme::body(), theme.text, room);
-            let detail = variants.first().map_or("", String::as_str);
             let is_truncated = line.elided || line.text() != detail;
             let shown = ui.add(Label::new(line));
             shown.widget_info(|| WidgetInfo::labeled(Role::Label, true, detail));
@@ -310,51 +316,14 @@ fn undo_buttons_that_fit(ui: &Ui, title: &str, undo_actions: &[ClusterOperation]
     fit.count().max(1)
 }
 
-/// A title such as `Broker 2 killed` or `Brokers 2 and 3 down`.
+/// A title such as `Broker 2 is down` or `Brokers 2 and 3 are down`.
 fn brokers_down_title(down: &[&BrokerSnapshot]) -> String {
-    match down {
-        [one] => format!("Broker {} {}", one.id, broker_state_label(&one.state)),
-        _ => {
-            let ids: Vec<_> = down.iter().map(|broker| broker.id).collect();
-            let names = replicas::brokers_text(&ids);
-            format!("{} down", names.replacen('b', "B", 1))
-        }
-    }
-}
-
-fn brokers_down_text(
-    view: &ViewContext<'_>,
-    snapshot: &ClusterSnapshot,
-    down: &[&BrokerSnapshot],
-    problems: &ProblemsByTopicKind,
-) -> String {
-    let mut parts = Vec::new();
-    if let [one] = down {
-        if let Some(time) = replicas::down_since(snapshot, one.id) {
-            parts.push(format::ago(view.now, time));
-        }
-        if let BrokerState::Crashed { message } = &one.state {
-            parts.push(message.clone());
-        }
-        let read = snapshot.partitions();
-        let mut read = read.flat_map(|partition| &partition.replicas);
-        if read.any(|replica| replica.broker == one.id && replica.from_files) {
-            parts.push("its logs are read from its files".to_owned());
-        } else {
-            parts.push("its logs are as last reported".to_owned());
-        }
-    }
-    let detail = problems.labels();
-    let unnoticed = replicas::count_isrs_containing(snapshot, down);
-    if !detail.is_empty() {
-        parts.push(detail.join(", "));
-    } else if unnoticed > 0 {
-        let partitions = format::pluralize(unnoticed as u64, "partition");
-        parts.push(format!(
-            "not noticed yet: {partitions} still counted in sync"
-        ));
-    } else {
-        parts.push("every partition has all its replicas in sync".to_owned());
-    }
-    parts.join(" · ")
+    let ids: Vec<_> = down.iter().map(|broker| broker.id).collect();
+    let state = match down {
+        [one] if one.state == BrokerState::Paused => "is paused",
+        [_] => "is down",
+        _ => "are down",
+    };
+    let names = format::capitalized(&replicas::brokers_text(&ids));
+    format!("{names} {state}")
 }

@@ -1,5 +1,6 @@
-//! Presenter mode: the view, large enough for the back of a room, between a status line with the cluster's health and
-//! the timeline. A lesson's text appears beside it. Key presses and clicks are shown to the audience.
+//! Presenter mode: the view, large enough for the back of a room, below a status line with the cluster's health, the
+//! last key press and the speed. The cluster diagram has the fault's card below it, and other views the timeline. A
+//! lesson's text appears beside the view.
 //!
 //! The whole window is zoomed until it is [`ZOOMED_HEIGHT`] points high. Its smallest letters then are a seventieth of
 //! the screen's height, as `src/app/tests/presenter.rs` checks: eight minutes of arc from six screen heights away,
@@ -8,20 +9,27 @@
 use std::time::Duration;
 
 use egui::{
-    Align, Align2, Area, Context, CornerRadius, Frame, Id, Label, LayerId, Layout, Margin, Order,
-    Panel, RichText, Sense, Stroke, Ui, ViewportCommand, vec2,
+    Align, Button, Context, Frame, Id, LayerId, Layout, Margin, Order, Panel, RichText, Sense,
+    Stroke, Ui, ViewportCommand, vec2,
 };
+use klar_inspect::Command;
 
 use super::{draw_central_area, draw_side_panel, replay_bar, timeline, topbar};
-use crate::query::time_control;
-use crate::theme::{self, ColorTheme, radius, size, space};
+use crate::actions::replay::{last_failover, replay_from};
+use crate::actions::time_control::toggle_pause;
+use crate::query::time_control::speed_label;
+use crate::state::{PLAYBACK_SLOWDOWNS, ViewKey};
+use crate::theme::{self, ColorTheme, size, space};
 use crate::view_context::ViewContext;
 use crate::views::MainView;
 use crate::widgets;
 
 /// Height of the enlarged window, points.
 const ZOOMED_HEIGHT: f32 = 560.0;
-const STATUS_LINE_HEIGHT: f32 = 34.0;
+/// The replay bar replaces the status line, so both have one height.
+const STATUS_LINE_HEIGHT: f32 = size::PAST_BAR;
+/// The most of the status line that the description of a key press takes, in points.
+const KEY_DESCRIPTION_WIDTH: f32 = 160.0;
 pub const TIMELINE_HEIGHT: f32 = 92.0;
 /// The radius of a click's ring when it appears and when it fades, in points.
 const CLICK_RING_RADII: [f32; 2] = [8.0, 24.0];
@@ -83,19 +91,19 @@ pub fn draw(ui: &mut Ui, views: &mut [Box<dyn MainView>], view: &mut ViewContext
         let margin = Margin::symmetric(x as i8, y as i8);
         Frame::new().fill(theme.panel).inner_margin(margin)
     };
-    let band = replay_bar::height(view);
     Panel::top("presenter line")
-        .exact_size(STATUS_LINE_HEIGHT + band)
+        .exact_size(STATUS_LINE_HEIGHT)
         .frame(panel(space::M, 0.0))
-        .show(ui, |ui| {
-            replay_bar::draw_below(ui, view, STATUS_LINE_HEIGHT, |ui, view| {
-                draw_status_line(ui, view)
-            })
+        .show(ui, |ui| match view.present {
+            Some(_) => replay_bar::draw(ui, view, ui.max_rect(), draw_pressed_key),
+            None => draw_status_line(ui, view),
         });
-    Panel::bottom("presenter timeline")
-        .exact_size(TIMELINE_HEIGHT)
-        .frame(panel(space::M, space::XS))
-        .show(ui, |ui| timeline::draw_strip(ui, view));
+    if view.state.view != ViewKey::Cluster {
+        Panel::bottom("presenter timeline")
+            .exact_size(TIMELINE_HEIGHT)
+            .frame(panel(space::M, space::XS))
+            .show(ui, |ui| timeline::draw_strip(ui, view));
+    }
     let (has_form, mut form) = (view.state.form_panel.is_some(), None);
     if has_form || view.state.shows_lesson() {
         let drawn = Panel::right("presenter lesson")
@@ -110,39 +118,69 @@ pub fn draw(ui: &mut Ui, views: &mut [Box<dyn MainView>], view: &mut ViewContext
     true
 }
 
-/// Draws the cluster's health and the speed of its time.
-fn draw_status_line(ui: &mut Ui, view: &ViewContext<'_>) {
+/// Draws the controls from the right, then the last key press, and the cluster's health in the space that is left.
+fn draw_status_line(ui: &mut Ui, view: &mut ViewContext<'_>) {
     let theme = ColorTheme::of(ui);
     let (color, words, _) = topbar::health(view, theme);
-    let pace = &view.snapshot.pace;
-    let speed = if pace.paused {
-        "time stands still".to_owned()
-    } else {
-        format!("speed {}", time_control::speed_label(pace.slowdown))
-    };
-    let ink = if pace.is_real() {
-        theme.muted
-    } else {
-        theme.warning
-    };
-    ui.with_layout(Layout::left_to_right(Align::Center), |ui| {
-        let side = vec2(2.0 * size::DOT, 2.0 * size::DOT);
-        let (dot, _) = ui.allocate_exact_size(side, Sense::hover());
-        ui.painter().circle_filled(dot.center(), size::DOT, color);
-        ui.with_layout(Layout::right_to_left(Align::Center), |ui| {
-            let speed = RichText::new(speed).font(theme::heading());
-            ui.add(Label::new(speed.color(ink)));
-            ui.with_layout(Layout::left_to_right(Align::Center), |ui| {
-                let room = ui.available_width() - space::S;
-                let health = widgets::elided(ui, &words, theme::heading(), theme.text, room);
-                ui.add(Label::new(health));
-            });
+    ui.with_layout(Layout::right_to_left(Align::Center), |ui| {
+        ui.spacing_mut().item_spacing.x = space::XS;
+        ui.spacing_mut().interact_size.y = 0.0;
+        if widgets::button(ui, "Exit").on_hover_text("F5").clicked() {
+            view.state.toggle_presenter_mode();
+        }
+        if view.abilities.turn_time {
+            let began = last_failover(view);
+            let why_not = "There has been no failover in the last minutes.";
+            let again = widgets::button_if(ui, began.is_some(), "Watch again", why_not);
+            if let Some(began) = began.filter(|_| again.clicked()) {
+                replay_from(view, began);
+            }
+            ui.add_space(space::S);
+            draw_speed_control(ui, view);
+        }
+        ui.add_space(space::S);
+        draw_pressed_key(ui, view);
+        ui.with_layout(Layout::left_to_right(Align::Center), |ui| {
+            let side = vec2(2.0 * size::DOT, 2.0 * size::DOT);
+            let (dot, _) = ui.allocate_exact_size(side, Sense::hover());
+            ui.painter().circle_filled(dot.center(), size::DOT, color);
+            // Parts are dropped from the end until the text fits.
+            let ends = words.rmatch_indices(" · ").map(|(end, _)| end);
+            let ends = std::iter::once(words.len()).chain(ends);
+            let variants: Vec<String> = ends.map(|end| words[..end].to_owned()).collect();
+            let room = ui.available_width() - space::S;
+            ui.label(widgets::first_that_fits(
+                ui,
+                &variants,
+                theme::heading(),
+                theme.text,
+                room,
+            ));
         });
     });
 }
 
-/// Shows the audience the pressed keys in the lower left corner, and a ring at each click. That corner covers only the
-/// oldest part of the timeline.
+/// Draws the pause button and the speeds of the cluster's time, from right to left.
+fn draw_speed_control(ui: &mut Ui, view: &mut ViewContext<'_>) {
+    let (paused, slowdown) = (view.snapshot.pace.paused, view.snapshot.pace.slowdown);
+    let mut slowdowns = PLAYBACK_SLOWDOWNS.to_vec();
+    if !slowdowns.contains(&slowdown) {
+        // The keys reach more speeds than the buttons.
+        slowdowns.push(slowdown);
+        slowdowns.sort_unstable();
+    }
+    for times in slowdowns.into_iter().rev() {
+        let choice = widgets::choice(ui, times == slowdown, &speed_label(times));
+        if choice.clicked() && times != slowdown {
+            view.send(Command::SlowTime { times });
+        }
+    }
+    if widgets::choice(ui, paused, "Pause").clicked() {
+        toggle_pause(view);
+    }
+}
+
+/// Shows the audience a ring at each click, and ends the display of old key presses.
 pub fn draw_keys_and_clicks(ctx: &Context, view: &mut ViewContext<'_>) {
     let presenting = &mut view.state.presenter;
     if !presenting.is_on {
@@ -156,7 +194,9 @@ pub fn draw_keys_and_clicks(ctx: &Context, view: &mut ViewContext<'_>) {
     if let Some(at) = clicked {
         presenting.show_click(at, now);
     }
-    presenting.expire(now);
+    if presenting.expire(now) {
+        ctx.request_repaint();
+    }
     let theme = ColorTheme::for_mode(view.is_dark);
     let layer = LayerId::new(Order::Tooltip, Id::unique("clicks"));
     let mut is_animating = false;
@@ -174,42 +214,34 @@ pub fn draw_keys_and_clicks(ctx: &Context, view: &mut ViewContext<'_>) {
     if is_animating {
         ctx.request_repaint();
     }
-    let Some(seconds) = presenting.next_expiry_in(now) else {
-        return;
-    };
-    ctx.request_repaint_after(Duration::from_secs_f64(seconds));
-    Area::new(Id::unique("pressed keys"))
-        .order(Order::Tooltip)
-        .interactable(false)
-        .anchor(Align2::LEFT_BOTTOM, vec2(space::M, -space::M))
-        .show(ctx, |ui| {
-            ui.spacing_mut().item_spacing.y = space::XS;
-            for key in presenting.pressed() {
-                draw_pressed_key(ui, &key.keys, &key.description);
-            }
-        });
+    if let Some(seconds) = presenting.next_expiry_in(now) {
+        ctx.request_repaint_after(Duration::from_secs_f64(seconds));
+    }
 }
 
-/// Draws a key and its action, such as `K  kill broker 2`.
-fn draw_pressed_key(ui: &mut Ui, keys: &str, does: &str) {
+/// Draws the last key press and its action, such as `K  kill broker 2`, from right to left.
+fn draw_pressed_key(ui: &mut Ui, view: &ViewContext<'_>) {
+    let Some(press) = view.state.presenter.pressed() else {
+        return;
+    };
     let theme = ColorTheme::of(ui);
-    let card = Frame::new()
-        .fill(theme.card)
-        .stroke(theme.hairline())
-        .corner_radius(CornerRadius::same(radius::CONTROL))
-        .inner_margin(Margin::symmetric(space::S as i8, space::XS as i8));
-    card.show(ui, |ui| {
-        ui.horizontal(|ui| {
-            ui.spacing_mut().interact_size.y = 0.0;
-            ui.spacing_mut().item_spacing.x = space::XS;
-            for key in keys.split(' ') {
-                widgets::key_cap(ui, key, theme::heading());
-            }
-            if !does.is_empty() {
-                ui.add_space(space::XS);
-                let does = RichText::new(does).font(theme::heading());
-                ui.add(Label::new(does.color(theme.text)).extend());
-            }
-        });
+    let ink = view.present.map_or(theme.accent, |_| theme.on_past);
+    ui.scope(|ui| {
+        ui.spacing_mut().interact_size.y = 0.0;
+        if !press.description.is_empty() {
+            let (text, font) = (&press.description, theme::heading());
+            ui.label(widgets::elided(ui, text, font, ink, KEY_DESCRIPTION_WIDTH));
+        }
+        for key in press.keys.rsplit(' ') {
+            draw_key_cap(ui, key);
+        }
     });
+}
+
+/// Draws a key at its own height, whereas a frame would fill the status line.
+fn draw_key_cap(ui: &mut Ui, key: &str) {
+    let theme = ColorTheme::of(ui);
+    let text = RichText::new(key).font(theme::heading()).color(theme.text);
+    let cap = Button::new(text).fill(theme.card).stroke(theme.hairline());
+    ui.add(cap.sense(Sense::hover()));
 }

@@ -33,11 +33,16 @@ pub fn draw_below(
     let whole = ui.max_rect();
     let (above, band) = whole.split_top_bottom_at_y(whole.top() + height);
     ui.scope_builder(UiBuilder::new().max_rect(above), |ui| bar(ui, view));
-    draw(ui, view, band);
+    draw(ui, view, band, |_, _| {});
 }
 
-/// Draws the replay bar across the full width of the window, if the past is shown.
-fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, band: Rect) {
+/// Draws the replay bar across the full width of the window, if the past is shown. `extra` draws left of the controls.
+pub fn draw(
+    ui: &mut Ui,
+    view: &mut ViewContext<'_>,
+    band: Rect,
+    extra: impl FnOnce(&mut Ui, &ViewContext<'_>),
+) {
     let (Some(present), Some(looking)) = (view.present, view.state.playback) else {
         return;
     };
@@ -50,6 +55,7 @@ fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, band: Rect) {
         ui.spacing_mut().item_spacing.x = space::XS;
         draw_controls(ui, view, present, looking);
         ui.add_space(space::S);
+        extra(ui, view);
         let left_to_right = Layout::left_to_right(Align::Center);
         ui.with_layout(left_to_right, |ui| draw_moment_text(ui, view, present));
     });
@@ -60,12 +66,14 @@ fn draw_moment_text(ui: &mut Ui, view: &ViewContext<'_>, present: LatestState<'_
     let theme = ColorTheme::of(ui);
     let moment = format::time_of_day(view.now.as_ms());
     let ago = present.now.since_us(view.now) / 1_000;
-    let caption = if present.is_live {
-        format!("Looking at {moment}, {} ago", format::duration_ms(ago))
+    let caption = if view.state.presenter.is_on {
+        "Replay".to_owned()
+    } else if present.is_live {
+        format!("Replay at {moment}, {} ago", format::duration_ms(ago))
     } else {
         let date = format::date(view.now.as_ms());
         let left = format::duration_ms(ago);
-        format!("A recording: looking at {date} {moment}, {left} before its end")
+        format!("Recording at {date} {moment}, {left} before its end")
     };
     let text = RichText::new(&caption).font(theme::heading());
     ui.add(Label::new(text.color(theme.on_past)).truncate());
@@ -90,8 +98,8 @@ fn describe_gap(view: &ViewContext<'_>) -> Option<[String; 2]> {
     let time = |time: Time| format::time_of_day(time.as_ms());
     let span = format!("{} – {}", time(from), time(to));
     Some([
-        format!("No pictures of {span}: the window was hidden, or its memory full"),
-        format!("No pictures of {span}"),
+        format!("Nothing recorded for {span}: the window was hidden, or its memory was full"),
+        format!("Nothing recorded for {span}"),
     ])
 }
 
@@ -105,7 +113,7 @@ fn draw_controls(
     if present.is_live && button(ui, "Back to now", false).clicked() {
         back_to_now(view);
     }
-    if present.is_live && button(ui, "Save…", false).clicked() {
+    if present.is_live && !view.state.presenter.is_on && button(ui, "Save…", false).clicked() {
         view.state.dialog = Some(DialogKind::SaveRecording);
     }
     ui.add_space(space::S);
@@ -124,11 +132,11 @@ fn draw_controls(
     }
     ui.add_space(space::S);
     let on = adjacent_snapshot_time(view, true).is_some();
-    if icon_button(ui, PlaybackIcon::Step, on, "The picture after", ".").clicked() {
+    if icon_button(ui, PlaybackIcon::Step, on, "Next snapshot", ".").clicked() {
         step(view, true);
     }
     let (sign, name) = if looking.is_playing {
-        (PlaybackIcon::Pause, "Stop playing")
+        (PlaybackIcon::Pause, "Pause the replay")
     } else {
         (PlaybackIcon::Play, "Play from here")
     };
@@ -136,7 +144,7 @@ fn draw_controls(
         toggle_playback(view);
     }
     let back = adjacent_snapshot_time(view, false).is_some();
-    if icon_button(ui, PlaybackIcon::Back, back, "The picture before", ",").clicked() {
+    if icon_button(ui, PlaybackIcon::Back, back, "Previous snapshot", ",").clicked() {
         step(view, false);
     }
 }

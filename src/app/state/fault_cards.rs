@@ -25,7 +25,9 @@ pub struct FaultCards {
     /// The number of the visible fault; `None` is the newest.
     shown: Option<u64>,
     newest: u64,
-    /// Whether more than the headline is shown when space is short.
+    /// When the fault began that is being replayed. It has a card even if it was dismissed.
+    replayed: Option<Time>,
+    /// Whether the details are shown.
     pub is_expanded: bool,
 }
 
@@ -91,6 +93,14 @@ impl FaultCards {
     /// Shows what was known at this moment of the past; `None` shows what is known now.
     pub fn set_moment(&mut self, moment: Option<Time>) {
         self.moment = moment;
+        self.replayed = self.replayed.filter(|_| moment.is_some());
+    }
+
+    /// Shows the card of the fault that began at this time, for as long as the past is shown.
+    pub fn replay(&mut self, began: Time) {
+        self.replayed = Some(began);
+        self.shown = None;
+        self.is_expanded = false;
     }
 
     /// What was known at a moment.
@@ -100,14 +110,14 @@ impl FaultCards {
         last.map_or(&[], |known| &known.faults)
     }
 
-    /// The faults that have a card at the shown moment, newest first. A dismissed fault has none in the past either.
+    /// The faults that have a card at the shown moment, newest first. A dismissed fault has none in the past either,
+    /// unless it is being replayed.
     fn cards(&self) -> impl Iterator<Item = &TrackedFault> {
         let then = self.moment.map(|moment| self.known_at(moment));
         let now = self.faults.reportable().filter(move |_| then.is_none());
         let is_left = |fault: &&TrackedFault| {
-            self.faults
-                .reportable()
-                .any(|one| one.number == fault.number)
+            let mut left = self.faults.reportable();
+            self.replayed == Some(fault.began) || left.any(|one| one.number == fault.number)
         };
         let then = then.unwrap_or_default().iter().map(AsRef::as_ref);
         then.filter(is_left).chain(now)
@@ -159,6 +169,7 @@ impl FaultCards {
             return;
         };
         self.faults.dismiss(number);
+        self.replayed = None;
         self.shown = None;
         self.is_expanded &= self.count() > 0;
     }

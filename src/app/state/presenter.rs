@@ -7,7 +7,7 @@ use egui::Pos2;
 /// How long a key press stays on screen; the next constant is the same for a click.
 const KEY_DISPLAY_S: f64 = 2.0;
 const CLICK_DISPLAY_S: f64 = 0.6;
-/// The maximum number of key presses, and of clicks, on screen.
+/// The maximum number of clicks on screen.
 const MAX_SHOWN: usize = 3;
 
 /// A key that was pressed.
@@ -28,7 +28,7 @@ pub struct PresenterState {
     pub is_exporting: bool,
     /// The index of the lesson answer that the arrow keys have marked.
     pub marked_answer: usize,
-    pressed: VecDeque<ShownKeyPress>,
+    pressed: Option<ShownKeyPress>,
     clicked: VecDeque<(Pos2, f64)>,
 }
 
@@ -37,14 +37,11 @@ impl PresenterState {
     pub fn show_key_press(&mut self, keys: String, description: String, now: f64) {
         if self.is_on {
             let since = now;
-            self.pressed.push_back(ShownKeyPress {
+            self.pressed = Some(ShownKeyPress {
                 keys,
                 description,
                 since,
             });
-            if self.pressed.len() > MAX_SHOWN {
-                self.pressed.pop_front();
-            }
         }
     }
 
@@ -56,16 +53,17 @@ impl PresenterState {
         }
     }
 
-    /// Drops the key presses and clicks that have been shown long enough.
-    pub fn expire(&mut self, now: f64) {
-        self.pressed.retain(|key| now - key.since < KEY_DISPLAY_S);
+    /// Drops the key press and the clicks that have been shown long enough. Returns true if it dropped the key press.
+    pub fn expire(&mut self, now: f64) -> bool {
         self.clicked
             .retain(|(_, since)| now - since < CLICK_DISPLAY_S);
+        let expired = self.pressed.take_if(|key| now - key.since >= KEY_DISPLAY_S);
+        expired.is_some()
     }
 
-    /// The key presses on screen, oldest first.
-    pub fn pressed(&self) -> impl Iterator<Item = &ShownKeyPress> {
-        self.pressed.iter()
+    /// The key press on screen, which is the last one.
+    pub fn pressed(&self) -> Option<&ShownKeyPress> {
+        self.pressed.as_ref()
     }
 
     /// The clicks on screen, each with the elapsed fraction of its display time.
@@ -76,10 +74,10 @@ impl PresenterState {
             .map(move |(at, since)| (*at, part(*since)))
     }
 
-    /// Seconds until the next key press expires.
+    /// Seconds until the key press expires.
     pub fn next_expiry_in(&self, now: f64) -> Option<f64> {
-        let oldest = self.pressed.front()?;
-        Some((oldest.since + KEY_DISPLAY_S - now).max(0.0))
+        let key = self.pressed.as_ref()?;
+        Some((key.since + KEY_DISPLAY_S - now).max(0.0))
     }
 }
 
@@ -91,15 +89,13 @@ mod tests {
     fn keys_are_shown_for_two_seconds_and_only_to_an_audience() {
         let mut presenting = PresenterState::default();
         presenting.show_key_press("K".into(), "kill broker 2".into(), 1.0);
-        assert_eq!(presenting.pressed().count(), 0);
+        assert_eq!(presenting.pressed(), None);
         presenting.is_on = true;
-        for second in 1..=4 {
-            presenting.show_key_press("K".into(), "kill broker 2".into(), f64::from(second) / 10.0);
-        }
-        assert_eq!(presenting.pressed().count(), MAX_SHOWN);
-        presenting.expire(2.25);
-        assert_eq!(presenting.pressed().count(), 2);
-        presenting.expire(2.5);
+        presenting.show_key_press("K".into(), "kill broker 2".into(), 0.1);
+        presenting.show_key_press("R".into(), "restart broker 2".into(), 0.4);
+        assert!(!presenting.expire(2.25));
+        assert_eq!(presenting.pressed().unwrap().keys, "R");
+        assert!(presenting.expire(2.5));
         assert_eq!(presenting.next_expiry_in(2.5), None);
     }
 }

@@ -235,9 +235,8 @@ fn a_dialogs_buttons_stay_where_they_are_when_it_is_refused() {
     assert_eq!(create(&window), before);
 }
 
-/// The banner appears a second later, because it moves the cards below it.
 #[test]
-fn a_kill_moves_no_other_brokers_button_within_a_second() {
+fn a_kill_moves_no_other_brokers_button() {
     let fixture = Fixture::shop();
     let healthy = |fixture: &Fixture, state: BrokerState| {
         fixture.edit(move |snapshot| {
@@ -259,7 +258,7 @@ fn a_kill_moves_no_other_brokers_button_within_a_second() {
     for _ in 0..4 {
         window.step();
     }
-    assert!(place(&window).top() > before.top());
+    assert_eq!(place(&window), before);
 }
 
 /// Regression test: "kiosk" typed beside a field killed a broker, hid the inspector and opened a dialog.

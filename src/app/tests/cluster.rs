@@ -379,6 +379,9 @@ fn clients_are_drawn_beside_the_brokers_if_they_fit() {
     window.get_by_label_contains("Fetch v11 to broker 1, waits there for records");
     let mut window = open(&healthy(orders(), 3, 3), SIZES[1], true, |_| {});
     show(&mut window);
+    window.get_by_label_contains("Client kcat, connected");
+    let mut window = open(&healthy(orders(), 3, 3), SIZES[2], true, |_| {});
+    show(&mut window);
     assert!(
         window
             .query_by_label_contains("Client kcat, connected")
@@ -567,20 +570,18 @@ fn another_leader_is_elected_among_those_in_sync() {
 }
 
 #[test]
-fn a_failover_is_timed_in_the_inspector() {
+fn a_failover_is_timed_in_the_fault_card() {
     let mut window = open(&three_brokers::shop(), SIZES[0], true, |_| {});
     show(&mut window);
-    let broker = SelectedItem::Broker(DEAD);
-    window.state_mut().state_mut().select(broker);
-    window.run();
-    let fenced = "fenced +3,000 ms: 2,998 ms later, a third of broker.session.timeout.ms = 9000: ";
-    window.get_by_label_contains(fenced);
-    let acked = "first produce acked +3,112 ms: 102 ms later, the client's retry.backoff.ms: \
-                 broker 3 acknowledged a produce to orders-1.";
-    window.get_by_label(acked).click();
-    window.run();
-    let selected = window.state_mut().state_mut().selection.clone();
-    assert!(matches!(selected, SelectedItem::Event(_)), "{selected:?}");
+    for step in [
+        "Killed: 0 ms",
+        "Connection lost: 2.0 ms",
+        "Declared dead: 3.0 s",
+        "New leader: 3.0 s",
+        "Writes resume: 3.1 s",
+    ] {
+        window.get_by_label(step);
+    }
 }
 
 #[test]

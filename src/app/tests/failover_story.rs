@@ -51,7 +51,7 @@ pub struct LiveWindow {
     pub source: LiveSource,
     pub window: Window,
     /// The snapshots seen so far, for the curves in the screenshots.
-    seen: Vec<Arc<ClusterSnapshot>>,
+    pub seen: Vec<Arc<ClusterSnapshot>>,
 }
 
 impl LiveWindow {
@@ -265,7 +265,7 @@ fn killing_brokers_shows_failover_refused_writes_and_recovery() {
     let second = stage.leader();
     stage.wait_for_text(&format!("orders-0 on broker {first}: offline"));
     stage.wait_for_text(&format!("orders-0 on broker {second}: leader"));
-    stage.wait_for_text(&format!("Broker {first} killed"));
+    stage.wait_for_text(&format!("Broker {first} in the cluster: killed"));
     stage.wait_for_text(&format!("Broker {second} leads orders-0"));
     stage.save_screenshots("2-killed", &orders);
     stage.wait_until("the failover to be over", |p| {
@@ -276,7 +276,7 @@ fn killing_brokers_shows_failover_refused_writes_and_recovery() {
         "Broker {first} was killed. Broker {second} took over after "
     ));
     stage.wait_for_text("No acknowledged records were lost.");
-    stage.wait_for_text("first produce acked +");
+    stage.wait_for_text("Writes resume: ");
     let acked = stage.source.latest().producers[0].acked;
     stage.wait_until("writes to the new leader", |p| {
         p.producers[0].acked > acked + 20
@@ -304,7 +304,7 @@ fn killing_brokers_shows_failover_refused_writes_and_recovery() {
     assert!(
         stage
             .window
-            .query_by_label_contains("Undo: Restart")
+            .query_by_label_contains("Restart broker")
             .is_none(),
         "nothing is broken any more"
     );

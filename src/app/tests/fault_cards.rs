@@ -90,7 +90,7 @@ fn card(window: &Window, began: &str) -> Rect {
 
 /// Draws the cluster in every theme and size, with the card's full text.
 fn check_readable(name: &str, began: &str, fixture: &Fixture) {
-    let more = "More of what the fault did";
+    let more = "Show the fault's details";
     for (dark, size) in [true, false]
         .into_iter()
         .flat_map(|dark| SIZES.map(|size| (dark, size)))
@@ -106,7 +106,7 @@ fn check_readable(name: &str, began: &str, fixture: &Fixture) {
             save_screenshot(&mut window, &format!("{name}-more"), dark, size);
             let faults = problems_within(&window, card(&window, began));
             assert_eq!(faults, Vec::<String>::new(), "{name}, more, {size:?}");
-            window.get_by_label("Less of what the fault did");
+            window.get_by_label("Hide the fault's details");
         }
     }
 }
@@ -118,7 +118,7 @@ fn a_fault_card_in_every_theme_and_size() {
 }
 
 #[test]
-fn brokers_do_not_overlap_below_many_banners() {
+fn brokers_scroll_rather_than_overlap_in_a_very_low_window() {
     let fixture = shop_with(|snapshot| {
         snapshot.pace.slowdown = 100;
         snapshot.links = vec![LinkSnapshot {
@@ -136,7 +136,7 @@ fn brokers_do_not_overlap_below_many_banners() {
         }];
     });
     check_every_theme_and_size("cluster-squeezed", &fixture, show);
-    let mut window = open(&fixture, SIZES[2], true, |_| {});
+    let mut window = open(&fixture, Vec2::new(1000.0, 420.0), true, |_| {});
     show(&mut window);
     window.run();
     let buttons = ["Kill broker 1", "Restart broker 2", "Kill broker 3"];
@@ -159,8 +159,7 @@ fn a_fault_card_is_copied_and_dismissed_by_key_button_and_palette() {
     window.run();
     let selected = window.state_mut().state_mut().selection.clone();
     assert_eq!(selected, SelectedItem::Broker(BrokerId(2)));
-    // The step in the inspector shows the same.
-    window.get_by_label_contains("fenced +3,000 ms: 2,998 ms later, a third of broker.session");
+    window.get_by_label("Declared dead: 3.0 s");
     a_second_later(&mut window);
     window.key_press_modifiers(egui::Modifiers::SHIFT, egui::Key::J);
     window.run();
@@ -207,7 +206,7 @@ fn a_double_click_dismisses_one_card_and_moves_no_button() {
     window.step();
     window.step();
     assert_eq!(dismissals(&window), []);
-    assert_eq!(kill(&window), before, "its room is free a second later");
+    assert_eq!(kill(&window), before);
 }
 
 #[test]

@@ -19,6 +19,7 @@ mod doctor;
 mod empty_states;
 mod enter_key;
 mod exactly_once;
+mod failover_demo;
 mod failover_story;
 mod fault_cards;
 #[allow(dead_code)] // each view's tests use another part of it

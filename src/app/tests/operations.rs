@@ -122,6 +122,7 @@ fn an_isolated_leader_blocks_writes_until_it_is_reconnected() {
     live.wait_until("it is back in sync", |now| in_sync(now) == 3);
     live.wait_for_text("Writes blocked 0");
     live.wait_for_text("took over from broker");
+    live.click("Show the fault's details");
     live.wait_for_text("The brokers rejected ");
     live.wait_for_text("orders-gen retries after errors and has dropped no records.");
     live.close();

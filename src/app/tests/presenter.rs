@@ -111,7 +111,11 @@ fn keys_are_shown_with_what_they_do_and_nothing_that_is_typed() {
         window.run();
     }
     let shown = window.state_mut().state_mut().presenter.clone();
-    let shown: Vec<&str> = shown.pressed().map(|key| key.keys.as_str()).collect();
+    let shown: Vec<&str> = shown
+        .pressed()
+        .iter()
+        .map(|key| key.keys.as_str())
+        .collect();
     assert!(!shown.contains(&"Z") && !shown.contains(&"Q"), "{shown:?}");
 }
 

@@ -129,7 +129,7 @@ fn the_past_in_every_theme_and_size() {
         state.preferences.timeline_span_s = 60;
         run_for(window, &fixture, WATCHED_MS);
         look_at(window, KILLED_MS + 200);
-        let band = window.get_by_label_contains("Looking at 22:17:11.6");
+        let band = window.get_by_label_contains("Replay at 22:17:11.6");
         assert!(band.rect().top() < 80.0, "it is below the top bar");
         let faults =
             legibility::problems_within(window, band.rect().expand2(egui::vec2(2_000.0, 8.0)));
@@ -159,7 +159,7 @@ fn the_timeline_is_dragged_to_a_moment_and_escape_leads_back() {
     window.run();
     let at = looking(&mut window).expect("the past is shown").at.as_ms();
     assert!((at - (NOW_MS + WATCHED_MS - 9_000)).abs() < 400, "{at}");
-    window.get_by_label_contains("Looking at 22:17:0");
+    window.get_by_label_contains("Replay at 22:17:0");
     window.get_by_label_contains("Health: 3 of 3 brokers");
     assert!(window.query_by_label_contains("Kill broker 1").is_none());
 
@@ -169,7 +169,7 @@ fn the_timeline_is_dragged_to_a_moment_and_escape_leads_back() {
         window.key_press(key);
         window.run();
         assert_eq!(window.state_mut().state_mut().view, view);
-        window.get_by_label_contains("Looking at 22:17:0");
+        window.get_by_label_contains("Replay at 22:17:0");
     }
     let told = window.query_all_by_label_contains("Killed (connections reset");
     let rows =
@@ -179,7 +179,7 @@ fn the_timeline_is_dragged_to_a_moment_and_escape_leads_back() {
     window.key_press(Key::Escape);
     window.run();
     assert_eq!(looking(&mut window), None);
-    assert!(window.query_by_label_contains("Looking at").is_none());
+    assert!(window.query_by_label_contains("Replay at").is_none());
     window.get_by_label_contains("Health: 2 of 3 brokers");
 }
 
@@ -417,12 +417,12 @@ fn the_last_minutes_are_saved_and_another_window_shows_them() {
     );
     let mut window = replay(recording);
     // The replay begins at the fault, whatever was viewed last, and there is no present to return to.
-    window.get_by_label_contains("A recording: looking at 2026-11-21 22:17:11.4");
+    window.get_by_label_contains("Recording at 2026-11-21 22:17:11.4");
     assert_eq!(window.state_mut().state_mut().view, ViewKey::Cluster);
     assert!(window.query_by_label("Back to now").is_none());
     window.key_press(Key::Escape);
     window.run();
-    window.get_by_label_contains("A recording: looking at");
+    window.get_by_label_contains("Recording at");
     look_at(&mut window, KILLED_MS + 200);
     window.get_by_label_contains("Health: 2 of 3 brokers");
     assert!(window.query_by_label_contains("Restart broker 2").is_none());
@@ -450,7 +450,7 @@ fn the_last_minutes_are_saved_and_another_window_shows_them() {
     let window = replay(cut);
     window.get_by_label(said);
     window.get_by_label_contains("because it is truncated after");
-    window.get_by_label_contains("A recording: looking at");
+    window.get_by_label_contains("Recording at");
 }
 
 /// A window that opens on a recording after another view was used.
@@ -475,4 +475,22 @@ fn saving_in_every_theme_and_size() {
         window.run();
         type_over(window, "File to write", "/home/ada/failover.klar");
     });
+}
+
+#[test]
+fn presenter_mode_replays_a_failover_with_its_card_even_after_that_was_dismissed() {
+    let fixture = dying();
+    let mut window = watched(&fixture);
+    for key in [Key::D, Key::F5] {
+        window.key_press(key);
+        window.run();
+    }
+    assert!(window.query_by_label("Killed: 0 ms").is_none());
+    window.get_by_label("Watch again").click();
+    window.run_steps(3);
+    let position = looking(&mut window).unwrap();
+    assert_eq!((position.is_playing, position.slowdown), (true, 50));
+    assert_eq!(position.at.as_ms(), KILLED_MS - 100);
+    look_at(&mut window, KILLED_MS + 200);
+    window.get_by_label("Killed: 0 ms");
 }

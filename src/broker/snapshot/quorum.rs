@@ -2,8 +2,8 @@
 
 use klar_base::ids::{ConnectionId, Offset, PartitionIndex, Time};
 use klar_inspect::{
-    BrokerSessionSnapshot, IN_FLIGHT_PARTITIONS, IN_FLIGHT_SHOWN, InFlightRequest, MetadataSnapshotId, QuorumReplica,
-    QuorumSnapshot, RegistrationSnapshot, Requester, WaitReason,
+    BrokerSessionSnapshot, IN_FLIGHT_PARTITIONS, IN_FLIGHT_SHOWN, InFlightRequest,
+    MetadataSnapshotId, QuorumReplica, QuorumSnapshot, RegistrationSnapshot, Requester, WaitReason,
 };
 use klar_state::quorum::{QuorumReplicaView, QuorumView};
 use klar_wire::ApiKey;

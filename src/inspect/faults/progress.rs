@@ -6,7 +6,7 @@ use klar_base::ids::{BrokerId, PartitionIndex, Time};
 
 use super::fault::{FaultKind, TrackedFault};
 use super::phrases::{brokers, brokers_capitalized, format_elapsed};
-use crate::{BrokerSessionSnapshot, ClusterSnapshot};
+use crate::{BrokerSessionSnapshot, ClusterSnapshot, PartitionAvailability};
 
 /// The state of a failover at one moment.
 #[derive(Debug, Clone, PartialEq)]
@@ -34,7 +34,7 @@ pub enum ProgressState {
     CountingDown { left_us: u64, elapsed: f32 },
     /// The step is the next one.
     Waiting,
-    /// The step cannot happen until a broker is back.
+    /// The step cannot happen until a broker is back or a link is healed.
     Blocked,
     /// The step comes after another that has not happened yet.
     Pending,
@@ -123,6 +123,7 @@ impl TrackedFault {
             FaultKind::Crashed { .. } => "Crashed",
             FaultKind::Stopped => "Stop requested",
             FaultKind::Paused => "Paused",
+            FaultKind::Cut { .. } if self.is_isolation => "Isolated",
             FaultKind::Cut { .. } => "Link cut",
             FaultKind::Silent => "No heartbeat",
             FaultKind::Plug { .. } => "Power cut",
@@ -168,12 +169,20 @@ impl TrackedFault {
         now: Time,
     ) -> ProgressState {
         let is_leaderless = self.user_outages().any(|(_, one)| one.leader.is_none());
+        let mut availability = self.unavailable.values();
+        let is_lasting = |one: &PartitionAvailability| {
+            matches!(
+                one,
+                PartitionAvailability::UnderMinIsr | PartitionAvailability::StaleLeader(_)
+            )
+        };
         match (label, session) {
             (CONNECTION_LOST | DECLARED_DEAD | NEW_LEADER, _)
                 if self.lacks_quorum() || is_leaderless =>
             {
                 ProgressState::Blocked
             }
+            (WRITES_RESUME, _) if availability.any(is_lasting) => ProgressState::Blocked,
             (DECLARED_DEAD, Some(session)) => {
                 let since = session.disconnected_at.unwrap_or(self.began);
                 let total_us = session.expires_at.since_us(since).max(1);

@@ -87,7 +87,7 @@ pub const ENTRIES: &[GlossaryEntry] = &[
     GlossaryEntry {
         term: "fenced",
         aliases: &["fencing"],
-        labels: &["To the others"],
+        labels: &["Fenced"],
         definition: [
             "The controller no longer counts on a fenced broker: it leads nothing and is in no \
              ISR.",

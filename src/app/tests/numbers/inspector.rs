@@ -138,14 +138,14 @@ pub fn broker_facts(
     let broker = json.broker(id).unwrap();
     report.expect_drawn("broker state", frame.fact("State", part), json.state(id));
     let registration = &broker["registration"];
-    let to_others = match registration {
+    let fenced = match registration {
         Value::Null => "not registered",
-        one if one["fenced"] == true => "fenced",
-        one if one["in_controlled_shutdown"] == true => "handing over",
-        _ => "in use",
+        one if one["fenced"] == true => "yes",
+        one if one["in_controlled_shutdown"] == true => "no, shutting down",
+        _ => "no",
     };
-    let said = frame.fact("To the others", part);
-    report.expect_drawn("registration", said, to_others.to_owned());
+    let said = frame.fact("Fenced", part);
+    report.expect_drawn("registration", said, fenced.to_owned());
     if let Some(epoch) = registration["epoch"].as_i64() {
         let said = frame.fact("Broker epoch", part);
         report.expect_drawn("broker epoch", said, signed(epoch));

@@ -3,18 +3,18 @@
 use egui::epaint::RoundedRect;
 use egui::epaint::tessellator::path::rounded_rectangle;
 use egui::{
-    CornerRadius, Rect, Response, Role, Sense, Shape, Stroke, StrokeKind, Ui, WidgetInfo, pos2,
-    vec2,
+    CornerRadius, Rect, Response, Role, Sense, Shape, Stroke, StrokeKind, Ui, UiBuilder,
+    WidgetInfo, pos2, vec2,
 };
 use klar_inspect::faults::LostRange;
-use klar_inspect::{BrokerSnapshot, BrokerState};
+use klar_inspect::{AvailabilityCheck, BrokerSnapshot, BrokerState};
 
 use super::drag::DraggedReplica;
-use super::heatmap;
-use super::lanes::{self, ReplicaRowRects};
+use super::lanes::{self, LaneColumns, LaneShapes, ReplicaRowRects};
 use super::layout::{ReplicaDetailLevel, ReplicaLayout, card_body};
 use super::lost_records::{LostRecordsGap, push_lost_mark};
 use super::rows::{NoteUrgency, ReplicaRow};
+use super::{failover_marks, heatmap};
 use crate::format;
 use crate::input::file_drop::register_drop_target;
 use crate::query::replicas::{ReplicaDisplayRole, is_up};
@@ -31,8 +31,14 @@ const MAX_DESCRIBED_REPLICAS: usize = 24;
 pub struct BrokerCard<'a> {
     pub broker: &'a BrokerSnapshot,
     pub rows: &'a [ReplicaRow<'a>],
+    /// The whole card.
+    pub frame: Rect,
+    /// The part of the card that links do not run through.
     pub rect: Rect,
     pub replica_layout: &'a ReplicaLayout,
+    pub columns: &'a LaneColumns,
+    pub availability: &'a AvailabilityCheck,
+    pub is_presenting: bool,
     /// The size on disk of the largest visible log.
     pub largest_log_bytes: u64,
     pub metrics: &'a LaneMetrics,
@@ -61,7 +67,7 @@ impl BrokerCard<'_> {
         if is_up(&self.broker.state) {
             let edge = if selected { theme.accent } else { theme.line };
             let stroke = Stroke::new(size::LINE, edge);
-            painter.rect(self.rect, corner, theme.card, stroke, StrokeKind::Inside);
+            painter.rect(self.frame, corner, theme.card, stroke, StrokeKind::Inside);
             return;
         }
         // A dashed border also marks a broker that is down.
@@ -71,9 +77,9 @@ impl BrokerCard<'_> {
             BrokerState::Stopped => theme.faint,
             _ => theme.warning,
         };
-        painter.rect_filled(self.rect, corner, theme.panel);
+        painter.rect_filled(self.frame, corner, theme.panel);
         let mut outline = Vec::new();
-        let edged = self.rect.shrink(size::LINE / 2.0);
+        let edged = self.frame.shrink(size::LINE / 2.0);
         rounded_rectangle(&mut outline, RoundedRect::new(edged, corner));
         outline.extend(outline.first().copied());
         painter.extend(Shape::dashed_line(
@@ -84,118 +90,106 @@ impl BrokerCard<'_> {
         ));
         if selected {
             let around = Stroke::new(size::LINE, theme.accent);
-            painter.rect_stroke(self.rect, corner, around, StrokeKind::Outside);
+            painter.rect_stroke(self.frame, corner, around, StrokeKind::Outside);
         }
     }
 
     /// Draws every replica as a lane of records.
-    fn draw_lanes(&self, ui: &Ui, view: &mut ViewContext<'_>) {
-        let wider = self.extra_number_width(ui, view);
-        let parts_of = |rect: Rect| {
-            let mut parts = ReplicaRowRects::new(
-                rect.with_max_x(rect.right() - wider),
-                self.has_room_for_notes(),
-            );
-            parts.number.max.x = rect.right();
-            parts
-        };
+    fn draw_lanes(&self, ui: &mut Ui, view: &mut ViewContext<'_>) {
         let body = card_body(self.rect);
-        let (mut quads, mut dim, mut gaps) = (Vec::new(), Vec::new(), Vec::new());
+        let (mut normal, mut dim) = (LaneShapes::default(), LaneShapes::default());
+        let mut gaps = Vec::new();
         for (nth, row) in self.rows.iter().enumerate() {
             let rect = self.replica_layout.row_rect(body, self.rows.len(), nth);
             let response = self.interact_with_row(ui, view, row, rect);
             self.draw_row_background(ui, view, row, rect, response.hovered());
-            let mut parts = parts_of(rect);
+            let mut parts = self.columns.parts(rect);
             let lost = lost_records(view, row);
             gaps.extend(lost.and_then(|lost| LostRecordsGap::reserve(ui, row, lost, &mut parts)));
             let into = match row.role {
                 ReplicaDisplayRole::Offline => &mut dim,
-                _ => &mut quads,
+                _ => &mut normal,
             };
-            into.push(lanes::badge(row.role, parts.badge));
+            into.quads.push(lanes::badge(row.role, parts.badge));
             let lane = view.snapshot.lane(row.topic, row.partition.index);
             let keys = &view.state.key_palette;
             lanes::push_cells(into, row, lane, keys, &parts, self.metrics);
-            lanes::push_flags(into, row, &view.snapshot.groups, &parts);
+            if !self.is_presenting {
+                lanes::push_flags(&mut into.quads, row, &view.snapshot.groups, &parts);
+            }
         }
-        self.paint(ui, &quads, 1.0);
-        self.paint(ui, &dim, measure::DIMMED);
+        for (shapes, opacity) in [(normal, 1.0), (dim, measure::DIMMED)] {
+            let mut layer = ui.new_child(UiBuilder::new().max_rect(body));
+            layer.multiply_opacity(opacity);
+            for (record, rect) in &shapes.records {
+                record.paint(&layer, *rect);
+            }
+            self.paint(ui, &shapes.quads, opacity);
+        }
         gaps.iter().for_each(|gap| gap.draw(ui));
         for (nth, row) in self.rows.iter().enumerate() {
             let rect = self.replica_layout.row_rect(body, self.rows.len(), nth);
-            self.draw_row_text(ui, row, &parts_of(rect));
+            let parts = self.columns.parts(rect);
+            self.draw_row_name(ui, row, &parts);
+            self.draw_row_note(ui, view, row, &parts);
         }
     }
 
-    /// The extra room that a remote cluster's log ends need, with their `≈` and many digits.
-    fn extra_number_width(&self, ui: &Ui, view: &ViewContext<'_>) -> f32 {
-        if !view.is_remote() {
-            return 0.0;
-        }
-        let furthest = self
-            .rows
-            .iter()
-            .map(ReplicaRow::max_log_end)
-            .max()
-            .unwrap_or(0);
-        let text = format!("≈ {}", format::signed(furthest));
-        let laid = ui
-            .painter()
-            .layout_no_wrap(text, theme::mono_small(), ColorTheme::of(ui).muted);
-        (laid.size().x - measure::NUMBER).max(0.0)
-    }
-
-    fn has_room_for_notes(&self) -> bool {
-        self.rect.width() / self.replica_layout.columns as f32 >= measure::MIN_WIDTH_FOR_NOTES
-    }
-
-    fn draw_row_text(&self, ui: &Ui, row: &ReplicaRow<'_>, parts: &ReplicaRowRects) {
+    /// Draws the letter in a replica's badge and the name of its partition.
+    fn draw_row_name(&self, ui: &Ui, row: &ReplicaRow<'_>, parts: &ReplicaRowRects) {
         let theme = ColorTheme::of(ui);
         let painter = ui.painter();
-        let dim = row.role == ReplicaDisplayRole::Offline;
         let color = match row.role {
             ReplicaDisplayRole::Leader => theme.on_leader,
             role => lane_paint::role_color(role, theme),
         };
-        let at = parts.badge.center();
-        let letter = lanes::badge_letter(row.role);
-        painter.text(
-            at,
-            egui::Align2::CENTER_CENTER,
-            letter,
-            theme::small_heading(),
-            color,
-        );
-        let name_color = if dim { theme.muted } else { theme.text };
-        let name = widgets::elided(
-            ui,
-            &row.name(),
-            theme::small(),
-            name_color,
-            parts.name.width(),
-        );
-        let top = parts.name.center().y - name.size().y / 2.0;
-        painter.galley(pos2(parts.name.left(), top), name, name_color);
-        let right = pos2(parts.number.right(), parts.number.center().y);
-        let number = |text: String, font, color| {
-            painter.text(right, egui::Align2::RIGHT_CENTER, text, font, color);
+        // A dead broker remains the leader until the controller replaces it.
+        let is_offline = row.role == ReplicaDisplayRole::Offline;
+        let letter = if is_offline && row.partition.leader == Some(self.broker.id) {
+            lanes::badge_letter(ReplicaDisplayRole::Leader)
+        } else {
+            lanes::badge_letter(row.role)
         };
-        let noted = parts.note.width() > 0.0;
-        match row.note(self.elapsed_ms) {
-            Some((note, urgency)) if noted => {
-                let left = pos2(parts.note.left(), parts.note.center().y);
-                let color = urgency_color(urgency, theme);
-                painter.text(left, egui::Align2::LEFT_CENTER, note, theme::small(), color);
-                number(row.log_end_text(), theme::mono_small(), theme.muted);
-            }
-            // If only one of the note and the offset fits, a note about a problem wins.
-            Some((note, urgency))
-                if urgency != NoteUrgency::Plain || row.role == ReplicaDisplayRole::Adding =>
-            {
-                number(note, theme::small(), urgency_color(urgency, theme));
-            }
-            _ => number(row.log_end_text(), theme::mono_small(), theme.muted),
+        let (at, centred) = (parts.badge.center(), egui::Align2::CENTER_CENTER);
+        painter.text(at, centred, letter, theme::small_heading(), color);
+        let color = if is_offline { theme.muted } else { theme.text };
+        let font = self.columns.name_font.clone();
+        let name = widgets::elided(ui, &row.name(), font, color, parts.name.width());
+        let top = parts.name.center().y - name.size().y / 2.0;
+        painter.galley(pos2(parts.name.left(), top), name, color);
+    }
+
+    /// Draws a replica's note and its log end offset. If only one of them fits, a note that matters wins.
+    fn draw_row_note(
+        &self,
+        ui: &Ui,
+        view: &ViewContext<'_>,
+        row: &ReplicaRow<'_>,
+        parts: &ReplicaRowRects,
+    ) {
+        let (theme, painter) = (ColorTheme::of(ui), ui.painter());
+        let has_both = parts.note.width() > 0.0 && parts.number.width() > 0.0;
+        let note = failover_marks::note(view, self.availability, row)
+            .or_else(|| row.note(self.elapsed_ms));
+        let note = note.filter(|(_, urgency)| has_both || *urgency != NoteUrgency::Plain);
+        let right = (parts.number.right_center(), egui::Align2::RIGHT_CENTER);
+        if parts.number.width() > 0.0 && (has_both || note.is_none()) {
+            let text = row.log_end_text();
+            painter.text(right.0, right.1, text, theme::mono_small(), theme.muted);
         }
+        let Some((text, urgency)) = note else {
+            return;
+        };
+        let (at, align) = if parts.note.width() > 0.0 {
+            (parts.note.left_center(), egui::Align2::LEFT_CENTER)
+        } else {
+            right
+        };
+        let font = match urgency {
+            NoteUrgency::Hint | NoteUrgency::Good | NoteUrgency::Bad => theme::small_heading(),
+            NoteUrgency::Plain | NoteUrgency::Info | NoteUrgency::Warning => theme::small(),
+        };
+        painter.text(at, align, text, font, urgency_color(urgency, theme));
     }
 
     /// Draws the replicas as bars. They form a single widget, and the pointer's position decides which one is hit.
@@ -285,7 +279,9 @@ impl BrokerCard<'_> {
         let same = selection.topic() == Some(row.topic);
         let partition = selection.partition();
         let selected = same && partition.is_none_or(|index| index == row.partition.index);
+        let is_offline = self.availability.is_offline(row.partition);
         let ground = match (selected, hovered) {
+            (false, _) if is_offline => theme.bad.gamma_multiply(measure::LEADERLESS_TINT),
             (true, _) => theme.selected,
             (false, true) => theme.hover,
             (false, false) => return,
@@ -343,7 +339,7 @@ impl BrokerCard<'_> {
         let body = card_body(self.rect);
         let text = match self.rows.len().checked_sub(self.replica_layout.capacity) {
             Some(more) if more > 0 => format!("+{}", format::count(more as u64)),
-            _ if self.rows.is_empty() => "no replicas here".to_owned(),
+            _ if self.rows.is_empty() => "no replicas".to_owned(),
             _ => return,
         };
         if self.is_narrow() && !self.rows.is_empty() {
@@ -379,7 +375,9 @@ fn lost_records<'a>(view: &'a ViewContext<'_>, row: &ReplicaRow<'_>) -> Option<&
 
 fn urgency_color(urgency: NoteUrgency, theme: &ColorTheme) -> egui::Color32 {
     match urgency {
-        NoteUrgency::Plain => theme.muted,
+        NoteUrgency::Plain | NoteUrgency::Info => theme.muted,
+        NoteUrgency::Hint => theme.accent,
+        NoteUrgency::Good => theme.ok,
         NoteUrgency::Warning => theme.warning,
         NoteUrgency::Bad => theme.bad,
     }

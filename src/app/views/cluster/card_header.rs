@@ -65,14 +65,14 @@ impl BrokerCard<'_> {
         widgets::heading(ui, &format!("Broker {}", broker.id));
         let port = egui::RichText::new(format!(":{}", broker.port)).font(theme::mono_small());
         if !self.is_narrow() {
-            if !view.is_remote() {
+            if !view.is_remote() && !self.is_presenting {
                 ui.add(egui::Label::new(port.color(theme.muted)));
             }
             draw_controller_role(
                 ui,
                 view,
                 broker,
-                self.rect.width() >= measure::MIN_WIDTH_FOR_NOTES,
+                self.rect.width() >= measure::MIN_WIDTH_FOR_NOTES && !self.is_presenting,
             );
         }
         draw_state_text(ui, view, broker, |ui, view| {
@@ -188,12 +188,9 @@ fn state_text_variants(
         .registration
         .is_some_and(|one| one.in_controlled_shutdown);
     let (mut description, word) = match &broker.state {
-        BrokerState::Running if fenced => (
-            "fenced: it leads nothing and is in no ISR".to_owned(),
-            "fenced",
-        ),
+        BrokerState::Running if fenced => ("fenced by the controller".to_owned(), "fenced"),
         BrokerState::Running if stopping => (
-            "hands its leaderships over".to_owned(),
+            "handing over its partitions".to_owned(),
             broker_state_label(&BrokerState::Stopping),
         ),
         BrokerState::Running => return ([const { String::new() }; 3], theme.muted),
@@ -209,7 +206,7 @@ fn state_text_variants(
     let mut shorter = word.to_owned();
     if !is_up(&broker.state) {
         if let Some(time) = down_since(view.snapshot, broker.id) {
-            description = format!("{description} {}", format::ago(view.now, time));
+            description = format!("{description} {}", ago_text(view.now, time));
         }
         if fenced {
             description.push_str(" · fenced");
@@ -222,6 +219,14 @@ fn state_text_variants(
         _ => theme.warning,
     };
     ([description, shorter, word.to_owned()], color)
+}
+
+/// How long ago a broker went down. A failover takes less than a second, so that is given in milliseconds.
+fn ago_text(now: Time, then: Time) -> String {
+    match now.since_us(then) / 1_000 {
+        ms @ 0..1_000 => format!("{ms} ms ago"),
+        _ => format::ago(now, then),
+    }
 }
 
 /// Describes a broker in a sentence.

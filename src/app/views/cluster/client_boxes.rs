@@ -10,14 +10,17 @@ use egui::{
     WidgetInfo, pos2, vec2,
 };
 use klar_base::ids::{BrokerId, PartitionIndex};
-use klar_inspect::{ClusterSnapshot, ConnectionSnapshot, InFlightRequest, Requester, WaitReason};
+use klar_inspect::{
+    AvailabilityCheck, ClusterSnapshot, ConnectionSnapshot, InFlightRequest, Requester, WaitReason,
+};
 
 use super::curve::LinkCurve;
+use super::diagram::DiagramScope;
 use super::layout::{CardsLayout, DiagramColumns, ReplicaDetailLevel, card_body};
 use super::link_lines::{OccupiedAreas, draw_flight, draw_request_arrow};
 use super::rows::ReplicaRow;
 use super::{clients, groups};
-use crate::query::replicas::ReplicaDisplayRole;
+use crate::query::replicas::is_up;
 use crate::state::SelectedItem;
 use crate::theme::{self, ColorTheme, cluster as measure, radius, size, space};
 use crate::view_context::ViewContext;
@@ -59,41 +62,19 @@ pub struct BrokerConnector<'a> {
 /// The brokers' cards with the replicas they list.
 pub struct BrokerCards<'a, 'p> {
     pub layout: &'a CardsLayout,
-    rows: &'a BTreeMap<BrokerId, Vec<ReplicaRow<'p>>>,
-    counts: &'a OccupiedAreas,
+    pub rows: &'a BTreeMap<BrokerId, Vec<ReplicaRow<'p>>>,
+    pub availability: &'a AvailabilityCheck,
+    pub occupied: &'a OccupiedAreas,
+    pub scope: DiagramScope<'p>,
 }
 
-/// Divides the diagram between the brokers, the producers and the consumers.
+/// Divides the diagram between the brokers, the producers and the consumers. On klar's own cluster both sides are always
+/// reserved, because clients and groups disappear for a moment when their broker dies.
 pub fn diagram_columns(snapshot: &ClusterSnapshot, area: Rect) -> DiagramColumns {
-    let readers = groups::client_ids(snapshot);
-    let brokers = snapshot.brokers.len();
-    let mut sides = DiagramColumns::new(area, brokers, groups::has_any(snapshot), |apart| {
-        let nobody = BTreeSet::new();
-        clients::has_any(snapshot, if apart { &readers } else { &nobody })
-    });
-    // No links are drawn between remote brokers, so the cards take the gutter's space.
-    if snapshot.remote.is_some()
-        && brokers > 1
-        && CardsLayout::is_single_column(brokers)
-        && !sides.has_groups()
-    {
-        sides.brokers.max.x += measure::GUTTER;
-    }
-    sides
-}
-
-impl<'a, 'p> BrokerCards<'a, 'p> {
-    pub fn new(
-        layout: &'a CardsLayout,
-        rows: &'a BTreeMap<BrokerId, Vec<ReplicaRow<'p>>>,
-        counts: &'a OccupiedAreas,
-    ) -> BrokerCards<'a, 'p> {
-        BrokerCards {
-            layout,
-            rows,
-            counts,
-        }
-    }
+    let is_local = snapshot.remote.is_none();
+    let left = is_local || clients::has_any(snapshot, &groups::client_ids(snapshot));
+    let right = is_local || groups::has_any(snapshot);
+    DiagramColumns::new(area, snapshot.brokers.len(), left, right)
 }
 
 impl BrokerCards<'_, '_> {
@@ -110,6 +91,30 @@ impl BrokerCards<'_, '_> {
         }
     }
 
+    /// Offers to start a client in a column that has none. Returns true if that was clicked.
+    pub fn offer_client(&self, ui: &Ui, view: &ViewContext<'_>, side: Rect, label: &str) -> bool {
+        let is_offered = view.abilities.produce && !self.scope.is_presenting;
+        let place = self.layout.side_boxes(side, 1).pop();
+        let Some(place) = place.filter(|_| is_offered && !self.rows.is_empty()) else {
+            return false;
+        };
+        let theme = ColorTheme::of(ui);
+        let rect = Rect::from_center_size(place.center(), vec2(place.width(), size::CONTROL));
+        let response = ui.interact(rect, box_id(ui, label), Sense::click());
+        response.widget_info(|| WidgetInfo::labeled(Role::Button, true, label));
+        let ink = if response.hovered() {
+            theme.accent
+        } else {
+            theme.muted
+        };
+        widgets::record_card::dashed_outline(ui, rect, theme.faint);
+        let centred = Align2::CENTER_CENTER;
+        ui.painter()
+            .text(rect.center(), centred, label, theme::small(), ink);
+        widgets::focus_ring(ui, &response, rect);
+        response.clicked()
+    }
+
     /// Draws a box and its connectors into each of `places`, and a note on how many of `count` do not fit.
     pub fn draw_boxes(
         &self,
@@ -119,7 +124,7 @@ impl BrokerCards<'_, '_> {
         places: &[Rect],
         count: usize,
     ) {
-        self.counts.reserve(places);
+        self.occupied.reserve(places);
         for (nth, (client_box, rect)) in boxes.iter().zip(places).enumerate() {
             let share = (nth as f32 + 1.0) / (places.len() as f32 + 1.0);
             for connector in &client_box.connectors {
@@ -163,7 +168,8 @@ impl BrokerCards<'_, '_> {
             .map_or(&[][..], Vec::as_slice);
         let is_met = |row: &ReplicaRow<'_>| {
             let partition = (row.topic, row.partition.index);
-            row.role == ReplicaDisplayRole::Leader && partitions.binary_search(&partition).is_ok()
+            row.partition.leader == Some(connector.broker)
+                && partitions.binary_search(&partition).is_ok()
         };
         let met = rows.iter().enumerate().filter(|(_, row)| is_met(row));
         let met: Vec<usize> = met
@@ -200,9 +206,28 @@ impl BrokerCards<'_, '_> {
         } else {
             from.left_center()
         };
-        let Some(trunk) = draw_bundle(ui, start, &ports) else {
+        let theme = ColorTheme::of(ui);
+        let broker = view.snapshot.broker(connector.broker);
+        let is_broken = !broker.is_some_and(|broker| is_up(&broker.state));
+        let color = match (is_broken, left) {
+            (true, _) => theme.bad,
+            (false, true) => theme.accent,
+            (false, false) => theme.faint,
+        };
+        let Some(trunk) = draw_bundle(ui, start, &ports, color, is_broken) else {
             return;
         };
+        if is_broken {
+            return;
+        }
+        // The arrowheads show which way the records go.
+        for tip in if left {
+            &ports[..]
+        } else {
+            std::slice::from_ref(&start)
+        } {
+            draw_arrowhead(ui, *tip, color);
+        }
         for connection in &connector.connections {
             let there = (connection.broker, connection.id);
             let flying = view
@@ -211,8 +236,11 @@ impl BrokerCards<'_, '_> {
                 .iter()
                 .filter(|f| f.connection == there);
             for one in flying {
-                draw_flight(ui, view, &trunk, (one, one.is_reversed), self.counts);
+                draw_flight(ui, view, &trunk, (one, one.is_reversed), self.occupied);
             }
+        }
+        if self.scope.is_presenting {
+            return;
         }
         let pending = connector.connections.iter();
         let pending = pending.flat_map(|connection| pending_requests(view.snapshot, connection));
@@ -224,15 +252,35 @@ impl BrokerCards<'_, '_> {
     }
 }
 
+/// Draws an arrowhead that points right.
+fn draw_arrowhead(ui: &Ui, tip: Pos2, color: Color32) {
+    let (back, side) = (measure::REQUEST * 1.2, measure::REQUEST * 0.7);
+    let corners = vec![tip, tip + vec2(-back, side), tip - vec2(back, side)];
+    ui.painter()
+        .add(Shape::convex_polygon(corners, color, Stroke::NONE));
+}
+
 /// Draws a connector, which forks shortly before its endpoints if it has several. Returns the trunk that all requests
 /// travel along.
-fn draw_bundle(ui: &Ui, start: Pos2, ports: &[Pos2]) -> Option<LinkCurve> {
+fn draw_bundle(
+    ui: &Ui,
+    start: Pos2,
+    ports: &[Pos2],
+    color: Color32,
+    is_dashed: bool,
+) -> Option<LinkCurve> {
     let first = ports.first()?;
-    let stroke = Stroke::new(size::LINE, ColorTheme::of(ui).faint);
+    let stroke = Stroke::new(size::LINE, color);
     let draw = |from: Pos2, to: Pos2| {
         let half = vec2((to.x - from.x) * 0.5, 0.0);
         let curve = LinkCurve::cubic_bezier(from, from + half, to - half, to);
-        ui.painter().add(Shape::line(curve.points.clone(), stroke));
+        if is_dashed {
+            let dash = theme::lane::DASH;
+            ui.painter()
+                .extend(Shape::dashed_line(&curve.points, stroke, dash, dash));
+        } else {
+            ui.painter().add(Shape::line(curve.points.clone(), stroke));
+        }
         curve
     };
     if ports.len() == 1 {
@@ -258,7 +306,7 @@ pub fn pending_requests<'a>(
 }
 
 /// The widget id of a client's box.
-pub fn box_id(ui: &Ui, client_box: &str) -> Id {
+fn box_id(ui: &Ui, client_box: &str) -> Id {
     ui.scope_id().with(("end", client_box))
 }
 
@@ -290,7 +338,7 @@ impl ClientBox<'_> {
         ui.painter()
             .rect(rect, corner, theme.card, edge, StrokeKind::Inside);
         widgets::focus_ring(ui, &response, rect);
-        let width = rect.width() - 2.0 * space::M;
+        let width = rect.width() - space::M - space::XS;
         let name = widgets::elided(ui, &self.name, theme::heading(), theme.text, width);
         let mut all = vec![(name, theme.text)];
         for line in &self.lines {

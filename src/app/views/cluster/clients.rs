@@ -7,16 +7,18 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use egui::{Rect, Ui};
 use klar_base::ids::BrokerId;
-use klar_inspect::{ClusterSnapshot, ConnectionSnapshot, ProducerSnapshot};
+use klar_inspect::{
+    AvailabilityCheck, ClusterSnapshot, ConnectionSnapshot, PartitionAvailability, ProducerSnapshot,
+};
 
 use super::client_boxes::{
     BrokerCards, BrokerConnector, ClientBox, ClientBoxLine, pending_requests,
 };
 use crate::format;
 use crate::query::links::wait_reason_text;
-use crate::query::replicas::{brokers_text, is_inter_broker};
+use crate::query::replicas::{brokers_text, is_inter_broker, is_up};
 use crate::state::SelectedItem;
-use crate::theme::{ColorTheme, cluster as measure};
+use crate::theme::ColorTheme;
 use crate::view_context::ViewContext;
 
 /// A client drawn left of the brokers.
@@ -90,15 +92,28 @@ pub fn draw(
     consumer_ids: &BTreeSet<&str>,
 ) {
     let snapshot = view.snapshot.clone();
-    let all = left_side_clients(&snapshot, consumer_ids);
-    let places = cards.layout.side_boxes(side, measure::CLIENT, all.len());
+    let mut all = left_side_clients(&snapshot, consumer_ids);
+    if let Some(topic) = cards.scope.topic {
+        all.retain(
+            |one| matches!(one, LeftSideClient::Producer(own, _) if own.plan.topic == topic),
+        );
+    }
+    if all.is_empty() && cards.offer_client(ui, view, side, "Add a producer") {
+        view.state.open_produce_panel();
+    }
+    let places = cards.layout.side_boxes(side, all.len());
     let theme = ColorTheme::of(ui);
     let shown = all.iter().take(places.len());
     let boxes: Vec<ClientBox<'_>> = shown
         .map(|client| match client {
-            LeftSideClient::Producer(producer, connections) => {
-                producer_box(view, &snapshot, producer, connections, theme)
-            }
+            LeftSideClient::Producer(producer, connections) => producer_box(
+                view,
+                &snapshot,
+                cards.availability,
+                producer,
+                connections,
+                theme,
+            ),
             LeftSideClient::Other {
                 name,
                 software,
@@ -122,10 +137,18 @@ pub fn connections_to_broker<'a>(
     there.copied().collect()
 }
 
+/// The number of records that a producer has sent and that are neither acknowledged nor failed yet.
+pub fn waiting_records(producer: &ProducerSnapshot) -> u64 {
+    producer
+        .sent
+        .saturating_sub(producer.acked + producer.failed)
+}
+
 /// The box of one of klar's own producers, connected to the leaders of its topic.
 fn producer_box<'a>(
     view: &ViewContext<'_>,
     snapshot: &'a ClusterSnapshot,
+    availability: &AvailabilityCheck,
     producer: &ProducerSnapshot,
     connections: &[&'a ConnectionSnapshot],
     theme: &ColorTheme,
@@ -135,7 +158,9 @@ fn producer_box<'a>(
         "" => format!("Producer {}", producer.id),
         name => name.to_owned(),
     };
-    let activity = format!("writes {}", format::rate(view.producer_rate(producer)));
+    let rate = format::rate(view.producer_rate(producer));
+    let activity = format!("writes {rate}");
+    let waiting = waiting_records(producer);
     let ids = connected_brokers(connections);
     let topic = snapshot.topic(&plan.topic);
     let connector = |broker: &BrokerId| {
@@ -151,19 +176,39 @@ fn producer_box<'a>(
             connections: connections_to_broker(connections, *broker),
         })
     };
+    let mut partitions = topic
+        .iter()
+        .flat_map(|topic| availability.partitions(topic));
+    let is_held_up =
+        waiting > 0 && partitions.any(|(_, one)| one != PartitionAvailability::Available);
+    let waiting = format!("{} waiting", format::count(waiting));
     let mut description = format!("Producer {name}, {activity} to {}", plan.topic);
+    description.push_str(&format!(", {waiting}"));
+    // A leader that is down has no connection, but the producer still needs it.
+    let brokers = snapshot.brokers.iter();
+    let needed = brokers.filter(|broker| ids.contains(&broker.id) || !is_up(&broker.state));
     description.push_str(&format!(", connected to {}", brokers_text(&ids)));
     description.push_str(&describe_pending_requests(snapshot, connections));
     ClientBox {
         id: format!("producer {}", producer.id),
         name,
-        lines: vec![ClientBoxLine {
-            variants: vec![activity],
-            color: theme.muted,
-        }],
+        lines: vec![
+            ClientBoxLine {
+                variants: vec![activity, rate],
+                color: theme.muted,
+            },
+            ClientBoxLine {
+                variants: vec![waiting],
+                color: if is_held_up {
+                    theme.warning
+                } else {
+                    theme.muted
+                },
+            },
+        ],
         description,
         selection: SelectedItem::Producer(producer.id),
-        connectors: ids.iter().filter_map(connector).collect(),
+        connectors: needed.filter_map(|broker| connector(&broker.id)).collect(),
     }
 }
 
@@ -201,7 +246,7 @@ fn client_box<'a>(
             name => name.to_owned(),
         },
         lines: vec![ClientBoxLine {
-            variants: vec![activity],
+            variants: vec![activity, last.to_owned()],
             color: theme.muted,
         }],
         description,

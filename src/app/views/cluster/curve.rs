@@ -1,9 +1,10 @@
-//! The Bézier curves along which links between brokers are drawn.
+//! The curves along which links between brokers are drawn: straight tracks through stacked cards, and Bézier curves
+//! between two columns.
 
 use egui::{Pos2, Rect, pos2, vec2};
 
-use super::layout::CardsLayout;
-use crate::theme::cluster as measure;
+use super::layout::{CardsLayout, first_link_track};
+use crate::theme::{cluster as measure, space};
 
 /// The number of segments used to draw and hit-test a curve.
 const STEPS: usize = 24;
@@ -19,6 +20,15 @@ impl LinkCurve {
     pub fn new(layout: &CardsLayout, i: usize, j: usize) -> LinkCurve {
         let (from, to) = (layout.cards[i], layout.cards[j]);
         let inner = layout.gutter;
+        if layout.stacked {
+            // Links of one length share a track wherever one ends before the next begins.
+            let track = first_link_track(layout.cards.len(), j - i) + i % (j - i);
+            let x = (inner.left() + track as f32 * measure::LINK_TRACK).round() + 0.5;
+            let start = pos2(x, from.center().y + space::S);
+            let end = pos2(x, to.center().y - space::S);
+            let third = (end - start) / 3.0;
+            return LinkCurve::cubic_bezier(start, start + third, end - third, end);
+        }
         let leaves_right = |card: Rect| card.left() < inner.left();
         let edge = |card: Rect| {
             if leaves_right(card) {
@@ -93,10 +103,25 @@ mod tests {
     use super::*;
 
     #[test]
+    fn links_through_stacked_cards_never_overlap() {
+        let area = Rect::from_min_size(pos2(0.0, 0.0), vec2(916.0, 620.0));
+        for brokers in 2..=5 {
+            let layout = CardsLayout::new(area, &vec![vec![3]; brokers], true);
+            let pairs = (0..brokers).flat_map(|i| (i + 1..brokers).map(move |j| (i, j)));
+            let bounds = |(i, j)| Rect::from_points(&LinkCurve::new(&layout, i, j).points);
+            let links: Vec<Rect> = pairs.map(bounds).collect();
+            for (nth, link) in links.iter().enumerate() {
+                let overlaps = |other: &Rect| other.intersects(link.expand(2.0));
+                assert!(!links[nth + 1..].iter().any(overlaps), "{links:?}");
+            }
+        }
+    }
+
+    #[test]
     fn curves_stay_in_the_gutter() {
         let area = Rect::from_min_size(pos2(0.0, 0.0), vec2(916.0, 620.0));
         for brokers in 2..=10 {
-            let layout = CardsLayout::new(area, &vec![vec![9]; brokers]);
+            let layout = CardsLayout::new(area, &vec![vec![9]; brokers], true);
             let gutter = layout.gutter.expand(1.0);
             for i in 0..brokers {
                 for j in i + 1..brokers {

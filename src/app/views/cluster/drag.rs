@@ -65,7 +65,7 @@ impl DraggedReplica {
     ) -> String {
         let target = match dropped {
             ReplicaDropEffect::ElectLeader(_) => {
-                return format!("Broker {to} leads from then on; nothing is copied");
+                return format!("Broker {to} becomes the leader; nothing is copied");
             }
             ReplicaDropEffect::Reassign(target) => target,
         };
@@ -199,7 +199,7 @@ fn apply_drop(
         }
         Err(why) => view.notices.show(CornerNotice {
             severity: EventSeverity::Warning,
-            title: format!("{} stays", dragged.label(view.snapshot)),
+            title: format!("Cannot move {}-{}", dragged.topic, dragged.partition),
             text: format!("It cannot be dropped there: {why}."),
             since: view.wall,
         }),

@@ -5,7 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use egui::{Rect, Ui};
 use klar_base::ids::{BrokerId, PartitionIndex};
-use klar_inspect::{ClusterSnapshot, ConnectionSnapshot, ConsumerSnapshot, GroupSnapshot};
+use klar_inspect::{
+    AvailabilityCheck, ClusterSnapshot, ConnectionSnapshot, ConsumerSnapshot, GroupSnapshot,
+};
 
 use super::client_boxes::{BrokerCards, BrokerConnector, ClientBox, ClientBoxLine};
 use super::clients::{connections_to_broker, describe_pending_requests, has_produced};
@@ -15,7 +17,7 @@ use crate::query::groups::{state_label, total_lag};
 use crate::query::replicas::brokers_text;
 use crate::query::reported;
 use crate::state::SelectedItem;
-use crate::theme::{ColorTheme, cluster as measure};
+use crate::theme::ColorTheme;
 use crate::view_context::ViewContext;
 use crate::views::groups::lag_color;
 
@@ -34,6 +36,19 @@ impl<'a> RightSideClient<'a> {
         match self {
             RightSideClient::Group(group) => !group.members.is_empty() || group.state == "Stable",
             RightSideClient::Standalone(_) => true,
+        }
+    }
+
+    fn consumes(&self, topic: &str) -> bool {
+        match self {
+            RightSideClient::Group(group) => {
+                let mut subscribed = group.members.iter().flat_map(|member| &member.subscribed);
+                subscribed.any(|name| name == topic)
+                    || group.offsets.iter().any(|offset| offset.topic == topic)
+            }
+            RightSideClient::Standalone(consumer) => {
+                consumer.partitions.iter().any(|one| one.topic == topic)
+            }
         }
     }
 
@@ -96,7 +111,13 @@ pub fn client_ids(snapshot: &ClusterSnapshot) -> BTreeSet<&str> {
 pub fn draw(ui: &Ui, view: &mut ViewContext<'_>, side: Rect, cards: &BrokerCards<'_, '_>) {
     let snapshot = view.snapshot.clone();
     let mut all = right_side_clients(&snapshot);
-    let places = cards.layout.side_boxes(side, measure::GROUP, all.len());
+    if let Some(topic) = cards.scope.topic {
+        all.retain(|client| client.consumes(topic));
+    }
+    if all.is_empty() && cards.offer_client(ui, view, side, "Add a consumer") {
+        view.state.open_consume_panel(&snapshot);
+    }
+    let places = cards.layout.side_boxes(side, all.len());
     if places.len() < all.len() {
         // If not all fit, empty groups are dropped first.
         all.sort_by_key(|client| !client.is_active());
@@ -108,7 +129,8 @@ pub fn draw(ui: &Ui, view: &mut ViewContext<'_>, side: Rect, cards: &BrokerCards
             view.mark_group_visible(&group.group);
         }
     }
-    let boxes = shown.map(|client| consumer_box(view, &snapshot, client, theme));
+    let boxes =
+        shown.map(|client| consumer_box(view, &snapshot, cards.availability, client, theme));
     let boxes: Vec<ClientBox<'_>> = boxes.collect();
     cards.draw_boxes(ui, view, &boxes, &places, all.len());
 }
@@ -116,6 +138,7 @@ pub fn draw(ui: &Ui, view: &mut ViewContext<'_>, side: Rect, cards: &BrokerCards
 fn consumer_box<'a>(
     view: &ViewContext<'_>,
     snapshot: &'a ClusterSnapshot,
+    availability: &AvailabilityCheck,
     client: &RightSideClient<'a>,
     theme: &ColorTheme,
 ) -> ClientBox<'a> {
@@ -124,7 +147,12 @@ fn consumer_box<'a>(
     let connections = connections.filter(|one| ids.contains(one.client_id.as_str()));
     let connections: Vec<&ConnectionSnapshot> =
         connections.filter(|one| !has_produced(one)).collect();
-    let connectors = connectors_to_leaders(snapshot, client.owned_partitions(), &connections);
+    let connectors = connectors_to_leaders(
+        snapshot,
+        availability,
+        client.owned_partitions(),
+        &connections,
+    );
     let (name, selection, activity) = match client {
         RightSideClient::Group(group) => (
             group.group.clone(),
@@ -184,13 +212,15 @@ fn consumer_box<'a>(
 /// One connector for each broker that leads some of these partitions.
 fn connectors_to_leaders<'a>(
     snapshot: &ClusterSnapshot,
+    availability: &AvailabilityCheck,
     owned: Vec<(&'a str, PartitionIndex)>,
     connections: &[&'a ConnectionSnapshot],
 ) -> Vec<BrokerConnector<'a>> {
     let mut led: BTreeMap<BrokerId, Vec<(&str, PartitionIndex)>> = BTreeMap::new();
     for (topic, index) in owned {
         let partition = snapshot.partition(topic, index);
-        if let Some(leader) = partition.and_then(|partition| partition.leader) {
+        let served = partition.filter(|partition| !availability.is_offline(partition));
+        if let Some(leader) = served.and_then(|partition| partition.leader) {
             led.entry(leader).or_default().push((topic, index));
         }
     }
@@ -229,7 +259,6 @@ fn describe_group_activity(snapshot: &ClusterSnapshot, group: &GroupSnapshot) ->
     vec![
         format!("reads {topics} · {members}"),
         format!("{topics} · {members}"),
-        format!("reads {topics}"),
-        topics,
+        members,
     ]
 }

@@ -2,12 +2,12 @@
 //!
 //! [`header_buttons`] lists the buttons. Those that do not fit go into a *More* menu, so the header is always one row.
 
-use egui::{Align, Layout, Ui};
+use egui::{Align, Layout, Ui, UiBuilder, vec2};
 use klar_inspect::Command;
 
 use super::ClusterOverview;
 use crate::state::DialogKind;
-use crate::theme::{self, ColorTheme, cluster as measure, space};
+use crate::theme::{self, ColorTheme, cluster as measure, size, space};
 use crate::view_context::ViewContext;
 use crate::{format, widgets};
 
@@ -47,7 +47,9 @@ fn header_buttons(view: &ViewContext<'_>) -> Vec<HeaderButton> {
 impl ClusterOverview {
     /// Draws the header. `hint` is the filter's placeholder.
     pub(super) fn draw_header(&mut self, ui: &mut Ui, view: &mut ViewContext<'_>, hint: &str) {
-        ui.horizontal(|ui| {
+        let (_, rect) = ui.allocate_space(vec2(ui.available_width(), size::CONTROL));
+        let row = UiBuilder::new().max_rect(rect);
+        ui.new_child(row).horizontal_centered(|ui| {
             widgets::title(ui, "Cluster");
             ui.add_space(space::S);
             let [least, most] = measure::FILTER;
@@ -56,6 +58,7 @@ impl ClusterOverview {
             if std::mem::take(&mut view.state.focus_filter) {
                 field.request_focus();
             }
+            self.is_filtering = field.has_focus() || !self.filter.is_empty();
             ui.with_layout(Layout::right_to_left(Align::Center), |ui| {
                 draw_buttons(ui, view);
                 draw_key_legend_and_summary(ui, view);

@@ -3,18 +3,23 @@
 //! Guarantees: role and commit state are recognizable without colour. A cell is drawn only for a record the replica
 //! provably has; any further records are a band.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use egui::{Rect, pos2, vec2};
-use klar_base::ids::Offset;
+use egui::{FontId, Rect, Ui, Vec2, pos2, vec2};
+use klar_base::ids::{BrokerId, Offset};
 use klar_inspect::{GroupSnapshot, LaneFocus, PartitionSnapshot, RecordLane};
 
+use super::layout::{CardsLayout, ReplicaDetailLevel, card_body};
 use super::rows::ReplicaRow;
+use crate::format;
 use crate::query::key_colours::KeyPalette;
 use crate::query::replicas::ReplicaDisplayRole;
-use crate::theme::{cluster as measure, lane as lane_measure, size, space};
+use crate::theme::{self, ColorTheme, cluster as measure, lane as lane_measure, size, space};
+use crate::view_context::ViewContext;
 use crate::widgets::lane::{ColorRole, LaneMetrics, LaneQuad, QuadStyle};
 use crate::widgets::lane_cells::{cell_color_role, cell_style};
+use crate::widgets::record_card::{CardStyle, RecordCard};
 
 /// The most groups whose committed offsets are marked with flags.
 const MAX_FLAGGED_GROUPS: usize = 12;
@@ -25,7 +30,127 @@ const MAX_GAP_DIVISOR: i64 = 3;
 /// Records are requested only for replicas at most this many offsets behind the furthest one.
 const MAX_REQUESTED_LAG: i64 = 1_024;
 /// Requested ranges begin at multiples of this, so that a few new records ask for nothing new.
-const REQUEST_STEP: i64 = 64;
+const REQUEST_STEP: i64 = 16;
+/// Requested ranges reach this many offsets past the log end.
+const REQUEST_AHEAD: i64 = 64;
+/// Long keys are elided rather than leaving fewer labelled records than this in a lane.
+const MIN_LABELLED_RECORDS: f32 = 5.0;
+/// A labelled lane keeps this part of its records free right of the high watermark, and at most the next constant.
+const UNCOMMITTED_DIVISOR: i64 = 4;
+const MAX_UNCOMMITTED_SLOTS: i64 = 3;
+
+/// The widths of a lane's parts. They are the same on every card, so that the lanes line up.
+#[derive(Debug, Clone, Default)]
+pub struct LaneColumns {
+    /// Whether records are large and labelled with their key.
+    pub is_labelled: bool,
+    pub name_font: FontId,
+    /// The number of records that fit into a lane.
+    pub cell_count: i64,
+    badge: Vec2,
+    name: f32,
+    /// The distance from one record to the next, and a record's height.
+    cell: Vec2,
+    /// Zero if notes share the column of the log end offset.
+    note: f32,
+    /// Zero if the log end offset is left out.
+    number: f32,
+}
+
+impl LaneColumns {
+    pub fn new(
+        ui: &Ui,
+        view: &ViewContext<'_>,
+        rows: &BTreeMap<BrokerId, Vec<ReplicaRow<'_>>>,
+        layout: &CardsLayout,
+        is_presenting: bool,
+    ) -> LaneColumns {
+        let fit = &layout.fit;
+        let (Some(card), ReplicaDetailLevel::Cells) = (layout.cards.first(), fit.detail) else {
+            return LaneColumns::default();
+        };
+        let width = fit.row_rect(card_body(layout.content(*card)), 1, 0).width();
+        let is_labelled = fit.columns == 1 && fit.pitch >= measure::LANE_LABELLED;
+        let (badge, name_font) = if is_labelled && fit.pitch >= measure::LANE_LARGE {
+            (measure::BADGE_LARGE, theme::body())
+        } else {
+            (measure::BADGE, theme::small())
+        };
+        let text_width = |text: String, font: FontId| {
+            let color = ColorTheme::of(ui).text;
+            ui.painter()
+                .layout_no_wrap(text, font, color)
+                .size()
+                .x
+                .ceil()
+        };
+        let rows = || rows.values().flatten();
+        let names = rows().map(|row| text_width(row.name(), name_font.clone()));
+        let name = names.fold(0.0, f32::max).min(measure::NAME) + space::S;
+        let mut number = measure::NUMBER;
+        if view.is_remote() {
+            // A remote cluster's log ends have a `≈` and many digits.
+            let furthest = rows().map(ReplicaRow::max_log_end).max().unwrap_or(0);
+            let text = format!("≈ {}", format::signed(furthest));
+            number = number.max(text_width(text, theme::mono_small()));
+        }
+        let (note, number) = match is_labelled {
+            _ if is_presenting => (measure::NOTE, 0.0),
+            true if width >= measure::MIN_WIDTH_FOR_LABELS_AND_NOTES => (measure::NOTE, number),
+            false if width >= measure::MIN_WIDTH_FOR_NOTES => (measure::NOTE, number),
+            _ => (0.0, number.max(measure::NOTE - space::S)),
+        };
+        let room = width - badge[0] - name - note - number - 2.0 * space::S;
+        let cell = if is_labelled {
+            labelled_cell(fit.pitch, room, &view.state.key_palette)
+        } else {
+            let height = (fit.pitch - space::XS).min(lane_measure::CELL_HEIGHT - space::S);
+            vec2(lane_measure::CELL, height.floor())
+        };
+        LaneColumns {
+            is_labelled,
+            name_font,
+            cell_count: (room / cell.x).max(0.0) as i64,
+            badge: badge.into(),
+            name,
+            cell,
+            note,
+            number,
+        }
+    }
+
+    /// Places the parts of the lane in `row`.
+    pub fn parts(&self, row: Rect) -> ReplicaRowRects {
+        let middle = row.center().y;
+        let badge = pos2(row.left() + self.badge.x / 2.0, middle);
+        let badge = round(Rect::from_center_size(badge, self.badge));
+        let name_left = badge.right() + space::S;
+        let corner = pos2(name_left + self.name, middle - self.cell.y / 2.0).round();
+        let size = vec2(self.cell.x * self.cell_count as f32, self.cell.y);
+        let cells = Rect::from_min_size(corner, size);
+        let across = |from: f32, width| Rect::from_x_y_ranges(from..=from + width, row.y_range());
+        ReplicaRowRects {
+            badge,
+            name: across(name_left, self.name - space::XS),
+            cells,
+            note: across(cells.right() + space::S, self.note),
+            number: across(row.right() - self.number, self.number),
+            cell_width: self.cell.x,
+            is_labelled: self.is_labelled,
+        }
+    }
+}
+
+/// The pitch and the height of labelled records in a lane that has `room` for them.
+fn labelled_cell(lane_pitch: f32, room: f32, keys: &KeyPalette) -> Vec2 {
+    let gap = (lane_pitch / 7.0).floor().max(measure::RECORD_GAP);
+    let height = lane_pitch - gap;
+    let for_key = keys.longest_name_chars() as f32 * measure::RECORD_CHAR + space::XS;
+    let wanted = for_key.max(height * measure::RECORD_ASPECT) + measure::RECORD_GAP;
+    let least = theme::record::KEY_MIN[0] + measure::RECORD_GAP;
+    let pitch = wanted.min(room / MIN_LABELLED_RECORDS).max(least);
+    vec2(pitch.floor(), height)
+}
 
 /// The parts of one row that shows cells, left to right.
 #[derive(Debug, Clone, Copy)]
@@ -36,43 +161,23 @@ pub struct ReplicaRowRects {
     /// Empty where the card is too narrow for notes.
     pub note: Rect,
     pub number: Rect,
+    /// The distance from one record to the next.
+    pub cell_width: f32,
+    is_labelled: bool,
 }
 
 impl ReplicaRowRects {
-    pub fn new(row: Rect, notes: bool) -> ReplicaRowRects {
-        let middle = row.center().y;
-        let badge = vec2(measure::BADGE[0], measure::BADGE[1].min(row.height() - 2.0));
-        let badge = Rect::from_center_size(pos2(row.left() + badge.x / 2.0, middle), badge);
-        let badge = round(badge);
-        let name_left = badge.right() + space::S;
-        let number_left = row.right() - measure::NUMBER;
-        let note_left = number_left - if notes { measure::NOTE } else { 0.0 };
-        let cells_left = name_left + measure::NAME;
-        let tall = (row.height() - space::XS)
-            .min(lane_measure::CELL_HEIGHT - space::S)
-            .floor();
-        let top = (middle - tall / 2.0).round();
-        // Whole cells only: the newest one ends at the right edge.
-        let count = ((note_left - space::S - cells_left) / lane_measure::CELL)
-            .floor()
-            .max(0.0);
-        let right = (note_left - space::S).round();
-        let left = right - count * lane_measure::CELL;
-        let across =
-            |from: f32, to: f32| Rect::from_min_max(pos2(from, row.top()), pos2(to, row.bottom()));
-        ReplicaRowRects {
-            badge,
-            name: across(name_left, cells_left - space::XS),
-            cells: Rect::from_min_max(pos2(left, top), pos2(right, top + tall)),
-            note: across(note_left.min(number_left), number_left),
-            number: across(number_left, row.right()),
-        }
-    }
-
     /// The number of records that fit.
-    pub fn cell_count(&self) -> i64 {
-        (self.cells.width() / lane_measure::CELL).round() as i64
+    fn cell_count(&self) -> i64 {
+        (self.cells.width() / self.cell_width).round() as i64
     }
+}
+
+/// The shapes of some lanes.
+#[derive(Default)]
+pub struct LaneShapes {
+    pub quads: Vec<LaneQuad>,
+    pub records: Vec<(RecordCard, Rect)>,
 }
 
 fn round(rect: Rect) -> Rect {
@@ -94,7 +199,7 @@ pub fn lane_request<'a>(
         let from = least.unwrap_or(furthest).min(furthest) - count;
         let from = from.div_euclid(REQUEST_STEP) * REQUEST_STEP;
         let from = from.max(p.log_start.0).max(0);
-        let upto = furthest + REQUEST_STEP;
+        let upto = furthest + REQUEST_AHEAD;
         (
             p.index,
             Offset(from),
@@ -128,34 +233,45 @@ pub fn badge_letter(role: ReplicaDisplayRole) -> &'static str {
     }
 }
 
-/// Maps a replica's offsets to positions in its lane. The newest record of any replica ends at the right edge. What
-/// this replica lacks is a gap there, limited to a part of the lane so that its own newest records stay visible.
+/// Maps a replica's offsets to positions in its lane. The newest record of any replica ends at the right edge; a
+/// labelled lane keeps some space there, so that its high watermark stands still. What this replica lacks is a gap,
+/// limited to a part of the lane so that its own newest records stay visible.
 struct ReplicaLaneScale<'a> {
     parts: &'a ReplicaRowRects,
     first: i64,
     end: i64,
+    /// The x coordinate of the replica's log end.
+    end_x: f32,
     /// The width of the gap in points.
     gap: f32,
 }
 
 impl<'a> ReplicaLaneScale<'a> {
     fn new(row: &ReplicaRow<'_>, parts: &'a ReplicaRowRects) -> ReplicaLaneScale<'a> {
-        let end = row.log_end().0.max(0);
-        let gap = (row.max_log_end() - end)
-            .min(parts.cell_count() / MAX_GAP_DIVISOR)
-            .max(0);
-        let records = (parts.cell_count() - gap).max(0);
+        let (end, count) = (row.log_end().0.max(0), parts.cell_count());
+        let furthest = row.max_log_end();
+        let gap = (furthest - end).min(count / MAX_GAP_DIVISOR).max(0);
+        let mut free = 0;
+        if parts.is_labelled {
+            let slots = (count / UNCOMMITTED_DIVISOR).min(MAX_UNCOMMITTED_SLOTS);
+            let edge = row.partition.high_watermark.0.saturating_add(slots);
+            // A short log begins at the left edge.
+            let edge = edge.max(row.partition.log_start.0.saturating_add(count));
+            free = edge.saturating_sub(furthest).clamp(0, count - gap);
+        }
+        let records = count - gap - free;
         ReplicaLaneScale {
             parts,
             first: (end - records).max(row.replica.log_start.0).max(0).min(end),
             end,
-            gap: gap as f32 * lane_measure::CELL,
+            end_x: parts.cells.right() - (gap + free) as f32 * parts.cell_width,
+            gap: gap as f32 * parts.cell_width,
         }
     }
 
     fn x(&self, offset: i64) -> f32 {
         let before_end = (self.end - offset.clamp(self.first, self.end)) as f32;
-        self.parts.cells.right() - self.gap - before_end * lane_measure::CELL
+        self.end_x - before_end * self.parts.cell_width
     }
 
     fn rect(&self, from: i64, to: i64) -> Rect {
@@ -169,13 +285,14 @@ impl<'a> ReplicaLaneScale<'a> {
 
 /// Adds a replica's newest records, as far as they are known, and the gap to the furthest replica.
 pub fn push_cells(
-    quads: &mut Vec<LaneQuad>,
+    shapes: &mut LaneShapes,
     row: &ReplicaRow<'_>,
     lane: Option<&RecordLane>,
     keys: &KeyPalette,
     parts: &ReplicaRowRects,
     metrics: &LaneMetrics,
 ) {
+    let LaneShapes { quads, records } = shapes;
     let scale = ReplicaLaneScale::new(row, parts);
     let known = lane.map_or((scale.first, scale.first), |lane| {
         let upto = lane.to.0.min(row.common_log_end()).min(scale.end);
@@ -199,6 +316,14 @@ pub fn push_cells(
         .filter(|cell| (known.0..known.1).contains(&cell.offset.0))
     {
         let mut rect = scale.rect(cell.offset.0, cell.offset.0 + 1);
+        if let Some(lane) = lane.filter(|_| parts.is_labelled) {
+            let mut card = RecordCard::of_cell(lane, cell, keys);
+            if cell.offset >= hw && card.style == CardStyle::Solid {
+                card.style = CardStyle::Faded;
+            }
+            records.push((card, rect.shrink2(vec2(measure::RECORD_GAP / 2.0, 0.0))));
+            continue;
+        }
         rect.max.x -= size::LINE;
         let style = cell_style(cell.kind, lane_measure::CELL, metrics);
         quads.push(LaneQuad {
@@ -208,8 +333,8 @@ pub fn push_cells(
         });
     }
     if scale.gap > 0.0 && row.log_end() >= Offset::ZERO {
-        let left = parts.cells.right() - scale.gap;
-        let gap = Rect::from_min_max(pos2(left, parts.cells.top()), parts.cells.max);
+        let missing = scale.end_x..=scale.end_x + scale.gap;
+        let gap = Rect::from_x_y_ranges(missing, parts.cells.y_range());
         let rect = gap.shrink2(vec2(size::LINE, space::XS));
         quads.push(LaneQuad {
             rect,
@@ -259,8 +384,8 @@ fn push_high_watermark(quads: &mut Vec<LaneQuad>, scale: &ReplicaLaneScale<'_>, 
     }
     let (middle, cells) = (scale.x(hw), scale.parts.cells);
     let tick = Rect::from_min_max(
-        pos2(middle - size::LINE, cells.top() - 2.0),
-        pos2(middle + size::LINE, cells.bottom() + 2.0),
+        pos2(middle - size::LINE, cells.top() - 1.0),
+        pos2(middle + size::LINE, cells.bottom() + 1.0),
     );
     quads.push(LaneQuad {
         rect: tick,

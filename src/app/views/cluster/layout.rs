@@ -6,7 +6,7 @@ use super::tiles::TileGrid;
 use crate::theme::{cluster as measure, space};
 
 /// Up to this many brokers are stacked in one column; more use two columns.
-const MAX_STACKED_BROKERS: usize = 4;
+const MAX_STACKED_BROKERS: usize = 5;
 /// A card needs space for its header and one row of tiles.
 const MIN_CARD_HEIGHT: f32 = measure::HEAD + measure::TILE_NAMED;
 
@@ -109,7 +109,8 @@ fn max_replicas_per_card(replica_counts: &[Vec<usize>]) -> usize {
 pub struct CardsLayout {
     pub cards: Vec<Rect>,
     pub fit: ReplicaLayout,
-    /// Where links are drawn: right of a single column of cards, or between two columns.
+    /// Where links are drawn: through the right end of stacked cards, or between two columns. The lines to the clients
+    /// run outside the cards, so they never cross a link.
     pub gutter: Rect,
     /// Whether the cards form a single column.
     pub stacked: bool,
@@ -135,7 +136,8 @@ impl CardsLayout {
     }
 
     /// Places as many of `count` boxes as fit in a column beside the cards, centred on them vertically.
-    pub fn side_boxes(&self, side: Rect, size: [f32; 2], count: usize) -> Vec<Rect> {
+    pub fn side_boxes(&self, side: Rect, count: usize) -> Vec<Rect> {
+        let size = [side.width(), measure::CLIENT_HEIGHT];
         let least = size[1] + measure::GAP;
         let room = |side: Rect| ((side.height() + measure::GAP) / least).floor().max(1.0) as usize;
         let mut side = side;
@@ -158,32 +160,97 @@ impl CardsLayout {
         (0..shown).map(place).collect()
     }
 
+    /// The part of a card that links do not run through.
+    pub fn content(&self, card: Rect) -> Rect {
+        if self.stacked {
+            card.with_max_x(self.gutter.left())
+        } else {
+            card
+        }
+    }
+
     /// Lays out one card per entry of `replica_counts`, which has its replicas per topic. The cards move closer
     /// together if space is short.
-    pub fn new(area: Rect, replica_counts: &[Vec<usize>]) -> CardsLayout {
-        let layout = CardsLayout::with_min_gap(area, replica_counts, measure::GAP);
+    pub fn new(area: Rect, replica_counts: &[Vec<usize>], has_links: bool) -> CardsLayout {
+        let brokers = replica_counts.len();
+        let gutter = match link_track_count(brokers) {
+            _ if !CardsLayout::is_single_column(brokers) => measure::GUTTER_WIDE,
+            tracks if tracks > 0 && has_links => tracks as f32 * measure::LINK_TRACK + space::XS,
+            _ => 0.0,
+        };
+        let lanes = |gap, pitch| CardsLayout::with_lanes(area, replica_counts, gutter, gap, pitch);
+        let roomy = lanes(measure::GAP, measure::LANE_LARGE);
+        if let Some(layout) = roomy.or_else(|| lanes(space::XS, measure::LANE)) {
+            return layout;
+        }
+        let layout = CardsLayout::with_min_gap(area, replica_counts, gutter, measure::GAP);
         let squeezed = layout
             .cards
             .iter()
             .any(|card| card.height() < MIN_CARD_HEIGHT);
         if squeezed || layout.fit.capacity < max_replicas_per_card(replica_counts) {
-            CardsLayout::with_min_gap(area, replica_counts, space::XS)
+            CardsLayout::with_min_gap(area, replica_counts, gutter, space::XS)
         } else {
             layout
         }
     }
 
-    fn with_min_gap(area: Rect, replica_counts: &[Vec<usize>], least: f32) -> CardsLayout {
+    /// Stacks cards that are each as high as their lanes, if every lane gets at least `min_pitch`.
+    fn with_lanes(
+        area: Rect,
+        replica_counts: &[Vec<usize>],
+        gutter: f32,
+        min_gap: f32,
+        min_pitch: f32,
+    ) -> Option<CardsLayout> {
+        let (brokers, capacity) = (replica_counts.len(), max_replicas_per_card(replica_counts));
+        let width = card_body(area).width() - gutter;
+        if !CardsLayout::is_single_column(brokers) || capacity == 0 || width < measure::LANE_WIDTH {
+            return None;
+        }
+        let rows = replica_counts.iter();
+        let rows = rows.map(|topics| topics.iter().sum::<usize>().max(1) as f32);
+        let (count, frame) = (brokers as f32, measure::HEAD + space::S);
+        let for_lanes = area.height() - count * (frame + min_gap) + min_gap;
+        let all_rows: f32 = rows.clone().sum();
+        let pitch = (for_lanes / all_rows).min(measure::LANE_MAX).floor();
+        if pitch < min_pitch {
+            return None;
+        }
+        let spare = (for_lanes - pitch * all_rows) / count;
+        let gap = (min_gap + spare).min(measure::GAP_MAX).floor();
+        let mut top = area.top();
+        let cards = rows.map(|rows| {
+            let card = Rect::from_x_y_ranges(area.x_range(), top..=top + frame + pitch * rows);
+            top = card.bottom() + gap;
+            card
+        });
+        Some(CardsLayout {
+            cards: cards.collect(),
+            fit: ReplicaLayout {
+                detail: ReplicaDetailLevel::Cells,
+                columns: 1,
+                pitch,
+                capacity,
+            },
+            gutter: area.with_min_x(area.right() - gutter).with_max_y(top - gap),
+            stacked: true,
+        })
+    }
+
+    /// Lays out cards of equal size that are at least `least` apart.
+    fn with_min_gap(
+        area: Rect,
+        replica_counts: &[Vec<usize>],
+        gutter: f32,
+        least: f32,
+    ) -> CardsLayout {
         let brokers = replica_counts.len().max(1);
         let stacked = CardsLayout::is_single_column(brokers);
         let each = CardsLayout::per_column(brokers);
-        let gutter = match brokers {
-            1 => 0.0,
-            _ if stacked => measure::GUTTER,
-            _ => measure::GUTTER_WIDE,
-        };
         let columns = if stacked { 1.0 } else { 2.0 };
         let width = ((area.width() - gutter) / columns).max(1.0);
+        let frame_width = if stacked { width + gutter } else { width };
         let tallest = (area.height() - least * (each - 1) as f32) / each as f32;
         let inner = card_body(Rect::from_min_size(area.min, vec2(width, tallest)));
         let fit = ReplicaLayout::new(inner.size(), replica_counts);
@@ -197,14 +264,17 @@ impl CardsLayout {
         let height = (measure::HEAD + most + foot).min(tallest).floor();
         // Room to spare goes between the cards, where it makes links easier to tell apart.
         let spare = (area.height() - height * each as f32) / each as f32;
-        let gap = spare.clamp(least, measure::GAP_MAX).floor();
+        // Without replicas, it goes to the empty state below them.
+        let is_empty = max_replicas_per_card(replica_counts) == 0;
+        let widest = if is_empty { least } else { measure::GAP_MAX };
+        let gap = spare.clamp(least, widest).floor();
         let cards = (0..replica_counts.len()).map(|nth| {
             let (column, row) = (nth / each, nth % each);
             let corner = vec2(
                 (width + gutter) * column as f32,
                 (height + gap) * row as f32,
             );
-            Rect::from_min_size(area.min + corner, vec2(width, height))
+            Rect::from_min_size(area.min + corner, vec2(frame_width, height))
         });
         let bottom = area.top() + (height + gap) * each as f32 - gap;
         CardsLayout {
@@ -219,8 +289,17 @@ impl CardsLayout {
     }
 }
 
-/// The areas of the broker cards and of the clients on either side. A side that does not fit, or is empty, has zero
-/// width.
+/// The number of parallel tracks that the links between this many stacked cards need.
+pub fn link_track_count(brokers: usize) -> usize {
+    first_link_track(brokers, brokers)
+}
+
+/// The first track of the links whose cards are `distance` apart. Shorter links run further left.
+pub fn first_link_track(brokers: usize, distance: usize) -> usize {
+    (1..distance).map(|less| less.min(brokers - less)).sum()
+}
+
+/// The areas of the broker cards and of the clients on either side. A side that is not shown has zero width.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct DiagramColumns {
     pub clients: Rect,
@@ -234,49 +313,33 @@ impl DiagramColumns {
         self.groups.width() > 0.0
     }
 
-    /// Divides `area`. Groups go right of the cards if the cards keep enough space with the clients on the left as
-    /// well; otherwise only the clients are shown. `clients` says whether there are any, with or without groups on the
-    /// right.
-    pub fn new(
-        area: Rect,
-        brokers: usize,
-        groups: bool,
-        clients: impl Fn(bool) -> bool,
-    ) -> DiagramColumns {
-        let wide = |least: f32| CardsLayout::is_single_column(brokers) && area.width() >= least;
-        let beside_groups = groups && clients(true);
-        let least = if beside_groups {
-            measure::MIN_WIDTH_FOR_CLIENTS_AND_GROUPS
-        } else {
-            measure::MIN_WIDTH_FOR_CLIENTS
-        };
-        let right = groups && wide(least);
-        let left = if right {
-            beside_groups
-        } else {
-            wide(measure::MIN_WIDTH_FOR_CLIENTS) && clients(false)
-        };
-        let mut inner = area;
-        if left {
-            inner.min.x += measure::CLIENT[0] + measure::CLIENT_GUTTER;
-        }
-        if right {
-            // Connectors to groups cross the gutter of the links, if there is one.
-            let gutter = if brokers > 1 {
-                0.0
+    /// Divides `area`. The sides that are asked for are shown if the brokers form one column and keep enough space.
+    pub fn new(area: Rect, brokers: usize, left: bool, right: bool) -> DiagramColumns {
+        let is_stacked = CardsLayout::is_single_column(brokers);
+        let has_room = is_stacked && area.width() >= measure::MIN_WIDTH_FOR_CLIENTS;
+        let [least, most] = measure::CLIENT_WIDTH;
+        let width = (area.width() * measure::CLIENT_SHARE).clamp(least, most);
+        let side = |is_wanted: bool| {
+            if is_wanted && has_room {
+                width.round()
             } else {
-                measure::CLIENT_GUTTER
-            };
-            inner.max.x -= measure::GROUP[0] + gutter;
+                0.0
+            }
+        };
+        let clients = area.with_max_x(area.left() + side(left));
+        let groups = area.with_min_x(area.right() - side(right));
+        let mut inner = area;
+        if left && has_room {
+            inner.min.x = clients.right() + measure::CLIENT_GUTTER;
         }
-        let (clients, groups) = (
-            if left { measure::CLIENT[0] } else { 0.0 },
-            if right { measure::GROUP[0] } else { 0.0 },
-        );
+        // Even without groups, the labels of faulty links need the right gutter.
+        if right && (has_room || is_stacked && brokers > 1) {
+            inner.max.x = groups.left() - measure::CLIENT_GUTTER;
+        }
         DiagramColumns {
-            clients: area.with_max_x(area.left() + clients),
+            clients,
             brokers: inner,
-            groups: area.with_min_x(area.right() - groups),
+            groups,
         }
     }
 }
@@ -349,46 +412,41 @@ mod tests {
     #[test]
     fn three_thousand_partitions_on_ten_brokers_fit_in_a_small_window() {
         let area = Rect::from_min_size(pos2(212.0, 190.0), vec2(756.0, 357.0));
-        let layout = CardsLayout::new(area, &vec![vec![270, 360, 90, 180]; 10]);
+        let layout = CardsLayout::new(area, &vec![vec![270, 360, 90, 180]; 10], true);
         assert_eq!(layout.fit.capacity, 900);
     }
 
     #[test]
-    fn groups_are_shown_only_if_the_cards_keep_enough_space() {
-        // Each case has the diagram's width, the number of brokers, whether there are groups and clients, and which
-        // sides are shown.
-        for (width, brokers, groups, clients, left, right) in [
-            (916.0, 3, true, true, true, true),
-            (916.0, 3, false, true, true, false),
-            (916.0, 3, true, false, false, true),
-            (870.0, 3, true, true, true, false),
-            (870.0, 3, true, false, false, true),
-            (756.0, 3, true, true, false, false),
-            (1_200.0, 6, true, true, false, false),
-            (916.0, 1, true, true, true, true),
+    fn clients_are_shown_only_if_the_cards_keep_enough_space() {
+        // A window of 1280 points with both side panels open leaves 756.
+        for (width, brokers, is_shown) in [
+            (916.0, 1, true),
+            (756.0, 3, true),
+            (756.0, 5, true),
+            (476.0, 3, false),
+            (1_200.0, 6, false),
         ] {
             let area = Rect::from_min_size(pos2(200.0, 80.0), vec2(width, 600.0));
-            let sides = DiagramColumns::new(area, brokers, groups, |_| clients);
-            let shown = (sides.clients.width() > 0.0, sides.groups.width() > 0.0);
-            assert_eq!(shown, (left, right), "{width}, {brokers} brokers");
-            let layout = CardsLayout::new(sides.brokers, &vec![vec![3]; brokers]);
+            let sides = DiagramColumns::new(area, brokers, true, true);
+            let shown = (sides.clients.width() > 0.0, sides.has_groups());
+            assert_eq!(shown, (is_shown, is_shown), "{width}, {brokers} brokers");
+            let layout = CardsLayout::new(sides.brokers, &vec![vec![3]; brokers], true);
             let card = layout.cards[0];
-            assert!(
-                card.width() >= measure::MIN_WIDTH_FOR_NOTES || brokers > 4,
-                "{card:?}"
-            );
-            assert!(!left || sides.clients.right() < card.left());
-            assert!(!right || sides.groups.left() > card.right());
+            assert!(card.width() >= measure::MIN_WIDTH_FOR_NOTES, "{card:?}");
+            assert!(!is_shown || sides.clients.right() < card.left());
+            assert!(!is_shown || sides.groups.left() > card.right());
+            // The lines to the groups begin where the links end.
+            assert!(!is_shown || layout.gutter.right() <= card.right());
         }
     }
 
     #[test]
     fn boxes_beside_the_cards_never_overlap_and_stay_in_their_column() {
         let area = Rect::from_min_size(pos2(200.0, 80.0), vec2(916.0, 420.0));
-        let sides = DiagramColumns::new(area, 3, true, |_| true);
-        let layout = CardsLayout::new(sides.brokers, &vec![vec![3]; 3]);
+        let sides = DiagramColumns::new(area, 3, true, true);
+        let layout = CardsLayout::new(sides.brokers, &vec![vec![3]; 3], true);
         for count in [0, 1, 2, 5, 6, 40] {
-            let places = layout.side_boxes(sides.groups, measure::GROUP, count);
+            let places = layout.side_boxes(sides.groups, count);
             assert!(
                 places.len() == count || places.len() >= 4,
                 "{count}: {places:?}"
@@ -402,8 +460,9 @@ mod tests {
     }
 
     fn check(area: Rect, replica_counts: &[Vec<usize>]) {
-        let layout = CardsLayout::new(area, replica_counts);
+        let layout = CardsLayout::new(area, replica_counts, true);
         for (nth, card) in layout.cards.iter().enumerate() {
+            let card = &layout.content(*card);
             assert!(
                 area.expand(0.5).contains_rect(*card),
                 "{replica_counts:?}: {card:?}"

@@ -13,7 +13,7 @@ use crate::widgets::lane_paint::{self, LegendSymbol};
 use crate::widgets::{small, small_term};
 
 /// Explains the `+N` in a card's header.
-const OVERFLOW_HINT: &str = "+ more than have room: filter by topic";
+const OVERFLOW_HINT: &str = "+ replicas that do not fit: filter by topic";
 const OVERFLOW_HINT_SHORT: &str = "+ more: use the filter";
 /// The width that [`OVERFLOW_HINT`] needs, in points.
 const OVERFLOW_HINT_WIDTH: f32 = 230.0;
@@ -57,7 +57,7 @@ impl DiagramLegend {
                 draw_request_arrow(ui, false);
                 entry(ui, "request");
                 draw_request_arrow(ui, true);
-                entry(ui, "waits there");
+                entry(ui, "waiting");
             }
         });
     }

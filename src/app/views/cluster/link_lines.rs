@@ -3,7 +3,8 @@
 use std::cell::RefCell;
 
 use egui::{
-    Align2, Color32, Pos2, Rect, Role, Sense, Shape, Stroke, StrokeKind, Ui, Vec2, WidgetInfo, vec2,
+    Align2, Color32, Pos2, Rect, Role, Sense, Shape, Stroke, StrokeKind, Ui, Vec2, WidgetInfo,
+    pos2, vec2,
 };
 
 use super::curve::LinkCurve;
@@ -26,8 +27,14 @@ const ARRIVED_POSITION: f32 = 0.92;
 pub struct OccupiedAreas(RefCell<Vec<Rect>>);
 
 impl OccupiedAreas {
-    pub fn new(cards: &[Rect]) -> OccupiedAreas {
-        OccupiedAreas(RefCell::new(cards.to_vec()))
+    /// An audience is shown no counts, so for it no area is free.
+    pub fn new(cards: &[Rect], is_presenting: bool) -> OccupiedAreas {
+        let taken = if is_presenting {
+            &[Rect::EVERYTHING]
+        } else {
+            cards
+        };
+        OccupiedAreas(RefCell::new(taken.to_vec()))
     }
 
     /// Keeps these areas free of count labels.
@@ -46,13 +53,12 @@ impl OccupiedAreas {
     }
 }
 
-/// Draws every link and handles clicks on them. If connectors cross the links (`crossed`), healthy links are drawn
-/// fainter.
+/// Draws every link and handles clicks on them. An audience is not shown the pending requests.
 pub fn draw(
     ui: &Ui,
     view: &mut ViewContext<'_>,
     layout: &CardsLayout,
-    crossed: bool,
+    is_presenting: bool,
     occupied: &OccupiedAreas,
 ) {
     let snapshot = view.snapshot.clone();
@@ -76,10 +82,15 @@ pub fn draw(
             link,
             curve,
             is_selected || pointed == Some(nth),
-            crossed || !layout.stacked,
+            !layout.stacked,
         );
+        if layout.stacked {
+            draw_ends(ui, link, curve);
+        }
         let flows = in_flight_groups(&snapshot, link.a, link.b, view.now);
-        draw_pending_requests(ui, link, curve, &flows);
+        if !is_presenting {
+            draw_pending_requests(ui, link, curve, &flows);
+        }
         for one in view.request_animations.active() {
             let (target, sender) = (one.connection.0, one.peer);
             if sender == Some(link.a) && target == link.b
@@ -92,8 +103,9 @@ pub fn draw(
         }
         add_focus_target(ui, view, link, curve, &flows, is_selected);
     }
+    let mut labels = Vec::new();
     for (link, curve) in &drawn {
-        if let Some(below) = draw_fault_label(ui, link, curve) {
+        if let Some(below) = draw_fault_label(ui, link, curve, layout, &mut labels) {
             draw_heal_button(ui, view, link, below);
         }
     }
@@ -109,6 +121,14 @@ pub fn draw(
                 .map(|flow| flow.description),
         );
         gutter.on_hover_text_at_pointer(lines.join("\n"));
+    }
+}
+
+/// Marks the two cards that a link joins, since it may pass through others.
+fn draw_ends(ui: &Ui, link: &BrokerPairLink, curve: &LinkCurve) {
+    let color = link_color(link.appearance(), ColorTheme::of(ui));
+    for end in [curve.point_at(0.0), curve.point_at(1.0)] {
+        ui.painter().circle_filled(end, size::DOT * 0.6, color);
     }
 }
 
@@ -219,15 +239,37 @@ fn draw_cross(ui: &Ui, at: Pos2, color: Color32) {
     }
 }
 
-/// Draws what is wrong with a link, and returns the point below that label.
-fn draw_fault_label(ui: &Ui, link: &BrokerPairLink, curve: &LinkCurve) -> Option<Pos2> {
+/// Draws what is wrong with a link, and returns the point below that label. `taken` has the areas of earlier labels
+/// with their buttons.
+fn draw_fault_label(
+    ui: &Ui,
+    link: &BrokerPairLink,
+    curve: &LinkCurve,
+    layout: &CardsLayout,
+    taken: &mut Vec<Rect>,
+) -> Option<Pos2> {
     let text = link.label()?;
     let theme = ColorTheme::of(ui);
     let color = link_color(link.appearance(), theme);
     let galley = ui
         .painter()
         .layout_no_wrap(text, theme::small_heading(), color);
-    let rect = Align2::CENTER_CENTER.anchor_size(curve.point_at(0.5), galley.size());
+    let middle = curve.point_at(0.5);
+    let mut rect = Align2::CENTER_CENTER.anchor_size(middle, galley.size());
+    if layout.stacked {
+        // The tracks are too close together for a label, so it goes beside the cards.
+        let right = layout.gutter.right() + measure::CLIENT_GUTTER;
+        let x = right - (rect.width() + space::S).max(measure::CLIENT_GUTTER) / 2.0;
+        rect.set_center(pos2(x, middle.y));
+        let area = |label: Rect| label.with_max_y(label.bottom() + size::CONTROL);
+        while taken.iter().any(|other| other.intersects(area(rect))) {
+            rect = rect.translate(vec2(0.0, space::S));
+        }
+        taken.push(area(rect));
+        let stroke = Stroke::new(size::LINE, color);
+        ui.painter()
+            .line_segment([middle, rect.left_center()], stroke);
+    }
     ui.painter().rect_filled(
         rect.expand2(vec2(space::XS, 1.0)),
         f32::from(theme::radius::SMALL),

@@ -10,7 +10,7 @@ use klar_inspect::faults::LostRange;
 use super::lanes::ReplicaRowRects;
 use super::rows::ReplicaRow;
 use crate::query::replicas::ReplicaDisplayRole;
-use crate::theme::{self, ColorTheme, lane as measure, radius, space};
+use crate::theme::{self, ColorTheme, radius, space};
 use crate::widgets;
 use crate::widgets::lane::{ColorRole, LaneQuad, QuadStyle};
 
@@ -49,8 +49,8 @@ impl LostRecordsGap {
             .layout_no_wrap(caption.clone(), font, ColorTheme::of(ui).text);
         let cells = parts.cells;
         let wanted = text.size().x + 2.0 * space::S;
-        let width = wanted.min(cells.width() / 2.0) / measure::CELL;
-        let width = width.ceil() * measure::CELL;
+        let width = wanted.min(cells.width() / 2.0) / parts.cell_width;
+        let width = width.ceil() * parts.cell_width;
         let rect = if is_overwritten {
             parts.cells.min.x = (cells.left() + width).min(cells.right());
             cells.with_max_x(parts.cells.left() - space::XS)

@@ -2,25 +2,18 @@
 //!
 //! Guarantees: everything drawn comes from the snapshot, and the cost of a frame depends only on what fits on the
 //! screen. The level of detail depends on the available space (lanes of records, then bars, then a heatmap) and is the
-//! same on every card.
+//! same on every card. Everything above and below the diagram has a fixed height, so that a fault moves nothing.
 
-use std::collections::BTreeMap;
-
-use egui::{Rect, ScrollArea, Sense, Ui, UiBuilder, vec2};
-use klar_base::ids::BrokerId;
+use egui::{Sense, Ui, UiBuilder};
 use klar_inspect::BrokerSnapshot;
 
 use super::MainView;
-use super::topics::step_index;
-use crate::format;
-use crate::input::click_guard;
 use crate::query::empty_state::no_filter_match;
-use crate::query::replicas::ReplicaDisplayRole;
 use crate::query::reported;
-use crate::state::{DialogKind, SelectedItem, ViewKey};
-use crate::theme::{size, space};
+use crate::state::{DialogKind, ViewKey};
+use crate::theme::size;
 use crate::view_context::ViewContext;
-use crate::widgets::{self, lane_paint};
+use crate::{format, widgets};
 
 mod broker_page;
 mod card;
@@ -28,9 +21,11 @@ mod card_header;
 mod client_boxes;
 mod clients;
 pub mod curve;
+mod diagram;
 mod drag;
-mod fault_bar;
+mod failover_marks;
 mod fault_card;
+mod fault_steps;
 mod groups;
 mod header;
 pub mod heatmap;
@@ -45,16 +40,15 @@ mod rows;
 pub mod state_icon;
 mod tiles;
 
-use card::BrokerCard;
-use client_boxes::BrokerCards;
-use layout::{CardsLayout, DiagramColumns, ReplicaDetailLevel};
-use rows::ReplicaRow;
+use diagram::{ClusterDiagram, DiagramScope};
 
 const LEGEND_HEIGHT: f32 = size::CONTROL;
 
 #[derive(Default)]
 pub struct ClusterOverview {
     filter: String,
+    /// Whether the filter has text or the keyboard focus.
+    is_filtering: bool,
     page: broker_page::BrokerPage,
 }
 
@@ -90,168 +84,68 @@ fn open_broker(view: &mut ViewContext<'_>) -> Option<BrokerSnapshot> {
     found.cloned()
 }
 
-impl ClusterOverview {
-    /// Draws the overview of all brokers.
-    fn draw_overview(&mut self, ui: &mut Ui, view: &mut ViewContext<'_>) {
-        // Presenter mode shows the diagram without its controls.
-        if !view.is_remote() {
-            self.draw_header_and_metrics(ui, view);
-        }
-        ui.add_space(space::S);
-        let stepped = step_selection(view);
-        let snapshot = view.snapshot.clone();
-        let filter = self.filter.trim().to_lowercase();
-        let internal = view.state.preferences.internal_topics;
-        let rows = rows::rows_by_broker(&snapshot.topics, &filter, internal);
-        let replica_counts = snapshot
-            .brokers
-            .iter()
-            .map(|b| heatmap::replica_counts_by_topic(rows_of_broker(&rows, b.id)));
-        let replica_counts: Vec<Vec<usize>> = replica_counts.collect();
-        let least = CardsLayout::min_height(replica_counts.len()) + LEGEND_HEIGHT;
-        let (room, below) = split_off_fault_card(ui, view, &replica_counts, least);
-        if room.height() >= least {
-            self.draw_diagram(ui, view, &rows, &replica_counts, room);
-        } else {
-            // Banners leave too little space, so the cards scroll rather than overlap.
-            let mut ui = ui.new_child(UiBuilder::new().max_rect(room));
-            let scrolled = ScrollArea::vertical().min_scrolled_height(0.0);
-            scrolled.show(&mut ui, |ui| {
-                let (_, room) = ui.allocate_space(vec2(ui.available_width(), least));
-                let layout = self.draw_diagram(ui, view, &rows, &replica_counts, room);
-                if let Some(nth) = stepped {
-                    ui.scroll_to_rect(layout.cards[nth], None);
-                }
-            });
-        }
-        fault_card::draw(ui, view, below);
-        ui.allocate_rect(room.union(below), Sense::hover());
-    }
-
-    /// Draws the broker cards, the clients beside them and the legend into `room`.
-    fn draw_diagram(
-        &mut self,
-        ui: &mut Ui,
-        view: &mut ViewContext<'_>,
-        rows: &BTreeMap<BrokerId, Vec<ReplicaRow<'_>>>,
-        replica_counts: &[Vec<usize>],
-        room: Rect,
-    ) -> CardsLayout {
-        let snapshot = view.snapshot.clone();
-        let (sides, legend_area) = split_off_legend(view, room);
-        let area = sides.brokers;
-        let layout = CardsLayout::new(area, replica_counts);
-        let logs = rows.values().flatten().map(heatmap::log_bytes);
-        let largest_log_bytes = logs.max().unwrap_or(0);
-        let metrics = lane_paint::metrics(ui.ctx().pixels_per_point());
-        let elapsed_ms = view.now.since_us(snapshot.time) / 1_000;
-        let counts = link_lines::OccupiedAreas::new(&layout.cards);
-        BrokerCards::new(&layout, rows, &counts).draw_clients(ui, view, &sides);
-        if !view.is_remote() {
-            link_lines::draw(ui, view, &layout, sides.has_groups(), &counts);
-        }
-        for (broker, rect) in snapshot.brokers.iter().zip(&layout.cards) {
-            let card = BrokerCard {
-                broker,
-                rows: rows_of_broker(rows, broker.id),
-                rect: *rect,
-                replica_layout: &layout.fit,
-                largest_log_bytes,
-                metrics: &metrics,
-                elapsed_ms,
-            };
-            card.draw(ui, view);
-        }
-        drag::draw(ui, view, &layout);
-        request_visible_data(view, rows, &layout);
-        if rows.is_empty() {
-            let below = area.with_min_y(layout.gutter.bottom());
-            ui.scope_builder(UiBuilder::new().max_rect(below), |ui| {
-                self.draw_empty_state(ui, view);
-            });
-        }
-        let has_multiple_brokers = snapshot.brokers.len() > 1;
-        let mut shown = rows.values().flatten();
-        let has_reassignment = shown.any(|row| row.role == ReplicaDisplayRole::Adding);
-        let legend = legend::DiagramLegend {
-            detail: layout.fit.detail,
-            is_remote: view.is_remote(),
-            has_multiple_brokers,
-            has_reassignment,
-            largest_log_bytes,
-            has_overflow: rows.values().any(|rows| rows.len() > layout.fit.capacity),
-        };
-        legend.draw(ui, legend_area);
-        layout
-    }
-
-    /// Draws the title and the metrics of klar's own cluster.
-    fn draw_header_and_metrics(&mut self, ui: &mut Ui, view: &mut ViewContext<'_>) {
-        let is_presenting = view.state.presenter.is_on;
-        if !is_presenting {
-            self.draw_header(ui, view, "Filter by topic");
-        }
-        click_guard::with_stable_height(ui, "above the cluster", |ui| {
-            ui.scope(|ui| {
-                ui.spacing_mut().item_spacing.y = space::XS;
-                if !is_presenting {
-                    metrics::draw(ui, view);
-                }
-            });
-        });
-    }
-}
-
-fn rows_of_broker<'a, 'b>(
-    rows: &'a BTreeMap<BrokerId, Vec<ReplicaRow<'b>>>,
-    id: BrokerId,
-) -> &'a [ReplicaRow<'b>] {
-    rows.get(&id).map_or(&[], Vec::as_slice)
-}
-
-/// Splits the area into the diagram's columns and the legend.
-fn split_off_legend(view: &ViewContext<'_>, room: Rect) -> (DiagramColumns, Rect) {
-    let (area, legend_area) = room.split_top_bottom_at_y(room.bottom() - LEGEND_HEIGHT);
-    (
-        client_boxes::diagram_columns(view.snapshot, area),
-        legend_area,
-    )
-}
-
-/// Splits the available space into the diagram and, below it, the fault card. The card never reduces the diagram's
-/// level of detail or shrinks it below the height `least`.
-fn split_off_fault_card(
-    ui: &Ui,
-    view: &ViewContext<'_>,
-    replica_counts: &[Vec<usize>],
-    least: f32,
-) -> (Rect, Rect) {
-    let detail = |room: Rect| {
-        let (sides, _) = split_off_legend(view, room);
-        std::mem::discriminant(&CardsLayout::new(sides.brokers, replica_counts).fit.detail)
+/// Fills `ui` with the diagram as an audience sees it, and the fault's card below it. With a `topic`, only that topic
+/// and its clients are shown.
+pub fn draw_presentation(ui: &mut Ui, view: &mut ViewContext<'_>, topic: Option<&str>) {
+    let scope = DiagramScope {
+        filter: "",
+        topic,
+        is_presenting: true,
     };
+    let snapshot = view.snapshot.clone();
     let whole = ui.available_rect_before_wrap();
-    let fits = |less: Rect| less.height() >= least && detail(less) == detail(whole);
-    fault_card::split(ui, view, whole, fits)
-}
-
-/// Moves the selection through the brokers after an arrow key press. Returns the index of the newly selected broker.
-fn step_selection(view: &mut ViewContext<'_>) -> Option<usize> {
-    let by = std::mem::take(&mut view.state.row_step);
-    let brokers = &view.snapshot.brokers;
-    if by == 0 || brokers.is_empty() {
-        return None;
-    }
-    let selected = match view.state.selection {
-        SelectedItem::Broker(id) => brokers.iter().position(|broker| broker.id == id),
-        _ => None,
-    };
-    let next = step_index(selected, by, brokers.len());
-    view.state.select(SelectedItem::Broker(brokers[next].id));
-    Some(next)
+    let (room, card) = fault_card::split(whole);
+    ClusterDiagram::new(view, &snapshot, scope).draw(ui, view, room);
+    fault_card::draw(ui, view, card, true);
+    ui.allocate_rect(whole, Sense::hover());
 }
 
 impl ClusterOverview {
+    /// Draws the overview of all brokers. Presenter mode leaves out the header, the metrics and the legend.
+    fn draw_overview(&mut self, ui: &mut Ui, view: &mut ViewContext<'_>) {
+        let (is_presenting, is_local) = (view.state.presenter.is_on, !view.is_remote());
+        if is_local && !is_presenting {
+            // The replay bar takes exactly the header's height, so that a replay begins without moving the diagram.
+            let is_replay = view.present.is_some_and(|present| present.is_live);
+            if !is_replay || self.is_filtering || view.state.focus_filter {
+                self.draw_header(ui, view, "Filter by topic");
+            }
+            ui.scope(|ui| {
+                ui.spacing_mut().interact_size.y = 0.0;
+                metrics::draw(ui, view);
+            });
+        }
+        let whole = ui.available_rect_before_wrap();
+        let (mut room, card) = fault_card::split(whole);
+        if !is_local {
+            room = whole;
+        }
+        let legend = room.with_min_y(room.bottom() - LEGEND_HEIGHT);
+        if !is_presenting {
+            room.max.y = legend.top();
+        }
+        let (snapshot, filter) = (view.snapshot.clone(), self.filter.trim().to_lowercase());
+        let scope = DiagramScope {
+            filter: &filter,
+            topic: None,
+            is_presenting,
+        };
+        let diagram = ClusterDiagram::new(view, &snapshot, scope);
+        let layout = diagram.draw(ui, view, room);
+        if diagram.is_empty() {
+            let below = room.with_min_y(layout.gutter.bottom());
+            let below = &mut ui.new_child(UiBuilder::new().max_rect(below));
+            self.draw_empty_state(below, view);
+        }
+        if !is_presenting {
+            diagram.legend(&layout).draw(ui, legend);
+        }
+        if is_local {
+            fault_card::draw(ui, view, card, is_presenting);
+        }
+        ui.allocate_rect(whole, Sense::hover());
+    }
+
     /// Draws the empty state for when no broker has a replica to show.
     fn draw_empty_state(&mut self, ui: &mut Ui, view: &mut ViewContext<'_>) {
         if !self.filter.trim().is_empty() {
@@ -266,40 +160,4 @@ impl ClusterOverview {
             view.state.dialog = Some(DialogKind::CreateTopic);
         }
     }
-}
-
-/// Requests the records that are drawn, so that the next snapshots contain them.
-fn request_visible_data(
-    view: &mut ViewContext<'_>,
-    rows: &BTreeMap<BrokerId, Vec<ReplicaRow<'_>>>,
-    layout: &CardsLayout,
-) {
-    if view.is_remote() {
-        let names = rows
-            .values()
-            .flat_map(|rows| rows.chunk_by(|a, b| a.topic == b.topic));
-        match layout.fit.detail {
-            // A heatmap shows sizes and no offsets.
-            ReplicaDetailLevel::Heatmap(_) => view.mark_visible(|sight| sight.sizes = true),
-            _ => names.for_each(|rows| view.mark_topic_visible(rows[0].topic)),
-        }
-    }
-    if layout.fit.detail != ReplicaDetailLevel::Cells {
-        return;
-    }
-    let Some(card) = layout.cards.first() else {
-        return;
-    };
-    let count = (card.width() / crate::theme::lane::CELL) as i64;
-    let mut topics: BTreeMap<&str, BTreeMap<_, _>> = BTreeMap::new();
-    for row in rows.values().flatten() {
-        let partitions = topics.entry(row.topic).or_default();
-        partitions
-            .entry(row.partition.index)
-            .or_insert((row.partition, row.max_log_end()));
-    }
-    let wanted = topics
-        .into_iter()
-        .map(|(topic, partitions)| lanes::lane_request(topic, partitions.into_values(), count));
-    view.focus.lanes.extend(wanted);
 }

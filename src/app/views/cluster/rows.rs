@@ -59,7 +59,11 @@ pub fn rows_by_broker<'a>(
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum NoteUrgency {
+    /// The note is true of a healthy replica for a moment, so an audience is not shown it.
     Plain,
+    Info,
+    Hint,
+    Good,
     Warning,
     Bad,
 }
@@ -139,7 +143,7 @@ impl ReplicaRow<'_> {
         let lag = replica_lag(self.partition, self.replica).filter(|lag| *lag != 0);
         let removal_note = self
             .is_being_removed()
-            .then(|| ("leaves".to_owned(), NoteUrgency::Plain));
+            .then(|| ("removing".to_owned(), NoteUrgency::Info));
         match self.role {
             ReplicaDisplayRole::Failed => Some(("failed".to_owned(), NoteUrgency::Bad)),
             _ if self.partition.leader.is_none() => {
@@ -161,7 +165,7 @@ impl ReplicaRow<'_> {
             }
             ReplicaDisplayRole::Adding => {
                 let percent = self.progress()?.percent();
-                Some((format!("{percent} %"), NoteUrgency::Plain))
+                Some((format!("{percent} %"), NoteUrgency::Info))
             }
             ReplicaDisplayRole::OutOfSync => {
                 let lag = lag.map_or("behind".to_owned(), format_offset_delta);
@@ -186,7 +190,7 @@ impl ReplicaRow<'_> {
         if self.log_end() >= Offset::ZERO {
             parts.push(format!("log end {}", self.log_end_text()))
         } else if p.reported.is_everything() {
-            parts.push("it has not told of its log".to_owned())
+            parts.push("log not reported yet".to_owned())
         }
         if self.high_watermark() >= Offset::ZERO {
             let hw = signed(self.high_watermark().0);
@@ -201,7 +205,7 @@ impl ReplicaRow<'_> {
             parts.push(if lag > 0 {
                 format!("{} behind its leader", signed(lag))
             } else {
-                format!("{} more than its leader", signed(-lag))
+                format!("{} ahead of its leader", signed(-lag))
             });
         }
         if let Some(ms) = self.leaves_isr_ms(elapsed_ms) {
@@ -211,7 +215,7 @@ impl ReplicaRow<'_> {
             parts.push(progress.label());
         }
         if self.is_being_removed() {
-            parts.push("leaves once what is added is in sync".to_owned());
+            parts.push("to be removed once the new replicas are in sync".to_owned());
         }
         if self.is_under_min_isr && self.role == ReplicaDisplayRole::Leader {
             let (in_sync, all) = (p.isr.len(), replication_factor(p));
@@ -223,7 +227,7 @@ impl ReplicaRow<'_> {
             parts.push("read from its files".to_owned());
         }
         if p.leader.is_none() {
-            parts.push("nobody leads the partition".to_owned());
+            parts.push("the partition has no leader".to_owned());
         }
         parts.join(", ")
     }

@@ -1,0 +1,327 @@
+//! The failover demo: a fault moves nothing in the diagram, and the fault's card follows it step by step.
+//!
+//! The snapshots of a real failover are recorded once and then shown at every size and in every mode.
+
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
+use std::sync::Arc;
+
+use egui::{Key, Rect, Shape, Vec2};
+use egui_kittest::kittest::{NodeT as _, Queryable};
+use klar_app::App;
+use klar_app::query::scenes::SCENES;
+use klar_app::state::{PlaybackPosition, ThemeChoice, ViewKey};
+use klar_base::ids::{BrokerId, ProducerId, Time};
+use klar_inspect::failover::{Failover, FailoverStage};
+use klar_inspect::*;
+use klar_source::{SnapshotSource, SourceCapabilities};
+
+use crate::cluster::{healthy_with, show};
+use crate::failover_story::{LiveWindow, orders_gen};
+use crate::fixture::{Fixture, NOW_MS, fake_topic};
+use crate::harness::{Window, check_every_theme_and_size, open, save_screenshot, window_on};
+use crate::legibility::problems;
+
+const SIZES: [Vec2; 4] = [
+    Vec2::new(1000.0, 700.0),
+    Vec2::new(1280.0, 720.0),
+    Vec2::new(1440.0, 900.0),
+    Vec2::new(1920.0, 1080.0),
+];
+const TOPIC: &str = "positions";
+const KEYS: [&str; 6] = ["ana", "bo", "dev", "eva", "kim", "leo"];
+/// The most snapshots of one failover that are shown, besides the last one.
+const MAX_SHOWN_SNAPSHOTS: usize = 8;
+
+/// A source whose snapshot the test replaces.
+#[derive(Clone)]
+struct ScriptedSource(Rc<RefCell<Arc<ClusterSnapshot>>>);
+
+impl SnapshotSource for ScriptedSource {
+    fn latest(&self) -> Arc<ClusterSnapshot> {
+        Arc::clone(&self.0.borrow())
+    }
+
+    fn set_focus(&self, _focus: SnapshotFocus) {}
+
+    fn send(&self, _command: Command) -> Option<CommandId> {
+        None
+    }
+
+    fn abilities(&self) -> SourceCapabilities {
+        SourceCapabilities::ALL
+    }
+
+    fn on_news(&self, _wake: Box<dyn Fn() + Send + Sync>) {}
+}
+
+/// The snapshots of a real cluster that runs the first scene and loses a partition's leader.
+struct RecordedFailover {
+    before: Vec<Arc<ClusterSnapshot>>,
+    /// From the kill until writes have resumed.
+    during: Vec<Arc<ClusterSnapshot>>,
+}
+
+fn has_reached(snapshot: &ClusterSnapshot, stage: FailoverStage) -> bool {
+    Failover::newest(snapshot).is_some_and(|one| one.step(stage).is_some_and(|s| s.time.is_some()))
+}
+
+impl RecordedFailover {
+    fn record(brokers: u32, kills_controller: bool, slowdown: u32) -> RecordedFailover {
+        let mut live = LiveWindow::open(brokers);
+        live.window.set_size(SIZES[3]);
+        live.send(SCENES[0].apply_command());
+        live.wait_until("records in every lane, and both groups", |snapshot| {
+            let filled = snapshot.lanes.iter().filter(|lane| lane.to.0 > 30);
+            let groups = snapshot.groups.iter();
+            filled.count() == 3 && groups.filter(|group| group.state == "Stable").count() == 2
+        });
+        live.send(Command::SlowTime { times: slowdown });
+        live.wait_until("the speed", |snapshot| snapshot.pace.slowdown == slowdown);
+        let snapshot = live.source.latest();
+        let partitions = &snapshot.topic(TOPIC).unwrap().partitions;
+        let mut leaders: Vec<BrokerId> = partitions.iter().filter_map(|p| p.leader).collect();
+        leaders.sort_by_key(|id| (snapshot.controller == Some(*id)) != kills_controller);
+        let (broker, before) = (leaders[0], std::mem::take(&mut live.seen));
+        live.send(Command::KillBroker { broker });
+        live.wait_until("writes", |now| has_reached(now, FailoverStage::Acked));
+        let resumed = live.source.latest().time;
+        live.wait_until("the producers to catch up", |now| {
+            now.time.since_us(resumed) > 200_000
+        });
+        let mut during = std::mem::take(&mut live.seen);
+        during.retain(|one| one.broker(broker).unwrap().state == BrokerState::Killed);
+        during.dedup_by_key(|one| one.time);
+        live.close();
+        RecordedFailover { before, during }
+    }
+
+    /// Opens a window on the last snapshot before the kill.
+    fn open(&self, size: Vec2, dark: bool, is_presenting: bool) -> (Window, ScriptedSource) {
+        let last = Arc::clone(self.before.last().unwrap());
+        let source = ScriptedSource(Rc::new(RefCell::new(last)));
+        let mut app = App::new(Box::new(source.clone()), None).with_frozen_clock();
+        for seen in &self.before {
+            app.history_mut().observe(seen.time, seen.time, seen);
+        }
+        let state = app.state_mut();
+        state.presenter.is_on = is_presenting;
+        state.preferences.theme = if dark {
+            ThemeChoice::Dark
+        } else {
+            ThemeChoice::Light
+        };
+        let mut window = window_on(app, size, dark);
+        window.run_steps(3);
+        (window, source)
+    }
+}
+
+/// Where the cards' headers and the lanes are, and how large the records in them.
+#[derive(Debug, PartialEq)]
+struct DiagramGeometry {
+    places: BTreeMap<String, Rect>,
+    record_sizes: BTreeSet<[i32; 2]>,
+}
+
+impl DiagramGeometry {
+    fn of(window: &Window) -> DiagramGeometry {
+        let nodes = window.query_all_by_role(egui::accesskit::Role::ListBoxOption);
+        let named = nodes.filter_map(|node| {
+            let label = node.accesskit_node().label()?;
+            let (name, _) = label.split_once(':')?;
+            let is_lane = name.starts_with(TOPIC) && name.contains(" on broker ");
+            (is_lane || name.ends_with(" in the cluster")).then(|| (name.to_owned(), node.rect()))
+        });
+        // A labelled record is a rectangle that is followed by its key.
+        let shapes = window.output().shapes.windows(2);
+        let sizes = shapes.filter_map(|pair| match (&pair[0].shape, &pair[1].shape) {
+            (Shape::Rect(record), Shape::Text(key))
+                if KEYS.contains(&key.galley.text()) && record.rect.contains(key.pos) =>
+            {
+                Some([record.rect.width(), record.rect.height()].map(|side| side.round() as i32))
+            }
+            _ => None,
+        });
+        DiagramGeometry {
+            places: named.collect(),
+            record_sizes: sizes.collect(),
+        }
+    }
+}
+
+fn check_that_nothing_moves(brokers: u32, kills_controller: bool) {
+    let failover = RecordedFailover::record(brokers, kills_controller, 1);
+    let every = failover.during.len().div_ceil(MAX_SHOWN_SNAPSHOTS);
+    let shown = failover.during.iter().step_by(every);
+    let shown: Vec<_> = shown.chain(failover.during.last()).collect();
+    for size in SIZES {
+        for is_presenting in [false, true] {
+            let case = format!("{size:?}, presenting: {is_presenting}");
+            let (mut window, source) = failover.open(size, true, is_presenting);
+            let before = DiagramGeometry::of(&window);
+            assert_eq!(before.places.len(), brokers as usize + 9, "{case}");
+            assert_eq!(before.record_sizes.len(), 1, "{case}: {before:?}");
+            for snapshot in &shown {
+                *source.0.borrow_mut() = Arc::clone(snapshot);
+                window.run_steps(2);
+                assert_eq!(DiagramGeometry::of(&window), before, "{case}");
+            }
+            window.get_by_label_contains(" was killed.");
+            for snapshot in &shown {
+                let moment = PlaybackPosition::at(snapshot.time);
+                window.state_mut().state_mut().show_past(moment);
+                window.run_steps(2);
+                window.get_by_label("Back to now");
+                assert_eq!(DiagramGeometry::of(&window), before, "{case}, in replay");
+            }
+        }
+    }
+}
+
+#[test]
+fn a_failover_among_three_brokers_moves_nothing() {
+    check_that_nothing_moves(3, true);
+}
+
+#[test]
+fn a_failover_among_four_brokers_moves_nothing() {
+    check_that_nothing_moves(4, false);
+}
+
+#[test]
+fn a_failover_among_five_brokers_moves_nothing() {
+    check_that_nothing_moves(5, false);
+}
+
+#[test]
+#[ignore = "writes screenshots to target/pictures if KLAR_PICTURES is set"]
+fn screenshots_of_a_failover_in_slow_motion() {
+    for brokers in [3, 5] {
+        let failover = RecordedFailover::record(brokers, false, 50);
+        let during = &failover.during;
+        let first = |stage| during.iter().position(|one| has_reached(one, stage));
+        let elected = first(FailoverStage::Elected).unwrap();
+        let moments = [
+            ("2-killed", 0),
+            ("3-counting-down", elected * 2 / 3),
+            ("4-new-leader", elected),
+            ("5-resumed", during.len() - 1),
+        ];
+        for size in [SIZES[0], SIZES[1], SIZES[3]] {
+            for (mode, dark) in [("presenter", true), ("window", true), ("window", false)] {
+                let (mut window, source) = failover.open(size, dark, mode == "presenter");
+                let name = |moment| format!("failover-{brokers}-brokers-{mode}-{moment}");
+                save_screenshot(&mut window, &name("1-before"), dark, size);
+                for (moment, nth) in moments {
+                    *source.0.borrow_mut() = Arc::clone(&during[nth]);
+                    window.run_steps(2);
+                    save_screenshot(&mut window, &name(moment), dark, size);
+                }
+            }
+        }
+    }
+}
+
+/// Broker 2, the leader of orders-1, failed 134 ms ago, and the controller waits 100 ms more.
+fn counting_down(state: BrokerState) -> Fixture {
+    let topics = vec![fake_topic("orders", 3, 1_042, 50.0)];
+    healthy_with(topics, 3, 3, move |snapshot| {
+        let (dead, cause) = (BrokerId(2), String::new());
+        let at = |ms: i64| Time::from_ms(NOW_MS + ms);
+        let (kind, lost) = match state {
+            BrokerState::Paused => (EventKind::BrokerPaused { cause }, None),
+            _ => (EventKind::BrokerKilled { cause }, Some(at(-130))),
+        };
+        snapshot.brokers[1].state = state.clone();
+        snapshot.event_number += 1;
+        snapshot.events.push(Arc::new(ClusterEvent {
+            number: snapshot.event_number,
+            time: at(-134),
+            broker: Some(dead),
+            kind,
+        }));
+        let session = BrokerSessionSnapshot::new(dead, at(100), lost);
+        snapshot.quorum.as_mut().unwrap().sessions = vec![session];
+        snapshot.producers = vec![ProducerSnapshot {
+            id: 1,
+            plan: orders_gen(),
+            running: true,
+            sent: 103,
+            acked: 100,
+            failed: 0,
+            last_error: None,
+            producer_id: ProducerId(1),
+            latency_ms: 1.0,
+            transactional: None,
+        }];
+    })
+}
+
+/// The accessible name of the lane in which `text` is painted.
+fn lane_with(window: &Window, text: &str) -> String {
+    let mut shapes = window.output().shapes.iter();
+    let at = shapes.find_map(|clipped| match &clipped.shape {
+        Shape::Text(shape) if shape.galley.text() == text => Some(shape.visual_bounding_rect()),
+        _ => None,
+    });
+    let at = at.unwrap_or_else(|| panic!("{text:?} is not painted"));
+    let mut lanes = window.query_all_by_label_contains(" on broker ");
+    let lane = lanes.find(|lane| lane.rect().contains(at.center()));
+    lane.unwrap().accesskit_node().label().unwrap()
+}
+
+#[test]
+fn the_card_counts_down_and_the_lanes_show_who_leads_next() {
+    let fixture = counting_down(BrokerState::Killed);
+    check_every_theme_and_size("failover-countdown", &fixture, |window| {
+        show(window);
+        for said in [
+            "orders-1 has no working leader. The controller waits 100 ms more before it declares broker 2 dead.",
+            "Killed: 0 ms",
+            "Connection lost: 4.0 ms",
+            "Declared dead: in 100 ms",
+            "New leader: not yet",
+            "Writes resume: not yet",
+        ] {
+            window.get_by_label(said);
+        }
+        assert!(lane_with(window, "no leader").starts_with("orders-1 on broker 2"));
+        assert!(lane_with(window, "next leader").starts_with("orders-1 on broker 3"));
+        assert!(window.query_by_label("Broker 2 is down").is_none());
+    });
+    let mut window = open(&fixture, SIZES[1], true, |_| {});
+    window.get_by_label("Broker 2 is down");
+    show(&mut window);
+    window.get_by_label_contains("to orders, 3 waiting");
+}
+
+#[test]
+fn a_paused_broker_keeps_its_connection_until_it_is_declared_dead() {
+    let mut window = open(&counting_down(BrokerState::Paused), SIZES[1], true, |_| {});
+    show(&mut window);
+    window.get_by_label("Paused: 0 ms");
+    window.get_by_label("Declared dead: in 100 ms");
+    assert!(window.query_by_label_contains("Connection lost").is_none());
+}
+
+#[test]
+fn presenter_mode_opens_by_button_slows_time_and_shows_keys_in_its_status_line() {
+    let fixture = counting_down(BrokerState::Killed);
+    let mut window = open(&fixture, SIZES[0], true, |state| {
+        state.go_to(ViewKey::Cluster);
+    });
+    window.get_by_label("Present").click();
+    window.run_steps(6);
+    window.get_by_label("1/50×").click();
+    window.run();
+    assert_eq!(fixture.commands(), [Command::SlowTime { times: 50 }]);
+    window.key_press(Key::D);
+    window.run();
+    window.get_by_label("Broker 2 is down.");
+    // The key press is shown in the status line, where it covers nothing.
+    let key = window.get_by_label("D").rect();
+    assert!(key.bottom() <= window.get_by_label("Exit").rect().bottom());
+    assert_eq!(problems(&window), Vec::<String>::new());
+}
