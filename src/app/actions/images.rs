@@ -7,22 +7,38 @@ use super::replay::can_replay_from;
 use crate::state::{DialogKind, ImageKind};
 use crate::view_context::ViewContext;
 
+pub const SAVE_DIAGRAM: &str = "Save diagram as PNG";
+pub const SAVE_FAILOVER: &str = "Save failover as GIF";
+
 pub const ACTIONS: &[UiAction] = &[
     UiAction {
-        name: "Save diagram as PNG",
+        name: SAVE_DIAGRAM,
         group: "Cluster",
         shortcut: None,
-        is_enabled: |view| !view.is_remote(),
-        run: |view| view.state.dialog = Some(DialogKind::SaveImage(ImageKind::Diagram)),
+        is_enabled: can_save_images,
+        run: open_save_diagram,
     },
     UiAction {
-        name: "Save failover as GIF",
+        name: SAVE_FAILOVER,
         group: "Cluster",
         shortcut: None,
-        is_enabled: |view| !view.is_remote(),
-        run: |view| view.state.dialog = Some(DialogKind::SaveImage(ImageKind::Failover)),
+        is_enabled: can_save_images,
+        run: open_save_failover,
     },
 ];
+
+/// A remote cluster reports neither its records nor the times of a failover.
+pub fn can_save_images(view: &ViewContext<'_>) -> bool {
+    !view.is_remote()
+}
+
+pub fn open_save_diagram(view: &mut ViewContext<'_>) {
+    view.state.dialog = Some(DialogKind::SaveImage(ImageKind::Diagram));
+}
+
+pub fn open_save_failover(view: &mut ViewContext<'_>) {
+    view.state.dialog = Some(DialogKind::SaveImage(ImageKind::Failover));
+}
 
 /// The newest failover, if the recording reaches back to it.
 pub fn recorded_failover(view: &ViewContext<'_>) -> Option<Failover> {

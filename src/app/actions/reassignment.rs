@@ -51,6 +51,9 @@ pub fn open_move_leader(view: &mut ViewContext<'_>) {
     view.state.dialog = dialog.or(view.state.dialog.take());
 }
 
+pub const REBALANCE_LEADERS: &str = "Rebalance leaders";
+pub const SPREAD_REPLICAS: &str = "Spread replicas";
+
 /// Whether replicas and leaders of klar's own cluster can be balanced.
 pub fn can_balance(view: &ViewContext<'_>) -> bool {
     view.abilities.break_things && view.snapshot.brokers.len() > 1
@@ -66,14 +69,14 @@ pub fn open_spread_replicas(view: &mut ViewContext<'_>) {
 
 pub const ACTIONS: &[UiAction] = &[
     UiAction {
-        name: "Rebalance leaders",
+        name: REBALANCE_LEADERS,
         group: "Replicas",
         shortcut: None,
         is_enabled: can_balance,
         run: rebalance_leaders,
     },
     UiAction {
-        name: "Spread replicas",
+        name: SPREAD_REPLICAS,
         group: "Replicas",
         shortcut: None,
         is_enabled: can_balance,

@@ -88,7 +88,7 @@ fn wait_for_failure(mut child: Child, stderr_file: File) -> Option<String> {
 }
 
 fn describe_exit(status: ExitStatus) -> String {
-    format!("it ended with {status}")
+    format!("it exited with {status}")
 }
 
 /// The last non-empty line of the child's stderr.

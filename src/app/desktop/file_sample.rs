@@ -27,7 +27,7 @@ pub fn read(path: &Path, options: &FileReadSettings) -> io::Result<FileSample> {
         let what = if metadata.is_dir() {
             "it is a directory"
         } else {
-            "it is no regular file"
+            "it is not a regular file"
         };
         return Err(io::Error::other(what));
     }

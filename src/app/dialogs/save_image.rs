@@ -8,7 +8,7 @@ use klar_base::ids::Time;
 
 use super::file_field::{FileField, FilePurpose, timestamped_path};
 use super::file_write::DialogFileWrite;
-use crate::actions::images::recorded_failover;
+use crate::actions::images::{SAVE_DIAGRAM, SAVE_FAILOVER, recorded_failover};
 use crate::desktop::export::{FileExportTarget, FileExportTask};
 use crate::image_export::{self, ANIMATION_SIZE, DIAGRAM_SIZE, ExportProgress};
 use crate::state::{DialogKind, ImageKind};
@@ -56,8 +56,8 @@ impl SaveImageDialog {
 
     pub fn draw(&mut self, ui: &mut Ui, view: &mut ViewContext<'_>, kind: ImageKind) {
         let title = match kind {
-            ImageKind::Diagram => "Save diagram as PNG",
-            ImageKind::Failover => "Save failover as GIF",
+            ImageKind::Diagram => SAVE_DIAGRAM,
+            ImageKind::Failover => SAVE_FAILOVER,
         };
         widgets::title(ui, title);
         let description = describe(view, kind);

@@ -11,8 +11,10 @@ use klar_source::recording::SnapshotRecording;
 /// How much cluster time is shown before the fault and after the last stage.
 const MARGIN_MS: i64 = 1_000;
 /// The most frames before the first stage, between two stages, and after the last. It bounds the size of the file.
-const MAX_FRAMES_BETWEEN_STAGES: usize = 5;
-const FRAME_MS: u16 = 300;
+const MAX_FRAMES_BETWEEN_STAGES: usize = 7;
+const FRAME_MS: u16 = 400;
+/// Time to take in the healthy cluster.
+const FIRST_FRAME_MS: u16 = 1_500;
 /// Long enough to read the sentence about a stage.
 const STAGE_MS: u16 = 2_500;
 /// The pause before the animation repeats.
@@ -43,7 +45,7 @@ pub fn plan(recording: &SnapshotRecording, failover: &Failover) -> Vec<Storyboar
 }
 
 fn frames_between(first: usize, stages: &[usize], last: usize) -> Vec<StoryboardFrame> {
-    let mut holds = BTreeMap::from([(first, FRAME_MS)]);
+    let mut holds = BTreeMap::from([(first, FIRST_FRAME_MS)]);
     holds.extend(stages.iter().map(|index| (*index, STAGE_MS)));
     holds.insert(last, LAST_FRAME_MS);
     let fixed: Vec<usize> = holds.keys().copied().collect();
@@ -73,7 +75,7 @@ mod tests {
                     .hold_ms
             };
             assert_eq!(stages.map(hold), [STAGE_MS; 3]);
-            assert_eq!((hold(0), hold(last)), (FRAME_MS, LAST_FRAME_MS));
+            assert_eq!((hold(0), hold(last)), (FIRST_FRAME_MS, LAST_FRAME_MS));
             assert!(frames.len() <= 5 + 4 * MAX_FRAMES_BETWEEN_STAGES);
         }
         assert_eq!(frames_between(7, &[7], 7).len(), 1);

@@ -125,7 +125,8 @@ fn draw_status_line(ui: &mut Ui, view: &mut ViewContext<'_>) {
     ui.with_layout(Layout::right_to_left(Align::Center), |ui| {
         ui.spacing_mut().item_spacing.x = space::XS;
         ui.spacing_mut().interact_size.y = 0.0;
-        if widgets::button(ui, "Exit").on_hover_text("F5").clicked() {
+        let has_controls = !view.state.presenter.is_exporting;
+        if has_controls && widgets::button(ui, "Exit").on_hover_text("F5").clicked() {
             view.state.toggle_presenter_mode();
         }
         if view.abilities.turn_time {

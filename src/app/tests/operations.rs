@@ -61,11 +61,28 @@ fn the_spread_dialog_in_every_theme_and_size() {
 }
 
 #[test]
+fn the_offers_to_spread_and_rebalance_in_every_theme_and_size() {
+    let fixture = three_partitions(|snapshot| {
+        snapshot.brokers.push(BrokerSnapshot::running(BrokerId(4)));
+        let orders = snapshot.topics.iter_mut().find(|one| !one.internal);
+        std::sync::Arc::make_mut(orders.unwrap()).partitions[0]
+            .replicas
+            .rotate_left(1);
+    });
+    check_every_theme_and_size("balance-offers", &fixture, |window| {
+        show(window);
+        window.get_by_label("Rebalance leaders of 1 partition");
+        window.get_by_label("Spread replicas to broker 4");
+    });
+}
+
+#[test]
 fn spreading_sends_nothing_until_its_preview_is_confirmed() {
     let fixture = with_an_empty_broker();
     let mut window = open(&fixture, SIZES[0], true, |_| {});
     show(&mut window);
-    palette(&mut window, "Spread replicas");
+    window.get_by_label("Spread replicas to broker 4").click();
+    window.run();
     window.get_by_label("0 → 2 replicas");
     assert_eq!(fixture.commands(), []);
     window.get_by_label("Move 2 replicas").click();
@@ -110,7 +127,7 @@ fn an_isolated_leader_blocks_writes_until_it_is_reconnected() {
     let leader = |snapshot: &ClusterSnapshot| partition(snapshot).and_then(|one| one.leader);
     let broker = leader(&live.source.latest()).unwrap();
 
-    live.send(Command::IsolateBroker { broker });
+    live.click(&format!("Isolate broker {broker}"));
     live.wait_until("an election", |now| {
         leader(now).is_some_and(|new| new != broker)
     });
@@ -123,7 +140,11 @@ fn an_isolated_leader_blocks_writes_until_it_is_reconnected() {
     live.wait_for_text("Writes blocked 0");
     live.wait_for_text("took over from broker");
     live.click("Show the fault's details");
+    live.window.state_mut().state_mut().fault_cards.is_expanded = true;
     live.wait_for_text("The brokers rejected ");
     live.wait_for_text("orders-gen retries after errors and has dropped no records.");
+
+    live.click("Rebalance leaders of 1 partition");
+    live.wait_until("its old leader", |now| leader(now) == Some(broker));
     live.close();
 }

@@ -262,6 +262,9 @@ impl TrackedFault {
         if self.is_undetected() {
             return match self.kind {
                 FaultKind::Stopped => String::new(),
+                _ if self.declared_dead.is_some() => {
+                    "The controller has declared it dead and is electing new leaders.".to_owned()
+                }
                 _ => "The controller is still waiting for its heartbeat.".to_owned(),
             };
         }

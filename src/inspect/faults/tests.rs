@@ -746,3 +746,20 @@ fn an_isolated_controller_is_one_fault_although_it_suspects_everybody_else() {
     assert!(report.why.starts_with("Broker 2 was the controller"));
     assert_eq!(cluster.faults.reportable().count(), 1);
 }
+
+#[test]
+fn a_broker_that_was_declared_dead_is_no_longer_awaited() {
+    let mut cluster = FaultFixture::new(Acks::All);
+    cluster.kill();
+    let unheard = EventKind::BrokerUnheard {
+        subject: BrokerId(DEAD),
+        lost: None,
+        waited_ms: 700,
+        timeout_ms: 700,
+    };
+    cluster.emit(700, 1, unheard);
+    assert_eq!(
+        cluster.report().headline,
+        "Broker 2 was killed. The controller has declared it dead and is electing new leaders."
+    );
+}

@@ -56,7 +56,9 @@ impl BrokerCard<'_> {
             ReplicaDetailLevel::Bars => self.draw_bars(ui, view),
             ReplicaDetailLevel::Heatmap(grid) => heatmap::draw(self, ui, view, &grid),
         }
-        self.draw_overflow_note(ui);
+        if !self.draw_spread_offer(ui, view) {
+            self.draw_overflow_note(ui);
+        }
     }
 
     fn draw_background(&self, ui: &Ui, view: &ViewContext<'_>) {

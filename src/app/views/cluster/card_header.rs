@@ -10,9 +10,7 @@ use klar_inspect::{BrokerSnapshot, BrokerState, ClusterSnapshot};
 use super::card::BrokerCard;
 use super::rows::ReplicaRow;
 use super::state_icon;
-use crate::actions::faults::perform;
 use crate::inspector::remote::state_color;
-use crate::query::faults;
 use crate::query::glossary;
 use crate::query::replicas::{ReplicaDisplayRole, broker_state_label, down_since, is_up};
 use crate::query::reported;
@@ -76,22 +74,8 @@ impl BrokerCard<'_> {
             );
         }
         draw_state_text(ui, view, broker, |ui, view| {
-            self.draw_action_button(ui, view)
+            self.draw_action_buttons(ui, view)
         });
-    }
-
-    /// Draws the broker's primary action: killing it, or starting it again.
-    fn draw_action_button(&self, ui: &mut Ui, view: &mut ViewContext<'_>) {
-        ui.spacing_mut().interact_size.y = measure::BUTTON[1];
-        let offers = faults::on_broker(view.snapshot, self.broker.id);
-        let Some(offer) = offers.first().filter(|_| view.abilities.break_things) else {
-            return;
-        };
-        let button = ui.add(egui::Button::new(&offer.short_label).min_size(measure::BUTTON.into()));
-        button.widget_info(|| WidgetInfo::labeled(Role::Button, true, &offer.label));
-        if button.clicked() {
-            perform(view, offer);
-        }
     }
 }
 

@@ -6,6 +6,7 @@ use egui::{Align, Layout, Ui, UiBuilder, vec2};
 use klar_inspect::Command;
 
 use super::ClusterOverview;
+use crate::actions::{images, reassignment};
 use crate::state::DialogKind;
 use crate::theme::{self, ColorTheme, cluster as measure, size, space};
 use crate::view_context::ViewContext;
@@ -39,6 +40,30 @@ fn header_buttons(view: &ViewContext<'_>) -> Vec<HeaderButton> {
             label: "Pull the plug",
             tooltip: "Simulate a power cut on all brokers",
             run: |view| view.state.dialog = Some(DialogKind::PowerLoss),
+        });
+    }
+    if reassignment::can_balance(view) {
+        buttons.push(HeaderButton {
+            label: reassignment::REBALANCE_LEADERS,
+            tooltip: "Give every partition back to its preferred leader",
+            run: reassignment::rebalance_leaders,
+        });
+        buttons.push(HeaderButton {
+            label: reassignment::SPREAD_REPLICAS,
+            tooltip: "Give every broker about the same number of replicas",
+            run: reassignment::open_spread_replicas,
+        });
+    }
+    if images::can_save_images(view) {
+        buttons.push(HeaderButton {
+            label: images::SAVE_DIAGRAM,
+            tooltip: "Save the diagram as an image for a slide",
+            run: images::open_save_diagram,
+        });
+        buttons.push(HeaderButton {
+            label: images::SAVE_FAILOVER,
+            tooltip: "Save the last failover as an animation for a slide or a README",
+            run: images::open_save_failover,
         });
     }
     buttons

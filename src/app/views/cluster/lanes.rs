@@ -33,6 +33,8 @@ const MAX_REQUESTED_LAG: i64 = 1_024;
 const REQUEST_STEP: i64 = 16;
 /// Requested ranges reach this many offsets past the log end.
 const REQUEST_AHEAD: i64 = 64;
+/// A saved image is drawn from the snapshots that the window requested, and its lanes may be longer than the window's.
+const MIN_REQUESTED_RECORDS: i64 = 16;
 /// Long keys are elided rather than leaving fewer labelled records than this in a lane.
 const MIN_LABELLED_RECORDS: f32 = 5.0;
 /// A labelled lane keeps this part of its records free right of the high watermark, and at most the next constant.
@@ -196,7 +198,7 @@ pub fn lane_request<'a>(
         let least = ends
             .filter(|end| *end >= furthest - MAX_REQUESTED_LAG)
             .min();
-        let from = least.unwrap_or(furthest).min(furthest) - count;
+        let from = least.unwrap_or(furthest).min(furthest) - count.max(MIN_REQUESTED_RECORDS);
         let from = from.div_euclid(REQUEST_STEP) * REQUEST_STEP;
         let from = from.max(p.log_start.0).max(0);
         let upto = furthest + REQUEST_AHEAD;

@@ -1,8 +1,11 @@
 //! The line above the cluster diagram that counts the users' partitions by their health. It always has the same
-//! entries and the same height, so a fault moves nothing.
+//! entries and the same height, so a fault moves nothing. At its end it offers to rebalance the leaders, when that would change one.
 
-use egui::{Color32, Role, Sense, Ui, WidgetInfo, pos2, vec2};
+use egui::{
+    Align, Button, Color32, Layout, RichText, Role, Sense, Ui, UiBuilder, WidgetInfo, pos2, vec2,
+};
 
+use crate::actions::reassignment::{REBALANCE_LEADERS, can_balance, rebalance_leaders};
 use crate::format;
 use crate::theme::{self, ColorTheme, size, space};
 use crate::view_context::ViewContext;
@@ -15,7 +18,7 @@ struct HealthMetric {
     color: Color32,
 }
 
-pub fn draw(ui: &mut Ui, view: &ViewContext<'_>) {
+pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
     if view.snapshot.brokers.len() < 2 {
         return;
     }
@@ -46,7 +49,28 @@ pub fn draw(ui: &mut Ui, view: &ViewContext<'_>) {
         for metric in &metrics {
             draw_metric(ui, metric);
         }
+        draw_rebalance_offer(ui, view);
     });
+}
+
+fn draw_rebalance_offer(ui: &mut Ui, view: &mut ViewContext<'_>) {
+    let imbalanced = view.partition_stats().imbalanced;
+    if imbalanced == 0 || !can_balance(view) {
+        return;
+    }
+    // A child takes no space from the line, whose height therefore stays the same.
+    let room = UiBuilder::new().max_rect(ui.available_rect_before_wrap());
+    let mut ui = ui.new_child(room.layout(Layout::right_to_left(Align::Center)));
+    let text = RichText::new(REBALANCE_LEADERS).font(theme::small());
+    let text = text.color(ColorTheme::of(&ui).accent);
+    let link = ui.add(Button::new(text).frame(false).small().truncate());
+    let partitions = format::pluralize(imbalanced as u64, "partition");
+    let name = format!("{REBALANCE_LEADERS} of {partitions}");
+    link.widget_info(|| WidgetInfo::labeled(Role::Button, true, &name));
+    let tooltip = format!("Elect the preferred leader of {partitions} again");
+    if link.on_hover_text(tooltip).clicked() {
+        rebalance_leaders(view);
+    }
 }
 
 fn draw_metric(ui: &mut Ui, metric: &HealthMetric) {

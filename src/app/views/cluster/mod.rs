@@ -17,6 +17,7 @@ use crate::{format, widgets};
 
 mod broker_page;
 mod card;
+mod card_actions;
 mod card_header;
 mod client_boxes;
 mod clients;

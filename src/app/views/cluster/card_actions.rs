@@ -1,0 +1,64 @@
+//! The buttons on a broker's card: kill or restart it, isolate or reconnect it, and fill it if it is new.
+
+use egui::{Align, Button, Label, Layout, RichText, Role, Ui, UiBuilder, WidgetInfo};
+
+use super::card::BrokerCard;
+use super::layout::card_body;
+use crate::actions::faults::perform;
+use crate::actions::reassignment::{SPREAD_REPLICAS, can_balance, open_spread_replicas};
+use crate::query::faults::{self, ClusterOperation, OperationKind};
+use crate::query::reassignment::is_waiting_for_replicas;
+use crate::theme::{ColorTheme, cluster as measure};
+use crate::view_context::ViewContext;
+
+impl BrokerCard<'_> {
+    /// Draws the header's buttons from right to left. Reconnect takes the place of Isolate, so that a second click
+    /// undoes the first. A narrow card has only its most urgent button.
+    pub(super) fn draw_action_buttons(&self, ui: &mut Ui, view: &mut ViewContext<'_>) {
+        if !view.abilities.break_things {
+            return;
+        }
+        ui.spacing_mut().interact_size.y = measure::BUTTON[1];
+        let has_room = self.rect.width() >= measure::MIN_WIDTH_FOR_NOTES
+            && self.rows.len() <= self.replica_layout.capacity;
+        let is_about_links = |offer: &ClusterOperation| {
+            matches!(
+                offer.kind,
+                OperationKind::Isolate | OperationKind::Reconnect
+            )
+        };
+        let offers = faults::on_broker(view.snapshot, self.broker.id).into_iter();
+        let (second, first): (Vec<_>, Vec<_>) =
+            offers.partition(|offer| has_room && is_about_links(offer));
+        for offer in first.first().into_iter().chain(second.first()) {
+            let button = ui.add(Button::new(&offer.short_label).min_size(measure::BUTTON.into()));
+            button.widget_info(|| WidgetInfo::labeled(Role::Button, true, &offer.label));
+            if button.clicked() {
+                perform(view, offer);
+            }
+        }
+    }
+
+    /// Offers to move replicas to a broker that has none. Returns whether it did.
+    pub(super) fn draw_spread_offer(&self, ui: &mut Ui, view: &mut ViewContext<'_>) -> bool {
+        let id = self.broker.id;
+        let body = card_body(self.rect);
+        let has_room = self.rows.is_empty() && body.height() >= measure::BUTTON[1];
+        if !has_room || !can_balance(view) || !is_waiting_for_replicas(view.snapshot, id) {
+            return false;
+        }
+        let layout = Layout::left_to_right(Align::Center);
+        let mut ui = ui.new_child(UiBuilder::new().max_rect(body).layout(layout));
+        ui.spacing_mut().interact_size.y = measure::BUTTON[1];
+        let button = ui.add(Button::new(SPREAD_REPLICAS));
+        let name = format!("{SPREAD_REPLICAS} to broker {id}");
+        button.widget_info(|| WidgetInfo::labeled(Role::Button, true, &name));
+        if button.clicked() {
+            open_spread_replicas(view);
+        }
+        let reason = "It holds no replicas yet.";
+        let reason = RichText::new(reason).color(ColorTheme::of(&ui).muted);
+        ui.add(Label::new(reason).truncate());
+        true
+    }
+}
