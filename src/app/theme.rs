@@ -348,7 +348,7 @@ pub mod cluster {
     /// A request on a link.
     pub const REQUEST: f32 = 5.0;
     /// The height of the fault's card below the diagram, and of the sentence in it.
-    pub const FAULT: f32 = 88.0;
+    pub const FAULT: f32 = 92.0;
     pub const FAULT_SENTENCE: f32 = 36.0;
     /// A narrower fault card has smaller text and fewer buttons.
     pub const MIN_WIDTH_FOR_FAULT_DETAILS: f32 = 640.0;

@@ -5,6 +5,7 @@ use egui::{Align2, Area, Button, CornerRadius, Frame, Id, Margin, Order, RichTex
 use klar_inspect::{Command, EventSeverity};
 
 use super::presenter::TIMELINE_HEIGHT;
+use crate::state::ViewKey;
 use crate::state::notices::CornerNotice;
 use crate::theme::{self, ColorTheme, radius, size, space};
 use crate::view_context::ViewContext;
@@ -15,7 +16,7 @@ const WIDTH: f32 = 380.0;
 /// The height of the row of controls at the bottom of a view.
 const FOOTER_HEIGHT: f32 = size::CONTROL + 2.0 * space::S;
 
-/// Draws the notices above the timeline.
+/// Draws the notices above the timeline and the fault's card.
 pub fn draw_notices(ctx: &egui::Context, view: &mut ViewContext<'_>) {
     // Undo acts on the present, so it is not offered while the past is shown.
     let now = view.present.is_none();
@@ -30,10 +31,16 @@ pub fn draw_notices(ctx: &egui::Context, view: &mut ViewContext<'_>) {
         return;
     }
     let remembered = &view.state.preferences;
-    let below = if is_presenting {
-        TIMELINE_HEIGHT
+    let timeline = match (is_presenting, view.state.view) {
+        (true, ViewKey::Cluster) => 0.0,
+        (true, _) => TIMELINE_HEIGHT,
+        (false, _) => remembered.shown_timeline_height(),
+    };
+    let has_fault_card = view.state.view == ViewKey::Cluster && !view.is_remote();
+    let footer = if has_fault_card {
+        theme::cluster::FAULT + space::S
     } else {
-        remembered.shown_timeline_height()
+        FOOTER_HEIGHT
     };
     let right = match remembered.inspector_open {
         true if is_presenting && view.state.shows_lesson() => size::INSPECTOR,
@@ -42,7 +49,7 @@ pub fn draw_notices(ctx: &egui::Context, view: &mut ViewContext<'_>) {
     };
     let middle = ctx.content_rect().width() - right - remembered.nav_width;
     let width = (middle - 2.0 * space::M).min(WIDTH);
-    let corner = vec2(-right - space::M, -below - FOOTER_HEIGHT - space::M);
+    let corner = vec2(-right - space::M, -timeline - footer - space::M);
     Area::new(Id::unique("notices"))
         .order(Order::Foreground)
         .anchor(Align2::RIGHT_BOTTOM, corner)

@@ -99,12 +99,9 @@ impl RecordedFailover {
 
     /// Opens a window on the last snapshot before the kill.
     fn open(&self, size: Vec2, dark: bool, is_presenting: bool) -> (Window, ScriptedSource) {
-        let last = Arc::clone(self.before.last().unwrap());
-        let source = ScriptedSource(Rc::new(RefCell::new(last)));
+        let first = Arc::clone(&self.before[0]);
+        let source = ScriptedSource(Rc::new(RefCell::new(first)));
         let mut app = App::new(Box::new(source.clone()), None).with_frozen_clock();
-        for seen in &self.before {
-            app.history_mut().observe(seen.time, seen.time, seen);
-        }
         let state = app.state_mut();
         state.presenter.is_on = is_presenting;
         state.preferences.theme = if dark {
@@ -113,6 +110,11 @@ impl RecordedFailover {
             ThemeChoice::Light
         };
         let mut window = window_on(app, size, dark);
+        for seen in &self.before {
+            let history = window.state_mut().history_mut();
+            history.observe(seen.time, seen.time, seen);
+        }
+        *source.0.borrow_mut() = Arc::clone(self.before.last().unwrap());
         window.run_steps(3);
         (window, source)
     }
@@ -210,7 +212,7 @@ fn screenshots_of_a_failover_in_slow_motion() {
             ("5-resumed", during.len() - 1),
         ];
         for size in [SIZES[0], SIZES[1], SIZES[3]] {
-            for (mode, dark) in [("presenter", true), ("window", true), ("window", false)] {
+            for (mode, dark) in [("presenter", true), ("window", false)] {
                 let (mut window, source) = failover.open(size, dark, mode == "presenter");
                 let name = |moment| format!("failover-{brokers}-brokers-{mode}-{moment}");
                 save_screenshot(&mut window, &name("1-before"), dark, size);
@@ -219,6 +221,10 @@ fn screenshots_of_a_failover_in_slow_motion() {
                     window.run_steps(2);
                     save_screenshot(&mut window, &name(moment), dark, size);
                 }
+                let again = PlaybackPosition::at(during[elected / 2].time);
+                window.state_mut().state_mut().show_past(again);
+                window.run_steps(3);
+                save_screenshot(&mut window, &name("6-replay"), dark, size);
             }
         }
     }
@@ -324,4 +330,16 @@ fn presenter_mode_opens_by_button_slows_time_and_shows_keys_in_its_status_line()
     let key = window.get_by_label("D").rect();
     assert!(key.bottom() <= window.get_by_label("Exit").rect().bottom());
     assert_eq!(problems(&window), Vec::<String>::new());
+}
+
+#[test]
+fn a_notice_does_not_cover_the_fault_card() {
+    let mut window = open(&counting_down(BrokerState::Killed), SIZES[0], true, |_| {});
+    show(&mut window);
+    let now = Time::from_ms(NOW_MS);
+    window.state_mut().notices_mut().confirm(now, "Copied");
+    window.run_steps(3);
+    let notice = window.get_by_label("Copied").rect();
+    let button = window.get_by_label("Show the fault's details").rect();
+    assert!(notice.bottom() < button.top(), "{notice:?}, {button:?}");
 }

@@ -147,10 +147,10 @@ impl BrokerCard<'_> {
         };
         // A dead broker remains the leader until the controller replaces it.
         let is_offline = row.role == ReplicaDisplayRole::Offline;
-        let letter = if is_offline && row.partition.leader == Some(self.broker.id) {
-            lanes::badge_letter(ReplicaDisplayRole::Leader)
+        let (letter, color) = if is_offline && row.partition.leader == Some(self.broker.id) {
+            (lanes::badge_letter(ReplicaDisplayRole::Leader), theme.bad)
         } else {
-            lanes::badge_letter(row.role)
+            (lanes::badge_letter(row.role), color)
         };
         let (at, centred) = (parts.badge.center(), egui::Align2::CENTER_CENTER);
         painter.text(at, centred, letter, theme::small_heading(), color);
