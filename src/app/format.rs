@@ -8,7 +8,7 @@ use std::sync::OnceLock;
 use jiff::civil::DateTime;
 use jiff::tz::TimeZone;
 use jiff::{Timestamp, Zoned};
-use klar_base::ids::Time;
+use klar_base::ids::{Offset, Time};
 pub use klar_inspect::amounts::{bytes, count, pluralize};
 
 /// A signed whole number with thousands separators.
@@ -19,6 +19,14 @@ pub fn signed(number: i64) -> String {
     } else {
         digits
     }
+}
+
+/// The first and last offset of a range that ends before `end`, or `empty`.
+pub fn offset_range(first: Offset, end: Offset) -> String {
+    if end <= first {
+        return "empty".to_owned();
+    }
+    format!("{} – {}", signed(first.0), signed(end.0 - 1))
 }
 
 /// A number with its noun where the plural is not made with an s: `1 match`, `3 matches`.

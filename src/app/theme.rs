@@ -226,8 +226,15 @@ pub mod lane {
     pub const ROW_MIN: f32 = 44.0;
     pub const ROW_MAX: f32 = 172.0;
     pub const CELL: f32 = 9.0;
-    pub const CELL_MAX: f32 = 36.0;
+    pub const CELL_MAX: f32 = 144.0;
+    /// The widths that cells get by themselves, the widest first: the first one at which the whole log is visible.
+    pub const CELL_STEPS: [f32; 8] = [CELL_MAX, 112.0, 88.0, 70.0, 56.0, CARD_MIN, 20.0, CELL];
     pub const CELL_HEIGHT: f32 = 28.0;
+    /// Cells at least this wide are cards with a label.
+    pub const CARD_MIN: f32 = 44.0;
+    pub const CARD_HEIGHT: std::ops::RangeInclusive<f32> = 40.0..=60.0;
+    /// The height that a lane of cards leaves for flags, brackets and replicas, if it can.
+    pub const CARD_SURROUNDINGS: f32 = 112.0;
     /// Narrower cells are drawn as a band.
     pub const CELL_MIN: f32 = 2.0;
     /// Cells at least this wide have a gap and round corners.
@@ -269,6 +276,8 @@ pub mod record {
     pub const VALUE_MIN: [f32; 2] = [52.0, 38.0];
     /// The size of a card that has all the space it can use.
     pub const FULL: [f32; 2] = [92.0, 68.0];
+    /// The least size of a card in a grid, without the caption below it.
+    pub const GRID: [f32; 2] = [108.0, 42.0];
     pub const PADDING: f32 = 2.0;
     /// Font sizes for the key, largest first, each with the least height of its line.
     pub const KEY_FONTS: [(f32, f32); 4] = [(15.0, 28.0), (13.0, 22.0), (11.5, 17.0), (10.0, 0.0)];
@@ -364,12 +373,12 @@ pub mod cluster {
 pub mod group {
     /// Width of a member's card, and its minimum.
     pub const MEMBER: f32 = 280.0;
-    pub const MEMBER_MIN: f32 = 180.0;
+    pub const MEMBER_MIN: f32 = 144.0;
     /// A partition's column of cells.
     pub const CELL: f32 = 164.0;
-    pub const CELL_MIN: f32 = 108.0;
+    pub const CELL_MIN: f32 = 100.0;
     pub const CELL_HEIGHT: f32 = 50.0;
-    pub const GAP: f32 = 12.0;
+    pub const GAP: f32 = 8.0;
     /// Names and offsets above the columns.
     pub const HEAD: f32 = 40.0;
     /// More partitions are drawn as bars.

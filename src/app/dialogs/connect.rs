@@ -79,8 +79,8 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
     let program = fill_template(snippet.program, &view.snapshot.bootstrap, topic);
     draw_code(ui, &program);
     ui.horizontal(|ui| {
-        if widgets::primary_button(ui, "Copy program").clicked() {
-            view.copy(program, "Program copied");
+        if widgets::primary_button(ui, "Copy code").clicked() {
+            view.copy(program, "Code copied");
         }
         if widgets::button(ui, "Close").clicked() {
             view.state.dialog = None;
@@ -112,14 +112,14 @@ fn draw_listeners(ui: &mut Ui, view: &mut ViewContext<'_>) {
         Some(open) => {
             let color = ColorTheme::of(ui).bad;
             let text = format!(
-                "Open to other machines: {open}. There is no encryption and no password: use it only in a network you trust."
+                "Open to other machines: {open}. There is no encryption or authentication, so use it only on a network you trust."
             );
             ui.add(Label::new(RichText::new(text).font(theme::body()).color(color)).wrap());
         }
         None => {
             widgets::paragraph(
                 ui,
-                "For containers, start klar with --advertise host.docker.internal; for other machines, with --advertise and the name or address they have for this one.",
+                "For containers, start klar with `--advertise host.docker.internal`. For other machines, advertise the name or address of this one.",
             );
         }
     }
@@ -162,13 +162,16 @@ fn draw_code(ui: &mut Ui, program: &str) {
         .corner_radius(CornerRadius::same(radius::CONTROL))
         .inner_margin(Margin::same(space::M as i8))
         .show(ui, |ui| {
-            ScrollArea::both()
-                .max_height(room.clamp(CODE_MIN_HEIGHT, CODE_MAX_HEIGHT))
-                .auto_shrink([false, true])
+            // Every language gets the same height, so that the buttons stay in place and inside the window.
+            let height = room.clamp(CODE_MIN_HEIGHT, CODE_MAX_HEIGHT);
+            ScrollArea::vertical()
+                .max_height(height)
+                .min_scrolled_height(height)
+                .auto_shrink([false, false])
                 .show(ui, |ui| {
                     ui.add(
                         Label::new(RichText::new(program).font(theme::mono()).color(theme.text))
-                            .extend()
+                            .wrap()
                             .selectable(true),
                     );
                 });

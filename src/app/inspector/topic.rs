@@ -3,6 +3,7 @@
 use egui::Ui;
 
 use super::{draw_recent_events, header, missing_item_panel};
+use crate::query::record_count::record_count_text;
 use crate::view_context::ViewContext;
 use crate::{format, widgets};
 
@@ -13,11 +14,6 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, name: &str) {
     };
     header(ui, name, "topic");
     let (records_per_s, bytes_per_s) = view.topic_rate(&topic);
-    let records: i64 = topic
-        .partitions
-        .iter()
-        .map(|partition| partition.high_watermark - partition.log_start)
-        .sum();
     let size: u64 = topic.partitions.iter().map(|p| p.bytes).sum();
     let segments: usize = topic.partitions.iter().map(|p| p.segments.len()).sum();
     widgets::property_list(ui, |facts| {
@@ -26,7 +22,7 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, name: &str) {
         if view.is_remote() {
             return super::remote::add_topic_facts(facts, view, &topic);
         }
-        facts.mono("Records", &format!("\u{2248} {}", format::signed(records)));
+        facts.mono("Records", &record_count_text(view.snapshot, &topic));
         facts.mono("Size", &format::bytes(size));
         facts.mono("Segments", &format::count(segments as u64));
         facts.mono(

@@ -9,14 +9,14 @@ use crate::query::consumers::{
     ConsumerAction, assignment_text, available_actions, membership_text, state_label, stats_text,
 };
 use crate::query::empty_state::no_records_consumed;
-use crate::query::key_colours::KeyShade;
 use crate::state::SelectedItem;
 use crate::theme::{self, ColorTheme, space};
 use crate::view_context::ViewContext;
+use crate::widgets::record_card::RecordCard;
+use crate::widgets::record_grid::record_grid;
 use crate::{format, widgets};
 
 const RECORDS_PER_CONSUMER: usize = 2;
-const MAX_PREVIEW_CHARS: usize = 40;
 
 /// Draws all consumers, the running ones first. Returns true if there is none and the user wants to start one.
 pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) -> bool {
@@ -106,50 +106,24 @@ pub fn state_badge(ui: &mut Ui, state: ConsumerState) {
     widgets::badge(ui, state_label(state), color);
 }
 
-/// Records below each other, the newest first.
-pub fn draw_records(ui: &mut Ui, view: &ViewContext<'_>, records: &[ConsumedRecord]) {
-    ui.scope(|ui| {
-        ui.spacing_mut().item_spacing.y = space::XS / 2.0;
-        ui.spacing_mut().interact_size.y = 0.0;
-        for record in records {
-            draw_record(ui, view, record);
-        }
+/// Draws records as cards, the newest first. A click selects one.
+pub fn draw_records(ui: &mut Ui, view: &mut ViewContext<'_>, records: &[ConsumedRecord]) {
+    let cards = records.iter().map(|record| {
+        let offset = format::signed(record.offset.0);
+        let captions = [
+            format!("{}-{} @ {offset}", record.topic, record.partition),
+            format!("P{} @ {offset}", record.partition),
+        ];
+        (
+            RecordCard::of_consumed(record, &view.state.key_palette),
+            captions,
+        )
     });
-}
-
-/// Draws one record: its position, and the beginning of its key and value.
-fn draw_record(ui: &mut Ui, view: &ViewContext<'_>, record: &ConsumedRecord) {
-    let theme = ColorTheme::of(ui);
-    let shade = view.state.key_palette.shade(record.key_hash);
-    // While a key is followed, records with other keys are muted.
-    let ink = match shade {
-        KeyShade::Dimmed => theme.muted,
-        _ => theme.text,
-    };
-    let text = |bytes: &Option<Vec<u8>>, none: &str| match bytes {
-        Some(bytes) => format::text_or_hex(bytes, MAX_PREVIEW_CHARS),
-        None => none.to_owned(),
-    };
-    let line = format!(
-        "{}-{} @ {} {} {}",
-        record.topic,
-        record.partition,
-        format::signed(record.offset.0),
-        text(&record.key, "–"),
-        text(&record.value, "⌀")
-    );
-    ui.horizontal(|ui| {
-        let side = theme::size::KEY_MARK;
-        let high = ui.fonts_mut(|fonts| fonts.row_height(&theme::mono_small()));
-        let (cell, _) = ui.allocate_exact_size(egui::vec2(side, high), egui::Sense::hover());
-        let color = widgets::lane_paint::key_color(shade, theme);
-        widgets::key_mark(ui, cell.left_center(), color);
-        let room = ui.available_width();
-        let galley = widgets::elided(ui, &line, theme::mono_small(), ink, room);
-        let shown = ui.add(egui::Label::new(galley));
-        shown.widget_info(|| WidgetInfo::labeled(Role::Label, true, &line));
-        shown.on_hover_text(format::date_time_with_zone(record.timestamp_ms));
-    });
+    if let Some(record) = record_grid(ui, records.len(), cards).map(|index| &records[index]) {
+        let topic = record.topic.clone();
+        view.state
+            .select(SelectedItem::Record(topic, record.partition, record.offset));
+    }
 }
 
 /// Draws the buttons that act on a consumer.

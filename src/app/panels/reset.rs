@@ -4,6 +4,7 @@
 use std::sync::Arc;
 
 use egui::{ComboBox, Frame, Label, Panel, RichText, Role, ScrollArea, Ui, WidgetInfo, vec2};
+use klar_base::ids::Offset;
 use klar_base::typed_time::INVALID_TIME;
 use klar_inspect::{
     ClusterSnapshot, Command, Failure, GroupMember, GroupSnapshot, NamedPartition, ResetRow,
@@ -20,7 +21,7 @@ use crate::view_context::ViewContext;
 use crate::{format, widgets};
 
 const CHECKBOX_WIDTH: f32 = 28.0;
-const NUMBER_WIDTH: f32 = 57.0;
+const PREVIEW_ROW_HEIGHT: f32 = 42.0;
 const MAX_NAMED_MEMBERS: usize = 4;
 
 /// Draws the panel in the inspector's place.
@@ -31,7 +32,7 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
         Some(group) => draw_form(ui, view, &mut form, group),
         None => {
             let name = form.group.clone();
-            widgets::missing_item_panel(ui, &name, "reset offsets", "This group is gone.");
+            widgets::missing_item_panel(ui, &name, "reset offsets", "This group no longer exists.");
         }
     }
     view.state.reset = form;
@@ -208,7 +209,8 @@ fn draw_members(
             "Stop klar's {}",
             format::pluralize(own.len() as u64, "member")
         );
-        let why = "They commit what they have processed and leave. They can be started again here afterwards.";
+        let why =
+            "They commit what they have processed and leave the group. You can restart them here.";
         if widgets::button(ui, &labels).on_hover_text(why).clicked() {
             for consumer in own {
                 let stop = Command::StopConsumer { id: consumer.id };
@@ -259,78 +261,67 @@ fn describe_blocking_members(group: &GroupSnapshot, snapshot: &ClusterSnapshot) 
     };
     let longest = group.members.iter().map(|member| member.session_timeout_ms);
     let longest = u64::try_from(longest.max().unwrap_or(0)).unwrap_or(0);
-    let live = format::pluralize(names.len() as u64, "live member");
+    let live = format::pluralize(names.len() as u64, "active member");
     let whose = match (own, count) {
         (0, _) => String::new(),
         (1, 0) => ", klar's own".to_owned(),
         (_, 0) => ", all klar's own".to_owned(),
         (own, _) => format!(", {own} of them klar's own"),
     };
-    let only = format!("The group has {live}{whose}. Offsets can only be moved while it is empty");
+    let only = format!("The group has {live}{whose}. Offsets can be reset only while it is empty");
     Some(match who {
         None => format!("{only}."),
         Some(who) if snapshot.remote.is_some() => format!("{only}: stop {who} first."),
         Some(who) => format!(
-            "{only}: stop {who} first. A member that is killed instead of closed leaves after its session timeout, \
-             here at most {}.",
+            "{only}: stop {who} first. A member that is killed stays until its session times out, after at most {}.",
             format::duration_ms(longest)
         ),
     })
 }
 
-/// Draws each partition's offset before and after the reset.
+/// Draws each partition on two lines: its name, and its offset before and after the reset.
 fn draw_preview_table(ui: &mut Ui, form: &mut OffsetResetForm, rows: &[ResetRow]) {
-    let theme = ColorTheme::of(ui);
-    let name =
-        (ui.available_width() - CHECKBOX_WIDTH - NUMBER_WIDTH * 3.0 - space::S).max(NUMBER_WIDTH);
     ui.spacing_mut().item_spacing = vec2(0.0, 0.0);
-    let cells = |ui: &mut Ui, labels: [&str; 4], color: [egui::Color32; 4]| {
-        let font = theme::mono_small;
-        let cell = vec2(name, size::ROW);
-        widgets::name_cell(ui, labels[0], font(), color[0], cell);
-        for (text, color) in labels.into_iter().zip(color).skip(1) {
-            let (rect, _) =
-                ui.allocate_exact_size(vec2(NUMBER_WIDTH, size::ROW), egui::Sense::hover());
-            let galley = widgets::elided(ui, text, font(), color, NUMBER_WIDTH - space::XS);
-            let at = egui::pos2(
-                rect.right() - galley.size().x,
-                rect.center().y - galley.size().y / 2.0,
-            );
-            ui.painter().galley(at, galley, color);
-        }
-    };
-    ui.horizontal(|ui| {
-        ui.add_space(CHECKBOX_WIDTH);
-        let labels = ["partition", "now", "becomes", "re-read"];
-        cells(ui, labels, [theme.muted; 4]);
-    });
     ScrollArea::vertical()
         .auto_shrink([false, false])
-        .show_rows(ui, size::ROW, rows.len(), |ui, visible| {
-            ui.spacing_mut().item_spacing = vec2(0.0, 0.0);
+        .show_rows(ui, PREVIEW_ROW_HEIGHT, rows.len(), |ui, visible| {
             for row in &rows[visible] {
-                ui.horizontal(|ui| {
+                ui.horizontal_top(|ui| {
                     partition_checkbox(ui, form, row);
-                    let number = |offset: Option<klar_base::ids::Offset>| {
-                        offset.map_or("–".to_owned(), |offset| format::signed(offset.0))
-                    };
-                    let label = format!("{}-{}", row.topic, row.partition);
-                    let (change, color) = describe_change(row, theme);
-                    let (now, becomes) = (number(row.now), number(row.becomes));
-                    let after = if row.moves() { theme.text } else { theme.muted };
-                    let colors = [theme.text, theme.text, after, color];
-                    cells(ui, [&label, &now, &becomes, &change], colors);
+                    draw_preview_row(ui, row);
                 });
             }
         });
 }
 
-/// How many records will be read again or skipped, with the colour to show it in.
-fn describe_change(row: &ResetRow, theme: &ColorTheme) -> (String, egui::Color32) {
+fn draw_preview_row(ui: &mut Ui, row: &ResetRow) {
+    let theme = ColorTheme::of(ui);
+    let width = ui.available_width();
+    let (rect, _) = ui.allocate_exact_size(vec2(width, PREVIEW_ROW_HEIGHT), egui::Sense::hover());
+    let name = format!("{}-{}", row.topic, row.partition);
+    let name = widgets::elided(ui, &name, theme::body(), theme.text, width);
+    ui.painter()
+        .galley(rect.min + vec2(0.0, space::XS), name, theme.text);
+    let color = match row.skipped() {
+        Some(1..) => theme.warning,
+        _ if row.moves() => theme.text,
+        _ => theme.muted,
+    };
+    let texts = widgets::fewer_phrases(&describe_change(row));
+    let change = widgets::first_that_fits(ui, &texts, theme::mono_small(), color, width);
+    ui.painter()
+        .galley(rect.left_center() + vec2(0.0, size::LINE), change, color);
+}
+
+/// Describes a move such as `120 → 20 · re-read 100`.
+fn describe_change(row: &ResetRow) -> String {
+    let number =
+        |offset: Option<Offset>| offset.map_or("–".to_owned(), |offset| format::signed(offset.0));
+    let offsets = format!("{} → {}", number(row.now), number(row.becomes));
     match row.skipped() {
-        None | Some(0) => ("–".to_owned(), theme.muted),
-        Some(again) if again < 0 => (format::signed(-again), theme.text),
-        Some(skipped) => (format!("skip {}", format::signed(skipped)), theme.warning),
+        None | Some(0) => offsets,
+        Some(again @ ..0) => format!("{offsets} · re-read {}", format::signed(-again)),
+        Some(skipped) => format!("{offsets} · skip {}", format::signed(skipped)),
     }
 }
 
@@ -341,7 +332,7 @@ fn partition_checkbox(ui: &mut Ui, form: &mut OffsetResetForm, row: &ResetRow) {
         vec2(CHECKBOX_WIDTH, size::ROW),
         egui::Checkbox::without_text(&mut is_included),
     );
-    let number = |offset: Option<klar_base::ids::Offset>| {
+    let number = |offset: Option<Offset>| {
         offset.map_or("nothing".to_owned(), |offset| format::signed(offset.0))
     };
     response.widget_info(|| {
@@ -449,7 +440,7 @@ fn ctl_arguments(form: &OffsetResetForm, rows: &[ResetRow]) -> String {
 
 #[cfg(test)]
 mod tests {
-    use klar_base::ids::{Offset, PartitionIndex};
+    use klar_base::ids::PartitionIndex;
 
     use super::*;
 

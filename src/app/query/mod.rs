@@ -18,6 +18,7 @@ pub mod lessons;
 pub mod links;
 pub mod partition_stats;
 pub mod reassignment;
+pub mod record_count;
 pub mod record_json;
 pub mod record_text;
 pub mod replicas;

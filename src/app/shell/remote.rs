@@ -97,8 +97,15 @@ pub fn draw_budget(ui: &mut Ui, view: &mut ViewContext<'_>, remote: &RemoteSnaps
     {
         view.state.go_to(ViewKey::Start);
     }
-    // Throttling comes and goes within seconds: a banner would make the view jump.
-    if usage.throttled_until.is_some_and(|until| until > view.now) {
+}
+
+/// Says in the top bar that the cluster throttles klar. That comes and goes within seconds, so a banner would make the
+/// view jump.
+pub fn draw_throttling(ui: &mut Ui, view: &ViewContext<'_>) {
+    let until = view
+        .remote()
+        .and_then(|remote| remote.spent.throttled_until);
+    if until.is_some_and(|until| until > view.now) {
         let text = RichText::new("throttled by the cluster").font(theme::small_heading());
         ui.label(text.color(ColorTheme::of(ui).warning));
     }

@@ -42,6 +42,7 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
             bootstrap_chip(ui, view);
         }
         health_chip(ui, view);
+        remote::draw_throttling(ui, view);
         if view.snapshot.listens_beyond_loopback && !is_recording {
             exposure_warning_chip(ui, view);
         }

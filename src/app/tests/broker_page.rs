@@ -279,8 +279,8 @@ fn every_file_of_a_dead_broker_is_listed() {
     let mut window = page(&shop_with_files(), DEAD);
     show_files(&mut window);
     for said in [
-        "beside the logs, 2 files, 508 B",
-        "beside the logs/recovery-point-offset-checkpoint.tmp, unfinished, 96 B",
+        "top level, 2 files, 508 B",
+        "top level/recovery-point-offset-checkpoint.tmp, unfinished, 96 B",
         "__cluster_metadata-0/00000000000000000088-0000000007.checkpoint, metadata snapshot, 8.9 KiB",
         "orders-0, 7 files, 1.4 MiB",
         "orders-0/00000000000000000000.log, segment, offsets 0 \u{2013} 6,143, 1019 KiB",
@@ -316,12 +316,12 @@ fn where_there_is_nothing_to_list_a_sentence_says_why() {
     window.get_by_label("/data/broker-2 does not exist.");
     let mut window = page(&three_brokers::shop(), DEAD);
     show_files(&mut window);
-    window.get_by_label("Its files are being read …");
+    window.get_by_label("Reading the files…");
     window.state_mut().state_mut().open_broker(BrokerId(1));
     window.run();
     assert!(
         window
-            .query_all_by_label_contains("It runs, so its files")
+            .query_all_by_label_contains("For a running broker, see")
             .next()
             .is_some()
     );
@@ -357,7 +357,7 @@ fn files_are_listed_when_a_broker_stops_and_cleared_when_it_starts() {
         }
     }
     watched.run(Command::RestartBroker { broker });
-    watched.wait_for_text("It runs, so its files change");
+    watched.wait_for_text("For a running broker, see");
     assert_eq!(watched.source.latest().files, None);
     watched.run(Command::KillBroker { broker });
     watched.wait_for_text("__cluster_metadata-0/00000000000000000000.log, segment, ");

@@ -92,11 +92,11 @@ fn the_cleaner_in_every_theme_and_size() {
 #[test]
 fn the_cleaner_shows_its_progress_and_the_uncleanable_range() {
     let window = open(&cars(None), SIZES[0], true, segments);
-    window.get_by_label("cars-0: 60 % dirty, so the cleaner comes soon");
-    window.get_by_label("from 923 on: still written to");
+    window.get_by_label("cars-0: 60 % dirty, so the cleaner will run soon");
+    window.get_by_label("from offset 923: still written to");
     window.get_by_label_contains("12,000 records became 40, 1.2 MiB became 3.9 KiB, in 30 ms");
     let window = open(&cars(Some(420)), SIZES[0], true, segments);
-    window.get_by_label("cars-0: at work, 42 % looked through");
+    window.get_by_label("cars-0: cleaning, 42 % done");
     // A topic that is not compacted shows no cleaner.
     let window = open(&Fixture::shop(), SIZES[0], true, |state| {
         state.open_topic("orders");

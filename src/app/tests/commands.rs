@@ -43,6 +43,6 @@ fn a_command_that_a_notice_suggests_names_the_data_directory() {
         window.state_mut().notices_mut().show_failure(now, &failure);
         window.run();
         let dir = shell_word(DATA_DIR);
-        window.get_by_label_contains(&format!("`klar ctl --data-dir {dir} restart 2`"));
+        window.get_by_label_contains(&format!("klar ctl --data-dir {dir} restart 2"));
     });
 }

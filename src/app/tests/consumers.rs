@@ -368,7 +368,7 @@ fn a_reset_stops_klars_own_members_and_starts_them_again() {
         state.open_group("billing");
         state.open_reset("billing");
     });
-    window.get_by_label_contains("The group has 3 live members, all klar's own.");
+    window.get_by_label_contains("The group has 3 active members, all klar's own.");
     window.get_by_label("Stop klar's 3 members").click();
     window.run();
     let stops = [1, 2, 3].map(|id| Command::StopConsumer { id });

@@ -109,7 +109,7 @@ fn the_doctor_names_clients_that_never_reached_a_broker_and_a_remedy() {
     window.get_by_label("Connection doctor 2").click();
     window.run();
     window.get_by_label("can't reach brokers");
-    assert_eq!(window.query_all_by_label("no second dial").count(), 3);
+    assert_eq!(window.query_all_by_label("never connected").count(), 3);
     window.get_by_label_contains("Start klar with --advertise");
     let field = window.get_by_label("Filter by client or group");
     field.focus();

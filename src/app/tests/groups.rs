@@ -96,7 +96,7 @@ fn billing_lag(partition: i32, ms: i64) -> i64 {
 }
 
 /// Adds the shop's groups as they are at the snapshot's time.
-fn shop_groups(snapshot: &mut ClusterSnapshot) {
+pub fn shop_groups(snapshot: &mut ClusterSnapshot) {
     let ms = snapshot.time.as_ms() - NOW_MS;
     let orders = &["orders"];
     let away = (-LEFT_MS..-BACK_MS).contains(&ms);
@@ -317,7 +317,7 @@ fn the_palette_opens_a_group_and_a_click_on_the_name_shows_the_list() {
     palette(&mut window, "nightly");
     let state = window.state_mut().state_mut();
     assert_eq!(state.open_group.as_deref(), Some("nightly-reports"));
-    window.get_by_label_contains("Nobody is in this group: its offsets stay");
+    window.get_by_label_contains("This group has no members.");
     window.get_by_label("Groups, 3").click();
     window.run();
     assert_eq!(window.state_mut().state_mut().open_group, None);
@@ -366,7 +366,7 @@ fn cells_members_and_idle_members_have_accessibility_text() {
     window.get_by_label_contains("c3 owns nothing: orders has 3 partitions, and a partition has");
     window.get_by_label_contains("Lag over time: orders-0 from");
     window.get_by_label_contains("2 rebalances");
-    window.get_by_label_contains("rebalance delay 0 ms, Kafka 3000");
+    window.get_by_label_contains("initial rebalance delay 0 ms");
     window
         .get_by_label_contains("c1, 127.0.0.1: orders-0, orders-1")
         .click();
@@ -384,8 +384,8 @@ fn partitions_nobody_owns_are_shown() {
     });
     let mut window = open(&fixture, SIZES[0], true, |state| state.open_group("lost"));
     window.run();
-    window.get_by_label_contains("nobody, these partitions have no owner: clicks-2, clicks-3");
-    window.get_by_label_contains("clicks-2 read by nobody: committed");
+    window.get_by_label_contains("Unassigned, no member: clicks-2, clicks-3");
+    window.get_by_label_contains("clicks-2 unassigned: committed");
 }
 
 #[test]
@@ -477,7 +477,7 @@ fn offsets_are_reset_only_in_an_empty_group() {
     });
     window.get_by_label("Reset offsets").click();
     window.run();
-    window.get_by_label_contains("The group has 3 live members.");
+    window.get_by_label_contains("The group has 3 active members.");
     window.get_by_label_contains("stop c1, c2 and c3 first");
     window.get_by_label("Apply to 3 partitions").click();
     window.run();
@@ -605,7 +605,7 @@ fn clients_are_found_by_group_and_the_empty_list_says_where_to_connect() {
     assert!(window.query_by_label("kcat from 127.0.0.1:51824").is_none());
     fixture.edit(|snapshot| snapshot.connections.clear());
     window.run();
-    window.get_by_label("Nobody is connected: clients reach this cluster at 127.0.0.1:9092.");
+    window.get_by_label("No clients are connected. They can reach this cluster at 127.0.0.1:9092");
 }
 
 /// The members continue from their current offsets; the old ones would make them read everything again.

@@ -136,19 +136,8 @@ pub fn screenshots_are_wanted() -> bool {
     std::env::var_os("KLAR_PICTURES").is_some()
 }
 
-/// Views that scroll sideways, so that a text may end at their edge: a group's assignment, a long template, a log's
-/// lanes.
-const SCROLL_SIDEWAYS: &[&str] = &[
-    "group-assignment",
-    "group-reset",
-    "group-reset-own",
-    "group-reset-refused",
-    "group-scrolls",
-    "consume-crashed",
-    "consume-running",
-    "produce-rate",
-    "topic-log",
-];
+/// Views that scroll sideways, so that a text may end at their edge: a large assignment, a long template.
+const SCROLL_SIDEWAYS: &[&str] = &["group-scrolls", "produce-rate"];
 
 /// Saves a screenshot if wanted, and fails if a text in the frame is cut off or covered.
 pub fn save_and_check(window: &mut Window, view: &str, dark: bool, size: Vec2) {

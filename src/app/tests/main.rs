@@ -57,3 +57,4 @@ mod time_controls;
 mod timeline;
 mod topics;
 mod transactions;
+mod whole_labels;

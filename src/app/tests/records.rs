@@ -123,7 +123,7 @@ fn a_failure_is_shown_once_until_it_is_closed() {
     });
     window.run();
     // `get` fails if there is a second match.
-    window.get_by_label_contains("column price: `abc` is not a number");
+    window.get_by_label_contains("column price: abc is not a number");
     window
         .get_by_label("Close: Import of orders.csv failed")
         .click();
@@ -297,7 +297,7 @@ fn an_invalid_line_is_named_and_nothing_is_sent_until_it_is_skipped() {
     let mut window = importing(&fixture, &path);
     wait_for(&mut window, "Line 2: key 7");
     choose(&mut window, "qty becomes: In the value", "As a number");
-    wait_for(&mut window, "Line 3, column qty: `many` is not a number");
+    wait_for(&mut window, "Line 3, column qty: many is not a number");
     window.get_by_label("Import").click();
     window.run();
     assert_eq!(fixture.commands(), []);
@@ -318,7 +318,7 @@ fn a_file_corrected_in_another_program_is_read_again() {
     let dir = tempfile::tempdir().unwrap();
     let path = file(&dir, "orders.csv", "key,value,partition\n7,bike,x\n");
     let mut window = importing(&Fixture::shop(), &path);
-    wait_for(&mut window, "`x` is not a partition");
+    wait_for(&mut window, "x is not a partition");
     file(&dir, "orders.csv", "key,value,partition\n7,bike,0\n");
     window.event(egui::Event::WindowFocused(true));
     wait_for(&mut window, "Line 2: key 7");

@@ -376,7 +376,7 @@ fn data_that_was_not_recorded_is_marked_as_missing() {
     choices.tab = klar_app::state::TopicTab::Records;
     state.set_topic_options("orders", choices);
     window.run();
-    window.get_by_label_contains("A search reads the logs of running brokers");
+    window.get_by_label_contains("Searching needs running brokers");
     let record = SelectedItem::Record(
         "orders".into(),
         PartitionIndex(0),

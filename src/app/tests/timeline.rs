@@ -76,7 +76,7 @@ fn chips_narrow_to_kinds_and_all_is_shown_again() {
     window.run();
     assert_eq!(rows_containing(&window, "ISR ["), 1);
     assert_eq!(rows_containing(&window, "leads orders-1"), 1);
-    window.get_by_label("show all").click();
+    window.get_by_label("Show all").click();
     window.run();
     assert_eq!(rows_containing(&window, "is fenced and cannot lead"), 1);
 }

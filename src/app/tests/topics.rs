@@ -3,7 +3,7 @@
 use egui::{Key, Vec2};
 use egui_kittest::kittest::Queryable;
 use klar_app::state::{
-    BrowseStart, SelectedItem, TopicTab, TopicViewOptions, UiState, ValueFormat,
+    BrowseStart, SelectedItem, TopicTab, TopicViewOptions, UiState, ValueFormat, ViewKey,
 };
 use klar_base::ids::{Offset, PartitionIndex};
 use klar_inspect::{
@@ -136,7 +136,11 @@ fn records_in_every_theme_and_size() {
         "topic-records",
         &Fixture::shop(),
         at("orders", TopicTab::Records),
-        select(record("orders", 1, 950)),
+        |window| {
+            select(record("orders", 1, 950))(window);
+            window.get_by_label("Column key");
+            window.get_by_label_contains("Column offset");
+        },
     );
 }
 
@@ -321,7 +325,7 @@ fn a_search_ended_from_outside_says_so_and_can_be_restarted() {
         }
     });
     settle(&mut window);
-    window.get_by_label_contains("ended from outside the window");
+    window.get_by_label_contains("stopped from outside the window");
     fixture.edit(|_| {});
     window.get_by_label("Search again").click();
     settle(&mut window);
@@ -385,4 +389,86 @@ fn the_tabs_never_move() {
         window.get_by_label("being deleted");
         assert_eq!(log_tab(&window), before);
     }
+}
+
+fn painted_texts(window: &Window) -> Vec<String> {
+    crate::legibility::texts_within(window, egui::Rect::EVERYTHING)
+}
+
+/// The number of cards that show the beginning of a fake record's value.
+fn values_shown(window: &Window) -> usize {
+    let texts = painted_texts(window);
+    texts
+        .iter()
+        .filter(|text| text.starts_with("{\"or"))
+        .count()
+}
+
+#[test]
+fn a_few_records_are_cards_with_key_and_value() {
+    let fixture = Fixture::new(vec![fake_topic("orders", 3, 4, 0.0)]);
+    screenshots(
+        "topic-log-few",
+        &fixture,
+        at("orders", TopicTab::Log),
+        |window| {
+            let key = crate::fixture::key_at(PartitionIndex(1), Offset(2), 3).unwrap();
+            let lanes = window.get_by_label_contains("Log lanes of orders").rect();
+            assert!(crate::legibility::texts_within(window, lanes).contains(&key.to_owned()));
+            assert_eq!(values_shown(window), 12);
+        },
+    );
+    screenshots(
+        "topic-segments-few",
+        &fixture,
+        at("orders", TopicTab::Segments),
+        |window| {
+            assert!(values_shown(window) >= 4);
+            window.get_by_label_contains("offset 2 ").click();
+            window.run();
+            assert_eq!(
+                window.state_mut().state_mut().selection,
+                record("orders", 0, 2)
+            );
+        },
+    );
+}
+
+#[test]
+fn cells_shrink_as_the_log_grows_and_zooming_in_brings_the_cards_back() {
+    let fixture = Fixture::new(vec![fake_topic("orders", 1, 12, 2.0)]);
+    let mut window = open(&fixture, SIZES[0], true, at("orders", TopicTab::Log));
+    settle(&mut window);
+    assert!(values_shown(&window) > 0);
+    fixture.set_now_ms(crate::fixture::NOW_MS + 60_000);
+    settle(&mut window);
+    assert_eq!(values_shown(&window), 0);
+    for _ in 0..7 {
+        window.key_press(Key::Plus);
+        settle(&mut window);
+    }
+    assert!(values_shown(&window) > 0);
+}
+
+#[test]
+fn offsets_are_not_passed_off_as_records() {
+    let records_of = |fixture: &Fixture, expected: &str| {
+        let window = open(fixture, SIZES[0], true, |_| {});
+        window.get_by_label_contains(&format!("cars, 1, {expected}, "));
+    };
+    let cars = || fake_topic("cars", 1, 12, 0.0);
+    records_of(&Fixture::new(vec![cars()]), "12");
+    let coordinator_log = fake_topic("__transaction_state", 1, 2, 0.0);
+    records_of(&Fixture::new(vec![cars(), coordinator_log]), "≤ 12");
+    let compacted = Fixture::new(vec![cars()]);
+    compacted.edit(|snapshot| {
+        let topic = std::sync::Arc::make_mut(&mut snapshot.topics[0]);
+        std::sync::Arc::make_mut(&mut topic.configs)[0].value = "compact".into();
+    });
+    records_of(&compacted, "≤ 12");
+    let storage = open(&compacted, SIZES[0], true, |state| {
+        state.go_to(ViewKey::Storage)
+    });
+    let texts = painted_texts(&storage);
+    assert!(texts.contains(&"0 – 11".to_owned()) && !texts.contains(&"records".to_owned()));
 }

@@ -425,7 +425,7 @@ fn a_lane_says_what_blocks_consumers_and_what_they_received() {
         "shop-3 open 8.2 s",
         "shop-2 aborted",
         "last stable offset: waits for shop-3",
-        "given to group ledger",
+        "received by group ledger",
     ] {
         assert!(texts(&window, text), "{text}");
     }
@@ -446,7 +446,7 @@ fn the_isolation_level_is_chosen_beside_the_tabs_and_remembered() {
     assert_eq!(seen_by(&mut window), LogPerspective::ReadCommitted);
     assert!(crate::legibility::is_fully_visible(
         &window,
-        "kept from this reader"
+        "hidden from this consumer"
     ));
     window.key_press(Key::U);
     settle(&mut window);
@@ -537,7 +537,7 @@ fn a_hanging_transaction_stands_out_and_is_aborted_everywhere() {
     let fixture = hanging();
     let mut window = open(&fixture, SIZES[0], true, |state| state.open_transactions());
     settle(&mut window);
-    window.get_by_label_contains("2 transactions hang: no coordinator will end them");
+    window.get_by_label_contains("2 transactions are hanging: no coordinator will end them");
     window.get_by_label("Transactions 2");
     window
         .get_by_label_contains("Transaction shop-2, hangs")

@@ -20,34 +20,37 @@ use crate::widgets::{self, DataTable, ListNavigation, TableCell, TableColumn};
 mod doctor;
 mod transactions;
 
+/// Enough for the ids that clients give themselves, such as `consumer-billing-12`.
+const CLIENT_ID_WIDTH: f32 = 140.0;
+
 const CONNECTION_COLUMNS: &[TableColumn] = &[
-    TableColumn::text("client id"),
-    TableColumn::text("software").hide_order(2),
-    TableColumn::fixed("broker", 66.0),
+    TableColumn::text("client id").at_least(CLIENT_ID_WIDTH),
+    TableColumn::text("software").at_least(152.0).hide_order(3),
+    TableColumn::fixed("broker", 60.0),
     TableColumn::fixed("from", 118.0).hide_order(1),
-    TableColumn::text("last request"),
+    TableColumn::text("last request").at_least(132.0),
     TableColumn::number("requests", 56.0).hide_order(4),
     TableColumn::number("errors", 40.0),
-    TableColumn::text("groups"),
-    TableColumn::number("connected", 76.0).hide_order(3),
+    TableColumn::text("groups").hide_order(5),
+    TableColumn::number("connected", 76.0).hide_order(2),
 ];
 
 const PRODUCER_COLUMNS: &[TableColumn] = &[
-    TableColumn::text("producer of this window"),
+    TableColumn::text("klar's producers").at_least(CLIENT_ID_WIDTH),
     TableColumn::text("topic"),
-    TableColumn::number("rate", 76.0),
+    TableColumn::number("rate", 64.0),
     TableColumn::number("sent", 80.0).hide_order(1),
-    TableColumn::number("acked", 80.0),
-    TableColumn::number("failed", 64.0),
+    TableColumn::number("acked", 76.0),
+    TableColumn::number("failed", 48.0),
 ];
 
 const CONSUMER_COLUMNS: &[TableColumn] = &[
-    TableColumn::text("own consumer"),
-    TableColumn::text("reads"),
-    TableColumn::text("owns").hide_order(2),
-    TableColumn::number("rate", 76.0),
+    TableColumn::text("klar's consumers").at_least(CLIENT_ID_WIDTH),
+    TableColumn::text("reads").at_least(132.0),
+    TableColumn::text("owns").at_least(112.0).hide_order(2),
+    TableColumn::number("rate", 64.0),
     TableColumn::number("records", 80.0).hide_order(1),
-    TableColumn::number("lag", 80.0),
+    TableColumn::number("lag", 64.0),
 ];
 
 /// The Clients view. Its only state is the filter text.
@@ -242,7 +245,7 @@ fn draw_empty_state(ui: &mut Ui, view: &mut ViewContext<'_>, filter: &str) -> bo
 fn draw_no_clients(ui: &mut Ui, view: &mut ViewContext<'_>) {
     let snapshot = view.snapshot;
     if view.is_recording() {
-        widgets::placeholder(ui, "Nobody was connected.", None);
+        widgets::placeholder(ui, "No clients were connected.", None);
         return;
     }
     let sentence = format!(
@@ -285,7 +288,7 @@ fn draw_connection_row(ui: &mut Ui, view: &mut ViewContext<'_>, row: &Connection
         TableCell::text(&connection.client_id)
     };
     let software = if connection.own {
-        TableCell::text("this window").color(theme.muted)
+        TableCell::text("klar").color(theme.muted)
     } else if is_inter_broker(view.snapshot, connection) {
         TableCell::text("another broker").color(theme.muted)
     } else {

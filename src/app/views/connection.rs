@@ -32,14 +32,14 @@ fn draw_connection_problem(ui: &mut Ui, view: &mut ViewContext<'_>, remote: &Rem
         RemoteState::Connected => return,
         RemoteState::Connecting { since, trouble } => {
             let next = format!(
-                "klar began {} and keeps trying.",
+                "klar started connecting {} and is still trying.",
                 format::ago(view.now, *since)
             );
             ("Connecting…", theme.warning, trouble.as_ref(), next)
         }
         RemoteState::Lost { since, why } => {
             let next = format!(
-                "The cluster stopped answering {}. klar keeps trying.",
+                "The cluster stopped responding {}. klar is still trying.",
                 format::ago(view.now, *since)
             );
             ("Connection lost", theme.bad, Some(why), next)
@@ -109,7 +109,7 @@ fn draw_load(ui: &mut Ui, view: &ViewContext<'_>, remote: &RemoteSnapshot) {
     widgets::heading(ui, "klar's load on the cluster");
     widgets::property_list(ui, |facts| {
         let most = both(usage.max_requests_per_s.into(), usage.max_bytes_per_s);
-        facts.mono("Budget", &format!("{most} a second"));
+        facts.mono("Budget", &format!("{most} per second"));
         facts.mono(
             "Last second",
             &both(usage.requests_per_s.into(), usage.bytes_per_s),
@@ -151,10 +151,10 @@ fn draw_missing_facts(ui: &mut Ui, remote: &RemoteSnapshot) {
         );
     });
     widgets::divider(ui);
-    widgets::heading(ui, "Signs in the views");
+    widgets::heading(ui, "Symbols");
     widgets::property_list(ui, |facts| {
         facts.text("–", "Not reported, or not yet.");
         facts.text("≈", "Inferred: record counts, rates and log ends from offsets, and an event's time from when klar noticed it.");
-        facts.text("≥", "A sum that lacks some partitions or brokers.");
+        facts.text("≥", "A total that leaves out some partitions or brokers.");
     });
 }

@@ -16,12 +16,12 @@ use crate::view_context::ViewContext;
 use crate::{format, widgets};
 
 /// The columns right of the bar, with their widths in points.
-const COLUMNS: [(&str, f32); 3] = [("size", 88.0), ("records", 108.0), ("segments", 76.0)];
+const COLUMNS: [(&str, f32); 3] = [("size", 72.0), ("offsets", 148.0), ("segments", 68.0)];
 /// The limits of the name column's width, in points.
 const NAME_MAX_WIDTH: f32 = 220.0;
 const NAME_MIN_WIDTH: f32 = 100.0;
 /// The name column shrinks to leave the bar this width, points.
-const BAR_MIN_WIDTH: f32 = 96.0;
+const BAR_MIN_WIDTH: f32 = 56.0;
 
 #[derive(Default)]
 pub struct StorageView {
@@ -117,7 +117,7 @@ impl StorageView {
         let wanted = !self.filter.is_empty();
         let hidden = wanted && !self.logs(view.snapshot, true).is_empty();
         if hidden {
-            let sentence = "Only partitions of internal topics match, and they are not shown.";
+            let sentence = "The filter matches only partitions of internal topics.";
             if widgets::placeholder(ui, sentence, Some("Show internal topics")) {
                 view.state.preferences.internal_topics = true;
             }
@@ -128,7 +128,7 @@ impl StorageView {
             }
         } else {
             let can = view.abilities.change_topics.then_some("Create a topic");
-            let sentence = "No logs yet: a topic's partitions appear here with their sizes.";
+            let sentence = "No topics yet. Their partitions appear here with their sizes.";
             if widgets::placeholder(ui, sentence, can) {
                 view.state.dialog = Some(DialogKind::CreateTopic);
             }
@@ -177,15 +177,15 @@ fn draw_storage_summary(ui: &mut Ui, view: &ViewContext<'_>) {
 /// A sentence that says how much is stored where, and when it is synced.
 fn describe_storage(total: &str, dir: Option<&str>, durability: Durability) -> String {
     match (dir, durability) {
-        (_, Durability::Memory) => format!("{total} in memory: nothing outlives the program."),
+        (_, Durability::Memory) => format!("{total} in memory. It is lost when klar exits."),
         (None, _) => {
-            format!("{total} in a temporary directory, which klar deletes when it ends.")
+            format!("{total} in a temporary directory, which klar deletes on exit.")
         }
         (Some(dir), Durability::Os) => {
             format!("{total} in {dir}, written before each ack and synced every second.")
         }
         (Some(dir), Durability::Batch) => {
-            format!("{total} in {dir}, synced to the disk before each ack.")
+            format!("{total} in {dir}, synced to disk before each ack.")
         }
     }
 }
@@ -221,7 +221,7 @@ fn draw_header(ui: &mut Ui) {
         Align2::LEFT_CENTER,
         "partition",
     );
-    text(pos2(bar.left(), y), Align2::LEFT_CENTER, "segments by size");
+    text(pos2(bar.left(), y), Align2::LEFT_CENTER, "log");
     for (end, (name, _)) in ends.into_iter().zip(COLUMNS) {
         text(pos2(end, y), Align2::RIGHT_CENTER, name);
     }
@@ -260,10 +260,9 @@ fn draw_row(ui: &mut Ui, view: &mut ViewContext<'_>, log: &StorageRow<'_>, large
     let at = pos2(rect.left() + space::S, y - galley.size().y / 2.0);
     ui.painter().galley(at, galley, theme.text);
     draw_segment_bar(ui, theme, bar, log.partition, largest);
-    let offsets = log.partition.log_end - log.partition.log_start;
     let values = [
         bytes,
-        format::signed(offsets),
+        format::offset_range(log.partition.log_start, log.partition.log_end),
         format::count(log.partition.segments.len() as u64),
     ];
     for (end, value) in ends.into_iter().zip(values) {

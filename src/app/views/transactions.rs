@@ -15,13 +15,15 @@ use crate::view_context::ViewContext;
 use crate::widgets::{self, DataTable, ListNavigation, TableCell, TableColumn};
 
 const COLUMNS: &[TableColumn] = &[
-    TableColumn::text("transaction"),
+    TableColumn::text("transaction").at_least(96.0),
     TableColumn::fixed("state", 76.0),
     TableColumn::fixed("producer", 84.0).hide_order(2),
     TableColumn::number("open for", 84.0),
     TableColumn::number("timeout", 56.0).hide_order(1),
-    TableColumn::text("writes to"),
-    TableColumn::text("will commit").hide_order(3),
+    TableColumn::text("writes to").at_least(172.0),
+    TableColumn::text("will commit")
+        .at_least(152.0)
+        .hide_order(3),
 ];
 
 pub enum TransactionTableRow<'a> {
@@ -118,10 +120,10 @@ fn draw_hanging_warning(ui: &mut Ui, lines: &[TransactionTableRow<'_>]) {
     }
     let rest = match hanging {
         1 => {
-            "hangs: no coordinator will end it, and readers of committed records wait. Select it to abort it."
+            "is hanging: no coordinator will end it, so read_committed consumers are blocked. Select it to abort it."
         }
         _ => {
-            "hang: no coordinator will end them, and readers of committed records wait. Select one to abort it."
+            "are hanging: no coordinator will end them, so read_committed consumers are blocked. Select one to abort it."
         }
     };
     let text = format!("{} {rest}", format::pluralize(hanging, "transaction"));

@@ -187,7 +187,7 @@ pub fn glossary_card(ui: &mut Ui, entry: &GlossaryEntry, context: &ExampleContex
     line(ui, &entry.definition.join(" "), theme.muted);
     match entry.example_sentence(context) {
         Some(example) => line(ui, &example, theme.text),
-        None => line(ui, "Nothing in sight shows it yet.", theme.text),
+        None => line(ui, "There is no example in this cluster yet.", theme.text),
     }
 }
 

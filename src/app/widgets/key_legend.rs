@@ -126,12 +126,9 @@ fn entry_button(ui: &mut Ui, keys: &KeyPalette, entry: &KeyLegendEntry<'_>) -> R
     ui.painter().galley(at, Arc::clone(&entry.name), theme.text);
     focus_ring(ui, &response, rect);
     response.on_hover_text(if follows {
-        format!(
-            "{}: click to see all records alike again (Esc)",
-            entry.key.name
-        )
+        format!("{}: click to stop following it (Esc)", entry.key.name)
     } else {
-        format!("{words}: its records stand out in every view")
+        format!("{words}: highlights its records in every view")
     })
 }
 

@@ -14,7 +14,8 @@ use super::lane_parts::RowPlacement;
 pub use super::lane_shapes::{ColorRole, LabelStyle, LaneLabel, LaneQuad, QuadStyle};
 use super::lane_transactions::TransactionOverlay;
 use super::lane_viewport::{LaneAlignment, LaneViewport, ViewportBounds, ticks};
-use super::{lane_bars, lane_cells};
+use super::record_card::RecordCard;
+use super::{lane_bars, lane_cards, lane_cells};
 use crate::format::{pluralize, signed};
 use crate::query::key_colours::KeyPalette;
 use crate::query::replicas::ReplicaDisplayRole;
@@ -103,6 +104,8 @@ pub struct LaneRow<'a> {
 pub struct LaneLayout {
     pub quads: Vec<LaneQuad>,
     pub texts: Vec<LaneLabel>,
+    /// The records whose cells are wide enough for a label.
+    pub cards: Vec<(Rect, RecordCard)>,
     /// Where the records are: right of the labels, below the axis.
     pub lanes: Rect,
     rows: Vec<RowBox>,
@@ -223,6 +226,12 @@ pub fn records_to_request<'a>(
     let spare = (end - first) / 2;
     let ranges = partitions.filter_map(|partition| {
         let anchor = anchor(view.align, partition);
+        if lane_cards::shows_cards(view) {
+            let (first, end) = (first.saturating_add(anchor), end.saturating_add(anchor));
+            let (from, count) = lane_cards::range_to_request(first, end);
+            let from = Offset(from).max(partition.log_start);
+            return Some((partition.index, from, count.min(most) as u32));
+        }
         let from = (first - spare).saturating_add(anchor);
         let from = (from.div_euclid(REQUEST_STEP) * REQUEST_STEP).max(partition.log_start.0);
         if from >= partition.log_end.0 && !view.follow {
@@ -249,6 +258,7 @@ pub fn layout(canvas: &LaneCanvas<'_>) -> LaneLayout {
     let mut plan = LaneLayout {
         quads: Vec::new(),
         texts: Vec::new(),
+        cards: Vec::new(),
         lanes,
         rows: Vec::new(),
         hotspots: Vec::new(),
@@ -302,8 +312,17 @@ fn row_height(rows: usize, available: f32, detail: LaneDetail, metrics: &LaneMet
 impl LaneLayout {
     fn axis(&mut self, canvas: &LaneCanvas<'_>) {
         let metrics = canvas.metrics;
-        for position in ticks(canvas.view, self.lanes.width(), metrics.tick_spacing) {
-            let half_cell = (canvas.view.cell_width() / 2.0).min(metrics.cell);
+        let has_cards = self.shows_cells() && lane_cards::shows_cards(canvas.view);
+        let (first, end) = canvas.view.visible(self.lanes.width());
+        let label_chars = signed(first).len().max(signed(end).len());
+        // Every card has its offset above it, if the numbers are short enough.
+        let apart = if has_cards {
+            (label_chars + 2) as f32 * metrics.mono_char
+        } else {
+            metrics.tick_spacing
+        };
+        for position in ticks(canvas.view, self.lanes.width(), apart) {
+            let half_cell = canvas.view.cell_width() / 2.0;
             let x = snap(
                 self.lanes.left() + canvas.view.x_of(position) + half_cell,
                 metrics,
@@ -317,6 +336,9 @@ impl LaneLayout {
             if x + half_label <= self.lanes.right() {
                 let at = pos2(x, canvas.rect.top());
                 self.add_text(at, Align2::CENTER_TOP, label, LabelStyle::Mono);
+            }
+            if has_cards {
+                continue;
             }
             let line = Rect::from_min_max(
                 pos2(x, self.lanes.top()),

@@ -10,6 +10,7 @@ use klar_inspect::{CellKind, RecordCell, RecordLane, TransactionOutcome};
 use super::lane::{
     ColorRole, LabelStyle, LaneCanvas, LaneLayout, LaneMetrics, LaneRow, QuadStyle, anchor, snap,
 };
+use super::lane_cards::{self, RecordStatus};
 use super::lane_flags::{self, CommitFlag, FlagPlacement};
 use super::lane_markers::{bracket, epochs, segments, watermark};
 use super::lane_parts::{LaneSections, RowPlacement};
@@ -184,10 +185,8 @@ fn replica_strips(
         let note = match role {
             ReplicaDisplayRole::Leader | ReplicaDisplayRole::InSync => None,
             _ if !p.reported.is_everything() => Some(role.label().to_owned()),
-            _ if end < 0 => Some(format!("{}: it has not told of its log", role.label())),
-            _ if replica.from_files => {
-                Some(format!("{}, {} in its files", role.label(), signed(end)))
-            }
+            _ if end < 0 => Some(format!("{}, log end not reported", role.label())),
+            _ if replica.from_files => Some(format!("{}, {} on disk", role.label(), signed(end))),
             _ => Some(format!("{}, {}", role.label(), signed(end))),
         };
         let strip = scale.rect(start.max(0), end.max(0), top, top + m.strip);
@@ -283,9 +282,6 @@ fn cells(
     parts: LaneSections,
 ) {
     let m = scale.canvas.metrics;
-    let width = scale.canvas.view.cell_width();
-    let round = width >= m.cell_round;
-    let gap = if round { m.line } else { 0.0 };
     let log_end = row.partition.log_end.0.min(scale.end);
     for (from, to) in lane_gaps::find(lane, scale.first, log_end) {
         let top = snap((parts.cells + parts.cells_end) / 2.0, m);
@@ -303,41 +299,61 @@ fn cells(
         if cell.offset.0 >= scale.end || cell.offset >= row.partition.log_end {
             break;
         }
-        let committed = cell.offset < row.partition.high_watermark;
-        let mut rect = scale.rect(
+        let rect = scale.rect(
             cell.offset.0,
             cell.offset.0 + 1,
             parts.cells,
             parts.cells_end,
         );
-        rect.max.x -= gap;
-        if obsolete.binary_search(&cell.offset).is_ok() {
-            rect = obsolete_rect(rect, m);
+        let hides = |filter: &IsolationFilter| filter.hides(cell.offset);
+        let status = RecordStatus {
+            is_committed: cell.offset < row.partition.high_watermark,
+            is_hidden: is_record(cell.kind) && filter.as_ref().is_some_and(hides),
+            is_obsolete: obsolete.binary_search(&cell.offset).is_ok(),
+        };
+        if lane_cards::shows_cards(scale.canvas.view) {
+            let card = lane_cards::card(lane, cell, scale.canvas.keys, status);
+            lane_cards::add_card(layout, rect, card, m);
+        } else {
+            small_cell(layout, scale.canvas, cell, rect, status);
         }
-        let style = cell_style(cell.kind, width, m);
-        let color_role = cell_color_role(scale.canvas.keys, cell, committed);
-        let is_hidden = filter
-            .as_ref()
-            .is_some_and(|filter| filter.hides(cell.offset));
-        if is_hidden && is_record(cell.kind) {
-            hidden_cell(layout, rect, color_role, style, m);
-            continue;
-        }
-        layout.add_clipped(rect, color_role, style);
-        let is_visible = layout.lanes.x_range().contains(rect.center().x);
-        if let Some(letter) = letter(cell.kind)
-            && is_visible
-            && width >= m.cell_glyph
-            && scale.canvas.keys.followed().is_none()
-        {
-            let label_style = outcome(cell.kind).map_or(LabelStyle::Glyph, LabelStyle::Marker);
-            layout.add_text(
-                rect.center(),
-                Align2::CENTER_CENTER,
-                letter.into(),
-                label_style,
-            );
-        }
+    }
+}
+
+/// Lays out a record whose cell is too narrow for a label.
+fn small_cell(
+    layout: &mut LaneLayout,
+    canvas: &LaneCanvas<'_>,
+    cell: &RecordCell,
+    mut rect: Rect,
+    status: RecordStatus,
+) {
+    let (m, width) = (canvas.metrics, canvas.view.cell_width());
+    if width >= m.cell_round {
+        rect.max.x -= m.line;
+    }
+    if status.is_obsolete {
+        rect = obsolete_rect(rect, m);
+    }
+    let style = cell_style(cell.kind, width, m);
+    let color_role = cell_color_role(canvas.keys, cell, status.is_committed);
+    if status.is_hidden {
+        return hidden_cell(layout, rect, color_role, style, m);
+    }
+    layout.add_clipped(rect, color_role, style);
+    let is_visible = layout.lanes.x_range().contains(rect.center().x);
+    if let Some(letter) = letter(cell.kind)
+        && is_visible
+        && width >= m.cell_glyph
+        && canvas.keys.followed().is_none()
+    {
+        let label_style = outcome(cell.kind).map_or(LabelStyle::Glyph, LabelStyle::Marker);
+        layout.add_text(
+            rect.center(),
+            Align2::CENTER_CENTER,
+            letter.into(),
+            label_style,
+        );
     }
 }
 

@@ -50,11 +50,11 @@ pub(super) fn add_group_bars(
     }
 }
 
-/// `given to group ledger`, or `passed by group ledger` if the group's isolation level is unknown.
+/// `received by group ledger`, or `offset of group ledger` if the group's isolation level is unknown.
 fn label(reader: &ConsumingGroup<'_>) -> String {
     match reader.level {
-        Some(_) => format!("given to group {}", reader.group),
-        None => format!("passed by group {}", reader.group),
+        Some(_) => format!("received by group {}", reader.group),
+        None => format!("offset of group {}", reader.group),
     }
 }
 

@@ -92,13 +92,15 @@ pub(super) fn watermark(
     let waiting = p.log_end - p.high_watermark;
     let x = scale.x(p.log_end.0) + m.gap * 2.0;
     if waiting > 0 && p.log_end.0 <= scale.end && layout.lanes.x_range().contains(x) {
-        let whole = waiting_for(p, waiting);
+        let texts = [
+            waiting_for(p, waiting),
+            format!("{} waiting", signed(waiting)),
+        ];
         // Estimate the width with the fixed-width font, which is at least as wide.
-        let fits = x + whole.chars().count() as f32 * m.mono_char <= layout.lanes.right();
-        let text = if fits {
-            whole
-        } else {
-            format!("{} waiting", signed(waiting))
+        let fits =
+            |text: &String| x + text.chars().count() as f32 * m.mono_char <= layout.lanes.right();
+        let Some(text) = texts.into_iter().find(fits) else {
+            return;
         };
         layout.add_text(
             pos2(x, (parts.cells + parts.cells_end) / 2.0),

@@ -2,7 +2,7 @@
 //!
 //! This is the only place where colour roles become theme colours. It decides nothing about what is shown.
 
-use egui::{Color32, FontId, Mesh, Painter, Pos2, Rect, Shape, Vec2, pos2, vec2};
+use egui::{Color32, FontId, Mesh, Painter, Pos2, Rect, Shape, Ui, UiBuilder, Vec2, pos2, vec2};
 use klar_inspect::TransactionOutcome;
 
 use super::lane::{
@@ -47,17 +47,39 @@ pub fn metrics(pixels_per_point: f32) -> LaneMetrics {
     }
 }
 
-/// Paints the layout: one mesh, then the labels.
-pub fn paint(painter: &Painter, layout: &LaneLayout, metrics: &LaneMetrics, theme: &ColorTheme) {
-    let below_axis = painter.with_clip_rect(
-        painter
-            .clip_rect()
-            .intersect(Rect::everything_below(layout.lanes.top())),
-    );
-    below_axis.add(Shape::mesh(mesh(&layout.quads, metrics, theme)));
+/// Paints the layout into `canvas`: its rectangles, its cards, then its labels.
+pub fn paint(ui: &mut Ui, canvas: Rect, layout: &LaneLayout, metrics: &LaneMetrics) {
+    let (theme, painter) = (ColorTheme::of(ui), ui.painter().with_clip_rect(canvas));
+    let mut below_axis = ui.new_child(UiBuilder::new().max_rect(canvas));
+    below_axis.shrink_clip_rect(canvas.with_min_y(layout.lanes.top()));
+    let add = |quads: &[LaneQuad]| {
+        below_axis
+            .painter()
+            .add(Shape::mesh(mesh(quads, metrics, theme)))
+    };
+    if layout.cards.is_empty() {
+        add(&layout.quads);
+    } else {
+        let is_background = |quad: &LaneQuad| quad.color_role == ColorRole::SelectedBackground;
+        let (below, above): (Vec<_>, Vec<_>) =
+            layout.quads.iter().copied().partition(is_background);
+        add(&below);
+        for (rect, card) in &layout.cards {
+            card.paint(&below_axis, *rect);
+        }
+        add(&above);
+    }
     for text in &layout.texts {
         let on_axis = text.at.y < layout.lanes.top() && text.style == LabelStyle::Mono;
-        label(if on_axis { painter } else { &below_axis }, text, theme);
+        label(
+            if on_axis {
+                &painter
+            } else {
+                below_axis.painter()
+            },
+            text,
+            theme,
+        );
     }
 }
 

@@ -36,6 +36,8 @@ pub struct LaneViewport {
     left: i64,
     fraction: f64,
     cell: f64,
+    /// Whether the user has chosen the zoom.
+    is_zoomed: bool,
     pub follow: bool,
     pub align: LaneAlignment,
 }
@@ -47,6 +49,7 @@ impl LaneViewport {
             left: 0,
             fraction: 0.0,
             cell: f64::from(cell),
+            is_zoomed: false,
             follow: true,
             align: LaneAlignment::Offsets,
         }
@@ -81,6 +84,7 @@ impl LaneViewport {
 
     /// Makes cells `factor` times as wide, keeping what is under `x` there.
     pub fn zoom(&mut self, factor: f32, x: f32, bounds: ViewportBounds) {
+        self.is_zoomed = true;
         let under = self.fraction + f64::from(x) / self.cell;
         let widest = f64::from(bounds.cell_max);
         self.cell =
@@ -89,8 +93,16 @@ impl LaneViewport {
         self.shift(under - f64::from(x) / self.cell);
     }
 
+    /// Sets the width of cells, unless the user has zoomed or panned.
+    pub fn suggest_cell_width(&mut self, width: f32) {
+        if self.follow && !self.is_zoomed {
+            self.cell = f64::from(width);
+        }
+    }
+
     /// Shows everything there is.
     pub fn fit(&mut self, bounds: ViewportBounds) {
+        self.is_zoomed = true;
         let available = f64::from((bounds.width - bounds.end_margin).max(1.0));
         let span = bounds.end.saturating_sub(bounds.first).max(1) as f64;
         self.cell = (available / span).clamp(min_cell_width(bounds), f64::from(bounds.cell_max));

@@ -8,6 +8,7 @@ mod inline_code;
 mod key_legend;
 pub mod lane;
 mod lane_bars;
+pub mod lane_cards;
 pub mod lane_cells;
 pub mod lane_flags;
 mod lane_gaps;
@@ -22,6 +23,7 @@ pub mod lane_viewport;
 mod list;
 mod properties;
 pub mod record_card;
+pub mod record_grid;
 mod table;
 mod text;
 

@@ -28,6 +28,8 @@ pub struct TableColumn {
     pub align: Align,
     /// The order in which columns are hidden when space is short: 1 first, then 2. A column with 0 is never hidden.
     hide_order: u8,
+    /// The width that a text column keeps while there are other columns to hide, if it is not the table's default.
+    wanted_width: Option<f32>,
 }
 
 impl TableColumn {
@@ -38,6 +40,7 @@ impl TableColumn {
             width: None,
             align: Align::Min,
             hide_order: 0,
+            wanted_width: None,
         }
     }
 
@@ -54,6 +57,12 @@ impl TableColumn {
             align: Align::Max,
             ..TableColumn::fixed(name, width)
         }
+    }
+
+    /// Hides other columns before this text column gets narrower than `width`.
+    pub const fn at_least(mut self, width: f32) -> TableColumn {
+        self.wanted_width = Some(width);
+        self
     }
 
     /// Makes this the `nth` column to be hidden when space is short.
@@ -212,7 +221,7 @@ impl<'a> DataTable<'a> {
     /// Creates a table without lines between its rows.
     ///
     /// When it is too narrow, it hides the columns marked with [`TableColumn::hide_order`] and then shrinks its text
-    /// columns. A tooltip shows text that was cut.
+    /// columns.
     pub fn plain(columns: &'a [TableColumn]) -> Self {
         DataTable {
             columns,
@@ -251,24 +260,34 @@ impl<'a> DataTable<'a> {
         };
         let inner = row.shrink2(vec2(space::S, 0.0));
         let mut shown: Vec<usize> = (0..self.columns.len()).collect();
-        let text_width = loop {
-            let widths = || shown.iter().map(|index| self.columns[*index].width);
+        let wanted = |column: &TableColumn| {
+            column
+                .width
+                .or(column.wanted_width)
+                .unwrap_or(wanted_text_width)
+        };
+        // What each text column gets beyond its wanted width; negative if there is too little.
+        let extra = loop {
+            let columns = || shown.iter().map(|index| &self.columns[*index]);
             let gaps = gap * shown.len().saturating_sub(1) as f32;
-            let left = inner.width() - widths().flatten().sum::<f32>() - gaps;
-            let texts = widths().filter(Option::is_none).count() as f32;
+            let left = inner.width() - columns().map(wanted).sum::<f32>() - gaps;
+            let texts = columns().filter(|column| column.width.is_none()).count() as f32;
             let next = shown
                 .iter()
                 .filter_map(|index| self.hiding_rank(*index))
                 .min();
-            if next.is_none() || left >= texts * wanted_text_width {
-                break (left / texts.max(1.0)).max(min_text_width);
+            if next.is_none() || left >= 0.0 {
+                break left / texts.max(1.0);
             }
             shown.retain(|index| self.hiding_rank(*index) != next);
         };
         let mut places = vec![None; self.columns.len()];
         let mut x = inner.left();
         for index in shown {
-            let width = self.columns[index].width.unwrap_or(text_width);
+            let column = &self.columns[index];
+            let width = column
+                .width
+                .unwrap_or((wanted(column) + extra).max(min_text_width));
             places[index] = Some(Rect::from_x_y_ranges(x..=x + width, row.y_range()));
             x += width + gap;
         }
@@ -333,7 +352,7 @@ impl<'a> DataTable<'a> {
         }
     }
 
-    /// Draws one row. Screen readers get `name` instead of its cells.
+    /// Draws one row. A tooltip shows text that was cut. Screen readers get `name` instead of its cells.
     pub fn row(self, ui: &mut Ui, cells: &[TableCell], selected: bool, name: &str) -> Response {
         let (rect, response) =
             ui.allocate_exact_size(vec2(ui.available_width(), size::ROW), Sense::click());
@@ -357,7 +376,7 @@ impl<'a> DataTable<'a> {
                 continue;
             };
             let cut = cell.paint(ui, place, column.align);
-            if cut && !self.is_ruled && pointer.is_some_and(|at| place.contains(at)) {
+            if cut && pointer.is_some_and(|at| place.contains(at)) {
                 tooltip = Some(&cell.text);
             }
         }

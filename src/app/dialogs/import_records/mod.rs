@@ -377,7 +377,7 @@ fn draw_skip_options(ui: &mut Ui, form: &mut ImportForm) {
 fn draw_problem(ui: &mut Ui, problem: &RecordFormatError) {
     let message = format!("{}.", format::capitalized(&problem.to_string()));
     let color = ColorTheme::of(ui).warning;
-    let text = RichText::new(message).font(theme::body()).color(color);
+    let text = widgets::inline_code_job(&message, &theme::body(), color);
     ui.add(Label::new(text).wrap().selectable(true));
     ui.add_space(space::XS);
 }

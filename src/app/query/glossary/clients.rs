@@ -9,7 +9,7 @@ pub const ENTRIES: &[GlossaryEntry] = &[
     GlossaryEntry {
         term: "producer",
         aliases: &["publisher"],
-        labels: &["producer of this window"],
+        labels: &["klar's producers"],
         definition: [
             "A client that writes records.",
             "It chooses the partition, gathers records into batches and sends them to the \
@@ -120,7 +120,7 @@ pub const ENTRIES: &[GlossaryEntry] = &[
     GlossaryEntry {
         term: "consumer",
         aliases: &["subscriber"],
-        labels: &["own consumer"],
+        labels: &["klar's consumers"],
         definition: [
             "A client that reads records.",
             "It asks for records from a certain offset on, and keeps track of its own position.",

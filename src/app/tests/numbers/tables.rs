@@ -173,21 +173,18 @@ pub fn lanes(report: &mut ComparisonReport, frame: &FrameContent, json: &Printed
 
 /// What logs take on disk.
 pub fn storage(report: &mut ComparisonReport, frame: &FrameContent, json: &PrintedSnapshot) {
-    let rows = frame.table(&[
-        "partition",
-        "segments by size",
-        "size",
-        "records",
-        "segments",
-    ]);
+    let rows = frame.table(&["partition", "log", "size", "offsets", "segments"]);
     for (topic, p) in json.partitions(false) {
         let name = format!("{}-{}", topic["name"].as_str().unwrap(), p["index"]);
         let row = rows.iter().find(|row| row["partition"] == name);
-        let records = int(&p["log_end"]) - int(&p["log_start"]);
+        let offsets = match (int(&p["log_start"]), int(&p["log_end"])) {
+            (start, end) if start == end => "empty".to_owned(),
+            (start, end) => format!("{} – {}", signed(start), signed(end - 1)),
+        };
         let segments = array(&p["segments"]).len().to_string();
         for (what, column, json) in [
             ("size", "size", size(&p["bytes"])),
-            ("records", "records", signed(records)),
+            ("records", "offsets", offsets),
             ("segments", "segments", segments),
         ] {
             let drawn = row.and_then(|row| row.get(column)).cloned();

@@ -104,20 +104,20 @@ fn add_diagnosis_facts(facts: &mut PropertyList<'_>, now: Time, checkup: &Client
         name => format!(" through {name}"),
     };
     facts.mono(
-        "First dial",
+        "First contact",
         &format!("{address}{through}, broker {broker}, {ago}"),
     );
     let asked: Vec<String> = checkup.asked.iter().map(format_api_usage).collect();
     if asked.is_empty() {
-        facts.text("Asked", "nothing")
+        facts.text("Requests", "none")
     } else {
-        facts.text("Asked", &asked.join(", "))
+        facts.text("Requests", &asked.join(", "))
     }
-    facts.custom("Metadata told", |ui| {
+    facts.custom("Advertised", |ui| {
         ui.spacing_mut().item_spacing.y = space::XS;
         ui.spacing_mut().interact_size.y = 0.0;
         if checkup.told.is_empty() {
-            widgets::muted(ui, "nothing: it did not ask");
+            widgets::muted(ui, "nothing: it has not requested metadata");
         }
         for advertised in &checkup.told {
             draw_advertised_address(ui, now, checkup.finding, advertised);
@@ -132,7 +132,7 @@ fn add_diagnosis_facts(facts: &mut PropertyList<'_>, now: Time, checkup: &Client
     }
     let (open, closed) = (checkup.open as u64, checkup.gone as u64);
     let counts = format!(
-        "{} open, {} ended",
+        "{} open, {} closed",
         format::count(open),
         format::count(closed)
     );
@@ -165,11 +165,11 @@ fn draw_advertised_address(
     let (words, color) = match advertised.since {
         Some(since) => {
             let ago = format::ago(now, since);
-            (format!("arrived {ago}{open}"), theme.ok)
+            (format!("connected {ago}{open}"), theme.ok)
         }
-        None if advertised.by_first_dial => (format!("works by its first dial{open}"), theme.ok),
-        None if finding == ClientFinding::NeverArrived => ("no second dial".to_owned(), theme.bad),
-        None => ("not dialed since".to_owned(), theme.muted),
+        None if advertised.by_first_dial => (format!("uses its first connection{open}"), theme.ok),
+        None if finding == ClientFinding::NeverArrived => ("never connected".to_owned(), theme.bad),
+        None => ("not used yet".to_owned(), theme.muted),
     };
     ui.horizontal(|ui| {
         widgets::mono(ui, &advertised.address);

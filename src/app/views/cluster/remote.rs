@@ -36,7 +36,7 @@ const QUORUM_COLUMNS: &[TableColumn] = &[
     TableColumn::fixed("node", 48.0),
     TableColumn::text("status"),
     TableColumn::number("log end", 104.0),
-    TableColumn::number("behind", 72.0),
+    TableColumn::number("lag", 72.0),
     TableColumn::number("last fetch", 104.0),
     TableColumn::number("last caught up", 104.0).hide_order(1),
 ];
@@ -101,7 +101,7 @@ fn draw_tabs(ui: &mut Ui, view: &ViewContext<'_>, tab: &mut ClusterTab) -> bool 
 fn map_too_large_reason(view: &ViewContext<'_>, wanted: &str) -> Option<String> {
     if view.snapshot.brokers.len() > MAX_MAP_BROKERS {
         return Some(format!(
-            "The map has room for {MAX_MAP_BROKERS} brokers. Open one under Brokers to see its replicas."
+            "The map shows at most {MAX_MAP_BROKERS} brokers. Open one under Brokers to see its replicas."
         ));
     }
     let internal = view.state.preferences.internal_topics;
@@ -118,7 +118,7 @@ fn map_too_large_reason(view: &ViewContext<'_>, wanted: &str) -> Option<String> 
         .nth(MAX_MAP_REPLICAS)?;
     let most = format::count(MAX_MAP_REPLICAS as u64);
     Some(format!(
-        "The map has room for {most} replicas. Filter by topic to see a part of the cluster."
+        "The map shows at most {most} replicas. Filter by topic to see a part of the cluster."
     ))
 }
 

@@ -35,7 +35,7 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, group: &Arc<GroupSnapshot>)
             no_offsets(&snapshot, group)
         } else {
             EmptyState {
-                reason: "Nobody is in this group: its offsets stay, and who joins it next goes on from them."
+                reason: "This group has no members. The next one to join continues from its committed offsets."
                     .to_owned(),
                 remedy: EmptyStateRemedy::AddMember(group.group.clone()),
             }

@@ -21,8 +21,8 @@ const MAX_LABELED_MARKS: usize = 6;
 /// The factor that leaves space above the highest point for the marks' labels.
 const HEAD_ROOM: f64 = 1.25;
 
-/// The share of the width at the left that has no time label.
-const UNLABELED_LEFT_SHARE: f64 = 0.04;
+/// No time label is centred this close to either end of the axis, in points, because it would be cut off.
+const TIME_LABEL_MARGIN: f32 = 32.0;
 /// The width of the axis labels at the right, in points.
 const Y_AXIS_WIDTH: f32 = 56.0;
 /// The spacing in points at which grid lines are faintest, and at which they are fully visible.
@@ -56,11 +56,20 @@ pub fn draw(
     widgets::heading(ui, "Lag");
     let drawn = Frame::new()
         .stroke(theme.hairline())
+        .inner_margin(space::S)
         .corner_radius(egui::CornerRadius::same(theme::radius::CONTROL))
         .show(ui, |ui| {
             let lines: Vec<(Vec<[f64; 2]>, &LagCurve)> =
                 curves.iter().map(|one| (one.points.clone(), one)).collect();
-            plot(ui, now, span, max_lag, height, lines, &marks)
+            plot(
+                ui,
+                now,
+                span,
+                max_lag,
+                height - 2.0 * space::S,
+                lines,
+                &marks,
+            )
         });
     let description = describe(&curves, &marks);
     let response = ui.interact(
@@ -87,11 +96,12 @@ fn plot(
         let text = format::time_of_day(now.as_ms() + (x * 1_000.0) as i64);
         text.split('.').next().unwrap_or_default().to_owned()
     };
+    let margin =
+        span * f64::from(TIME_LABEL_MARGIN / (ui.available_width() - Y_AXIS_WIDTH).max(1.0));
     let x_axis = AxisHints::new_x()
-        .formatter(move |mark, shown| match mark.value - shown.start() {
-            // Half of a label at the very left would be cut off.
-            near if near < span * UNLABELED_LEFT_SHARE => String::new(),
-            _ => clock(mark.value),
+        .formatter(move |mark, _| match mark.value {
+            x if x < margin - span || x > -margin => String::new(),
+            x => clock(x),
         })
         .tick_label_font(theme::mono_small())
         .tick_label_color(theme.muted);
@@ -197,7 +207,7 @@ fn combined_curve(
     let points = sums.into_iter();
     let points = points.map(|(time, lag)| [seconds_from_now(now, Time(time)), lag as f64]);
     LagCurve {
-        name: format!("{} others together", format::count(rest.len() as u64)),
+        name: format!("{} others combined", format::count(rest.len() as u64)),
         color: theme.key_null,
         points: points.filter(|[x, _]| within(*x)).collect(),
     }
@@ -224,12 +234,12 @@ fn label_marks(
             &rebalance_label(mark),
             theme::small(),
             theme.warning,
-            220.0,
+            frame.width() - space::S,
         );
         let left = if at.x + galley.size().x + space::S < frame.right() {
             at.x + space::XS
         } else {
-            at.x - galley.size().x - space::XS
+            (at.x - galley.size().x - space::XS).max(frame.left())
         };
         let mut rect = Rect::from_min_size(pos2(left, frame.top() + space::XS), galley.size());
         while taken.iter().any(|other| other.intersects(rect)) {
@@ -239,6 +249,8 @@ fn label_marks(
             continue;
         }
         taken.push(rect);
+        // The background keeps curves and other marks from running through the text.
+        painter.rect_filled(rect, 0.0, theme.window);
         painter.galley(rect.min, galley, theme.warning);
     }
 }
@@ -247,7 +259,7 @@ fn label_marks(
 pub fn rebalance_label(mark: &RebalanceRecord) -> String {
     let took = match mark.ended_at {
         Some(ended) => format::milliseconds(ended.since_us(mark.started_at)),
-        None => "goes on".to_owned(),
+        None => "in progress".to_owned(),
     };
     if mark.cause.is_empty() {
         format!("rebalance · {took}")

@@ -97,8 +97,7 @@ impl GroupList {
             return;
         }
         if view.snapshot.groups.is_empty() {
-            let sentence =
-                "No consumer groups yet: one is there once a client joins it or commits an offset.";
+            let sentence = "No consumer groups yet. A group appears when a consumer joins it or commits an offset.";
             let helps = (!view.is_recording()).then_some("Connect a client");
             if placeholder(ui, sentence, helps) {
                 view.state.dialog = Some(DialogKind::Connect);

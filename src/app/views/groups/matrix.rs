@@ -19,10 +19,10 @@ use crate::query::reported;
 use crate::state::SelectedItem;
 use crate::theme::{self, ColorTheme, group as measure, radius, size, space};
 use crate::view_context::ViewContext;
-use crate::widgets::{elided, focus_ring};
+use crate::widgets::{elided, fewer_phrases, first_that_fits, focus_ring};
 
 /// The label of the row for partitions without an owner.
-const UNASSIGNED_LABEL: &str = "nobody";
+const UNASSIGNED_LABEL: &str = "Unassigned";
 
 /// What a matrix is drawn from.
 struct AssignmentMatrix<'a> {
@@ -199,7 +199,7 @@ impl AssignmentMatrix<'_> {
         let owned: Vec<&GroupLag<'_>> = owned.map(|column| &self.partitions[column]).collect();
         let facts = match member {
             Some(member) => member_subtitle(view.snapshot, self.group, member, owned.is_empty()),
-            None => "these partitions have no owner".to_owned(),
+            None => "no member".to_owned(),
         };
         let selection =
             member.map(|member| SelectedItem::Member(self.group.group.clone(), member.id.clone()));
@@ -243,7 +243,8 @@ impl AssignmentMatrix<'_> {
             );
             ui.painter().galley(at, galley, theme.muted);
         } else {
-            let galley = elided(ui, &facts, theme::small(), theme.muted, inner.width());
+            let facts = fewer_phrases(&facts);
+            let galley = first_that_fits(ui, &facts, theme::small(), theme.muted, inner.width());
             let high = size.y + 2.0 + galley.size().y;
             let top = inner.center().y - high / 2.0;
             ui.painter().galley(pos2(inner.left(), top), name, color);
@@ -418,7 +419,7 @@ impl AssignmentMatrix<'_> {
     fn describe_partition(&self, lag: &GroupLag<'_>, row: usize, rate: &str) -> String {
         let who = match self.member_of(row) {
             Some(_) => format!("read by {}", self.name_of(row)),
-            None => "read by nobody".to_owned(),
+            None => "unassigned".to_owned(),
         };
         let end = format::signed(lag.end.0);
         let how_far = match (lag.committed, lag.lag()) {

@@ -24,13 +24,11 @@ impl MatrixLayout {
     pub(super) fn new(width: f32, columns: usize, rows: usize) -> MatrixLayout {
         let column_gap = measure::GAP;
         let count = columns.max(1) as f32;
-        let rest = |member_width: f32| (width - member_width) / count - column_gap;
+        let rest =
+            |member_width: f32| ((width - member_width - column_gap) / count - column_gap).floor();
         let uses_bars = columns > measure::MAX_CELL_COLUMNS;
-        let member_width = if !uses_bars && rest(measure::MEMBER) >= measure::CELL_MIN {
-            measure::MEMBER
-        } else {
-            measure::MEMBER_MIN
-        };
+        let beside_cells = width - column_gap - count * (measure::CELL_MIN + column_gap);
+        let member_width = beside_cells.clamp(measure::MEMBER_MIN, measure::MEMBER);
         if uses_bars {
             MatrixLayout {
                 uses_bars,

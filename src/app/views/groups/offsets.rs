@@ -168,7 +168,7 @@ fn fill_row(
         TableCell::mono(behind.map_or_else(|| "–".to_owned(), approx_seconds)).color(theme.muted),
         match lag.owner {
             Some(owner) => TableCell::text(member_name(group, names, owner)),
-            None => TableCell::text("nobody").color(theme.muted),
+            None => TableCell::text("none").color(theme.muted),
         },
     ]);
     match group.offset(lag.topic, lag.partition) {

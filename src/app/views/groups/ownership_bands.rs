@@ -174,7 +174,7 @@ fn draw_owner_span(
     let corner = CornerRadius::same(radius::SMALL);
     let Some(id) = &one.member else {
         hatch(painter, rect, theme.bad);
-        return "nobody".to_owned();
+        return "unassigned".to_owned();
     };
     let color = members.colors.get(id).copied().unwrap_or(theme.key_null);
     painter.rect_filled(rect, corner, theme.heat_fill(color));
@@ -269,7 +269,7 @@ fn draw_legend(ui: &mut Ui, theme: &ColorTheme, members: &MemberStyles) {
         }
         let rect = mark(ui);
         hatch(ui.painter(), rect, theme.bad);
-        small(ui, "nobody");
+        small(ui, "unassigned");
         ui.add_space(space::S);
         let rect = mark(ui);
         let line = [rect.center_top(), rect.center_bottom()];

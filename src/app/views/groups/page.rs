@@ -13,8 +13,8 @@ use crate::state::{DialogKind, GroupTab};
 use crate::theme::{self, ColorTheme, space};
 use crate::view_context::ViewContext;
 use crate::widgets::{
-    badge, button, button_unless, danger_button, elided, placeholder, primary_button,
-    small_wrapped, tabs,
+    button, button_unless, danger_button, elided, fewer_phrases, first_that_fits, placeholder,
+    primary_button, small, small_wrapped, tabs,
 };
 
 /// Apache Kafka's default for `group.initial.rebalance.delay.ms`.
@@ -36,9 +36,8 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, group: &Arc<GroupSnapshot>)
     ];
     let line = ui.horizontal(|ui| {
         tabs(ui, &mut view.state.group_tab, &all);
-        // Align to the top, so that the badge does not touch the line below.
-        ui.with_layout(Layout::top_down(Align::Max), |ui| {
-            delay_badge(ui, view, group);
+        ui.with_layout(Layout::right_to_left(Align::Center), |ui| {
+            draw_delay_note(ui, view, group);
         });
     });
     let across = ui.max_rect().x_range();
@@ -88,8 +87,9 @@ fn draw_header(ui: &mut Ui, view: &mut ViewContext<'_>, group: &Arc<GroupSnapsho
                     theme.muted
                 };
                 let text = subtitle(group);
-                let galley = elided(ui, &text, theme::body(), color, ui.available_width());
-                let is_truncated = galley.elided;
+                let (texts, room) = (fewer_phrases(&text), ui.available_width());
+                let galley = first_that_fits(ui, &texts, theme::body(), color, room);
+                let is_truncated = galley.elided || galley.text() != text;
                 let response = ui.add(egui::Label::new(galley));
                 if is_truncated {
                     response.on_hover_text(text);
@@ -132,8 +132,8 @@ fn draw_actions(ui: &mut Ui, view: &mut ViewContext<'_>, group: &Arc<GroupSnapsh
     });
 }
 
-/// Shows a badge if the initial rebalance delay differs from Kafka's default.
-fn delay_badge(ui: &mut Ui, view: &ViewContext<'_>, group: &GroupSnapshot) {
+/// Points out that the initial rebalance delay differs from Kafka's default.
+fn draw_delay_note(ui: &mut Ui, view: &ViewContext<'_>, group: &GroupSnapshot) {
     let delay = rebalance_delay(group, view.snapshot);
     let Some(delay) = delay.filter(|delay| *delay != KAFKA_INITIAL_REBALANCE_DELAY_MS) else {
         return;
@@ -141,9 +141,8 @@ fn delay_badge(ui: &mut Ui, view: &ViewContext<'_>, group: &GroupSnapshot) {
     if group.kind != GroupType::Classic {
         return;
     }
-    ui.spacing_mut().interact_size.y = 0.0;
-    let text = format!("rebalance delay {delay} ms, Kafka {KAFKA_INITIAL_REBALANCE_DELAY_MS}");
-    badge(ui, &text, ColorTheme::of(ui).accent).on_hover_text(format!(
+    let text = format!("initial rebalance delay {delay} ms");
+    small(ui, &text).on_hover_text(format!(
         "group.initial.rebalance.delay.ms is {delay}: the first member of an empty group gets its partitions after \
          {delay} ms. Kafka's default is {KAFKA_INITIAL_REBALANCE_DELAY_MS}, so that members that start together share one rebalance."
     ));

@@ -19,11 +19,11 @@ use crate::widgets::{self, DataTable, TableCell, TableColumn, TableRows};
 const MAX_BANDS_SHARE: f32 = 0.6;
 
 static COLUMNS: [TableColumn; 5] = [
-    TableColumn::fixed("began", 108.0),
-    TableColumn::number("took", 80.0),
+    TableColumn::fixed("started", 108.0),
+    TableColumn::number("duration", 80.0),
     TableColumn::number("generation", 72.0),
     TableColumn::number("members", 64.0),
-    TableColumn::text("why"),
+    TableColumn::text("cause"),
 ];
 
 pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, group: &Arc<GroupSnapshot>) {
@@ -31,12 +31,12 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, group: &Arc<GroupSnapshot>)
     let all: Vec<&RebalanceRecord> = history.rebalances(&group.group).collect();
     if all.is_empty() && history.owners(&group.group).next().is_none() {
         let sentence = if view.is_remote() {
-            "klar has noticed no rebalance. It misses those that end between two of its requests."
+            "No rebalances seen. klar polls this cluster, so it can miss short ones."
         } else {
-            "No rebalance since the window opened, and none among the events. A new member causes one."
+            "No recent rebalances. Adding a member causes one."
         };
         let can = view.abilities.produce && can_join(group);
-        if widgets::placeholder(ui, sentence, can.then_some("Join this group")) {
+        if widgets::placeholder(ui, sentence, can.then_some("Add a member to this group")) {
             view.state.add_member(group);
         }
         return;
@@ -63,7 +63,7 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, group: &Arc<GroupSnapshot>)
                 Some(ended) => {
                     TableCell::mono(format::milliseconds(ended.since_us(one.started_at)))
                 }
-                None => TableCell::text("goes on").color(theme.warning),
+                None => TableCell::text("in progress").color(theme.warning),
             },
             TableCell::mono(one.generation.to_string()),
             TableCell::mono(format::count(u64::from(one.members))),
@@ -85,7 +85,7 @@ fn fill_remote_row(
         match one.ended_at.map(|ended| ended.since_us(one.started_at)) {
             Some(0) => TableCell::mono(reported::DASH).color(theme.muted),
             Some(us) => TableCell::mono(format!("≈ {} s", us.div_ceil(1_000_000))),
-            None => TableCell::text("goes on").color(theme.warning),
+            None => TableCell::text("in progress").color(theme.warning),
         },
         TableCell::mono(reported::or_dash(reported::number(one.generation))),
         TableCell::mono(reported::or_dash(members)),

@@ -40,7 +40,7 @@ pub fn draw_group_chips(ui: &mut Ui, view: &mut ViewContext<'_>, current: &Filte
                 *internal ^= true;
             }
         }
-        if !filter.is_open() && widgets::link(ui, "show all").clicked() {
+        if !filter.is_open() && widgets::link(ui, "Show all").clicked() {
             *filter = EventFilter::default();
         }
     });

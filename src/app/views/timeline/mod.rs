@@ -143,7 +143,7 @@ fn event_count_text(shown: usize, snapshot: &ClusterSnapshot) -> String {
         summary = format!("{} of {summary}", format::count(shown as u64));
     }
     if snapshot.event_number > kept as u64 {
-        summary.push_str(", the newest");
+        summary.push_str(" (older ones were dropped)");
     }
     summary
 }
@@ -154,23 +154,18 @@ impl TimelineView {
         let filter = &view.state.timeline;
         let all = format::pluralize(view.snapshot.events.len() as u64, "event");
         if view.snapshot.events.is_empty() && view.is_remote() {
-            widgets::placeholder(
-                ui,
-                "klar has noticed no change since it opened this cluster.",
-                None,
-            );
+            widgets::placeholder(ui, "No changes since this cluster was opened.", None);
             return;
         }
         if view.snapshot.events.is_empty() {
-            if widgets::placeholder(ui, "Nothing has happened yet.", Some("See how to begin")) {
+            if widgets::placeholder(ui, "Nothing has happened yet.", Some("Get started")) {
                 view.state.go_to(ViewKey::Start);
             }
             return;
         }
         if self.filtered.hidden_internal > 0 {
             let hidden = format::pluralize(self.filtered.hidden_internal, "event");
-            let sentence =
-                format!("{hidden} match, all about internal topics, which are not shown.");
+            let sentence = format!("The filter matches only {hidden} about internal topics.");
             if widgets::placeholder(ui, &sentence, Some("Show internal topics")) {
                 view.state.preferences.internal_topics = true;
             }
@@ -180,13 +175,13 @@ impl TimelineView {
         let kinds = if kinds.is_empty() {
             String::new()
         } else {
-            format!(" of the kind {}", kinds.join(", ").to_lowercase())
+            format!(" in {}", kinds.join(", ").to_lowercase())
         };
         let about = filter.about.as_ref();
         let about = about.map_or(String::new(), |subject| format!(" about {subject}"));
         let sentence = match filter.text.trim() {
             "" => format!("There is no event{kinds}{about} among the newest {all}."),
-            text => format!("No event{kinds}{about} has “{text}” in its sentence."),
+            text => format!("No event{kinds}{about} has “{text}” in its description."),
         };
         if widgets::placeholder(ui, &sentence, Some("Clear the filter")) {
             view.state.timeline = EventFilter::default();

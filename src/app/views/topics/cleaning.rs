@@ -56,7 +56,7 @@ pub fn draw(
     draw_legend(ui, topic, partition, cleaning);
     let last = match &cleaning.last_run {
         Some(run) => format!("Last run {}", last_run_text(view.now, run)),
-        None => "It has not run since the broker started".to_owned(),
+        None => "The cleaner has not run since the broker started".to_owned(),
     };
     draw_small_line(ui, &format!("{last}."));
     ui.add_space(space::S);
@@ -83,15 +83,15 @@ fn status_text(
     let name = format!("{}-{}", topic.name, partition.index);
     if let Some(progress) = cleaning.progress {
         let done = percent(f64::from(progress) / 1_000.0);
-        return format!("{name}: at work, {done} looked through");
+        return format!("{name}: cleaning, {done} done");
     }
     let (share, least) = (dirty_ratio(cleaning), min_dirty_ratio(topic));
     let dirty = percent(share);
     if share > least {
-        format!("{name}: {dirty} dirty, so the cleaner comes soon")
+        format!("{name}: {dirty} dirty, so the cleaner will run soon")
     } else {
         format!(
-            "{name}: {dirty} dirty, the cleaner begins above {}",
+            "{name}: {dirty} dirty, the cleaner starts above {}",
             percent(least)
         )
     }
@@ -127,7 +127,7 @@ fn draw_legend(
         ),
         (
             theme.line,
-            format!("from {} on: {why}", format::signed(end.0)),
+            format!("from offset {}: {why}", format::signed(end.0)),
         ),
     ];
     ui.horizontal(|ui| {
@@ -172,7 +172,7 @@ fn draw_bar(
         painter.vline(x(begins), rect.y_range(), tick);
     }
     let label = format!(
-        "{} clean, {} dirty, {} not to be cleaned yet",
+        "{} clean, {} dirty, {} not cleanable yet",
         format::bytes(cleaning.clean_bytes),
         format::bytes(cleaning.dirty_bytes),
         format::bytes(parts.uncleanable as u64),
@@ -180,7 +180,7 @@ fn draw_bar(
     response.widget_info(|| WidgetInfo::labeled(Role::Image, true, &label));
     let least = percent(min_dirty_ratio(topic));
     response.on_hover_text(format!(
-        "{label}. The cleaner begins by itself once the dirty part reaches back to the tick: {least} of both \
+        "{label}. The cleaner starts when the dirty part reaches the tick, at {least} of the cleanable log \
          (min.cleanable.dirty.ratio)."
     ));
 }

@@ -154,10 +154,11 @@ impl ConfigTab {
         if let Some(readable) = format::humanized_config_value(config.name, &config.value) {
             small(ui, &readable);
         }
-        if config.set {
-            small(ui, "override");
-        }
         if !view.shows_write_controls() {
+            // Elsewhere, the Reset link marks an override.
+            if config.set {
+                small(ui, "override");
+            }
             return;
         }
         let change = button_unless(ui, view.read_only_reason(), link, "Change");

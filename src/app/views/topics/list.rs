@@ -13,6 +13,7 @@ use klar_inspect::TopicSnapshot;
 use crate::actions::transfers::can_import;
 use crate::format;
 use crate::query::empty_state as reasons;
+use crate::query::record_count::{offset_count, record_count_text};
 use crate::query::replicas::{PartitionProblems, health_summary};
 use crate::query::reported;
 use crate::state::{DialogKind, SelectedItem};
@@ -28,7 +29,7 @@ use crate::widgets::{
 static COLUMNS: [TableColumn; 8] = [
     TableColumn::text("topic"),
     TableColumn::number("partitions", 60.0),
-    TableColumn::number("records", 88.0),
+    TableColumn::number("records", 96.0),
     TableColumn::number("records in", 64.0),
     TableColumn::number("bytes in", 76.0),
     TableColumn::number("size", 64.0),
@@ -108,7 +109,6 @@ struct TopicListQuery {
 /// A topic's numbers over all its partitions.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 struct TopicListTotals {
-    records: u64,
     bytes: u64,
     newest_ms: i64,
 }
@@ -119,7 +119,6 @@ fn topic_totals(topic: &TopicSnapshot) -> TopicListTotals {
         ..TopicListTotals::default()
     };
     for p in &topic.partitions {
-        totals.records += u64::try_from(p.log_end - p.log_start).unwrap_or(0);
         totals.bytes += p.bytes;
         totals.newest_ms = totals.newest_ms.max(p.max_timestamp_ms);
     }
@@ -156,7 +155,7 @@ fn sort_rows(
             let topic = &topics[row.index];
             let key = match sort {
                 1 => topic.partitions.len() as f64,
-                2 => topic_totals(topic).records as f64,
+                2 => offset_count(topic) as f64,
                 3 => rate(topic).0,
                 4 => rate(topic).1,
                 5 => topic_totals(topic).bytes as f64,
@@ -258,7 +257,7 @@ impl TopicList {
         let hidden = matching_rows(&view.snapshot.topics, &self.filter, true).len() as u64;
         if hidden > 0 {
             let hidden = format::pluralize(hidden, "internal topic");
-            let sentence = format!("Only {hidden} match, and they are not shown.");
+            let sentence = format!("The filter matches only {hidden}.");
             if placeholder(ui, &sentence, Some("Show internal topics")) {
                 view.state.preferences.internal_topics = true;
             }
@@ -434,7 +433,7 @@ fn number(
     let totals = topic_totals(topic);
     let (records, bytes) = view.topic_rate(topic);
     vec![
-        TableCell::mono(format::count(totals.records)),
+        TableCell::mono(record_count_text(view.snapshot, topic)),
         number(records > 0.0, format::rate(records)),
         number(bytes > 0.0, format::byte_rate(bytes)),
         TableCell::mono(format::bytes(totals.bytes)),

@@ -11,15 +11,16 @@ use klar_base::ids::{Offset, PartitionIndex};
 use klar_inspect::{FactKind, TopicSnapshot};
 
 use super::{log_legend, log_tooltip, log_transactions};
+use crate::input::click_guard;
 use crate::query::reported;
 use crate::query::transactions::has_transactions;
 use crate::state::{LaneMove, SelectedItem};
-use crate::theme::{ColorTheme, size, space};
+use crate::theme::{size, space};
 use crate::view_context::ViewContext;
 use crate::widgets::lane::{self, LaneDetail, LaneLayout, LaneMetrics, LaneRow};
 use crate::widgets::lane_transactions::TransactionOverlay;
 use crate::widgets::lane_viewport::{LaneAlignment, LaneViewport, ViewportBounds};
-use crate::widgets::{button, lane_flags, lane_lost, placeholder, small};
+use crate::widgets::{button, lane_cards, lane_flags, lane_lost, placeholder, small};
 use crate::widgets::{lane_paint, small_wrapped};
 
 const ZOOM_PER_SCROLL_POINT: f32 = 0.005;
@@ -84,20 +85,7 @@ impl LogTab {
         let footer = size::CONTROL + space::S;
         let canvas = Rect::from_min_max(rect.min, pos2(rect.right(), rect.bottom() - footer));
         let metrics = lane_paint::metrics(ui.ctx().pixels_per_point());
-        let mut viewport = self.viewport.unwrap_or_else(|| {
-            let mut viewport = LaneViewport::following(metrics.cell);
-            viewport.align = chosen_align(context, topic);
-            viewport
-        });
-        let bounds = lane::bounds(
-            topic.partitions.iter().filter(|p| reported::has_offsets(p)),
-            viewport.align,
-            canvas.width(),
-            &metrics,
-        );
-        if self.viewport.is_none() && lane::detail(topic.partitions.len()) != LaneDetail::Cells {
-            viewport.fit(bounds);
-        }
+        let (mut viewport, bounds) = self.sized_viewport(context, topic, canvas, &metrics);
         let response = ui.allocate_rect(canvas, Sense::click_and_drag());
         self.handle_keys(context, &mut viewport, bounds);
         self.scroll_to_selection(context, topic, &mut viewport, bounds);
@@ -133,6 +121,33 @@ impl LogTab {
             self.draw_footer(ui, context, topic, &mut viewport, bounds);
         });
         self.viewport = Some(viewport);
+    }
+
+    /// The last frame's viewport, with cells as wide as suits the number of records until the user zooms.
+    fn sized_viewport(
+        &self,
+        context: &ViewContext<'_>,
+        topic: &TopicSnapshot,
+        canvas: Rect,
+        metrics: &LaneMetrics,
+    ) -> (LaneViewport, ViewportBounds) {
+        let mut viewport = self.viewport.unwrap_or_else(|| {
+            let mut viewport = LaneViewport::following(metrics.cell);
+            viewport.align = chosen_align(context, topic);
+            viewport
+        });
+        let known = topic.partitions.iter().filter(|p| reported::has_offsets(p));
+        let bounds = lane::bounds(known, viewport.align, canvas.width(), metrics);
+        let width = lane_cards::fitting_cell_width(bounds);
+        let is_new = self.viewport.is_none();
+        if lane::detail(topic.partitions.len()) != LaneDetail::Cells {
+            if is_new {
+                viewport.fit(bounds);
+            }
+        } else if is_new || width == viewport.cell_width() || !was_just_clicked(context, canvas) {
+            viewport.suggest_cell_width(width);
+        }
+        (viewport, bounds)
     }
 
     fn handle_keys(
@@ -217,15 +232,17 @@ impl LogTab {
 
     fn paint(
         &mut self,
-        ui: &Ui,
+        ui: &mut Ui,
         context: &ViewContext<'_>,
         topic: &TopicSnapshot,
         viewport: &LaneViewport,
         canvas: Rect,
         transactions: Option<&TransactionOverlay<'_>>,
     ) -> LaneLayout {
-        let theme = ColorTheme::of(ui);
-        let metrics = &lane_paint::metrics(ui.ctx().pixels_per_point());
+        let mut metrics = lane_paint::metrics(ui.ctx().pixels_per_point());
+        if lane_cards::shows_cards(viewport) {
+            metrics = lane_cards::card_metrics(metrics, topic.partitions.len(), canvas.height());
+        }
         if lane::detail(topic.partitions.len()) == LaneDetail::Heatmap {
             self.update_heat(context.now, topic);
         }
@@ -255,12 +272,12 @@ impl LogTab {
             selected,
             keys: &context.state.key_palette,
             transactions,
-            metrics,
+            metrics: &metrics,
         };
         let mut plan = lane::layout(&drawn);
         let lost = context.state.fault_cards.lost_in_topic(&topic.name);
         lane_lost::add_lost_records(&mut plan, &drawn, lost);
-        lane_paint::paint(&ui.painter().with_clip_rect(canvas), &plan, metrics, theme);
+        lane_paint::paint(ui, canvas, &plan, &metrics);
         plan
     }
 
@@ -301,7 +318,10 @@ impl LogTab {
         ui.horizontal(|ui| {
             let seen_by = context.state.topic_options(&topic.name).seen_by;
             let seen_by = self.has_transactions.then_some(seen_by);
-            ui.scope(|ui| log_legend::draw(ui, detail, topic, seen_by, context.is_remote()));
+            let has_cards = lane_cards::shows_cards(viewport);
+            ui.scope(|ui| {
+                log_legend::draw(ui, detail, has_cards, topic, seen_by, context.is_remote())
+            });
             if detail == LaneDetail::Heatmap {
                 return;
             }
@@ -336,10 +356,16 @@ impl LogTab {
                     context.state.set_topic_options(&topic.name, choices);
                 }
                 ui.checkbox(&mut viewport.follow, "Follow end")
-                    .on_hover_text("Keep the newest records in sight (F)");
+                    .on_hover_text("Keep the newest records in view (F)");
             });
         });
     }
+}
+
+/// Whether the records must keep their places, because the user may be about to click one again.
+fn was_just_clicked(view: &ViewContext<'_>, canvas: Rect) -> bool {
+    let pointer = view.ctx.input(|input| input.pointer.latest_pos());
+    pointer.is_some_and(|at| canvas.contains(at)) && click_guard::is_guarding(view.ctx)
 }
 
 fn set_accessibility_text(
@@ -414,7 +440,10 @@ fn handle_click_and_hover(
         if let Some(lost) = lost {
             small(
                 ui,
-                &format!("Older records were here: {}.", lost.describe()),
+                &format!(
+                    "These offsets held other records before: {}.",
+                    lost.describe()
+                ),
             );
         }
     });
@@ -443,8 +472,8 @@ fn draw_empty_state(ui: &mut Ui, view: &mut ViewContext<'_>, topic: &TopicSnapsh
         return false;
     }
     if partitions().all(reported::has_offsets) {
-        let can = view.abilities.produce.then_some("Write a record");
-        let sentence = "No records yet: each appears here as it lands on disk.";
+        let can = view.abilities.produce.then_some("Produce a record");
+        let sentence = "No records yet. They appear here as they are written.";
         if placeholder(ui, sentence, can) {
             view.state.produce_into(&topic.name);
         }

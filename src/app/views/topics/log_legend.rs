@@ -19,7 +19,7 @@ const TRANSACTION_ENTRIES: &[(LegendSymbol, &str)] = &[
     (LegendSymbol::Span(Committed), "committed"),
     (LegendSymbol::Span(Aborted), "aborted"),
     (LegendSymbol::Span(Open), "open"),
-    (LegendSymbol::Hidden, "kept from this reader"),
+    (LegendSymbol::Hidden, "hidden from this consumer"),
     (LegendSymbol::Marker, "marker"),
     (LegendSymbol::Watermark, "high watermark"),
     (LegendSymbol::Keys, "colour = key"),
@@ -29,6 +29,7 @@ const TRANSACTION_ENTRIES: &[(LegendSymbol, &str)] = &[
 pub fn draw(
     ui: &mut Ui,
     detail: LaneDetail,
+    has_cards: bool,
     topic: &TopicSnapshot,
     seen_by: Option<LogPerspective>,
     is_remote: bool,
@@ -79,7 +80,15 @@ pub fn draw(
         if *mark == LegendSymbol::Hidden && seen_by == Some(LogPerspective::Everyone) {
             continue;
         }
-        let size = lane_paint::symbol_size(*mark);
+        let symbol = match mark {
+            // Cards have labels instead of these shapes.
+            LegendSymbol::Tombstone | LegendSymbol::Control | LegendSymbol::Marker if has_cards => {
+                continue;
+            }
+            LegendSymbol::Obsolete if has_cards => LegendSymbol::Tombstone,
+            _ => *mark,
+        };
+        let size = lane_paint::symbol_size(symbol);
         let galley = ui
             .painter()
             .layout_no_wrap((*text).to_owned(), theme::small(), theme.muted);
@@ -88,7 +97,7 @@ pub fn draw(
             return;
         }
         let (rect, _) = ui.allocate_exact_size(size, Sense::hover());
-        lane_paint::paint_symbol(ui.painter(), rect, *mark, theme);
+        lane_paint::paint_symbol(ui.painter(), rect, symbol, theme);
         match mark {
             // These labels describe records, whereas the glossary term "committed" is about a group's offsets.
             LegendSymbol::Band | LegendSymbol::Span(_) | LegendSymbol::Obsolete => small(ui, text),

@@ -40,7 +40,7 @@ pub fn draw(
     if lane.is_some_and(|lane| obsolete_offsets(partition, lane, offset).contains(&offset)) {
         small(
             ui,
-            "≈ the cleaner will remove it: only the last committed record of a key stays",
+            "≈ compaction will remove it: only the latest committed record of each key is kept",
         );
     }
     if offset >= partition.high_watermark {
@@ -100,7 +100,7 @@ fn describe_cell(topic: &TopicSnapshot, lane: &RecordLane, offset: Offset) -> Op
     }
     let Ok(index) = lane.cells.binary_search_by(|cell| cell.offset.cmp(&offset)) else {
         let why = if is_compacted(topic) {
-            "the cleaner removed it, as newer records of a key replace older ones"
+            "compaction removed it"
         } else {
             "this offset is a gap"
         };

@@ -139,7 +139,7 @@ fn draw_transaction_tooltip(
     let (Some(span), Some(lane)) = (spans.find(begins), lane) else {
         heading(ui, &format!("{name}, open"));
         let from = format::signed(first.0);
-        small(ui, &format!("producer {producer} · from offset {from} on"));
+        small(ui, &format!("producer {producer} · from offset {from}"));
         return;
     };
     heading(ui, &format!("{name}, {}", outcome_label(span.outcome)));
@@ -153,11 +153,11 @@ fn draw_transaction_tooltip(
         Some(marker) => format!("marker at {}", format::signed(marker.0)),
         None => "no marker yet".to_owned(),
     };
-    small(ui, &format!("{count} here, from offset {from} on · {ends}"));
+    small(ui, &format!("{count} here, from offset {from} · {ends}"));
     if span.outcome == TransactionOutcome::Open
         && blocking_transaction(partition).is_some_and(|open| open.producer_id == producer)
     {
-        small(ui, "Readers of committed records wait for it here.");
+        small(ui, "read_committed consumers are waiting for it.");
     }
 }
 
@@ -172,7 +172,7 @@ fn draw_group_tooltip(
     heading(ui, &format!("Group {}", reader.group));
     let level = match reader.level {
         Some(level) => format!("isolation.level={}", level.name()),
-        None => "nobody reads for it now, so its isolation level is not known".to_owned(),
+        None => "no member is connected, so its isolation level is unknown".to_owned(),
     };
     small(ui, &level);
     let Some(committed) = reader.committed.get(&partition.index) else {
@@ -193,17 +193,17 @@ fn draw_group_tooltip(
     small(
         ui,
         &format!(
-            "given {} of the newest {all}",
+            "received {} of the newest {all}",
             format::count(given.delivered)
         ),
     );
     for (number, why) in [
-        (given.aborted, "kept from it: aborted"),
+        (given.aborted, "skipped (aborted)"),
         (
             given.unreadable,
-            "wait for an open transaction or for replicas",
+            "held back by an open transaction or by replication",
         ),
-        (given.pending, "to come"),
+        (given.pending, "not read yet"),
     ] {
         if number > 0 {
             small(ui, &format!("{} {why}", format::count(number)));
@@ -223,7 +223,7 @@ fn draw_lso_tooltip(ui: &mut Ui, partition: &PartitionSnapshot, txns: &Transacti
     small_wrapped(
         ui,
         &format!(
-            "Consumers that read committed records only are given nothing from here on until {who} has ended: {} wait.",
+            "read_committed consumers stop here until {who} ends. That holds back {}.",
             format::pluralize(behind.unsigned_abs(), "offset")
         ),
     );

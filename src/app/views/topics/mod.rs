@@ -1,4 +1,4 @@
-//! The Topics view: the list of topics, and a topic's page with its log lanes, records, segments and settings.
+//! The Topics view: the list of topics, and a topic's page with its log lanes, records, segments and config.
 //!
 //! Guarantees: the cost of a frame depends on what is visible, not on how many topics or records there are. Only the
 //! records that are drawn are requested for the snapshots.
@@ -20,6 +20,7 @@ mod log_tooltip;
 mod log_transactions;
 mod page;
 mod records;
+mod segment_records;
 mod segments;
 mod transactions;
 

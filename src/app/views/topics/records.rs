@@ -40,12 +40,12 @@ const DATE_TIME_WIDTH: f32 = 166.0;
 
 const COLUMNS: [TableColumn; 7] = [
     TableColumn::fixed("time", DATE_TIME_WIDTH),
-    TableColumn::number("p", 28.0),
-    TableColumn::number("offset", 84.0),
-    TableColumn::fixed("key", 132.0),
+    TableColumn::number("p", 28.0).hide_order(3),
+    TableColumn::number("offset", 84.0).hide_order(4),
+    TableColumn::fixed("key", 112.0),
     TableColumn::text("value"),
-    TableColumn::number("headers", 52.0),
-    TableColumn::number("size", 64.0),
+    TableColumn::number("headers", 52.0).hide_order(1),
+    TableColumn::number("size", 64.0).hide_order(2),
 ];
 
 const START_CHOICES: [(BrowseStart, &str); 5] = [
@@ -75,8 +75,7 @@ impl RecordsTab {
     /// Draws the tab into the rest of the space.
     pub fn draw(&mut self, ui: &mut Ui, view: &mut ViewContext<'_>, topic: &Arc<TopicSnapshot>) {
         if let Some(present) = view.present {
-            let sentence = "A search reads the logs of running brokers. In the past, the Log tab has the records \
-                            that the window showed then.";
+            let sentence = "Searching needs running brokers. During a replay, the Log tab has the records that were on screen.";
             if placeholder(ui, sentence, present.is_live.then_some("Back to now")) {
                 back_to_now(view);
             }
@@ -106,7 +105,7 @@ impl RecordsTab {
                 self.draw_replaced_notice(ui)
             }
             None if self.sent_query.is_some() => {
-                muted(ui, "Searching …");
+                muted(ui, "Searching…");
             }
             None => {}
         }
@@ -114,7 +113,8 @@ impl RecordsTab {
 
     /// Explains that another search or a stop, sent by `klar ctl`, ended this search.
     fn draw_replaced_notice(&mut self, ui: &mut Ui) {
-        let sentence = "This search was ended from outside the window: klar runs one at a time.";
+        let sentence =
+            "This search was stopped from outside the window. klar runs one search at a time.";
         if placeholder(ui, sentence, Some("Search again")) {
             self.sent_query = None;
             ui.request_repaint();
@@ -323,8 +323,8 @@ impl RecordsTab {
         match browse.state {
             BrowseState::Complete => {}
             BrowseState::Running if tail => {
-                let can = view.abilities.produce.then_some("Write a record");
-                let sentence = "Listening: records appear here as they are written.";
+                let can = view.abilities.produce.then_some("Produce a record");
+                let sentence = "Waiting for records. They appear here as they are written.";
                 if placeholder(ui, sentence, can) {
                     view.state.produce_into(&topic.name);
                 }
@@ -334,7 +334,7 @@ impl RecordsTab {
             _ => return,
         }
         if !topic.partitions.iter().all(reported::has_offsets) {
-            placeholder(ui, "The search found no record.", None);
+            placeholder(ui, "No records found.", None);
             return;
         }
         let reason = no_records(view.snapshot, topic, &browse.query);

@@ -10,8 +10,8 @@ use klar_inspect::{
     TopicSnapshot,
 };
 
-use super::cleaning;
 use super::page::step_index;
+use super::{cleaning, segment_records};
 use crate::format;
 use crate::state::{SelectedItem, TopicTab};
 use crate::theme::{self, ColorTheme, size, space};
@@ -20,8 +20,11 @@ use crate::widgets::{
     DataTable, TableCell, TableColumn, TableRows, choices, heading, muted, placeholder, small,
 };
 
+/// In a narrower table, in points, file names lose their leading zeros.
+const FULL_NAME_MIN_WIDTH: f32 = 752.0;
+
 const SEGMENT_COLUMNS: [TableColumn; 7] = [
-    TableColumn::text("file"),
+    TableColumn::text("file").at_least(112.0),
     TableColumn::number("p", 24.0),
     TableColumn::number("offsets", 152.0),
     TableColumn::number("size", 64.0),
@@ -177,8 +180,8 @@ impl SegmentsTab {
                 parts.join(" · ")
             });
             let missing = match view.present {
-                Some(_) => "the window did not show its contents then",
-                None => "reading …",
+                Some(_) => "not recorded",
+                None => "reading…",
             };
             muted(ui, files.as_deref().unwrap_or(missing));
         });
@@ -246,7 +249,7 @@ fn draw_summary(ui: &mut Ui, topic: &TopicSnapshot, segments: usize) {
     small(
         ui,
         &format!(
-            "{} in {} · {} of log · {} of indexes · the marked ones are appended to",
+            "{} in {} · {} of log · {} of indexes · active segments are marked",
             format::pluralize(segments as u64, "segment"),
             format::pluralize(topic.partitions.len() as u64, "partition"),
             format::bytes(bytes),
@@ -281,9 +284,10 @@ fn draw_files(
         inserted_above: 0,
     };
     let theme = ColorTheme::of(ui);
+    let is_narrow = ui.available_width() < FULL_NAME_MIN_WIDTH;
     let clicked = table.scrolling_rows(ui, ("segments", &topic.name), &rows, |index| {
         let (partition, segment) = segments[index];
-        fill_file_row(partition, segment, view.now, theme)
+        fill_file_row(partition, segment, view.now, is_narrow, theme)
     });
     let chosen = clicked.or(at.filter(|_| step != 0));
     if let Some((partition, segment)) = chosen.and_then(|index| segments.get(index)) {
@@ -297,30 +301,26 @@ fn fill_file_row(
     partition: &PartitionSnapshot,
     segment: &SegmentSnapshot,
     now: Time,
+    is_narrow: bool,
     theme: &ColorTheme,
 ) -> Vec<TableCell> {
-    let name = format!("{:020}.log", segment.base_offset.0);
+    let name = if is_narrow {
+        format!("…{:06}.log", segment.base_offset.0)
+    } else {
+        format!("{:020}.log", segment.base_offset.0)
+    };
     vec![
         TableCell::mono(name).text_with_swatch(segment.active.then_some(theme.accent)),
         TableCell::mono(partition.index.to_string()).color(theme.muted),
-        TableCell::mono(format_offset_range(segment.base_offset, segment.end_offset)),
+        TableCell::mono(format::offset_range(
+            segment.base_offset,
+            segment.end_offset,
+        )),
         TableCell::mono(format::bytes(segment.bytes)),
         TableCell::mono(format::count(u64::from(segment.index_entries))).color(theme.muted),
         TableCell::mono(format::count(u64::from(segment.time_index_entries))).color(theme.muted),
         TableCell::mono(format::short_moment(now, segment.max_timestamp_ms)).color(theme.muted),
     ]
-}
-
-/// Formats the first and last offset, or `empty`.
-fn format_offset_range(first: Offset, end: Offset) -> String {
-    if end <= first {
-        return "empty".to_owned();
-    }
-    format!(
-        "{} – {}",
-        format::signed(first.0),
-        format::signed(end.0 - 1)
-    )
 }
 
 fn draw_batches(
@@ -331,10 +331,12 @@ fn draw_batches(
     scroll_to_selected: bool,
 ) {
     if detail.batches.is_empty() {
-        muted(ui, "No batches: the segment is empty.");
+        muted(ui, "This segment is empty.");
         return;
     }
-    draw_batch_strip(ui, detail);
+    if !segment_records::draw(ui, view, topic, detail) {
+        draw_batch_strip(ui, detail);
+    }
     let table = DataTable::ruled(&BATCH_COLUMNS);
     table.header(ui);
     let selected = match &view.state.selection {
@@ -376,7 +378,7 @@ fn fill_batch_row(batch: &BatchDetail, theme: &ColorTheme) -> Vec<TableCell> {
     };
     vec![
         TableCell::mono(format::count(batch.position)).color(theme.muted),
-        TableCell::mono(format_offset_range(
+        TableCell::mono(format::offset_range(
             batch.base_offset,
             batch.last_offset + 1,
         )),
@@ -441,7 +443,7 @@ fn draw_batch_strip(ui: &mut Ui, detail: &SegmentDetail) {
     }
     ui.painter().add(egui::Shape::mesh(mesh));
     let text = format!(
-        "{} side by side, {} of the file",
+        "{}, {} in total, drawn to scale",
         format::counted_as(detail.batches.len() as u64, "batch", "batches"),
         format::bytes(end - start)
     );
@@ -453,7 +455,7 @@ fn draw_offset_index(ui: &mut Ui, detail: &SegmentDetail) {
     if detail.index.is_empty() {
         muted(
             ui,
-            "No entries: one is written every index.interval.bytes of log.",
+            "No entries yet. One is added for every index.interval.bytes of records.",
         );
         return;
     }
@@ -470,7 +472,7 @@ fn draw_time_index(ui: &mut Ui, detail: &SegmentDetail) {
     if detail.time_index.is_empty() {
         muted(
             ui,
-            "No entries: one is written every index.interval.bytes of log.",
+            "No entries yet. One is added for every index.interval.bytes of records.",
         );
         return;
     }

@@ -36,7 +36,7 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, topic: &TopicSnapshot) {
         let absent = [FactKind::Transactions, FactKind::Producers]
             .into_iter()
             .find_map(|fact| reported::withheld_reason(&snapshot, fact));
-        let none = "klar has found no open transaction, and none among the newest records.";
+        let none = "No transaction is open, and the newest records contain none.";
         placeholder(ui, absent.as_deref().unwrap_or(none), None);
         return;
     }

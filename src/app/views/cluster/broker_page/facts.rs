@@ -80,7 +80,7 @@ fn draw_cluster_facts(ui: &mut Ui, view: &ViewContext<'_>, broker: &BrokerSnapsh
 fn draw_local_facts(ui: &mut Ui, view: &mut ViewContext<'_>, broker: &BrokerSnapshot) {
     let address = format!("{}:{}", broker.host, broker.port);
     let mut copied = false;
-    widgets::heading(ui, "By itself");
+    widgets::heading(ui, "Addresses and storage");
     widgets::property_list(ui, |facts| {
         facts.custom("Listens on", |ui| {
             copied = draw_copyable_address(ui, &address)
@@ -126,7 +126,7 @@ fn draw_copyable_address(ui: &mut Ui, address: &str) -> bool {
 /// Draws the other brokers, each with its state and the condition of its link to this broker.
 fn draw_peer_links(ui: &mut Ui, view: &mut ViewContext<'_>, broker: &BrokerSnapshot) {
     let snapshot = view.snapshot.clone();
-    widgets::heading(ui, "Links to the others");
+    widgets::heading(ui, "Links to other brokers");
     let spacing = ui.spacing_mut();
     (spacing.item_spacing.y, spacing.button_padding.y) = (0.0, 0.0);
     spacing.interact_size.y = 0.0;
@@ -156,7 +156,7 @@ fn draw_peer_links(ui: &mut Ui, view: &mut ViewContext<'_>, broker: &BrokerSnaps
 fn link_button(ui: &mut Ui, view: &mut ViewContext<'_>, link: &BrokerPairLink) {
     let theme = ColorTheme::of(ui);
     let (plain, color) = match link.appearance() {
-        LinkAppearance::Healthy => ("link good", theme.muted),
+        LinkAppearance::Healthy => ("connected", theme.muted),
         LinkAppearance::Down => ("down", theme.muted),
         LinkAppearance::Slow => ("slow", theme.warning),
         LinkAppearance::Cut => ("cut", theme.bad),

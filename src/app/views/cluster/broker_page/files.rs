@@ -41,18 +41,16 @@ pub fn draw(
         .filter(|one| one.broker == broker.id);
     let sentence = match (files, &broker.state) {
         _ if is_up(&broker.state) => {
-            "It runs, so its files change all the time: they are listed once it has ended. What its logs hold now is on each topic's Segments tab."
+            "Files are listed while the broker is down. For a running broker, see a topic's Segments tab."
         }
         (_, BrokerState::Starting | BrokerState::Paused) => {
-            "Its files are listed once it has ended."
+            "Files are listed while the broker is down."
         }
         _ if snapshot.durability == Durability::Memory => {
-            "This cluster keeps its records in memory: nothing of it is in files."
+            "This cluster keeps its records in memory, so there are no files."
         }
-        (None, _) if view.present.is_some() => {
-            "The window did not list its files then, so they are not kept."
-        }
-        (None, _) => "Its files are being read …",
+        (None, _) if view.present.is_some() => "The files were not recorded at this moment.",
+        (None, _) => "Reading the files…",
         (Some(files), _) => match &files.trouble {
             Some(trouble) => trouble,
             None => return draw_table(ui, view, files, wanted),
@@ -105,7 +103,7 @@ fn matching_rows<'a>(files: &'a BrokerFiles, wanted: &str) -> Vec<FileTableRow<'
 /// The label of a directory. The broker's top-level directory has an empty name.
 fn directory_label(directory: &DirectoryFiles) -> &str {
     match directory.name.as_str() {
-        "" => "beside the logs",
+        "" => "top level",
         name => name,
     }
 }

@@ -71,7 +71,7 @@ fn draw_missing_fact(
     let sentence = if is_up(&broker.state) && !reported::is_unreachable(view.snapshot, broker) {
         reported::missing_reason(view.snapshot, fact)
     } else {
-        "Only the broker itself reports this, and it does not answer.".to_owned()
+        "Only the broker itself reports this, and it is not responding.".to_owned()
     };
     widgets::placeholder(ui, &sentence, None)
 }

@@ -40,7 +40,7 @@ pub fn draw(
             let reason = no_filter_match("topic on this broker", wanted, "its name");
             return widgets::empty_state(ui, &reason, true);
         }
-        let sentence = "It holds no replica: those of older topics stay where they are, new topics get some here.";
+        let sentence = "This broker has no replicas yet. New topics will use it; existing ones stay where they are.";
         let can = view.abilities.change_topics.then_some("Create a topic");
         if widgets::placeholder(ui, sentence, can) {
             view.state.dialog = Some(DialogKind::CreateTopic);

@@ -1,0 +1,29 @@
+//! The number of records in a topic of klar's own cluster.
+//!
+//! Brokers report offsets, not records. The two differ where compaction has removed records or transaction markers take
+//! up offsets, and the count is then shown as an upper bound.
+
+use klar_inspect::{ClusterSnapshot, TopicSnapshot};
+
+use super::compaction::is_compacted;
+use crate::format;
+
+/// This topic exists from the cluster's first transaction on.
+const TRANSACTION_STATE_TOPIC: &str = "__transaction_state";
+
+/// The number of offsets in all of a topic's logs.
+pub fn offset_count(topic: &TopicSnapshot) -> u64 {
+    let offsets = topic.partitions.iter().map(|p| p.log_end - p.log_start);
+    offsets.map(|offsets| offsets.max(0).unsigned_abs()).sum()
+}
+
+/// `42`, or `≤ 42` if some offsets may hold no record.
+pub fn record_count_text(snapshot: &ClusterSnapshot, topic: &TopicSnapshot) -> String {
+    let offsets = offset_count(topic);
+    let may_have_markers = snapshot.topic(TRANSACTION_STATE_TOPIC).is_some();
+    if offsets > 0 && (may_have_markers || is_compacted(topic)) {
+        format!("≤ {}", format::count(offsets))
+    } else {
+        format::count(offsets)
+    }
+}

@@ -1,0 +1,86 @@
+//! Labels of ordinary length are neither cut off nor shortened, even in the smallest window.
+
+use std::sync::Arc;
+
+use egui::{Rect, pos2};
+use egui_kittest::kittest::Queryable;
+use klar_app::state::{DialogKind, TopicTab, ViewKey};
+use klar_app::theme::size;
+use klar_inspect::EventKind;
+
+use crate::fixture::Fixture;
+use crate::harness::{Window, check_every_theme_and_size};
+use crate::legibility::{elided_within, is_fully_visible};
+use crate::{groups, three_brokers};
+
+/// Runs the usual checks, and also rejects an ellipsis anywhere right of the navigation.
+fn check_whole(name: &str, fixture: &Fixture, act: impl Fn(&mut Window)) {
+    check_every_theme_and_size(name, fixture, |window| {
+        act(window);
+        window.run();
+        let part = Rect::from_min_max(pos2(size::NAV, 0.0), Rect::EVERYTHING.max);
+        assert_eq!(elided_within(window, part), [] as [String; 0], "{name}");
+    });
+}
+
+#[test]
+fn the_lag_chart_and_reset_offsets_show_their_labels() {
+    let cause = "consumer-billing-2 missed its session timeout";
+    let fixture = groups::shop().with_groups(move |snapshot| {
+        groups::shop_groups(snapshot);
+        for event in &mut snapshot.events {
+            if let EventKind::GroupChanged { cause: old, .. } = &mut Arc::make_mut(event).kind {
+                cause.clone_into(old);
+            }
+        }
+    });
+    check_whole("whole-reset", &fixture, |window| {
+        let state = window.state_mut().state_mut();
+        state.open_group("billing");
+        state.open_reset("billing");
+        window.run();
+        assert!(is_fully_visible(window, &format!("{cause} · 180 ms")));
+    });
+}
+
+#[test]
+fn clients_show_their_names() {
+    let fixture = Fixture::shop();
+    fixture.edit(|snapshot| {
+        snapshot.connections[0].client_id = "consumer-billing-12".into();
+        snapshot.connections[0].last_api = "OffsetCommit v9".into();
+    });
+    check_whole("whole-clients", &fixture, |window| {
+        window.state_mut().state_mut().go_to(ViewKey::Clients);
+    });
+}
+
+#[test]
+fn segments_show_what_tells_their_files_apart() {
+    check_whole("whole-segments", &Fixture::shop(), |window| {
+        window
+            .state_mut()
+            .state_mut()
+            .open_tab("orders", TopicTab::Segments);
+    });
+}
+
+#[test]
+fn connect_shows_every_line_of_every_language_for_three_brokers() {
+    check_every_theme_and_size("whole-connect", &three_brokers::shop(), |window| {
+        window.state_mut().state_mut().dialog = Some(DialogKind::Connect);
+        window.run();
+        let close = window.get_by_label("Close").rect();
+        assert!(window.ctx.content_rect().contains_rect(close));
+        for language in ["Python", "Java", "Go", "Node", "kcat"] {
+            window.state_mut().state_mut().preferences.snippet = language.into();
+            window.run();
+            assert_eq!(
+                crate::legibility::problems(window),
+                [] as [String; 0],
+                "{language}"
+            );
+            assert_eq!(window.get_by_label("Close").rect(), close, "{language}");
+        }
+    });
+}
