@@ -202,7 +202,7 @@ fn every_label_is_explained_or_an_everyday_word() {
 fn a_label_explains_itself_with_what_is_selected() {
     let mut window = open(&cluster(), SIZES[0], true, |_| {});
     on_partition(&mut window);
-    let example = "Here: orders-1 has 2 of 3 replicas in sync, broker 2 is missing.";
+    let example = "Here: orders-1 has 2 of 3 replicas in sync; broker 2 is out of sync.";
     assert!(window.query_by_label(example).is_none());
     window.get_by_label("In-sync").click();
     window.run();
@@ -285,7 +285,10 @@ fn the_start_view_begins_with_five_words() {
         let [what, _] = word.definition;
         window.get_by_label_contains(what);
     }
-    window.get_by_label("One server of the cluster. Here: brokers 1, 2 and 3 run.");
+    window.get_by_label(
+        "A Kafka server that stores partitions and serves producers and consumers. \
+         Here: brokers 1, 2 and 3 are up.",
+    );
     window.get_by_label("Controller").click();
     window.run();
     window.get_by_label_contains("another voter takes over");
@@ -349,7 +352,7 @@ fn words_in_every_theme_and_size() {
         // A heading of the same name is below the facts.
         window.get_by_role_and_label(Role::Link, "Replicas").click();
         window.run();
-        let card = window.get_by_label_contains("One of them leads and takes the writes");
+        let card = window.get_by_label_contains("One replica is the leader and handles all writes");
         let card = card.rect().expand(2.0);
         let whole = egui::Rect::from_min_size(egui::Pos2::ZERO, size);
         assert!(whole.contains_rect(card), "{size:?}: {card:?}");

@@ -11,15 +11,15 @@ pub const ENTRIES: &[GlossaryEntry] = &[
         aliases: &["publisher"],
         labels: &["klar's producers"],
         definition: [
-            "A client that writes records.",
-            "It chooses the partition, gathers records into batches and sends them to the \
-             partition's leader.",
+            "An application that writes records to a topic.",
+            "It chooses a partition for each record, collects records into batches and sends them \
+             to the partition's leader.",
         ],
         example: |context| {
             let producer = context.producer()?;
             let rate = format::rate(producer.plan.rate);
             Some(format!(
-                "{} writes {rate} to {}",
+                "{} is producing {rate} to {}",
                 producer.plan.name, producer.plan.topic
             ))
         },
@@ -29,17 +29,17 @@ pub const ENTRIES: &[GlossaryEntry] = &[
         aliases: &["acknowledgement", "acks=all"],
         labels: &["Acks", "Acked", "acked", "An ack means"],
         definition: [
-            "What a producer waits for before it counts a record as written: nothing (0), the \
-             leader (1) or all replicas in sync.",
-            "Only with acks=all is the record safe when the leader dies in the next moment.",
+            "The acknowledgement a producer waits for on each write: none (0), the leader's (1) \
+             or that of all in-sync replicas (all).",
+            "Only acks=all keeps a record safe if the leader fails right after acknowledging it.",
         ],
         example: |context| {
             let producer = context.producer()?;
             let settings = &producer.plan.settings;
             let waits = match settings.acks {
-                Acks::None if !settings.idempotence => "for nobody",
+                Acks::None if !settings.idempotence => "for no acknowledgement",
                 Acks::Leader if !settings.idempotence => "for the leader",
-                _ => "for all replicas in sync",
+                _ => "for all in-sync replicas",
             };
             Some(format!("{} waits {waits}", producer.plan.name))
         },
@@ -49,13 +49,14 @@ pub const ENTRIES: &[GlossaryEntry] = &[
         aliases: &["enable.idempotence", "idempotence"],
         labels: &["Idempotent", "Idempotent by"],
         definition: [
-            "A producer whose retries never write a record twice.",
-            "It numbers its batches, so the broker notices one that it already has.",
+            "A producer that can retry a write without creating duplicates.",
+            "It numbers its batches, so the broker can recognise one that it has already stored.",
         ],
         example: |context| {
             let (name, partition) = context.named_partition()?;
-            let producers = format::pluralize(u64::from(partition.producers), "such producer");
-            Some(format!("{name} knows {producers}"))
+            let producers =
+                format::pluralize(u64::from(partition.producers), "idempotent producer");
+            Some(format!("{name} is tracking {producers}"))
         },
     },
     GlossaryEntry {
@@ -63,14 +64,14 @@ pub const ENTRIES: &[GlossaryEntry] = &[
         aliases: &["PID"],
         labels: &["Producer id", "Producer", "producer"],
         definition: [
-            "A number that an idempotent producer gets from a broker when it starts.",
-            "Producer id, producer epoch and sequence together tell a repeated batch from a new \
-             one.",
+            "A number that a broker assigns to an idempotent producer when the producer starts.",
+            "Brokers use it with the producer epoch and the sequence number to detect duplicate \
+             batches.",
         ],
         example: |context| {
             let (record, place) = context.record()?;
             let id = record.batch.producer_id;
-            (id.0 >= 0).then(|| format!("{place} is from producer {id}"))
+            (id.0 >= 0).then(|| format!("{place} was written by producer {id}"))
         },
     },
     GlossaryEntry {
@@ -78,8 +79,8 @@ pub const ENTRIES: &[GlossaryEntry] = &[
         aliases: &["zombie fencing"],
         labels: &[],
         definition: [
-            "A number that goes up when a producer with the same transactional.id starts again.",
-            "Brokers then refuse what the older one still sends.",
+            "A number that increases each time a producer starts with the same transactional.id.",
+            "Brokers then reject any further writes from the older instance.",
         ],
         example: |context| {
             let (record, place) = context.record()?;
@@ -92,15 +93,15 @@ pub const ENTRIES: &[GlossaryEntry] = &[
         aliases: &["sequence number"],
         labels: &[],
         definition: [
-            "The number of a record among those that one producer sent to one partition.",
-            "A number that comes again is a retry, and one that is missing means that a batch was \
-             lost.",
+            "A counter that numbers the records one producer sends to one partition.",
+            "A repeated number indicates a retry, and a gap means that a batch was lost.",
         ],
         example: |context| {
             let (record, place) = context.record()?;
             let batch = &record.batch;
             let first = format::signed(batch.base_sequence.into());
-            (batch.producer_id.0 >= 0).then(|| format!("the batch of {place} begins with {first}"))
+            (batch.producer_id.0 >= 0)
+                .then(|| format!("the batch containing {place} starts at sequence {first}"))
         },
     },
     GlossaryEntry {
@@ -108,8 +109,8 @@ pub const ENTRIES: &[GlossaryEntry] = &[
         aliases: &["client.id"],
         labels: &["Client id", "client id"],
         definition: [
-            "The name that a client gives itself.",
-            "Logs and metrics show it, and nothing keeps two programs from using the same one.",
+            "A name that a client chooses for itself.",
+            "It appears in logs and metrics, and does not have to be unique.",
         ],
         example: |context| {
             let mut clients = context.snapshot.connections.iter();
@@ -122,8 +123,8 @@ pub const ENTRIES: &[GlossaryEntry] = &[
         aliases: &["subscriber"],
         labels: &["klar's consumers"],
         definition: [
-            "A client that reads records.",
-            "It asks for records from a certain offset on, and keeps track of its own position.",
+            "An application that reads records from a topic.",
+            "It fetches records starting at a given offset and keeps track of its own position.",
         ],
         example: |context| {
             let consumer = context.consumer()?;
@@ -139,8 +140,9 @@ pub const ENTRIES: &[GlossaryEntry] = &[
         aliases: &["fetch position"],
         labels: &[],
         definition: [
-            "The next offset that a consumer will read.",
-            "Only that consumer knows it: if it dies, others go on from the committed offset.",
+            "The offset of the next record that a consumer will read.",
+            "Only the consumer knows it, so after a crash its replacement resumes from the \
+             committed offset.",
         ],
         example: |context| {
             let consumer = context.consumer()?;
@@ -150,7 +152,10 @@ pub const ENTRIES: &[GlossaryEntry] = &[
                 .find(|one| one.position.is_some())?;
             let next = format::signed(one.position?.0);
             let name = format!("{}-{}", one.topic, one.partition);
-            Some(format!("{} is at {next} in {name}", consumer.client_id))
+            Some(format!(
+                "{} is at offset {next} in {name}",
+                consumer.client_id
+            ))
         },
     },
     GlossaryEntry {
@@ -158,8 +163,10 @@ pub const ENTRIES: &[GlossaryEntry] = &[
         aliases: &["earliest", "latest"],
         labels: &[],
         definition: [
-            "Where a consumer begins when its group has committed nothing yet.",
-            "Kafka's default is latest, which skips all that is there already; earliest reads it.",
+            "The setting that decides where a consumer starts when its group has no valid \
+             committed offset.",
+            "Kafka's default, latest, skips all existing records; earliest reads them from the \
+             beginning.",
         ],
         example: |context| {
             let (name, plan) = member_plan(context)?;
@@ -167,7 +174,7 @@ pub const ENTRIES: &[GlossaryEntry] = &[
                 AutoOffsetReset::Earliest => "earliest",
                 AutoOffsetReset::Latest => "latest",
             };
-            Some(format!("{name} has {reset}"))
+            Some(format!("{name} uses {reset}"))
         },
     },
     GlossaryEntry {
@@ -175,17 +182,18 @@ pub const ENTRIES: &[GlossaryEntry] = &[
         aliases: &["isolation.level", "read_committed", "read_uncommitted"],
         labels: &["Isolation", "as seen by"],
         definition: [
-            "Whether a consumer gets records of transactions that have not committed.",
-            "With read_committed it gets them only after the commit, and nothing that comes after \
-             the first open transaction; Kafka's default is read_uncommitted.",
+            "The setting that decides whether a consumer sees records from open or aborted \
+             transactions.",
+            "With read_committed it skips aborted records and stops at the first open \
+             transaction; Kafka's default is read_uncommitted.",
         ],
         example: |context| {
             let (name, partition) = context.named_partition()?;
             let kept = partition.high_watermark - partition.last_stable;
             Some(match kept {
-                0 => format!("both levels get all of {name}"),
+                0 => format!("no open transaction is holding back records in {name}"),
                 _ => format!(
-                    "read_committed gets {} less of {name} now",
+                    "read_committed stops {} short of the high watermark in {name}",
                     format::pluralize(kept.unsigned_abs(), "offset")
                 ),
             })
@@ -196,14 +204,14 @@ pub const ENTRIES: &[GlossaryEntry] = &[
         aliases: &["poll"],
         labels: &["Poll"],
         definition: [
-            "How many records a consumer takes at once.",
-            "It can commit or give partitions away only between two polls, so many slow records \
-             hold up its group.",
+            "The maximum number of records that a consumer receives from one poll.",
+            "A consumer hands over partitions only when it polls, so processing too many records \
+             at once can hold up its group.",
         ],
         example: |context| {
             let (name, plan) = member_plan(context)?;
             let records = format::pluralize(plan.max_poll_records.into(), "record");
-            Some(format!("{name} takes {records}"))
+            Some(format!("{name} receives at most {records} per poll"))
         },
     },
 ];

@@ -13,8 +13,8 @@ pub const ENTRIES: &[GlossaryEntry] = &[
         aliases: &["server", "node"],
         labels: &["Broker", "broker"],
         definition: [
-            "One server of the cluster.",
-            "It stores partitions, and clients write to it and read from it.",
+            "A Kafka server that stores partitions and serves producers and consumers.",
+            "A cluster usually has several, so it can keep working when one of them fails.",
         ],
         example: broker_example,
     },
@@ -23,9 +23,9 @@ pub const ENTRIES: &[GlossaryEntry] = &[
         aliases: &["KRaft controller"],
         labels: &[],
         definition: [
-            "The broker that decides who leads what.",
-            "It notices brokers that fall silent and elects new leaders; if it dies itself, \
-             another voter takes over.",
+            "The broker that manages the cluster and chooses each partition's leader.",
+            "It elects new leaders when a broker stops sending heartbeats; if the controller \
+             itself fails, another voter takes over.",
         ],
         example: controller_example,
     },
@@ -34,18 +34,22 @@ pub const ENTRIES: &[GlossaryEntry] = &[
         aliases: &["KRaft", "quorum", "voter"],
         labels: &["In the quorum", "Metadata", "node"],
         definition: [
-            "The brokers that vote on what the cluster knows about itself: its topics, \
-             partitions, leaders and settings.",
-            "A change counts once a majority of them has it on disk, so losing a minority loses \
-             nothing.",
+            "The brokers that vote on changes to the cluster's metadata: its topics, partitions, \
+             leaders and settings.",
+            "A change is committed once a majority has it on disk, so it survives the loss of a \
+             minority.",
         ],
         example: |context| {
             let quorum = context.snapshot.quorum.as_ref()?;
             let voters = quorum.replicas.iter().filter(|one| one.voter);
             let voters: Vec<BrokerId> = voters.map(|one| one.broker).collect();
-            let vote = if voters.len() == 1 { "votes" } else { "vote" };
+            let vote = if voters.len() == 1 {
+                "is the only voter"
+            } else {
+                "are the voters"
+            };
             Some(format!(
-                "{} {vote}, in epoch {}",
+                "{} {vote}, and the quorum is in epoch {}",
                 brokers_text(&voters),
                 quorum.epoch
             ))
@@ -56,15 +60,16 @@ pub const ENTRIES: &[GlossaryEntry] = &[
         aliases: &[],
         labels: &[],
         definition: [
-            "A broker that follows the cluster's metadata but has no vote.",
-            "It stores and leads partitions like any other, and never becomes controller.",
+            "A broker that replicates the cluster's metadata but does not vote on it.",
+            "It stores and leads partitions like any other broker, but never becomes the \
+             controller.",
         ],
         example: |context| {
             let replicas = &context.snapshot.quorum.as_ref()?.replicas;
             let observers = replicas.iter().filter(|one| !one.voter);
             let observers: Vec<BrokerId> = observers.map(|one| one.broker).collect();
             Some(if observers.is_empty() {
-                "every broker votes".to_owned()
+                "every broker is a voter".to_owned()
             } else {
                 brokers_text(&observers)
             })
@@ -75,13 +80,14 @@ pub const ENTRIES: &[GlossaryEntry] = &[
         aliases: &[],
         labels: &["Broker epoch"],
         definition: [
-            "A number that the controller gives a broker each time it starts, always a higher one.",
-            "Requests from before a restart carry the old number and are refused.",
+            "A number that the controller assigns to a broker, and that increases with every \
+             restart.",
+            "Requests sent before a restart carry the old epoch and are rejected.",
         ],
         example: |context| {
             let broker = context.broker()?;
             let epoch = format::signed(broker.registration?.epoch.0);
-            Some(format!("broker {} has {epoch}", broker.id))
+            Some(format!("broker {} has epoch {epoch}", broker.id))
         },
     },
     GlossaryEntry {
@@ -89,10 +95,10 @@ pub const ENTRIES: &[GlossaryEntry] = &[
         aliases: &["fencing"],
         labels: &["Fenced"],
         definition: [
-            "The controller no longer counts on a fenced broker: it leads nothing and is in no \
-             ISR.",
-            "That happens when its heartbeats stop, and ends when they arrive again and it has \
-             caught up.",
+            "A fenced broker is one the controller has taken out of service: it leads no \
+             partitions and is in no ISR.",
+            "A broker is fenced when its heartbeats stop, and unfenced once they resume and it \
+             has caught up.",
         ],
         example: |context| {
             let fenced = context.snapshot.brokers.iter();
@@ -110,9 +116,9 @@ pub const ENTRIES: &[GlossaryEntry] = &[
         aliases: &["bootstrap.servers"],
         labels: &["Bootstrap"],
         definition: [
-            "The addresses that a client tries first.",
-            "Whichever broker answers there tells it about all the others, so one address is \
-             enough to connect.",
+            "The addresses a client uses to make its first connection to the cluster.",
+            "Whichever broker responds returns the full list of brokers, so one working address \
+             is enough.",
         ],
         example: |context| {
             let addresses = &context.snapshot.bootstrap;
@@ -124,9 +130,9 @@ pub const ENTRIES: &[GlossaryEntry] = &[
         aliases: &["advertised.listeners"],
         labels: &["Listens on"],
         definition: [
-            "The address at which a broker takes connections.",
-            "Clients go to the address that the broker advertises, and if they cannot reach that \
-             one, they connect and then get nowhere.",
+            "An address on which a broker accepts connections.",
+            "Clients switch to the address the broker advertises, so if that one is unreachable, \
+             the first connection succeeds but later ones fail.",
         ],
         example: |context| {
             let broker = context.broker()?;
@@ -139,8 +145,9 @@ pub const ENTRIES: &[GlossaryEntry] = &[
         aliases: &["cluster.id"],
         labels: &["Cluster id"],
         definition: [
-            "A random name that a cluster gets when it is created.",
-            "It tells clusters apart that answer at the same address one after the other.",
+            "A random id that is assigned to a cluster when it is created.",
+            "It lets you tell two clusters apart, even if one replaces the other at the same \
+             address.",
         ],
         example: |context| {
             let id = &context.snapshot.cluster_id;
@@ -156,13 +163,13 @@ fn broker_example(context: &ExampleContext<'_>) -> Option<String> {
         those.map(|broker| broker.id).collect()
     };
     let (up, down) = (ids(true), ids(false));
-    let run = if up.len() > 1 { "run" } else { "runs" };
+    let run = if up.len() > 1 { "are up" } else { "is up" };
     let text = format!("{} {run}", brokers_text(&up));
     match down.len() {
         0 if up.is_empty() => None,
         0 => Some(text),
-        1 => Some(format!("{text}, {} does not", brokers_text(&down))),
-        _ => Some(format!("{text}, {} do not", brokers_text(&down))),
+        1 => Some(format!("{text}, and {} is down", brokers_text(&down))),
+        _ => Some(format!("{text}, and {} are down", brokers_text(&down))),
     }
 }
 

@@ -12,8 +12,8 @@ pub const ENTRIES: &[GlossaryEntry] = &[
         aliases: &["cleanup.policy", "log compaction", "changelog"],
         labels: &["cleanup.policy"],
         definition: [
-            "Instead of deleting by age, a topic can keep the newest record of every key.",
-            "Offsets never change, so a compacted log has gaps where older records of a key were.",
+            "Compaction keeps the latest record for each key instead of deleting records by age.",
+            "Offsets never change, so a compacted log has gaps where older records were removed.",
         ],
         example: |context| {
             let topic = context.topic()?;
@@ -34,13 +34,13 @@ pub const ENTRIES: &[GlossaryEntry] = &[
         labels: &["Cleaner"],
         definition: [
             "The broker's background thread that compacts topics.",
-            "It rewrites the files that are no longer written to, so records in the newest file, \
-             in open transactions or younger than min.compaction.lag.ms stay as they are.",
+            "It rewrites only closed segments, and skips records that are in the active segment, \
+             in an open transaction or newer than min.compaction.lag.ms.",
         ],
         example: |context| {
             let cleaned = |cleaning: &CleaningSnapshot| match cleaning.saved_bytes {
-                0 => "nothing saved yet".to_owned(),
-                bytes => format!("{} saved", format::bytes(bytes)),
+                0 => "no space reclaimed yet".to_owned(),
+                bytes => format!("{} reclaimed", format::bytes(bytes)),
             };
             compaction_example(context, cleaned)
         },
@@ -50,15 +50,15 @@ pub const ENTRIES: &[GlossaryEntry] = &[
         aliases: &["min.cleanable.dirty.ratio", "dirty"],
         labels: &["Dirty", "dirty", "clean"],
         definition: [
-            "The share of a compacted log that the cleaner has not looked through yet.",
-            "It begins once that exceeds min.cleanable.dirty.ratio: a lower ratio wastes less \
-             disk space and makes it work more often.",
+            "The fraction of a compacted log that the cleaner has not processed yet.",
+            "Cleaning starts when it exceeds min.cleanable.dirty.ratio; a lower threshold saves \
+             disk space but runs the cleaner more often.",
         ],
         example: |context| {
             let least = percent(min_dirty_ratio(context.topic()?));
             compaction_example(context, |cleaning| {
                 let share = percent(dirty_ratio(cleaning));
-                format!("{share} dirty, and the cleaner begins above {least}")
+                format!("{share} dirty, and cleaning starts above {least}")
             })
         },
     },

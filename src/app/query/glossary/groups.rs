@@ -14,8 +14,9 @@ pub const ENTRIES: &[GlossaryEntry] = &[
         aliases: &["group", "group.id"],
         labels: &["Group", "group", "groups"],
         definition: [
-            "Consumers that share the work: each partition is read by one of them.",
-            "Groups know nothing of each other, so every group gets every record.",
+            "A set of consumers that divide a topic's partitions among themselves.",
+            "Each partition is read by one member, and groups are independent, so every group \
+             gets every record.",
         ],
         example: |context| {
             let group = context.group()?;
@@ -28,13 +29,13 @@ pub const ENTRIES: &[GlossaryEntry] = &[
         aliases: &["member.id"],
         labels: &["Member", "Members", "Member id", "members"],
         definition: [
-            "One consumer in a group.",
-            "It reads the partitions it was given, and keeps them as long as it shows that it is \
-             alive.",
+            "A consumer that belongs to a group.",
+            "It reads the partitions assigned to it, and loses them if it stops sending \
+             heartbeats or polling.",
         ],
         example: |context| {
             let (group, _, name) = context.member()?;
-            Some(format!("{name} in {}", group.group))
+            Some(format!("{name} is a member of {}", group.group))
         },
     },
     GlossaryEntry {
@@ -42,15 +43,15 @@ pub const ENTRIES: &[GlossaryEntry] = &[
         aliases: &["group.instance.id"],
         labels: &["Static", "Static name"],
         definition: [
-            "A member with a name of its own that outlives a restart.",
-            "If it is back within the session timeout it gets its partitions again, and nobody \
-             else notices.",
+            "A group member with a fixed id that stays the same across restarts.",
+            "If it rejoins within the session timeout, it gets its partitions back without a \
+             rebalance.",
         ],
         example: |context| {
             let (_, member, name) = context.member()?;
             Some(match &member.instance {
-                Some(instance) => format!("{name} is {instance}"),
-                None => format!("{name} is none"),
+                Some(instance) => format!("{name} has the instance id {instance}"),
+                None => format!("{name} is not a static member"),
             })
         },
     },
@@ -59,15 +60,16 @@ pub const ENTRIES: &[GlossaryEntry] = &[
         aliases: &[],
         labels: &["Group leader"],
         definition: [
-            "The member that works out who reads what, in a group of the classic protocol.",
-            "With the newer protocol (KIP-848) the coordinator does that and no member leads.",
+            "The member that assigns partitions in a group that uses the classic protocol.",
+            "In the newer consumer protocol (KIP-848), the coordinator does this and there is no \
+             group leader.",
         ],
         example: |context| {
             let group = context.group()?;
             let leads = |member: &&GroupMember| Some(&member.id) == group.leader.as_ref();
             Some(match group.members.iter().find(leads) {
-                Some(member) => format!("{} in {}", member.client_id, group.group),
-                None => format!("{} has none", group.group),
+                Some(member) => format!("{} is the leader of {}", member.client_id, group.group),
+                None => format!("{} has no group leader", group.group),
             })
         },
     },
@@ -76,19 +78,22 @@ pub const ENTRIES: &[GlossaryEntry] = &[
         aliases: &["group coordinator"],
         labels: &["Coordinator", "coordinator"],
         definition: [
-            "The broker that looks after a group: its members, their partitions and the committed \
+            "The broker that manages a group: its members, their assignments and its committed \
              offsets.",
-            "When it dies, another broker reads all that from the log and goes on.",
+            "If it fails, another broker loads the group's state from the log and takes over.",
         ],
         example: |context| {
             let group = context.group()?;
             Some(if group.orphaned {
                 format!(
-                    "{} has none since broker {} died",
+                    "{} has had no coordinator since broker {} went down",
                     group.group, group.coordinator
                 )
             } else {
-                format!("broker {} for {}", group.coordinator, group.group)
+                format!(
+                    "broker {} is the coordinator for {}",
+                    group.coordinator, group.group
+                )
             })
         },
     },
@@ -97,14 +102,14 @@ pub const ENTRIES: &[GlossaryEntry] = &[
         aliases: &["offsets topic"],
         labels: &["Offsets partition"],
         definition: [
-            "The internal topic in which groups and their committed offsets are kept.",
-            "A group's name decides in which partition, and the leader of that partition is the \
-             group's coordinator.",
+            "The internal topic that stores consumer groups and their committed offsets.",
+            "A group's id determines which partition it is stored in, and that partition's leader \
+             is the group's coordinator.",
         ],
         example: |context| {
             let group = context.group()?;
             Some(format!(
-                "{} is in partition {}",
+                "{} is stored in partition {}",
                 group.group, group.offsets_partition
             ))
         },
@@ -119,14 +124,15 @@ pub const ENTRIES: &[GlossaryEntry] = &[
         ],
         labels: &["Protocol", "Type", "type"],
         definition: [
-            "How members come to agree on who reads what.",
-            "In the classic protocol a member decides and all wait for it; in the consumer \
-             protocol (KIP-848) the coordinator decides, and only what changes hands waits.",
+            "The way a group's members agree on who reads which partitions.",
+            "In the classic protocol, one member decides while the rest wait; in the consumer \
+             protocol (KIP-848), the coordinator decides and only partitions that move are \
+             paused.",
         ],
         example: |context| {
             let group = context.group()?;
             Some(format!(
-                "{} speaks the {} protocol",
+                "{} uses the {} protocol",
                 group.group,
                 group_type_label(group.kind)
             ))
@@ -137,8 +143,9 @@ pub const ENTRIES: &[GlossaryEntry] = &[
         aliases: &["subscribe"],
         labels: &["Subscribed"],
         definition: [
-            "The topics that a member wants to read.",
-            "Its group shares out the partitions of these topics, those that are added later too.",
+            "The topics that a group member wants to read.",
+            "The group divides their partitions among its members, including partitions that are \
+             added later.",
         ],
         example: |context| {
             let (_, member, name) = context.member()?;
@@ -151,9 +158,9 @@ pub const ENTRIES: &[GlossaryEntry] = &[
         aliases: &["assigned partitions"],
         labels: &["Owns", "owns", "owner"],
         definition: [
-            "Which member of a group reads which partitions.",
-            "A partition has at most one reader in a group, so members beyond the number of \
-             partitions have nothing to do.",
+            "The partitions that each member of a group has been given to read.",
+            "A partition has at most one consumer per group, so if there are more members than \
+             partitions, some sit idle.",
         ],
         example: |context| {
             let (_, member, name) = context.member()?;
@@ -162,7 +169,7 @@ pub const ENTRIES: &[GlossaryEntry] = &[
                 .map(|one| one.partitions.len())
                 .sum::<usize>();
             Some(format!(
-                "{name} has {}",
+                "{name} is assigned {}",
                 format::pluralize(owned as u64, "partition")
             ))
         },
@@ -172,9 +179,9 @@ pub const ENTRIES: &[GlossaryEntry] = &[
         aliases: &["partition.assignment.strategy", "group.remote.assignor"],
         labels: &["Assignor", "assignor"],
         definition: [
-            "The rule by which a group's partitions are shared out.",
-            "The sticky ones leave as much as possible where it was; the others start anew each \
-             time.",
+            "The strategy for dividing a group's partitions among its members.",
+            "Sticky assignors move as few partitions as possible; the others start from scratch \
+             each time.",
         ],
         example: |context| {
             let group = context.group()?;
@@ -187,14 +194,16 @@ pub const ENTRIES: &[GlossaryEntry] = &[
         aliases: &["group epoch", "member epoch"],
         labels: &["Generation", "generation"],
         definition: [
-            "A number that goes up with every new assignment of a group.",
-            "A member that is still in an old one cannot commit, so it does no harm when it wakes \
-             up late.",
+            "A number that increases every time a group rebalances.",
+            "A member from an older generation cannot commit offsets, so it cannot overwrite the \
+             group's progress.",
         ],
         example: |context| {
             let group = context.group()?;
             Some(match group.kind {
-                GroupType::Classic => format!("{} is in {}", group.group, group.generation),
+                GroupType::Classic => {
+                    format!("{} is in generation {}", group.group, group.generation)
+                }
                 GroupType::Consumer => format!("{} is in epoch {}", group.group, group.generation),
             })
         },
@@ -204,15 +213,17 @@ pub const ENTRIES: &[GlossaryEntry] = &[
         aliases: &["rebalancing"],
         labels: &["rebalance"],
         definition: [
-            "Sharing out a group's partitions anew, because a member came or went or partitions \
-             were added.",
-            "Until it is over, nobody reads what changes hands.",
+            "A rebalance redistributes a group's partitions when a member joins or leaves, or \
+             when partitions are added.",
+            "Partitions that are changing owner are not consumed until it finishes.",
         ],
         example: |context| {
             let group = context.group()?;
             let state = format!("{} is {}", group.group, state_label(&group.state));
             Some(match group.changed() {
-                Some(since) => format!("{state}, since {}", format::ago(context.now, since)),
+                Some(since) => {
+                    format!("{state} (last change: {})", format::ago(context.now, since))
+                }
                 None => state,
             })
         },
@@ -222,14 +233,14 @@ pub const ENTRIES: &[GlossaryEntry] = &[
         aliases: &["max.poll.interval.ms", "rebalance.timeout.ms"],
         labels: &["Rebalance"],
         definition: [
-            "How long a member may take to join again once its group rebalances.",
-            "Java's consumer takes max.poll.interval.ms for it: whoever works longer on one poll \
-             loses its partitions.",
+            "How long a member has to rejoin its group once a rebalance starts.",
+            "The Java client uses max.poll.interval.ms for this, and a consumer that takes longer \
+             between polls loses its partitions.",
         ],
         example: |context| {
             let (_, member, name) = context.member()?;
             Some(format!(
-                "{name} has {}",
+                "{name} has a rebalance timeout of {}",
                 format_timeout(member.rebalance_timeout_ms)
             ))
         },
@@ -239,13 +250,14 @@ pub const ENTRIES: &[GlossaryEntry] = &[
         aliases: &["session.timeout.ms", "heartbeat"],
         labels: &["Session"],
         definition: [
-            "How long a member may be silent before its coordinator considers it dead.",
-            "After a crash nobody reads its partitions until this time is over.",
+            "How long a member can go without a heartbeat before the coordinator declares it \
+             dead.",
+            "If a member crashes, its partitions are not consumed until this timeout expires.",
         ],
         example: |context| {
             let (_, member, name) = context.member()?;
             Some(format!(
-                "{name} has {}",
+                "{name} has a session timeout of {}",
                 format_timeout(member.session_timeout_ms)
             ))
         },
@@ -261,9 +273,9 @@ pub const ENTRIES: &[GlossaryEntry] = &[
             "group's committed offset",
         ],
         definition: [
-            "How far a group has got in a partition: the next offset it wants to read.",
-            "After a crash or a rebalance reading goes on from there, so what was read but not \
-             committed comes again.",
+            "A group's saved progress in a partition: the offset of the next record to read.",
+            "Consumers resume from it after a crash or a rebalance, so records that were read but \
+             not committed are delivered again.",
         ],
         example: |context| {
             let group = context.group()?;
@@ -278,7 +290,7 @@ pub const ENTRIES: &[GlossaryEntry] = &[
             let (topic, partition, committed) = first?;
             let committed = format::signed(committed.0);
             Some(format!(
-                "{} is at {committed} in {topic}-{partition}",
+                "{} has committed offset {committed} in {topic}-{partition}",
                 group.group
             ))
         },
@@ -288,21 +300,22 @@ pub const ENTRIES: &[GlossaryEntry] = &[
         aliases: &["TxnOffsetCommit", "sendOffsetsToTransaction"],
         labels: &["pending", "Will commit", "will commit"],
         definition: [
-            "An offset that a group gets once the transaction with its results commits.",
-            "If the transaction is aborted, the group's committed offset stays where it was, and the \
+            "An offset commit that is part of a transaction and takes effect only when the \
+             transaction commits.",
+            "If the transaction aborts, the group's committed offset stays where it was and the \
              same records are processed again.",
         ],
         example: |context| {
             let group = context.group()?;
             Some(match group.pending.first() {
                 Some(one) => format!(
-                    "{} waits for {} in {}-{}",
+                    "{} has pending offset {} in {}-{}",
                     group.group,
                     format::signed(one.offset.0),
                     one.topic,
                     one.partition
                 ),
-                None => format!("{} has none", group.group),
+                None => format!("{} has no pending offsets", group.group),
             })
         },
     },
@@ -311,14 +324,18 @@ pub const ENTRIES: &[GlossaryEntry] = &[
         aliases: &["consumer lag", "offset lag"],
         labels: &["Lag", "lag", "lag over time"],
         definition: [
-            "How many offsets a group is behind the end of what it can read.",
-            "It grows while records come faster than they are processed; a lag that stays the \
-             same is only a delay.",
+            "How far a group is behind the latest record it can read, measured in offsets.",
+            "It grows when records arrive faster than they are processed; a steady lag means that \
+             the group is keeping pace.",
         ],
         example: |context| {
             let group = context.group()?;
             let lag = total_lag(group, context.snapshot);
-            Some(format!("{} is {} behind", group.group, format::signed(lag)))
+            Some(format!(
+                "{} has a lag of {}",
+                group.group,
+                format::signed(lag)
+            ))
         },
     },
     GlossaryEntry {
@@ -326,14 +343,14 @@ pub const ENTRIES: &[GlossaryEntry] = &[
         aliases: &["to receive"],
         labels: &["To receive", "to receive", "Deleted unread"],
         definition: [
-            "How many records a group will still be given.",
-            "That is less than its lag where records were deleted before the group had read them.",
+            "The number of records that a group still has to read.",
+            "This is lower than its lag if records were deleted before the group read them.",
         ],
         example: |context| {
             let group = context.group()?;
             let records = total_to_receive(group, context.snapshot);
             let records = format::pluralize(records.unsigned_abs(), "record");
-            Some(format!("{} gets {records}", group.group))
+            Some(format!("{} has {records} left to read", group.group))
         },
     },
 ];

@@ -16,9 +16,9 @@ pub const ENTRIES: &[GlossaryEntry] = &[
         aliases: &[],
         labels: &["Topic", "topic"],
         definition: [
-            "A named stream of records, cut into partitions.",
-            "Producers write to it by its name, and any number of groups read it, each at its own \
-             pace.",
+            "A named stream of related records, such as orders or payments.",
+            "Producers write to it by name, and any number of consumer groups can read it, each \
+             at its own pace.",
         ],
         example: |context| {
             let topic = context.topic()?;
@@ -31,13 +31,13 @@ pub const ENTRIES: &[GlossaryEntry] = &[
         aliases: &["topic.id"],
         labels: &["Topic id"],
         definition: [
-            "A random id by which brokers know a topic, beside its name.",
-            "A topic that is deleted and created again keeps its name and gets a new id, so old \
-             and new records are never mixed up.",
+            "A random id that brokers use to identify a topic, in addition to its name.",
+            "A topic that is deleted and recreated with the same name gets a new id, so old and \
+             new records are never mixed up.",
         ],
         example: |context| {
             let topic = context.topic()?;
-            Some(format!("{} is {}", topic.name, topic.id))
+            Some(format!("{} has the id {}", topic.name, topic.id))
         },
     },
     GlossaryEntry {
@@ -45,9 +45,9 @@ pub const ENTRIES: &[GlossaryEntry] = &[
         aliases: &[],
         labels: &["Partition", "Partitions", "partition", "partitions", "p"],
         definition: [
-            "A log: records in the order they came, numbered from 0.",
-            "Order holds within a partition and not across the topic, so records that belong \
-             together need the same key.",
+            "One part of a topic, holding records in the order they arrived.",
+            "Order is guaranteed only within a partition, so records that must stay in order need \
+             the same key.",
         ],
         example: |context| {
             let (name, partition) = context.named_partition()?;
@@ -57,7 +57,7 @@ pub const ENTRIES: &[GlossaryEntry] = &[
             }
             let last = format::signed(end.0 - 1);
             Some(format!(
-                "{name} holds {} to {last}",
+                "{name} holds offsets {} to {last}",
                 format::signed(first.0)
             ))
         },
@@ -67,8 +67,8 @@ pub const ENTRIES: &[GlossaryEntry] = &[
         aliases: &[],
         labels: &["Replicas", "replicas", "role", "all replicas"],
         definition: [
-            "A copy of a partition, each on another broker, for when one dies.",
-            "One of them leads and takes the writes; the others copy what it has.",
+            "A copy of a partition, each on a different broker in case one fails.",
+            "One replica is the leader and handles all writes; the others copy its records.",
         ],
         example: |context| {
             let (name, partition) = context.named_partition()?;
@@ -84,12 +84,15 @@ pub const ENTRIES: &[GlossaryEntry] = &[
         aliases: &["default.replication.factor"],
         labels: &["Replication"],
         definition: [
-            "How many replicas each partition of a topic has.",
-            "With 3, the records survive the loss of any two brokers.",
+            "The number of replicas that each partition of a topic has.",
+            "With a factor of 3, fully replicated records survive the loss of any two brokers.",
         ],
         example: |context| {
             let topic = context.topic()?;
-            Some(format!("{} has {}", topic.name, topic.replication_factor))
+            Some(format!(
+                "{} has a replication factor of {}",
+                topic.name, topic.replication_factor
+            ))
         },
     },
     GlossaryEntry {
@@ -104,14 +107,14 @@ pub const ENTRIES: &[GlossaryEntry] = &[
             "leaders only",
         ],
         definition: [
-            "The replica that takes all writes to a partition.",
-            "Its followers copy from it, and when its broker dies, one of them leads.",
+            "The replica that handles all writes to a partition.",
+            "Followers copy its records, and one of them takes over if its broker fails.",
         ],
         example: |context| {
             let (name, partition) = context.named_partition()?;
             Some(match partition.leader {
                 Some(leader) => format!("broker {leader} leads {name}"),
-                None => format!("nobody leads {name}"),
+                None => format!("{name} has no leader"),
             })
         },
     },
@@ -120,8 +123,8 @@ pub const ENTRIES: &[GlossaryEntry] = &[
         aliases: &[],
         labels: &["in-sync follower"],
         definition: [
-            "A replica that copies its leader's records by fetching them, as a consumer does.",
-            "As long as it keeps up it is in sync and may become the leader.",
+            "A replica that copies the leader's records by fetching them, much like a consumer.",
+            "As long as it keeps up, it is in sync and can be elected leader.",
         ],
         example: |context| {
             let (name, partition) = context.named_partition()?;
@@ -129,9 +132,12 @@ pub const ENTRIES: &[GlossaryEntry] = &[
             let others = all.filter(|id| partition.leader != Some(*id));
             let followers: Vec<BrokerId> = others.collect();
             Some(if followers.is_empty() {
-                format!("{name} has none")
+                format!("{name} has no followers")
             } else {
-                format!("{} for {name}", brokers_text(&followers))
+                format!(
+                    "the leader of {name} is followed by {}",
+                    brokers_text(&followers)
+                )
             })
         },
     },
@@ -140,21 +146,23 @@ pub const ENTRIES: &[GlossaryEntry] = &[
         aliases: &["preferred replica"],
         labels: &[],
         definition: [
-            "The first broker in a partition's list of replicas.",
-            "It gets the lead back some time after it returns, so that leaders stay spread over \
-             the brokers.",
+            "The first broker in a partition's replica list.",
+            "After an outage, leadership eventually moves back to it, which keeps leaders evenly \
+             spread across the brokers.",
         ],
         example: |context| {
             let (name, partition) = context.named_partition()?;
             let preferred = partition.replicas.first()?.broker;
             Some(match partition.leader {
                 Some(leader) if leader == preferred => {
-                    format!("broker {leader} for {name}, and it leads")
+                    format!(
+                        "broker {leader} is both the preferred and the current leader of {name}"
+                    )
                 }
                 Some(leader) => {
-                    format!("broker {preferred} for {name}, which broker {leader} leads now")
+                    format!("{name} prefers broker {preferred}, but broker {leader} is the leader")
                 }
-                None => format!("broker {preferred} for {name}"),
+                None => format!("broker {preferred} is the preferred leader of {name}"),
             })
         },
     },
@@ -170,9 +178,9 @@ pub const ENTRIES: &[GlossaryEntry] = &[
             "Out of ISR",
         ],
         definition: [
-            "The replicas that keep up with their leader, the leader among them.",
+            "The in-sync replicas: the leader and the followers that are keeping up with it.",
             "A record is committed once all of them have it, so any of them can take over without \
-             losing one.",
+             losing committed records.",
         ],
         example: isr_example,
     },
@@ -181,15 +189,16 @@ pub const ENTRIES: &[GlossaryEntry] = &[
         aliases: &["eligible leader replicas", "KIP-966"],
         labels: &["Eligible"],
         definition: [
-            "Replicas that fell out of the ISR but are known to have every committed record.",
-            "If nobody in the ISR is left, one of them can lead and nothing is lost.",
+            "Replicas that have dropped out of the ISR but are known to have every committed \
+             record.",
+            "If the ISR becomes empty, one of them can be elected leader without losing data.",
         ],
         example: |context| {
             let (name, partition) = context.named_partition()?;
             Some(if partition.elr.is_empty() {
-                format!("{name} has none")
+                format!("{name} has no eligible leader replicas")
             } else {
-                format!("{} for {name}", brokers_text(&partition.elr))
+                format!("{} could safely lead {name}", brokers_text(&partition.elr))
             })
         },
     },
@@ -198,14 +207,17 @@ pub const ENTRIES: &[GlossaryEntry] = &[
         aliases: &["min ISR"],
         labels: &["min.insync", "min.insync.replicas"],
         definition: [
-            "How many replicas must be in sync for a write with acks=all to be accepted.",
-            "With fewer, producers get NOT_ENOUGH_REPLICAS: the topic refuses records that it \
-             might lose.",
+            "The minimum number of replicas that must be in sync to accept a write with acks=all.",
+            "With fewer, producers get NOT_ENOUGH_REPLICAS: Kafka rejects the write rather than \
+             risk losing it.",
         ],
         example: |context| {
             let (topic, (name, partition)) = (context.topic()?, context.named_partition()?);
             let (least, now) = (min_isr(topic), partition.isr.len());
-            Some(format!("{} asks for {least}, {name} has {now}", topic.name))
+            Some(format!(
+                "{} requires {least}, and {name} has {now} in sync",
+                topic.name
+            ))
         },
     },
     GlossaryEntry {
@@ -213,8 +225,8 @@ pub const ENTRIES: &[GlossaryEntry] = &[
         aliases: &["URP", "under-replicated partitions"],
         labels: &[],
         definition: [
-            "A partition is under-replicated while some of its replicas are not in sync.",
-            "It goes on working, but with fewer brokers left that can die.",
+            "A partition is under-replicated when some of its replicas are out of sync.",
+            "It keeps working, but can tolerate fewer broker failures.",
         ],
         example: |context| {
             let under_replicated = context
@@ -223,9 +235,12 @@ pub const ENTRIES: &[GlossaryEntry] = &[
                 .filter(|partition| is_under_replicated(partition))
                 .count();
             Some(match under_replicated {
-                0 => "no partition is".to_owned(),
-                1 => "1 partition is".to_owned(),
-                many => format!("{} partitions are", format::count(many as u64)),
+                0 => "no partitions are under-replicated".to_owned(),
+                1 => "1 partition is under-replicated".to_owned(),
+                many => format!(
+                    "{} partitions are under-replicated",
+                    format::count(many as u64)
+                ),
             })
         },
     },
@@ -234,9 +249,9 @@ pub const ENTRIES: &[GlossaryEntry] = &[
         aliases: &[],
         labels: &["Leader epoch", "epoch"],
         definition: [
-            "A number that goes up whenever a partition gets a new leader.",
-            "Replicas compare epochs to find where their logs diverge, and reject a leader of an \
-             old epoch.",
+            "A number that increases whenever a partition gets a new leader.",
+            "Replicas compare epochs to find where their logs diverge and to reject an outdated \
+             leader.",
         ],
         example: |context| {
             let (name, partition) = context.named_partition()?;
@@ -248,9 +263,9 @@ pub const ENTRIES: &[GlossaryEntry] = &[
         aliases: &["unclean.leader.election.enable", "unclean leader election"],
         labels: &["Elected"],
         definition: [
-            "Making a replica the leader although it may lack committed records.",
-            "The partition works again and those records are gone, which is why Kafka does it \
-             only when told to.",
+            "The election of a leader that may be missing committed records.",
+            "The partition becomes available again but those records are lost, so Kafka does this \
+             only if you allow it.",
         ],
         example: |context| {
             let mut newest_first = context.snapshot.events.iter().rev();
@@ -258,8 +273,8 @@ pub const ENTRIES: &[GlossaryEntry] = &[
                 matches!(event.kind, EventKind::LeaderElected { unclean: true, .. })
             };
             Some(match newest_first.find(is_one) {
-                Some(event) => format!("the last was {}", format::ago(context.now, event.time)),
-                None => "the timeline has none".to_owned(),
+                Some(event) => format!("the last one was {}", format::ago(context.now, event.time)),
+                None => "the timeline shows no unclean elections".to_owned(),
             })
         },
     },
@@ -268,23 +283,27 @@ pub const ENTRIES: &[GlossaryEntry] = &[
         aliases: &["partition reassignment"],
         labels: &["Moving", "adding", "removing"],
         definition: [
-            "Moving a partition's replicas to other brokers while clients go on.",
-            "The new replicas copy everything first, and the old ones go once the new ones are in \
-             sync.",
+            "A reassignment moves a partition's replicas to other brokers while clients keep \
+             running.",
+            "The new replicas copy the data first, and the old ones are removed once the new ones \
+             are in sync.",
         ],
         example: |context| {
             let is_moving =
                 |partition: &&PartitionSnapshot| reassignment::is_reassigning(partition);
             let moving = context.snapshot.partitions().filter(is_moving).count();
             Some(match moving {
-                0 => "nothing moves".to_owned(),
-                some => format!("{} on the way", format::pluralize(some as u64, "partition")),
+                0 => "no partitions are being reassigned".to_owned(),
+                some => format!(
+                    "a reassignment is in progress for {}",
+                    format::pluralize(some as u64, "partition")
+                ),
             })
         },
     },
 ];
 
-/// `cars-1 has 2 of 3 replicas in sync, broker 2 is missing`.
+/// `cars-1 has 2 of 3 replicas in sync; broker 2 is out of sync`.
 fn isr_example(context: &ExampleContext<'_>) -> Option<String> {
     let (name, partition) = context.named_partition()?;
     let (now, all) = (partition.isr.len(), replication_factor(partition));
@@ -295,7 +314,7 @@ fn isr_example(context: &ExampleContext<'_>) -> Option<String> {
     let text = format!("{name} has {now} of {all} replicas in sync");
     Some(match missing.len() {
         0 => text,
-        1 => format!("{text}, {} is missing", brokers_text(&missing)),
-        _ => format!("{text}, {} are missing", brokers_text(&missing)),
+        1 => format!("{text}; {} is out of sync", brokers_text(&missing)),
+        _ => format!("{text}; {} are out of sync", brokers_text(&missing)),
     })
 }

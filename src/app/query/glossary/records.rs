@@ -17,13 +17,14 @@ pub const ENTRIES: &[GlossaryEntry] = &[
         aliases: &["message", "event"],
         labels: &["Records", "records", "records in"],
         definition: [
-            "What producers write and consumers read: a key, a value, headers and a timestamp.",
-            "Once written it never changes, and reading does not remove it.",
+            "A single message stored in Kafka, such as an order or a sensor reading.",
+            "It has a key, a value, headers and a timestamp; it never changes, and reading it \
+             does not remove it.",
         ],
         example: |context| {
             let (name, partition) = context.named_partition()?;
             let next = format::signed(partition.log_end.0);
-            Some(format!("the next one in {name} gets offset {next}"))
+            Some(format!("the next record in {name} will get offset {next}"))
         },
     },
     GlossaryEntry {
@@ -31,16 +32,16 @@ pub const ENTRIES: &[GlossaryEntry] = &[
         aliases: &["record key"],
         labels: &["Key", "key", "colour = key"],
         definition: [
-            "The part of a record that says whose it is, such as a customer or a car.",
+            "An optional label that says what a record is about, such as a customer id.",
             "Records with the same key go to the same partition, so they stay in order.",
         ],
         example: |context| {
             let (record, place) = context.record()?;
             let Some(key) = &record.key else {
-                return Some(format!("{place} has none"));
+                return Some(format!("{place} has no key"));
             };
             Some(format!(
-                "{place} has {}",
+                "{place} has the key {}",
                 preview(key, record.key_len, MAX_PREVIEW_CHARS)
             ))
         },
@@ -50,8 +51,8 @@ pub const ENTRIES: &[GlossaryEntry] = &[
         aliases: &["record headers"],
         labels: &["Headers", "headers"],
         definition: [
-            "Names and values that travel beside a record's key and value, such as a trace id.",
-            "Brokers store them and never look at them.",
+            "Optional name-value pairs attached to a record, such as a trace id.",
+            "Brokers store them but do not interpret them.",
         ],
         example: |context| {
             let (record, place) = context.record()?;
@@ -70,16 +71,16 @@ pub const ENTRIES: &[GlossaryEntry] = &[
             "time",
         ],
         definition: [
-            "When the producer created the record, or when the broker appended it if the topic is \
-             set to that.",
-            "Retention and searches by time use it, so a producer whose clock is wrong confuses \
-             both.",
+            "The time the producer created the record or, if the topic is configured that way, \
+             the time the broker appended it.",
+            "Retention and lookups by time rely on it, so a producer with a wrong clock throws \
+             both off.",
         ],
         example: |context| {
             let (name, partition) = context.named_partition()?;
             let newest = partition.max_timestamp_ms;
             let at = format::moment(context.now, newest);
-            (newest >= 0).then(|| format!("the newest in {name} is from {at}"))
+            (newest >= 0).then(|| format!("the latest timestamp in {name} is {at}"))
         },
     },
     GlossaryEntry {
@@ -87,14 +88,14 @@ pub const ENTRIES: &[GlossaryEntry] = &[
         aliases: &["murmur2", "partitioner.class"],
         labels: &["Partition by"],
         definition: [
-            "The producer's rule for which partition a record goes to.",
-            "Java's takes a hash of the key modulo the number of partitions, so adding partitions \
-             sends keys elsewhere.",
+            "The rule a producer uses to choose a partition for each record.",
+            "The Java client hashes the key modulo the number of partitions, so adding partitions \
+             changes where keys go.",
         ],
         example: |context| {
             let topic = context.topic()?;
             Some(format!(
-                "{} has hash modulo {}",
+                "for {}, that is the key's hash modulo {}",
                 topic.name,
                 topic.partitions.len()
             ))
@@ -105,9 +106,8 @@ pub const ENTRIES: &[GlossaryEntry] = &[
         aliases: &["null value", "delete.retention.ms"],
         labels: &["tombstone"],
         definition: [
-            "A record with a key and no value: it says that the key is deleted.",
-            "Compaction then removes what the key had before, and some time later the tombstone \
-             too.",
+            "A record with a key and a null value, which marks that key as deleted.",
+            "Compaction removes the key's earlier records, and eventually the tombstone itself.",
         ],
         example: |context| visible_cells_example(context, |kind| kind == CellKind::Tombstone),
     },
@@ -116,9 +116,9 @@ pub const ENTRIES: &[GlossaryEntry] = &[
         aliases: &["control batch"],
         labels: &["control"],
         definition: [
-            "A mark that a broker writes into the log, such as the end of a transaction.",
-            "It takes an offset, but no consumer is given it: that is one reason why offsets have \
-             gaps.",
+            "A special record that a broker writes to the log, for example to end a transaction.",
+            "It takes up an offset but is hidden from applications, which is one reason consumers \
+             see gaps in offsets.",
         ],
         example: |context| {
             let is_mark = |kind| !matches!(kind, CellKind::Record | CellKind::Tombstone);
@@ -130,16 +130,18 @@ pub const ENTRIES: &[GlossaryEntry] = &[
         aliases: &["batch", "batch.size", "linger.ms"],
         labels: &[],
         definition: [
-            "Records for one partition that a producer sends together.",
-            "They are compressed, checked and copied as one, and brokers store the bytes as they \
-             came.",
+            "A set of records that a producer sends to one partition together.",
+            "A batch is compressed, checksummed and replicated as a unit, and brokers normally \
+             store it as it arrived.",
         ],
         example: |context| {
             let (record, place) = context.record()?;
             let batch = &record.batch;
             let records = format::pluralize(u64::from(batch.records.unsigned_abs()), "record");
             let size = format::bytes(u64::from(batch.bytes));
-            Some(format!("that of {place} has {records} in {size}"))
+            Some(format!(
+                "the batch containing {place} has {records} and takes up {size}"
+            ))
         },
     },
     GlossaryEntry {
@@ -147,14 +149,13 @@ pub const ENTRIES: &[GlossaryEntry] = &[
         aliases: &["record offset"],
         labels: &["Offsets", "offset", "offsets"],
         definition: [
-            "A record's number in its partition, counted from 0.",
-            "It never changes and is never given twice, even when the records around it are \
-             deleted.",
+            "A number that gives a record's position in its partition, starting at 0.",
+            "It never changes and is not reused, even after records are deleted.",
         ],
         example: |context| {
             let (name, partition) = context.named_partition()?;
             let last = partition.log_end.0 - 1;
-            (last >= 0).then(|| format!("the last in {name} is {}", format::signed(last)))
+            (last >= 0).then(|| format!("the latest offset in {name} is {}", format::signed(last)))
         },
     },
     GlossaryEntry {
@@ -162,8 +163,8 @@ pub const ENTRIES: &[GlossaryEntry] = &[
         aliases: &["log start"],
         labels: &["Log start", "log start"],
         definition: [
-            "The first offset that can still be read.",
-            "It moves up when retention deletes a segment, or when somebody deletes records.",
+            "The earliest offset that can still be read from a partition.",
+            "It advances when retention deletes a segment or when someone deletes records.",
         ],
         example: |context| offset_example(context, |partition| partition.log_start),
     },
@@ -172,19 +173,20 @@ pub const ENTRIES: &[GlossaryEntry] = &[
         aliases: &["HW"],
         labels: &["High watermark", "HW", "high watermark", "not committed"],
         definition: [
-            "Every record below it is committed: all replicas in sync have it.",
-            "Consumers read only up to here, so they never see a record that a failover could \
-             take back.",
+            "The offset below which every record is committed, meaning that all in-sync replicas \
+             have it.",
+            "Consumers read only up to here, so they never see a record that could be lost in a \
+             failover.",
         ],
         example: |context| {
             let (name, partition) = context.named_partition()?;
             let waiting = partition.log_end - partition.high_watermark;
             let hw = format::signed(partition.high_watermark.0);
             Some(match waiting {
-                0 => format!("{name} is at {hw}, and no record waits"),
-                1 => format!("{name} is at {hw}, and 1 record waits"),
+                0 => format!("{name} is at offset {hw}, with no records waiting to be committed"),
+                1 => format!("{name} is at offset {hw}, with 1 record waiting to be committed"),
                 _ => format!(
-                    "{name} is at {hw}, and {} records wait",
+                    "{name} is at offset {hw}, with {} records waiting to be committed",
                     format::signed(waiting)
                 ),
             })
@@ -196,8 +198,8 @@ pub const ENTRIES: &[GlossaryEntry] = &[
         labels: &["Log end", "log end"],
         definition: [
             "The offset that the next record will get.",
-            "Every replica has its own: the difference between a follower's and its leader's is \
-             how far it is behind.",
+            "Each replica has its own, and the gap between a follower's and the leader's shows \
+             how far behind the follower is.",
         ],
         example: |context| offset_example(context, |partition| partition.log_end),
     },
@@ -206,8 +208,8 @@ pub const ENTRIES: &[GlossaryEntry] = &[
         aliases: &["LSO"],
         labels: &["Last stable"],
         definition: [
-            "Every transaction that began below it has ended.",
-            "Consumers with isolation.level=read_committed read up to here and wait for the rest.",
+            "The offset below which every transaction has been committed or aborted.",
+            "Consumers with isolation.level=read_committed can read only up to this offset.",
         ],
         example: |context| {
             let (name, partition) = context.named_partition()?;
@@ -215,8 +217,10 @@ pub const ENTRIES: &[GlossaryEntry] = &[
             let waits = blocking_transaction(partition)
                 .map(|open| transactional_id_label(context.snapshot, open.producer_id));
             Some(match waits {
-                Some(who) => format!("{name} is at {at} and waits for {who}"),
-                None => format!("{name} is at {at}, and no transaction keeps it back"),
+                Some(who) => {
+                    format!("{name} is held at offset {at} by an open transaction from {who}")
+                }
+                None => format!("{name} is at offset {at}, and no transaction is holding it back"),
             })
         },
     },
@@ -225,15 +229,15 @@ pub const ENTRIES: &[GlossaryEntry] = &[
         aliases: &["log segment", "segment.bytes", "segment.ms"],
         labels: &["Segments", "segments", "On disk at"],
         definition: [
-            "A partition's log is cut into files, and each of them is a segment.",
-            "Only the last one is written to, and retention deletes whole segments, so records \
-             stay a little longer than they must.",
+            "One of the files that make up a partition's log.",
+            "Only the newest segment is written to, and retention deletes whole segments, so \
+             records can outlive the retention limit.",
         ],
         example: |context| {
             let (name, partition) = context.named_partition()?;
             let segments = format::pluralize(partition.segments.len() as u64, "segment");
             let size = format::bytes(partition.bytes);
-            Some(format!("{name} has {segments}, {size} together"))
+            Some(format!("{name} has {segments}, {size} in total"))
         },
     },
     GlossaryEntry {
@@ -241,8 +245,9 @@ pub const ENTRIES: &[GlossaryEntry] = &[
         aliases: &["index.interval.bytes"],
         labels: &["index"],
         definition: [
-            "A small file beside each segment that says at which byte an offset lies.",
-            "It has an entry every few kilobytes, so a read starts near the record it wants.",
+            "A small file next to each segment that maps offsets to byte positions.",
+            "It has an entry every few kilobytes, so a read can start close to the requested \
+             record.",
         ],
         example: |context| {
             let (name, partition) = context.named_partition()?;
@@ -251,7 +256,7 @@ pub const ENTRIES: &[GlossaryEntry] = &[
                 .iter()
                 .map(|one| u64::from(one.index_entries));
             let entries = format::counted_as(entries.sum(), "entry", "entries");
-            Some(format!("{name} has {entries}"))
+            Some(format!("the offset index of {name} has {entries}"))
         },
     },
     GlossaryEntry {
@@ -259,8 +264,8 @@ pub const ENTRIES: &[GlossaryEntry] = &[
         aliases: &[],
         labels: &["time index"],
         definition: [
-            "A small file beside each segment that says which offset a time belongs to.",
-            "Brokers use it when somebody reads from a point in time or resets a group to one.",
+            "A small file next to each segment that maps timestamps to offsets.",
+            "Brokers use it when a consumer seeks to a point in time or a group is reset to one.",
         ],
         example: |context| {
             let (name, partition) = context.named_partition()?;
@@ -269,7 +274,7 @@ pub const ENTRIES: &[GlossaryEntry] = &[
                 .iter()
                 .map(|one| u64::from(one.time_index_entries));
             let entries = format::counted_as(entries.sum(), "entry", "entries");
-            Some(format!("{name} has {entries}"))
+            Some(format!("the time index of {name} has {entries}"))
         },
     },
     GlossaryEntry {
@@ -277,15 +282,19 @@ pub const ENTRIES: &[GlossaryEntry] = &[
         aliases: &["retention.ms", "retention.bytes"],
         labels: &["retention.ms", "retention.bytes"],
         definition: [
-            "How long a topic keeps its records, or how many bytes of them.",
-            "What is too old is deleted whether anybody has read it or not.",
+            "The limit on how long a topic keeps its records, or on how many bytes it keeps.",
+            "Records past the limit are deleted whether or not they have been consumed.",
         ],
         example: |context| {
             let topic = context.topic()?;
             let kept: i64 = config(topic, "retention.ms")?.parse().ok()?;
             Some(match u64::try_from(kept) {
-                Ok(ms) => format!("{} keeps them {}", topic.name, format::duration_ms(ms)),
-                Err(_) => format!("{} keeps them for ever", topic.name),
+                Ok(ms) => format!(
+                    "{} keeps records for {}",
+                    topic.name,
+                    format::duration_ms(ms)
+                ),
+                Err(_) => format!("{} has no time limit", topic.name),
             })
         },
     },
@@ -294,14 +303,14 @@ pub const ENTRIES: &[GlossaryEntry] = &[
         aliases: &["compression.type"],
         labels: &["Compression", "compression", "compression.type"],
         definition: [
-            "Producers compress a whole batch, and consumers unpack it.",
-            "Brokers normally store it as it came, so it saves network and disk and costs only \
-             the clients time.",
+            "Producers can compress each batch, and consumers decompress it.",
+            "Brokers normally store it as it arrived, which saves bandwidth and disk space while \
+             clients do most of the work.",
         ],
         example: |context| {
             let (record, place) = context.record()?;
             Some(format!(
-                "the batch of {place} has {}",
+                "the compression type of the batch containing {place} is {}",
                 record.batch.compression
             ))
         },
@@ -311,16 +320,15 @@ pub const ENTRIES: &[GlossaryEntry] = &[
         aliases: &["checksum"],
         labels: &["CRC-32C"],
         definition: [
-            "A number that the producer computes from the bytes of a batch.",
-            "Whoever reads the batch computes it again, and another result means that bytes were \
-             damaged.",
+            "A checksum that the producer computes from the bytes of a batch.",
+            "Brokers and consumers recompute it, and a mismatch means that the batch is corrupt.",
         ],
         example: |context| {
             let (record, place) = context.record()?;
             Some(if record.batch.crc_ok {
-                format!("the batch of {place} is intact")
+                format!("the batch containing {place} is intact")
             } else {
-                format!("the batch of {place} is damaged")
+                format!("the batch containing {place} is corrupt")
             })
         },
     },
@@ -333,7 +341,7 @@ fn offset_example(
 ) -> Option<String> {
     let (name, partition) = context.named_partition()?;
     Some(format!(
-        "{name} is at {}",
+        "for {name}, it is {}",
         format::signed(offset(partition).0)
     ))
 }
@@ -354,7 +362,7 @@ pub(super) fn visible_cells_example(
     );
     let all = format::pluralize(all as u64, "record");
     (cells().next().is_some()).then(|| match found {
-        0 => format!("none among the {all} in sight"),
-        some => format!("{} of the {all} in sight", format::count(some as u64)),
+        0 => format!("none of the {all} shown"),
+        some => format!("{} of the {all} shown", format::count(some as u64)),
     })
 }

@@ -35,19 +35,19 @@ pub fn example(entry: &GlossaryEntry, context: &ExampleContext<'_>) -> Option<St
         "high watermark" => {
             let (name, partition) = context.named_partition()?;
             return Some(format!(
-                "{name} is at {}",
+                "the high watermark of {name} is {}",
                 reported::number(partition.high_watermark.0)?
             ));
         }
         "log end offset" | "record" => {
             let (name, partition) = context.named_partition()?;
             let end = reported::log_end(partition, partition.log_end)?;
-            return Some(format!("the next record in {name} gets offset {end}"));
+            return Some(format!("the next record in {name} will get offset {end}"));
         }
         "last stable offset" => {
             let (name, partition) = context.named_partition()?;
             return Some(format!(
-                "{name} is at {}",
+                "the last stable offset of {name} is {}",
                 reported::number(partition.last_stable.0)?
             ));
         }

@@ -20,19 +20,18 @@ pub const ENTRIES: &[GlossaryEntry] = &[
             "kept from this reader",
         ],
         definition: [
-            "Writes to several partitions, and the offsets read for them, that take effect \
+            "A set of writes to one or more partitions, plus any offset commits, that take effect \
              together or not at all.",
-            "Consumers that read only what is committed never see a record of one that was \
-             aborted.",
+            "Consumers that use read_committed never see records from an aborted transaction.",
         ],
         example: |context| {
             let all = open_transactions(context.snapshot, context.now);
             Some(match all.iter().find(|one| !one.is_orphaned()) {
                 Some(one) => {
                     let age = format::elapsed(context.now, one.since());
-                    format!("{} has one open for {age}", one.name())
+                    format!("{} has had a transaction open for {age}", one.name())
                 }
-                None => "none is open now".to_owned(),
+                None => "no transactions are open".to_owned(),
             })
         },
     },
@@ -41,9 +40,10 @@ pub const ENTRIES: &[GlossaryEntry] = &[
         aliases: &["transactional.id"],
         labels: &["Transactional id"],
         definition: [
-            "The name a producer keeps over restarts, so that its coordinator recognises it.",
-            "A producer that starts with it aborts what the one before left open, so two programs \
-             must never share one.",
+            "A name that a producer keeps across restarts, so that its coordinator can recognise \
+             it.",
+            "Starting a producer aborts any transaction left open under its id, so two running \
+             producers must never share one.",
         ],
         example: |context| {
             let one = example_transaction(context)?;
@@ -58,9 +58,10 @@ pub const ENTRIES: &[GlossaryEntry] = &[
         aliases: &["commit marker", "abort marker", "WriteTxnMarkers"],
         labels: &["marker"],
         definition: [
-            "The record that ends a transaction in a partition: C for commit, A for abort.",
-            "Every partition of a transaction gets the same one, and it takes an offset that no \
-             consumer is given.",
+            "The control record that ends a transaction in a partition: C for commit, A for \
+             abort.",
+            "Every partition in the transaction gets one; it takes up an offset but is hidden \
+             from applications.",
         ],
         example: |context| {
             let ends = |kind| matches!(kind, CellKind::Commit | CellKind::Abort);
@@ -72,8 +73,9 @@ pub const ENTRIES: &[GlossaryEntry] = &[
         aliases: &["ProducerFencedException", "PRODUCER_FENCED"],
         labels: &[],
         definition: [
-            "A producer that another one with the same transactional.id has replaced.",
-            "Brokers refuse all it sends from then on, so it can do no harm when it wakes up late.",
+            "A producer that has been replaced by a newer one with the same transactional.id.",
+            "Brokers reject its writes from then on, so it can do no harm if it resumes after a \
+             pause.",
         ],
         example: |context| {
             let mut newest = context.snapshot.events.iter().rev();
@@ -81,7 +83,7 @@ pub const ENTRIES: &[GlossaryEntry] = &[
                 EventKind::ProducerFenced {
                     transactional_id, ..
                 } => Some(format!(
-                    "{transactional_id}, {}",
+                    "a producer using {transactional_id} was fenced {}",
                     format::ago(context.now, event.time)
                 )),
                 _ => None,
@@ -93,9 +95,9 @@ pub const ENTRIES: &[GlossaryEntry] = &[
         aliases: &["find-hanging"],
         labels: &[],
         definition: [
-            "One that is open in a partition although no coordinator knows of it.",
-            "Nobody will ever end it, so readers of committed records stand still until somebody \
-             aborts it by hand.",
+            "A transaction that is still open in a partition but unknown to any coordinator.",
+            "It never ends on its own, so read_committed consumers are stuck until someone aborts \
+             it manually.",
         ],
         example: |context| {
             example_transaction(context)?;
@@ -103,9 +105,15 @@ pub const ENTRIES: &[GlossaryEntry] = &[
             let hangs =
                 |trouble: Option<TransactionProblem>| trouble == Some(TransactionProblem::Hanging);
             let found = all.iter().find(|one| hangs(one.problem));
-            Some(found.map_or("none".to_owned(), |one| {
-                format!("{} in {}", one.name(), one.partitions_text())
-            }))
+            Some(
+                found.map_or("no transactions are hanging".to_owned(), |one| {
+                    format!(
+                        "{} has a hanging transaction in {}",
+                        one.name(),
+                        one.partitions_text()
+                    )
+                }),
+            )
         },
     },
     GlossaryEntry {
@@ -113,15 +121,15 @@ pub const ENTRIES: &[GlossaryEntry] = &[
         aliases: &["transaction timeout", "transaction.max.timeout.ms"],
         labels: &["timeout", "Open for", "open for"],
         definition: [
-            "How long a transaction may be open before its coordinator aborts it.",
-            "A producer that dies in the middle of one holds up readers of committed records for \
-             that long.",
+            "How long a transaction can stay open before its coordinator aborts it.",
+            "A producer that crashes mid-transaction can block read_committed consumers for that \
+             long.",
         ],
         example: |context| {
             let one = example_transaction(context)?;
             let limit = one.limit_ms()?;
             Some(format!(
-                "{} may take {}",
+                "{} has a timeout of {}",
                 one.id,
                 format::duration_ms(limit)
             ))
