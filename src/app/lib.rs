@@ -15,7 +15,7 @@
 //! - `state` (what is selected and open) and `view_context` (what a view gets for one frame).
 //! - `actions`: one table of everything that shortcuts and the palette can do.
 //! - `desktop`: the native window, the settings file and file dialogs.
-//! - `panels`, `inspector`, `views`, `dialogs` and `shell`: what is drawn, from the parts to the frame around them.
+//! - `panels`, `inspector`, `views`, `stage`, `dialogs` and `shell`: what is drawn, from the parts to the frame around them.
 //! - `image_export`: the same drawing off screen, saved as PNG or GIF.
 //! - `clusters`: the whole window, with one [`App`] per open cluster.
 //!
@@ -41,6 +41,7 @@ pub mod panels;
 mod playback;
 pub mod query;
 pub mod shell;
+pub mod stage;
 pub mod state;
 pub mod theme;
 pub mod view_context;
@@ -66,7 +67,7 @@ use self::input::click_guard;
 use self::playback::SnapshotPlayer;
 use self::query::replicas::has_session_countdown;
 use self::query::scenes;
-use self::state::lessons::{ALL_LESSONS, LessonInput};
+use self::state::lessons::LessonInput;
 use self::state::notices::NoticeQueue;
 use self::state::{DialogKind, PlaybackPosition, ThemeChoice, UiState, ViewKey};
 use self::view_context::{LatestState, ViewContext};
@@ -356,8 +357,7 @@ impl App {
         if snapshot.remote.is_some() {
             return;
         }
-        let is_guarded =
-            self.state.lessons.visible_index().is_some() && click_guard::is_guarding(ctx);
+        let is_guarded = self.state.lessons.visible().is_some() && click_guard::is_guarding(ctx);
         let source = &self.source;
         let mut send = |command| source.send(command);
         self.state
@@ -365,8 +365,10 @@ impl App {
         let active = self.state.lessons.active();
         let names = active.map(|active| &active.run.lesson().names);
         self.notices.mute(names);
-        if let Some(nth) = self.state.lessons.take_elsewhere() {
-            self.other_instances.open(ctx, &ALL_LESSONS[nth].name);
+        if let Some(lesson) = self.state.lessons.take_elsewhere() {
+            let path = lesson.path.as_deref().map(std::path::Path::as_os_str);
+            self.other_instances
+                .open(ctx, path.unwrap_or(lesson.title.as_ref()));
         }
         while let Some(failure) = self.other_instances.next_failure() {
             self.notices.show_failure(wall, &failure);

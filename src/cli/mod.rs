@@ -45,9 +45,9 @@ use tracing_subscriber::EnvFilter;
 struct CliArguments {
     #[command(flatten)]
     options: GlobalOptions,
-    /// Start with this experiment, given by name or number
+    /// Start with an experiment, such as `failover` or `5`, or with a lesson file of your own; an unknown name lists the experiments
     #[cfg(feature = "window")]
-    #[arg(long, value_name = "NAME", conflicts_with_all = ["replay", "connect", "config"])]
+    #[arg(long, value_name = "NAME|FILE", conflicts_with_all = ["replay", "connect", "config"])]
     lesson: Option<String>,
     /// Open another cluster in the window, by its brokers' addresses or its saved name
     #[arg(long, value_name = "HOST:PORT", conflicts_with = "replay")]

@@ -1,8 +1,11 @@
 //! `klar` without a subcommand: runs the cluster with its window, or headless if no window can open. Also opens a
 //! window on a remote cluster or a recording.
 
+use klar_source::lessons::{Lesson, MAX_LESSON_BYTES};
+use std::io::Read as _;
 use std::path::Path;
 use std::process::ExitCode;
+use std::sync::Arc;
 
 use klar_access::ConnectionProfile;
 use klar_app::{SavedClusters, WindowOpenError, WindowOptions};
@@ -54,12 +57,32 @@ pub fn replay(file: &Path) -> ExitCode {
     }
 }
 
+/// The built-in lesson with this name or number, or else the lesson in this file.
+fn find_lesson(wanted: &str) -> Result<Arc<Lesson>, String> {
+    let path = Path::new(wanted);
+    match klar_app::state::lessons::find(wanted) {
+        Err(_) if path.exists() || wanted.ends_with(".toml") => {}
+        built_in => return built_in,
+    }
+    let mut bytes = Vec::new();
+    let limit = MAX_LESSON_BYTES as u64 + 1;
+    let read =
+        klar_system::open_regular(path).and_then(|file| file.take(limit).read_to_end(&mut bytes));
+    read.map_err(|error| format!("cannot read {wanted}: {error}"))?;
+    let check_start_file = |text| {
+        let name = wanted.to_owned();
+        let checked = klar_cluster::StartFile::read(&klar_inspect::StartFrom::Text { name, text });
+        checked.map(drop).map_err(|failure| failure.what)
+    };
+    Lesson::from_file(path, &bytes, check_start_file).map(Arc::new)
+}
+
 /// Opens the window. If none can open, says why and serves without one, unless a lesson was requested, which then
 /// fails.
 pub fn run(options: &GlobalOptions, lesson: Option<&str>) -> ExitCode {
     let stderr_is_hidden = leave_own_console();
     let reporter = StartupErrorReporter { stderr_is_hidden };
-    let lesson = match lesson.map(klar_app::state::lessons::find).transpose() {
+    let lesson = match lesson.map(find_lesson).transpose() {
         Ok(lesson) => lesson,
         Err(error) => {
             reporter.report(&error);
@@ -88,7 +111,7 @@ pub fn run(options: &GlobalOptions, lesson: Option<&str>) -> ExitCode {
         }
     };
     let window_options = WindowOptions {
-        lesson,
+        lesson: lesson.clone(),
         ..WindowOptions::for_this_user()
     };
     match show(&cluster, options, window_options) {

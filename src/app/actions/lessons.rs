@@ -6,10 +6,10 @@ use super::{KeyShortcut, UiAction};
 use crate::state::lessons::LessonInput;
 use crate::view_context::ViewContext;
 
-const GROUP: &str = "Show me";
+const GROUP: &str = "Experiments";
 
-/// The shortcuts for a lesson's answers, in order. Plain letters have other meanings in most views.
-pub const GUESS_KEYS: [KeyShortcut; 4] = [
+/// The shortcuts for a lesson's guesses, in order. Plain letters have other meanings in most views.
+pub const GUESS_KEYS: [KeyShortcut; klar_source::lessons::MAX_GUESSES] = [
     KeyShortcut::command(Key::Num1),
     KeyShortcut::command(Key::Num2),
     KeyShortcut::command(Key::Num3),
@@ -32,25 +32,25 @@ macro_rules! guess {
 }
 
 /// An action that is only in the palette.
-macro_rules! ask {
-    ($ask:expr, $name:literal) => {
+macro_rules! palette_action {
+    ($input:expr, $name:literal) => {
         UiAction {
             name: $name,
             group: GROUP,
             shortcut: None,
-            is_enabled: |view| lesson_accepts(view, $ask),
-            run: |view| view.state.send_lesson_input($ask),
+            is_enabled: |view| lesson_accepts(view, $input),
+            run: |view| view.state.send_lesson_input($input),
         }
     };
 }
 
 pub const ACTIONS: &[UiAction] = &[
-    guess!(0, "First answer"),
-    guess!(1, "Second answer"),
-    guess!(2, "Third answer"),
-    guess!(3, "Fourth answer"),
+    guess!(0, "Choose the first guess"),
+    guess!(1, "Choose the second guess"),
+    guess!(2, "Choose the third guess"),
+    guess!(3, "Choose the fourth guess"),
     UiAction {
-        name: "Go on with the experiment",
+        name: "Next step of the experiment",
         group: GROUP,
         shortcut: Some(KeyShortcut::plain(Key::Enter)),
         is_enabled: |view| {
@@ -60,29 +60,35 @@ pub const ACTIONS: &[UiAction] = &[
         },
         run: |view| view.state.send_lesson_input(LessonInput::Continue),
     },
-    ask!(
+    palette_action!(
         LessonInput::TryAgain,
-        "Try the experiment's last step again"
+        "Retry the experiment's failed action"
     ),
-    ask!(LessonInput::StartOver, "Start the experiment over"),
-    ask!(LessonInput::Leave, "Leave the experiment"),
-    ask!(LessonInput::StartAnyway, "Begin the experiment anyway"),
-    ask!(
+    palette_action!(LessonInput::Skip, "Skip the experiment's task"),
+    palette_action!(LessonInput::StartOver, "Start the experiment over"),
+    palette_action!(LessonInput::Leave, "Leave the experiment"),
+    palette_action!(LessonInput::StartAnyway, "Start the experiment anyway"),
+    palette_action!(
         LessonInput::StartElsewhere,
-        "Open a cluster of its own for the experiment"
+        "Run the experiment on a separate cluster"
     ),
     UiAction {
         name: "Go back to the experiment",
         group: GROUP,
         shortcut: None,
-        is_enabled: |view| {
-            view.state.lessons.visible_index().is_some() && !view.state.shows_lesson()
-        },
+        is_enabled: |view| view.state.lessons.visible().is_some() && !view.state.shows_stage(),
         run: |view| view.state.show_lesson(),
+    },
+    UiAction {
+        name: "Show everything: the experiment in the ordinary views",
+        group: GROUP,
+        shortcut: None,
+        is_enabled: |view| view.state.shows_stage(),
+        run: |view| view.state.leave_stage(),
     },
 ];
 
 /// Whether the lesson accepts this input now. It accepts none while the past is shown.
-pub fn lesson_accepts(view: &ViewContext<'_>, ask: LessonInput) -> bool {
-    view.present.is_none() && view.state.lessons.accepts(ask)
+pub fn lesson_accepts(view: &ViewContext<'_>, input: LessonInput) -> bool {
+    view.present.is_none() && view.state.lessons.accepts(input)
 }

@@ -32,7 +32,7 @@ impl Default for ChildInstances {
 
 impl ChildInstances {
     /// Starts a klar that begins with a lesson. [`ChildInstances::next_failure`] reports what goes wrong with it.
-    pub fn open(&self, ctx: &egui::Context, lesson: &str) {
+    pub fn open(&self, ctx: &egui::Context, lesson: &std::ffi::OsStr) {
         let (failure_sender, ctx) = (self.failure_sender.clone(), ctx.clone());
         let watched = spawn_child(lesson).and_then(|(child, stderr_file)| {
             let failure_sender = failure_sender.clone();
@@ -66,11 +66,13 @@ fn failure(what: String) -> Failure {
 }
 
 /// Starts the process with its stderr in a file. A pipe would break when this window closes.
-fn spawn_child(lesson: &str) -> io::Result<(Child, File)> {
+fn spawn_child(lesson: &std::ffi::OsStr) -> io::Result<(Child, File)> {
     let stderr_file = unnamed_file()?;
     let mut command = Command::new(std::env::current_exe()?);
     // Use any free ports: this cluster's are taken, and it may need the following ones.
-    command.args(["--ephemeral", "--port", "0", "--lesson", lesson]);
+    command
+        .args(["--ephemeral", "--port", "0", "--lesson"])
+        .arg(lesson);
     command.stdin(Stdio::null()).stdout(Stdio::null());
     let child = without_console(&mut command)
         .stderr(stderr_file.try_clone()?)

@@ -30,8 +30,8 @@ pub struct WindowOptions {
     pub remote_journal_dir: Option<PathBuf>,
     /// A command that was sent before the window opened, whose result the window reports.
     pub pending_command: Option<CommandId>,
-    /// The index of the lesson to begin with.
-    pub lesson: Option<usize>,
+    /// The lesson to begin with.
+    pub lesson: Option<std::sync::Arc<klar_source::lessons::Lesson>>,
     /// A recording to show instead of a cluster.
     pub recording: Option<SnapshotRecording>,
     /// Another cluster to show first, with its access unless a password is missing.
@@ -138,8 +138,8 @@ fn open(
         (None, None) if options.lesson.is_none() => app.show_start_view_if_empty(),
         (None, None) => {}
     }
-    if let Some(nth) = options.lesson {
-        app.state_mut().begin_lesson(nth);
+    if let Some(lesson) = &options.lesson {
+        app.state_mut().begin_lesson(lesson);
     }
     let size = app.window_size();
     let native = eframe::NativeOptions {

@@ -71,13 +71,11 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
     }
     let snippet = &SNIPPETS[chosen];
     ui.add_space(space::XS);
-    ui.horizontal(|ui| {
-        widgets::muted(ui, "Install");
-        ui.add(Label::new(RichText::new(snippet.install).font(theme::mono())).selectable(true));
-    });
+    draw_install_hint(ui, snippet.name);
     let topic = view.state.selection.topic().unwrap_or(DEFAULT_TOPIC);
     let program = fill_template(snippet.program, &view.snapshot.bootstrap, topic);
-    draw_code(ui, &program);
+    let available = ui.ctx().content_rect().height() - CHROME_HEIGHT;
+    draw_code(ui, &program, available.min(CODE_MAX_HEIGHT));
     ui.horizontal(|ui| {
         if widgets::primary_button(ui, "Copy code").clicked() {
             view.copy(program, "Code copied");
@@ -153,9 +151,18 @@ fn draw_route(ui: &mut Ui, view: &mut ViewContext<'_>, route: Route, place: Clie
     }
 }
 
-fn draw_code(ui: &mut Ui, program: &str) {
+/// Says how to get the client with this name.
+pub(super) fn draw_install_hint(ui: &mut Ui, client: &str) {
+    let install = SNIPPETS[snippet_index(client)].install;
+    ui.horizontal(|ui| {
+        widgets::muted(ui, "Install");
+        ui.add(Label::new(RichText::new(install).font(theme::mono())).selectable(true));
+    });
+}
+
+/// Draws a program, which scrolls if it needs more than `height`.
+pub(super) fn draw_code(ui: &mut Ui, program: &str, height: f32) {
     let theme = ColorTheme::of(ui);
-    let room = ui.ctx().content_rect().height() - CHROME_HEIGHT;
     Frame::new()
         .fill(theme.window)
         .stroke(theme.hairline())
@@ -163,7 +170,7 @@ fn draw_code(ui: &mut Ui, program: &str) {
         .inner_margin(Margin::same(space::M as i8))
         .show(ui, |ui| {
             // Every language gets the same height, so that the buttons stay in place and inside the window.
-            let height = room.clamp(CODE_MIN_HEIGHT, CODE_MAX_HEIGHT);
+            let height = height.max(CODE_MIN_HEIGHT);
             ScrollArea::vertical()
                 .max_height(height)
                 .min_scrolled_height(height)

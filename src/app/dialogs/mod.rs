@@ -11,6 +11,7 @@ mod file_write;
 mod glossary_term;
 mod group;
 mod import_records;
+mod lesson_code;
 mod moves;
 mod palette;
 mod power_loss;
@@ -80,7 +81,9 @@ impl DialogHost {
         };
         let width = match dialog {
             DialogKind::Clusters => return,
-            DialogKind::Shortcuts | DialogKind::Connect => size::DIALOG_WIDE,
+            DialogKind::Shortcuts | DialogKind::Connect | DialogKind::LessonCode => {
+                size::DIALOG_WIDE
+            }
             DialogKind::ImportRecords(..) => size::DIALOG_TABLE,
             DialogKind::ConfirmDestructive(_) | DialogKind::Copy(_) => size::DIALOG_WIDE,
             DialogKind::Glossary(_) => size::GLOSSARY_CARD,
@@ -115,6 +118,7 @@ impl DialogHost {
             DialogKind::Clusters => {}
             DialogKind::Shortcuts => shortcuts::draw(ui, views, view),
             DialogKind::Connect => connect::draw(ui, view),
+            DialogKind::LessonCode => lesson_code::draw(ui, view),
             DialogKind::Glossary(term) => glossary_term::draw(ui, view, term),
             DialogKind::CreateTopic => self.create.draw(ui, view),
             DialogKind::AddPartitions(name) => self.topic.draw_add_partitions(ui, view, name),

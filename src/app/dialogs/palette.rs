@@ -63,11 +63,7 @@ impl PaletteEntry {
             PaletteEntry::Broker(id) => format!("Broker {id}"),
             PaletteEntry::BrokerPage(id) => format!("Open broker {id}"),
             PaletteEntry::Group(name) | PaletteEntry::Transaction(name) => name.clone(),
-            PaletteEntry::Lesson(nth) => {
-                let name = ALL_LESSONS[*nth].name.as_str();
-                let (first, rest) = name.split_at(name.chars().next().map_or(0, char::len_utf8));
-                format!("Show me: {}{rest}", first.to_lowercase())
-            }
+            PaletteEntry::Lesson(nth) => ALL_LESSONS[*nth].title.clone(),
             PaletteEntry::FollowKey(key) => format!("Follow key {}", key.name),
             PaletteEntry::Fault(offer) => offer.label.clone(),
             PaletteEntry::GlossaryTerm(word) => match word.aliases.first() {
@@ -88,7 +84,7 @@ impl PaletteEntry {
             PaletteEntry::BrokerPage(_) => "page".to_owned(),
             PaletteEntry::Group(_) => "group".to_owned(),
             PaletteEntry::Transaction(_) => "transaction".to_owned(),
-            PaletteEntry::Lesson(nth) => format!("{} min", ALL_LESSONS[*nth].minutes),
+            PaletteEntry::Lesson(_) => "experiment".to_owned(),
             PaletteEntry::FollowKey(_) => "records".to_owned(),
             PaletteEntry::Fault(offer) if offer.is_destructive() => "breaks".to_owned(),
             PaletteEntry::Fault(_) => String::new(),
@@ -107,7 +103,7 @@ impl PaletteEntry {
             PaletteEntry::Transaction(id) => {
                 view.state.select(SelectedItem::Transaction(id.clone()))
             }
-            PaletteEntry::Lesson(nth) => view.state.begin_lesson(*nth),
+            PaletteEntry::Lesson(nth) => view.state.begin_lesson(&ALL_LESSONS[*nth]),
             PaletteEntry::FollowKey(key) => view.state.key_palette.follow(key.clone()),
             PaletteEntry::Fault(offer) => actions::faults::perform(view, offer),
             PaletteEntry::GlossaryTerm(word) => {
@@ -198,12 +194,10 @@ impl CommandPalette {
         let brokers = context.snapshot.brokers.iter();
         let brokers =
             brokers.flat_map(|b| [PaletteEntry::Broker(b.id), PaletteEntry::BrokerPage(b.id)]);
-        let lessons = (0..ALL_LESSONS.len()).filter(|_| supports_scenes(context));
         let keys = context.state.key_palette.in_view();
         let mut scored: Vec<(i32, PaletteMatch)> = shown_views
             .chain(actions)
             .chain(brokers)
-            .chain(lessons.map(PaletteEntry::Lesson))
             .chain(keys.map(|key| PaletteEntry::FollowKey(key.clone())))
             .filter_map(|entry| {
                 Some((
@@ -236,13 +230,7 @@ impl CommandPalette {
                 scored.push((score, PaletteMatch::Entry(entry)));
             }
         }
-        // Glossary terms come last among equal scores, because actions and pages are wanted more often.
-        for word in glossary::all() {
-            let names = word.aliases.iter().chain([&word.term]);
-            if let Some(score) = names.filter_map(|name| score(name, &self.query)).max() {
-                scored.push((score, PaletteMatch::Entry(PaletteEntry::GlossaryTerm(word))));
-            }
-        }
+        scored.extend(learning_matches(&self.query, context));
         scored.sort_by_key(|(score, _)| -score);
         let more = scored.len().saturating_sub(MAX_LISTED_ENTRIES);
         scored.truncate(MAX_LISTED_ENTRIES);
@@ -287,6 +275,27 @@ impl CommandPalette {
             });
         clicked
     }
+}
+
+/// The glossary terms and experiments that match. They come last among equal scores, because actions and pages are
+/// wanted more often. An experiment's title begins with a term, and whoever types just that wants the term.
+fn learning_matches(query: &str, view: &ViewContext<'_>) -> Vec<(i32, PaletteMatch)> {
+    let terms = glossary::all().filter_map(|entry| {
+        let names = entry.aliases.iter().chain([&entry.term]);
+        let best = names.filter_map(|name| score(name, query)).max()?;
+        Some((best, PaletteEntry::GlossaryTerm(entry)))
+    });
+    let lessons = ALL_LESSONS
+        .iter()
+        .enumerate()
+        .filter(|_| supports_scenes(view));
+    let lessons = lessons.filter_map(|(nth, lesson)| {
+        Some((score(&lesson.title, query)?, PaletteEntry::Lesson(nth)))
+    });
+    terms
+        .chain(lessons)
+        .map(|(score, entry)| (score, PaletteMatch::Entry(entry)))
+        .collect()
 }
 
 /// Scores how well `query` matches `name`. Its words must all occur in order; they score higher if they are contiguous

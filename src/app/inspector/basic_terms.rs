@@ -1,28 +1,22 @@
-//! Basic Kafka terms for beginners, each with an example from the cluster.
+//! The glossary's first terms, for beginners.
 
 use egui::Ui;
 
 use super::header;
 use crate::query::glossary;
-use crate::view_context::ViewContext;
+use crate::theme::space;
 use crate::widgets;
 
-pub fn draw(ui: &mut Ui, view: &ViewContext<'_>) {
-    header(ui, "Words", "");
-    let hint = "Click a word with a dot, anywhere, to read it with this cluster's own values.";
-    widgets::small_wrapped(ui, hint);
-    let here = view
-        .state
-        .selection
-        .example_context(view.snapshot, view.now);
-    for word in glossary::introductory() {
-        widgets::divider(ui);
-        widgets::term_heading(ui, word);
-        let [what, _] = word.definition;
-        let text = match word.example_sentence(&here) {
-            Some(example) => format!("{what} {example}"),
-            None => what.to_owned(),
-        };
-        widgets::paragraph(ui, &text);
+pub fn draw(ui: &mut Ui) {
+    header(ui, "Glossary", "");
+    ui.spacing_mut().item_spacing.y = space::XS / 2.0;
+    for entry in glossary::introductory() {
+        widgets::term_heading(ui, entry);
+        widgets::paragraph(ui, entry.definition[0]);
+        ui.add_space(space::S);
     }
+    widgets::small_wrapped(
+        ui,
+        "Everywhere in klar, a term with a dot explains itself when you point at it.",
+    );
 }

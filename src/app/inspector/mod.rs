@@ -111,7 +111,7 @@ fn pinned_footer(ui: &mut Ui, actions: impl FnOnce(&mut Ui)) {
 
 fn draw_no_selection(ui: &mut Ui, view: &mut ViewContext<'_>) {
     if view.state.view == ViewKey::Start && !view.is_remote() {
-        basic_terms::draw(ui, view);
+        basic_terms::draw(ui);
         return;
     }
     header(ui, "Inspector", "");

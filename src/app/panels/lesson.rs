@@ -1,27 +1,26 @@
 //! The panel that guides the user through a lesson: the background, the question, and the answer once it has happened.
 //!
-//! A clicked control stays in place for a second: guesses do not move until their answer comes, and the footer always
-//! has the same three buttons.
+//! A clicked control stays in place: the guesses are marked where they stand, and the answer appears below them.
 
 use egui::{
-    Align, CornerRadius, Frame, Label, Layout, Margin, Rect, RichText, Role, ScrollArea, Sense,
-    Stroke, StrokeKind, Ui, WidgetInfo, pos2, vec2,
+    Align, Color32, CornerRadius, Frame, Label, Layout, Margin, Rect, RichText, Role, ScrollArea,
+    Sense, Stroke, StrokeKind, Ui, WidgetInfo, pos2, vec2,
 };
 use klar_inspect::{Command, Failure};
-use klar_source::lessons::LessonPhase;
+use klar_source::lessons::{ButtonPlace, LessonPhase};
 
-use crate::actions::lessons::GUESS_KEYS;
 use crate::query::lessons::LessonStall;
+use crate::state::DialogKind;
 use crate::state::lessons::{
-    ALL_LESSONS, ActiveLesson, LessonController, LessonInput, PendingLesson,
+    ActiveLesson, LessonController, LessonInput, PendingLesson, next_in_course,
 };
-use crate::theme::{self, ColorTheme, radius, size, space};
+use crate::theme::{self, ColorTheme, radius, size, space, stage};
 use crate::view_context::ViewContext;
 use crate::widgets::{self, inline_code_job, inline_code_paragraph};
 
 const PROGRESS_BAR_HEIGHT: f32 = 4.0;
 /// The tooltip of a disabled button.
-const DISABLED_HINT: &str = "Not before the experiment has begun, nor once it is left";
+const DISABLED_HINT: &str = "Only while the experiment is running";
 /// The opacity of a tinted card's background.
 const TINT_OPACITY: f32 = 0.12;
 
@@ -34,32 +33,39 @@ const NOT_FOUND_ERROR_PREFIXES: [&str; 3] = [
 
 /// Draws the current lesson.
 pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
+    if !view.state.shows_stage() && widgets::link(ui, "← Back to the stage").clicked() {
+        view.state.show_lesson();
+    }
     let lessons = &view.state.lessons;
-    let presenting = &view.state.presenter;
-    let marked = presenting.is_on.then_some(presenting.marked_answer);
-    let mut request = draw_footer(ui, lessons);
-    let halt = lessons.stall();
-    let mut help = None;
-    ScrollArea::vertical()
-        .auto_shrink([false, false])
-        .show(ui, |ui| {
-            // Room for the floating scroll bar.
-            ui.set_max_width(ui.available_width() - space::S);
-            let in_body = match (lessons.active(), lessons.pending()) {
-                (Some(progress), _) => {
-                    draw_current_step(ui, view, progress, halt.is_some(), marked)
-                }
-                (None, Some(next)) => draw_next(ui, next, lessons),
-                (None, None) => None,
-            };
-            request = request.or(in_body);
-            help = halt.and_then(|halt| draw_halt(ui, halt));
-        });
-    if let Some(command) = help {
+    let presenter = &view.state.presenter;
+    let marked = presenter.is_on.then_some(presenter.marked_answer);
+    let mut input = draw_footer(ui, lessons);
+    let (mut remedy, mut wants_code) = (None, false);
+    let step = lessons.active().map(|active| active.run.step_index());
+    // An answer that appears below the visible part is scrolled into view.
+    let area = ScrollArea::vertical().id_salt(step).stick_to_bottom(true);
+    area.auto_shrink([false, false]).show(ui, |ui| {
+        // Space for the floating scroll bar.
+        ui.set_max_width(ui.available_width() - space::S);
+        let in_body = match (lessons.active(), lessons.pending()) {
+            (Some(active), _) => draw_current_step(ui, view, active, marked),
+            (None, Some(next)) => draw_pending(ui, next, lessons),
+            (None, None) => None,
+        };
+        input = input.or(in_body);
+        remedy = lessons.stall().and_then(|stall| draw_stall(ui, stall));
+        wants_code = lessons
+            .active()
+            .is_some_and(|active| draw_code_link(ui, active));
+    });
+    if wants_code {
+        view.state.dialog = Some(DialogKind::LessonCode);
+    }
+    if let Some(command) = remedy {
         view.send(command);
     }
-    if let Some(ask) = request {
-        view.state.send_lesson_input(ask);
+    if let Some(input) = input {
+        view.state.send_lesson_input(input);
     }
 }
 
@@ -70,102 +76,101 @@ fn draw_footer(ui: &mut Ui, lessons: &LessonController) -> Option<LessonInput> {
         left: 0,
         ..Margin::same(space::S as i8)
     };
-    let drawn = egui::Panel::bottom("lesson foot")
-        .show_separator_line(false)
+    let mut input = None;
+    let mut offer =
+        |response: egui::Response, offered| input = input.or(response.clicked().then_some(offered));
+    let footer = egui::Panel::bottom("lesson footer").show_separator_line(false);
+    footer
         .frame(Frame::new().inner_margin(margin))
         .show(ui, |ui| {
-            let mut request = None;
             ui.horizontal(|ui| {
-                let can = |ask| lessons.accepts(ask);
-                if widgets::button_if(ui, can(LessonInput::Leave), "Leave", DISABLED_HINT).clicked()
-                {
-                    request = Some(LessonInput::Leave);
-                }
+                let can_restart = lessons.accepts(LessonInput::StartOver);
+                offer(
+                    widgets::button_if(ui, can_restart, "Start over", DISABLED_HINT),
+                    LessonInput::StartOver,
+                );
                 ui.with_layout(Layout::right_to_left(Align::Center), |ui| {
-                    if widgets::primary_button_if(ui, can(LessonInput::Continue), "Go on").clicked()
-                    {
-                        request = Some(LessonInput::Continue);
+                    if lessons.accepts(LessonInput::Skip) {
+                        return offer(widgets::button(ui, "Skip"), LessonInput::Skip);
                     }
-                    let failure = lessons.active().and_then(|progress| progress.run.failure());
-                    let over = if failure.is_some_and(is_not_found) {
-                        widgets::primary_button_if(ui, can(LessonInput::StartOver), "Start over")
-                    } else {
-                        widgets::button_if(
-                            ui,
-                            can(LessonInput::StartOver),
-                            "Start over",
-                            DISABLED_HINT,
-                        )
+                    let last = lessons.active().filter(|active| active.is_last_step());
+                    let label = match last.map(|active| next_in_course(active.run.lesson())) {
+                        None => "Next",
+                        Some(Some(_)) => "Next experiment",
+                        Some(None) => "Finish",
                     };
-                    if over.clicked() {
-                        request = Some(LessonInput::StartOver);
-                    }
+                    let can_continue = lessons.accepts(LessonInput::Continue);
+                    offer(
+                        widgets::primary_button_if(ui, can_continue, label),
+                        LessonInput::Continue,
+                    );
                 });
             });
-            request
         });
-    drawn.inner
+    input
 }
 
-/// Draws the current step. `marked` is the answer highlighted with the arrow keys in presenter mode.
+/// Draws the current step. `marked` is the guess highlighted with the arrow keys in presenter mode.
 fn draw_current_step(
     ui: &mut Ui,
     view: &ViewContext<'_>,
-    progress: &ActiveLesson,
-    is_halted: bool,
+    active: &ActiveLesson,
     marked: Option<usize>,
 ) -> Option<LessonInput> {
-    let lesson = progress.run.lesson();
-    let (at, steps) = (progress.run.step_index(), lesson.steps.len());
-    draw_header(ui, progress.index, &format!("step {} of {steps}", at + 1));
-    draw_progress_bar(ui, at, steps, progress.shown_phase == LessonPhase::Answered);
+    let (run, phase) = (&active.run, active.shown_phase);
+    let is_stalled = view.state.lessons.stall().is_some();
+    ui.add_space(space::S);
+    draw_progress_bar(
+        ui,
+        run.step_index(),
+        run.lesson().steps.len(),
+        phase == LessonPhase::Answered,
+    );
     ui.add_space(space::XS);
-    let mut request = None;
-    match progress.shown_phase {
-        LessonPhase::Preparing if progress.run.failure().is_none() && !is_halted => {
-            widgets::paragraph(ui, "Getting ready: klar makes what the experiment needs.");
+    let mut input = None;
+    match phase {
+        LessonPhase::Preparing if run.failure().is_none() && !is_stalled => {
+            draw_muted(ui, "Setting up…")
         }
         LessonPhase::Preparing => {}
-        // The question reappears once the missing broker is back.
-        LessonPhase::Asking if is_halted => {}
-        LessonPhase::Asking | LessonPhase::Acting => request = draw_question(ui, progress, marked),
-        LessonPhase::Answered => draw_answer(ui, progress),
         LessonPhase::Leaving | LessonPhase::Left => {
-            let sentence = "klar is cleaning up: it removes what the experiment made and repairs \
-                            what it broke.";
-            widgets::paragraph(ui, sentence);
+            draw_muted(
+                ui,
+                "Cleaning up: klar removes the experiment's topics and restarts its brokers.",
+            );
         }
+        _ if run.step().is_task() => input = draw_task(ui, active, view.state.shows_stage()),
+        // The question reappears once the missing broker is back.
+        LessonPhase::Asking if is_stalled => {}
+        _ => input = draw_question(ui, active, marked),
     }
-    if let Some(failure) = progress.run.failure()
+    if phase == LessonPhase::Answered {
+        draw_answer(ui, active);
+    }
+    if let Some(failure) = run.failure()
         && draw_failure(ui, view, failure)
     {
-        request = Some(LessonInput::TryAgain);
+        input = Some(LessonInput::TryAgain);
     }
-    request
+    input
 }
 
-/// Draws the lesson's number and name, and the current step.
-fn draw_header(ui: &mut Ui, nth: usize, step: &str) {
-    let theme = ColorTheme::of(ui);
-    let step = ui
-        .painter()
-        .layout_no_wrap(step.to_owned(), theme::small(), theme.muted);
-    let room = ui.available_width() - step.size().x - space::M;
-    let name = format!("{} · {}", nth + 1, ALL_LESSONS[nth].name);
-    ui.horizontal_top(|ui| {
-        ui.vertical(|ui| {
-            ui.set_width(room);
-            inline_code_paragraph(ui, &name, &theme::heading(), theme.text);
-        });
-        ui.with_layout(Layout::right_to_left(Align::Min), |ui| ui.label(step));
-    });
+fn draw_muted(ui: &mut Ui, text: &str) {
+    inline_code_paragraph(ui, text, &theme::stage_body(), ColorTheme::of(ui).muted);
 }
 
 /// Draws one segment per step, coloured as done, current or upcoming.
 fn draw_progress_bar(ui: &mut Ui, at: usize, steps: usize, is_answered: bool) {
     let theme = ColorTheme::of(ui);
     let whole = vec2(ui.available_width(), PROGRESS_BAR_HEIGHT);
-    let (rect, _) = ui.allocate_exact_size(whole, Sense::hover());
+    let (rect, response) = ui.allocate_exact_size(whole, Sense::hover());
+    response.widget_info(|| {
+        WidgetInfo::labeled(
+            Role::ProgressIndicator,
+            true,
+            format!("Step {} of {steps}", at + 1),
+        )
+    });
     let pitch = (rect.width() + space::XS) / steps as f32;
     for step in 0..steps {
         let left = rect.left() + pitch * step as f32;
@@ -183,142 +188,220 @@ fn draw_progress_bar(ui: &mut Ui, at: usize, steps: usize, is_answered: bool) {
     }
 }
 
-fn draw_question(
-    ui: &mut Ui,
-    progress: &ActiveLesson,
-    marked: Option<usize>,
-) -> Option<LessonInput> {
+fn draw_question(ui: &mut Ui, active: &ActiveLesson, marked: Option<usize>) -> Option<LessonInput> {
     let theme = ColorTheme::of(ui);
-    let (run, step) = (&progress.run, progress.run.step());
-    if !step.say.is_empty() {
-        inline_code_paragraph(ui, &run.text(&step.say), &theme::body(), theme.muted);
+    let (run, step, phase) = (&active.run, active.run.step(), active.shown_phase);
+    if !step.intro.is_empty() {
+        inline_code_paragraph(ui, &run.text(&step.intro), &theme::stage_body(), theme.text);
     }
-    if !step.ask.is_empty() {
-        inline_code_paragraph(ui, &run.text(&step.ask), &theme::heading(), theme.text);
-    }
-    let mut request = None;
-    let is_open = progress.shown_phase == LessonPhase::Asking;
+    inline_code_paragraph(
+        ui,
+        &run.text(&step.question),
+        &theme::headline(),
+        theme.text,
+    );
+    let mut input = None;
     for (nth, text) in step.guesses.iter().enumerate() {
-        let chosen = run.guessed() == Some(nth);
-        let look = GuessButtonState {
-            is_open,
-            is_chosen: chosen,
-            is_marked: marked == Some(nth),
+        let is_chosen = run.guessed() == Some(nth);
+        let state = match (phase, is_chosen, step.is_right(nth)) {
+            (LessonPhase::Asking, ..) => GuessState::Open {
+                is_marked: marked == Some(nth),
+            },
+            (LessonPhase::Answered, true, true) => GuessState::Right,
+            (LessonPhase::Answered, true, false) => GuessState::Wrong,
+            (LessonPhase::Answered, false, true) => GuessState::Happened,
+            (_, true, _) => GuessState::Chosen,
+            (_, false, _) => GuessState::NotChosen,
         };
-        if guess_button(ui, &run.text(text), look) {
-            request = Some(LessonInput::Guess(nth));
+        if guess_button(ui, &run.text(text), state) {
+            input = Some(LessonInput::Guess(nth));
         }
     }
-    if step.guesses.is_empty() && !step.button.is_empty() {
-        let text = run.text(&step.button);
-        if widgets::primary_button_if(ui, is_open, &text).clicked() {
-            request = Some(LessonInput::Guess(0));
+    match phase {
+        LessonPhase::Asking => _ = widgets::small(ui, "Take a guess, and klar tries it."),
+        LessonPhase::Acting if run.failure().is_none() => {
+            match run.text(&step.waiting_for).as_str() {
+                "" => draw_muted(ui, "Trying it…"),
+                awaited => draw_muted(ui, &format!("Waiting for {awaited}…")),
+            }
         }
+        _ => {}
     }
-    if !is_open && run.failure().is_none() {
-        let awaited = format!("Waiting for {} \u{2026}", run.text(&step.waits_for));
-        inline_code_paragraph(ui, &awaited, &theme::body(), theme.text);
-    } else if let Some(last) = step.guesses.len().checked_sub(1).filter(|_| is_open) {
-        let mac = ui.ctx().os().is_mac();
-        let key = |nth: usize| GUESS_KEYS.get(nth).map(|keys| keys.label(mac));
-        if let (Some(first), Some(last)) = (key(0), key(last)) {
-            widgets::small(ui, &format!("Or press {first} to {last}."));
-        }
-    }
-    request
+    input
 }
 
-struct GuessButtonState {
-    is_open: bool,
-    is_chosen: bool,
-    is_marked: bool,
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum GuessState {
+    Open {
+        is_marked: bool,
+    },
+    Chosen,
+    NotChosen,
+    /// The learner's guess, which was right.
+    Right,
+    /// The learner's guess, which was wrong.
+    Wrong,
+    /// The right guess, which the learner did not choose.
+    Happened,
 }
 
-/// Draws one possible answer. All answers stay visible after one has been chosen.
-fn guess_button(ui: &mut Ui, text: &str, look: GuessButtonState) -> bool {
-    let (is_open, is_chosen) = (look.is_open, look.is_chosen);
+impl GuessState {
+    /// The verdict that is written on the guess, and its colour.
+    fn verdict(self, theme: &ColorTheme) -> Option<(&'static str, Color32)> {
+        match self {
+            GuessState::Right => Some(("✓ you were right", theme.ok)),
+            GuessState::Wrong => Some(("× your guess", theme.warning)),
+            GuessState::Happened => Some(("✓ what happened", theme.ok)),
+            GuessState::Open { .. } | GuessState::Chosen | GuessState::NotChosen => None,
+        }
+    }
+}
+
+/// Draws one guess. Its verdict sits on its top edge, so that it needs no space of its own.
+fn guess_button(ui: &mut Ui, text: &str, state: GuessState) -> bool {
     let theme = ColorTheme::of(ui);
-    let (x, y) = (space::M, space::XS + 2.0);
-    let color = if is_open || is_chosen {
-        theme.text
-    } else {
+    let is_open = matches!(state, GuessState::Open { .. });
+    let color = if state == GuessState::NotChosen {
         theme.muted
+    } else {
+        theme.text
     };
     let width = ui.available_width();
-    let mut job = inline_code_job(text, &theme::body(), color);
-    job.wrap.max_width = width - 2.0 * x;
+    let mut job = inline_code_job(text, &theme::stage_body(), color);
+    job.wrap.max_width = width - 2.0 * space::M;
     let galley = ui.painter().layout_job(job);
-    let height = (galley.size().y + 2.0 * y).max(size::CONTROL);
+    let height = (galley.size().y + space::S + space::M).max(stage::GUESS_HEIGHT);
     let sense = if is_open {
         Sense::click()
     } else {
         Sense::hover()
     };
+    ui.add_space(space::XS / 2.0);
     let (rect, response) = ui.allocate_exact_size(vec2(width, height), sense);
+    let verdict = state.verdict(theme);
     let name = galley.text().to_owned();
-    response.widget_info(|| {
-        if is_open {
-            WidgetInfo::labeled(Role::Button, true, &name)
-        } else {
-            WidgetInfo::selected(Role::RadioButton, false, is_chosen, &name)
-        }
+    response.widget_info(|| match verdict {
+        _ if is_open => WidgetInfo::labeled(Role::Button, true, &name),
+        Some((verdict, _)) => WidgetInfo::labeled(Role::Label, true, format!("{name}: {verdict}")),
+        None => WidgetInfo::selected(Role::RadioButton, false, state == GuessState::Chosen, &name),
     });
-    let is_highlighted = is_open && (response.hovered() || look.is_marked);
-    let (fill, edge) = match (is_chosen, is_highlighted) {
-        (true, _) => (theme.selected, theme.accent),
-        (false, true) if look.is_marked => (theme.hover, theme.accent),
-        (false, true) => (theme.hover, theme.faint),
-        (false, false) => (theme.card, theme.line),
+    let (fill, edge) = match state {
+        GuessState::Chosen => (theme.selected, theme.accent),
+        GuessState::Open { is_marked: true } => (theme.hover, theme.accent),
+        GuessState::Open { .. } if response.hovered() => (theme.hover, theme.faint),
+        _ => (theme.card, verdict.map_or(theme.line, |(_, color)| color)),
     };
-    let round = CornerRadius::same(radius::CONTROL);
-    let edge = Stroke::new(size::LINE, edge);
-    ui.painter()
-        .rect(rect, round, fill, edge, StrokeKind::Inside);
+    let painter = ui.painter();
+    painter.rect(
+        rect,
+        radius::CONTROL,
+        fill,
+        Stroke::new(size::LINE, edge),
+        StrokeKind::Inside,
+    );
     widgets::focus_ring(ui, &response, rect);
-    let at = pos2(rect.left() + x, rect.center().y - galley.size().y / 2.0);
-    ui.painter().galley(at, galley, color);
+    if let Some((verdict, color)) = verdict {
+        let ink = theme.on_record(color);
+        let label = painter.layout_no_wrap(verdict.to_owned(), theme::small_heading(), ink);
+        let at = pos2(
+            rect.right() - space::M - label.size().x,
+            rect.top() - label.size().y / 2.0,
+        );
+        let badge = Rect::from_min_size(at, label.size()).expand2(vec2(space::XS, 0.0));
+        painter.rect_filled(badge, radius::SMALL, color);
+        painter.galley(at, label, ink);
+    }
+    painter.galley(
+        pos2(
+            rect.left() + space::M,
+            rect.center().y - galley.size().y / 2.0,
+        ),
+        galley,
+        color,
+    );
     response.clicked()
 }
 
-fn draw_answer(ui: &mut Ui, progress: &ActiveLesson) {
-    let theme = ColorTheme::of(ui);
-    let (run, step) = (&progress.run, progress.run.step());
-    if !step.ask.is_empty() {
-        inline_code_paragraph(ui, &run.text(&step.ask), &theme::body(), theme.muted);
+/// Draws what the learner is to do, with the buttons that are not on the stage.
+fn draw_task(ui: &mut Ui, active: &ActiveLesson, is_on_stage: bool) -> Option<LessonInput> {
+    let (theme, run) = (ColorTheme::of(ui), &active.run);
+    let step = run.step();
+    inline_code_paragraph(ui, "Your turn", &theme::headline(), theme.accent);
+    for text in [&step.intro, &step.task]
+        .into_iter()
+        .filter(|text| !text.is_empty())
+    {
+        inline_code_paragraph(ui, &run.text(text), &theme::stage_body(), theme.text);
     }
-    let guessed = run.guessed().and_then(|nth| step.guesses.get(nth));
-    if let Some(guessed) = guessed {
-        let guessed = format!("You guessed: \u{201c}{}\u{201d}.", run.text(guessed));
-        inline_code_paragraph(ui, &guessed, &theme::body(), theme.text);
-    }
-    tinted_card(ui, theme.ok, |ui| {
-        inline_code_paragraph(ui, &run.text(&step.answer), &theme::heading(), theme.ok);
-        if !step.why.is_empty() {
-            inline_code_paragraph(ui, &run.text(&step.why), &theme::body(), theme.text);
+    let mut input = None;
+    for (nth, button) in step.buttons.iter().enumerate() {
+        let label = run.text(&button.label).replace('`', "");
+        if button.on == ButtonPlace::Task
+            && widgets::primary_button_if(ui, run.can_press(nth), &label).clicked()
+        {
+            input = Some(LessonInput::Press(nth, None));
         }
-    });
-    if !progress.is_last_step() {
-        return;
     }
-    let Some(next) = ALL_LESSONS.get(progress.index + 1) else {
-        let sentence = "That was the last one. Each can be taken again.";
-        widgets::paragraph(ui, sentence);
-        return;
+    if !is_on_stage
+        && (step.form.is_some() || step.buttons.iter().any(|one| one.on != ButtonPlace::Task))
+    {
+        widgets::small_wrapped(ui, "The controls for this are on the stage.");
+    }
+    input
+}
+
+fn draw_answer(ui: &mut Ui, active: &ActiveLesson) {
+    let theme = ColorTheme::of(ui);
+    let (run, step) = (&active.run, active.run.step());
+    ui.add_space(space::XS);
+    let (answer, color) = if step.is_task() {
+        (format!("✓ {}", run.text(&step.answer)), theme.ok)
+    } else {
+        (run.text(&step.answer), theme.text)
     };
-    ui.add_space(space::S);
-    widgets::small(ui, "Go on with");
-    widgets::heading(ui, &next.name);
-    inline_code_paragraph(ui, &next.says, &theme::small(), theme.muted);
+    inline_code_paragraph(ui, &answer, &theme::headline(), color);
+    if !step.explanation.is_empty() {
+        inline_code_paragraph(
+            ui,
+            &run.text(&step.explanation),
+            &theme::stage_body(),
+            theme.text,
+        );
+    }
+}
+
+/// Offers the lesson's programs at its last step. Returns true if the link was clicked.
+fn draw_code_link(ui: &mut Ui, active: &ActiveLesson) -> bool {
+    let clients: Vec<&str> = active
+        .run
+        .lesson()
+        .code
+        .programs()
+        .map(|(client, _)| client)
+        .collect();
+    let is_at_end = active.run.is_hands_on() || active.shown_phase == LessonPhase::Answered;
+    let Some((last, others)) = clients
+        .split_last()
+        .filter(|_| active.is_last_step() && is_at_end)
+    else {
+        return false;
+    };
+    let names = match others {
+        [] => (*last).to_owned(),
+        _ => format!("{} or {last}", others.join(", ")),
+    };
+    ui.add_space(space::XS);
+    widgets::link(ui, &format!("Do this with {names}")).clicked()
 }
 
 /// Explains why the lesson cannot continue by itself. Returns the command that fixes it, if the user clicked its
 /// button.
-fn draw_halt(ui: &mut Ui, halt: &LessonStall) -> Option<Command> {
+fn draw_stall(ui: &mut Ui, stall: &LessonStall) -> Option<Command> {
     let theme = ColorTheme::of(ui);
     tinted_card(ui, theme.warning, |ui| {
-        inline_code_paragraph(ui, &halt.title, &theme::heading(), theme.text);
-        inline_code_paragraph(ui, halt.explanation, &theme::body(), theme.text);
-        let (name, command) = halt.remedy.as_ref()?;
+        inline_code_paragraph(ui, &stall.title, &theme::heading(), theme.text);
+        inline_code_paragraph(ui, stall.explanation, &theme::body(), theme.text);
+        let (name, command) = stall.remedy.as_ref()?;
         let wanted = widgets::primary_button(ui, name).clicked();
         wanted.then(|| command.clone())
     })
@@ -337,7 +420,10 @@ fn draw_failure(ui: &mut Ui, view: &ViewContext<'_>, failure: &Failure) -> bool 
             theme.text,
         );
         if is_not_found(failure) {
-            widgets::paragraph(ui, "The experiment needs it. Start over to have it again.");
+            widgets::paragraph(
+                ui,
+                "The experiment needs it. Press Start over to create it again.",
+            );
             return false;
         }
         widgets::button(ui, "Try again").clicked()
@@ -367,49 +453,39 @@ fn tinted_card<R>(ui: &mut Ui, color: egui::Color32, content: impl FnOnce(&mut U
 }
 
 /// Draws a lesson that has not begun: what it is about, and what blocks it.
-fn draw_next(ui: &mut Ui, next: &PendingLesson, lessons: &LessonController) -> Option<LessonInput> {
+fn draw_pending(
+    ui: &mut Ui,
+    next: &PendingLesson,
+    lessons: &LessonController,
+) -> Option<LessonInput> {
     let theme = ColorTheme::of(ui);
-    let lesson = &ALL_LESSONS[next.index];
-    draw_header(ui, next.index, "");
-    inline_code_paragraph(ui, &lesson.says, &theme::body(), theme.muted);
+    ui.add_space(space::S);
+    inline_code_paragraph(ui, &next.lesson.title, &theme::headline(), theme.text);
     let Some(obstacle) = &next.obstacle else {
-        let sentence = "It begins once klar has cleaned up after the previous experiment.";
-        widgets::paragraph(ui, sentence);
+        draw_muted(ui, "Starting…");
         return None;
     };
     if next.elsewhere {
-        widgets::paragraph(ui, "It opens in a window with a cluster of its own.");
+        draw_muted(ui, "It opens in another window.");
         return None;
     }
     tinted_card(ui, theme.warning, |ui| {
         inline_code_paragraph(ui, &obstacle.message, &theme::body(), theme.text);
     });
-    let mut request = None;
-    let own = "Open a cluster of its own";
-    if widgets::button_if(
-        ui,
-        lessons.accepts(LessonInput::StartElsewhere),
-        own,
-        DISABLED_HINT,
-    )
-    .clicked()
-    {
-        request = Some(LessonInput::StartElsewhere);
-    }
-    if obstacle.can_override {
-        let anyway = widgets::button_if(
-            ui,
-            lessons.accepts(LessonInput::StartAnyway),
-            "Go on anyway",
-            DISABLED_HINT,
-        );
-        if anyway.clicked() {
-            request = Some(LessonInput::StartAnyway);
-        }
+    let mut input = None;
+    let can_separate = lessons.accepts(LessonInput::StartElsewhere);
+    if widgets::primary_button_if(ui, can_separate, "Use a separate cluster").clicked() {
+        input = Some(LessonInput::StartElsewhere);
     }
     widgets::small_wrapped(
         ui,
-        "It opens in another window and disappears when you close that window.",
+        "It opens in another window and is deleted when you close that window.",
     );
-    request
+    let can_start = lessons.accepts(LessonInput::StartAnyway);
+    if obstacle.can_override
+        && widgets::button_if(ui, can_start, "Start here anyway", DISABLED_HINT).clicked()
+    {
+        input = Some(LessonInput::StartAnyway);
+    }
+    input
 }

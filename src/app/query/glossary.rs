@@ -30,7 +30,7 @@ pub struct GlossaryEntry {
 }
 
 impl GlossaryEntry {
-    /// The live example as a sentence: `Here: cars-1 has 2 of 3 replicas in sync, broker 2 is missing.`
+    /// The live example as a sentence: `Here: cars-1 has 2 of 3 replicas in sync; broker 2 is out of sync.`
     pub fn example_sentence(&self, context: &ExampleContext<'_>) -> Option<String> {
         let example = match context.snapshot.remote {
             Some(_) => remote::example(self, context),
@@ -41,7 +41,17 @@ impl GlossaryEntry {
 }
 
 /// The terms that a beginner should read first.
-const INTRODUCTORY_TERMS: [&str; 5] = ["broker", "controller", "topic", "partition", "replica"];
+const INTRODUCTORY_TERMS: [&str; 9] = [
+    "record",
+    "key",
+    "topic",
+    "partition",
+    "offset",
+    "producer",
+    "consumer",
+    "consumer group",
+    "broker",
+];
 
 /// Every term.
 pub fn all() -> impl Iterator<Item = &'static GlossaryEntry> {
@@ -60,6 +70,11 @@ pub fn all() -> impl Iterator<Item = &'static GlossaryEntry> {
 /// The term with this name.
 pub fn by_term(term: &str) -> Option<&'static GlossaryEntry> {
     all().find(|entry| entry.term == term)
+}
+
+/// The entry for a term as a sentence has it, in the singular or the plural.
+pub fn by_word(word: &str) -> Option<&'static GlossaryEntry> {
+    by_term(word).or_else(|| by_term(word.strip_suffix('s')?))
 }
 
 /// The entry that a UI label refers to.

@@ -31,15 +31,24 @@ impl LessonObstacle {
         let taken = lesson.conflicting_names(snapshot);
         if !taken.is_empty() {
             let names: Vec<String> = taken.iter().map(|name| format!("`{name}`")).collect();
-            let (verb, them) = match taken.len() {
-                1 => ("is", "it"),
-                _ => ("are", "them"),
+            let (exist, them) = match taken.len() {
+                1 => ("exists", "it"),
+                _ => ("exist", "them"),
             };
             return Some(LessonObstacle {
                 message: format!(
-                    "{} {verb} here already, and experiments leave what is yours alone. This one makes {them} itself.",
+                    "{} already {exist} on this cluster. The experiment needs to create {them}, and it never changes your data.",
                     join_with_and(&names)
                 ),
+                can_override: false,
+            });
+        }
+        if lesson
+            .durability
+            .is_some_and(|needed| needed != snapshot.durability)
+        {
+            return Some(LessonObstacle {
+                message: "The experiment needs another `--durability` than this cluster was started with.".to_owned(),
                 can_override: false,
             });
         }
@@ -47,18 +56,18 @@ impl LessonObstacle {
         let running = available_brokers(snapshot);
         if lacks_brokers(snapshot) {
             let there = match running {
-                1 => "1 broker runs".to_owned(),
-                several => format!("{several} brokers run"),
+                1 => "only 1 is running".to_owned(),
+                several => format!("{several} are running"),
             };
             return Some(LessonObstacle {
-                message: format!("The experiment is made for three brokers, and here {there}."),
+                message: format!("The experiment needs three brokers, but {there}."),
                 can_override: !is_disruptive,
             });
         }
         let others = bystanders(snapshot);
         (is_disruptive && !others.is_empty()).then(|| LessonObstacle {
             message: format!(
-                "The experiment breaks things on purpose: {} would feel it.",
+                "The experiment kills brokers or pauses the cluster, which would also affect {}.",
                 join_with_and(&others)
             ),
             can_override: true,
@@ -79,9 +88,9 @@ impl LessonStall {
     /// Time is paused, so what the lesson waits for cannot happen.
     pub fn time_paused() -> LessonStall {
         LessonStall {
-            title: "Time stands still".to_owned(),
-            explanation: "The experiment waits until it goes on.",
-            remedy: Some(("Let time go on".to_owned(), Command::ResumeTime)),
+            title: "Time is paused".to_owned(),
+            explanation: "The experiment continues when time does.",
+            remedy: Some(("Resume time".to_owned(), Command::ResumeTime)),
         }
     }
 
@@ -89,13 +98,11 @@ impl LessonStall {
     pub fn broker_unavailable(broker: &BrokerSnapshot, snapshot: &ClusterSnapshot) -> LessonStall {
         let id = broker.id;
         let is = match broker.state {
-            BrokerState::Starting => "starts",
-            BrokerState::Running => "runs, but is not in use",
+            BrokerState::Starting => "is starting",
+            BrokerState::Running => "is fenced",
             BrokerState::Paused => "is paused",
-            BrokerState::Stopping => "is about to stop",
-            BrokerState::Stopped | BrokerState::Killed | BrokerState::Crashed { .. } => {
-                "does not run"
-            }
+            BrokerState::Stopping => "is stopping",
+            BrokerState::Stopped | BrokerState::Killed | BrokerState::Crashed { .. } => "is down",
         };
         let is_recovery = |offer: &ClusterOperation| {
             matches!(offer.kind, OperationKind::Restart | OperationKind::Resume)
@@ -108,7 +115,7 @@ impl LessonStall {
         };
         LessonStall {
             title: format!("Broker {id} {is}"),
-            explanation: "The experiment needs it. The question comes back with it.",
+            explanation: "The experiment continues when this broker is back.",
             remedy: help.map(|offer| (offer.label, offer.command)),
         }
     }
@@ -139,7 +146,7 @@ fn bystanders(snapshot: &ClusterSnapshot) -> Vec<String> {
         some if some <= MAX_NAMED_CLIENTS && !is_nameless => {
             names.into_iter().map(str::to_owned).collect()
         }
-        many => vec![format::pluralize(many as u64, "program")],
+        many => vec![format::pluralize(many as u64, "client")],
     };
     let is_scene = |name: &str| SCENES.iter().any(|scene| scene.name == name);
     let scenes = snapshot.made.iter().filter(|made| is_scene(&made.name));
@@ -173,7 +180,8 @@ mod tests {
 
     fn lesson(name: &str) -> Lesson {
         let mut all = klar_source::lessons::all().into_iter();
-        all.find(|lesson| lesson.name == name).unwrap()
+        all.find(|lesson| lesson.titles().any(|title| title == name))
+            .unwrap()
     }
 
     fn cluster(brokers: i32, topics: &[&str]) -> ClusterSnapshot {
@@ -200,14 +208,14 @@ mod tests {
             found.map(|obstacle| (obstacle.message, obstacle.can_override))
         };
         assert_eq!(of(&kills, &cluster(3, &[])), None);
-        let (says, yields) = of(&harmless, &cluster(3, &["cars"])).unwrap();
-        assert!(says.starts_with("`cars` is here already") && !yields);
+        let (message, can_override) = of(&harmless, &cluster(3, &["cars"])).unwrap();
+        assert!(message.starts_with("`cars` already exists") && !can_override);
         let busy = cluster(3, &["orders", "payments"]);
         assert_eq!(of(&harmless, &busy), None);
-        let (says, yields) = of(&kills, &busy).unwrap();
+        let (message, can_override) = of(&kills, &busy).unwrap();
         assert!(
-            says.ends_with(": 2 topics would feel it.") && yields,
-            "{says}"
+            message.ends_with("would also affect 2 topics.") && can_override,
+            "{message}"
         );
         assert!(of(&harmless, &cluster(1, &[])).unwrap().1);
         assert!(!of(&kills, &cluster(2, &[])).unwrap().1);

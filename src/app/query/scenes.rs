@@ -59,3 +59,20 @@ impl DemoScene {
 pub fn is_cluster_empty(snapshot: &ClusterSnapshot) -> bool {
     snapshot.made.is_empty() && internal_topics::topics(snapshot, false).next().is_none()
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn no_scene_uses_a_name_that_a_lesson_needs() {
+        for lesson in klar_source::lessons::all() {
+            for scene in &SCENES {
+                for name in &lesson.names {
+                    let uses = |key| scene.toml.contains(&format!("{key} = \"{name}\""));
+                    assert!(!uses("topic") && !uses("group"), "{name} in {}", scene.name);
+                }
+            }
+        }
+    }
+}

@@ -11,7 +11,6 @@ use crate::query::compaction::percent;
 use crate::query::faults::{self, ClusterOperation, OperationKind};
 use crate::query::replicas::{self, is_up};
 use crate::query::{reassignment, time_control};
-use crate::state::lessons::ALL_LESSONS;
 use crate::state::{ClusterTab, SelectedItem, ViewKey};
 use crate::theme::{self, ColorTheme, radius, size, space};
 use crate::view_context::ViewContext;
@@ -63,11 +62,11 @@ fn loading_banner(ui: &mut Ui, view: &mut ViewContext<'_>) {
 
 /// Offers to return to a lesson whose panel is hidden.
 fn hidden_lesson_banner(ui: &mut Ui, view: &mut ViewContext<'_>) {
-    let hidden = view.state.lessons.visible_index();
-    let Some(nth) = hidden.filter(|_| !view.state.shows_lesson()) else {
+    let hidden = view.state.lessons.visible().cloned();
+    let Some(lesson) = hidden.filter(|_| !view.state.has_lesson_panel()) else {
         return;
     };
-    let name = &ALL_LESSONS[nth].name;
+    let name = &lesson.title;
     let color = ColorTheme::of(ui).accent;
     let detail = "the experiment continues where you left it".to_owned();
     if draw_banner(

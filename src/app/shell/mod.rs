@@ -6,6 +6,7 @@ mod event_labels;
 mod file_drop;
 mod followed_key;
 mod glossary_popup;
+mod lesson_frame;
 mod nav;
 mod notices;
 mod playhead;
@@ -37,6 +38,10 @@ use crate::views::connection;
 /// Draws the whole window except for dialogs and notices.
 pub fn draw(ui: &mut Ui, views: &mut [Box<dyn MainView>], view: &mut ViewContext<'_>) {
     view.mark_selection_visible();
+    if view.state.shows_stage() {
+        presenter::sync_window_state(ui.ctx(), view.state.presenter.is_on);
+        return lesson_frame::draw(ui, view);
+    }
     if presenter::draw(ui, views, view) {
         return;
     }
@@ -134,6 +139,12 @@ fn draw_side_panel(ui: &mut Ui, view: &mut ViewContext<'_>) {
         Some(FormPanel::Consume) => panels::consume::draw(ui, view),
         Some(FormPanel::Reset) => panels::reset::draw(ui, view),
         None if view.state.shows_lesson() => panels::lesson::draw(ui, view),
+        None if view.state.has_lesson_panel() => {
+            if crate::widgets::link(ui, "← Back to the experiment").clicked() {
+                view.state.close_record();
+            }
+            inspector::draw(ui, view);
+        }
         None => inspector::draw(ui, view),
     }
 }

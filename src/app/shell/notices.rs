@@ -43,6 +43,9 @@ pub fn draw_notices(ctx: &egui::Context, view: &mut ViewContext<'_>) {
         FOOTER_HEIGHT
     };
     let right = match remembered.inspector_open {
+        _ if view.state.shows_stage() => {
+            crate::theme::stage::text_width(ctx.content_rect().width())
+        }
         true if is_presenting && view.state.shows_lesson() => size::INSPECTOR,
         true if !is_presenting => remembered.inspector_width,
         _ => 0.0,

@@ -42,7 +42,7 @@ struct SavedWindowState {
 }
 
 /// Zooms the window to full screen in presenter mode, and restores it afterwards.
-fn sync_window_state(ctx: &Context, is_on: bool) {
+pub fn sync_window_state(ctx: &Context, is_on: bool) {
     let id = Id::unique("before presenting");
     let before = ctx.data(|kept| kept.get_temp::<SavedWindowState>(id));
     match (is_on, before) {
@@ -105,7 +105,7 @@ pub fn draw(ui: &mut Ui, views: &mut [Box<dyn MainView>], view: &mut ViewContext
             .show(ui, |ui| timeline::draw_strip(ui, view));
     }
     let (has_form, mut form) = (view.state.form_panel.is_some(), None);
-    if has_form || view.state.shows_lesson() {
+    if has_form || view.state.has_lesson_panel() {
         let drawn = Panel::right("presenter lesson")
             .exact_size(size::INSPECTOR)
             .resizable(false)

@@ -5,16 +5,17 @@
 
 use std::sync::{Arc, LazyLock};
 
-use klar_base::ids::{BrokerId, PartitionIndex, Time};
+use klar_base::ids::Time;
 use klar_inspect::{ClusterSnapshot, Command, CommandId};
-use klar_source::lessons::{self, Lesson, LessonAction, LessonPhase, LessonRun, LessonView};
+use klar_source::lessons::{self, Lesson, LessonPhase, LessonRecord, LessonRun, StageLayout};
 
 use super::lesson_leftovers::{LessonLeftovers, MAX_CLEANUP_ATTEMPTS};
-use super::{SelectedItem, TopicTab, UiState, ViewKey};
+use super::stage_memory::StageMemory;
+use super::{SelectedItem, UiPreferences, UiState, ViewKey};
 use crate::forms::sent_command::SentCommand;
 use crate::query::lessons::{LessonObstacle, LessonStall, lacks_brokers};
 
-/// All lessons, in their order.
+/// The built-in lessons, in the order of the course.
 pub static ALL_LESSONS: LazyLock<Vec<Arc<Lesson>>> =
     LazyLock::new(|| lessons::all().into_iter().map(Arc::new).collect());
 
@@ -27,9 +28,15 @@ type SendCommand<'a> = &'a mut dyn FnMut(Command) -> Option<CommandId>;
 /// User input to the visible lesson.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum LessonInput {
-    /// Chooses an answer by its index, or presses the step's only button.
+    /// Chooses a guess by its index.
     Guess(usize),
+    /// Presses a task's button by its index, with the id of the consumer or broker that it is on.
+    Press(usize, Option<i64>),
+    /// Sends what is typed in a task's form.
+    SendRecord,
     Continue,
+    /// Continues without finishing the task.
+    Skip,
     TryAgain,
     StartOver,
     Leave,
@@ -39,46 +46,72 @@ pub enum LessonInput {
     StartElsewhere,
 }
 
-/// The index of a lesson, given its name or its 1-based number.
+/// The built-in lesson with this number or title. The term that a title begins with is enough.
 ///
 /// # Errors
 /// If there is no such lesson. The message lists the existing ones.
-pub fn find(wanted: &str) -> Result<usize, String> {
-    let number = wanted.parse().ok().and_then(|n: usize| n.checked_sub(1));
-    let is_it = |lesson: &Arc<Lesson>| lesson.name.eq_ignore_ascii_case(wanted);
-    let found = number.filter(|nth| *nth < ALL_LESSONS.len());
-    let found = found.or_else(|| ALL_LESSONS.iter().position(is_it));
-    found.ok_or_else(|| {
-        let all = ALL_LESSONS.iter().zip(1..);
-        let all = all.map(|(lesson, number)| format!("\n  {number}  {}", lesson.name));
-        let all: String = all.collect();
-        format!("no experiment is called \u{201c}{wanted}\u{201d}. There are:{all}")
+pub fn find(wanted: &str) -> Result<Arc<Lesson>, String> {
+    let is_it = |lesson: &&Arc<Lesson>| {
+        let term = lesson.title.split(':').next();
+        let mut names = lesson.titles().chain(term);
+        wanted.parse().ok() == lesson.number || names.any(|name| name.eq_ignore_ascii_case(wanted))
+    };
+    ALL_LESSONS.iter().find(is_it).cloned().ok_or_else(|| {
+        let line = |lesson: &Arc<Lesson>| format!("\n  {:>2}  {}", lesson.number.unwrap_or(0), lesson.title);
+        let all: String = ALL_LESSONS.iter().map(line).collect();
+        format!("there is no experiment or lesson file \u{201c}{wanted}\u{201d}. The experiments are:{all}")
     })
+}
+
+/// The lesson that follows one in the course. A teacher's own lesson has none.
+pub fn next_in_course(lesson: &Arc<Lesson>) -> Option<&'static Arc<Lesson>> {
+    let mut from_here = ALL_LESSONS
+        .iter()
+        .skip_while(|one| !Arc::ptr_eq(one, lesson));
+    from_here.nth(1)
+}
+
+/// `Basics · 2 of 4`, for a built-in lesson.
+pub fn place_in_chapter(lesson: &Arc<Lesson>) -> Option<String> {
+    let chapter = || {
+        ALL_LESSONS
+            .iter()
+            .filter(|one| one.chapter == lesson.chapter)
+    };
+    let nth = chapter().position(|one| Arc::ptr_eq(one, lesson))?;
+    Some(format!(
+        "{} · {} of {}",
+        lesson.chapter,
+        nth + 1,
+        chapter().count()
+    ))
+}
+
+impl UiPreferences {
+    /// Whether the user has answered all questions of a lesson, in this release or an earlier one.
+    pub fn has_completed(&self, lesson: &Lesson) -> bool {
+        lesson
+            .titles()
+            .any(|title| self.lessons_seen.contains(title))
+    }
 }
 
 /// A lesson that has started.
 #[derive(Debug, Clone)]
 pub struct ActiveLesson {
-    /// Its index in [`ALL_LESSONS`].
-    pub index: usize,
     pub run: LessonRun,
     /// The phase that the panel shows. A change within a second of a click is delayed, so that nothing moves under the
     /// pointer.
     pub shown_phase: LessonPhase,
-    /// The number of the newest event when this step's actions started.
-    pub event_at_action_start: Option<u64>,
-    newest_event: u64,
-    /// The step whose view was opened.
-    opened_step: Option<usize>,
-    /// The step and phase whose highlights were selected in that view.
-    highlighted_at: Option<(usize, LessonPhase)>,
+    pub memory: StageMemory,
+    /// What is typed in the task's form.
+    pub form: LessonRecord,
 }
 
 /// A lesson that was requested and has not started.
 #[derive(Debug, Clone)]
 pub struct PendingLesson {
-    /// Its index in [`ALL_LESSONS`].
-    pub index: usize,
+    pub lesson: Arc<Lesson>,
     pub obstacle: Option<LessonObstacle>,
     /// Ignore obstacles that can be overridden.
     start_anyway: bool,
@@ -96,7 +129,7 @@ pub struct LessonController {
     /// Why the lesson cannot continue by itself. Not updated within a second of a click.
     stall: Option<LessonStall>,
     /// A lesson that another klar instance should start.
-    elsewhere: Option<usize>,
+    elsewhere: Option<Arc<Lesson>>,
     /// The pending command that removes a lesson's leftovers.
     removal: Option<(Command, SentCommand)>,
     /// The time from which the window removes leftovers itself.
@@ -110,15 +143,12 @@ pub struct LessonController {
 }
 
 impl ActiveLesson {
-    fn begin(index: usize, snapshot: &Arc<ClusterSnapshot>) -> ActiveLesson {
+    fn begin(lesson: Arc<Lesson>, snapshot: &Arc<ClusterSnapshot>) -> ActiveLesson {
         ActiveLesson {
-            index,
-            run: LessonRun::begin(Arc::clone(&ALL_LESSONS[index]), snapshot),
+            form: lesson.steps[0].form.clone().unwrap_or_default(),
+            run: LessonRun::begin(lesson, snapshot),
             shown_phase: LessonPhase::Preparing,
-            event_at_action_start: None,
-            newest_event: snapshot.event_number,
-            opened_step: None,
-            highlighted_at: None,
+            memory: StageMemory::default(),
         }
     }
 
@@ -127,25 +157,45 @@ impl ActiveLesson {
     }
 
     /// Whether the lesson's changes are being rolled back or have been.
-    fn is_leaving(&self) -> bool {
+    pub fn is_leaving(&self) -> bool {
         matches!(self.run.phase(), LessonPhase::Leaving | LessonPhase::Left)
     }
 
     fn accepts(&self, input: LessonInput) -> bool {
-        let guesses = self.run.step().guesses.len().max(1);
+        let is_asking = self.shown_phase == LessonPhase::Asking;
         match input {
             LessonInput::Guess(nth) => {
-                let is_open =
-                    self.shown_phase == LessonPhase::Asking && self.run.missing_broker().is_none();
-                is_open && nth < guesses
+                is_asking
+                    && self.run.missing_broker().is_none()
+                    && nth < self.run.step().guesses.len()
             }
+            LessonInput::Press(nth, _) => self.run.can_press(nth),
+            LessonInput::SendRecord => self.run.is_hands_on(),
             LessonInput::Continue => {
                 self.shown_phase == LessonPhase::Answered && !self.is_leaving()
             }
+            LessonInput::Skip => is_asking && self.run.is_hands_on(),
             LessonInput::TryAgain => self.run.failure().is_some(),
             LessonInput::StartOver | LessonInput::Leave => !self.is_leaving(),
             LessonInput::StartAnyway | LessonInput::StartElsewhere => false,
         }
+    }
+
+    /// Passes input to the run. The shown phase changes at once, because by the next frame the run may be further than
+    /// the panel may show.
+    fn handle_input(&mut self, input: LessonInput) {
+        match input {
+            LessonInput::Guess(nth) => self.run.guess(nth),
+            LessonInput::Press(nth, clicked) => return self.run.press(nth, clicked),
+            LessonInput::SendRecord => return self.run.send_record(self.form.clone()),
+            LessonInput::Continue | LessonInput::Skip => self.run.next_step(),
+            LessonInput::TryAgain => return self.run.try_again(),
+            LessonInput::StartOver => self.run.start_over(),
+            LessonInput::Leave => self.run.leave(),
+            LessonInput::StartAnyway | LessonInput::StartElsewhere => return,
+        }
+        self.shown_phase = self.run.phase();
+        self.form = self.run.step().form.clone().unwrap_or_default();
     }
 
     fn observe(
@@ -154,8 +204,8 @@ impl ActiveLesson {
         is_guarded: bool,
         send: SendCommand<'_>,
     ) {
+        let was_leaving = self.is_leaving();
         self.run.advance(snapshot, send);
-        self.newest_event = snapshot.event_number;
         let phase = self.run.phase();
         let is_idle = matches!(
             phase,
@@ -164,63 +214,20 @@ impl ActiveLesson {
         if !is_guarded || !is_idle {
             self.shown_phase = phase;
         }
-        if self.is_leaving() {
-            (
-                self.opened_step,
-                self.highlighted_at,
-                self.event_at_action_start,
-            ) = (None, None, None);
+        if was_leaving {
+            // The lesson may start over.
+            self.memory = StageMemory::default();
+            self.form = self.run.step().form.clone().unwrap_or_default();
+        } else {
+            self.memory.observe(&self.run, snapshot);
         }
     }
-
-    /// The partitions, brokers and groups to highlight, except those that would give away the answer.
-    pub fn highlights(&self) -> Vec<SelectedItem> {
-        let is_answered = self.shown_phase == LessonPhase::Answered;
-        if !is_answered && !matches!(self.shown_phase, LessonPhase::Asking | LessonPhase::Acting) {
-            return Vec::new();
-        }
-        let step = self.run.step();
-        let in_acts = step.acts.iter().flat_map(|act| match act {
-            LessonAction::Until(findings) => findings.as_slice(),
-            _ => &[],
-        });
-        let found_later = in_acts.chain(&step.until);
-        let found_later: Vec<String> = found_later
-            .filter_map(|finding| Some(format!("{{{}}}", finding.name.as_ref()?)))
-            .collect();
-        // Before the answer, names that only the step's actions discover would give it away.
-        let is_safe_to_show = |text: &&String| {
-            is_answered || !found_later.iter().any(|name| text.contains(name.as_str()))
-        };
-        let texts = step.show.iter().filter(is_safe_to_show);
-        texts
-            .filter_map(|text| parse_highlight(&self.run.text(text)))
-            .collect()
-    }
-}
-
-/// Parses `broker 2`, `group alerts`, `cars-1` or `cars`.
-fn parse_highlight(text: &str) -> Option<SelectedItem> {
-    if text.contains('{') {
-        return None;
-    }
-    if let Some(id) = text.strip_prefix("broker ") {
-        return id.parse().ok().map(|id| SelectedItem::Broker(BrokerId(id)));
-    }
-    if let Some(group) = text.strip_prefix("group ") {
-        return Some(SelectedItem::Group(group.to_owned()));
-    }
-    let partition = text.rsplit_once('-').and_then(|(topic, index)| {
-        let index = PartitionIndex(index.parse().ok()?);
-        Some(SelectedItem::Partition(topic.to_owned(), index))
-    });
-    Some(partition.unwrap_or_else(|| SelectedItem::Topic(text.to_owned())))
 }
 
 impl PendingLesson {
-    fn new(index: usize) -> PendingLesson {
+    fn new(lesson: Arc<Lesson>) -> PendingLesson {
         PendingLesson {
-            index,
+            lesson,
             obstacle: None,
             start_anyway: false,
             elsewhere: false,
@@ -260,8 +267,9 @@ impl LessonController {
         let missing = run.and_then(LessonRun::missing_broker);
         let waits = match (run, &self.pending) {
             (Some(run), _) => {
-                missing.is_some()
-                    || !matches!(run.phase(), LessonPhase::Asking | LessonPhase::Answered)
+                let is_idle = matches!(run.phase(), LessonPhase::Asking | LessonPhase::Answered);
+                let needs_time = missing.is_some() || !is_idle || run.is_hands_on();
+                needs_time && !run.wants_time_paused()
             }
             (None, Some(next)) => next.obstacle.is_none() && !next.is_dismissed,
             (None, None) => false,
@@ -272,10 +280,17 @@ impl LessonController {
         missing.map(|broker| LessonStall::broker_unavailable(broker, snapshot))
     }
 
-    /// The index of the visible lesson.
-    pub fn visible_index(&self) -> Option<usize> {
-        let active = self.active.as_ref().map(|active| active.index);
-        active.or(self.pending.as_ref().map(|next| next.index))
+    /// The running lesson, or else the one that waits to start.
+    pub fn visible(&self) -> Option<&Arc<Lesson>> {
+        let active = self.active.as_ref().map(|active| active.run.lesson());
+        active.or(self.pending.as_ref().map(|next| &next.lesson))
+    }
+
+    /// Keeps what is typed in the task's form.
+    pub fn set_form(&mut self, form: LessonRecord) {
+        if let Some(active) = &mut self.active {
+            active.form = form;
+        }
     }
 
     /// Whether this input is accepted now.
@@ -295,44 +310,21 @@ impl LessonController {
             return;
         }
         if let Some(active) = &mut self.active {
-            // Update the phase at once: by the next frame the run may be further than the panel may show.
-            active.shown_phase = match input {
-                LessonInput::Guess(_) => LessonPhase::Acting,
-                LessonInput::Continue if !active.is_last_step() => LessonPhase::Preparing,
-                LessonInput::Continue | LessonInput::StartOver | LessonInput::Leave => {
-                    LessonPhase::Leaving
-                }
-                _ => active.shown_phase,
-            };
-            match input {
-                LessonInput::Guess(nth) => {
-                    active.event_at_action_start = Some(active.newest_event);
-                    active.run.guess(nth);
-                }
-                LessonInput::Continue => {
-                    if active.is_last_step() {
-                        let after = active.index + 1;
-                        self.pending =
-                            (after < ALL_LESSONS.len()).then(|| PendingLesson::new(after));
-                    }
-                    active.event_at_action_start = None;
-                    active.run.next_step();
-                }
-                LessonInput::TryAgain => active.run.try_again(),
-                LessonInput::StartOver => active.run.start_over(),
-                LessonInput::Leave => active.run.leave(),
-                LessonInput::StartAnyway | LessonInput::StartElsewhere => {}
+            if matches!(input, LessonInput::Continue | LessonInput::Skip) && active.is_last_step() {
+                let next = next_in_course(active.run.lesson());
+                self.pending = next.cloned().map(PendingLesson::new);
             }
+            active.handle_input(input);
         } else if let Some(next) = &mut self.pending {
             next.start_anyway |= input == LessonInput::StartAnyway;
             next.elsewhere |= input == LessonInput::StartElsewhere;
             next.is_dismissed |= input != LessonInput::StartAnyway;
-            self.elsewhere = next.elsewhere.then_some(next.index);
+            self.elsewhere = next.elsewhere.then(|| Arc::clone(&next.lesson));
         }
     }
 
     /// Takes the lesson that another klar instance should start.
-    pub fn take_elsewhere(&mut self) -> Option<usize> {
+    pub fn take_elsewhere(&mut self) -> Option<Arc<Lesson>> {
         self.elsewhere.take()
     }
 
@@ -340,7 +332,8 @@ impl LessonController {
     pub fn is_busy(&self) -> bool {
         let active = self.active.as_ref().is_some_and(|active| {
             let phase = active.run.phase();
-            let is_idle = matches!(phase, LessonPhase::Asking | LessonPhase::Answered);
+            let is_idle = matches!(phase, LessonPhase::Asking | LessonPhase::Answered)
+                && !active.run.has_pending_actions();
             let is_stall_current = active.run.missing_broker().is_some() == self.stall.is_some();
             active.shown_phase != phase
                 || !is_stall_current
@@ -397,10 +390,10 @@ impl LessonController {
         if next.obstacle.is_some() && is_guarded && !next.start_anyway {
             return;
         }
-        let obstacle = LessonObstacle::find(&ALL_LESSONS[next.index], snapshot);
+        let obstacle = LessonObstacle::find(&next.lesson, snapshot);
         next.obstacle = obstacle.filter(|obstacle| !(obstacle.can_override && next.start_anyway));
         if next.obstacle.is_none() {
-            self.active = Some(ActiveLesson::begin(next.index, snapshot));
+            self.active = Some(ActiveLesson::begin(Arc::clone(&next.lesson), snapshot));
             self.pending = None;
             self.has_run = true;
         }
@@ -409,23 +402,44 @@ impl LessonController {
 
 impl UiState {
     /// Starts a lesson, after leaving the running one. If that is the same lesson, it is just shown again.
-    pub fn begin_lesson(&mut self, nth: usize) {
+    pub fn begin_lesson(&mut self, lesson: &Arc<Lesson>) {
         self.show_lesson();
         if let Some(active) = &mut self.lessons.active {
-            if active.index == nth && !active.is_leaving() {
-                active.opened_step = None;
+            if Arc::ptr_eq(active.run.lesson(), lesson) && !active.is_leaving() {
                 return;
             }
             active.run.leave();
         }
-        self.lessons.pending = Some(PendingLesson::new(nth));
+        self.lessons.pending = Some(PendingLesson::new(Arc::clone(lesson)));
     }
 
-    /// Shows the lesson in the inspector's place again, and returns to the present.
+    /// Returns to the present and to the lesson's stage.
     pub fn show_lesson(&mut self) {
         self.playback = None;
         self.close_panels();
+        self.close_record();
+        self.go_to(ViewKey::Start);
+    }
+
+    /// Closes a record that was opened during a lesson, which uncovers the lesson's text.
+    pub fn close_record(&mut self) {
+        if matches!(self.selection, SelectedItem::Record(..)) {
+            self.selection = self.selection.parent();
+        }
+    }
+
+    /// Switches from the stage to the ordinary view that shows the same subject. The lesson's text stays beside it.
+    pub fn leave_stage(&mut self) {
+        let Some(stage) = self.lessons.visible().map(|lesson| lesson.stage.clone()) else {
+            return;
+        };
         self.preferences.inspector_open = true;
+        (self.open_broker, self.open_group) = (None, None);
+        match stage.layout {
+            StageLayout::Log => self.open_topic(&stage.topic),
+            StageLayout::Assignment | StageLayout::Rebalances => self.go_to(ViewKey::Groups),
+            StageLayout::Replicas | StageLayout::Cluster => self.go_to(ViewKey::Cluster),
+        }
     }
 
     /// Passes input to the visible lesson and resets presenter mode's marked answer.
@@ -434,10 +448,21 @@ impl UiState {
         self.lessons.handle_input(input);
     }
 
-    /// Whether the inspector's place shows a lesson.
-    pub fn shows_lesson(&self) -> bool {
+    /// Whether a lesson's stage fills the window. It takes the Start view's place while there is a lesson.
+    pub fn shows_stage(&self) -> bool {
+        self.view == ViewKey::Start && self.lessons.visible().is_some() && self.playback.is_none()
+    }
+
+    /// Whether the side panel belongs to a lesson: it shows its text, or a record that was opened over that.
+    pub fn has_lesson_panel(&self) -> bool {
         let is_covered = self.form_panel.is_some() || self.playback.is_some();
-        self.lessons.visible_index().is_some() && self.preferences.inspector_open && !is_covered
+        let is_open = self.preferences.inspector_open || self.shows_stage();
+        self.lessons.visible().is_some() && is_open && !is_covered
+    }
+
+    /// Whether the side panel shows a lesson's text.
+    pub fn shows_lesson(&self) -> bool {
+        self.has_lesson_panel() && !matches!(self.selection, SelectedItem::Record(..))
     }
 
     /// Advances the running lesson. Call once per frame; `is_guarded` is true within a second of a click.
@@ -458,7 +483,7 @@ impl UiState {
             } else {
                 leftovers.record(active.run.lesson(), snapshot);
             }
-            self.sync_views_with_lesson(now, is_guarded);
+            self.track_lesson_end(now, is_guarded);
         } else if snapshot.controller.is_some() {
             // By the second attempt, all groups have been loaded.
             let saw_groups = self.lessons.has_run || self.lessons.cleanup_attempts > 1;
@@ -489,12 +514,11 @@ impl UiState {
         }
     }
 
-    /// Brings the views in line with the lesson: opens its step's view, selects its highlights, or handles its end.
-    fn sync_views_with_lesson(&mut self, now: Time, is_guarded: bool) {
-        let Some(active) = &mut self.lessons.active else {
+    /// Remembers a lesson as completed once its questions are answered, and closes it once it is left.
+    fn track_lesson_end(&mut self, now: Time, is_guarded: bool) {
+        let Some(active) = &self.lessons.active else {
             return;
         };
-        let (at, shown) = (active.run.step_index(), active.shown_phase);
         if active.run.phase() == LessonPhase::Left {
             // The saved options of its topics are removed with them.
             for name in &active.run.lesson().names {
@@ -511,74 +535,10 @@ impl UiState {
             }
             return;
         }
-        if active.is_leaving() {
-            return;
-        }
-        if shown == LessonPhase::Answered && active.is_last_step() {
-            let name = &active.run.lesson().name;
-            if !self.preferences.lessons_seen.contains(name) {
-                self.preferences.lessons_seen.insert(name.clone());
-            }
-        }
-        let opens = (active.opened_step != Some(at)).then(|| active.run.step().view);
-        let is_idle = matches!(shown, LessonPhase::Asking | LessonPhase::Answered);
-        let looks = is_idle && active.highlighted_at != Some((at, shown));
-        let marks = if looks {
-            active.highlights()
-        } else {
-            Vec::new()
-        };
-        let in_files = looks && active.run.step().view == LessonView::Segments;
-        active.opened_step = Some(at);
-        if looks {
-            active.highlighted_at = Some((at, shown));
-        }
-        if let Some(view) = opens {
-            self.open_lesson_view(view);
-        }
-        self.select_highlights(&marks);
-        if let Some(topic) = self.open_topic.clone().filter(|_| in_files) {
-            let mut choices = self.topic_options(&topic);
-            choices.tab = TopicTab::Segments;
-            self.set_topic_options(&topic, choices);
-        }
-    }
-
-    fn open_lesson_view(&mut self, view: LessonView) {
-        self.open_broker = None;
-        self.go_to(match view {
-            LessonView::Cluster => ViewKey::Cluster,
-            LessonView::Topics | LessonView::Segments => ViewKey::Topics,
-            LessonView::Groups => ViewKey::Groups,
-            LessonView::Storage => ViewKey::Storage,
-            LessonView::Timeline => ViewKey::Timeline,
-        });
-    }
-
-    /// Opens and selects the highlights, in views that do not draw them themselves.
-    fn select_highlights(&mut self, marks: &[SelectedItem]) {
-        let topic = marks.iter().find(|mark| mark.topic().is_some());
-        let mut groups = marks.iter().filter(|mark| mark.group().is_some());
-        match self.view {
-            ViewKey::Topics => {
-                if let Some(mark) = topic {
-                    self.open_topic(mark.topic().unwrap_or_default());
-                    self.selection = mark.clone();
-                }
-            }
-            ViewKey::Groups => {
-                if let Some(mark) = groups.next() {
-                    let is_only = groups.next().is_none();
-                    self.open_group = mark.group().filter(|_| is_only).map(str::to_owned);
-                    self.selection = mark.clone();
-                }
-            }
-            ViewKey::Storage => {
-                if let Some(mark) = topic {
-                    self.selection = mark.clone();
-                }
-            }
-            _ => {}
+        let is_at_end = active.shown_phase == LessonPhase::Answered || active.run.is_hands_on();
+        let lesson = active.run.lesson();
+        if is_at_end && active.is_last_step() && lesson.path.is_none() {
+            self.preferences.lessons_seen.insert(lesson.title.clone());
         }
     }
 }
@@ -588,30 +548,38 @@ mod tests {
     use super::*;
 
     #[test]
-    fn highlights_are_parsed_from_lesson_text() {
-        assert_eq!(
-            parse_highlight("broker 2"),
-            Some(SelectedItem::Broker(BrokerId(2)))
-        );
-        assert_eq!(
-            parse_highlight("group alerts"),
-            Some(SelectedItem::Group("alerts".into()))
-        );
-        let partition = SelectedItem::Partition("a-b".into(), PartitionIndex(1));
-        assert_eq!(parse_highlight("a-b-1"), Some(partition));
-        assert_eq!(
-            parse_highlight("cars"),
-            Some(SelectedItem::Topic("cars".into()))
-        );
-        assert_eq!(parse_highlight("cars-{p}"), None);
-    }
-
-    #[test]
-    fn a_lesson_is_found_by_its_number_and_by_its_name() {
-        assert_eq!(find("1"), Ok(0));
-        let last = ALL_LESSONS.len() - 1;
-        assert_eq!(find(&ALL_LESSONS[last].name.to_uppercase()), Ok(last));
+    fn the_numbers_and_names_of_earlier_releases_find_the_same_lessons() {
+        let released = [
+            ("Where does a record go?", "Partitions"),
+            ("Who gets which record?", "Groups"),
+            ("Does a fourth reader help?", "Scaling"),
+            ("Are read records gone?", "Offsets"),
+            ("Who takes over?", "Failover"),
+            ("Is acknowledged safe?", "acks"),
+            ("Can you still write?", "min.insync.replicas"),
+            ("All lose power", "Power cut"),
+            ("What if a reader crashes?", "Commits"),
+            ("Does reading stop when another joins?", "Rebalancing"),
+            ("One second to live", "Retention"),
+            ("Does a car stay in its partition?", "Adding partitions"),
+            ("Growing while it runs", "Growing without downtime"),
+            ("One stream, two speeds", "Lag"),
+            ("Does the money arrive?", "Transactions"),
+            ("Must it grow for ever?", "Compaction"),
+        ];
+        for ((name, term), number) in released.into_iter().zip(1..) {
+            let lesson = find(term).unwrap();
+            assert_eq!(find(&name.to_uppercase()), Ok(Arc::clone(&lesson)));
+            assert_eq!(find(&number.to_string()), Ok(Arc::clone(&lesson)));
+            let mut preferences = UiPreferences::default();
+            assert!(!preferences.has_completed(&lesson));
+            preferences.lessons_seen.insert(name.to_owned());
+            assert!(preferences.has_completed(&lesson));
+        }
         let error = find("0").unwrap_err();
-        assert!(error.contains(&ALL_LESSONS[last].name), "{error}");
+        assert!(
+            error.contains("17  Records: write one, read one"),
+            "{error}"
+        );
     }
 }

@@ -12,6 +12,7 @@ mod playback_position;
 mod preferences;
 mod presenter;
 mod selection;
+pub mod stage_memory;
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -52,6 +53,8 @@ pub enum DialogKind {
     Shortcuts,
     /// Bootstrap string and client snippets.
     Connect,
+    /// The running lesson as programs for real clients.
+    LessonCode,
     /// The list of clusters or one of its forms. The window draws it above this cluster's views.
     Clusters,
     /// The glossary entry of this term.
@@ -214,7 +217,7 @@ pub struct UiState {
     pub dialog_sent: Option<SentCommand>,
     /// The demo scene that is being loaded or removed, and the command that does it.
     pub scene_sent: Option<(&'static DemoScene, SentCommand)>,
-    /// The running lesson, which takes the inspector's place.
+    /// The running lesson, and the one that waits to start.
     pub lessons: LessonController,
     /// The undo of the last operation.
     pub undo: Option<UndoOffer>,
@@ -332,7 +335,7 @@ impl UiState {
         }
         let is_filled_in = sent.failure().is_none() && scene.is_there(snapshot);
         let undo = is_filled_in.then(|| UndoOffer {
-            description: format!("{} filled in", scene.name),
+            description: format!("Loaded {}", scene.name),
             command: scene.remove_command(),
             expires_at: now.plus_ms(undo::SCENE_MS),
             reset_rows: Vec::new(),
@@ -513,7 +516,7 @@ impl UiState {
         if self.presenter.is_on {
             self.close_panels();
             self.presenter.marked_answer = 0;
-            if self.lessons.visible_index().is_some() {
+            if self.lessons.visible().is_some() {
                 self.show_lesson();
             } else if self.view == ViewKey::Start {
                 self.go_to(ViewKey::Cluster);

@@ -1,5 +1,5 @@
-//! Tests of the lessons: their list and the panel that guides through one, on fake snapshots in every theme and size,
-//! and on a real cluster with clicks alone.
+//! Tests of the lessons' list and of the panel that guides through one, on fake snapshots in every theme and size.
+//! `stage` takes them on a real cluster.
 
 use std::cell::Cell;
 use std::collections::BTreeSet;
@@ -7,12 +7,10 @@ use std::rc::Rc;
 use std::time::{Duration, Instant};
 
 use egui::accesskit::Role;
-use egui::{Key, Modifiers, Rect, Vec2, pos2};
+use egui::{Key, Modifiers, Vec2};
 use egui_kittest::kittest::Queryable;
-use klar_app::query::scenes::is_cluster_empty;
-use klar_app::state::lessons::{ALL_LESSONS, ActiveLesson};
+use klar_app::state::lessons::{self, ActiveLesson};
 use klar_app::state::{LessonLeftovers, SelectedItem, UiState, ViewKey};
-use klar_app::theme::size as measure;
 use klar_base::ids::{BrokerId, Offset};
 use klar_cluster::ClusterConfig;
 use klar_inspect::*;
@@ -24,16 +22,13 @@ use crate::failover_story::LiveWindow;
 use crate::fixture::{Fixture, NOW_MS, fake_topic};
 use crate::groups::group;
 use crate::harness::{SIZES, Window, a_second_later, open, save_screenshot, type_over};
-use crate::legibility::problems_within;
-use crate::numbers::frame::FrameContent;
+use crate::legibility::problems;
 
 /// The timeout of every wait on a real cluster.
 const TIMEOUT: Duration = Duration::from_secs(90);
-/// More clicks than five lessons can take.
-const MAX_CLICKS: usize = 60;
 /// The names of two lessons: a harmless one, and one that kills a broker.
-const KEYS: &str = "Where does a record go?";
-const KILLS: &str = "Who takes over?";
+const KEYS: &str = "Partitions: where does a record go?";
+const KILLS: &str = "Failover: who takes over?";
 
 /// How far a fake cluster follows the lesson [`KEYS`].
 #[derive(Clone, Copy, PartialEq)]
@@ -73,7 +68,7 @@ impl ScriptedCluster {
             if now == FakeClusterStage::Stuck {
                 // There is something to clean up, and it is never removed.
                 snapshot.made = vec![CreatedResources {
-                    name: ALL_LESSONS[0].start_file_name(),
+                    name: lessons::find(KEYS).unwrap().start_file_name(),
                     ..CreatedResources::default()
                 }];
             } else {
@@ -152,13 +147,13 @@ fn state(window: &mut Window) -> &mut UiState {
 }
 
 fn shown(window: &mut Window) -> Option<LessonPhase> {
-    let course = state(window).lessons.active();
-    course.map(|course| course.shown_phase)
+    let active = state(window).lessons.active();
+    active.map(|active| active.shown_phase)
 }
 
 fn guess(window: &mut Window, nth: usize) {
-    let course = state(window).lessons.active().unwrap();
-    let text = course.run.text(&course.run.step().guesses[nth]);
+    let active = state(window).lessons.active().unwrap();
+    let text = active.run.text(&active.run.step().guesses[nth]);
     window.get_by_role_and_label(Role::Button, &text).click();
     window.run();
 }
@@ -210,7 +205,7 @@ const PHASE_SETUPS: [PhaseSetup; 5] = [
         |scripted, window| {
             scripted.begin(window);
             scripted.advance(window, FakeClusterStage::Stuck);
-            window.get_by_label("Leave").click();
+            window.get_by_label("← All experiments").click();
             a_second_later(window);
         },
         LessonPhase::Leaving,
@@ -226,18 +221,6 @@ pub fn at_a_question(size: Vec2, dark: bool) -> Window {
     window
 }
 
-/// What is illegible in the central area below the view's header, and in the panel.
-fn legibility_problems(window: &Window, size: Vec2) -> Vec<String> {
-    let (top, bottom) = (measure::TOP_BAR, size.y - measure::TIMELINE);
-    let edge = size.x - measure::INSPECTOR;
-    let head = top + 2.0 * measure::CONTROL;
-    let middle = Rect::from_min_max(pos2(measure::NAV, head), pos2(edge, bottom));
-    let panel = Rect::from_min_max(pos2(edge, top), pos2(size.x, bottom));
-    let mut faults = problems_within(window, middle);
-    faults.extend(problems_within(window, panel));
-    faults
-}
-
 #[test]
 fn every_phase_in_every_theme_and_size() {
     for dark in [true, false] {
@@ -249,30 +232,38 @@ fn every_phase_in_every_theme_and_size() {
                 assert_eq!(shown(&mut window), Some(phase), "{name}, {size:?}");
                 let place = format!("{name}, {size:?}");
                 save_screenshot(&mut window, &format!("lesson-{name}"), dark, size);
-                assert_eq!(
-                    legibility_problems(&window, size),
-                    Vec::<String>::new(),
-                    "{place}"
-                );
+                assert_eq!(problems(&window), Vec::<String>::new(), "{place}");
             }
         }
     }
 }
 
 #[test]
-fn an_answer_names_what_happened_and_marks_it() {
-    let scripted = ScriptedCluster::new();
-    let mut window = open(&scripted.fixture, SIZES[0], true, |_| {});
-    let (_, answer, _) = PHASE_SETUPS[2];
-    answer(&scripted, &mut window);
-    assert_eq!(state(&mut window).view, ViewKey::Cluster);
-    window.get_by_label("All ten are in cars-2.");
-    let course = state(&mut window).lessons.active().unwrap();
-    let is_last = course.is_last_step();
-    let seen = &state(&mut window).preferences.lessons_seen;
-    assert_eq!(seen.contains(KEYS), is_last);
-    // A lesson's commands raise no notices.
-    assert!(window.state_mut().notices_mut().shown().is_empty());
+fn a_guess_is_marked_right_or_wrong() {
+    let verdicts: [&[&str]; 2] = [
+        &[
+            "They are spread over all partitions: × your guess",
+            "All into one partition: ✓ what happened",
+        ],
+        &["All into one partition: ✓ you were right"],
+    ];
+    for (nth, expected) in verdicts.into_iter().enumerate() {
+        let scripted = ScriptedCluster::new();
+        let mut window = open(&scripted.fixture, SIZES[0], true, |_| {});
+        let (_, ask, _) = PHASE_SETUPS[0];
+        ask(&scripted, &mut window);
+        guess(&mut window, nth);
+        scripted.advance(&mut window, FakeClusterStage::Written);
+        window.get_by_label("All four are in partition 2.");
+        let marks = ["✓", "×"].map(|mark| window.query_all_by_label_contains(mark).count());
+        assert_eq!(marks, [1, expected.len() - 1]);
+        for verdict in expected {
+            window.get_by_label(verdict);
+        }
+        assert!(state(&mut window).preferences.lessons_seen.is_empty());
+        // A lesson's commands raise no notices.
+        assert!(window.state_mut().notices_mut().shown().is_empty());
+    }
 }
 
 #[test]
@@ -296,18 +287,18 @@ fn a_stalled_lesson_says_what_blocks_it() {
     let mut window = open(&scripted.fixture, SIZES[0], true, |_| {});
     let (_, ask, _) = PHASE_SETUPS[0];
     ask(&scripted, &mut window);
-    let course = state(&mut window).lessons.active().unwrap();
-    let answer = first_answer(course);
+    let active = state(&mut window).lessons.active().unwrap();
+    let answer = first_answer(active);
     scripted.advance(&mut window, FakeClusterStage::Killed);
-    window.get_by_label("The experiment needs it. The question comes back with it.");
+    window.get_by_label("The experiment continues when this broker is back.");
     assert!(window.query_by_label(&answer).is_none());
-    assert_eq!(legibility_problems(&window, SIZES[0]), Vec::<String>::new());
+    assert_eq!(problems(&window), Vec::<String>::new());
     scripted.advance(&mut window, FakeClusterStage::Created);
     window.get_by_label(&answer).click();
     window.run();
     scripted.advance(&mut window, FakeClusterStage::Paused);
-    window.get_by_label("The experiment waits until it goes on.");
-    assert_eq!(legibility_problems(&window, SIZES[0]), Vec::<String>::new());
+    window.get_by_label("The experiment continues when time does.");
+    assert_eq!(problems(&window), Vec::<String>::new());
 }
 
 #[test]
@@ -316,23 +307,32 @@ fn a_lesson_stays_until_it_is_left() {
     let mut window = open(&scripted.fixture, SIZES[0], true, |_| {});
     let (_, ask, _) = PHASE_SETUPS[0];
     ask(&scripted, &mut window);
-    state(&mut window).select(SelectedItem::Broker(BrokerId(2)));
     for _ in 0..4 {
         window.key_press(Key::Escape);
         window.run();
     }
-    window.get_by_label_contains("step 1 of ");
-    // A panel, or a closed inspector, hides it; one click brings it back.
+    assert!(state(&mut window).shows_stage());
+    window.get_by_label("Show everything").click();
+    a_second_later(&mut window);
+    assert_eq!(state(&mut window).open_topic.as_deref(), Some("cars"));
+    state(&mut window).select(SelectedItem::Broker(BrokerId(2)));
+    window.run();
+    window.get_by_label("Step 1 of 3");
+    save_screenshot(&mut window, "lesson-everything", true, SIZES[0]);
+    window.get_by_label("← Back to the stage").click();
+    a_second_later(&mut window);
+    assert!(state(&mut window).shows_stage());
+    // A panel, or a closed inspector, hides the text; one click brings it back.
     for hide in [Key::P, Key::I] {
+        window.get_by_label("Show everything").click();
+        a_second_later(&mut window);
         window.key_press(hide);
         a_second_later(&mut window);
-        let hidden = window.query_by_label_contains("step 1 of ");
-        assert!(hidden.is_none(), "{hide:?}");
+        assert!(window.query_by_label("Step 1 of 3").is_none(), "{hide:?}");
         window.get_by_label(&format!("Show {KEYS}")).click();
         a_second_later(&mut window);
-        window.get_by_label_contains("step 1 of ");
+        window.get_by_label("Step 1 of 3");
     }
-    window.get_by_label(&format!("Show me, 1 of {}", ALL_LESSONS.len()));
 }
 
 #[test]
@@ -342,15 +342,15 @@ fn a_lesson_is_found_and_taken_with_the_keyboard() {
     window.key_press_modifiers(Modifiers::COMMAND, Key::K);
     window.run();
     let field = "Search topics, groups, brokers and actions";
-    type_over(&mut window, field, "show me where does");
+    type_over(&mut window, field, "partitions: where does");
     window.key_press(Key::Enter);
     window.run();
     scripted.advance(&mut window, FakeClusterStage::Created);
     assert_eq!(shown(&mut window), Some(LessonPhase::Asking));
     window.key_press_modifiers(Modifiers::COMMAND, Key::Num2);
     window.run();
-    let course = state(&mut window).lessons.active().unwrap();
-    assert_eq!(course.run.guessed(), Some(1));
+    let active = state(&mut window).lessons.active().unwrap();
+    assert_eq!(active.run.guessed(), Some(1));
     scripted.advance(&mut window, FakeClusterStage::Written);
     assert_eq!(shown(&mut window), Some(LessonPhase::Answered));
     window.key_press(Key::Enter);
@@ -365,18 +365,14 @@ fn a_lesson_warns_about_clients_it_would_disturb() {
     for size in SIZES {
         let mut window = open(&fixture, size, true, start);
         click_lesson(&mut window, KILLS);
-        window.get_by_label_contains("kcat, python app and 2 topics would feel it.");
+        window.get_by_label_contains("would also affect kcat, python app and 2 topics.");
         save_screenshot(&mut window, "lesson-disturbs", true, size);
-        assert_eq!(
-            legibility_problems(&window, size),
-            Vec::<String>::new(),
-            "{size:?}"
-        );
+        assert_eq!(problems(&window), Vec::<String>::new(), "{size:?}");
     }
     assert_eq!(fixture.commands(), []);
     let mut window = open(&fixture, SIZES[0], true, start);
     click_lesson(&mut window, KILLS);
-    window.get_by_label("Go on anyway").click();
+    window.get_by_label("Start here anyway").click();
     a_second_later(&mut window);
     let sent = fixture.commands();
     assert!(matches!(sent[..], [Command::ApplyStart { .. }]), "{sent:?}");
@@ -389,10 +385,10 @@ fn a_lesson_leaves_user_data_alone() {
         state.go_to(ViewKey::Start)
     });
     click_lesson(&mut window, KEYS);
-    window.get_by_label_contains("cars is here already");
-    assert!(window.query_by_label("Go on anyway").is_none());
+    window.get_by_label_contains("cars already exists");
+    assert!(window.query_by_label("Start here anyway").is_none());
     // The test binary is not klar, so the child exits at once, which is reported.
-    window.get_by_label("Open a cluster of its own").click();
+    window.get_by_label("Use a separate cluster").click();
     let begun = Instant::now();
     while window.query_by_label("The other klar ended").is_none() {
         assert!(begun.elapsed() < TIMEOUT, "its end was never told");
@@ -401,7 +397,7 @@ fn a_lesson_leaves_user_data_alone() {
     }
     a_second_later(&mut window);
     assert_eq!(fixture.commands(), []);
-    assert_eq!(state(&mut window).lessons.visible_index(), None);
+    assert_eq!(state(&mut window).lessons.visible(), None);
 }
 
 #[test]
@@ -433,103 +429,11 @@ fn what_a_lesson_left_is_removed_at_the_next_start() {
     assert!(state(&mut window).preferences.traces.is_empty());
 }
 
-/// A simulated user who clicks through lessons and reads the panel.
-#[derive(Default)]
-struct LessonTaker {
-    clicks: usize,
-    read: BTreeSet<String>,
-}
-
-impl LessonTaker {
-    fn click(&mut self, stage: &mut LiveWindow, label: &str) {
-        let button = stage.window.get_by_role_and_label(Role::Button, label);
-        button.click();
-        self.clicks += 1;
-        self.read_panel(stage);
-    }
-
-    /// Draws a frame and reads the panel.
-    fn read_panel(&mut self, stage: &mut LiveWindow) {
-        stage.window.step();
-        let panel = SIZES[0].x - measure::INSPECTOR;
-        let said = FrameContent::read(&stage.window).painted.into_iter();
-        let bottom = SIZES[0].y - measure::TIMELINE;
-        let in_panel = said.filter(|said| said.at.left() > panel && said.at.top() < bottom);
-        self.read.extend(in_panel.map(|said| said.text));
-    }
-
-    fn word_count(&self) -> usize {
-        let words = self.read.iter().map(|text| text.split_whitespace().count());
-        words.sum()
-    }
-
-    /// Clicks once if there is something to click. Returns true once this lesson's last step is answered.
-    fn advance(&mut self, stage: &mut LiveWindow, last: &str) -> bool {
-        let is_halted = state(&mut stage.window).lessons.stall().is_some();
-        let Some(course) = state(&mut stage.window).lessons.active() else {
-            return false;
-        };
-        if let Some(failure) = course.run.failure() {
-            panic!("{}: {}", course.run.lesson().name, failure.sentence());
-        }
-        match course.shown_phase {
-            // On a busy machine a broker may be fenced for a moment.
-            LessonPhase::Asking if is_halted => {}
-            LessonPhase::Asking => {
-                let answer = first_answer(course);
-                self.click(stage, &answer);
-            }
-            LessonPhase::Answered if course.is_last_step() && course.run.lesson().name == last => {
-                return true;
-            }
-            LessonPhase::Answered => self.click(stage, "Go on"),
-            _ => {}
-        }
-        false
-    }
-}
-
-fn first_answer(course: &ActiveLesson) -> String {
-    let step = course.run.step();
-    let text = step.guesses.first().unwrap_or(&step.button);
-    course.run.text(text).replace('`', "")
-}
-
-#[test]
-fn lessons_are_taken_with_clicks_alone() {
-    let mut stage = LiveWindow::open(3);
-    let mut user = LessonTaker::default();
-    state(&mut stage.window).go_to(ViewKey::Start);
-    stage.wait_until("a controller", |snapshot| snapshot.controller.is_some());
-    user.click(&mut stage, "Start with the first");
-    let mut begun = Instant::now();
-    let mut clicks = user.clicks;
-    while !user.advance(&mut stage, KILLS) {
-        assert!(user.clicks < MAX_CLICKS, "{:?}", user.read);
-        if user.clicks > clicks {
-            (clicks, begun) = (user.clicks, Instant::now());
-        }
-        assert!(begun.elapsed() < TIMEOUT, "{:?}", user.read);
-        std::thread::sleep(Duration::from_millis(20));
-        user.read_panel(&mut stage);
-    }
-    println!(
-        "{} clicks and {} words to the end of {KILLS:?}",
-        user.clicks,
-        user.word_count()
-    );
-    save_screenshot(&mut stage.window, "lesson-live", true, SIZES[0]);
-    let notices = stage.window.state_mut().notices_mut().shown().to_vec();
-    assert_eq!(notices, []);
-    assert_eq!(state(&mut stage.window).undo, None);
-    user.click(&mut stage, "Leave");
-    stage.wait_until("an empty cluster", is_cluster_empty);
-    stage.wait_until("all brokers", |snapshot| {
-        let mut brokers = snapshot.brokers.iter();
-        brokers.all(|broker| broker.state == BrokerState::Running)
-    });
-    stage.wait_for_text("Three brokers are running. Nothing is in them yet.");
-    stage.close();
+pub fn first_answer(active: &ActiveLesson) -> String {
+    active
+        .run
+        .text(&active.run.step().guesses[0])
+        .replace('`', "")
 }
 
 #[test]
@@ -541,7 +445,7 @@ fn closing_the_window_cleans_up_its_lesson() {
     });
     state(&mut stage.window).go_to(ViewKey::Start);
     stage.wait_until("a controller", |snapshot| snapshot.controller.is_some());
-    stage.click("Start with the first");
+    stage.click("Start");
     stage.wait_until("its topic", |snapshot| snapshot.topic("cars").is_some());
     stage.window.state_mut().close();
     let snapshot = stage.source.latest();

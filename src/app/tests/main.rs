@@ -50,6 +50,7 @@ mod replay;
 mod screenshots;
 mod shell;
 mod speed;
+mod stage;
 mod stalled;
 mod start;
 mod three_brokers;

@@ -31,7 +31,7 @@ macro_rules! every_variant {
 fn dialogs() -> impl IntoIterator<Item = DialogKind> {
     let orders = || "orders".to_owned();
     every_variant!(DialogKind:
-        Palette, Shortcuts, Connect, Clusters, Glossary("ISR"), CreateTopic, AddPartitions(orders()), EmptyTopic(orders()),
+        Palette, Shortcuts, Connect, LessonCode, Clusters, Glossary("ISR"), CreateTopic, AddPartitions(orders()), EmptyTopic(orders()),
         ApplyRetention(orders()), CompactNow(orders()),
         Reassign(orders(), FIRST, vec![BrokerId(1)]), MoveLeader(orders(), FIRST), SpreadReplicas, ImportRecords(None, None),
         ExportRecords(orders(), None), Copy(CopyDialogMode::Move(None)), ExportEvents, SaveRecording,
@@ -189,7 +189,9 @@ fn no_key_changes_the_cluster_behind_any_dialog() {
 #[test]
 fn no_letter_changes_the_cluster_beside_a_lesson_but_time_can_be_paused() {
     let mut setup = KeyTestSetup::new();
-    setup.state().begin_lesson(0);
+    setup
+        .state()
+        .begin_lesson(&klar_app::state::lessons::ALL_LESSONS[0]);
     setup.window.run_steps(4);
     assert!(setup.state().shows_lesson());
     let sent = setup.try_each(&strokes(" "));

@@ -435,7 +435,7 @@ fn the_last_minutes_are_saved_and_another_window_shows_them() {
     assert!(window.query_by_label("Connect").is_none());
     assert!(window.query_by_label("Copy the bootstrap string").is_none());
     window.get_by_label_contains("from 2026-11-21 22:17:05.4");
-    window.get_by_label("Play it").click();
+    window.get_by_label("Play").click();
     window.run();
     let state = window.state_mut().state_mut();
     assert_eq!(state.view, ViewKey::Cluster);

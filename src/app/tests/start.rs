@@ -98,18 +98,18 @@ fn a_window_opens_with_start_only_while_the_cluster_is_empty() {
 fn one_click_fills_the_cluster_and_one_removes_it() {
     let fixture = empty();
     let mut window = start(&fixture, SIZES[1]);
-    window.get_by_label("Three brokers are running. Nothing is in them yet.");
-    window.get_by_label("Fill it: Connected cars").click();
+    window.get_by_label("Three brokers are running. There are no topics yet.");
+    window.get_by_label("Load: Connected cars").click();
     window.run();
     assert_eq!(fixture.commands(), [SCENES[0].apply_command()]);
-    window.get_by_label("Filling…");
+    window.get_by_label("Loading…");
     fixture.edit(|snapshot| {
         snapshot.outcomes = first_outcome(Ok(CommandSuccess::default()));
         snapshot.made = vec![cars()];
     });
     a_second_later(&mut window);
     assert_eq!(view(&mut window), ViewKey::Cluster);
-    window.get_by_label("Undo: Connected cars filled in");
+    window.get_by_label("Undo: Loaded Connected cars");
     window.key_press(Key::Num0);
     window.run();
     window.get_by_label("Remove: Connected cars").click();
@@ -125,7 +125,7 @@ fn one_click_fills_the_cluster_and_one_removes_it() {
 fn a_scene_that_failed_says_why_and_can_be_tried_again() {
     let fixture = empty();
     let mut window = start(&fixture, SIZES[0]);
-    click(&mut window, "Fill it: Clicks in a shop");
+    click(&mut window, "Load: Clicks in a shop");
     fixture.edit(|snapshot| {
         snapshot.outcomes = first_outcome(Err(Failure {
             name: "TIME_STANDS_STILL".into(),
@@ -136,7 +136,7 @@ fn a_scene_that_failed_says_why_and_can_be_tried_again() {
     a_second_later(&mut window);
     assert_eq!(view(&mut window), ViewKey::Start);
     window.get_by_label("TIME_STANDS_STILL");
-    click(&mut window, "Fill it: Clicks in a shop");
+    click(&mut window, "Load: Clicks in a shop");
     assert_eq!(fixture.commands().len(), 2);
 }
 
@@ -196,16 +196,16 @@ fn a_scene_fills_a_running_cluster_and_is_removed_again() {
     let mut stage = LiveWindow::open(3);
     let state = stage.window.state_mut().state_mut();
     state.go_to(ViewKey::Start);
-    stage.click("Fill it: Connected cars");
+    stage.click("Load: Connected cars");
     stage.wait_until("two producers", |snapshot| {
         snapshot.producers.iter().filter(|p| p.acked > 0).count() == 2
     });
-    stage.wait_for_text("Undo: Connected cars filled in");
+    stage.wait_for_text("Undo: Loaded Connected cars");
     assert_eq!(view(&mut stage.window), ViewKey::Cluster);
     let state = stage.window.state_mut().state_mut();
     state.go_to(ViewKey::Start);
     stage.click("Remove: Connected cars");
     stage.wait_until("an empty cluster", is_cluster_empty);
-    stage.wait_for_text("Fill it: Connected cars");
+    stage.wait_for_text("Load: Connected cars");
     stage.close();
 }

@@ -5,8 +5,7 @@
 mod lessons;
 
 use egui::{
-    Align, CornerRadius, Layout, Pos2, Rect, ScrollArea, Sense, StrokeKind, Ui, UiBuilder, Vec2,
-    vec2,
+    Align, CornerRadius, Layout, Rect, ScrollArea, Sense, StrokeKind, Ui, UiBuilder, Vec2, vec2,
 };
 use klar_base::ids::Time;
 use klar_inspect::{BrokerState, ClusterSnapshot};
@@ -26,10 +25,6 @@ use crate::{format, widgets};
 const ROW_LAYOUT_MIN_WIDTH: f32 = 600.0;
 const CARD_HEIGHT_IN_ROW: f32 = 136.0;
 const CARD_HEIGHT_FULL_WIDTH: f32 = 112.0;
-/// A lesson's emblem: the number of lanes and of cells per lane, the size of a cell, and the gap between cells.
-const EMBLEM_GRID: [usize; 2] = [3, 5];
-const EMBLEM_CELL: Vec2 = vec2(7.0, 10.0);
-const EMBLEM_CELL_GAP: f32 = 2.0;
 
 pub struct StartView;
 
@@ -57,10 +52,11 @@ impl MainView for StartView {
         if view.is_recording() {
             return "recording".to_owned();
         }
-        match view.state.lessons.visible_index() {
-            Some(nth) => format!("{} of {}", nth + 1, ALL_LESSONS.len()),
-            None => ALL_LESSONS.len().to_string(),
-        }
+        let preferences = &view.state.preferences;
+        let done = ALL_LESSONS
+            .iter()
+            .filter(|lesson| preferences.has_completed(lesson));
+        format!("{} of {}", done.count(), ALL_LESSONS.len())
     }
 
     fn draw(&mut self, ui: &mut Ui, view: &mut ViewContext<'_>) {
@@ -77,7 +73,7 @@ impl MainView for StartView {
             .id_salt("start")
             .auto_shrink([false, false])
             .show(ui, |ui| {
-                // Room for the floating scroll bar.
+                // Space for the floating scroll bar.
                 ui.set_max_width(ui.available_width() - space::S);
                 // The cluster may belong to somebody else. Then the view offers nothing that would change it.
                 if !supports_scenes(view) {
@@ -94,11 +90,9 @@ impl MainView for StartView {
                     _ => draw_connect_card(ui, view),
                 });
                 ui.add_space(space::S);
-                let note = "in any order · each cleans up after itself";
-                section_heading(ui, "What would you like to see?", note);
-                lessons::draw_list(ui, view);
+                lessons::draw_chapters(ui, view);
                 ui.add_space(space::S);
-                section_heading(ui, "More to fill it with", "one click removes it again");
+                section_heading(ui, "More demo data", "One click removes it again");
                 draw_card_grid(ui, SCENES.len(), |ui, number| match number + 1 {
                     number if number < SCENES.len() => draw_scene_card(ui, view, number),
                     _ => draw_start_file_card(ui, view),
@@ -118,30 +112,30 @@ fn draw_recording_intro(ui: &mut Ui, view: &mut ViewContext<'_>) {
         let description = format!("It shows the cluster {cluster} from {first} to {last}.");
         widgets::paragraph(ui, &description);
     }
-    widgets::paragraph(ui, "No cluster runs here.");
+    widgets::paragraph(ui, "No cluster is running in this window.");
     ui.add_space(space::S);
-    if widgets::primary_button(ui, "Play it").clicked() {
+    if widgets::primary_button(ui, "Play").clicked() {
         play_all(view);
     }
 }
 
-/// The view's title, such as `Three brokers are running. Nothing is in them yet.`
+/// The view's title, such as `Three brokers are running. There are no topics yet.`
 fn greeting(snapshot: &ClusterSnapshot) -> String {
     const NUMBERS: [&str; 9] = [
         "Two", "Three", "Four", "Five", "Six", "Seven", "Eight", "Nine", "Ten",
     ];
     let brokers = snapshot.brokers.iter();
     let running = brokers.filter(|broker| broker.state == BrokerState::Running);
-    let (brokers, them) = match running.count() {
+    let brokers = match running.count() {
         0 => return "No broker is running.".to_owned(),
-        1 => ("One broker is running".to_owned(), "it"),
+        1 => "One broker is running".to_owned(),
         many => {
             let number = NUMBERS.get(many - 2).copied().unwrap_or("Many");
-            (format!("{number} brokers are running"), "them")
+            format!("{number} brokers are running")
         }
     };
     match internal_topics::topics(snapshot, false).count() {
-        0 => format!("{brokers}. Nothing is in {them} yet."),
+        0 => format!("{brokers}. There are no topics yet."),
         topics => {
             let topics = format::pluralize(topics as u64, "topic");
             format!("{brokers}, with {topics}.")
@@ -162,15 +156,15 @@ fn section_heading(ui: &mut Ui, name: &str, note: &str) {
 
 /// Lays out `count` cards of equal size, and calls `draw` with the index of each.
 fn draw_card_grid(ui: &mut Ui, count: usize, mut draw: impl FnMut(&mut Ui, usize)) {
-    let room = ui.available_width();
-    let (columns, height) = if room >= ROW_LAYOUT_MIN_WIDTH {
+    let width = ui.available_width();
+    let (columns, height) = if width >= ROW_LAYOUT_MIN_WIDTH {
         (count, CARD_HEIGHT_IN_ROW)
     } else {
         (1, CARD_HEIGHT_FULL_WIDTH)
     };
-    let pitch = vec2((room + space::M) / columns as f32, height + space::M).floor();
+    let pitch = vec2((width + space::M) / columns as f32, height + space::M).floor();
     let rows = count.div_ceil(columns) as f32;
-    let all = vec2(room, rows * pitch.y - space::M);
+    let all = vec2(width, rows * pitch.y - space::M);
     let (place, _) = ui.allocate_exact_size(all, Sense::hover());
     let theme = ColorTheme::of(ui);
     for number in 0..count {
@@ -197,27 +191,6 @@ fn draw_card_content(ui: &mut Ui, name: &str, description: &str, buttons: impl F
     });
 }
 
-fn emblem_size() -> Vec2 {
-    let [lanes, cells] = EMBLEM_GRID;
-    vec2(cells as f32, lanes as f32) * (EMBLEM_CELL + Vec2::splat(EMBLEM_CELL_GAP))
-        - Vec2::splat(EMBLEM_CELL_GAP)
-}
-
-/// Draws a decorative emblem of record lanes in key colours. Each `number` gives a different pattern.
-fn draw_emblem(ui: &Ui, corner: Pos2, number: usize) {
-    let [lanes, cells] = EMBLEM_GRID;
-    let pitch = EMBLEM_CELL + Vec2::splat(EMBLEM_CELL_GAP);
-    let keys = &ColorTheme::of(ui).keys;
-    for nth in 0..lanes * cells {
-        let (lane, cell) = (nth / cells, nth % cells);
-        let at = corner + vec2(cell as f32, lane as f32) * pitch;
-        let key = keys[(lane * 3 + cell * 5 + number * 2) % keys.len()];
-        let round = CornerRadius::same(1);
-        ui.painter()
-            .rect_filled(Rect::from_min_size(at, EMBLEM_CELL), round, key);
-    }
-}
-
 /// Draws the card of a demo scene, with the button that adds or removes it.
 fn draw_scene_card(ui: &mut Ui, view: &mut ViewContext<'_>, number: usize) {
     let start = &SCENES[number];
@@ -228,7 +201,7 @@ fn draw_scene_card(ui: &mut Ui, view: &mut ViewContext<'_>, number: usize) {
     // The first scene is offered in the top row, beside the other ways to begin.
     let (name, description) = match number {
         0 => (
-            "Fill it for me",
+            "Run a demo",
             format!("{}. {}", start.name, start.description),
         ),
         _ => (start.name, start.description.to_owned()),
@@ -240,17 +213,17 @@ fn draw_scene_card(ui: &mut Ui, view: &mut ViewContext<'_>, number: usize) {
                 if is_there {
                     "Removing…"
                 } else {
-                    "Filling…"
+                    "Loading…"
                 },
             );
         } else if is_there {
-            if scene_button(ui, true, "See it", start.name) {
+            if scene_button(ui, true, "Show", start.name) {
                 view.state.go_to(ViewKey::Cluster);
             }
             if scene_button(ui, can, "Remove", start.name) {
                 remove(view, start);
             }
-        } else if scene_button(ui, can, "Fill it", start.name) {
+        } else if scene_button(ui, can, "Load", start.name) {
             fill(view, start);
         }
     });
@@ -258,22 +231,22 @@ fn draw_scene_card(ui: &mut Ui, view: &mut ViewContext<'_>, number: usize) {
 
 /// A button whose accessible name includes what it acts on. Returns true if it was clicked.
 fn scene_button(ui: &mut Ui, can: bool, text: &str, about: &str) -> bool {
-    let button = widgets::button_if(ui, can, text, "Another scene is on its way");
+    let button = widgets::button_if(ui, can, text, "Another demo is loading");
     let name = format!("{text}: {about}");
     button.accessible_name(name).clicked()
 }
 
 fn draw_connect_card(ui: &mut Ui, view: &mut ViewContext<'_>) {
-    let description = "Any Kafka client connects here. Topics are made when it writes.";
-    draw_card_content(ui, "Connect my application", description, |ui| {
-        if widgets::button(ui, "Show me the lines").clicked() {
+    let description = "Any Kafka client can connect. Topics are created on the first write.";
+    draw_card_content(ui, "Connect your application", description, |ui| {
+        if widgets::button(ui, "Show code").clicked() {
             view.state.dialog = Some(DialogKind::Connect);
         }
         let first = view.snapshot.bootstrap.split(',').next();
         let first = first.unwrap_or_default();
         // Show the address only if it fits: a truncated one would mislead, and the top bar has it too.
-        let (color, room) = (ColorTheme::of(ui).text, ui.available_width());
-        if !widgets::elided(ui, first, theme::mono(), color, room).elided {
+        let (color, width) = (ColorTheme::of(ui).text, ui.available_width());
+        if !widgets::elided(ui, first, theme::mono(), color, width).elided {
             widgets::mono(ui, first);
         }
     });
@@ -281,7 +254,7 @@ fn draw_connect_card(ui: &mut Ui, view: &mut ViewContext<'_>) {
 
 fn draw_start_file_card(ui: &mut Ui, view: &mut ViewContext<'_>) {
     let description =
-        "One readable file describes a cluster. Open one, or write down what runs here.";
+        "A text file that describes a cluster. Open one, or save this cluster as one.";
     draw_card_content(ui, "Start file", description, |ui| {
         if view.abilities.change_topics && widgets::button(ui, "Open…").clicked() {
             view.state.dialog = Some(DialogKind::OpenStartFile);
@@ -309,10 +282,13 @@ mod tests {
             })
         };
         assert_eq!(greeted(0), "No broker is running.");
-        assert_eq!(greeted(1), "One broker is running. Nothing is in it yet.");
+        assert_eq!(
+            greeted(1),
+            "One broker is running. There are no topics yet."
+        );
         assert_eq!(
             greeted(10),
-            "Ten brokers are running. Nothing is in them yet."
+            "Ten brokers are running. There are no topics yet."
         );
     }
 }

@@ -1,8 +1,8 @@
-//! Text with Kafka names in backticks. The names are drawn in the fixed-width font, and explained if they are glossary
-//! terms.
+//! Text with Kafka names in backticks, which are drawn in the fixed-width font, and glossary terms in square brackets,
+//! which are underlined. Hovering over a term of either kind explains it.
 
 use egui::text::{LayoutJob, TextFormat};
-use egui::{Color32, FontId, Label, Response, Ui};
+use egui::{Color32, FontId, Label, Response, Stroke, Ui};
 
 use super::glossary_label::explain_hovered;
 use crate::query::glossary::{self, GlossaryEntry};
@@ -15,15 +15,42 @@ pub fn inline_code_job(text: &str, font: &FontId, color: Color32) -> LayoutJob {
     let is_markup = text.matches('`').count().is_multiple_of(2);
     let code_font = if font.size < theme::font::BODY {
         theme::mono_small()
+    } else if font.size == theme::font::HEADLINE {
+        theme::stage_mono()
     } else {
         theme::mono()
     };
     for (nth, part) in text.split(|c| is_markup && c == '`').enumerate() {
-        let is_name = nth % 2 == 1;
-        let font = if is_name { &code_font } else { font }.clone();
-        job.append(part, 0.0, TextFormat::simple(font, color));
+        if nth % 2 == 1 {
+            job.append(part, 0.0, TextFormat::simple(code_font.clone(), color));
+        } else {
+            append_prose(&mut job, part, &TextFormat::simple(font.clone(), color));
+        }
     }
     job
+}
+
+/// Appends text in which glossary terms may stand in square brackets. Other brackets are kept.
+fn append_prose(job: &mut LayoutJob, text: &str, format: &TextFormat) {
+    let mut appended = 0;
+    for (open, _) in text.match_indices('[') {
+        let inside = text[open + 1..].split_once(']').map(|(inside, _)| inside);
+        let Some(term) = inside.filter(|inside| glossary::by_word(inside).is_some()) else {
+            continue;
+        };
+        job.append(&text[appended..open], 0.0, format.clone());
+        let underline = Stroke::new(theme::size::LINE, format.color.gamma_multiply(0.5));
+        job.append(
+            term,
+            0.0,
+            TextFormat {
+                underline,
+                ..format.clone()
+            },
+        );
+        appended = open + term.len() + 2;
+    }
+    job.append(&text[appended..], 0.0, format.clone());
 }
 
 /// Draws text with backticks as a paragraph. Hovering over a term shows its glossary entry.
@@ -40,6 +67,8 @@ pub fn inline_code_paragraph(ui: &mut Ui, text: &str, font: &FontId, color: Colo
         if word.is_some() {
             section.format.color = ColorTheme::of(ui).accent;
         }
+        let is_underlined = !section.format.underline.is_empty();
+        let word = word.or_else(|| glossary::by_word(part).filter(|_| is_underlined));
         let before = ends.last().map_or(0, |(end, _)| *end);
         ends.push((before + part.chars().count(), word));
     }
@@ -76,6 +105,34 @@ mod tests {
         let fonts = job.sections.iter().map(|part| part.format.font_id.clone());
         let expected = [theme::body(), theme::mono(), theme::body()];
         assert_eq!(fonts.collect::<Vec<_>>(), expected);
+    }
+
+    #[test]
+    fn only_glossary_terms_lose_their_brackets() {
+        let job = inline_code_job(
+            "ISR [2, 3] of three [partitions].",
+            &theme::body(),
+            theme::DARK.text,
+        );
+        assert_eq!(job.text, "ISR [2, 3] of three partitions.");
+    }
+
+    #[test]
+    fn every_term_in_a_lesson_is_in_the_glossary() {
+        for lesson in klar_source::lessons::all() {
+            for step in &lesson.steps {
+                for text in [
+                    &step.intro,
+                    &step.question,
+                    &step.task,
+                    &step.answer,
+                    &step.explanation,
+                ] {
+                    let job = inline_code_job(text, &theme::body(), theme::DARK.text);
+                    assert!(!job.text.contains('['), "{}", job.text);
+                }
+            }
+        }
     }
 
     #[test]

@@ -16,11 +16,13 @@ fn leave_when(file: &str, moment: fn(&ClusterSnapshot) -> bool) {
     let source = LiveSource::new(cluster.link.clone());
     let first = source.latest();
     let mut run = LessonRun::begin(Arc::new(read(file)), &first);
-    until(&source, &mut run, |run, _| {
-        run.phase() == LessonPhase::Asking
-    });
-    run.guess(0);
-    until(&source, &mut run, |_, now| moment(now));
+    // Answers questions until the moment has come.
+    while !moment(&until(&source, &mut run, |run, now| {
+        moment(now) || matches!(run.phase(), LessonPhase::Asking | LessonPhase::Answered)
+    })) {
+        run.next_step();
+        run.guess(0);
+    }
     leave(&source, &mut run, &first);
     source.send(Command::Stop);
     cluster.wait();
@@ -39,29 +41,34 @@ fn is_dead(snapshot: &ClusterSnapshot) -> bool {
 
 #[test]
 fn while_replication_is_frozen() {
-    leave_when("06-is-acknowledged-safe", |now| now.pace.replication_frozen);
+    leave_when("06-acks", |now| now.pace.replication_frozen);
+}
+
+#[test]
+fn while_time_is_paused() {
+    leave_when("06-acks", |now| now.pace.paused);
 }
 
 #[test]
 fn while_a_leader_is_dead() {
-    leave_when("06-is-acknowledged-safe", is_dead);
+    leave_when("06-acks", is_dead);
 }
 
 #[test]
 fn during_a_power_loss() {
-    leave_when("08-all-lose-power", is_dead);
+    leave_when("08-power-cut", is_dead);
 }
 
 #[test]
 fn while_brokers_start_again() {
-    leave_when("08-all-lose-power", |now| {
+    leave_when("08-power-cut", |now| {
         has_happened(now, |kind| matches!(kind, EventKind::PlugPulled { .. }))
     });
 }
 
 #[test]
 fn while_a_new_broker_gets_its_replicas() {
-    leave_when("13-growing-while-it-runs", |now| {
+    leave_when("13-growing", |now| {
         has_happened(now, |kind| {
             matches!(kind, EventKind::ReassignmentBegan { .. })
         })

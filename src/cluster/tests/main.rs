@@ -3,5 +3,6 @@
 #![allow(clippy::unwrap_used)]
 
 mod embedded;
+mod lesson_answers;
 mod lessons;
 mod lessons_abandoned;

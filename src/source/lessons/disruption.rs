@@ -1,6 +1,6 @@
 //! Whether a lesson affects other users of the cluster.
 
-use super::file::{Lesson, LessonAction};
+use super::file::{Lesson, LessonStep};
 
 /// The JSON names of commands that affect more than a lesson's own topics, groups and clients. Adding a broker is
 /// harmless, and so is a clean stop, which hands everything over first.
@@ -20,14 +20,13 @@ const DISRUPTIVE_COMMANDS: &[&str] = &[
 impl Lesson {
     /// Whether the lesson breaks brokers or links or changes the clock, which affects every user of the cluster.
     pub fn is_disruptive(&self) -> bool {
-        let mut acts = self.steps.iter().flat_map(|step| &step.acts);
-        acts.any(|act| {
-            let LessonAction::Run(command) = act else {
-                return false;
-            };
-            let name = command.get("command").and_then(toml::Value::as_str);
-            name.is_some_and(|name| DISRUPTIVE_COMMANDS.contains(&name))
-        })
+        let actions = self.steps.iter().flat_map(LessonStep::all_actions);
+        actions
+            .filter_map(|action| action.command())
+            .any(|command| {
+                let name = command.get("command").and_then(toml::Value::as_str);
+                name.is_some_and(|name| DISRUPTIVE_COMMANDS.contains(&name))
+            })
     }
 }
 
@@ -51,13 +50,12 @@ mod tests {
 
     #[test]
     fn killing_a_broker_is_disruptive() {
-        let felt = |name: &str| {
+        let is_disruptive = |number| {
             let mut all = crate::lessons::all().into_iter();
-            all.find(|lesson| lesson.name == name)
-                .unwrap()
-                .is_disruptive()
+            let lesson = all.find(|lesson| lesson.number == Some(number));
+            lesson.unwrap().is_disruptive()
         };
-        assert!(felt("Who takes over?"));
-        assert!(!felt("Where does a record go?"));
+        assert!(is_disruptive(5));
+        assert!(!is_disruptive(1));
     }
 }

@@ -35,6 +35,10 @@ impl LessonFacts {
         self.0.insert(name.to_owned(), fact);
     }
 
+    pub fn contains(&self, name: &str) -> bool {
+        self.0.contains_key(name)
+    }
+
     /// Replaces each `{name}` in the text with its value. Other braces are left alone.
     pub fn fill(&self, text: &str) -> String {
         let mut filled = text.to_owned();
@@ -73,6 +77,16 @@ impl LessonFacts {
             .map(|(key, value)| (key.clone(), self.fill_value(value)))
             .collect()
     }
+}
+
+/// The names that a text has in braces. Other braces, such as those of JSON, are skipped.
+pub fn placeholders(text: &str) -> impl Iterator<Item = &str> {
+    let is_name = |name: &&str| {
+        !name.is_empty() && name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_')
+    };
+    let opened = text.split('{').skip(1);
+    let closed = opened.filter_map(|rest| Some(rest.split_once('}')?.0));
+    closed.filter(is_name)
 }
 
 #[cfg(test)]

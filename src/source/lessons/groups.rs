@@ -1,14 +1,11 @@
 //! Measurements of consumer groups: assignments, progress, and records that were reread or skipped.
 
-use std::collections::BTreeSet;
-
 use klar_base::ids::Time;
-use klar_inspect::faults::list;
 use klar_inspect::{
-    ClusterSnapshot, ConsumerSnapshot, ConsumerState, EventKind, GroupMember, GroupSnapshot,
+    ClusterSnapshot, ConsumedRecord, ConsumerSnapshot, ConsumerState, EventKind, GroupMember,
+    GroupSnapshot,
 };
 
-use super::facts::LessonFact;
 use super::probes::{SnapshotPair, parse_partition};
 
 const STABLE: &str = "Stable";
@@ -23,16 +20,9 @@ impl SnapshotPair<'_> {
     }
 
     /// Members that have something to read.
-    pub(super) fn busy(&self, group: &str) -> Option<usize> {
+    pub(super) fn busy_members(&self, group: &str) -> Option<usize> {
         let members = self.stable_group(group)?.members.iter();
         Some(members.filter(|member| !is_idle(member)).count())
-    }
-
-    /// The client id of a member that has nothing to read.
-    pub(super) fn idle(&self, group: &str) -> Option<LessonFact> {
-        let mut members = self.stable_group(group)?.members.iter();
-        let idle = members.find(|member| is_idle(member))?;
-        Some(LessonFact::Text(idle.client_id.clone()))
     }
 
     /// The group's total lag; `None` while it is unknown.
@@ -42,90 +32,69 @@ impl SnapshotPair<'_> {
         if lags.is_empty() { None } else { lag }
     }
 
-    /// The records that each of klar's own members has processed since the step began, including members that have
-    /// stopped.
-    fn processed_per_member(&self, group: &str) -> impl Iterator<Item = u64> {
+    /// klar's own consumers in a group, including those that have ended, oldest first.
+    fn consumers(&self, group: &str) -> impl DoubleEndedIterator<Item = &ConsumerSnapshot> {
         let all = self.now.consumers.iter();
-        let members = all.filter(move |consumer| consumer.plan.group() == Some(group));
-        members.map(move |now| {
+        all.filter(move |consumer| consumer.plan.group() == Some(group))
+    }
+
+    pub(super) fn newest_consumer(&self, group: &str) -> Option<u64> {
+        let newest = self.consumers(group).rfind(|one| one.state.is_alive())?;
+        Some(newest.id)
+    }
+
+    /// The records that klar's own members have processed since the step began.
+    pub(super) fn processed(&self, group: &str) -> u64 {
+        let since = |now: &ConsumerSnapshot| {
             let before = self.before.consumer(now.id);
             now.records
                 .saturating_sub(before.map_or(0, |before| before.records))
-        })
-    }
-
-    pub(super) fn processed_total(&self, group: &str) -> u64 {
-        self.processed_per_member(group).sum()
-    }
-
-    /// `34 and 26`.
-    pub(super) fn format_shares(&self, group: &str) -> Option<LessonFact> {
-        let shares = self
-            .processed_per_member(group)
-            .filter(|records| *records > 0);
-        let shares: Vec<String> = shares.map(|records| records.to_string()).collect();
-        (!shares.is_empty()).then(|| LessonFact::Text(list(&shares)))
-    }
-
-    /// Records processed minus the advance of the committed offsets. Positive means reread records, and negative means
-    /// skipped ones.
-    pub(super) fn surplus(&self, group: &str) -> Option<i64> {
-        let committed = |snapshot: &ClusterSnapshot| -> i64 {
-            let offsets = snapshot.group(group).map(|group| group.offsets.as_slice());
-            let offsets = offsets.unwrap_or_default().iter();
-            offsets.map(|offset| offset.committed.0.max(0)).sum()
         };
-        self.now.group(group)?;
-        let advanced = committed(self.now) - committed(self.before);
-        Some(i64::try_from(self.processed_total(group)).ok()? - advanced)
+        self.consumers(group).map(since).sum()
     }
 
-    pub(super) fn rebalance_ms(&self, subject: &str) -> Option<u64> {
-        self.stable_group(subject)?;
-        let mut left = None;
-        let mut took = None;
-        for (time, from, to) in self.changes(subject) {
-            if from == STABLE {
-                left = Some(time);
-            }
-            if to == STABLE {
-                let since = |left: Time| time.since_us(left).div_ceil(1_000);
-                took = left.take().map(since).or(took);
-            }
-        }
-        took
+    /// The records that consumers started in this step received after an earlier consumer had. A snapshot holds only
+    /// each consumer's newest records, so only those are compared.
+    pub(super) fn duplicates(&self, group: &str) -> usize {
+        let repeated_by = |consumer: &ConsumerSnapshot| {
+            let is_repeated = |record: &&ConsumedRecord| {
+                let earlier = self.consumers(group).filter(|one| one.id < consumer.id);
+                let mut received = earlier.flat_map(|one| one.newest.iter());
+                received.any(|other| is_same_record(record, other))
+            };
+            consumer.newest.iter().filter(is_repeated).count()
+        };
+        let all = self.consumers(group);
+        let new = all.filter(|one| self.before.consumer(one.id).is_none());
+        new.map(repeated_by).sum()
     }
 
-    /// The names of the partitions whose owner has changed.
-    pub(super) fn moved(&self, subject: &str) -> Option<LessonFact> {
-        let now = self.stable_group(subject)?;
-        let before = self.before.group(subject);
-        let mut moved = BTreeSet::new();
-        for member in &now.members {
-            for assigned in &member.assigned {
-                for partition in &assigned.partitions {
-                    let owner = before.and_then(|group| group.owner(&assigned.topic, *partition));
-                    if owner.is_some_and(|owner| owner.id != member.id) {
-                        moved.insert(format!("{}-{partition}", assigned.topic));
-                    }
-                }
-            }
-        }
-        let moved: Vec<String> = moved.into_iter().collect();
-        Some(LessonFact::Text(list(&moved)))
+    /// The records below the committed offsets that no consumer of this step has processed.
+    pub(super) fn skipped(&self, group: &str) -> Option<i64> {
+        let offsets = &self.now.group(group)?.offsets;
+        let committed: i64 = offsets.iter().map(|one| one.committed.0.max(0)).sum();
+        // A consumer of an earlier lesson may have had the same group name. It ended before this step began.
+        let is_recent =
+            |one: &&ConsumerSnapshot| one.state.is_alive() || one.since >= self.before.time;
+        let processed: u64 = self
+            .consumers(group)
+            .filter(is_recent)
+            .map(|one| one.records)
+            .sum();
+        Some((committed - i64::try_from(processed).ok()?).max(0))
     }
 
     /// The id of klar's own consumer that reads a partition. `subject` has the form `alerts cars-1`.
-    pub(super) fn reader(&self, subject: &str) -> Option<u64> {
+    pub(super) fn owner(&self, subject: &str) -> Option<u64> {
         let (group, _) = subject.rsplit_once(' ')?;
         self.stable_group(group)?;
-        reader(self.now, subject)
+        owner(self.now, subject)
     }
 
-    /// Like [`Self::reader`], once the partition has moved to another consumer.
-    pub(super) fn new_reader(&self, subject: &str) -> Option<u64> {
-        let before = reader(self.before, subject);
-        self.reader(subject).filter(|now| Some(*now) != before)
+    /// Like [`Self::owner`], once the partition has moved to another consumer.
+    pub(super) fn new_owner(&self, subject: &str) -> Option<u64> {
+        let before = owner(self.before, subject);
+        self.owner(subject).filter(|now| Some(*now) != before)
     }
 
     /// Milliseconds from a member's crash until its partitions were reassigned.
@@ -160,12 +129,18 @@ impl SnapshotPair<'_> {
     }
 }
 
+/// Whether two consumers received the same record. The timestamp tells apart topics that had the same name.
+pub fn is_same_record(a: &ConsumedRecord, b: &ConsumedRecord) -> bool {
+    (a.offset, a.partition, a.timestamp_ms) == (b.offset, b.partition, b.timestamp_ms)
+        && a.topic == b.topic
+}
+
 fn is_idle(member: &GroupMember) -> bool {
     let mut assigned = member.assigned.iter();
     assigned.all(|topic| topic.partitions.is_empty())
 }
 
-fn reader(snapshot: &ClusterSnapshot, subject: &str) -> Option<u64> {
+fn owner(snapshot: &ClusterSnapshot, subject: &str) -> Option<u64> {
     let (group, partition) = subject.rsplit_once(' ')?;
     let (topic, index) = parse_partition(partition)?;
     let owner = snapshot.group(group)?.owner(topic, index)?;

@@ -1,45 +1,56 @@
-//! Lessons: guided experiments on the running cluster. Each step asks for a guess, performs an action and explains what
-//! happened.
+//! Lessons: guided experiments on the running cluster. A step asks for a guess, tries it and explains what happened; the
+//! last step is a task that the learner does by hand.
 //!
-//! A lesson is a file in `src/source/lessons/files/` with its texts, its actions, the conditions it waits for and what
-//! to highlight. A [`LessonRun`] takes a user through it. It reads snapshots and returns commands, so the window and
-//! headless tests run the same file. It waits for conditions, never for a fixed time, and undoes its changes when the
-//! user leaves.
+//! A lesson is a file with its texts, its actions, the conditions it waits for and what is on its stage. The built-in
+//! ones are in `src/source/lessons/files/`. A [`LessonRun`] takes a user through one. It reads snapshots and returns
+//! commands, so the window and headless tests run the same file. It waits for conditions, never for a fixed time, and
+//! undoes its changes when the user leaves.
 
 mod disruption;
 mod facts;
 mod file;
 mod groups;
+mod metric;
 mod probes;
 mod producers;
 mod replicas;
 mod restore;
 mod run;
+mod stage;
+mod validate;
 
-pub use file::{Lesson, LessonAction, LessonMetric, LessonProbe, LessonStep, LessonView};
+pub use file::{
+    ButtonPlace, Lesson, LessonAction, LessonButton, LessonCode, LessonRecord, LessonStep,
+};
+pub use groups::is_same_record;
+pub use metric::{LessonMetric, LessonProbe};
+pub use producers::last_produce_error;
 pub use run::{LessonPhase, LessonRun};
+pub use stage::{LessonStage, StageDetail, StageLayout};
+pub use validate::{LessonFileError, MAX_GUESSES, MAX_LESSON_BYTES};
 
-/// The texts of the lessons that are part of the program, in their order.
+/// The texts of the built-in lessons, in the order of the course. A file's name begins with its lesson's number.
 const TEXTS: &[&str] = &[
-    include_str!("files/01-where-does-a-record-go.toml"),
-    include_str!("files/02-who-gets-which-record.toml"),
-    include_str!("files/03-does-a-fourth-reader-help.toml"),
-    include_str!("files/04-are-read-records-gone.toml"),
-    include_str!("files/05-who-takes-over.toml"),
-    include_str!("files/06-is-acknowledged-safe.toml"),
-    include_str!("files/07-can-you-still-write.toml"),
-    include_str!("files/08-all-lose-power.toml"),
-    include_str!("files/09-what-if-a-reader-crashes.toml"),
-    include_str!("files/10-does-reading-stop.toml"),
-    include_str!("files/11-one-second-to-live.toml"),
-    include_str!("files/12-does-a-car-stay.toml"),
-    include_str!("files/13-growing-while-it-runs.toml"),
-    include_str!("files/14-one-stream-two-speeds.toml"),
-    include_str!("files/15-does-the-money-arrive.toml"),
-    include_str!("files/16-must-it-grow-for-ever.toml"),
+    include_str!("files/17-records.toml"),
+    include_str!("files/01-partitions.toml"),
+    include_str!("files/04-offsets.toml"),
+    include_str!("files/12-adding-partitions.toml"),
+    include_str!("files/02-groups.toml"),
+    include_str!("files/03-scaling.toml"),
+    include_str!("files/10-rebalancing.toml"),
+    include_str!("files/09-commits.toml"),
+    include_str!("files/14-lag.toml"),
+    include_str!("files/05-failover.toml"),
+    include_str!("files/06-acks.toml"),
+    include_str!("files/07-min-insync-replicas.toml"),
+    include_str!("files/08-power-cut.toml"),
+    include_str!("files/13-growing.toml"),
+    include_str!("files/15-transactions.toml"),
+    include_str!("files/11-retention.toml"),
+    include_str!("files/16-compaction.toml"),
 ];
 
-/// The lessons that are part of the program, in their order.
+/// The built-in lessons, in the order of the course.
 pub fn all() -> Vec<Lesson> {
     let texts = TEXTS.iter();
     // A test checks that each of them parses.

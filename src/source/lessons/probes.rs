@@ -1,14 +1,12 @@
 //! Measures a lesson's values from two snapshots: the newest, and the one from when the step's actions began.
 
-use klar_base::ids::{BrokerId, PartitionIndex, Time, murmur2, partition_for_key};
+use klar_base::ids::{BrokerId, PartitionIndex, Time};
 use klar_inspect::faults::list;
 use klar_inspect::{BrokerState, ClusterSnapshot, EventKind, PartitionSnapshot};
 
 use super::facts::LessonFact;
-use super::file::{LessonMetric, LessonProbe};
-
-/// The number of keys that [`LessonMetric::Rerouted`] checks: as many as a lesson writes with `car-{n}`.
-const KEYS: u32 = 20;
+use super::metric::{LessonMetric, LessonProbe};
+use super::producers::last_produce_error;
 
 /// Two snapshots to compare.
 pub struct SnapshotPair<'a> {
@@ -19,7 +17,7 @@ pub struct SnapshotPair<'a> {
 impl LessonProbe {
     /// Measures the value; `None` while it is unknown or out of bounds.
     pub fn evaluate(&self, snapshots: &SnapshotPair<'_>) -> Option<LessonFact> {
-        let fact = snapshots.measure(self.see, &self.of)?;
+        let fact = snapshots.measure(self.metric, &self.of)?;
         if self.at_least.is_none() && self.at_most.is_none() {
             return Some(fact);
         }
@@ -38,80 +36,60 @@ pub fn parse_partition(name: &str) -> Option<(&str, PartitionIndex)> {
     Some((topic, PartitionIndex(number.parse().ok()?)))
 }
 
-pub(super) fn number(subject: impl TryInto<i64>) -> Option<LessonFact> {
+fn number(subject: impl TryInto<i64>) -> Option<LessonFact> {
     subject.try_into().ok().map(LessonFact::Number)
 }
 
 impl<'a> SnapshotPair<'a> {
     fn measure(&self, metric: LessonMetric, subject: &str) -> Option<LessonFact> {
+        let grown = || self.grown(subject).filter(|(_, records)| *records > 0);
         match metric {
-            LessonMetric::Leader => number(leader(self.now, subject)?.0),
-            LessonMetric::NewLeader => {
-                let now = leader(self.now, subject)?;
-                (leader(self.before, subject) != Some(now))
-                    .then_some(LessonFact::Number(now.0.into()))
-            }
-            LessonMetric::Follower => number(self.follower(subject)?.0),
-            LessonMetric::Hash => number(murmur2(subject.as_bytes()) & 0x7fff_ffff),
-            LessonMetric::Grown => {
-                let grown = self.grown(subject).filter(|(_, records)| *records > 0);
-                let names: Vec<String> = grown.map(|(index, _)| index.to_string()).collect();
-                (!names.is_empty()).then(|| LessonFact::Text(list(&names)))
-            }
-            LessonMetric::Written => number(self.grown(subject).map(|(_, n)| n).sum::<i64>()),
             LessonMetric::Records => {
                 let held =
                     partitions(self.now, subject).map(|(_, p)| p.high_watermark - p.log_start);
-                Some(LessonFact::Number(held.sum()))
+                number(held.sum::<i64>())
             }
-            LessonMetric::Spread => number(
-                self.grown(subject)
-                    .filter(|(_, records)| *records > 0)
-                    .count(),
-            ),
-            LessonMetric::Rerouted => number(self.rerouted(subject)?),
-            LessonMetric::Read => number(self.processed_total(subject)),
-            LessonMetric::Shares => self.format_shares(subject),
-            LessonMetric::Members => number(self.members(subject)?),
-            LessonMetric::Busy => number(self.busy(subject)?),
-            LessonMetric::Idle => self.idle(subject),
-            LessonMetric::Reader => number(self.reader(subject)?),
-            LessonMetric::NewReader => number(self.new_reader(subject)?),
-            LessonMetric::Unread => number(self.reassignment_delay_ms(subject)?),
-            LessonMetric::Lag => self.lag(subject).map(LessonFact::Number),
-            LessonMetric::Silence => number(self.write_outage_ms(subject)?),
-            LessonMetric::GivenUp => number(self.fencing_delay_ms()?),
-            LessonMetric::Lost => number(self.lost(subject)?),
-            LessonMetric::Again => Some(LessonFact::Number(self.surplus(subject)?.max(0))),
-            LessonMetric::Missed => Some(LessonFact::Number((-self.surplus(subject)?).max(0))),
-            LessonMetric::Rebalance => number(self.rebalance_ms(subject)?),
-            LessonMetric::Moved => self.moved(subject),
-            LessonMetric::Deleted => Some(LessonFact::Number(self.deleted(subject))),
-            LessonMetric::Refused => self.last_produce_error(subject).map(LessonFact::Text),
-            LessonMetric::Acked => number(self.acked(subject)?),
-            LessonMetric::Appended => Some(LessonFact::Number(self.appended(subject))),
+            LessonMetric::Written => number(grown().map(|(_, records)| records).sum::<i64>()),
+            LessonMetric::Appended => number(self.appended(subject)),
+            LessonMetric::PartitionsWritten => number(grown().count()),
+            LessonMetric::WrittenTo => {
+                let names: Vec<String> = grown().map(|(index, _)| index.to_string()).collect();
+                (!names.is_empty()).then(|| LessonFact::Text(list(&names)))
+            }
+            LessonMetric::Unstable => number(self.unstable(subject)),
+            LessonMetric::Cleaned => number(self.cleaned(subject)?),
             LessonMetric::Unsynced => number(self.unsynced(subject)?),
-            LessonMetric::Segments => number(self.segments(subject)),
-            LessonMetric::Unstable => Some(LessonFact::Number(self.unstable(subject))),
-            LessonMetric::Cleaned => {
-                let (before, after) = self.cleaned(subject)?;
-                number(before.saturating_sub(after))
+            LessonMetric::Lost => number(self.lost(subject)?),
+            LessonMetric::LostInPowerCut => number(self.lost_in_power_cut(subject)?),
+            LessonMetric::Producer => number(self.producer(subject)?.id),
+            LessonMetric::Acked => number(self.acked(subject)?),
+            LessonMetric::Error => {
+                let error = last_produce_error(self.now, self.producer(subject)?)?;
+                Some(LessonFact::Text(error.to_owned()))
             }
-            LessonMetric::Left => number(self.cleaned(subject)?.1),
+            LessonMetric::Consumer => number(self.newest_consumer(subject)?),
+            LessonMetric::Owner => number(self.owner(subject)?),
+            LessonMetric::NewOwner => number(self.new_owner(subject)?),
+            LessonMetric::Members => number(self.members(subject)?),
+            LessonMetric::BusyMembers => number(self.busy_members(subject)?),
+            LessonMetric::Processed => number(self.processed(subject)),
+            LessonMetric::Duplicates => number(self.duplicates(subject)),
+            LessonMetric::Skipped => number(self.skipped(subject)?),
+            LessonMetric::Lag => number(self.lag(subject)?),
+            LessonMetric::ReassignmentDelayMs => number(self.reassignment_delay_ms(subject)?),
+            LessonMetric::Leader => number(leader(self.now, subject)?.0),
+            LessonMetric::NewLeader => {
+                let now = leader(self.now, subject)?;
+                number(now.0).filter(|_| leader(self.before, subject) != Some(now))
+            }
+            LessonMetric::Follower => number(self.follower(subject)?.0),
             LessonMetric::Isr => number(self.isr(subject)?),
-            LessonMetric::NewBroker => number(self.new_broker()?.0),
-            LessonMetric::Outsider => number(self.non_replica_broker(subject)?.0),
-            LessonMetric::Holds => number(self.replica_count(subject)?),
-            LessonMetric::Partitions => number(self.now.topic(subject)?.partitions.len()),
             LessonMetric::InSync => number(self.in_sync(subject)?),
             LessonMetric::Brokers => number(self.brokers()),
-            LessonMetric::Consumer => {
-                let mut newest = self.now.consumers.iter().rev();
-                let newest =
-                    newest.find(|c| c.state.is_alive() && c.plan.group() == Some(subject))?;
-                number(newest.id)
-            }
-            LessonMetric::Producer => number(self.producer(subject)?.id),
+            LessonMetric::NewBroker => number(self.new_broker()?.0),
+            LessonMetric::Copied => number(self.copied(subject)?),
+            LessonMetric::WriteOutageMs => number(self.write_outage_ms(subject)?),
+            LessonMetric::FencingDelayMs => number(self.fencing_delay_ms()?),
         }
     }
 
@@ -144,18 +122,6 @@ impl<'a> SnapshotPair<'a> {
             let before = before.map_or(0, |before| before.high_watermark.0.max(0));
             (now.index, (now.high_watermark.0 - before).max(0))
         })
-    }
-
-    /// How many of the keys go to another partition since a topic grew.
-    fn rerouted(&self, subject: &str) -> Option<usize> {
-        let partitions = |snapshot: &ClusterSnapshot| {
-            let count = snapshot.topic(subject)?.partitions.len();
-            i32::try_from(count).ok()
-        };
-        let (was, is) = (partitions(self.before)?, partitions(self.now)?);
-        let keys = (0..KEYS).map(|n| format!("car-{n}"));
-        let goes = |key: &String, count| partition_for_key(key.as_bytes(), count);
-        Some(keys.filter(|key| goes(key, was) != goes(key, is)).count())
     }
 
     pub(super) fn events(&self) -> impl Iterator<Item = (Time, &'a EventKind)> {

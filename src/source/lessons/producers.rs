@@ -1,6 +1,6 @@
 //! Measurements of klar's own producers, which are identified by name.
 
-use klar_inspect::ProducerSnapshot;
+use klar_inspect::{ClusterSnapshot, ProducerSnapshot};
 
 use super::probes::SnapshotPair;
 
@@ -14,19 +14,21 @@ impl SnapshotPair<'_> {
     /// Records acknowledged since the step began.
     pub(super) fn acked(&self, name: &str) -> Option<u64> {
         let now = self.producer(name)?;
-        let mut before = self.before.producers.iter();
-        let before = before.find(|before| before.id == now.id);
+        let before = self.before.producer(now.id);
         Some(now.acked - before.map_or(0, |before| before.acked))
     }
+}
 
-    /// The Kafka name of the last error in a Produce response to this producer.
-    pub(super) fn last_produce_error(&self, name: &str) -> Option<String> {
-        let client = self.producer(name)?.client_id();
-        let own = self.now.connections.iter();
-        let own = own.filter(|connection| connection.own && connection.client_id == client);
-        let mut writes = own
-            .flat_map(|connection| &connection.contact.asked)
-            .filter(|usage| usage.api == "Produce");
-        writes.find_map(|usage| Some(usage.last_error.as_deref()?.to_owned()))
-    }
+/// Kafka's name for the last error in a Produce response to one of klar's own producers.
+pub fn last_produce_error<'a>(
+    snapshot: &'a ClusterSnapshot,
+    producer: &ProducerSnapshot,
+) -> Option<&'a str> {
+    let client = producer.client_id();
+    let own = snapshot.connections.iter();
+    let own = own.filter(|connection| connection.own && connection.client_id == client);
+    let mut writes = own
+        .flat_map(|connection| &connection.contact.asked)
+        .filter(|usage| usage.api == "Produce");
+    writes.find_map(|usage| usage.last_error.as_deref())
 }

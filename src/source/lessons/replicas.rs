@@ -1,7 +1,7 @@
 //! Measurements of brokers, replicas and lost records.
 
 use klar_base::ids::BrokerId;
-use klar_inspect::{BrokerSnapshot, EventKind, PartitionSnapshot, ReplicaSnapshot, ReplicaState};
+use klar_inspect::{BrokerSnapshot, EventKind, ReplicaSnapshot, ReplicaState};
 
 use super::probes::{SnapshotPair, parse_partition, partitions};
 
@@ -20,20 +20,11 @@ impl SnapshotPair<'_> {
             .map(|one| one.id)
     }
 
-    /// A broker in use that has no replica of a partition.
-    pub(super) fn non_replica_broker(&self, subject: &str) -> Option<BrokerId> {
+    /// The log end of the newest broker's replica of a partition.
+    pub(super) fn copied(&self, subject: &str) -> Option<i64> {
         let (topic, index) = parse_partition(subject)?;
-        let partition = self.now.partition(topic, index)?;
-        let mut used = self.now.brokers.iter().filter(|one| one.is_in_use());
-        used.find(|one| partition.replica(one.id).is_none())
-            .map(|one| one.id)
-    }
-
-    /// The number of replicas on the broker with this id.
-    pub(super) fn replica_count(&self, broker: &str) -> Option<usize> {
-        let broker = BrokerId(broker.parse().ok()?);
-        let has = |partition: &&PartitionSnapshot| partition.replica(broker).is_some();
-        Some(self.now.partitions().filter(has).count())
+        let newest = self.now.brokers.last()?.id;
+        Some(self.now.partition(topic, index)?.replica(newest)?.log_end.0)
     }
 
     pub(super) fn isr(&self, subject: &str) -> Option<usize> {
@@ -50,16 +41,14 @@ impl SnapshotPair<'_> {
         grown.sum()
     }
 
-    /// Records deleted since the step began.
-    pub(super) fn deleted(&self, subject: &str) -> i64 {
-        let start = |snapshot| partitions(snapshot, subject).map(|(_, p)| p.log_start.0);
-        start(self.now).sum::<i64>() - start(self.before).sum::<i64>()
-    }
-
-    /// The number of segments on the leaders.
-    pub(super) fn segments(&self, subject: &str) -> usize {
-        let files = partitions(self.now, subject).map(|(_, partition)| partition.segments.len());
-        files.sum()
+    /// The records that no replica has synced. Unknown until every replica has reported.
+    pub(super) fn unsynced(&self, subject: &str) -> Option<i64> {
+        let per_partition = partitions(self.now, subject).map(|(_, partition)| {
+            let replicas = partition.replicas.iter();
+            let synced: Option<Vec<_>> = replicas.map(|replica| replica.synced).collect();
+            Some((partition.log_end - synced?.into_iter().max()?).max(0))
+        });
+        per_partition.sum()
     }
 
     /// The offsets between the last stable offset and the high watermark.
@@ -69,13 +58,14 @@ impl SnapshotPair<'_> {
         kept.sum()
     }
 
-    /// The record counts before and after the cleaner's newest runs, for runs that ended since the step began.
-    pub(super) fn cleaned(&self, subject: &str) -> Option<(u64, u64)> {
+    /// The records that the cleaner's newest runs removed, for runs that ended since the step began.
+    pub(super) fn cleaned(&self, subject: &str) -> Option<u64> {
         let runs = partitions(self.now, subject).filter_map(|(_, partition)| {
             let run = partition.cleaning.as_ref()?.last_run.as_ref()?;
-            (run.ended > self.before.time).then_some((run.records_before, run.records_after))
+            let removed = run.records_before.saturating_sub(run.records_after);
+            (run.ended > self.before.time).then_some(removed)
         });
-        runs.reduce(|sum, run| (sum.0 + run.0, sum.1 + run.1))
+        runs.reduce(|sum, removed| sum + removed)
     }
 
     /// Records that only the dead former leaders had. Known once the new leaders have taken over.
@@ -97,7 +87,7 @@ impl SnapshotPair<'_> {
     }
 
     /// Committed records that no disk had at the power loss. Known once all brokers that were running are back.
-    pub(super) fn unsynced(&self, subject: &str) -> Option<u64> {
+    pub(super) fn lost_in_power_cut(&self, subject: &str) -> Option<u64> {
         let is_power_loss = |kind: &EventKind| matches!(kind, EventKind::PlugPulled { .. });
         self.events().find(|(_, kind)| is_power_loss(kind))?;
         let mut ran = self.before.brokers.iter().filter(|one| one.is_in_use());
@@ -139,7 +129,8 @@ mod tests {
 
     use klar_base::ids::{LeaderEpoch, Offset, PartitionIndex, Time};
     use klar_inspect::{
-        CleaningRun, CleaningSnapshot, ClusterEvent, ClusterSnapshot, Durability, TopicSnapshot,
+        CleaningRun, CleaningSnapshot, ClusterEvent, ClusterSnapshot, Durability,
+        PartitionSnapshot, TopicSnapshot,
     };
 
     use super::*;
@@ -241,7 +232,7 @@ mod tests {
             now,
         };
         assert_eq!(snapshots(&before).cleaned("cars"), None);
-        assert_eq!(snapshots(&later).cleaned("cars"), Some((90, 2)));
+        assert_eq!(snapshots(&later).cleaned("cars"), Some(88));
         assert_eq!(snapshots(&later).unstable("cars"), 3);
     }
 
@@ -290,7 +281,7 @@ mod tests {
         };
         let unsynced = |now: &ClusterSnapshot, subject: &str| {
             let before = &before;
-            SnapshotPair { before, now }.unsynced(subject)
+            SnapshotPair { before, now }.lost_in_power_cut(subject)
         };
         assert_eq!(unsynced(&now(9), "cars"), Some(15));
         assert_eq!(unsynced(&now(9), "cars-1"), Some(15));

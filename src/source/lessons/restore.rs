@@ -7,7 +7,7 @@ use klar_inspect::{BrokerState, ClusterSnapshot, Command};
 
 /// A group that remains after the lesson's resources were removed.
 pub enum LeftoverGroup {
-    /// It still lists a crashed consumer, until that session expires.
+    /// It still lists a consumer that has ended, until that session expires.
     HasCrashedMember,
     Empty(Command),
 }
@@ -21,16 +21,20 @@ pub fn leftover(
     let new = names.iter().filter(|name| first.group(name).is_none());
     let mut left = new.filter_map(|name| now.group(name));
     left.find_map(|group| {
-        let is_dead = |id: &str| {
-            let own = now.own_member(&group.group, id);
-            own.is_some_and(|consumer| !consumer.state.is_alive())
+        // A consumer that was stopped while it joined never learned its member id, so only its client id matches.
+        let is_dead = |client_id: &str| {
+            let mut own = now.consumers.iter();
+            own.any(|consumer| consumer.client_id == client_id && !consumer.state.is_alive())
         };
         if group.members.is_empty() {
             let group = group.group.clone();
             return Some(LeftoverGroup::Empty(Command::DeleteGroup { group }));
         }
         // Sessions do not expire while time is paused.
-        let all_dead = group.members.iter().all(|member| is_dead(&member.id));
+        let all_dead = group
+            .members
+            .iter()
+            .all(|member| is_dead(&member.client_id));
         (all_dead && !now.pace.paused).then_some(LeftoverGroup::HasCrashedMember)
     })
 }
@@ -44,10 +48,21 @@ pub struct LessonChanges {
     power_loss: bool,
     links: bool,
     time: bool,
+    /// The lesson has paused time and not resumed it yet.
+    wants_pause: bool,
     replication: bool,
 }
 
 impl LessonChanges {
+    /// The changes of a lesson whose stage has buttons with which the learner can break brokers and links at any time.
+    pub fn with_fault_buttons() -> LessonChanges {
+        LessonChanges {
+            brokers: true,
+            links: true,
+            ..LessonChanges::default()
+        }
+    }
+
     /// Records a command before it is sent.
     ///
     /// # Errors
@@ -71,7 +86,9 @@ impl LessonChanges {
             | HealLinks
             | IsolateBroker { .. }
             | ReconnectBroker { .. } => self.links = true,
-            SlowTime { .. } | PauseTime | ResumeTime | Step => self.time = true,
+            SlowTime { .. } | Step => self.time = true,
+            PauseTime => (self.time, self.wants_pause) = (true, true),
+            ResumeTime => (self.time, self.wants_pause) = (true, false),
             FreezeReplication | ThawReplication => self.replication = true,
             // These affect only the lesson's own topics, groups and clients, which are removed anyway.
             Produce(_)
@@ -102,6 +119,11 @@ impl LessonChanges {
         self.wanted_down.get(&broker) == Some(&true)
     }
 
+    /// Whether time is paused because the lesson wants it so.
+    pub fn wants_pause(&self) -> bool {
+        self.wants_pause
+    }
+
     /// Whether it has ended or paused this broker, or may have.
     pub fn has_hit(&self, broker: BrokerId) -> bool {
         self.power_loss || self.wanted_down.contains_key(&broker)
@@ -117,7 +139,7 @@ impl LessonChanges {
         if self.replication && is.replication_frozen && !was.replication_frozen {
             return Some(Command::ThawReplication);
         }
-        if self.time && is.paused && !was.paused {
+        if self.time && is.paused && (self.wants_pause || !was.paused) {
             return Some(Command::ResumeTime);
         }
         if self.time && is.slowdown != was.slowdown {

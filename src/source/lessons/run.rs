@@ -9,21 +9,23 @@ use std::sync::Arc;
 use klar_base::ids::BrokerId;
 use klar_inspect::faults::TrackedFault;
 use klar_inspect::{
-    BrokerSnapshot, BrokerState, ClusterSnapshot, Command, CommandId, Failure, OUTCOMES_KEPT,
-    StartFrom,
+    BrokerSnapshot, BrokerState, ClusterSnapshot, Command, CommandId, ConsumerSnapshot, Failure,
+    OUTCOMES_KEPT, ProduceOne, ProducerSnapshot, StartFrom,
 };
 use serde::Deserialize as _;
 
-use super::facts::LessonFacts;
-use super::file::{Lesson, LessonAction, LessonProbe, LessonStep};
+use super::facts::{LessonFact, LessonFacts};
+use super::file::{CLICKED, Lesson, LessonAction, LessonRecord, LessonStep};
+use super::metric::LessonProbe;
 use super::probes::SnapshotPair;
 use super::restore::{LeftoverGroup, LessonChanges, leftover};
+use super::stage::StageLayout;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum LessonPhase {
-    /// The lesson's resources are being created, or the question's values are being measured.
+    /// The step's preparation is running, or its values are being measured.
     Preparing,
-    /// A guess is awaited.
+    /// The learner is to guess, or to do the task.
     Asking,
     /// The step's actions are running or have not taken effect yet.
     Acting,
@@ -59,6 +61,9 @@ pub struct LessonRun {
     undo_commands: u32,
 }
 
+/// The most actions that the learner's clicks can queue.
+const MAX_QUEUED_ACTIONS: usize = 16;
+const DAY_MS: i64 = 24 * 60 * 60 * 1_000;
 const MAX_UNDO_COMMANDS: u32 = 40;
 /// Removal is attempted several times, because brokers may have only just restarted.
 const MAX_REMOVAL_ATTEMPTS: u32 = 3;
@@ -69,17 +74,22 @@ pub type SendCommand<'a> = &'a mut dyn FnMut(Command) -> Option<CommandId>;
 impl LessonRun {
     /// Begins a lesson on the cluster that the snapshot shows.
     pub fn begin(lesson: Arc<Lesson>, snapshot: &Arc<ClusterSnapshot>) -> LessonRun {
-        let needs = LessonAction::Make(lesson.start.clone());
+        let mut pending_actions = VecDeque::from([LessonAction::Make(lesson.start.clone())]);
+        pending_actions.extend(lesson.steps[0].prepare.iter().cloned());
+        let changes = match lesson.stage.layout {
+            StageLayout::Cluster => LessonChanges::with_fault_buttons(),
+            _ => LessonChanges::default(),
+        };
         LessonRun {
             lesson,
             step_index: 0,
             phase: LessonPhase::Preparing,
             facts: LessonFacts::default(),
             guess: None,
-            pending_actions: VecDeque::from([needs]),
+            pending_actions,
             sent: None,
             failure: None,
-            changes: LessonChanges::default(),
+            changes,
             first: Arc::clone(snapshot),
             before: Arc::clone(snapshot),
             latest: Arc::clone(snapshot),
@@ -89,7 +99,7 @@ impl LessonRun {
         }
     }
 
-    pub fn lesson(&self) -> &Lesson {
+    pub fn lesson(&self) -> &Arc<Lesson> {
         &self.lesson
     }
 
@@ -132,9 +142,46 @@ impl LessonRun {
             let is_back = runs(broker) && (broker.is_in_use() || !was.is_in_use());
             runs(was) && !is_back && !self.changes.wants_down(broker.id)
         };
-        let is_before_acts = matches!(self.phase, LessonPhase::Preparing | LessonPhase::Asking);
-        let mut brokers = self.latest.brokers.iter().filter(|_| is_before_acts);
+        let needs_brokers = match self.phase {
+            LessonPhase::Preparing => self.pending_actions.is_empty(),
+            // During a task, the learner may take brokers down.
+            LessonPhase::Asking => !self.step().is_task(),
+            _ => false,
+        };
+        let mut brokers = self.latest.brokers.iter().filter(|_| needs_brokers);
         brokers.find(is_missing)
+    }
+
+    /// Whether the lesson itself has paused time, to hold a moment still, and has not resumed it yet.
+    pub fn wants_time_paused(&self) -> bool {
+        self.changes.wants_pause()
+    }
+
+    /// The producers that write to the stage's topic and were started during the lesson, oldest first.
+    pub fn producers<'a>(&self, snapshot: &'a ClusterSnapshot) -> Vec<&'a ProducerSnapshot> {
+        let last_before = self.first.producers.iter().map(|one| one.id).max();
+        let new = snapshot
+            .producers
+            .iter()
+            .filter(|one| Some(one.id) > last_before);
+        new.filter(|one| one.plan.topic == self.lesson.stage.topic)
+            .collect()
+    }
+
+    /// The consumers of a group that were started during the lesson, oldest first.
+    pub fn consumers<'a>(
+        &self,
+        snapshot: &'a ClusterSnapshot,
+        group: &str,
+    ) -> Vec<&'a ConsumerSnapshot> {
+        let last_before = self.first.consumers.iter().map(|one| one.id).max();
+        let new = snapshot
+            .consumers
+            .iter()
+            .filter(|one| Some(one.id) > last_before);
+        let mut found: Vec<_> = new.filter(|one| one.plan.group() == Some(group)).collect();
+        found.sort_by_key(|one| one.id);
+        found
     }
 
     /// Whether the lesson caused this fault: it happened after the lesson began, to brokers that the lesson stopped,
@@ -145,23 +192,59 @@ impl LessonRun {
         fault.number > self.first.event_number && brokers.all(is_own)
     }
 
-    /// Chooses a guess or presses the step's button, which starts the step's actions.
+    /// Chooses a guess, which starts the step's actions.
     pub fn guess(&mut self, nth: usize) {
-        if self.phase == LessonPhase::Asking && self.missing_broker().is_none() {
+        let is_open = self.phase == LessonPhase::Asking && self.missing_broker().is_none();
+        if is_open && nth < self.step().guesses.len() {
             self.guess = Some(nth);
-            self.start_actions();
+            self.before = Arc::clone(&self.latest);
+            self.pending_actions = self.step().actions.clone().into();
+            self.phase = LessonPhase::Acting;
         }
     }
 
-    fn start_actions(&mut self) {
-        self.before = Arc::clone(&self.latest);
-        self.pending_actions = self.step().acts.clone().into();
-        self.phase = LessonPhase::Acting;
+    /// Whether the learner can use the task's form and buttons. They keep working once the task is done.
+    pub fn is_hands_on(&self) -> bool {
+        self.step().is_task() && matches!(self.phase, LessonPhase::Asking | LessonPhase::Answered)
     }
 
-    /// Goes to the next step once this one is answered; after the last one the lesson is left.
+    /// Whether the actions of a guess, a button or the form are still in progress.
+    pub fn has_pending_actions(&self) -> bool {
+        !self.pending_actions.is_empty()
+    }
+
+    /// Whether the task's button with this index is enabled.
+    pub fn can_press(&self, nth: usize) -> bool {
+        let button = self.step().buttons.get(nth);
+        let is_ready = self.is_hands_on() && self.pending_actions.is_empty();
+        is_ready && button.is_some_and(|button| self.measure(&button.needs).is_some())
+    }
+
+    /// Presses a button of the task. `clicked` is the id of the consumer or broker that the button is on.
+    pub fn press(&mut self, nth: usize, clicked: Option<i64>) {
+        if !self.can_press(nth) {
+            return;
+        }
+        let button = self.step().buttons[nth].clone();
+        self.evaluate_probes(&button.needs);
+        if let Some(id) = clicked {
+            self.facts.set(CLICKED, LessonFact::Number(id));
+        }
+        self.pending_actions = button.actions.into();
+    }
+
+    /// Sends a record from the task's form.
+    pub fn send_record(&mut self, record: LessonRecord) {
+        let has_form = self.is_hands_on() && self.step().form.is_some();
+        if has_form && self.pending_actions.len() < MAX_QUEUED_ACTIONS {
+            self.pending_actions.push_back(LessonAction::Send(record));
+        }
+    }
+
+    /// Goes to the next step once this one is answered; a task may also be skipped. After the last step the lesson is
+    /// left.
     pub fn next_step(&mut self) {
-        if self.phase != LessonPhase::Answered {
+        if self.phase != LessonPhase::Answered && !self.is_hands_on() {
             return;
         }
         if self.step_index + 1 == self.lesson.steps.len() {
@@ -170,6 +253,8 @@ impl LessonRun {
         }
         self.step_index += 1;
         self.guess = None;
+        self.before = Arc::clone(&self.latest);
+        self.pending_actions.extend(self.step().prepare.clone());
         self.phase = LessonPhase::Preparing;
     }
 
@@ -201,60 +286,64 @@ impl LessonRun {
             return;
         }
         match self.phase {
-            LessonPhase::Preparing | LessonPhase::Acting if !self.pending_actions.is_empty() => {
-                self.do_next(send)
-            }
+            LessonPhase::Leaving => self.undo_next(send),
+            LessonPhase::Left => {}
+            _ if !self.pending_actions.is_empty() => self.do_next(send),
+            LessonPhase::Asking if self.step().is_task() => self.check_result(),
             // The values in a question may change while it is shown.
             LessonPhase::Preparing | LessonPhase::Asking => self.ask(),
-            LessonPhase::Acting => {
-                let until = self.step().until.clone();
-                if self.evaluate_probes(&until) {
-                    self.phase = LessonPhase::Answered;
-                }
-            }
-            LessonPhase::Leaving => self.undo_next(send),
-            LessonPhase::Answered | LessonPhase::Left => {}
+            LessonPhase::Acting => self.check_result(),
+            LessonPhase::Answered => {}
         }
     }
 
-    /// Shows the question once all its values are known and no broker is missing.
+    /// Shows the step once all its values are known and no broker is missing.
     fn ask(&mut self) {
-        if self.missing_broker().is_some() {
-            return;
-        }
-        let know = self.step().know.clone();
-        if !self.evaluate_probes(&know) {
+        let probes = self.step().measure.clone();
+        if self.missing_broker().is_some() || !self.evaluate_probes(&probes) {
             return;
         }
         self.phase = LessonPhase::Asking;
-        let step = self.step();
-        if step.guesses.is_empty() && step.button.is_empty() {
-            self.start_actions();
+        if self.step().is_task() {
+            self.before = Arc::clone(&self.latest);
         }
     }
 
-    /// Evaluates the probes and stores their values. Returns true if all are satisfied.
-    fn evaluate_probes(&mut self, probes: &[LessonProbe]) -> bool {
+    fn check_result(&mut self) {
+        let until = self.step().until.clone();
+        if self.evaluate_probes(&until) {
+            self.phase = LessonPhase::Answered;
+        }
+    }
+
+    /// The probes' values, if all of them are known and within their bounds.
+    fn measure(&self, probes: &[LessonProbe]) -> Option<Vec<LessonFact>> {
         let snapshots = SnapshotPair {
             before: &self.before,
             now: &self.latest,
         };
         let evaluate = |probe: &LessonProbe| {
-            let subject = self.facts.fill(&probe.of);
-            let fact = LessonProbe {
-                of: subject,
+            let of = self.facts.fill(&probe.of);
+            LessonProbe {
+                of,
                 ..probe.clone()
             }
-            .evaluate(&snapshots);
-            fact.map(|fact| (probe.name.clone(), fact))
+            .evaluate(&snapshots)
         };
-        let found: Option<Vec<_>> = probes.iter().map(evaluate).collect();
-        for (name, fact) in found.iter().flatten() {
-            if let Some(name) = name {
-                self.facts.set(name, fact.clone());
+        probes.iter().map(evaluate).collect()
+    }
+
+    /// Evaluates the probes and stores their values. Returns true if all are satisfied.
+    fn evaluate_probes(&mut self, probes: &[LessonProbe]) -> bool {
+        let Some(facts) = self.measure(probes) else {
+            return false;
+        };
+        for (probe, fact) in probes.iter().zip(facts) {
+            if let Some(name) = &probe.name {
+                self.facts.set(name, fact);
             }
         }
-        found.is_some()
+        true
     }
 
     /// Processes the outcome of the command in flight. Returns false while it is pending. Its action is complete once
@@ -275,6 +364,11 @@ impl LessonRun {
             Some(Err(failure)) if self.phase != LessonPhase::Leaving => {
                 self.failure = Some(failure)
             }
+            // A repeated command is complete only when its conditions hold.
+            _ if matches!(
+                self.pending_actions.front(),
+                Some(LessonAction::Repeat { .. })
+            ) => {}
             None | Some(_) => drop(self.pending_actions.pop_front()),
         }
         self.sent = None;
@@ -286,13 +380,13 @@ impl LessonRun {
         let Some(action) = self.pending_actions.front().cloned() else {
             return;
         };
+        let is_waiting = matches!(action, LessonAction::Until(_) | LessonAction::Repeat { .. });
+        if is_waiting && self.evaluate_probes(action.conditions()) {
+            self.pending_actions.pop_front();
+            return;
+        }
         let command = match action {
-            LessonAction::Until(probes) => {
-                if self.evaluate_probes(&probes) {
-                    self.pending_actions.pop_front();
-                }
-                return;
-            }
+            LessonAction::Until(_) => return,
             // Nothing can be created while time is paused.
             LessonAction::Make(_) if self.latest.pace.paused => return,
             LessonAction::Make(start) => Ok(Command::ApplyStart {
@@ -301,7 +395,8 @@ impl LessonRun {
                     text: self.facts.fill(&start),
                 },
             }),
-            LessonAction::Run(command) => {
+            LessonAction::Send(record) => Ok(self.produce_command(record)),
+            LessonAction::Run(command) | LessonAction::Repeat { run: command, .. } => {
                 let command = self.facts.fill_value(&toml::Value::Table(command));
                 Command::deserialize(command).map_err(|error| error.to_string())
             }
@@ -312,8 +407,20 @@ impl LessonRun {
         });
         match command {
             Ok(command) => self.sent = send(command),
-            Err(what) => self.failure = Some(invalid_lesson(&self.lesson.name, what)),
+            Err(what) => self.failure = Some(invalid_lesson(&self.lesson.title, what)),
         }
+    }
+
+    fn produce_command(&self, record: LessonRecord) -> Command {
+        let bytes = |text: String| (!text.is_empty()).then(|| text.into_bytes());
+        let age_ms = i64::from(record.days_ago) * DAY_MS;
+        Command::Produce(ProduceOne {
+            topic: self.lesson.stage.topic.clone(),
+            key: bytes(record.key),
+            value: bytes(record.value),
+            timestamp_ms: (age_ms > 0).then(|| self.latest.time.as_ms() - age_ms),
+            ..ProduceOne::default()
+        })
     }
 
     /// Sends the next undo command.
@@ -372,84 +479,10 @@ impl LessonRun {
 fn invalid_lesson(lesson: &str, what: String) -> Failure {
     Failure {
         name: "BAD_LESSON".into(),
-        what: format!("the lesson \u{201c}{lesson}\u{201d} asks for what cannot be done: {what}"),
-        what_to_do: "Leave it, and report this".into(),
+        what: format!("The lesson \u{201c}{lesson}\u{201d} has an invalid command: {what}"),
+        what_to_do: "Correct the lesson's file".into(),
     }
 }
 
 #[cfg(test)]
-mod tests {
-    use klar_inspect::{CommandOutcome, CommandSuccess};
-
-    use super::*;
-
-    /// Its first step kills broker 1, its second does nothing.
-    const KILLS: &str = r#"
-name = "Kills"
-says = "One dies."
-minutes = 1
-start = ""
-
-[[step]]
-ask = "What if broker 1 dies?"
-guesses = ["Nothing"]
-do = [{ run = { command = "kill_broker", broker = 1 } }]
-
-[[step]]
-ask = "And now?"
-guesses = ["Nothing"]
-"#;
-
-    /// A cluster of brokers 1, 2 and so on in these states, in which every command succeeds.
-    fn cluster(states: &[BrokerState]) -> Arc<ClusterSnapshot> {
-        let broker = |(id, state): (i32, &BrokerState)| BrokerSnapshot {
-            state: state.clone(),
-            ..BrokerSnapshot::running(BrokerId(id))
-        };
-        let done = CommandOutcome {
-            id: CommandId(1),
-            result: Ok(CommandSuccess::default()),
-        };
-        Arc::new(ClusterSnapshot {
-            brokers: (1..).zip(states).map(broker).collect(),
-            outcomes: vec![done],
-            ..ClusterSnapshot::default()
-        })
-    }
-
-    /// Advances the run often enough for a command to be sent and to complete.
-    fn see(run: &mut LessonRun, states: &[BrokerState]) {
-        for _ in 0..3 {
-            run.advance(&cluster(states), &mut |_| Some(CommandId(1)));
-        }
-    }
-
-    #[test]
-    fn a_question_waits_for_a_broker_that_somebody_else_took_down() {
-        use BrokerState::{Killed, Paused, Running, Starting};
-        let missing = |run: &LessonRun| run.missing_broker().map(|broker| broker.id.0);
-        let lesson = Arc::new(Lesson::parse(KILLS).unwrap());
-        let mut run = LessonRun::begin(lesson, &cluster(&[Running, Running, Running, Killed]));
-        see(&mut run, &[Running, Running, Running, Killed]);
-        for state in [Killed, Paused, Starting] {
-            see(&mut run, &[Running, Running, state, Killed]);
-            run.guess(0);
-            assert_eq!((run.phase(), missing(&run)), (LessonPhase::Asking, Some(3)));
-        }
-        see(&mut run, &[Running, Running, Running, Killed]);
-        assert_eq!(missing(&run), None, "the fourth was dead before");
-        run.guess(0);
-        see(&mut run, &[Killed, Running, Running, Killed]);
-        assert_eq!(run.phase(), LessonPhase::Answered);
-        run.next_step();
-        see(&mut run, &[Killed, Killed, Running, Killed]);
-        assert_eq!(
-            (run.phase(), missing(&run)),
-            (LessonPhase::Preparing, Some(2))
-        );
-        see(&mut run, &[Killed, Running, Running, Killed]);
-        assert_eq!(missing(&run), None, "the first is dead by the lesson");
-        run.guess(0);
-        assert_eq!(run.phase(), LessonPhase::Acting);
-    }
-}
+mod tests;

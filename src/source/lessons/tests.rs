@@ -1,102 +1,136 @@
-//! Every built-in lesson is complete: its texts name only known facts, and all its actions can be undone.
+//! Tests that the built-in lessons keep the course's rules, and that a wrong file gets an error with line and cause.
 
-use std::collections::BTreeSet;
+use std::path::Path;
 
-use klar_inspect::Command;
-use regex::Regex;
-use serde::Deserialize as _;
-
-use super::facts::{LessonFact, LessonFacts};
-use super::restore::LessonChanges;
 use super::*;
 
-/// The most words in one text of a step.
-const WORDS: usize = 40;
+/// The most words that a step shows before its guess, and again after it.
+const MAX_WORDS: usize = 40;
+
+/// The example of `docs/lessons.md`.
+const EXAMPLE: &str = include_str!("../../../docs/examples/lesson.toml");
 
 fn lessons() -> Vec<Lesson> {
     let read = |text: &&str| Lesson::parse(text).unwrap_or_else(|why| panic!("{why}\n{text}"));
     TEXTS.iter().map(read).collect()
 }
 
-/// A start file's own placeholders. No measured value may have such a name, or it would be substituted there.
-const PLACEHOLDERS: [&str; 8] = [
-    "n", "uuid", "name", "email", "city", "word", "now", "now_ms",
-];
-
-/// What a text names in braces.
-fn named(text: &str) -> Vec<String> {
-    let names = Regex::new(r"\{([a-z_]+)\}").unwrap();
-    let names = names.captures_iter(text).map(|found| found[1].to_owned());
-    names.collect()
-}
-
 #[test]
-fn texts_name_only_what_was_found_by_then() {
+fn steps_are_short() {
     for lesson in lessons() {
-        let mut known = BTreeSet::new();
-        let mut learn = |findings: &[LessonProbe]| -> BTreeSet<String> {
-            known.extend(findings.iter().filter_map(|finding| finding.name.clone()));
-            let taken = PLACEHOLDERS.iter().find(|name| known.contains(**name));
-            assert_eq!(taken, None, "{}", lesson.name);
-            known.clone()
-        };
         for step in &lesson.steps {
-            let asked = learn(&step.know);
-            let button = [&step.say, &step.ask, &step.button, &step.waits_for];
-            let mut texts: Vec<(&str, BTreeSet<String>)> =
-                button.map(|text| (text.as_str(), asked.clone())).into();
-            texts.extend(
-                step.guesses
-                    .iter()
-                    .map(|text| (text.as_str(), asked.clone())),
-            );
-            for act in &step.acts {
-                if let LessonAction::Until(findings) = act {
-                    learn(findings);
-                }
-            }
-            let found = learn(&step.until);
-            texts.extend([&step.answer, &step.why].map(|text| (text.as_str(), found.clone())));
-            texts.extend(step.show.iter().map(|text| (text.as_str(), found.clone())));
-            for (text, known) in texts {
-                for name in named(text) {
-                    assert!(
-                        known.contains(&name),
-                        "{}: {{{name}}} in {text:?}",
-                        lesson.name
-                    );
-                }
+            let before = format!("{} {} {}", step.intro, step.question, step.task);
+            let after = format!("{} {}", step.answer, step.explanation);
+            for text in [before, after] {
                 let words = text.split_whitespace().count();
-                assert!(words <= WORDS, "{}: {words} words: {text}", lesson.name);
+                assert!(
+                    words <= MAX_WORDS,
+                    "{}: {words} words: {text}",
+                    lesson.title
+                );
             }
         }
     }
 }
 
 #[test]
-fn every_lesson_action_is_a_reversible_command() {
+fn every_lesson_ends_with_a_task_and_offers_code() {
     for lesson in lessons() {
-        let mut facts = LessonFacts::default();
-        let all = lesson.steps.iter();
-        let acts = all.clone().flat_map(|step| &step.acts);
-        let mut findings: Vec<&LessonProbe> = all
-            .flat_map(|step| step.know.iter().chain(&step.until))
-            .collect();
-        findings.extend(acts.clone().flat_map(|act| match act {
-            LessonAction::Until(findings) => findings.as_slice(),
-            _ => &[],
-        }));
-        for name in findings.iter().filter_map(|finding| finding.name.as_ref()) {
-            facts.set(name, LessonFact::Number(1));
-        }
-        for act in acts {
-            let LessonAction::Run(command) = act else {
-                continue;
-            };
-            let filled = facts.fill_value(&toml::Value::Table(command.clone()));
-            let command = Command::deserialize(filled)
-                .unwrap_or_else(|error| panic!("{}: {command:?}: {error}", lesson.name));
-            LessonChanges::default().record(&command).unwrap();
+        let tasks: Vec<bool> = lesson.steps.iter().map(LessonStep::is_task).collect();
+        let (last, questions) = tasks.split_last().unwrap();
+        assert!(
+            *last && !questions.is_empty() && !questions.contains(&true),
+            "{}",
+            lesson.title
+        );
+        assert!(lesson.code.programs().count() > 0, "{}", lesson.title);
+        for (client, program) in lesson.code.programs() {
+            assert!(
+                program.contains("{bootstrap}"),
+                "{}: {client}",
+                lesson.title
+            );
         }
     }
+}
+
+#[test]
+fn chapters_are_contiguous_and_numbers_are_unique() {
+    let lessons = lessons();
+    let mut chapters: Vec<&str> = lessons.iter().map(|one| one.chapter.as_str()).collect();
+    chapters.dedup();
+    assert_eq!(
+        chapters,
+        [
+            "Basics",
+            "Consumers",
+            "Replication",
+            "Guarantees",
+            "Storage"
+        ]
+    );
+    let mut numbers: Vec<u32> = lessons.iter().filter_map(|one| one.number).collect();
+    numbers.sort_unstable();
+    assert_eq!(numbers, (1..).take(lessons.len()).collect::<Vec<u32>>());
+}
+
+#[test]
+fn a_mistake_is_reported_with_its_line_and_cause() {
+    Lesson::parse(EXAMPLE).unwrap();
+    let kill = r#"{ send = { key = "ben", value = "tea" } }"#;
+    for (right, wrong, cause) in [
+        ("right = 1", "right = 7", "from 1 to 2"),
+        ("right = 1", "rihgt = 1", "unknown key `rihgt`"),
+        ("right = 1", "right = one", "string values must be quoted"),
+        (
+            "\"partitioner\"",
+            "\"partitoner\"",
+            "unknown value `partitoner`",
+        ),
+        (
+            "partition {p}.",
+            "partition {q}.",
+            "{q} has not been measured",
+        ),
+        ("as = \"p\"", "as = \"n\"", "`n` is reserved"),
+        ("partitions = 2", "partitions = = 2", "expected"),
+        (
+            kill,
+            r#"{ run = { command = "explode" } }"#,
+            "there is no command `explode`",
+        ),
+        (
+            kill,
+            r#"{ run = { command = "kill_broker" } }"#,
+            "missing field `broker`",
+        ),
+        (
+            kill,
+            r#"{ run = { command = "stop" } }"#,
+            "could not undo it",
+        ),
+        (
+            kill,
+            r#"{ run = { command = "empty_topic", name = "payroll" } }"#,
+            "`payroll` is not a topic or group",
+        ),
+    ] {
+        let text = EXAMPLE.replacen(right, wrong, 1);
+        let error = Lesson::parse(&text).unwrap_err();
+        assert!(error.cause.contains(cause), "{wrong}: {error}");
+        let line = text.lines().nth(error.line - 1).unwrap();
+        assert!(line.contains(wrong), "{wrong}: {error} points at {line:?}");
+    }
+}
+
+#[test]
+fn a_file_may_come_from_windows() {
+    let read = |bytes: &[u8]| Lesson::from_file(Path::new("tea.toml"), bytes, |_| Ok(()));
+    let windows = format!("\u{feff}{}", EXAMPLE.replace('\n', "\r\n"));
+    assert_eq!(read(windows.as_bytes()), read(EXAMPLE.as_bytes()));
+    let utf16: Vec<u8> = windows.encode_utf16().flat_map(u16::to_le_bytes).collect();
+    assert_eq!(
+        read(&utf16).unwrap_err(),
+        "tea.toml is not UTF-8 text; save it as UTF-8"
+    );
 }

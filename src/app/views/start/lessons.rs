@@ -1,119 +1,140 @@
-//! The lessons in the Start view: a card for the suggested one, and the list of all of them.
+//! The course in the Start view: a card for the next lesson, and all lessons by chapter with the user's progress.
 
-use egui::{CornerRadius, Pos2, Rect, Role, Sense, Stroke, StrokeKind, Ui, WidgetInfo, pos2, vec2};
+use std::sync::Arc;
 
-use super::{ROW_LAYOUT_MIN_WIDTH, draw_card_content, draw_emblem, emblem_size};
+use egui::{Align2, Rect, Role, Sense, Stroke, StrokeKind, Ui, WidgetInfo, pos2, vec2};
+use klar_source::lessons::Lesson;
+
+use super::{ROW_LAYOUT_MIN_WIDTH, draw_card_content, section_heading};
 use crate::state::lessons::ALL_LESSONS;
 use crate::theme::{self, ColorTheme, radius, size, space};
 use crate::view_context::ViewContext;
-use crate::{format, widgets};
+use crate::widgets;
 
-const ROW_HEIGHT: f32 = 58.0;
+const ROW_HEIGHT: f32 = 52.0;
+/// The radius of the circle that shows whether a lesson is completed.
+const CHECK_RADIUS: f32 = 9.0;
 
-/// Draws the card of the suggested lesson: the first, the next unseen one, or the one in progress.
+/// Draws the card that starts the first lesson that is not completed.
 pub fn draw_suggested(ui: &mut Ui, view: &mut ViewContext<'_>) {
-    let seen = &view.state.preferences.lessons_seen;
-    let unseen = ALL_LESSONS
-        .iter()
-        .position(|lesson| !seen.contains(&lesson.name));
-    let some_seen = ALL_LESSONS.iter().any(|lesson| seen.contains(&lesson.name));
-    let in_progress = view.state.lessons.visible_index();
-    let nth = in_progress.or(unseen).unwrap_or(0);
-    let questions = format::pluralize(ALL_LESSONS.len() as u64, "question");
-    let (description, button) = match (in_progress, unseen) {
-        (Some(_), _) => ("is under way.".to_owned(), "Go back to it"),
-        (None, None) => (
-            "is the first. You have seen them all.".to_owned(),
+    let is_completed = |lesson: &&Arc<Lesson>| view.state.preferences.has_completed(lesson);
+    let (done, all) = (
+        ALL_LESSONS.iter().filter(is_completed).count(),
+        ALL_LESSONS.len(),
+    );
+    let next = ALL_LESSONS.iter().find(|lesson| !is_completed(lesson));
+    let (description, button) = match next {
+        None => (
+            format!("You have completed all {all} experiments."),
             "Start again",
         ),
-        (None, Some(_)) if some_seen => ("is next.".to_owned(), "Go on with it"),
-        (None, Some(_)) => (String::new(), "Start with the first"),
+        Some(_) if done == 0 => (
+            format!("{all} short experiments on this cluster. No prior knowledge needed."),
+            "Start",
+        ),
+        Some(next) => (
+            format!("{done} of {all} done. Next: {}", next.title),
+            "Continue",
+        ),
     };
-    let description = if description.is_empty() {
-        format!("{questions}, a minute or two each, on this very cluster.")
-    } else {
-        format!("\u{201c}{}\u{201d} {description}", ALL_LESSONS[nth].name)
-    };
-    let around = ui.max_rect().expand(space::M);
     let edge = Stroke::new(size::LINE, ColorTheme::of(ui).accent);
     ui.painter().rect_stroke(
-        around,
-        CornerRadius::same(radius::CARD),
+        ui.max_rect().expand(space::M),
+        radius::CARD,
         edge,
         StrokeKind::Inside,
     );
     let mut is_clicked = false;
-    draw_card_content(ui, "Show me", &description, |ui| {
+    draw_card_content(ui, "Learn Kafka", &description, |ui| {
         is_clicked = widgets::primary_button(ui, button).clicked();
     });
     if is_clicked {
-        view.state.begin_lesson(nth);
+        view.state.begin_lesson(next.unwrap_or(&ALL_LESSONS[0]));
     }
 }
 
-/// Draws all lessons, in two columns if there is space.
-pub fn draw_list(ui: &mut Ui, view: &mut ViewContext<'_>) {
-    let room = ui.available_width();
-    let columns = if room >= ROW_LAYOUT_MIN_WIDTH { 2 } else { 1 };
-    let pitch = vec2((room + space::S) / columns as f32, ROW_HEIGHT + space::S).floor();
-    let rows = ALL_LESSONS.len().div_ceil(columns) as f32;
-    let all = vec2(room, rows * pitch.y - space::S);
-    let (place, _) = ui.allocate_exact_size(all, Sense::hover());
-    for nth in 0..ALL_LESSONS.len() {
-        let at = vec2((nth % columns) as f32, (nth / columns) as f32);
-        let corner: Pos2 = place.min + at * pitch;
-        let rect = Rect::from_min_size(corner, pitch - vec2(space::S, space::S));
-        if draw_row(ui, view, nth, rect) {
-            view.state.begin_lesson(nth);
+/// Draws each chapter with its lessons, in two columns if there is space.
+pub fn draw_chapters(ui: &mut Ui, view: &mut ViewContext<'_>) {
+    let width = ui.available_width();
+    let columns = if width >= ROW_LAYOUT_MIN_WIDTH { 2 } else { 1 };
+    let pitch = vec2((width + space::S) / columns as f32, ROW_HEIGHT + space::S).floor();
+    for chapter in ALL_LESSONS.chunk_by(|a, b| a.chapter == b.chapter) {
+        let done = chapter
+            .iter()
+            .filter(|one| view.state.preferences.has_completed(one))
+            .count();
+        section_heading(
+            ui,
+            &chapter[0].chapter,
+            &format!("{done} of {} done", chapter.len()),
+        );
+        let rows = chapter.len().div_ceil(columns) as f32;
+        let (place, _) =
+            ui.allocate_exact_size(vec2(width, rows * pitch.y - space::S), Sense::hover());
+        for (nth, lesson) in chapter.iter().enumerate() {
+            let corner = place.min + vec2((nth % columns) as f32, (nth / columns) as f32) * pitch;
+            let rect = Rect::from_min_size(corner, pitch - vec2(space::S, space::S));
+            if draw_row(
+                ui,
+                lesson,
+                view.state.preferences.has_completed(lesson),
+                rect,
+            ) {
+                view.state.begin_lesson(lesson);
+            }
         }
     }
 }
 
 /// Draws one lesson. Returns true if it was clicked.
-fn draw_row(ui: &Ui, view: &ViewContext<'_>, nth: usize, rect: Rect) -> bool {
+fn draw_row(ui: &Ui, lesson: &Lesson, is_completed: bool, rect: Rect) -> bool {
     let theme = ColorTheme::of(ui);
-    let lesson = &ALL_LESSONS[nth];
-    let is_on = view.state.lessons.visible_index() == Some(nth);
-    let is_seen = view.state.preferences.lessons_seen.contains(&lesson.name);
-    let has_begun = view.state.lessons.active().is_some();
-    let (note, color) = match (is_on, is_seen) {
-        (true, _) if has_begun => ("under way".to_owned(), theme.accent),
-        (true, _) => ("waits".to_owned(), theme.accent),
-        (false, true) => ("seen".to_owned(), theme.ok),
-        (false, false) => (format!("{} min", lesson.minutes), theme.muted),
-    };
-    let id = ui.scope_id().with(("lesson", nth));
-    let response = ui.interact(rect, id, Sense::click());
-    let name = format!("{}, {note}", lesson.name);
+    let response = ui.interact(rect, ui.scope_id().with(&lesson.title), Sense::click());
+    let name = format!(
+        "{}, {}",
+        lesson.title,
+        if is_completed { "done" } else { "not done" }
+    );
     response.widget_info(|| WidgetInfo::labeled(Role::Button, true, &name));
-    let (fill, edge) = match (is_on, response.hovered()) {
-        (true, _) => (theme.card, theme.accent),
-        (false, true) => (theme.hover, theme.faint),
-        (false, false) => (theme.card, theme.line),
+    let (fill, edge) = if response.hovered() {
+        (theme.hover, theme.faint)
+    } else {
+        (theme.card, theme.line)
     };
-    let round = CornerRadius::same(radius::CARD);
-    let edge = Stroke::new(size::LINE, edge);
     let painter = ui.painter();
-    painter.rect(rect, round, fill, edge, StrokeKind::Inside);
+    painter.rect(
+        rect,
+        radius::CARD,
+        fill,
+        Stroke::new(size::LINE, edge),
+        StrokeKind::Inside,
+    );
     widgets::focus_ring(ui, &response, rect);
     let middle = rect.center().y;
-    let emblem = emblem_size();
-    let left = rect.left() + space::M;
-    draw_emblem(ui, pos2(left, middle - emblem.y / 2.0), nth);
-    let note = painter.layout_no_wrap(note, theme::small(), color);
-    let right = rect.right() - space::M - note.size().x;
-    painter.galley(pos2(right, middle - note.size().y / 2.0), note, color);
-    let left = left + emblem.x + space::L;
-    let width = right - space::S - left;
-    let heading = widgets::elided(ui, &lesson.name, theme::heading(), theme.text, width);
-    painter.galley(pos2(left, middle - heading.size().y), heading, theme.text);
-    let description = widgets::elided(ui, &lesson.says, theme::small(), theme.muted, width);
-    let is_truncated = description.elided;
-    painter.galley(pos2(left, middle + 2.0), description, theme.muted);
-    let response = if is_truncated {
-        response.on_hover_text(&lesson.says)
+    let check = pos2(rect.left() + space::M + CHECK_RADIUS, middle);
+    if is_completed {
+        painter.circle_filled(check, CHECK_RADIUS, theme.ok);
+        painter.text(
+            check,
+            Align2::CENTER_CENTER,
+            "✓",
+            theme::small_heading(),
+            theme.on_record(theme.ok),
+        );
     } else {
-        response
-    };
+        painter.circle_stroke(check, CHECK_RADIUS, Stroke::new(size::LINE, theme.faint));
+    }
+    let left = check.x + CHECK_RADIUS + space::M;
+    let width = rect.right() - space::S - left;
+    let title = widgets::elided(ui, &lesson.title, theme::heading(), theme.text, width);
+    let summary = widgets::elided(ui, &lesson.summary, theme::small(), theme.muted, width);
+    let is_cut = title.elided || summary.elided;
+    painter.galley(pos2(left, middle - title.size().y), title, theme.text);
+    painter.galley(pos2(left, middle + space::XS / 2.0), summary, theme.muted);
+    if is_cut {
+        return response
+            .on_hover_text(format!("{}\n{}", lesson.title, lesson.summary))
+            .clicked();
+    }
     response.clicked()
 }

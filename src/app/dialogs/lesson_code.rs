@@ -1,0 +1,54 @@
+//! The dialog that shows the running experiment as a few lines for a real client.
+
+use egui::Ui;
+
+use super::connect::draw_code;
+use crate::view_context::ViewContext;
+use crate::widgets;
+
+/// The height of everything in the window other than the program, in points.
+const CHROME_HEIGHT: f32 = 300.0;
+
+pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
+    let Some(lesson) = view.state.lessons.visible().cloned() else {
+        widgets::paragraph(ui, "The experiment has ended.");
+        if widgets::button(ui, "Close").clicked() {
+            view.state.dialog = None;
+        }
+        return;
+    };
+    let programs: Vec<(&str, &str)> = lesson.code.programs().collect();
+    widgets::title(ui, "Do this with a real client");
+    widgets::paragraph(
+        ui,
+        "Run it during the last step, while this window is open. What it writes appears on the stage.",
+    );
+    let preferred = &mut view.state.preferences.snippet;
+    let mut chosen = programs
+        .iter()
+        .position(|(client, _)| client == preferred)
+        .unwrap_or(0);
+    let tabs = programs.iter().map(|(client, _)| (*client).to_owned());
+    let tabs: Vec<(usize, String)> = tabs.enumerate().collect();
+    if widgets::tabs(ui, &mut chosen, &tabs) {
+        preferred.clone_from(&tabs[chosen].1);
+    }
+    let (client, program) = programs.get(chosen).copied().unwrap_or_default();
+    let program = program
+        .trim_end()
+        .replace("{bootstrap}", &view.snapshot.bootstrap);
+    super::connect::draw_install_hint(ui, client);
+    draw_code(
+        ui,
+        &program,
+        ui.ctx().content_rect().height() - CHROME_HEIGHT,
+    );
+    ui.horizontal(|ui| {
+        if widgets::primary_button(ui, "Copy code").clicked() {
+            view.copy(program, "Code copied");
+        }
+        if widgets::button(ui, "Close").clicked() {
+            view.state.dialog = None;
+        }
+    });
+}

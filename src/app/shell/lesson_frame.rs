@@ -1,0 +1,100 @@
+//! The window while a lesson is on its stage: a bar with the lesson's title, the stage, and the lesson's text beside it.
+//! The navigation, the timeline and the cluster's health are left out.
+
+use egui::{Align, CentralPanel, Frame, Label, Layout, Margin, Panel, RichText, Ui};
+
+use super::draw_side_panel;
+use crate::query::time_control;
+use crate::state::lessons::{self, LessonInput};
+use crate::theme::{self, ColorTheme, size, space, stage};
+use crate::view_context::ViewContext;
+use crate::{format, widgets};
+
+/// Draws the whole window except for dialogs and notices.
+pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
+    let theme = ColorTheme::of(ui);
+    let frame = |fill, x: f32, y: f32| {
+        Frame::new()
+            .fill(fill)
+            .inner_margin(Margin::symmetric(x as i8, y as i8))
+    };
+    let width = ui.available_width();
+    Panel::top("lesson bar")
+        .exact_size(size::TOP_BAR)
+        .frame(frame(theme.panel, space::M, 0.0))
+        .show(ui, |ui| draw_bar(ui, view));
+    let margin = if width < stage::WIDE_WINDOW {
+        space::L
+    } else {
+        space::XL
+    };
+    Panel::right("lesson text")
+        .exact_size(stage::text_width(width))
+        .resizable(false)
+        .frame(frame(theme.panel, margin, space::M))
+        .show(ui, |ui| draw_side_panel(ui, view));
+    let top = if ui.available_height() < stage::TALL_STAGE {
+        space::S
+    } else {
+        space::XL
+    };
+    CentralPanel::no_frame()
+        .frame(frame(theme.window, margin, top))
+        .show(ui, |ui| crate::stage::draw(ui, view));
+    view.state.has_inline_form = false;
+    view.state.clear_key_requests();
+}
+
+fn draw_bar(ui: &mut Ui, view: &mut ViewContext<'_>) {
+    let Some(lesson) = view.state.lessons.visible().cloned() else {
+        return;
+    };
+    let theme = ColorTheme::of(ui);
+    ui.with_layout(Layout::left_to_right(Align::Center), |ui| {
+        let can_leave = view.state.lessons.accepts(LessonInput::Leave);
+        if ui
+            .add_enabled(can_leave, |ui: &mut Ui| {
+                widgets::link(ui, "← All experiments")
+            })
+            .clicked()
+        {
+            view.state.send_lesson_input(LessonInput::Leave);
+        }
+        ui.with_layout(Layout::right_to_left(Align::Center), |ui| {
+            let hint = "Show the same moment in klar's ordinary views. The experiment goes on.";
+            if widgets::button(ui, "Show everything")
+                .on_hover_text(hint)
+                .clicked()
+            {
+                view.state.leave_stage();
+            }
+            let pace = &view.snapshot.pace;
+            let (status, color) = if pace.paused {
+                ("Time is paused".to_owned(), theme.warning)
+            } else if pace.slowdown > 1 {
+                (
+                    format!("Slow motion: {}", time_control::speed_label(pace.slowdown)),
+                    theme.warning,
+                )
+            } else {
+                let brokers = format::pluralize(view.snapshot.brokers.len() as u64, "real broker");
+                (format!("Live on {brokers}"), theme.muted)
+            };
+            ui.add(Label::new(RichText::new(status).color(color)));
+            ui.with_layout(Layout::left_to_right(Align::Center), |ui| {
+                ui.add_space(space::S);
+                if let Some(place) = lessons::place_in_chapter(&lesson) {
+                    widgets::muted(ui, &place);
+                }
+                let width = ui.available_width() - space::S;
+                ui.label(widgets::elided(
+                    ui,
+                    &lesson.title,
+                    theme::heading(),
+                    theme.text,
+                    width,
+                ));
+            });
+        });
+    });
+}

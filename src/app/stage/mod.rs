@@ -1,0 +1,96 @@
+//! The stage on which a lesson runs. It draws only the lesson's subject, large enough to read every record.
+//!
+//! The lesson's file chooses a layout and its details (`klar_source::lessons::LessonStage`). Everything comes from the
+//! snapshot, or from earlier snapshots that `StageMemory` kept. `canvas` and `record_row` have what the layouts share.
+
+mod assignment;
+mod canvas;
+mod consumers;
+mod log;
+mod producers;
+mod rebalances;
+mod record_row;
+mod replicas;
+
+use std::sync::Arc;
+
+use egui::Ui;
+use klar_base::ids::Offset;
+use klar_inspect::{LaneFocus, PREVIEWED_CELLS, TopicSnapshot};
+use klar_source::lessons::StageLayout;
+
+use self::canvas::StageCanvas;
+use crate::state::SelectedItem;
+use crate::state::stage_memory::MAX_STAGE_PARTITIONS;
+use crate::theme::{ColorTheme, stage};
+use crate::view_context::ViewContext;
+use crate::views::cluster::draw_presentation;
+
+/// Requested ranges begin at multiples of this, so that most new records need no new request.
+const REQUEST_STEP: i64 = 16;
+
+/// Draws the running lesson's stage into all of `ui`.
+pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
+    let Some(active) = view
+        .state
+        .lessons
+        .active()
+        .filter(|active| !active.is_leaving())
+    else {
+        return;
+    };
+    let snapshot = Arc::clone(view.snapshot);
+    let lesson = Arc::clone(active.run.lesson());
+    let Some(topic) = snapshot.topic(&lesson.stage.topic) else {
+        return;
+    };
+    if lesson.stage.layout == StageLayout::Cluster {
+        return draw_presentation(ui, view, Some(&topic.name));
+    }
+    let all = ui.available_rect_before_wrap();
+    let spare = (all.width() - stage::MAX_WIDTH).max(0.0);
+    let area = all.shrink2(egui::vec2(spare / 2.0, 0.0));
+    let mut canvas = StageCanvas {
+        theme: ColorTheme::of(ui),
+        snapshot: &snapshot,
+        topic,
+        run: &active.run,
+        memory: &active.memory,
+        keys: &view.state.key_palette,
+        selection: &view.state.selection,
+        now: view.now,
+        form: active.form.clone(),
+        clicked_record: None,
+        input: None,
+    };
+    match lesson.stage.layout {
+        StageLayout::Log => log::draw(ui, &mut canvas, area),
+        StageLayout::Assignment => assignment::draw(ui, &mut canvas, area),
+        StageLayout::Rebalances => rebalances::draw(ui, &canvas, area),
+        StageLayout::Replicas => replicas::draw(ui, &mut canvas, area),
+        StageLayout::Cluster => {}
+    }
+    let (form, clicked_record, input) = (canvas.form, canvas.clicked_record, canvas.input);
+    view.focus.lanes.push(lane_request(topic));
+    view.state.lessons.set_form(form);
+    if let Some((partition, offset)) = clicked_record {
+        view.state
+            .select(SelectedItem::Record(topic.name.clone(), partition, offset));
+    }
+    if let Some(input) = input {
+        view.state.send_lesson_input(input);
+    }
+}
+
+/// Requests each partition's newest records, few enough to come with their values.
+fn lane_request(topic: &TopicSnapshot) -> LaneFocus {
+    let partitions = topic.partitions.iter().take(MAX_STAGE_PARTITIONS);
+    let ranges = partitions.map(|partition| {
+        let from = (partition.log_end.0 / REQUEST_STEP - 2).max(0) * REQUEST_STEP;
+        (partition.index, Offset(from), PREVIEWED_CELLS)
+    });
+    LaneFocus {
+        topic: topic.name.clone(),
+        ranges: ranges.collect(),
+    }
+}

@@ -1,0 +1,232 @@
+//! The stage's `rebalances` layout: for each group and partition, a bar that shows who read it when.
+
+use egui::{Align2, Color32, Rangef, Rect, Ui, pos2, vec2};
+use klar_base::ids::Time;
+use klar_inspect::ConsumerState;
+
+use super::canvas::{PanelEdge, StageCanvas, draw_arrow, draw_phrases, draw_text, take_top};
+use super::consumers::{self, StageConsumer};
+use crate::format;
+use crate::state::stage_memory::ReadingSpan;
+use crate::theme::{self, radius, space, stage};
+use crate::widgets::first_that_fits;
+
+/// The time that the bars cover at least.
+const MIN_SPAN_MS: i64 = 12_000;
+/// How much is shown before a step's actions and after its answer.
+const MARGIN_MS: i64 = 3_000;
+/// Snapshots come about this often, so a shorter interruption cannot be timed.
+const RESOLUTION_MS: u64 = 100;
+
+/// The time range of the bars. It follows the present, and stands still shortly after a question is answered.
+struct BarClock {
+    start: Time,
+    end: Time,
+    /// The end of the axis, which is later than `end` while the range is still short.
+    axis_end: Time,
+}
+
+impl BarClock {
+    fn new(canvas: &StageCanvas<'_>) -> BarClock {
+        let (memory, now) = (canvas.memory, canvas.now);
+        let Some(acted_at) = memory.acted_at else {
+            let start = now.plus_ms(-MIN_SPAN_MS);
+            return BarClock {
+                start,
+                end: now,
+                axis_end: now,
+            };
+        };
+        let start = acted_at.plus_ms(-MARGIN_MS);
+        let axis_end = start
+            .plus_ms(MIN_SPAN_MS)
+            .max(memory.answered_at.map_or(now, |at| at.plus_ms(MARGIN_MS)));
+        BarClock {
+            start,
+            end: now.min(axis_end),
+            axis_end,
+        }
+    }
+
+    fn x(&self, time: Time, bar: Rangef) -> f32 {
+        let share = time.clamp(self.start, self.end).since_us(self.start) as f32
+            / self.axis_end.since_us(self.start).max(1) as f32;
+        bar.min + bar.span() * share
+    }
+}
+
+pub fn draw(ui: &Ui, canvas: &StageCanvas<'_>, mut area: Rect) {
+    let (groups, theme) = (canvas.groups(), canvas.theme);
+    let clock = BarClock::new(canvas);
+    let bars = (groups.len() * canvas.partitions().len()).max(1) as f32;
+    let around = stage::CAPTION_LINE + 2.0 * space::S + space::L;
+    let pitch = (area.height() - groups.len() as f32 * around - stage::TITLE_LINE) / bars;
+    let pitch = pitch.min(stage::BAR_PITCH);
+    let span = Rangef::new(
+        area.left() + space::M + stage::NAME_WIDTH,
+        area.right() - space::M - stage::VERDICT_WIDTH,
+    );
+    for group in groups {
+        let note = canvas
+            .run
+            .lesson()
+            .stage
+            .notes
+            .get(group)
+            .map_or("", String::as_str);
+        canvas.draw_caption(
+            ui,
+            take_top(&mut area, stage::CAPTION_LINE),
+            "Consumer group",
+            group,
+            note,
+        );
+        let panel = take_top(
+            &mut area,
+            pitch * canvas.partitions().len() as f32 + 2.0 * space::S,
+        );
+        take_top(&mut area, space::L);
+        canvas.draw_panel(ui, panel, PanelEdge::Plain);
+        let mut inside = panel.shrink2(vec2(space::M, space::S));
+        let consumers = consumers::of_group(canvas, group);
+        for partition in canvas.partitions() {
+            let row = take_top(&mut inside, pitch);
+            let name = format!("Partition {}", partition.index);
+            draw_phrases(ui, row, [(name.as_str(), theme::heading(), theme.text)]);
+            let bar = Rect::from_x_y_ranges(span, row.y_range().shrink(space::XS));
+            let spans = canvas.memory.reading_spans(group, partition.index);
+            let (verdict, color) = match draw_bar(ui, canvas, &clock, &spans, &consumers, bar) {
+                None => ("never stopped".to_owned(), theme.ok),
+                Some(ms) if ms < RESOLUTION_MS => ("stopped briefly".to_owned(), theme.bad),
+                Some(ms) => (
+                    format!(
+                        "stopped {}",
+                        format::duration_ms(ms.next_multiple_of(RESOLUTION_MS))
+                    ),
+                    theme.bad,
+                ),
+            };
+            draw_text(
+                ui,
+                row.right_center(),
+                Align2::RIGHT_CENTER,
+                &verdict,
+                (theme::heading(), color),
+                stage::VERDICT_WIDTH,
+            );
+        }
+    }
+    draw_time_axis(ui, canvas, &clock, span, area);
+}
+
+/// Draws an arrow below the bars that says how much time they cover.
+fn draw_time_axis(
+    ui: &Ui,
+    canvas: &StageCanvas<'_>,
+    clock: &BarClock,
+    span: Rangef,
+    mut area: Rect,
+) {
+    let theme = canvas.theme;
+    let axis = take_top(&mut area, stage::TITLE_LINE).translate(vec2(0.0, -space::S));
+    let label = format!(
+        "time: {} s",
+        clock.axis_end.since_us(clock.start) / 1_000_000
+    );
+    let at = pos2(span.min, axis.center().y);
+    let text = draw_text(
+        ui,
+        at,
+        Align2::LEFT_CENTER,
+        &label,
+        (theme::body(), theme.muted),
+        span.span(),
+    );
+    draw_arrow(
+        ui,
+        text.right_center() + vec2(space::S, 0.0),
+        pos2(span.max, at.y),
+        theme.faint,
+    );
+}
+
+/// Draws who read a partition when. Returns for how many milliseconds nobody did, if reading was interrupted.
+fn draw_bar(
+    ui: &Ui,
+    canvas: &StageCanvas<'_>,
+    clock: &BarClock,
+    spans: &[ReadingSpan],
+    consumers: &[StageConsumer<'_>],
+    bar: Rect,
+) -> Option<u64> {
+    let theme = canvas.theme;
+    // The time before the group's first assignment is no interruption.
+    let first = spans.iter().position(|span| span.consumer.is_some())?;
+    let ends = spans[first + 1..]
+        .iter()
+        .map(|next| next.since)
+        .chain([clock.end]);
+    let visible = spans[first..]
+        .iter()
+        .zip(ends)
+        .filter(|(span, end)| *end >= clock.start && span.since <= clock.end);
+    let (mut gaps, mut last_reader) = (Vec::new(), None);
+    for (span, end) in visible {
+        let x = Rangef::new(
+            clock.x(span.since, bar.x_range()),
+            clock.x(end, bar.x_range()),
+        );
+        let rect = Rect::from_x_y_ranges(x, bar.y_range());
+        let Some(id) = span.consumer else {
+            gaps.push((
+                rect,
+                last_reader,
+                end.min(clock.end).since_us(span.since.max(clock.start)) / 1_000,
+            ));
+            continue;
+        };
+        last_reader = consumers.iter().find(|one| one.consumer.id == id);
+        let hue = theme.keys[last_reader.map_or(0, |one| 2 * one.number) % theme.keys.len()];
+        ui.painter()
+            .rect_filled(rect, radius::SMALL, theme.heat_fill(hue));
+        if let Some(reader) = last_reader {
+            let letter = reader.name.rsplit(' ').next().unwrap_or_default();
+            draw_label(
+                ui,
+                rect,
+                &[reader.name.clone(), letter.to_owned()],
+                theme.text,
+            );
+        }
+    }
+    for (rect, last_reader, _) in &gaps {
+        let rect = rect.expand2(vec2(
+            (stage::GAP_MIN_WIDTH - rect.width()).max(0.0) / 2.0,
+            0.0,
+        ));
+        ui.painter().rect_filled(rect, radius::SMALL, theme.bad);
+        let crashed = last_reader.filter(|one| one.consumer.state == ConsumerState::Crashed);
+        let crashed = crashed.map(|one| format!("{} crashed: nobody reads", one.name));
+        let labels: Vec<String> = crashed
+            .into_iter()
+            .chain(["nobody reads", "nobody"].map(str::to_owned))
+            .collect();
+        draw_label(ui, rect, &labels, theme.on_record(theme.bad));
+    }
+    gaps.iter().map(|(.., ms)| *ms).reduce(|sum, ms| sum + ms)
+}
+
+/// Writes the first of several labels that fits on a part of a bar, if any does.
+fn draw_label(ui: &Ui, rect: Rect, labels: &[String], color: Color32) {
+    let galley = first_that_fits(ui, labels, theme::body(), color, rect.width() - space::S);
+    if !galley.elided {
+        draw_text(
+            ui,
+            rect.center(),
+            Align2::CENTER_CENTER,
+            galley.text(),
+            (theme::body(), color),
+            rect.width(),
+        );
+    }
+}

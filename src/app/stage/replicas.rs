@@ -1,0 +1,299 @@
+//! The stage's `replicas` layout: one partition as each broker has it, with the same offset in the same column.
+
+use std::ops::Range;
+
+use egui::{Align2, Color32, Rangef, Rect, Stroke, Ui, pos2, vec2};
+use klar_base::ids::Offset;
+use klar_inspect::{BrokerSnapshot, BrokerState, PartitionSnapshot, ReplicaSnapshot};
+use klar_source::lessons::{ButtonPlace, StageDetail};
+
+use super::canvas::{PanelEdge, StageCanvas, draw_arrow, draw_phrases, draw_text, take_top};
+use super::producers;
+use super::record_row::{OffsetColumns, draw_bracket, draw_offset};
+use crate::query::replicas::{ReplicaDisplayRole, broker_state_label, is_up, min_isr};
+use crate::state::stage_memory::epoch_at;
+use crate::theme::{self, size, space, stage};
+use crate::widgets::record_card::CardStyle;
+
+/// The most brokers on the stage. Those with a replica come first.
+const MAX_BROKERS: usize = 5;
+
+pub fn draw(ui: &mut Ui, canvas: &mut StageCanvas<'_>, mut area: Rect) {
+    let Some(partition) = canvas.partitions().first() else {
+        return;
+    };
+    let wire_start = producers::draw_strip(ui, canvas, &mut area, false);
+    area.min.x += if wire_start.is_some() {
+        stage::GUTTER
+    } else {
+        0.0
+    };
+    let caption = take_top(&mut area, stage::CAPTION_LINE);
+    canvas.draw_caption(ui, caption, "Topic", &canvas.topic.name, "");
+    if canvas.shows(StageDetail::MinInsyncReplicas) {
+        draw_isr_count(ui, canvas, partition, caption);
+    }
+    let brokers = shown_brokers(canvas, partition);
+    let has_brackets = canvas.shows(StageDetail::Acks) || canvas.shows(StageDetail::Synced);
+    let above = if has_brackets {
+        stage::BRACKET_LINE
+    } else {
+        0.0
+    };
+    let frame = 2.0 * stage::ROW_PADDING + stage::TITLE_LINE + above + stage::NOTE_LINE;
+    let card_height = area.height() / brokers.len().max(1) as f32 - frame - space::S;
+    let card_height = card_height
+        .clamp(stage::CARD_MIN_HEIGHT, stage::CARD_MAX[1])
+        .floor();
+    let lost = lost_offsets(canvas, partition);
+    let ends = partition.replicas.iter().map(|replica| replica.log_end.0);
+    let end = ends.chain([lost.end]).max().unwrap_or(0);
+    let columns = OffsetColumns::new(area.x_range().shrink(space::M), end);
+    for broker in brokers {
+        let panel = take_top(&mut area, frame + card_height);
+        take_top(&mut area, space::S);
+        let is_leader = partition.leader == Some(broker.id) && partition.has_live_leader();
+        if let Some(start) = wire_start.filter(|_| is_leader) {
+            let (corner, color) = (pos2(start.x, panel.center().y), canvas.theme.accent);
+            ui.painter()
+                .line_segment([start, corner], Stroke::new(size::LINE_STRONG, color));
+            draw_arrow(ui, corner, panel.left_center(), color);
+        }
+        let mut inside = draw_broker(ui, canvas, broker, partition, panel);
+        take_top(&mut inside, above);
+        let cards = take_top(&mut inside, card_height).y_range();
+        if let Some(replica) = partition.replica(broker.id) {
+            let row = ReplicaRow {
+                partition,
+                replica,
+                columns,
+                cards,
+                lost: lost.clone(),
+            };
+            row.draw_records(ui, canvas);
+            row.draw_brackets(ui, canvas);
+        }
+    }
+}
+
+/// The brokers in the order of their ids. Where replicas are counted, those without one are left out.
+fn shown_brokers<'a>(
+    canvas: &StageCanvas<'a>,
+    partition: &PartitionSnapshot,
+) -> Vec<&'a BrokerSnapshot> {
+    let has_replica = |broker: &&BrokerSnapshot| partition.replica(broker.id).is_some();
+    let (mut brokers, others): (Vec<_>, Vec<_>) =
+        canvas.snapshot.brokers.iter().partition(has_replica);
+    if !canvas.shows(StageDetail::MinInsyncReplicas) {
+        // The newest come first, because a lesson may have added one.
+        brokers.extend(others.into_iter().rev());
+    }
+    brokers.truncate(MAX_BROKERS);
+    brokers.sort_by_key(|broker| broker.id);
+    brokers
+}
+
+/// Draws the number of in-sync replicas against `min.insync.replicas`.
+fn draw_isr_count(ui: &Ui, canvas: &StageCanvas<'_>, partition: &PartitionSnapshot, line: Rect) {
+    let (in_sync, required) = (partition.isr.len(), min_isr(canvas.topic));
+    let (verdict, color) = if in_sync >= required {
+        ("enough", canvas.theme.ok)
+    } else {
+        ("too few", canvas.theme.bad)
+    };
+    let text = format!("{in_sync} in sync, {required} required: {verdict}");
+    draw_text(
+        ui,
+        line.right_center(),
+        Align2::RIGHT_CENTER,
+        &text,
+        (theme::headline(), color),
+        line.width() / 2.0,
+    );
+}
+
+/// Draws a broker's panel and title, and returns the space below the title.
+fn draw_broker(
+    ui: &mut Ui,
+    canvas: &mut StageCanvas<'_>,
+    broker: &BrokerSnapshot,
+    partition: &PartitionSnapshot,
+    panel: Rect,
+) -> Rect {
+    let theme = canvas.theme;
+    let replica = partition.replica(broker.id);
+    let role = replica.map(|replica| ReplicaDisplayRole::of(partition, replica));
+    let behind = replica.map_or(0, |replica| {
+        (partition.log_end - replica.log_end.max(Offset(0))).max(0)
+    });
+    let (status, color, edge) = match role {
+        _ if !is_up(&broker.state) => (
+            broker_state_label(&broker.state).to_owned(),
+            theme.bad,
+            PanelEdge::Dead,
+        ),
+        None => (
+            "has no replica of this partition".to_owned(),
+            theme.muted,
+            PanelEdge::Inactive,
+        ),
+        Some(ReplicaDisplayRole::Leader) => {
+            ("leader".to_owned(), theme.accent, PanelEdge::Highlighted)
+        }
+        Some(ReplicaDisplayRole::Adding) => (
+            format!("new replica, copying: {behind} behind"),
+            theme.warning,
+            PanelEdge::Plain,
+        ),
+        Some(ReplicaDisplayRole::InSync) if partition.removing.contains(&broker.id) => (
+            "follower, until the new replica has caught up".to_owned(),
+            theme.muted,
+            PanelEdge::Plain,
+        ),
+        Some(ReplicaDisplayRole::InSync) => ("follower".to_owned(), theme.muted, PanelEdge::Plain),
+        Some(_) => (
+            "follower, not in sync".to_owned(),
+            theme.warning,
+            PanelEdge::Plain,
+        ),
+    };
+    canvas.draw_panel(ui, panel, edge);
+    let mut inside = panel.shrink2(vec2(space::M, stage::ROW_PADDING));
+    let title = take_top(&mut inside, stage::TITLE_LINE);
+    let name = format!("Broker {}", broker.id);
+    draw_phrases(
+        ui,
+        title,
+        [
+            (name.as_str(), theme::heading(), theme.text),
+            (status.as_str(), theme::heading(), color),
+        ],
+    );
+    let place = match broker.state {
+        BrokerState::Running => Some(ButtonPlace::RunningBroker),
+        BrokerState::Killed | BrokerState::Stopped | BrokerState::Crashed { .. } => {
+            Some(ButtonPlace::StoppedBroker)
+        }
+        BrokerState::Starting | BrokerState::Stopping | BrokerState::Paused => None,
+    };
+    if let Some(place) = place {
+        let at = pos2(panel.right() - space::S, panel.top() + space::L + space::XS);
+        canvas.draw_button(ui, at, place, broker.id.0.into(), &name.to_lowercase());
+    }
+    inside
+}
+
+/// The offsets after the log's end whose records were lost in this step. While a producer still waits for a response, it
+/// will send its records again, so none counts as lost.
+fn lost_offsets(canvas: &StageCanvas<'_>, partition: &PartitionSnapshot) -> Range<i64> {
+    let producers = canvas.run.producers(canvas.snapshot);
+    let will_retry = producers
+        .iter()
+        .any(|one| producers::waiting_records(one) > 0);
+    let is_lost = |offset: &i64| {
+        let removed = canvas
+            .memory
+            .removed_record(partition.index, Offset(*offset));
+        !will_retry
+            && removed.is_some_and(|record| record.gone_in_step == Some(canvas.run.step_index()))
+    };
+    let start = partition.log_end.0;
+    start
+        ..(start..)
+            .take_while(is_lost)
+            .last()
+            .map_or(start, |last| last + 1)
+}
+
+/// One broker's copy of the partition.
+struct ReplicaRow<'a> {
+    partition: &'a PartitionSnapshot,
+    replica: &'a ReplicaSnapshot,
+    columns: OffsetColumns,
+    cards: Rangef,
+    lost: Range<i64>,
+}
+
+impl ReplicaRow<'_> {
+    fn is_down(&self) -> bool {
+        ReplicaDisplayRole::of(self.partition, self.replica) == ReplicaDisplayRole::Offline
+    }
+
+    fn draw_records(&self, ui: &Ui, canvas: &mut StageCanvas<'_>) {
+        let (memory, index, replica) = (canvas.memory, self.partition.index, self.replica);
+        let place = format!("Broker {}", replica.broker);
+        for offset in self
+            .columns
+            .offsets_below(replica.log_end.max(Offset(self.lost.end)))
+        {
+            let rect = self.columns.card(offset.0, self.cards);
+            if (replica.log_start..replica.log_end).contains(&offset) {
+                // The epoch proves which record a replica has at an offset.
+                let epoch = epoch_at(&replica.epochs, offset);
+                let Some(record) = memory.record_of_epoch(index, offset, epoch) else {
+                    continue;
+                };
+                let is_in_memory = canvas.shows(StageDetail::Synced)
+                    && memory
+                        .synced(replica.broker)
+                        .is_some_and(|synced| offset >= synced);
+                let mut card = canvas.card(record);
+                if self.is_down() || is_in_memory {
+                    card = card.with_style(CardStyle::Faded);
+                }
+                canvas.draw_record(ui, rect, &card, (index, offset), &place);
+            } else if let Some(record) = memory
+                .removed_record(index, offset)
+                .filter(|_| self.lost.contains(&offset.0))
+            {
+                canvas
+                    .card(record)
+                    .with_style(CardStyle::Lost)
+                    .paint(ui, rect);
+            } else {
+                continue;
+            }
+            draw_offset(ui, &self.columns, offset, self.cards);
+        }
+    }
+
+    fn draw_brackets(&self, ui: &Ui, canvas: &StageCanvas<'_>) {
+        let (replica, theme) = (self.replica, canvas.theme);
+        let bracket = |offsets: Range<i64>, label: &str, color: Color32| {
+            if let Some(extent) = self.columns.extent(offsets) {
+                draw_bracket(
+                    ui,
+                    extent,
+                    self.cards.min,
+                    (label, color),
+                    self.columns.span.max,
+                );
+            }
+        };
+        let end = replica.log_end.0;
+        if canvas.shows(StageDetail::Synced)
+            && let Some(synced) = canvas
+                .memory
+                .synced(replica.broker)
+                .filter(|_| !self.is_down())
+        {
+            bracket(replica.log_start.0..synced.0.min(end), "on disk", theme.ok);
+            bracket(synced.0..end, "only in memory", theme.warning);
+        } else if canvas.shows(StageDetail::Acks) {
+            let others = self
+                .partition
+                .replicas
+                .iter()
+                .filter(|other| other.broker != replica.broker);
+            let copied = others.map(|other| other.log_end.0).max().unwrap_or(end);
+            bracket(copied.max(0)..end, "only on this broker", theme.warning);
+        }
+        if canvas.shows(StageDetail::Acks) || canvas.shows(StageDetail::Synced) {
+            bracket(
+                self.lost.start.max(end)..self.lost.end,
+                "acknowledged, but lost",
+                theme.bad,
+            );
+        }
+    }
+}

@@ -1,0 +1,321 @@
+//! Takes lessons on a real cluster with clicks and typing alone, and checks what their stages show.
+//!
+//! `make pictures ARGS='--ignored stage::'` saves every step of every lesson.
+
+use std::time::{Duration, Instant};
+
+use egui::accesskit::Role;
+use egui::{Key, Modifiers};
+use egui_kittest::kittest::{NodeT as _, Queryable};
+use klar_app::query::scenes::is_cluster_empty;
+use klar_app::state::lessons::{self, ALL_LESSONS, ActiveLesson};
+use klar_app::state::{ThemeChoice, UiState, ViewKey};
+use klar_cluster::ClusterConfig;
+use klar_source::lessons::LessonPhase;
+
+use self::LearnerInput::{Click, Send};
+use crate::failover_story::LiveWindow;
+use crate::harness::{SIZES, save_screenshot, screenshots_are_wanted};
+use crate::legibility::problems;
+use crate::lessons::first_answer;
+
+const TIMEOUT: Duration = Duration::from_secs(90);
+
+/// Something that the learner does during a task.
+#[derive(Clone, Copy)]
+enum LearnerInput {
+    /// Types this key into the form and sends the record.
+    Send(&'static str),
+    /// Clicks the first enabled button whose name begins with this.
+    Click(&'static str),
+}
+
+/// What the learner does in the task of the lesson with this number.
+fn task_of(number: u32) -> &'static [LearnerInput] {
+    match number {
+        1 => &[Send("car-23"), Send("car-3")],
+        3 => &[Click("Stop Consumer"), Click("Stop Consumer")],
+        4 => &[Click("Move the bookmark"), Click("Start a consumer")],
+        5 => &[Click("Kill")],
+        6 | 7 => &[Click("Restart broker")],
+        9 => &[Click("Crash")],
+        10 => &[Click("Stop a consumer")],
+        11 => &[Click("Set retention")],
+        12 => &[Send("car-3"), Send("car-7")],
+        13 => &[Click("Restore the network")],
+        14 => &[Click("Stop the consumer"), Send("car-4"), Send("car-7")],
+        15 => &[Click("Start a transfer"), Click("Commit")],
+        16 => &[Send("car-2"), Click("Compact now")],
+        _ => &[Send("me")],
+    }
+}
+
+/// A learner at a window on three real brokers.
+struct LessonTaker {
+    live: LiveWindow,
+}
+
+impl LessonTaker {
+    fn new() -> LessonTaker {
+        let mut live = LiveWindow::on(ClusterConfig::default());
+        live.wait_until("three brokers", |snapshot| {
+            snapshot.brokers.iter().all(|one| one.is_in_use())
+        });
+        live.window.state_mut().state_mut().go_to(ViewKey::Start);
+        LessonTaker { live }
+    }
+
+    fn at(lesson: &str) -> LessonTaker {
+        let mut learner = LessonTaker::new();
+        learner
+            .state()
+            .begin_lesson(&lessons::find(lesson).unwrap());
+        learner
+    }
+
+    fn state(&mut self) -> &mut UiState {
+        self.live.window.state_mut().state_mut()
+    }
+
+    fn active(&mut self) -> &ActiveLesson {
+        self.state().lessons.active().unwrap()
+    }
+
+    fn wait(&mut self, what: &str, mut is_there: impl FnMut(&mut LessonTaker) -> bool) {
+        let begun = Instant::now();
+        loop {
+            self.live.window.step();
+            let failure = self
+                .state()
+                .lessons
+                .active()
+                .and_then(|active| active.run.failure());
+            assert_eq!(failure, None);
+            if is_there(self) {
+                return;
+            }
+            assert!(begun.elapsed() < TIMEOUT, "{what} did not happen");
+            std::thread::sleep(Duration::from_millis(50));
+        }
+    }
+
+    fn wait_for_phase(&mut self, phase: LessonPhase) {
+        self.wait(&format!("{phase:?}"), |learner| {
+            learner
+                .state()
+                .lessons
+                .active()
+                .is_some_and(|active| active.shown_phase == phase)
+        });
+    }
+
+    /// Waits until the stage or the panel has a text, control or record whose name contains this.
+    fn sees(&mut self, text: &str) {
+        self.wait(text, |learner| {
+            learner
+                .live
+                .window
+                .query_all_by_label_contains(text)
+                .next()
+                .is_some()
+        });
+    }
+
+    fn click(&mut self, name: &str) {
+        self.wait(name, |learner| {
+            let mut buttons = learner.live.window.query_all_by_role(Role::Button);
+            let button = buttons.find(|button| {
+                let node = button.accesskit_node();
+                !node.is_disabled() && node.label().is_some_and(|label| label.starts_with(name))
+            });
+            button.inspect(|button| button.click_accesskit()).is_some()
+        });
+        self.live.window.run_steps(2);
+    }
+
+    /// Waits for the next step, and answers its question or does its task.
+    fn take_step(&mut self) {
+        self.wait_for_phase(LessonPhase::Asking);
+        self.save_screenshots("question");
+        if self.active().run.step().is_task() {
+            for input in task_of(self.active().run.lesson().number.unwrap()) {
+                self.perform(*input);
+            }
+        }
+        // A broker that is fenced for a moment on a busy machine makes the window ignore a click.
+        while !self.active().run.step().is_task() && self.active().run.guessed().is_none() {
+            let guess = first_answer(self.active());
+            self.click(&guess);
+        }
+        self.wait_for_phase(LessonPhase::Answered);
+        self.save_screenshots("answer");
+    }
+
+    fn perform(&mut self, input: LearnerInput) {
+        match input {
+            Send(key) => {
+                let window = &mut self.live.window;
+                window.get_by_label("Key of your record").focus();
+                window.step();
+                window.key_press_modifiers(Modifiers::COMMAND, Key::A);
+                window.step();
+                window.get_by_label("Key of your record").type_text(key);
+                window.step();
+                self.click("Send");
+            }
+            Click(name) => self.click(name),
+        }
+        self.wait("the action", |learner| {
+            !learner.active().run.has_pending_actions()
+        });
+    }
+
+    /// Saves the window in both themes and every size if that is wanted, and prints what is illegible.
+    fn save_screenshots(&mut self, moment: &str) {
+        if !screenshots_are_wanted() {
+            return;
+        }
+        self.live
+            .run_for(Duration::from_millis(if moment == "answer" {
+                1_500
+            } else {
+                300
+            }));
+        let run = &self.active().run;
+        let name = format!(
+            "stage-{:02}-{}-{moment}",
+            run.lesson().number.unwrap(),
+            run.step_index() + 1
+        );
+        for (theme, is_dark) in [(ThemeChoice::Light, false), (ThemeChoice::Dark, true)] {
+            for size in SIZES.into_iter().rev() {
+                self.state().preferences.theme = theme;
+                self.live.window.set_size(size);
+                self.live.window.run_steps(2);
+                save_screenshot(&mut self.live.window, &name, is_dark, size);
+            }
+        }
+    }
+
+    /// Fails if a text is cut off or covered in any window size.
+    fn check_legibility(&mut self) {
+        for size in SIZES.into_iter().rev() {
+            self.live.window.set_size(size);
+            self.live.window.run_steps(2);
+            assert_eq!(
+                problems(&self.live.window),
+                Vec::<String>::new(),
+                "{size:?}"
+            );
+        }
+    }
+
+    fn leave(mut self) {
+        self.click("← All experiments");
+        self.live.wait_until("an empty cluster", is_cluster_empty);
+        self.sees("Three brokers are running. There are no topics yet.");
+        self.live.close();
+    }
+}
+
+#[test]
+fn a_beginner_writes_a_record_opens_it_and_goes_on_to_the_next_lesson() {
+    let mut learner = LessonTaker::new();
+    learner.click("Start");
+    learner.take_step();
+    learner.sees("Partition 0, offset 2: car-4 93 km/h");
+    learner.check_legibility();
+    learner.click("Next");
+    learner.take_step();
+    learner.sees("Consumer A of display received partition 0, offset 3: me 30 km/h");
+    learner.check_legibility();
+    learner.click("Partition 0, offset 3");
+    learner.sees("cars-0 @ 3");
+    learner.click("← Back to the experiment");
+    learner.click("Do this with");
+    learner.sees("Copy code");
+    learner.check_legibility();
+    learner.click("Close");
+    learner.click("Next experiment");
+    learner.sees("Basics · 2 of 4");
+    learner.take_step();
+    learner.sees("hash(car-17)");
+    learner.sees("mod 3 = 2");
+    learner.check_legibility();
+    assert_eq!(learner.live.window.state_mut().notices_mut().shown(), []);
+    let preferences = &learner.state().preferences;
+    let completed = ALL_LESSONS
+        .iter()
+        .take(2)
+        .map(|lesson| preferences.has_completed(lesson));
+    assert_eq!(completed.collect::<Vec<_>>(), [true, false]);
+    learner.leave();
+}
+
+#[test]
+fn lost_records_stay_on_the_stage_with_their_labels() {
+    let mut learner = LessonTaker::at("acks");
+    learner.wait_for_phase(LessonPhase::Asking);
+    learner.sees("only on this broker");
+    learner.take_step();
+    learner.sees("acknowledged, but lost");
+    learner.sees("offset 4: eli 18 €");
+    learner.check_legibility();
+    learner.leave();
+}
+
+#[test]
+fn each_consumer_of_a_transaction_shows_what_it_received() {
+    let mut learner = LessonTaker::at("Transactions");
+    learner.take_step();
+    learner.sees("held back");
+    learner.click("Next");
+    learner.take_step();
+    for text in [
+        "skipped",
+        "sum 0: balanced",
+        "sum \u{2212}50: does not add up",
+        "crashed after 1 record",
+    ] {
+        learner.sees(text);
+    }
+    learner.check_legibility();
+    learner.leave();
+}
+
+#[test]
+fn compacted_records_are_shown_before_and_after() {
+    let mut learner = LessonTaker::at("Compaction");
+    learner.sees("Partition 0, offset 0: car-4 Berlin");
+    learner.take_step();
+    learner.sees("4 records");
+    learner.sees("Written to partition 0, offset 0: car-4 Berlin");
+    assert!(
+        learner
+            .live
+            .window
+            .query_by_label("Partition 0, offset 0: car-4 Berlin")
+            .is_none()
+    );
+    learner.check_legibility();
+    learner.leave();
+}
+
+#[test]
+#[ignore = "saves screenshots of every lesson, or of those whose numbers KLAR_LESSONS lists"]
+fn every_step_of_every_lesson() {
+    let wanted = std::env::var("KLAR_LESSONS").unwrap_or_default();
+    for lesson in ALL_LESSONS.iter() {
+        let number = lesson.number.unwrap().to_string();
+        if !wanted.is_empty() && !wanted.split(',').any(|one| one == number) {
+            continue;
+        }
+        let mut learner = LessonTaker::at(&number);
+        learner.take_step();
+        while !learner.active().is_last_step() {
+            learner.click("Next");
+            learner.take_step();
+        }
+        learner.leave();
+    }
+}

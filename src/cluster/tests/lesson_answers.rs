@@ -1,0 +1,230 @@
+//! Checks, for each step of each built-in lesson, that the cluster is as the right guess and the answer say.
+
+use klar_base::ids::{BrokerId, Offset, PartitionIndex, partition_for_key};
+use klar_inspect::{ClusterSnapshot, ConsumerSnapshot, GroupMember, PartitionSnapshot};
+use klar_source::lessons::LessonRun;
+
+/// A run whose step was just answered, with the snapshot that answered it.
+pub struct CompletedStep<'a> {
+    pub run: &'a LessonRun,
+    pub now: &'a ClusterSnapshot,
+}
+
+impl CompletedStep<'_> {
+    pub fn index(&self) -> usize {
+        self.run.step_index()
+    }
+
+    /// The lesson's value of this name, without thousands separators.
+    fn number(&self, name: &str) -> i64 {
+        let text = self.run.text(&format!("{{{name}}}")).replace(',', "");
+        text.parse().unwrap_or_else(|_| panic!("{name}: {text}"))
+    }
+
+    /// The number of records ever written to each partition.
+    pub fn written(&self, topic: &str) -> Vec<i64> {
+        let partitions = &self.now.topic(topic).unwrap().partitions;
+        partitions.iter().map(|one| one.high_watermark.0).collect()
+    }
+
+    fn partition(&self) -> &PartitionSnapshot {
+        &self
+            .now
+            .topic(&self.run.lesson().stage.topic)
+            .unwrap()
+            .partitions[0]
+    }
+
+    /// The offsets that each of a group's consumers received, in order.
+    fn received(&self, group: &str) -> Vec<Vec<i64>> {
+        let offsets =
+            |one: &ConsumerSnapshot| one.newest.iter().rev().map(|r| r.offset.0).collect();
+        self.run
+            .consumers(self.now, group)
+            .into_iter()
+            .map(offsets)
+            .collect()
+    }
+
+    /// How many partitions each member of a group has, in ascending order.
+    fn assigned(&self, group: &str) -> Vec<usize> {
+        let count = |one: &GroupMember| one.assigned.iter().map(|t| t.partitions.len()).sum();
+        let mut counts: Vec<usize> = self
+            .now
+            .group(group)
+            .unwrap()
+            .members
+            .iter()
+            .map(count)
+            .collect();
+        counts.sort_unstable();
+        counts
+    }
+}
+
+fn range(offsets: std::ops::Range<i64>) -> Vec<i64> {
+    offsets.collect()
+}
+
+pub fn records(step: &CompletedStep<'_>) {
+    assert_eq!(step.received("display"), [range(0..[3, 4][step.index()])]);
+}
+
+pub fn partitions(step: &CompletedStep<'_>) {
+    let written = step.written("cars");
+    if step.index() == 0 {
+        assert_eq!(
+            step.number("p"),
+            i64::from(partition_for_key(b"car-17", 3).0)
+        );
+        assert_eq!(written, [2, 1, 4]);
+    } else {
+        assert!(
+            written[0] > 2 && written[1] > 1 && written[2] > 4,
+            "{written:?}"
+        );
+    }
+}
+
+pub fn offsets(step: &CompletedStep<'_>) {
+    assert_eq!(step.partition().log_start, Offset(0));
+    let expected = [range(0..6), range(3..6), range(0..6)];
+    assert_eq!(step.received("invoices"), expected[..=step.index()]);
+}
+
+pub fn adding_partitions(step: &CompletedStep<'_>) {
+    let partitions = |key: &str| [3, 4].map(|count| partition_for_key(key.as_bytes(), count).0);
+    assert_eq!(
+        ["car-17", "car-3", "car-7"].map(partitions),
+        [[2, 1], [1, 1], [0, 2]]
+    );
+    assert_eq!(step.number("p"), 1);
+    assert_eq!(
+        step.written("cars"),
+        [[1, 3, 2, 0], [1, 4, 3, 0]][step.index()]
+    );
+}
+
+pub fn groups(step: &CompletedStep<'_>) {
+    let counts = |group| -> Vec<usize> { step.received(group).iter().map(Vec::len).collect() };
+    match step.index() {
+        0 => assert_eq!(counts("alerts"), [3, 3]),
+        1 => assert_eq!(counts("archive"), [6]),
+        _ => assert_eq!(
+            (counts("alerts").iter().sum(), counts("archive")),
+            (7, vec![7])
+        ),
+    }
+}
+
+pub fn scaling(step: &CompletedStep<'_>) {
+    let expected: [&[usize]; 3] = [&[0, 1, 1, 1], &[1, 1, 1], &[3]];
+    assert_eq!(step.assigned("alerts"), expected[step.index()]);
+}
+
+pub fn rebalancing(step: &CompletedStep<'_>) {
+    match step.index() {
+        0 => assert_eq!(
+            [step.assigned("alerts"), step.assigned("archive")],
+            [[1, 2]; 2]
+        ),
+        1 => assert_eq!(step.assigned("alerts"), [3]),
+        _ => assert_eq!(step.assigned("archive").len(), 1),
+    }
+}
+
+pub fn commits(step: &CompletedStep<'_>) {
+    let received = step.received(["shipping", "mailer", "invoices"][step.index()]);
+    let (crashed, next) = (i64::try_from(received[0].len()).unwrap(), &received[1]);
+    match step.index() {
+        0 => assert_eq!((step.number("k"), next), (crashed, &range(0..7))),
+        1 => assert_eq!((step.number("k"), next), (5 - crashed, &range(5..7))),
+        _ => assert_eq!(next[0], 0),
+    }
+}
+
+pub fn lag(step: &CompletedStep<'_>) {
+    let archived = step.received("archive").concat();
+    match step.index() {
+        0 => assert!(step.received("alerts") == [range(0..7)] && archived.len() < 7),
+        _ => assert_eq!(archived, range(0..9), "each record once"),
+    }
+}
+
+pub fn failover(step: &CompletedStep<'_>) {
+    let leader = step
+        .now
+        .partition("sales", PartitionIndex(1))
+        .unwrap()
+        .leader;
+    match step.index() {
+        0 => {
+            assert_eq!(Some(step.number("t")), leader.map(|id| id.0.into()));
+            assert_ne!(step.number("t"), step.number("b"));
+        }
+        1 => {
+            let (dead, ms) = (step.number("dead"), step.number("ms"));
+            assert!(0 < dead && dead <= ms, "{dead} of {ms} ms");
+            assert!(step.now.pace.is_real());
+        }
+        _ => assert!(!step.now.broker(BrokerId(1)).unwrap().is_in_use()),
+    }
+}
+
+pub fn acks(step: &CompletedStep<'_>) {
+    let producers = step.run.producers(step.now);
+    let acked: Vec<u64> = producers.iter().map(|one| one.acked).collect();
+    let expected: (&[u64], i64) = if step.index() == 0 {
+        (&[3], 2)
+    } else {
+        (&[3, 1], 3)
+    };
+    assert_eq!(acked, expected.0);
+    // The producer's acknowledgement may be reported before the leader's log is.
+    assert!((2..=expected.1).contains(&step.partition().log_end.0));
+    assert_eq!(step.number("k"), 3);
+}
+
+pub fn min_insync_replicas(step: &CompletedStep<'_>) {
+    assert_eq!(step.partition().isr.len(), [1, 1, 2][step.index()]);
+    if step.index() == 0 {
+        assert_eq!(step.run.text("{error}"), "NOT_ENOUGH_REPLICAS");
+        assert_eq!(step.partition().log_end, Offset(3));
+    }
+}
+
+pub fn power_cut(step: &CompletedStep<'_>) {
+    // On a busy machine, a sync may come before time is paused. Whatever it missed is lost, and nothing else.
+    assert!(step.number("unsynced") <= 3);
+    if step.index() == 1 {
+        assert!(step.number("k") <= 3);
+        assert!(step.now.brokers.iter().all(|broker| broker.is_in_use()));
+    }
+}
+
+pub fn growing(step: &CompletedStep<'_>) {
+    let (partition, new) = (step.partition(), BrokerId(4));
+    assert_eq!(step.number("new"), 4);
+    assert_eq!(partition.replica(new).is_some(), step.index() > 0);
+    // While the replica moves, there are four.
+    assert!(partition.replicas.len() == 3 || step.index() == 1 && partition.adding == [new]);
+}
+
+pub fn transactions(step: &CompletedStep<'_>) {
+    let expected = [vec![], vec![2, 3], vec![2, 3, 5, 6]];
+    assert_eq!(step.received("bank"), [expected[step.index()].clone()]);
+    assert_eq!(step.received("audit")[0][0], 0, "it got the aborted record");
+}
+
+pub fn retention(step: &CompletedStep<'_>) {
+    let partition = step.partition();
+    assert_eq!(partition.log_start.0, [3, 5][step.index()]);
+    assert_eq!(partition.log_start, partition.segments[0].base_offset);
+}
+
+pub fn compaction(step: &CompletedStep<'_>) {
+    let cleaning = step.partition().cleaning.as_ref().unwrap();
+    // One record for each of the four cars; from the second step on, one of them is a tombstone.
+    assert_eq!(cleaning.last_run.as_ref().unwrap().records_after, 4);
+    assert_eq!(step.number("k"), 6);
+}

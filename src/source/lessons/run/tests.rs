@@ -1,0 +1,116 @@
+//! Tests of a lesson's run on fake snapshots.
+
+use klar_inspect::{CommandOutcome, CommandSuccess};
+
+use super::*;
+
+/// Its first step kills broker 1, its second does nothing, and its third is a task.
+const KILLS: &str = r#"
+title = "Kills"
+start = 'topic = [{ name = "cars" }]'
+stage = { topic = "cars" }
+
+[[step]]
+question = "What if broker 1 dies?"
+guesses = ["Nothing", "Something"]
+right = 2
+do = [{ run = { command = "kill_broker", broker = 1 } }]
+answer = "Something."
+
+[[step]]
+question = "And now?"
+guesses = ["Nothing", "Something"]
+right = 1
+answer = "Nothing."
+
+[[step]]
+task = "Restart it."
+button = [{ label = "Restart", on = "stopped_broker", do = [{ run = { command = "restart_broker", broker = "{clicked}" } }] }]
+until = [{ metric = "brokers", at_least = 3 }]
+answer = "It is back."
+"#;
+
+/// A cluster of brokers 1, 2 and so on in these states, in which every command succeeds.
+fn cluster(states: &[BrokerState]) -> Arc<ClusterSnapshot> {
+    let broker = |(id, state): (i32, &BrokerState)| BrokerSnapshot {
+        state: state.clone(),
+        ..BrokerSnapshot::running(BrokerId(id))
+    };
+    let done = CommandOutcome {
+        id: CommandId(1),
+        result: Ok(CommandSuccess::default()),
+    };
+    Arc::new(ClusterSnapshot {
+        brokers: (1..).zip(states).map(broker).collect(),
+        outcomes: vec![done],
+        ..ClusterSnapshot::default()
+    })
+}
+
+/// Advances the run often enough for a command to be sent and to complete.
+fn see(run: &mut LessonRun, states: &[BrokerState]) {
+    for _ in 0..3 {
+        run.advance(&cluster(states), &mut |_| Some(CommandId(1)));
+    }
+}
+
+#[test]
+fn a_question_waits_for_a_broker_that_somebody_else_took_down() {
+    use BrokerState::{Killed, Paused, Running, Starting};
+    let missing = |run: &LessonRun| run.missing_broker().map(|broker| broker.id.0);
+    let lesson = Arc::new(Lesson::parse(KILLS).unwrap());
+    let mut run = LessonRun::begin(lesson, &cluster(&[Running, Running, Running, Killed]));
+    see(&mut run, &[Running, Running, Running, Killed]);
+    for state in [Killed, Paused, Starting] {
+        see(&mut run, &[Running, Running, state, Killed]);
+        run.guess(0);
+        assert_eq!((run.phase(), missing(&run)), (LessonPhase::Asking, Some(3)));
+    }
+    see(&mut run, &[Running, Running, Running, Killed]);
+    assert_eq!(missing(&run), None, "the fourth was dead before");
+    run.guess(0);
+    see(&mut run, &[Killed, Running, Running, Killed]);
+    assert_eq!(run.phase(), LessonPhase::Answered);
+    run.next_step();
+    see(&mut run, &[Killed, Killed, Running, Killed]);
+    assert_eq!(
+        (run.phase(), missing(&run)),
+        (LessonPhase::Preparing, Some(2))
+    );
+    see(&mut run, &[Killed, Running, Running, Killed]);
+    assert_eq!(missing(&run), None, "the first is dead by the lesson");
+    run.guess(0);
+    assert_eq!(run.phase(), LessonPhase::Acting);
+}
+
+#[test]
+fn a_task_is_done_when_the_cluster_shows_it_and_not_before() {
+    use BrokerState::{Killed, Running};
+    let lesson = Arc::new(Lesson::parse(KILLS).unwrap());
+    let mut run = LessonRun::begin(lesson, &cluster(&[Running, Running, Running]));
+    see(&mut run, &[Running, Running, Running]);
+    assert!(!run.can_press(0), "a question has no buttons");
+    for _ in 0..2 {
+        run.guess(0);
+        see(&mut run, &[Killed, Running, Running]);
+        run.next_step();
+        see(&mut run, &[Killed, Running, Running]);
+    }
+    run.press(0, Some(1));
+    assert!(!run.can_press(0), "its actions are in progress");
+    let mut sent = Vec::new();
+    run.advance(&cluster(&[Killed, Running, Running]), &mut |command| {
+        sent.push(command);
+        Some(CommandId(1))
+    });
+    assert_eq!(
+        sent,
+        [Command::RestartBroker {
+            broker: BrokerId(1)
+        }]
+    );
+    see(&mut run, &[Killed, Running, Running]);
+    assert_eq!(run.phase(), LessonPhase::Asking);
+    see(&mut run, &[Running, Running, Running]);
+    assert_eq!(run.phase(), LessonPhase::Answered);
+}

@@ -1,0 +1,67 @@
+//! What a lesson's file says about its stage: the topic, how it is laid out, and which details are drawn.
+
+use std::collections::BTreeMap;
+
+use serde::Deserialize;
+
+/// What the window draws during a lesson. It draws nothing else.
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct LessonStage {
+    pub topic: String,
+    #[serde(default)]
+    pub layout: StageLayout,
+    #[serde(default)]
+    pub show: Vec<StageDetail>,
+    /// A few words about each group, by its name.
+    #[serde(default)]
+    pub notes: BTreeMap<String, String>,
+}
+
+impl LessonStage {
+    pub fn shows(&self, detail: StageDetail) -> bool {
+        self.show.contains(&detail)
+    }
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum StageLayout {
+    /// The partitions' records, and below them what each consumer received.
+    #[default]
+    Log,
+    /// The partitions, each joined to the consumer that reads it.
+    Assignment,
+    /// A bar for each group and partition that shows who read it when.
+    Rebalances,
+    /// The first partition's records on each broker.
+    Replicas,
+    /// The cluster diagram with the stages of a failover.
+    Cluster,
+}
+
+/// Something that a stage draws only if the lesson asks for it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum StageDetail {
+    Producers,
+    /// How the newest record's key chose its partition.
+    Partitioner,
+    /// The newest record's key, value, timestamp and offset.
+    RecordFields,
+    CommittedOffsets,
+    /// Each consumer's position, and the records that it has polled and not yet processed.
+    Positions,
+    Lag,
+    /// The sum of the values that each consumer received.
+    Sum,
+    /// The segments, and each record's age.
+    Segments,
+    /// A second row with every record that was written, in which those that are gone are struck out.
+    RemovedRecords,
+    /// Each producer's `acks` setting, and the records that only the leader has.
+    Acks,
+    MinInsyncReplicas,
+    /// Which records each replica has on disk.
+    Synced,
+}

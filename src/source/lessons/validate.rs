@@ -1,0 +1,338 @@
+//! Reads a lesson's file and checks it, so that a mistake is reported with its line before the lesson starts.
+//!
+//! A valid lesson names only values that it has measured, touches only its own topics and groups, and runs only commands
+//! that can be undone. The contents of its start files are checked by the cluster.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+
+use klar_inspect::Command;
+use serde::Deserialize as _;
+
+use super::facts::{LessonFact, LessonFacts, placeholders};
+use super::file::{ButtonPlace, CLICKED, Lesson, LessonAction, LessonStep};
+use super::metric::LessonProbe;
+use super::restore::LessonChanges;
+
+/// The size limit of a lesson's file.
+pub const MAX_LESSON_BYTES: usize = 256 * 1024;
+/// The most guesses that a question can have, since each has a shortcut.
+pub const MAX_GUESSES: usize = 4;
+const MAX_STEPS: usize = 20;
+const MAX_BUTTONS: usize = 4;
+
+/// A start file's own placeholders. A measured value with such a name would be substituted there.
+const RESERVED_NAMES: [&str; 9] = [
+    "n", "uuid", "name", "email", "city", "word", "now", "now_ms", CLICKED,
+];
+
+/// What is wrong with a lesson's file, and where.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("line {line}: {cause}")]
+pub struct LessonFileError {
+    pub line: usize,
+    pub cause: String,
+}
+
+/// A mistake that is not located yet. `quote` is a piece of the file's text at the mistake.
+struct LessonMistake {
+    quote: String,
+    cause: String,
+}
+
+fn mistake<T>(quote: &str, cause: impl Into<String>) -> Result<T, LessonMistake> {
+    Err(LessonMistake {
+        quote: quote.to_owned(),
+        cause: cause.into(),
+    })
+}
+
+impl LessonMistake {
+    /// Finds the quote in the file, from the byte `from` on.
+    fn locate(self, text: &str, from: usize) -> LessonFileError {
+        let at = from + text[from..].find(&self.quote).unwrap_or(0);
+        LessonFileError {
+            line: line_at(text, at),
+            cause: self.cause,
+        }
+    }
+}
+
+fn line_at(text: &str, at: usize) -> usize {
+    1 + text.bytes().take(at).filter(|byte| *byte == b'\n').count()
+}
+
+/// Locates a TOML error in a document that begins at the byte `from` of the file.
+fn toml_error(error: &toml::de::Error, text: &str, from: usize) -> LessonFileError {
+    let cause = error.message().replace("unknown field", "unknown key");
+    let cause = cause.replace("missing field", "missing key");
+    LessonFileError {
+        line: line_at(text, from + error.span().map_or(0, |span| span.start)),
+        cause: cause.replace("unknown variant", "unknown value"),
+    }
+}
+
+/// The positions of the steps in a lesson's file.
+#[derive(serde::Deserialize)]
+struct StepPositions {
+    step: Vec<toml::Spanned<toml::Table>>,
+}
+
+impl Lesson {
+    /// Parses and checks the text of a lesson's file.
+    ///
+    /// # Errors
+    /// The first mistake, with its line.
+    pub fn parse(text: &str) -> Result<Lesson, LessonFileError> {
+        let mut lesson: Lesson = toml::from_str(text).map_err(|e| toml_error(&e, text, 0))?;
+        let positions: StepPositions = toml::from_str(text).map_err(|e| toml_error(&e, text, 0))?;
+        lesson.names = own_names(&lesson, text)?;
+        check_outline(&lesson).map_err(|mistake| mistake.locate(text, 0))?;
+        let mut checker = StepChecker {
+            names: &lesson.names,
+            facts: LessonFacts::default(),
+        };
+        for (step, position) in lesson.steps.iter().zip(&positions.step) {
+            let checked = checker.check_step(step);
+            checked.map_err(|mistake| mistake.locate(text, position.span().start))?;
+        }
+        Ok(lesson)
+    }
+
+    /// Parses a teacher's file. `check_start_file` gets each of its start files behind as many empty lines as precede it
+    /// in the lesson's file, so that the line numbers in its errors are that file's.
+    ///
+    /// # Errors
+    /// The first mistake, with the file's name and the line.
+    pub fn from_file(
+        path: &Path,
+        bytes: &[u8],
+        check_start_file: impl Fn(String) -> Result<(), String>,
+    ) -> Result<Lesson, String> {
+        let name = path.display();
+        if bytes.len() > MAX_LESSON_BYTES {
+            let limit = MAX_LESSON_BYTES / 1024;
+            return Err(format!(
+                "{name} is larger than the {limit} KiB that a lesson may have"
+            ));
+        }
+        let Ok(text) = std::str::from_utf8(bytes) else {
+            return Err(format!("{name} is not UTF-8 text; save it as UTF-8"));
+        };
+        let text = text.trim_start_matches('\u{feff}').replace("\r\n", "\n");
+        let mut lesson = Lesson::parse(&text).map_err(|error| format!("{name}, {error}"))?;
+        for start in lesson.start_files() {
+            let line = line_at(&text, text.find(start).unwrap_or(0));
+            check_start_file("\n".repeat(line - 1) + start)?;
+        }
+        lesson.path = Some(path.to_owned());
+        Ok(lesson)
+    }
+}
+
+/// The topics and groups that the lesson's start files create. They may create nothing else, and use no other topic.
+fn own_names(lesson: &Lesson, text: &str) -> Result<BTreeSet<String>, LessonFileError> {
+    let mut names = BTreeSet::new();
+    for start in lesson.start_files() {
+        let from = text.find(start).unwrap_or(0);
+        let table: toml::Table = toml::from_str(start).map_err(|e| toml_error(&e, text, from))?;
+        add_names(&table, &mut names).map_err(|mistake| mistake.locate(text, from))?;
+    }
+    Ok(names)
+}
+
+fn add_names(start: &toml::Table, names: &mut BTreeSet<String>) -> Result<(), LessonMistake> {
+    for key in ["brokers", "settings"] {
+        if start.contains_key(key) {
+            return mistake(
+                key,
+                format!("a lesson cannot set `{key}` of the whole cluster"),
+            );
+        }
+    }
+    let entries = |kind: &str| {
+        let entries = start.get(kind).and_then(toml::Value::as_array);
+        entries.into_iter().flatten()
+    };
+    let text = |entry: &toml::Value, key: &str| Some(entry.get(key)?.as_str()?.to_owned());
+    let named = entries("topic").chain(entries("group"));
+    names.extend(named.filter_map(|entry| text(entry, "name")));
+    names.extend(entries("consumer").filter_map(|entry| text(entry, "group")));
+    for producer in entries("producer") {
+        if let Some(topic) = text(producer, "topic") {
+            check_own(names, &topic)?;
+        }
+    }
+    Ok(())
+}
+
+fn check_own(names: &BTreeSet<String>, name: &str) -> Result<(), LessonMistake> {
+    if names.contains(name) {
+        return Ok(());
+    }
+    let cause = format!("`{name}` is not a topic or group that this lesson creates");
+    mistake(&format!("\"{name}\""), cause)
+}
+
+fn check_outline(lesson: &Lesson) -> Result<(), LessonMistake> {
+    if lesson.title.trim().is_empty() {
+        return mistake("title", "the title is empty");
+    }
+    if !(1..=MAX_STEPS).contains(&lesson.steps.len()) {
+        return mistake("step", format!("a lesson has 1 to {MAX_STEPS} steps"));
+    }
+    check_own(&lesson.names, &lesson.stage.topic)?;
+    let mut noted = lesson.stage.notes.keys();
+    noted.try_for_each(|group| check_own(&lesson.names, group))
+}
+
+/// Goes through the steps in the order in which a run does.
+struct StepChecker<'a> {
+    names: &'a BTreeSet<String>,
+    /// A stand-in for each value that has been measured so far.
+    facts: LessonFacts,
+}
+
+impl StepChecker<'_> {
+    fn check_step(&mut self, step: &LessonStep) -> Result<(), LessonMistake> {
+        check_step_kind(step)?;
+        for group in step.groups.iter().flatten() {
+            check_own(self.names, group)?;
+        }
+        self.check_actions(&step.prepare)?;
+        self.check_probes(&step.measure)?;
+        let shown_first = [&step.intro, &step.question, &step.task, &step.waiting_for];
+        for text in shown_first.into_iter().chain(&step.guesses) {
+            self.check_text(text)?;
+        }
+        self.check_actions(&step.actions)?;
+        for button in &step.buttons {
+            if button.on != ButtonPlace::Task {
+                self.facts.set(CLICKED, LessonFact::Number(1));
+            }
+            self.check_probes(&button.needs)?;
+            self.check_actions(&button.actions)?;
+        }
+        self.check_probes(&step.until)?;
+        self.check_text(&step.answer)?;
+        self.check_text(&step.explanation)
+    }
+
+    fn check_text(&self, text: &str) -> Result<(), LessonMistake> {
+        match placeholders(text).find(|name| !self.facts.contains(name)) {
+            Some(name) => mistake(
+                &format!("{{{name}}}"),
+                format!(
+                    "{{{name}}} has not been measured by then; measure it with `as = \"{name}\"`"
+                ),
+            ),
+            None => Ok(()),
+        }
+    }
+
+    fn check_probes(&mut self, probes: &[LessonProbe]) -> Result<(), LessonMistake> {
+        for probe in probes {
+            self.check_text(&probe.of)?;
+        }
+        for name in probes.iter().filter_map(|probe| probe.name.as_deref()) {
+            if RESERVED_NAMES.contains(&name) {
+                return mistake(
+                    &format!("\"{name}\""),
+                    format!("the name `{name}` is reserved"),
+                );
+            }
+            self.facts.set(name, LessonFact::Number(1));
+        }
+        Ok(())
+    }
+
+    fn check_actions(&mut self, actions: &[LessonAction]) -> Result<(), LessonMistake> {
+        for action in actions {
+            if let Some(command) = action.command() {
+                self.check_command(command)?;
+            }
+            self.check_probes(action.conditions())?;
+        }
+        Ok(())
+    }
+
+    fn check_command(&self, written: &toml::Table) -> Result<(), LessonMistake> {
+        let text = |key: &str| written.get(key).and_then(toml::Value::as_str);
+        for value in written.values().filter_map(toml::Value::as_str) {
+            self.check_text(value)?;
+        }
+        let name = text("command").unwrap_or("run");
+        let filled = self.facts.fill_value(&toml::Value::Table(written.clone()));
+        let command = match Command::deserialize(filled) {
+            Ok(command) => command,
+            Err(error) if error.message().starts_with("unknown variant") => {
+                return mistake(name, format!("there is no command `{name}`"));
+            }
+            Err(error) => return mistake(name, format!("in `{name}`: {}", error.message())),
+        };
+        if matches!(command, Command::ApplyStart { .. }) {
+            return mistake(name, "use `make` to apply a start file");
+        }
+        if LessonChanges::default().record(&command).is_err() {
+            return mistake(
+                name,
+                format!("a lesson cannot run `{name}`, because klar could not undo it"),
+            );
+        }
+        let mut subjects = ["topic", "name", "group"].into_iter().filter_map(text);
+        subjects.try_for_each(|subject| check_own(self.names, subject))
+    }
+}
+
+/// Checks that a step is either a complete question or a complete task.
+fn check_step_kind(step: &LessonStep) -> Result<(), LessonMistake> {
+    if step.is_task() != step.question.is_empty() {
+        return mistake("", "a step needs either a `question` or a `task`");
+    }
+    if step.answer.is_empty() {
+        return mistake("", "the step has no `answer`");
+    }
+    if step.is_task() {
+        if !step.guesses.is_empty() || !step.actions.is_empty() {
+            return mistake(
+                "task",
+                "a task has no `guesses` and no `do`; give it a `form` or a `button`",
+            );
+        }
+        if step.until.is_empty() {
+            return mistake(
+                "task",
+                "a task needs `until`, so that klar notices when it is done",
+            );
+        }
+        if step.buttons.len() > MAX_BUTTONS {
+            return mistake(
+                "button",
+                format!("a task has at most {MAX_BUTTONS} buttons"),
+            );
+        }
+        return Ok(());
+    }
+    if step.form.is_some() || !step.buttons.is_empty() {
+        return mistake("question", "only a task can have a `form` or a `button`");
+    }
+    let guesses = step.guesses.len();
+    if !(2..=MAX_GUESSES).contains(&guesses) {
+        return mistake(
+            "question",
+            format!("a question needs 2 to {MAX_GUESSES} `guesses`"),
+        );
+    }
+    if !(1..=guesses).contains(&step.right) {
+        let quote = if step.right == 0 {
+            "guesses"
+        } else {
+            "right ="
+        };
+        return mistake(
+            quote,
+            format!("`right` must be the number of the right guess, from 1 to {guesses}"),
+        );
+    }
+    Ok(())
+}
