@@ -18,10 +18,11 @@ use super::doctor;
 use super::events::{self, EventsArguments};
 use super::files::{self, FilesArguments};
 use super::groups::{self, GroupsCommand};
-use super::options::{GlobalOptions, parse_setting};
+use super::options::GlobalOptions;
 use super::print::{print_json, print_line};
 use super::produce::{self, ProduceArguments};
 use super::start_files::{self, ExportArguments, ResetClusterArguments};
+use super::topics::{TopicsCommand, list_topics, topics_command};
 use super::transactions::{self, TransactionsCommand};
 
 /// What every snapshot line begins with; the rest of the line is the snapshot and one brace.
@@ -197,52 +198,6 @@ pub enum ReplicationAction {
     Thaw,
 }
 
-#[derive(Debug, Subcommand)]
-pub enum TopicsCommand {
-    /// Print each topic's name, partitions, id and records
-    List,
-    /// Create a topic
-    Create {
-        name: String,
-        /// Number of partitions
-        #[arg(long, default_value_t = 1)]
-        partitions: i32,
-        /// Replicas of each partition; -1 is the brokers' default.replication.factor
-        #[arg(long, default_value_t = -1, allow_negative_numbers = true)]
-        replication_factor: i16,
-        /// A topic configuration by Kafka's name; may be repeated
-        #[arg(long = "config", value_name = "KEY=VALUE", value_parser = parse_setting)]
-        configs: Vec<(String, String)>,
-    },
-    /// Delete a topic
-    Delete {
-        name: String,
-        /// Delete after ten seconds; until then `undo-delete` cancels it
-        #[arg(long)]
-        undoable: bool,
-    },
-    /// Cancel a pending deletion
-    UndoDelete { name: String },
-    /// Delete all records of a topic and keep the topic
-    Empty { name: String },
-    /// Apply retention now instead of at its next check, to one topic or to all
-    ApplyRetention { name: Option<String> },
-    /// Compact one topic, or all compacted topics, now and regardless of the dirty ratio
-    Compact { name: Option<String> },
-    /// Increase the number of partitions of a topic
-    AddPartitions { name: String, total: i32 },
-    /// Change a topic's configuration
-    Alter {
-        name: String,
-        /// A topic configuration by Kafka's name; may be repeated
-        #[arg(long = "config", value_name = "KEY=VALUE", value_parser = parse_setting)]
-        configs: Vec<(String, String)>,
-        /// Remove a configuration of the topic, so that the broker's applies; may be repeated
-        #[arg(long = "unset", value_name = "KEY")]
-        unset: Vec<String>,
-    },
-}
-
 /// Why a `klar ctl` command failed.
 #[derive(Debug, thiserror::Error)]
 pub enum CtlError {
@@ -394,44 +349,6 @@ pub fn needs_confirmation(what: &str) -> CtlError {
     CtlError::Usage(format!("{what}; confirm with --yes"))
 }
 
-fn topics_command(topics: TopicsCommand) -> Command {
-    match topics {
-        TopicsCommand::List => unreachable!("answered from a snapshot"),
-        TopicsCommand::Create {
-            name,
-            partitions,
-            replication_factor,
-            configs,
-        } => Command::CreateTopic {
-            name,
-            partitions,
-            replication_factor,
-            configs,
-        },
-        TopicsCommand::Delete { name, undoable } => Command::DeleteTopic {
-            name,
-            now: !undoable,
-        },
-        TopicsCommand::UndoDelete { name } => Command::UndoDelete { name },
-        TopicsCommand::Empty { name } => Command::EmptyTopic { name },
-        TopicsCommand::ApplyRetention { name } => Command::ApplyRetention { name },
-        TopicsCommand::Compact { name } => Command::CompactNow { name },
-        TopicsCommand::AddPartitions { name, total } => Command::AddPartitions { name, total },
-        TopicsCommand::Alter {
-            name,
-            configs,
-            unset,
-        } => {
-            let set = configs.into_iter().map(|(key, value)| (key, Some(value)));
-            let unset = unset.into_iter().map(|key| (key, None));
-            Command::AlterTopic {
-                name,
-                configs: set.chain(unset).collect(),
-            }
-        }
-    }
-}
-
 /// Fetches a snapshot from the running klar.
 pub fn fetch_snapshot(dir: &Path) -> Result<ClusterSnapshot, CtlError> {
     serde_json::from_str(&snapshot_json(dir)?).map_err(CtlError::InvalidResponse)
@@ -450,26 +367,6 @@ fn snapshot_json(dir: &Path) -> Result<String, CtlError> {
             .err()
             .unwrap_or_else(|| CtlError::Usage("the running klar sent no snapshot".into()))),
     }
-}
-
-fn list_topics(snapshot: &ClusterSnapshot) -> Result<(), CtlError> {
-    for topic in &snapshot.topics {
-        let offsets: i64 = topic
-            .partitions
-            .iter()
-            .map(|partition| partition.log_end - partition.log_start)
-            .sum();
-        let partitions = match topic.partitions.len() {
-            1 => "1 partition".to_owned(),
-            n => format!("{n} partitions"),
-        };
-        let line = format!(
-            "{}\t{partitions}\t{}\t≈{offsets} records",
-            topic.name, topic.id
-        );
-        print_line(&line)?;
-    }
-    Ok(())
 }
 
 fn spread_replicas(dir: &Path, dry_run: bool) -> Result<(), CtlError> {

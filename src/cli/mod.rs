@@ -22,6 +22,7 @@ mod serve;
 mod sim;
 mod start_files;
 mod tools;
+mod topics;
 mod transactions;
 mod transfer;
 #[cfg(feature = "window")]
