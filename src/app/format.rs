@@ -378,9 +378,9 @@ mod tests {
     }
 
     #[test]
-    fn rates_fall_to_a_plain_zero() {
-        assert_eq!(rate(0.0), "0");
-        assert_eq!(rate(f64::NAN), "0");
+    fn a_rate_of_zero_has_its_unit() {
+        assert_eq!(rate(0.0), "0/s");
+        assert_eq!(rate(f64::NAN), "0/s");
         assert_eq!(rate(0.4), "0.4/s");
         assert_eq!(rate(9.96), "10/s");
         assert_eq!(rate(12_400.0), "12,400/s");
