@@ -5,8 +5,10 @@
 
 use std::collections::BTreeMap;
 
-use klar_inspect::failover::Failover;
+use klar_inspect::failover::{Failover, FailoverCause};
 use klar_source::recording::SnapshotRecording;
+
+use crate::query::replicas::is_up;
 
 /// How much cluster time is shown before the fault and after the last stage.
 const MARGIN_MS: i64 = 1_000;
@@ -36,12 +38,41 @@ pub fn plan(recording: &SnapshotRecording, failover: &Failover) -> Vec<Storyboar
     let steps = failover.steps.iter();
     let reported = steps.filter_map(|step| recording.time_of_event(step.event?));
     let ended = reported.clone().max().unwrap_or(began);
-    let stages: Vec<usize> = reported.filter_map(|at| recording.index_at(at)).collect();
+    let mut stages: Vec<usize> = reported.filter_map(|at| recording.index_at(at)).collect();
     let first = recording.index_at(began.plus_ms(-MARGIN_MS)).unwrap_or(0);
     let last = recording
         .index_at(ended.plus_ms(MARGIN_MS))
         .unwrap_or(first);
-    frames_between(first, &stages, last)
+    let unsettled = stages.first().map_or(0..0, |kill| {
+        *kill..first_with_broker_down(recording, failover, *kill)
+    });
+    stages
+        .iter_mut()
+        .for_each(|index| *index = unsettled.end.max(*index));
+    let mut frames = frames_between(first, &stages, last);
+    frames.retain(|frame| !unsettled.contains(&frame.index));
+    frames
+}
+
+/// A kill is reported a moment before the broker's thread has ended. Returns the first snapshot from `kill` on that
+/// shows the broker as down, or `kill` itself for any other fault.
+fn first_with_broker_down(
+    recording: &SnapshotRecording,
+    failover: &Failover,
+    kill: usize,
+) -> usize {
+    let is_down = |index: &usize| {
+        let snapshot = recording.snapshot(*index);
+        snapshot.is_some_and(|one| {
+            one.broker(failover.broker)
+                .is_some_and(|broker| !is_up(&broker.state))
+        })
+    };
+    let mut candidates = (kill..recording.len()).take(MAX_FRAMES_BETWEEN_STAGES);
+    let found = candidates.find(is_down);
+    found
+        .filter(|_| failover.cause == FailoverCause::Killed)
+        .unwrap_or(kill)
 }
 
 fn frames_between(first: usize, stages: &[usize], last: usize) -> Vec<StoryboardFrame> {

@@ -22,6 +22,7 @@ use crate::harness::{
 /// How often a test looks whether its export has finished, and how many times at most.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 const MAX_POLLS: u32 = 3_000;
+const FRAMES_DURING_FAILOVER: usize = 60;
 
 fn three_brokers() -> Fixture {
     healthy(vec![fake_topic("orders", 3, 1_042, 50.0)], 3, 3)
@@ -73,6 +74,8 @@ pub fn kill_a_leader(live: &mut LiveWindow) {
     let broker = leaders.min_by_key(|id| Some(*id) == snapshot.controller);
     let broker = broker.unwrap();
     live.send(Command::KillBroker { broker });
+    // The window records only what it draws, so it draws without a pause while the stages pass.
+    live.window.run_steps(FRAMES_DURING_FAILOVER);
     live.wait_until("writes to resume", |snapshot| {
         let failover = Failover::of_broker(snapshot, broker);
         failover.is_some_and(|one| {
