@@ -300,7 +300,7 @@ fn the_card_counts_down_and_the_lanes_show_who_leads_next() {
     let mut window = open(&fixture, SIZES[1], true, |_| {});
     window.get_by_label("Broker 2 is down");
     show(&mut window);
-    window.get_by_label_contains("to orders, 3 waiting");
+    window.get_by_label_contains(", 3 waiting");
 }
 
 #[test]

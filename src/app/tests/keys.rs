@@ -263,9 +263,11 @@ fn the_legend_names_as_many_keys_as_fit_and_offers_the_rest() {
         let rest = rest.accesskit_node().label().unwrap();
         (names, rest, window)
     };
-    let (wide, rest, _) = named(SIZES[0]);
+    let (wide, rest, mut window) = named(SIZES[0]);
+    let in_view = window.state_mut().state_mut().key_palette.count();
+    assert!(in_view > 8, "some keys have no hue: {in_view}");
     assert!(wide >= 3, "{wide}");
-    assert_eq!(rest, format!("Keys: {} more", 12 - wide));
+    assert_eq!(rest, format!("Keys: {} more", in_view - wide));
     let (narrow, rest, mut window) = named(SIZES[2]);
     assert!(narrow < wide, "{narrow} of {wide}");
     window.get_by_label(&rest).click();
@@ -303,8 +305,12 @@ fn producers_are_left_and_groups_right_of_the_brokers() {
     window.run();
     let selected = window.state_mut().state_mut().selection.clone();
     assert_eq!(selected, SelectedItem::Group("archive".into()));
-    // If the cards would get too narrow, nothing is drawn beside them.
     let mut window = open(&cars(), SIZES[1], true, |_| {});
+    show(&mut window);
+    window.get_by_label_contains(writes);
+    window.get_by_label_contains(reads);
+    // If the cards would get too narrow, nothing is drawn beside them.
+    let mut window = open(&cars(), SIZES[2], true, |_| {});
     show(&mut window);
     assert!(window.query_by_label_contains("Group archive, ").is_none());
 }

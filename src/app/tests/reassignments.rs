@@ -219,7 +219,7 @@ fn an_ongoing_move_shows_its_progress_and_can_be_cancelled() {
     window.state_mut().state_mut().select(orders_0());
     window.run();
     window.get_by_label_contains("orders-0 on broker 4: adding");
-    window.get_by_label("orders-0 moves");
+    window.get_by_label("Moving orders-0");
     let far = format!(
         "from broker 1 to broker 4 · broker 4: 345 of {} records (39 %)",
         fixture_end(&fixture)

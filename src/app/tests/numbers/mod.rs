@@ -291,7 +291,7 @@ pub fn producer(name: &str, topic: &str, rate: f64) -> Command {
     Command::StartProducer(ProducerPlan {
         name: name.into(),
         topic: topic.into(),
-        key: Some("{int 1 40}".into()),
+        key: Some("k{int 1 40}".into()),
         value: Some("{uuid}".into()),
         headers: Vec::new(),
         settings: ProducerSettings {

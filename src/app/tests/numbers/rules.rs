@@ -275,6 +275,7 @@ fn cluster(report: &mut ComparisonReport, frame: &FrameContent, printed: &Printe
         }
     }
     links(report, frame, printed);
+    producers(report, frame, printed);
     gauges(report, frame, printed);
 }
 
@@ -371,6 +372,29 @@ fn painted_row(
             );
             report.expect_eq("ISR", text.to_owned(), printed);
         }
+    }
+}
+
+/// A producer's box counts the records that are neither acknowledged nor failed.
+fn producers(report: &mut ComparisonReport, frame: &FrameContent, printed: &PrintedSnapshot) {
+    for producer in printed.list("producers") {
+        let name = producer["plan"]["name"].as_str().unwrap();
+        let beginning = format!("Producer {name}, writes ");
+        let Some(said) = frame
+            .names
+            .iter()
+            .find(|said| said.text.starts_with(&beginning))
+        else {
+            continue;
+        };
+        let mut painted = frame.within(said.at).map(|painted| painted.text.clone());
+        let drawn = painted.find(|text| text.ends_with(" waiting"));
+        let waiting = int(&producer["sent"]) - int(&producer["acked"]) - int(&producer["failed"]);
+        report.expect_drawn(
+            "waiting records",
+            drawn,
+            format!("{} waiting", signed(waiting)),
+        );
     }
 }
 

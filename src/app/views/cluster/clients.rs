@@ -183,11 +183,10 @@ fn producer_box<'a>(
         waiting > 0 && partitions.any(|(_, one)| one != PartitionAvailability::Available);
     let waiting = format!("{} waiting", format::count(waiting));
     let mut description = format!("Producer {name}, {activity} to {}", plan.topic);
-    description.push_str(&format!(", {waiting}"));
     // A leader that is down has no connection, but the producer still needs it.
     let brokers = snapshot.brokers.iter();
     let needed = brokers.filter(|broker| ids.contains(&broker.id) || !is_up(&broker.state));
-    description.push_str(&format!(", connected to {}", brokers_text(&ids)));
+    description.push_str(&format!(", connected to {}, {waiting}", brokers_text(&ids)));
     description.push_str(&describe_pending_requests(snapshot, connections));
     ClientBox {
         id: format!("producer {}", producer.id),

@@ -129,7 +129,9 @@ pub fn draw(ui: &Ui, view: &ViewContext<'_>, steps: Option<&[ProgressStep]>, rec
             .iter()
             .map(|step| StepAppearance::new(step, waiting, theme))
             .collect(),
-        None if view.snapshot.brokers.len() < 2 => Vec::new(),
+        None if view.snapshot.brokers.len() < 2 => ["Killed", "Running again"]
+            .map(StepAppearance::pending)
+            .into(),
         None => KILL_STEP_LABELS.map(StepAppearance::pending).into(),
     };
     let is_large = rect.width() >= measure::MIN_WIDTH_FOR_FAULT_DETAILS;

@@ -30,11 +30,13 @@ const MAX_GAP_DIVISOR: i64 = 3;
 /// Records are requested only for replicas at most this many offsets behind the furthest one.
 const MAX_REQUESTED_LAG: i64 = 1_024;
 /// Requested ranges begin at multiples of this, so that a few new records ask for nothing new.
-const REQUEST_STEP: i64 = 16;
+const REQUEST_STEP: i64 = 32;
 /// Requested ranges reach this many offsets past the log end.
 const REQUEST_AHEAD: i64 = 64;
 /// A saved image is drawn from the snapshots that the window requested, and its lanes may be longer than the window's.
 const MIN_REQUESTED_RECORDS: i64 = 16;
+/// Records are labelled only if no card has more lanes than this.
+const MAX_LABELLED_LANES: usize = 8;
 /// Long keys are elided rather than leaving fewer labelled records than this in a lane.
 const MIN_LABELLED_RECORDS: f32 = 5.0;
 /// A labelled lane keeps this part of its records free right of the high watermark, and at most the next constant.
@@ -72,7 +74,8 @@ impl LaneColumns {
             return LaneColumns::default();
         };
         let width = fit.row_rect(card_body(layout.content(*card)), 1, 0).width();
-        let is_labelled = fit.columns == 1 && fit.pitch >= measure::LANE_LABELLED;
+        let has_few_lanes = fit.columns == 1 && fit.capacity <= MAX_LABELLED_LANES;
+        let is_labelled = has_few_lanes && fit.pitch >= measure::LANE_LABELLED;
         let (badge, name_font) = if is_labelled && fit.pitch >= measure::LANE_LARGE {
             (measure::BADGE_LARGE, theme::body())
         } else {
@@ -151,7 +154,7 @@ fn labelled_cell(lane_pitch: f32, room: f32, keys: &KeyPalette) -> Vec2 {
     let wanted = for_key.max(height * measure::RECORD_ASPECT) + measure::RECORD_GAP;
     let least = theme::record::KEY_MIN[0] + measure::RECORD_GAP;
     let pitch = wanted.min(room / MIN_LABELLED_RECORDS).max(least);
-    vec2(pitch.floor(), height)
+    vec2(pitch, height.min(pitch - measure::RECORD_GAP)).floor()
 }
 
 /// The parts of one row that shows cells, left to right.
