@@ -26,11 +26,11 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
         return reassignments_banner(ui, view);
     }
     hidden_lesson_banner(ui, view);
-    time_scale_banner(ui, view);
     reassignments_banner(ui, view);
     if view.state.view == ViewKey::Cluster && view.state.open_broker.is_none() {
         return;
     }
+    time_scale_banner(ui, view);
     // With a single broker, the top bar already shows its state.
     if view.snapshot.brokers.len() > 1 {
         brokers_down_banner(ui, view);

@@ -12,7 +12,7 @@ use egui_kittest::kittest::{NodeT as _, Queryable};
 use klar_app::App;
 use klar_app::query::scenes::SCENES;
 use klar_app::state::{PlaybackPosition, ThemeChoice, ViewKey};
-use klar_base::ids::{BrokerId, ProducerId, Time};
+use klar_base::ids::{BrokerId, PartitionIndex, ProducerId, Time};
 use klar_inspect::failover::{Failover, FailoverStage};
 use klar_inspect::*;
 use klar_source::{SnapshotSource, SourceCapabilities};
@@ -20,7 +20,9 @@ use klar_source::{SnapshotSource, SourceCapabilities};
 use crate::cluster::{healthy_with, show};
 use crate::failover_story::{LiveWindow, orders_gen};
 use crate::fixture::{Fixture, NOW_MS, fake_topic};
-use crate::harness::{Window, check_every_theme_and_size, open, save_screenshot, window_on};
+use crate::harness::{
+    Window, check_every_theme_and_size, open, save_and_check, save_screenshot, window_on,
+};
 use crate::legibility::problems;
 
 const SIZES: [Vec2; 4] = [
@@ -342,4 +344,40 @@ fn a_notice_does_not_cover_the_fault_card() {
     let notice = window.get_by_label("Copied").rect();
     let button = window.get_by_label("Show the fault's details").rect();
     assert!(notice.bottom() < button.top(), "{notice:?}, {button:?}");
+}
+
+#[test]
+fn cut_links_slow_motion_and_a_loading_coordinator_move_nothing() {
+    let topics = || vec![fake_topic(TOPIC, 3, 1_042, 50.0)];
+    let troubled = healthy_with(topics(), 5, 3, |snapshot| {
+        let cut = |to| LinkSnapshot {
+            from: BrokerId(2),
+            to: BrokerId(to),
+            cut: true,
+            delay_ms: 0,
+        };
+        snapshot.links = [1, 3, 4, 5].map(cut).into();
+        snapshot.pace.slowdown = 50;
+        snapshot.pace.replication_frozen = true;
+        snapshot.loading = vec![CoordinatorLoad {
+            broker: BrokerId(1),
+            topic: "__consumer_offsets".into(),
+            partition: PartitionIndex(17),
+            read: 1,
+            of: 2,
+        }];
+    });
+    let healthy = healthy_with(topics(), 5, 3, |_| {});
+    for size in SIZES {
+        let [before, mut after] = [&healthy, &troubled]
+            .map(|fixture| open(fixture, size, true, |state| state.go_to(ViewKey::Cluster)));
+        save_and_check(&mut after, "failover-cut", true, size);
+        let places = DiagramGeometry::of(&before).places;
+        assert_eq!(places.len(), 5 + 9);
+        assert_eq!(DiagramGeometry::of(&after).places, places, "{size:?}");
+        after.get_by_label("Undo: Full speed").click();
+        after.run();
+        let full_speed = Command::SlowTime { times: 1 };
+        assert_eq!(troubled.commands().last(), Some(&full_speed));
+    }
 }

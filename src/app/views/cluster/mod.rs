@@ -40,6 +40,7 @@ mod remote;
 mod rows;
 pub mod state_icon;
 mod tiles;
+mod time_status;
 
 use diagram::{ClusterDiagram, DiagramScope};
 
@@ -138,7 +139,7 @@ impl ClusterOverview {
             let below = &mut ui.new_child(UiBuilder::new().max_rect(below));
             self.draw_empty_state(below, view);
         }
-        if !is_presenting {
+        if !is_presenting && !time_status::draw(ui, view, legend) {
             diagram.legend(&layout).draw(ui, legend);
         }
         if is_local {
