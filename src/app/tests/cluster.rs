@@ -515,6 +515,8 @@ fn a_power_loss_happens_only_after_confirmation() {
     let fixture = three_brokers::shop();
     let mut window = open(&fixture, SIZES[0], true, |_| {});
     show(&mut window);
+    window.get_by_label("More").click();
+    window.run();
     window.get_by_label("Pull the plug").click();
     window.run();
     window.get_by_label_contains("an ack waits until a record is written");

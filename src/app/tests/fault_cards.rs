@@ -136,7 +136,7 @@ fn brokers_scroll_rather_than_overlap_in_a_very_low_window() {
         }];
     });
     check_every_theme_and_size("cluster-squeezed", &fixture, show);
-    let mut window = open(&fixture, Vec2::new(1000.0, 420.0), true, |_| {});
+    let mut window = open(&fixture, Vec2::new(1000.0, 370.0), true, |_| {});
     show(&mut window);
     window.run();
     let buttons = ["Kill broker 1", "Restart broker 2", "Kill broker 3"];

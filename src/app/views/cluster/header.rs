@@ -13,6 +13,8 @@ use crate::view_context::ViewContext;
 use crate::{format, widgets};
 
 const MENU_LABEL: &str = "More";
+/// The most buttons beside the menu.
+const MAX_BESIDE_MENU: usize = 2;
 
 /// A button of the header, or an entry of its menu.
 struct HeaderButton {
@@ -127,7 +129,7 @@ fn count_visible(ui: &Ui, buttons: &[HeaderButton]) -> usize {
         room -= width(button.label);
         room >= 0.0
     });
-    fitting.count().max(1)
+    fitting.count().clamp(1, MAX_BESIDE_MENU)
 }
 
 /// Draws the legend of record keys, and the number of topics if that leaves enough space for the legend.
