@@ -177,7 +177,7 @@ pub fn replica_parts(topic: &Value, p: &Value, r: &Value) -> Vec<String> {
     parts.push(if end >= 0 {
         format!("log end {}", format::signed(end))
     } else {
-        "it has not told of its log".to_owned()
+        "log not reported yet".to_owned()
     });
     let hw = known(p, r, "high_watermark");
     if hw >= 0 {
@@ -189,7 +189,7 @@ pub fn replica_parts(topic: &Value, p: &Value, r: &Value) -> Vec<String> {
             parts.push(format!("{} behind its leader", format::signed(lacks)));
         }
         Some(lacks) if lacks < 0 && role != "leader" => {
-            parts.push(format!("{} more than its leader", format::signed(-lacks)));
+            parts.push(format!("{} ahead of its leader", format::signed(-lacks)));
         }
         _ => {}
     }
@@ -206,7 +206,7 @@ pub fn replica_parts(topic: &Value, p: &Value, r: &Value) -> Vec<String> {
         parts.push("read from its files".to_owned());
     }
     if p["leader"].is_null() {
-        parts.push("nobody leads the partition".to_owned());
+        parts.push("the partition has no leader".to_owned());
     }
     parts
 }
