@@ -176,7 +176,7 @@ impl App {
             let last = format::date_time(last.as_ms());
             let failure = Failure {
                 name: "The rest of the file is damaged".into(),
-                what: format!("It is shown up to {last}, because {damage}"),
+                what: format!("Showing it up to {last}, because {damage}"),
                 what_to_do: String::new(),
             };
             self.notices.show_failure(Time(0), &failure);

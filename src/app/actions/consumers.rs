@@ -16,14 +16,14 @@ pub fn perform(view: &mut ViewContext<'_>, consumer: &ConsumerSnapshot, act: Con
         ConsumerAction::Pause => (Command::PauseConsumer { id }, None),
         ConsumerAction::Resume => (Command::ResumeConsumer { id }, None),
         ConsumerAction::Crash => (Command::CrashConsumer { id }, Some("crashed")),
-        ConsumerAction::Remove => (Command::StopConsumer { id }, Some("leaves")),
+        ConsumerAction::Remove => (Command::StopConsumer { id }, Some("stopped")),
         ConsumerAction::StartAgain => (again.clone(), None),
     };
     if view.send(command).is_some()
         && let Some(ends) = ends
     {
         view.state.undo = Some(UndoOffer {
-            description: format!("Consumer {id} {ends}; undo starts another"),
+            description: format!("Consumer {id} {ends}. Undo starts a new one"),
             command: again,
             expires_at: view.wall.plus_ms(undo::CONSUMER_MS),
             reset_rows: Vec::new(),

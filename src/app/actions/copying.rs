@@ -7,9 +7,9 @@ use super::transfers::current_topic;
 use crate::state::{CopyDialogMode, CopyStatusLine, DialogKind};
 use crate::view_context::ViewContext;
 
-const GROUP: &str = "Copies between clusters";
+const GROUP: &str = "Copying between clusters";
 pub const MOVE: &str = "Move topics to another cluster";
-pub const SLICE: &str = "Bring a slice here";
+pub const SLICE: &str = "Copy records to the local cluster";
 
 pub const ACTIONS: &[UiAction] = &[
     UiAction {
@@ -53,7 +53,7 @@ pub const ACTIONS: &[UiAction] = &[
         },
     },
     UiAction {
-        name: "Close the outcomes of copies",
+        name: "Dismiss finished copies",
         group: GROUP,
         shortcut: None,
         is_enabled: |view| newest_copy_where(view, |line| !line.is_running()).is_some(),

@@ -38,7 +38,7 @@ pub const ACTIONS: &[UiAction] = &[
         },
     },
     UiAction {
-        name: "Follow no key any more",
+        name: "Stop following the key",
         group: GROUP,
         shortcut: None,
         is_enabled: |view| view.state.key_palette.followed().is_some(),

@@ -75,14 +75,14 @@ pub const ACTIONS: &[UiAction] = &[
         run: |view| view.state.preferences.internal_topics ^= true,
     },
     UiAction {
-        name: "Reduce motion: wires light up",
+        name: "Reduce motion",
         group: "Window",
         shortcut: None,
         is_enabled: |view| !view.state.preferences.reduce_motion && !view.is_remote(),
         run: |view| view.state.preferences.reduce_motion = true,
     },
     UiAction {
-        name: "Show requests fly",
+        name: "Animate requests",
         group: "Window",
         shortcut: None,
         is_enabled: |view| view.state.preferences.reduce_motion && !view.is_remote(),
@@ -126,7 +126,7 @@ pub const ACTIONS: &[UiAction] = &[
         |view| perform_on_selected(view, ConsumerAction::Remove),
     ),
     consumer_action(
-        "Start this consumer again",
+        "Restart this consumer",
         |view| can_perform(view, ConsumerAction::StartAgain),
         |view| perform_on_selected(view, ConsumerAction::StartAgain),
     ),
@@ -170,7 +170,7 @@ pub const ACTIONS: &[UiAction] = &[
         run: delete_topic,
     },
     UiAction {
-        name: "What happened to what is selected",
+        name: "Show events for the selection",
         group: "Timeline",
         shortcut: Some(KeyShortcut::plain(Key::W)),
         is_enabled: |view| view.state.selection.subject().is_some(),
@@ -206,13 +206,13 @@ pub const ACTIONS: &[UiAction] = &[
         run: |view| view.state.dialog = Some(DialogKind::Connect),
     },
     UiAction {
-        name: "Copy the bootstrap string",
+        name: "Copy the bootstrap servers",
         group: "Clients",
         shortcut: Some(KeyShortcut::plain(Key::B)),
         is_enabled: |view| !view.is_recording(),
         run: |view| {
             let bootstrap = view.snapshot.bootstrap.clone();
-            view.copy(bootstrap, "Bootstrap string copied");
+            view.copy(bootstrap, "Bootstrap servers copied");
         },
     },
 ];

@@ -71,7 +71,7 @@ pub const ACTIONS: &[UiAction] = &[
         run: |view| view.state.dialog = current_group(view).map(DialogKind::DeleteGroup),
     },
     UiAction {
-        name: "Delete this group's offset of the selected partition",
+        name: "Delete this group's offset for the selected partition",
         group: GROUP,
         shortcut: None,
         is_enabled: |view| can_change(view) && delete_offset_dialog(view).is_some(),

@@ -265,18 +265,22 @@ mod tests {
         let expected = [
             (
                 ".",
-                vec!["The picture after", "Step one message between brokers"],
+                vec!["Next snapshot", "Deliver the next message between brokers"],
             ),
             ("Ctrl L", vec!["Unlock this cluster", "Lock this cluster"]),
             ("Esc", vec!["Back to now", "Up one level"]),
-            ("Shift F", vec!["Freeze replication", "Thaw replication"]),
+            ("Shift F", vec!["Freeze replication", "Resume replication"]),
+            (
+                "Shift I",
+                vec!["Isolate this broker", "Reconnect this broker"],
+            ),
             (
                 "Space",
                 vec![
                     "Play from here",
-                    "Stop playing",
+                    "Pause the replay",
                     "Pause time",
-                    "Let time go on",
+                    "Resume time",
                 ],
             ),
             ("X", vec!["Cut this link", "Cancel this partition's move"]),

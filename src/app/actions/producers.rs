@@ -23,18 +23,18 @@ pub const TRANSACTION_ENDINGS: [(EndTransaction, &str, &str); 3] = [
     (
         EndTransaction::Commit,
         "Commit",
-        "Readers of committed records get all of its records. The next record begins another transaction.",
+        "Consumers with read_committed receive all of its records. The next record begins a new transaction.",
     ),
     (
         EndTransaction::Abort,
         "Abort",
-        "Readers of committed records get none of its records. The next record begins another transaction.",
+        "Consumers with read_committed receive none of its records. The next record begins a new transaction.",
     ),
     (
         EndTransaction::Crash,
         "Crash",
-        "Ends the producer as kill -9 ends a process. Its transaction stays open until the timeout is over, or until a \
-         producer with the same transactional id starts.",
+        "Kills the producer, like kill -9. Its transaction stays open until it times out, or until a producer with \
+         the same transactional id starts.",
     ),
 ];
 

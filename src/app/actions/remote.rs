@@ -25,10 +25,10 @@ pub const ACTIONS: &[UiAction] = &[
         can_lock,
         lock,
     ),
-    tab_action("Show the map of replicas", |view| {
+    tab_action("Show the replica map", |view| {
         show_tab(view, ClusterTab::Map)
     }),
-    tab_action("Show the list of brokers", |view| {
+    tab_action("Show the broker list", |view| {
         show_tab(view, ClusterTab::Brokers)
     }),
     tab_action("Show unhealthy partitions", |view| {

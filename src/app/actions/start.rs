@@ -39,7 +39,7 @@ pub fn is_idle(view: &ViewContext<'_>) -> bool {
 macro_rules! fill {
     ($number:literal, $name:literal) => {
         UiAction {
-            name: concat!("Fill the cluster with ", $name),
+            name: concat!("Load demo: ", $name),
             group: "Cluster",
             shortcut: None,
             is_enabled: |view| {
@@ -55,7 +55,7 @@ macro_rules! fill {
 macro_rules! remove {
     ($number:literal, $name:literal) => {
         UiAction {
-            name: concat!("Remove ", $name),
+            name: concat!("Remove demo: ", $name),
             group: "Cluster",
             shortcut: None,
             is_enabled: |view| {
@@ -69,11 +69,11 @@ macro_rules! remove {
 
 pub const ACTIONS: &[UiAction] = &[
     fill!(0, "connected cars"),
-    fill!(1, "clicks in a shop"),
-    fill!(2, "readings of servers"),
+    fill!(1, "web shop"),
+    fill!(2, "server metrics"),
     remove!(0, "connected cars"),
-    remove!(1, "clicks in a shop"),
-    remove!(2, "readings of servers"),
+    remove!(1, "web shop"),
+    remove!(2, "server metrics"),
     UiAction {
         name: "Open a start file",
         group: "Cluster",
@@ -99,9 +99,9 @@ mod tests {
         let names: Vec<&str> = ACTIONS.iter().map(|action| action.name).collect();
         for (number, start) in SCENES.iter().enumerate() {
             let name = start.name.to_lowercase();
-            let fill = format!("Fill the cluster with {name}");
+            let fill = format!("Load demo: {name}");
             assert_eq!(names[number], fill);
-            assert_eq!(names[number + SCENES.len()], format!("Remove {name}"));
+            assert_eq!(names[number + SCENES.len()], format!("Remove demo: {name}"));
         }
     }
 }

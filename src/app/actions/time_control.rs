@@ -50,13 +50,13 @@ pub const ACTIONS: &[UiAction] = &[
         toggle_pause,
     ),
     action(
-        "Let time go on",
+        "Resume time",
         time_control_key(Key::Space),
         |view| view.abilities.turn_time && view.snapshot.pace.paused,
         toggle_pause,
     ),
     action(
-        "Step one message between brokers",
+        "Deliver the next message between brokers",
         time_control_key(Key::Period),
         |view| {
             let pace = &view.snapshot.pace;
@@ -105,7 +105,7 @@ pub const ACTIONS: &[UiAction] = &[
         },
     ),
     action(
-        "Thaw replication",
+        "Resume replication",
         FREEZE_KEYS,
         |view| view.abilities.turn_time && view.snapshot.pace.replication_frozen,
         |view| {

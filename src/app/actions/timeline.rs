@@ -22,17 +22,17 @@ macro_rules! group {
 }
 
 pub const ACTIONS: &[UiAction] = &[
-    group!("Events: choose topics", EventCategory::Topics),
-    group!("Events: choose elections", EventCategory::Elections),
-    group!("Events: choose in-sync sets", EventCategory::InSync),
-    group!("Events: choose moves", EventCategory::Moves),
-    group!("Events: choose brokers", EventCategory::Brokers),
-    group!("Events: choose faults", EventCategory::Faults),
-    group!("Events: choose logs", EventCategory::Logs),
-    group!("Events: choose groups", EventCategory::Groups),
-    group!("Events: choose transactions", EventCategory::Transactions),
-    group!("Events: choose clients", EventCategory::Clients),
-    group!("Events: choose time", EventCategory::Time),
+    group!("Events: toggle topics", EventCategory::Topics),
+    group!("Events: toggle elections", EventCategory::Elections),
+    group!("Events: toggle ISR changes", EventCategory::InSync),
+    group!("Events: toggle reassignments", EventCategory::Moves),
+    group!("Events: toggle brokers", EventCategory::Brokers),
+    group!("Events: toggle faults", EventCategory::Faults),
+    group!("Events: toggle logs", EventCategory::Logs),
+    group!("Events: toggle groups", EventCategory::Groups),
+    group!("Events: toggle transactions", EventCategory::Transactions),
+    group!("Events: toggle clients", EventCategory::Clients),
+    group!("Events: toggle time", EventCategory::Time),
     UiAction {
         name: "Events: show all",
         group: "Timeline",

@@ -18,7 +18,7 @@ pub const ACTIONS: &[UiAction] = &[
         run: |view| view.state.lane_move = Some(LaneMove::Follow),
     },
     UiAction {
-        name: "Show whole logs",
+        name: "Zoom to fit",
         group: GROUP,
         shortcut: Some(KeyShortcut::plain(Key::A)),
         is_enabled: shows_log,
@@ -53,7 +53,7 @@ pub const ACTIONS: &[UiAction] = &[
         run: |view| view.state.lane_move = Some(LaneMove::Later),
     },
     UiAction {
-        name: "See the log as the next reader does",
+        name: "Switch the isolation level",
         group: GROUP,
         shortcut: Some(KeyShortcut::plain(Key::U)),
         is_enabled: |view| shows_log(view) && topic_has_transactions(view),

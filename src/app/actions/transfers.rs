@@ -8,7 +8,7 @@ use crate::query::transfers::visible_transfers;
 use crate::state::{BrowseStart, DialogKind, TopicTab};
 use crate::view_context::ViewContext;
 
-const GROUP: &str = "Files of records";
+const GROUP: &str = "Import and export";
 
 pub const ACTIONS: &[UiAction] = &[
     with_shortcut(
@@ -43,7 +43,7 @@ pub const ACTIONS: &[UiAction] = &[
         },
     },
     UiAction {
-        name: "Look at the imported records",
+        name: "Show the imported records",
         group: GROUP,
         shortcut: None,
         is_enabled: |view| newest_transfer_where(view, is_imported).is_some(),
@@ -54,7 +54,7 @@ pub const ACTIONS: &[UiAction] = &[
         },
     },
     UiAction {
-        name: "Close the outcomes of imports and exports",
+        name: "Dismiss finished imports and exports",
         group: GROUP,
         shortcut: None,
         is_enabled: |view| newest_transfer_where(view, |one| !is_running(one)).is_some(),
@@ -70,12 +70,12 @@ pub const ACTIONS: &[UiAction] = &[
 pub fn import_blocker(view: &ViewContext<'_>) -> Option<&'static str> {
     match view.present {
         Some(present) if present.is_live => {
-            Some("Nothing can be written to the past. Go back to now: Esc.")
+            Some("You are viewing the past. Press Esc to return to live.")
         }
-        Some(_) => Some("Nothing can be written to a recording."),
-        None if view.state.presenter.is_on => Some("End the presentation first: F5."),
+        Some(_) => Some("A recording is read-only."),
+        None if view.state.presenter.is_on => Some("Press F5 to leave presenter mode first."),
         None if view.read_only_reason().is_some() => view.read_only_reason(),
-        None if !view.abilities.produce => Some("Nothing can be written to this cluster."),
+        None if !view.abilities.produce => Some("This cluster is read-only."),
         None => None,
     }
 }

@@ -120,7 +120,7 @@ impl MainWindow {
                 }
             }
             ClusterDialog::Forget(name) => {
-                let consequence = "klar removes it from the list, and its passwords from the keyring. The cluster and your files stay as they are.";
+                let consequence = "Removes it from the list and deletes its passwords from the keyring. The cluster and your files are not affected.";
                 if let Some(yes) = list::confirm(ui, "Forget", name, consequence) {
                     if yes && let Err(failure) = self.forget(name) {
                         self.show_error(&failure);

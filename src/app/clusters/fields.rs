@@ -137,9 +137,9 @@ impl ConnectionFields {
         let lacks_certificate = self.has_certificate && self.certificate.is_empty();
         match self.uses_file {
             true => self.file.is_empty().then_some("Choose a file"),
-            _ if self.connect.trim().is_empty() => Some("Type a broker's address"),
-            _ if self.has_user() && self.user.trim().is_empty() => Some("Type the user's name"),
-            _ if self.has_token() && self.token.is_empty() => Some("Choose the token's file"),
+            _ if self.connect.trim().is_empty() => Some("Enter a broker address"),
+            _ if self.has_user() && self.user.trim().is_empty() => Some("Enter a user name"),
+            _ if self.has_token() && self.token.is_empty() => Some("Choose a token file"),
             _ if self.has_tls() && lacks_certificate => Some("Choose the client certificate"),
             _ => None,
         }
@@ -188,13 +188,13 @@ impl ConnectionFields {
             self.handle_focus(ui, &field, ConnectionFieldFocus::Address);
         });
         facts.field("Settings", |ui| {
-            let sources = [(false, "Enter them here"), (true, "Read a file")];
+            let sources = [(false, "Enter them here"), (true, "From a file")];
             if widgets::choices(ui, &mut self.uses_file, &sources) {
                 self.passwords.retain(|_, one| !one.expose().is_empty());
             }
         });
         if self.uses_file {
-            let note = "The client.properties of Java clients and Kafka's tools, or kcat's file.";
+            let note = "A client.properties file, as used by Java clients and Kafka's tools, or a kcat config file.";
             file_row(facts, &mut self.file, "File", "Configuration file", note);
             self.password_row(facts, PasswordKind::Sasl);
         } else {
@@ -230,7 +230,7 @@ impl ConnectionFields {
             }
         });
         if self.has_token() {
-            let note = "klar reads it for each connection, so another program can renew it.";
+            let note = "klar rereads it for each connection, so another program can renew it.";
             return file_row(facts, &mut self.token, "Token", "Token file", note);
         }
         facts.field("User", |ui| {
@@ -241,7 +241,7 @@ impl ConnectionFields {
     }
 
     fn draw_tls(&mut self, facts: &mut PropertyList) {
-        let note = "PEM, PKCS12 or JKS. Leave it empty to trust this system's authorities.";
+        let note = "PEM, PKCS12 or JKS. Leave empty to use the system's certificate authorities.";
         file_row(facts, &mut self.ca, "CA certificate", "CA file", note);
         facts.field("Mutual TLS", |ui| {
             ui.checkbox(&mut self.has_certificate, "Present a client certificate");
@@ -249,7 +249,7 @@ impl ConnectionFields {
         if self.has_certificate {
             let name = "Certificate or keystore file";
             file_row(facts, &mut self.certificate, "Certificate", name, "");
-            let note = "Leave it empty if the file above is a keystore that has the key.";
+            let note = "Leave empty if the file above is a keystore that contains the key.";
             file_row(facts, &mut self.key, "Private key", "Key file", note);
         }
     }

@@ -182,7 +182,7 @@ impl ConnectionForm {
             if self.status.is_busy {
                 "Reconnecting stops klar's producers, consumers and transfers on this cluster."
             } else {
-                "Apache Kafka, or a service that speaks its protocol. It opens read-only."
+                "Apache Kafka or any Kafka-compatible service. It opens read-only."
             },
         );
         ui.add_space(space::XS);
@@ -208,17 +208,17 @@ impl ConnectionForm {
 
     fn draw_name_and_options(&mut self, facts: &mut PropertyList) {
         facts.field("Name", |ui| {
-            widgets::hinted_field(ui, &mut self.name, "Cluster name", "its address");
+            widgets::hinted_field(ui, &mut self.name, "Cluster name", "optional");
             ui.checkbox(&mut self.is_production, "Production: mark the window red");
             ui.horizontal(|ui| {
                 // A saved cluster is removed in the list dialog, which asks first.
                 if !self.status.is_saved {
-                    ui.checkbox(&mut self.save_to_list, "Save in the list");
+                    ui.checkbox(&mut self.save_to_list, "Add to saved clusters");
                 }
                 if self.save_to_list && self.fields.has_passwords() {
                     ui.checkbox(
                         &mut self.remember_passwords,
-                        "Keep passwords in the desktop's keyring",
+                        "Store passwords in the system keyring",
                     );
                 }
             });

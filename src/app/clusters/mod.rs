@@ -251,7 +251,7 @@ impl MainWindow {
         replaced: Option<usize>,
     ) -> Result<(), Failure> {
         if replaced.is_none() && self.tabs.len() >= MAX_OPEN_CLUSTERS {
-            let why = format!("A window holds {MAX_OPEN_CLUSTERS} clusters. Close one first");
+            let why = format!("At most {MAX_OPEN_CLUSTERS} clusters can be open. Close one first");
             return Err(open_failure(why));
         }
         let source = (self.backend.open)(RemoteClusterConfig {

@@ -29,7 +29,7 @@ pub struct KeyringChangeQueue {
 impl KeyringChangeQueue {
     pub fn add(&mut self, change: Option<KeyringChange>) -> Result<(), Failure> {
         if change.is_some() && self.waiting.len() >= MAX_WAITING_CHANGES {
-            return Err(keyring_failure("It has not answered the earlier requests"));
+            return Err(keyring_failure("It has not responded to earlier requests"));
         }
         self.waiting.extend(change);
         Ok(())
@@ -86,7 +86,7 @@ fn store(keyring: DesktopKeyring, account: &str, passwords: Passwords) -> Result
     stored.map_err(|error| Failure {
         name: "The password was not saved".into(),
         what: format!("klar could not write it to the keyring: {error}"),
-        what_to_do: "Type it again the next time you open this cluster".into(),
+        what_to_do: "Enter it again the next time you open this cluster".into(),
     })
 }
 

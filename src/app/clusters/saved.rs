@@ -59,7 +59,7 @@ impl SavedClusters {
         self.load_error = loaded.err().map(|error| Failure {
             name: "The saved clusters cannot be read".into(),
             what: format!("{}: {error}", path.display()),
-            what_to_do: "Correct or remove that file. Until then, klar saves no cluster".into(),
+            what_to_do: "Fix or remove that file. Until then, klar cannot save clusters".into(),
         });
     }
 
@@ -108,11 +108,11 @@ impl SavedClusters {
         clusters.retain(|one| Some(one.name.as_str()) != name);
         if let Some(new) = by {
             if clusters.iter().any(|one| one.name == new.name) {
-                let what = "Another window has saved a cluster of this name".into();
+                let what = "Another window has saved a cluster with this name".into();
                 return Err(failure(what, "Choose another name"));
             }
             if clusters.len() >= MAX_CLUSTERS {
-                let what = format!("It is full with {MAX_CLUSTERS} clusters");
+                let what = format!("The list is limited to {MAX_CLUSTERS} clusters");
                 return Err(failure(what, "Forget one first"));
             }
             clusters.push(new.clone());

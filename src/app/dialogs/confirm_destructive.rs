@@ -107,10 +107,10 @@ impl ConfirmDestructiveDialog {
     /// Draws the name and the field to type it into.
     fn draw_name_field(&mut self, ui: &mut Ui, loss: &DestructivePreview) {
         let what = match loss.resource_kind {
-            ConfirmedResourceKind::Topic => "topic's name",
-            ConfirmedResourceKind::Group => "group's name",
+            ConfirmedResourceKind::Topic => "topic name",
+            ConfirmedResourceKind::Group => "group name",
             ConfirmedResourceKind::Transaction => "transactional id",
-            ConfirmedResourceKind::Cluster => "cluster's name",
+            ConfirmedResourceKind::Cluster => "cluster name",
         };
         ui.horizontal_wrapped(|ui| {
             widgets::muted(ui, &format!("To confirm, type the {what}:"));

@@ -138,7 +138,7 @@ fn draw_route(ui: &mut Ui, view: &mut ViewContext<'_>, route: Route, place: Clie
                     WidgetInfo::labeled(Role::Button, true, name)
                 });
                 if copy.clicked() {
-                    view.copy(string, "Bootstrap string copied");
+                    view.copy(string, "Bootstrap servers copied");
                 }
             });
         }

@@ -102,7 +102,7 @@ impl CreateTopicDialog {
                 let width = ui.available_width() - size::CONTROL - space::S;
                 widgets::text_field(ui, value, name, width);
                 let remove = widgets::link(ui, "×");
-                let text = format!("Do not set {name}");
+                let text = format!("Remove {name}");
                 remove.widget_info(|| egui::WidgetInfo::labeled(egui::Role::Button, true, &text));
                 if remove.clicked() {
                     removed = Some(index);

@@ -47,8 +47,8 @@ impl ExportEventsDialog {
         widgets::paragraph(ui, &describe_selection(view, events.len()));
         ui.add_space(space::XS);
         widgets::property_list(ui, |facts| {
-            facts.field("As", |ui| self.draw_format_choice(ui));
-            facts.field("To", |ui| self.draw_path_field(ui));
+            facts.field("Format", |ui| self.draw_format_choice(ui));
+            facts.field("Save to", |ui| self.draw_path_field(ui));
         });
         self.file.draw_hint(ui);
         self.write.draw_failure(ui);
@@ -85,7 +85,7 @@ impl ExportEventsDialog {
 
     fn draw_path_field(&mut self, ui: &mut Ui) {
         let purpose = FilePurpose::Write("Export events");
-        if self.file.draw(ui, "File to write", purpose) {
+        if self.file.draw(ui, "Output file", purpose) {
             self.write.clear_failure();
         }
     }
@@ -116,7 +116,7 @@ fn describe_selection(view: &ViewContext<'_>, count: usize) -> String {
     let filter = &view.state.timeline;
     let events = format::pluralize(count as u64, "event");
     if filter.is_open() {
-        return format!("All there are: {events}, oldest first.");
+        return format!("All {events}, oldest first.");
     }
     let mut narrowed: Vec<String> = Vec::new();
     if !filter.groups.is_empty() {
@@ -130,8 +130,8 @@ fn describe_selection(view: &ViewContext<'_>, count: usize) -> String {
         narrowed.push(format!("about {subject}"));
     }
     if !filter.text.trim().is_empty() {
-        narrowed.push(format!("with “{}”", filter.text.trim()));
+        narrowed.push(format!("containing “{}”", filter.text.trim()));
     }
     let narrowed = narrowed.join("; ");
-    format!("What the timeline shows: {events} ({narrowed}), oldest first.")
+    format!("{events} matching the timeline's filter ({narrowed}), oldest first.")
 }

@@ -67,7 +67,7 @@ impl ExportRecordsDialog {
     }
 
     pub fn draw(&mut self, ui: &mut Ui, view: &mut ViewContext<'_>) {
-        widgets::title(ui, &format!("Export records of {}", self.form.topic));
+        widgets::title(ui, &format!("Export records from {}", self.form.topic));
         ui.add_space(space::XS);
         let before = (self.form.clone(), self.file.path.clone());
         widgets::property_list(ui, |facts| {
@@ -82,11 +82,11 @@ impl ExportRecordsDialog {
             facts.field("Until", |ui| {
                 draw_bound(ui, &mut self.form.until, ["Log end", "Until"])
             });
-            facts.field("With", |ui| draw_filter(ui, &mut self.form));
-            facts.field("As", |ui| self.draw_format_choice(ui, view.now));
-            facts.field("To", |ui| {
+            facts.field("Containing", |ui| draw_filter(ui, &mut self.form));
+            facts.field("Format", |ui| self.draw_format_choice(ui, view.now));
+            facts.field("Save to", |ui| {
                 let purpose = FilePurpose::Write("Export records");
-                self.file.draw(ui, "File to write", purpose);
+                self.file.draw(ui, "Output file", purpose);
             });
         });
         self.file.draw_hint(ui);
@@ -152,7 +152,7 @@ impl ExportRecordsDialog {
         ui.horizontal(|ui| {
             let color = ColorTheme::of(ui).warning;
             ui.add(Label::new(
-                RichText::new(format!("{name} is there already.")).color(color),
+                RichText::new(format!("{name} already exists.")).color(color),
             ));
             replaces = widgets::danger_button(ui, "Replace it").clicked();
         });
@@ -190,8 +190,8 @@ fn draw_estimate(ui: &mut Ui, view: &ViewContext<'_>, plan: &Result<ExportPlan, 
             reported::approx_prefix(view.snapshot),
             format::pluralize(records, "record")
         ),
-        Some(records) => format!("Looks at {}", format::pluralize(records, "record")),
-        None => "Looks at the records of that time".to_owned(),
+        Some(records) => format!("Searches {}", format::pluralize(records, "record")),
+        None => "Searches the records in that time range".to_owned(),
     };
     widgets::small(ui, &text);
 }

@@ -90,7 +90,8 @@ impl FileField {
             let field = widgets::text_field(ui, &mut self.path, name, room);
             is_changed = field.changed();
             let can = self.picker.is_none();
-            if widgets::button_if(ui, can, "Choose…", "It is open already").clicked() {
+            if widgets::button_if(ui, can, "Choose…", "The file picker is already open").clicked()
+            {
                 let proposal = self.file();
                 self.picker = Some(match purpose {
                     FilePurpose::Read(title) => {
@@ -110,7 +111,7 @@ impl FileField {
     /// Points out that the path can be typed, if nothing was chosen or no dialog opened.
     pub fn draw_hint(&self, ui: &mut Ui) {
         if self.none_chosen {
-            widgets::small(ui, "No file was chosen: the path above can be typed.");
+            widgets::small(ui, "No file was chosen. You can also type the path above.");
         }
     }
 }

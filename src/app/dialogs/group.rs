@@ -12,7 +12,7 @@ use crate::{format, widgets};
 /// Asks before a group is deleted with its offsets.
 pub fn draw_delete_group(ui: &mut Ui, view: &mut ViewContext<'_>, name: &str) {
     let Some(group) = view.snapshot.group(name).cloned() else {
-        widgets::paragraph(ui, &format!("Group {name} is gone."));
+        widgets::paragraph(ui, &format!("Group {name} no longer exists."));
         return;
     };
     widgets::title(ui, &format!("Delete group {name}"));
@@ -20,7 +20,8 @@ pub fn draw_delete_group(ui: &mut Ui, view: &mut ViewContext<'_>, name: &str) {
     widgets::paragraph(
         ui,
         &format!(
-            "Forgets {}. Who joins under this name later begins where auto.offset.reset says. This cannot be undone.",
+            "Deletes {}. Consumers that join this group later start according to auto.offset.reset. This cannot be \
+             undone.",
             format::pluralize(offsets, "committed offset")
         ),
     );
@@ -28,7 +29,9 @@ pub fn draw_delete_group(ui: &mut Ui, view: &mut ViewContext<'_>, name: &str) {
         let names = member_names(&group).join(", ");
         widgets::paragraph(
             ui,
-            &format!("It has members, so its coordinator will refuse. Stop them first: {names}."),
+            &format!(
+                "It still has members, so the coordinator will refuse. Stop them first: {names}."
+            ),
         );
     }
     draw_confirm_buttons(ui, view, "Delete group", true, |view| {
@@ -49,14 +52,17 @@ pub fn draw_delete_offset(
     let found = view.snapshot.group(name);
     let committed = found.and_then(|group| group.offset(topic, index));
     let Some(committed) = committed.map(|offset| offset.committed) else {
-        widgets::paragraph(ui, &format!("Group {name} has committed nothing there."));
+        widgets::paragraph(
+            ui,
+            &format!("Group {name} has no committed offset for this partition."),
+        );
         return;
     };
-    widgets::title(ui, &format!("Delete the offset of {topic}-{index}"));
+    widgets::title(ui, &format!("Delete the offset for {topic}-{index}"));
     widgets::paragraph(
         ui,
         &format!(
-            "Group {name} forgets that it goes on from {}. Its next reader begins where auto.offset.reset says.",
+            "Deletes the offset that group {name} has committed ({}). The next consumer starts according to auto.offset.reset.",
             format::signed(committed.0)
         ),
     );

@@ -86,9 +86,9 @@ impl PaletteEntry {
             PaletteEntry::Transaction(_) => "transaction".to_owned(),
             PaletteEntry::Lesson(_) => "experiment".to_owned(),
             PaletteEntry::FollowKey(_) => "records".to_owned(),
-            PaletteEntry::Fault(offer) if offer.is_destructive() => "breaks".to_owned(),
+            PaletteEntry::Fault(offer) if offer.is_destructive() => "destructive".to_owned(),
             PaletteEntry::Fault(_) => String::new(),
-            PaletteEntry::GlossaryTerm(_) => "what it means".to_owned(),
+            PaletteEntry::GlossaryTerm(_) => "glossary".to_owned(),
         }
     }
 
@@ -147,7 +147,7 @@ impl CommandPalette {
             widgets::small(
                 ui,
                 &format!(
-                    "and {} more: type to narrow",
+                    "and {} more: keep typing to narrow the list",
                     crate::format::count(more as u64)
                 ),
             );

@@ -11,13 +11,13 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
     widgets::title(ui, "Pull the plug");
     widgets::paragraph(
         ui,
-        "Every broker ends at this moment, every file is cut to what was synced, and those that ran start again: \
-         what a power loss does to machines that share one power strip.",
+        "Simulates a power cut: all brokers die at once, every file loses its unsynced data, and the brokers that \
+         were running restart.",
     );
     widgets::paragraph(ui, describe_data_at_risk(view.snapshot.durability));
     widgets::paragraph(
         ui,
-        "What was lost is told, partition by partition. This cannot be undone.",
+        "klar lists the lost records of each partition. This cannot be undone.",
     );
     draw_confirm_buttons(ui, view, "Pull the plug", true, |view| {
         view.send_from_dialog(Command::PullPlug);
@@ -28,14 +28,15 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
 fn describe_data_at_risk(durability: Durability) -> &'static str {
     match durability {
         Durability::Os => {
-            "Durability is os: an ack waits until a record is written, not until it is on the disk. What was \
-             acknowledged since the last sync, up to about a second, may be gone from every replica."
+            "Durability is os: records are acknowledged before they reach the disk. Those acknowledged since the \
+             last sync, up to about a second ago, may be lost on every replica."
         }
         Durability::Batch => {
-            "Durability is batch: an ack waits until a record is on the disk. Nothing that was acknowledged is lost."
+            "Durability is batch: records are acknowledged only once they are on disk, so no acknowledged record is \
+             lost."
         }
         Durability::Memory => {
-            "Durability is memory: nothing is on a disk. Every topic and every record will be gone."
+            "Durability is memory: nothing is on disk, so all topics and records will be lost."
         }
     }
 }

@@ -82,10 +82,10 @@ impl RemovalBlocker {
 
     fn sentence(&self, id: BrokerId) -> String {
         match self {
-            RemovalBlocker::AlreadyRemoved => format!("Broker {id} is gone."),
+            RemovalBlocker::AlreadyRemoved => format!("Broker {id} has been removed."),
             RemovalBlocker::IsVoter => format!(
-                "Broker {id} is one of those who elect the controller, and they stay the same. Only a broker that was \
-                 added later can be removed; this one can be stopped."
+                "Broker {id} is a voter in the controller quorum, so it can be stopped but not removed. Only brokers \
+                 that were added later can be removed."
             ),
             RemovalBlocker::HasReplicas {
                 replicas,
@@ -97,12 +97,12 @@ impl RemovalBlocker {
                     "Broker {id} holds {replicas}{lost}. Move them to other brokers first: select a partition and press M."
                 )
             }
-            RemovalBlocker::IsRunning => format!(
-                "Broker {id} holds no replica, so no record is lost. It has to be stopped first."
-            ),
+            RemovalBlocker::IsRunning => {
+                format!("Broker {id} holds no replicas, so no records will be lost. Stop it first.")
+            }
             RemovalBlocker::Removable => format!(
-                "Broker {id} holds no replica, so no record is lost. The cluster forgets it (UnregisterBroker), and its \
-                 directory is set aside. This cannot be undone; a broker that is added gets another number."
+                "Broker {id} holds no replicas, so no records will be lost. It is unregistered and its directory is \
+                 set aside. This cannot be undone, and its id is not reused."
             ),
         }
     }
@@ -118,9 +118,9 @@ fn describe_lost_partitions(only_here: &[String]) -> String {
     let more = only_here.len().saturating_sub(MAX_NAMED_PARTITIONS);
     match (only_here.len(), more) {
         (0, _) => String::new(),
-        (_, 0) => format!("; the records of {named} are nowhere else and would be lost"),
+        (_, 0) => format!(", including the only replica of {named}"),
         _ => format!(
-            "; the records of {named} and {} are nowhere else and would be lost",
+            ", including the only replicas of {named} and {}",
             format::pluralize(more as u64, "more partition")
         ),
     }
@@ -163,10 +163,7 @@ mod tests {
         };
         let alone = blocker(BrokerState::Running, &[4]);
         let said = alone.sentence(BrokerId(4));
-        assert!(
-            said.contains("the records of t-0 are nowhere else"),
-            "{said}"
-        );
+        assert!(said.contains("the only replica of t-0"), "{said}");
         let said = blocker(BrokerState::Running, &[1, 4]).sentence(BrokerId(4));
         assert!(said.contains("holds 1 replica. Move"), "{said}");
         assert_eq!(

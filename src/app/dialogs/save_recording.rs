@@ -36,20 +36,20 @@ impl SaveRecordingDialog {
     }
 
     pub fn draw(&mut self, ui: &mut Ui, view: &mut ViewContext<'_>) {
-        widgets::title(ui, "Save the last minutes");
+        widgets::title(ui, "Save a recording");
         widgets::paragraph(ui, &describe_recording(view));
         widgets::paragraph(
             ui,
-            "The file has what the window showed: names and settings, and the keys and values of records, too. \
-             Whoever gets it can read them.",
+            "The file contains what the window showed, including names, settings, and record keys and values. Anyone \
+             who has the file can read them.",
         );
         ui.add_space(space::XS);
-        let purpose = FilePurpose::Write("Save the last minutes");
-        if self.file.draw(ui, "File to write", purpose) {
+        let purpose = FilePurpose::Write("Save a recording");
+        if self.file.draw(ui, "Output file", purpose) {
             self.write.clear_failure();
         }
         self.file.draw_hint(ui);
-        widgets::small(ui, "klar --replay FILE shows it, without a cluster.");
+        widgets::small(ui, "Play it with klar --replay FILE; no cluster is needed.");
         self.write.draw_failure(ui);
         ui.add_space(space::S);
         ui.horizontal(|ui| {
@@ -70,7 +70,7 @@ impl SaveRecordingDialog {
             replace: self.file.is_chosen(),
         };
         let kept = view.recording.clone();
-        let snapshots = format::pluralize(kept.len() as u64, "picture");
+        let snapshots = format::pluralize(kept.len() as u64, "snapshot");
         let write = move |file: &mut dyn std::io::Write| {
             kept.write(file)?;
             Ok(snapshots)
@@ -83,12 +83,12 @@ impl SaveRecordingDialog {
 /// Describes how many snapshots are kept, and their time range.
 fn describe_recording(view: &ViewContext<'_>) -> String {
     let Some((first, last)) = view.recording.span() else {
-        return "Nothing is kept yet.".to_owned();
+        return "Nothing has been recorded yet.".to_owned();
     };
     let time = |time: Time| format::time_of_day(time.as_ms());
     format!(
         "{} from {} to {}.",
-        format::pluralize(view.recording.len() as u64, "picture"),
+        format::pluralize(view.recording.len() as u64, "snapshot"),
         time(first),
         time(last)
     )

@@ -12,7 +12,7 @@ pub fn draw(ui: &mut Ui, views: &[Box<dyn MainView>], view: &mut ViewContext<'_>
     widgets::title(ui, "Shortcuts");
     widgets::muted(
         ui,
-        "None acts while you type. What breaks or deletes something needs a click or an arrow key in the view, and no open panel.",
+        "Shortcuts are off while you type. Destructive ones work only after you click or use an arrow key in the view, with no panel open.",
     );
     ui.add_space(space::S);
     let groups = shortcut_groups(ui.ctx(), views, view);

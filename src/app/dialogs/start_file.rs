@@ -13,7 +13,7 @@ const DEFAULT_FILE_NAME: &str = "cluster.toml";
 /// The choices for how many records of each topic are saved.
 const RECORD_COUNT_CHOICES: [(u32, &str); 3] = [
     (0, "None"),
-    (100, "Newest 100 of each topic"),
+    (100, "Newest 100 per topic"),
     (10_000, "Newest 10,000"),
 ];
 
@@ -51,7 +51,7 @@ impl StartFileDialogs {
         widgets::title(ui, "Open a start file");
         widgets::paragraph(
             ui,
-            "What it describes and this cluster lacks is made. Everything else stays as it is.",
+            "Creates whatever the file describes that the cluster does not have yet. Nothing is deleted.",
         );
         ui.add_space(space::XS);
         let purpose = FilePurpose::Read("Open a start file");
@@ -68,12 +68,12 @@ impl StartFileDialogs {
         widgets::title(ui, "Save as start file");
         widgets::paragraph(
             ui,
-            "Topics, settings, groups with their offsets, and klar's own producers and consumers. \
-             Applied to an empty cluster, the file gives the same one.",
+            "Saves topics, settings, groups with their offsets, and klar's own producers and consumers. Open the \
+             file on an empty cluster to recreate this one.",
         );
         ui.add_space(space::XS);
         widgets::property_list(ui, |facts| {
-            facts.field("To", |ui| {
+            facts.field("Save to", |ui| {
                 let purpose = FilePurpose::Write("Save as start file");
                 self.file.draw(ui, "Start file to write", purpose);
             });
@@ -82,7 +82,7 @@ impl StartFileDialogs {
             });
         });
         self.file.draw_hint(ui);
-        ui.checkbox(&mut self.replace, "Replace files that are there");
+        ui.checkbox(&mut self.replace, "Overwrite existing files");
         if self.draw_buttons(ui, view, "Save") {
             view.send_from_dialog(Command::ExportStart {
                 file: Some(self.file.absolute()),

@@ -25,19 +25,18 @@ impl TopicDialogs {
         let mut total = self.new_partition_count.unwrap_or(now + 1);
         widgets::title(ui, &format!("Add partitions to {name}"));
         widgets::property_list(ui, |facts| {
-            facts.mono("Now", &now.to_string());
-            facts.field("Then", |ui| {
+            facts.mono("Current", &now.to_string());
+            facts.field("New total", |ui| {
                 ui.add(DragValue::new(&mut total).range(now + 1..=MAX_PARTITIONS.max(now + 1)))
-                    .accessible_name("Partitions then");
+                    .accessible_name("New partition count");
             });
         });
         self.new_partition_count = Some(total);
         widgets::paragraph(
             ui,
             &format!(
-                "Keys move: murmur2(key) mod {now} and mod {total} differ for most keys, so records of one \
-                 key will lie in two partitions and their order across them is lost. \
-                 Partitions cannot be taken away again."
+                "Most keys will move to another partition, because murmur2(key) mod {now} differs from mod {total}. \
+                 A key's old and new records are then no longer in order. Partitions cannot be removed later."
             ),
         );
         draw_confirm_buttons(ui, view, "Add partitions", false, |view| {
@@ -64,8 +63,8 @@ pub fn draw_empty_topic(ui: &mut Ui, view: &mut ViewContext<'_>, name: &str) {
     widgets::paragraph(
         ui,
         &format!(
-            "Deletes every record below the high watermark: {}. The topic, its id, its settings and \
-             its next offsets stay. This cannot be undone.",
+            "Deletes every record below the high watermark: {}. The topic keeps its id and settings, and offsets \
+             continue where they left off. This cannot be undone.",
             format::pluralize(offsets.unsigned_abs(), "offset"),
         ),
     );
@@ -91,13 +90,13 @@ pub fn draw_apply_retention(ui: &mut Ui, view: &mut ViewContext<'_>, name: &str)
     widgets::paragraph(
         ui,
         &format!(
-            "Deletes the files that have outlived retention.ms = {} or retention.bytes = {}. The brokers would do \
-             it at their next look, which comes every few minutes. This cannot be undone.",
+            "Deletes the segments that exceed retention.ms = {} or retention.bytes = {} now, instead of at the \
+             brokers' next check in a few minutes. This cannot be undone.",
             config("retention.ms"),
             config("retention.bytes"),
         ),
     );
-    draw_confirm_buttons(ui, view, "Delete what has expired", true, |view| {
+    draw_confirm_buttons(ui, view, "Delete expired segments", true, |view| {
         view.send_from_dialog(Command::ApplyRetention {
             name: Some(name.to_owned()),
         });
@@ -113,13 +112,13 @@ pub fn draw_compact_now(ui: &mut Ui, view: &mut ViewContext<'_>, name: &str) {
     widgets::paragraph(
         ui,
         &format!(
-            "Removes every record that has a newer one of the same key, and every record without a key. klar begins new files \
-             first, so that this includes the newest records. The cleaner does the same by itself once more than {} of a \
-             partition is dirty (min.cleanable.dirty.ratio). This cannot be undone.",
+            "Removes every record that has a newer one with the same key, and every record without a key. klar rolls \
+             the active segments first, so the newest records are included. The cleaner does this automatically once \
+             more than {} of a partition is dirty (min.cleanable.dirty.ratio). This cannot be undone.",
             percent(min_dirty_ratio(&topic)),
         ),
     );
-    draw_confirm_buttons(ui, view, "Remove older records", true, |view| {
+    draw_confirm_buttons(ui, view, "Compact topic", true, |view| {
         view.send_from_dialog(Command::CompactNow {
             name: Some(name.to_owned()),
         });

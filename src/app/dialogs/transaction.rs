@@ -23,13 +23,13 @@ pub fn draw_abort(ui: &mut Ui, view: &mut ViewContext<'_>, id: &str) {
     widgets::paragraph(
         ui,
         &format!(
-            "What it wrote to {to} stays in the log, but consumers that read committed records only will never be given it. \
-             Offsets it was to commit stay as they were. This cannot be undone."
+            "Its records in {to} stay in the log, but consumers with read_committed will never receive them. Its \
+             pending offset commits are discarded. This cannot be undone."
         ),
     );
     widgets::paragraph(
         ui,
-        &format!("{id} is fenced: its next request fails, and it has to begin anew."),
+        &format!("{id} will be fenced: its next request fails, and it must be restarted."),
     );
     draw_confirm_buttons(ui, view, "Abort transaction", true, |view| {
         view.send_from_dialog(Command::AbortTransaction {
@@ -48,13 +48,16 @@ pub fn draw_abort_stray(ui: &mut Ui, view: &mut ViewContext<'_>, producer: Produ
     let Some(open) = found else {
         return draw_already_ended(ui, view, &format!("producer {producer}"));
     };
-    widgets::title(ui, &format!("Abort what {} left open", open.name()));
+    widgets::title(
+        ui,
+        &format!("Abort the open transaction of {}", open.name()),
+    );
     let to = open.partitions_text();
     widgets::paragraph(
         ui,
         &format!(
-            "Writes an abort marker to {to}. Consumers that read committed records only go on, and will never be given what \
-             it wrote there. This cannot be undone."
+            "Writes an abort marker to {to}. Consumers with read_committed can then continue, and will never receive \
+             its records there. This cannot be undone."
         ),
     );
     let mut commands = abort_commands(open);
@@ -84,7 +87,7 @@ fn abort_commands(open: &OpenTransactionInfo<'_>) -> Vec<Command> {
 }
 
 fn draw_already_ended(ui: &mut Ui, view: &mut ViewContext<'_>, name: &str) {
-    let sentence = format!("The transaction of {name} has ended, or is being ended.");
+    let sentence = format!("The transaction of {name} has already ended, or is ending.");
     widgets::paragraph(ui, &sentence);
     if widgets::button(ui, "Close").clicked() {
         view.state.dialog = None;

@@ -15,9 +15,9 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
     draw_cluster_name(ui, view);
     widgets::paragraph(
         ui,
-        "While it is unlocked you can produce, consume, and change topics and groups. Anything destructive \
-         still asks for its name. When the time is over, klar locks the cluster and stops its own producers, \
-         consumers and imports.",
+        "While it is unlocked, you can produce, consume, and change topics and groups. Destructive changes still ask \
+         you to type a name. When the time is up, klar locks the cluster and stops its own producers, consumers and \
+         imports.",
     );
     ui.add_space(space::S);
     ui.horizontal(|ui| {

@@ -212,15 +212,15 @@ impl ConsumeForm {
     fn member_plan(&self, snapshot: &ClusterSnapshot) -> Result<MemberPlan, String> {
         let group = self.group.trim().to_owned();
         if group.is_empty() {
-            return Err("Group: type a name, or choose one".to_owned());
+            return Err("Group: enter a name, or choose one".to_owned());
         }
         let topics = self.topic_names();
         let subscription = match self.by_pattern {
             true if self.pattern.trim().is_empty() => {
-                return Err("Pattern: type a regular expression, such as shop\\..*".to_owned());
+                return Err("Pattern: enter a regular expression, such as shop\\..*".to_owned());
             }
             true => TopicSubscription::Pattern(self.pattern.trim().to_owned()),
-            false if topics.is_empty() => return Err("Topics: name at least one".to_owned()),
+            false if topics.is_empty() => return Err("Topics: enter at least one".to_owned()),
             false => TopicSubscription::Topics(topics),
         };
         let protocol = if self.uses_consumer_protocol {

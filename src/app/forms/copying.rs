@@ -59,7 +59,7 @@ impl MoveTopicsForm {
 
     pub fn plan(&self) -> Result<CopyPlan, String> {
         if self.topics.is_empty() {
-            return Err("Choose at least one topic.".into());
+            return Err("Select at least one topic.".into());
         }
         let topics = self.topics.iter().map(|name| CopyTopic::named(name));
         let mut plan = self.target_options.plan(topics.collect());
@@ -137,14 +137,14 @@ impl SliceForm {
             .zip(until_ms)
             .is_some_and(|(from, until)| from >= until)
         {
-            return Err("The end must come after the beginning.".into());
+            return Err("The end must be after the start.".into());
         }
-        let last =
-            non_empty(&self.last).map(|text| parse_number("The last", text, 1..=MAX_LAST_RECORDS));
+        let last = non_empty(&self.last)
+            .map(|text| parse_number("Only the last", text, 1..=MAX_LAST_RECORDS));
         let topic = CopyTopic {
             from: self.topic.from.clone(),
             to: non_empty(&self.topic.to)
-                .ok_or("Name the local topic.")?
+                .ok_or("Enter a name for the local topic.")?
                 .to_owned(),
         };
         let rules = self.rules.iter().zip(1..).map(|(row, nth)| row.rule(nth));

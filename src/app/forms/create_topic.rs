@@ -62,18 +62,18 @@ impl CreateTopicForm {
         let allowed = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '_' | '-');
         let name = self.name.as_str();
         if name.is_empty() {
-            Some("A topic needs a name.".to_owned())
+            Some("Enter a topic name.".to_owned())
         } else if let Some(c) = name.chars().find(|c| !allowed(*c)) {
             Some(format!(
-                "{c:?} cannot be in a topic's name: letters, digits, '.', '_' and '-' can."
+                "{c:?} is not allowed in a topic name. Use letters, digits, '.', '_' and '-'."
             ))
         } else if name.len() > MAX_TOPIC_NAME_LEN || name == "." || name == ".." {
             Some(format!(
-                "A topic's name has 1 to {MAX_TOPIC_NAME_LEN} characters and is not '.' or '..'."
+                "A topic name must have 1 to {MAX_TOPIC_NAME_LEN} characters and cannot be '.' or '..'."
             ))
         } else {
             let there = snapshot.topic(name);
-            there.map(|_| format!("There is a topic {name} already."))
+            there.map(|_| format!("Topic {name} already exists."))
         }
     }
 
@@ -97,9 +97,9 @@ pub fn broker_count(snapshot: &ClusterSnapshot) -> i16 {
 pub fn fault_tolerance_text(replication: i16, brokers: i16) -> String {
     let of = format!("of {brokers} brokers");
     match replication {
-        1 => format!("{of}: records live on one broker alone"),
-        2 => format!("{of}: one may be lost"),
-        more => format!("{of}: {} may be lost", more - 1),
+        1 => format!("{of}: no redundancy"),
+        2 => format!("{of}: survives losing one"),
+        more => format!("{of}: survives losing {}", more - 1),
     }
 }
 
@@ -129,11 +129,11 @@ mod tests {
     fn a_name_is_refused_with_its_reason() {
         let long = "a".repeat(MAX_TOPIC_NAME_LEN + 1);
         for (name, reason) in [
-            ("", Some("needs a name")),
-            ("my topic", Some("' ' cannot be")),
-            ("..", Some("is not '.' or '..'")),
+            ("", Some("Enter a topic name")),
+            ("my topic", Some("' ' is not allowed")),
+            ("..", Some("cannot be '.' or '..'")),
             (&long, Some("1 to 249 characters")),
-            ("orders", Some("a topic orders already")),
+            ("orders", Some("orders already exists")),
             ("orders.eu_2-x", None),
         ] {
             let form = CreateTopicForm {

@@ -38,7 +38,7 @@ pub const FILE_TYPES: [ExportFileType; 5] = [
     file_type("TSV", "tsv", FileFormat::Table, '\t'),
     file_type("JSON lines", "jsonl", FileFormat::JsonLines, ','),
     file_type("JSON array", "json", FileFormat::JsonArray, ','),
-    file_type("Values alone", "txt", FileFormat::Lines, ','),
+    file_type("Values only", "txt", FileFormat::Lines, ','),
 ];
 
 impl ExportFileType {
@@ -144,11 +144,11 @@ impl ExportForm {
             _ => false,
         };
         if is_empty {
-            return Err("Nothing lies between: the end must come after the beginning.".to_owned());
+            return Err("The range is empty: the end must be after the start.".to_owned());
         }
         let filter = self.filter.trim().to_owned();
         if !(filter.is_empty() || self.in_key || self.in_value || self.in_headers) {
-            return Err("Choose where to look for the text: key, value or headers.".to_owned());
+            return Err("Choose where to search: key, value or headers.".to_owned());
         }
         Ok(ExportPlan {
             topic: self.topic.clone(),
@@ -203,7 +203,7 @@ mod tests {
             );
         }
         let plain = ExportFileType::from_path(Path::new("/tmp/orders.log"));
-        assert_eq!(plain.map(|kind| kind.name), Some("Values alone"));
+        assert_eq!(plain.map(|kind| kind.name), Some("Values only"));
         assert_eq!(ExportFileType::from_path(Path::new("/")), None);
     }
 
@@ -244,10 +244,13 @@ mod tests {
         assert!(form.plan(PathBuf::new(), false, 0).is_ok());
         form.until = offset("700");
         let refusal = form.plan(PathBuf::new(), false, 0).unwrap_err();
-        assert!(refusal.contains("after the beginning"), "{refusal}");
+        assert!(refusal.contains("after the start"), "{refusal}");
         form.until = offset("x");
         let refusal = form.plan(PathBuf::new(), false, 0).unwrap_err();
-        assert!(refusal.contains("An offset is a whole number"), "{refusal}");
+        assert!(
+            refusal.contains("The offset must be a whole number"),
+            "{refusal}"
+        );
     }
 
     #[test]

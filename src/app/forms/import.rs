@@ -162,7 +162,7 @@ impl ImportForm {
     pub fn validation_error(&self, snapshot: &ClusterSnapshot) -> Option<String> {
         let name = &self.topic.name;
         match snapshot.topic(name) {
-            _ if name.is_empty() => Some("Choose a topic, or name a new one.".to_owned()),
+            _ if name.is_empty() => Some("Choose a topic, or enter a new name.".to_owned()),
             None => self.topic.validation_error(snapshot),
             Some(topic) if topic.internal => {
                 Some(format!("{name} is internal: only brokers write to it."))
@@ -303,7 +303,7 @@ mod tests {
             ("orders", false, None),
             ("returns", true, None),
             ("", true, Some("Choose a topic")),
-            ("two words", true, Some("' ' cannot be")),
+            ("two words", true, Some("' ' is not allowed")),
             ("__consumer_offsets", false, Some("is internal")),
         ] {
             let form = ImportForm::for_topic(Some(name));

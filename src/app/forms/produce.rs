@@ -205,7 +205,7 @@ impl BytesField {
             return match held.len() {
                 0..=MAX_FIELD_BYTES => Ok(()),
                 length => Err(format!(
-                    "{what}: {length} bytes, at most {MAX_FIELD_BYTES} can be sent from here"
+                    "{what}: {length} bytes exceeds this panel's limit of {MAX_FIELD_BYTES}"
                 )),
             };
         }
@@ -224,7 +224,9 @@ impl BytesField {
         match self.encoding {
             FieldEncoding::Null => Ok(None),
             FieldEncoding::Text => Ok(Some(self.text.clone())),
-            FieldEncoding::Hex => Err(format!("{what}: a template is text; choose Text or Null")),
+            FieldEncoding::Hex => Err(format!(
+                "{what}: templates must be text; choose Text or Null"
+            )),
         }
     }
 }
@@ -266,10 +268,7 @@ fn from_hex(text: &str) -> Result<Vec<u8>, String> {
         })
         .collect::<Result<_, String>>()?;
     if !digits.len().is_multiple_of(2) {
-        return Err(format!(
-            "{} hex digits do not make whole bytes",
-            digits.len()
-        ));
+        return Err(format!("{} hex digits: each byte needs two", digits.len()));
     }
     Ok(digits
         .chunks(2)

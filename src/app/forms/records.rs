@@ -41,7 +41,7 @@ impl Default for RecordSearchOptions {
 }
 
 /// The hint for an offset that cannot be parsed.
-pub const INVALID_OFFSET_HINT: &str = "An offset is a whole number, such as 1,042.";
+pub const INVALID_OFFSET_HINT: &str = "The offset must be a whole number, such as 1,042.";
 
 /// Where reading records begins.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
@@ -103,10 +103,10 @@ pub fn progress_text(browse: &BrowseSnapshot) -> String {
         format::pluralize(browse.rows.len() as u64, "record")
     };
     if browse.query.from == BrowseFrom::LiveTail {
-        let summary = format!("{} · {} seen since", found, format::count(browse.scanned));
+        let summary = format!("{} · {} scanned", found, format::count(browse.scanned));
         return match browse.state {
             BrowseState::Paused => format!("{summary} · paused"),
-            _ => format!("{summary} · listening"),
+            _ => format!("{summary} · live"),
         };
     }
     let scanned = format!(
@@ -118,7 +118,7 @@ pub fn progress_text(browse: &BrowseSnapshot) -> String {
         BrowseState::Running => format!("{scanned} …"),
         BrowseState::Paused => format!("{scanned} · stopped"),
         BrowseState::LimitReached => format!("{scanned} · more to scan"),
-        BrowseState::Complete => format!("{scanned} · all read"),
+        BrowseState::Complete => format!("{scanned} · done"),
         BrowseState::Failed(_) => format!("{scanned} · failed"),
     }
 }
@@ -187,13 +187,13 @@ mod tests {
                 BrowseState::Complete,
                 "",
                 BrowseFrom::Newest,
-                "0 records · scanned 1,204 of 98,231 · all read",
+                "0 records · scanned 1,204 of 98,231 · done",
             ),
             (
                 BrowseState::Paused,
                 "",
                 BrowseFrom::LiveTail,
-                "0 records · 1,204 seen since · paused",
+                "0 records · 1,204 scanned · paused",
             ),
         ] {
             assert_eq!(progress_text(&browse(state, filter, from)), expected);

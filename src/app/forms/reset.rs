@@ -70,11 +70,11 @@ impl OffsetResetForm {
             ResetStrategy::Time => ResetTo::Time(self.looked_up_offsets()),
             ResetStrategy::Shift => match self.shift.trim().trim_start_matches('+').parse() {
                 Ok(by) => ResetTo::Shift(by),
-                Err(_) => return Err("Type a number of offsets, such as -100."),
+                Err(_) => return Err("Enter a number of offsets, such as -100."),
             },
             ResetStrategy::Exact => match self.exact.trim().parse() {
                 Ok(offset) if offset >= 0 => ResetTo::Exact(Offset(offset)),
-                _ => return Err("Type an offset, such as 1042."),
+                _ => return Err("Enter an offset, such as 1042."),
             },
             ResetStrategy::Copy => match snapshot.group(&self.source_group) {
                 Some(group) => ResetTo::As(committed(group)),

@@ -12,7 +12,7 @@ pub const ABORT_RATIOS: [(u32, &str); 5] = [
     (0, "none"),
     (10, "one in 10"),
     (4, "one in 4"),
-    (2, "every other one"),
+    (2, "one in 2"),
     (1, "all"),
 ];
 
@@ -85,7 +85,7 @@ impl TransactionsForm {
     }
 
     fn duration_ms(&self) -> Result<u32, String> {
-        let typed = parse_number("Lasts", &self.duration, 1..=MAX_DURATION_MS)?;
+        let typed = parse_number("Duration", &self.duration, 1..=MAX_DURATION_MS)?;
         Ok(u32::try_from(typed).expect("a day has fewer milliseconds"))
     }
 
@@ -139,7 +139,7 @@ mod tests {
         };
         assert!(refusal(&|form| form.timeout = "0".into()).starts_with("Timeout:"));
         assert!(refusal(&|form| form.timeout = "3000000000".into()).starts_with("Timeout:"));
-        assert!(refusal(&|form| form.duration = "a while".into()).starts_with("Lasts:"));
+        assert!(refusal(&|form| form.duration = "a while".into()).starts_with("Duration:"));
     }
 
     #[test]

@@ -14,7 +14,7 @@ const MAX_LISTED_PARTITIONS: usize = 8;
 pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, id: u64) {
     let snapshot = view.snapshot.clone();
     let Some(consumer) = snapshot.consumer(id) else {
-        let sentence = "This consumer has ended.";
+        let sentence = "This consumer has stopped.";
         missing_item_panel(ui, &format!("Consumer {id}"), "consumer", sentence);
         return;
     };
@@ -30,7 +30,10 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, id: u64) {
         let processed = format::pluralize(consumer.records, "record");
         let bytes = format::bytes(consumer.bytes);
         facts.mono("Processed", &format!("{processed}, {bytes}"));
-        facts.mono("In hand", &format::pluralize(consumer.in_hand, "record"));
+        facts.mono(
+            "Unprocessed",
+            &format::pluralize(consumer.in_hand, "record"),
+        );
         if consumer.state.is_alive() {
             facts.mono("Rate", &format::rate(rate));
             let behind = lag(consumer, &snapshot);
@@ -91,7 +94,7 @@ fn add_membership_facts(facts: &mut widgets::PropertyList<'_>, consumer: &Consum
         facts.mono("Member id", &member.id);
     }
     if member.leads {
-        facts.text("Group leader", "yes, it decides who reads what");
+        facts.text("Group leader", "yes, it assigns the partitions");
     }
     facts.text(
         "Commits",

@@ -21,7 +21,7 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, number: u64) {
             ui,
             &format!("Event {number}"),
             "event",
-            "This event is too old: it was forgotten.",
+            "This event is too old and is no longer kept.",
         );
         return;
     };
@@ -30,16 +30,16 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, number: u64) {
         let when = format::moment(view.now, event.time.as_ms());
         if view.is_remote() {
             facts.mono("When", &format!("≈ {when}"));
-            return facts.text("Source", "klar noticed it by comparing two answers");
+            return facts.text("Source", "inferred by comparing two responses");
         }
         facts.mono("When", &when);
-        facts.text("Told by", &event.reporter());
+        facts.text("Reported by", &event.reporter());
     });
     widgets::divider(ui);
     widgets::paragraph(ui, &event.kind.sentence());
     ui.add_space(space::S);
     let can = !view.is_remote() && can_replay_from(view, event.time);
-    if can && widgets::button(ui, "Watch again at 1/50").clicked() {
+    if can && widgets::button(ui, "Replay at 1/50 speed").clicked() {
         replay_from(view, event.time);
     }
     let about = SelectedItem::for_event(newest, event);

@@ -18,7 +18,8 @@ const MAX_LISTED_PENDING: usize = 4;
 
 pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, name: &str) {
     let Some(group) = view.snapshot.group(name).cloned() else {
-        let sentence = "This group is gone: it was deleted, or had no members and no offsets left.";
+        let sentence =
+            "This group no longer exists: it was deleted, or had no members or offsets left.";
         missing_item_panel(ui, name, "group", sentence);
         return;
     };
@@ -110,7 +111,7 @@ pub fn draw_member(ui: &mut Ui, view: &mut ViewContext<'_>, group: &str, id: &st
             instance.unwrap_or("no, it has no group.instance.id"),
         );
         if group.leader.as_deref() == Some(member.id.as_str()) {
-            facts.text("Group leader", "yes, it decides who reads what");
+            facts.text("Group leader", "yes, it assigns the partitions");
         }
         facts.text("Subscribed", &member.subscribed.join(", "));
         facts.mono("Owns", &format_assignment(member));
@@ -133,7 +134,7 @@ pub fn draw_member(ui: &mut Ui, view: &mut ViewContext<'_>, group: &str, id: &st
     let sentence = if view.is_remote() {
         "The cluster does not report a member's timeouts, or its position between commits."
     } else {
-        "It has to be heard within its session timeout, and to join again within its rebalance timeout."
+        "It must send a heartbeat within its session timeout, and rejoin within its rebalance timeout."
     };
     ui.add_space(crate::theme::space::S);
     widgets::paragraph(ui, sentence);
@@ -150,7 +151,7 @@ fn draw_own_consumer_state(ui: &mut Ui, view: &mut ViewContext<'_>, own: &Consum
     });
     let sentence = match own.state {
         ConsumerState::Crashed => {
-            "It is not there any more, but nobody told its coordinator, which waits for it until its session is over."
+            "It has crashed, but its coordinator will not notice until the session times out."
                 .to_owned()
         }
         _ => stats_text(view.snapshot, view.consumer_rate(own), own),

@@ -21,24 +21,24 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, a: BrokerId, b: BrokerId) {
             let name = format!("From {from} to {to}");
             match direction {
                 LinkDirectionState { cut: true, .. } => {
-                    facts.coloured(&name, "cut: nothing arrives", theme.bad)
+                    facts.coloured(&name, "cut: nothing gets through", theme.bad)
                 }
-                LinkDirectionState { delay_ms: 0, .. } => facts.text(&name, "as good as new"),
+                LinkDirectionState { delay_ms: 0, .. } => facts.text(&name, "healthy"),
                 LinkDirectionState { delay_ms, .. } => {
-                    let text = format!("{} longer", format::duration_ms(delay_ms));
+                    let text = format!("delayed by {}", format::duration_ms(delay_ms));
                     facts.coloured(&name, &text, theme.warning);
                 }
             }
         }
         if let Some(down) = &link.down {
-            facts.coloured("Away", down, theme.warning);
+            facts.coloured("Down", down, theme.warning);
         }
     });
     draw_fault_actions(ui, view);
     let flows = in_flight_groups(&snapshot, a, b, view.now);
     if !flows.is_empty() {
         widgets::divider(ui);
-        widgets::heading(ui, "Requests without an answer");
+        widgets::heading(ui, "Requests in flight");
         for flow in flows {
             let more = if flow.count > 1 {
                 format!(" (one of {})", flow.count)

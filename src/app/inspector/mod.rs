@@ -31,7 +31,7 @@ use crate::actions::consumers::selected;
 use crate::actions::faults::{on_selection, perform};
 use crate::query::reported;
 
-/// The most events listed under "What just happened".
+/// The most events listed under "Recent events".
 const MAX_LISTED_EVENTS: usize = 8;
 /// Events of the same kind that are closer together than this are listed as one.
 const COALESCE_WINDOW_US: u64 = 1_000_000;
@@ -43,7 +43,7 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
             ui,
             "Inspector",
             "",
-            "Facts appear here once the cluster answers.",
+            "Details appear here once the cluster responds.",
         );
     }
     let can_produce = view.abilities.produce;
@@ -117,7 +117,7 @@ fn draw_no_selection(ui: &mut Ui, view: &mut ViewContext<'_>) {
     header(ui, "Inspector", "");
     widgets::paragraph(
         ui,
-        "Click a broker, a topic, a partition, a record or a tick of the timeline to see its facts here.",
+        "Click a broker, topic, partition, record or timeline event to see its details here.",
     );
     draw_recent_events(ui, view, |_| true);
 }
@@ -173,7 +173,7 @@ pub fn draw_recent_events(
         return;
     }
     widgets::divider(ui);
-    widgets::heading(ui, "What just happened");
+    widgets::heading(ui, "Recent events");
     for (event, more) in listed {
         ui.scope(|ui| {
             ui.spacing_mut().item_spacing.y = 0.0;
@@ -189,7 +189,7 @@ pub fn draw_recent_events(
             );
             let mut sentence = event.kind.sentence();
             if more > 0 {
-                sentence.push_str(&format!(" And {} more like it.", format::count(more)));
+                sentence.push_str(&format!(" And {} more like this.", format::count(more)));
             }
             widgets::paragraph(ui, &sentence);
         });

@@ -47,7 +47,7 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, topic_name: &str, index: Pa
         .and_then(|topic| not_enough_replicas_text(topic, partition))
     {
         widgets::divider(ui);
-        widgets::heading(ui, "Why writes are refused");
+        widgets::heading(ui, "Why writes are rejected");
         widgets::paragraph(ui, &rejection);
     }
     if view.is_remote() {
@@ -170,14 +170,14 @@ fn draw_facts(ui: &mut Ui, partition: &PartitionSnapshot, min_isr: Option<&str>)
             &or_unknown(reported::log_end(partition, partition.log_end)),
         );
         if let Some(trouble) = &partition.trouble {
-            facts.coloured("Trouble", trouble, theme.bad);
+            facts.coloured("Problem", trouble, theme.bad);
         }
     });
 }
 
 fn draw_log_facts(ui: &mut Ui, view: &ViewContext<'_>, partition: &PartitionSnapshot) {
     widgets::divider(ui);
-    widgets::heading(ui, "Its log");
+    widgets::heading(ui, "Log");
     widgets::property_list(ui, |facts| {
         facts.mono("Last stable", &format::signed(partition.last_stable.0));
         facts.mono("Size", &format::bytes(partition.bytes));
@@ -187,7 +187,7 @@ fn draw_log_facts(ui: &mut Ui, view: &ViewContext<'_>, partition: &PartitionSnap
             &format::moment(view.now, partition.max_timestamp_ms),
         );
         facts.mono(
-            "Idempotent by",
+            "Idempotent",
             &format::pluralize(u64::from(partition.producers), "producer"),
         );
         if let Some(cleaning) = &partition.cleaning {
@@ -256,7 +256,7 @@ fn replica_note(partition: &PartitionSnapshot, replica: &ReplicaSnapshot) -> Opt
         return Some(format!("Broker {broker}: read from its files."));
     }
     if ReplicaDisplayRole::of(partition, replica) == ReplicaDisplayRole::Offline {
-        return Some(format!("Broker {broker}: as last reported."));
+        return Some(format!("Broker {broker}: last reported values."));
     }
     let leaves = match replica.leaves_isr_ms {
         Some(ms) => format!(", leaves the ISR in {}", format::duration_ms(ms)),
@@ -265,7 +265,7 @@ fn replica_note(partition: &PartitionSnapshot, replica: &ReplicaSnapshot) -> Opt
     match replica.caught_up_ms? {
         0 => None,
         ms => Some(format!(
-            "Broker {broker}: had everything {} ago{leaves}.",
+            "Broker {broker}: last caught up {} ago{leaves}.",
             format::duration_ms(ms)
         )),
     }

@@ -16,7 +16,7 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, id: u64) {
             ui,
             &format!("Producer {id}"),
             "producer",
-            "This producer has ended.",
+            "This producer has stopped.",
         );
         return;
     };
@@ -41,7 +41,7 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, id: u64) {
             facts.text("Committed", &transactions(transactional.committed));
             facts.text("Aborted", &transactions(transactional.aborted));
         }
-        facts.mono("Send to ack", &format!("{:.1} ms", producer.latency_ms));
+        facts.mono("Ack latency", &format!("{:.1} ms", producer.latency_ms));
     });
     if let Some(error) = &producer.last_error {
         widgets::divider(ui);

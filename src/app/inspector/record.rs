@@ -54,11 +54,11 @@ pub fn draw(
         None if view.present.is_some() => {
             widgets::paragraph(
                 ui,
-                "The window did not show this record then, so its contents are not kept.",
+                "This record was not on screen at the time, so its contents were not recorded.",
             );
         }
         None => {
-            widgets::muted(ui, "Reading …");
+            widgets::muted(ui, "Loading…");
         }
     }
 }
@@ -88,7 +88,7 @@ pub fn draw_actions(
                 // The snapshot contains only the beginning of a long key or value.
                 let whole = record.value.as_ref().map_or(0, Vec::len) as u64 == record.value_len
                     && record.key.as_ref().map_or(0, Vec::len) as u64 == record.key_len;
-                let why_not = "Too long: only its beginning is at hand.";
+                let why_not = "Too large: only its beginning was loaded.";
                 if widgets::button_if(ui, whole, "Produce again", why_not).clicked() {
                     view.state.open_produce(produce_again_template(record));
                 }
@@ -115,7 +115,7 @@ fn draw_follow_button(ui: &mut Ui, view: &mut ViewContext<'_>, record: &RecordDe
     } else {
         "Follow this key"
     };
-    let why = "Its records stand out in every view, all others step back.";
+    let why = "Highlights this key's records in every view and dims all others.";
     if widgets::button(ui, label).on_hover_text(why).clicked() {
         keys.toggle(key);
     }
@@ -212,7 +212,9 @@ fn draw_facts(ui: &mut Ui, view: &ViewContext<'_>, record: &RecordDetail) {
     });
     let what = match record.kind {
         CellKind::Record => None,
-        CellKind::Tombstone => Some("∅ Tombstone: a null value deletes this key when compacted."),
+        CellKind::Tombstone => {
+            Some("∅ Tombstone: a null value, which deletes this key during compaction.")
+        }
         CellKind::Commit => Some("Commit marker: ends a transaction; no consumer receives it."),
         CellKind::Abort => Some("Abort marker: ends a transaction; no consumer receives it."),
         CellKind::OtherControl => Some("Control record: no consumer receives it."),
@@ -229,14 +231,14 @@ fn partition_count(view: &ViewContext<'_>, topic: &str) -> usize {
 /// Describes the partition that the key's hash selects. The flag is false only if the record is in a different one.
 fn describe_partitioning(record: &RecordDetail, partitions: usize) -> (String, bool) {
     match record.partition_by_key {
-        None => ("no key: the producer chose".to_owned(), true),
+        None => ("no key: chosen by the producer".to_owned(), true),
         Some(by_key) if by_key == record.partition => {
             (format!("murmur2(key) mod {partitions} = {by_key}"), true)
         }
         Some(by_key) => (
             format!(
-                "murmur2(key) mod {partitions} = {by_key}, but it lies in {}: chosen by the \
-                 producer, or partitions were added since",
+                "murmur2(key) mod {partitions} = {by_key}, but it is in partition {}: the producer chose that, or \
+                 partitions were added later",
                 record.partition
             ),
             false,
@@ -444,7 +446,7 @@ fn draw_line(ui: &mut Ui, job: egui::text::LayoutJob, height: f32) {
 fn draw_batch_facts(ui: &mut Ui, view: &ViewContext<'_>, record: &RecordDetail) {
     let theme = ColorTheme::of(ui);
     let batch = &record.batch;
-    widgets::heading(ui, "Its batch");
+    widgets::heading(ui, "Batch");
     widgets::property_list(ui, |facts| {
         facts.mono(
             "Offsets",
@@ -585,7 +587,7 @@ mod tests {
         assert!(there && text == "murmur2(key) mod 3 = 1");
         one.partition_by_key = Some(PartitionIndex(2));
         let (text, there) = describe_partitioning(&one, 3);
-        assert!(!there && text.starts_with("murmur2(key) mod 3 = 2, but it lies in 1"));
+        assert!(!there && text.starts_with("murmur2(key) mod 3 = 2, but it is in partition 1"));
         one.partition_by_key = None;
         assert!(describe_partitioning(&one, 3).1);
     }

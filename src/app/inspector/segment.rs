@@ -36,13 +36,6 @@ pub fn draw(
             ),
         );
         facts.mono("Size", &format::bytes(segment.bytes));
-        facts.text(
-            "State",
-            if segment.active {
-                "active: appended to"
-            } else {
-                "sealed"
-            },
-        );
+        facts.text("State", if segment.active { "active" } else { "sealed" });
     });
 }

@@ -24,8 +24,7 @@ const MAX_LISTED_PARTITIONS: usize = 12;
 pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, id: &str) {
     let snapshot = view.snapshot.clone();
     let Some(one) = snapshot.transaction(id) else {
-        let sentence =
-            "No coordinator knows this transactional id: it expired, or its coordinator is gone.";
+        let sentence = "No coordinator knows this transactional id: it has expired, or its coordinator is down.";
         missing_item_panel(ui, id, "transaction", sentence);
         return;
     };
@@ -59,7 +58,7 @@ pub fn draw_stray(ui: &mut Ui, view: &mut ViewContext<'_>, producer: ProducerId)
     widgets::property_list(ui, |facts| {
         let word = open.problem.map_or("open", TransactionProblem::label);
         facts.coloured("State", word, bad);
-        facts.mono("Last wrote", &format::ago(view.now, open.since()));
+        facts.mono("Last write", &format::ago(view.now, open.since()));
         let epoch = open.producer_epoch;
         facts.mono("Producer", &format!("id {producer} · epoch {epoch}"));
         add_partition_facts(facts, &snapshot, open);
@@ -161,7 +160,7 @@ fn draw_timeout_bar(ui: &mut Ui, view: &ViewContext<'_>, one: &TransactionSnapsh
             let left = format::elapsed(ends, view.now);
             format!("aborted by the coordinator in {left}")
         }
-        _ => "its partitions are getting their markers".to_owned(),
+        _ => "writing markers to its partitions".to_owned(),
     };
     let spent = format!("{:.0} % of its timeout", share * 100.0);
     response.widget_info(|| WidgetInfo::labeled(Role::ProgressIndicator, true, &spent));
@@ -171,7 +170,7 @@ fn draw_timeout_bar(ui: &mut Ui, view: &ViewContext<'_>, one: &TransactionSnapsh
 fn draw_problem(ui: &mut Ui, trouble: Option<TransactionProblem>) {
     if let Some(trouble) = trouble {
         widgets::divider(ui);
-        widgets::heading(ui, "What is wrong");
+        widgets::heading(ui, "Problem");
         widgets::paragraph(ui, trouble.explanation());
     }
 }
@@ -191,7 +190,7 @@ fn draw_blocked_groups(
         return;
     }
     widgets::divider(ui);
-    widgets::heading(ui, "Who waits for it");
+    widgets::heading(ui, "Blocked groups");
     for one in all {
         let places = match &one.partitions[..] {
             [place] => place.clone(),
@@ -209,9 +208,7 @@ fn draw_blocked_groups(
             }
             widgets::muted(
                 ui,
-                &format!(
-                    " reads committed records only. It stands still on {places}, {offsets} behind."
-                ),
+                &format!(" uses read_committed and is blocked on {places}, {offsets} behind."),
             );
         });
     }
@@ -227,13 +224,8 @@ pub fn draw_actions(ui: &mut Ui, view: &mut ViewContext<'_>) {
         }
         let is_shown = can_abort(view) || view.read_only_reason().is_some() && is_abortable(view);
         if is_shown
-            && widgets::button_unless(
-                ui,
-                view.read_only_reason(),
-                widgets::danger_button,
-                "Abort it",
-            )
-            .clicked()
+            && widgets::button_unless(ui, view.read_only_reason(), widgets::danger_button, "Abort")
+                .clicked()
         {
             confirm_abort(view);
         }

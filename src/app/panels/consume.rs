@@ -63,7 +63,7 @@ fn draw_header(ui: &mut Ui, view: &ViewContext<'_>, form: &mut ConsumeForm) {
     widgets::header(ui, "Consume", "klar's own consumers");
     let alive = view.snapshot.consumers.iter();
     let alive = alive.filter(|consumer| consumer.state.is_alive()).count();
-    let running = format!("Running {}", format::count(alive as u64));
+    let running = format!("Running ({})", format::count(alive as u64));
     let pages = [
         (ConsumePanelPage::New, "New".to_owned()),
         (ConsumePanelPage::Running, running),
@@ -87,7 +87,7 @@ fn draw_form(ui: &mut Ui, view: &mut ViewContext<'_>, form: &mut ConsumeForm) {
             labeled_row(ui, "Members", |ui| members_field(ui, form));
             labeled_row(ui, "Rate", |ui| rate_field(ui, form));
             labeled_row(ui, "Start", |ui| offset_reset_field(ui, form));
-            hint(ui, "Where the group has committed nothing.");
+            hint(ui, "Applies where the group has no committed offset.");
             isolation_field(ui, form);
             commit_fields(ui, form);
             max_poll_field(ui, form);
@@ -100,7 +100,7 @@ fn draw_form(ui: &mut Ui, view: &mut ViewContext<'_>, form: &mut ConsumeForm) {
             labeled_row(ui, "Partition", |ui| partition_field(ui, form));
             start_position_fields(ui, form);
             labeled_row(ui, "Rate", |ui| rate_field(ui, form));
-            hint(ui, "It is in no group, shares nothing and commits nothing.");
+            hint(ui, "Reads without a group and commits no offsets.");
             isolation_field(ui, form);
         }
     }
@@ -162,7 +162,7 @@ fn group_field(ui: &mut Ui, view: &ViewContext<'_>, form: &mut ConsumeForm) {
     let known = view.snapshot.group(form.group.trim());
     if let Some(group) = known {
         let members = group.members.len() as u64;
-        let text = format!("It has {} now.", format::pluralize(members, "member"));
+        let text = format!("It already has {}.", format::pluralize(members, "member"));
         widgets::small(ui, &text);
     }
 }
@@ -191,8 +191,8 @@ fn topics_field(ui: &mut Ui, view: &ViewContext<'_>, form: &mut ConsumeForm) {
     });
     if form.by_pattern {
         let width = ui.available_width();
-        widgets::text_field(ui, &mut form.pattern, "Pattern of topic names", width)
-            .on_hover_text("A regular expression that a topic's whole name matches");
+        widgets::text_field(ui, &mut form.pattern, "Topic name pattern", width)
+            .on_hover_text("A regular expression that must match the whole topic name");
         return;
     }
     let names = topic_names(view);
@@ -203,7 +203,10 @@ fn topics_field(ui: &mut Ui, view: &ViewContext<'_>, form: &mut ConsumeForm) {
     let missing = form.topic_names().into_iter();
     let missing: Vec<String> = missing.filter(|name| view.topic(name).is_none()).collect();
     if !missing.is_empty() {
-        let text = format!("Not there yet: {}. Read once it is.", missing.join(", "));
+        let text = format!(
+            "Not created yet: {}. Consuming starts once it exists.",
+            missing.join(", ")
+        );
         widgets::small_wrapped(ui, &text);
     }
 }
@@ -217,7 +220,7 @@ fn topic_field(ui: &mut Ui, view: &ViewContext<'_>, form: &mut ConsumeForm) {
         form.topic = name;
     }
     if !form.topic.is_empty() && view.topic(form.topic.trim()).is_none() {
-        widgets::small(ui, "Not there yet: read once it is.");
+        widgets::small(ui, "Not created yet. Consuming starts once it exists.");
     }
 }
 
@@ -242,7 +245,7 @@ fn protocol_fields(ui: &mut Ui, form: &mut ConsumeForm) {
     if form.uses_consumer_protocol {
         hint(
             ui,
-            "The coordinator decides who reads what, and how soon a crashed member is missed.",
+            "The coordinator assigns the partitions and sets the session timeout.",
         );
         return;
     }
@@ -255,7 +258,7 @@ fn protocol_fields(ui: &mut Ui, form: &mut ConsumeForm) {
         )
         .on_hover_text("session.timeout.ms");
     });
-    let text = "A crashed member is missed after this long: Kafka's 45,000 is long to watch.";
+    let text = "A crashed member is removed after this long. Kafka's default is 45,000.";
     hint(ui, text);
 }
 
@@ -289,7 +292,7 @@ fn offset_reset_field(ui: &mut Ui, form: &mut ConsumeForm) {
     ];
     combo(
         ui,
-        "Start where nothing is committed",
+        "Start position without a committed offset",
         &mut form.reset,
         &all,
     );
@@ -327,10 +330,10 @@ fn commit_fields(ui: &mut Ui, form: &mut ConsumeForm) {
     hint(
         ui,
         match form.commit {
-            CommitChoice::After => "At least once: after a crash records come again.",
-            CommitChoice::Before => "At most once: a crash loses what was taken.",
-            CommitChoice::Interval => "At least once, as Kafka's auto commit.",
-            CommitChoice::Never => "After a crash or a rebalance it all comes again.",
+            CommitChoice::After => "At least once: records may be redelivered after a crash.",
+            CommitChoice::Before => "At most once: records may be lost in a crash.",
+            CommitChoice::Interval => "At least once, like Kafka's auto-commit.",
+            CommitChoice::Never => "Everything is redelivered after a crash or a rebalance.",
         },
     );
 }
@@ -340,14 +343,14 @@ fn max_poll_field(ui: &mut Ui, form: &mut ConsumeForm) {
         number_field(
             ui,
             &mut form.max_poll_records,
-            "Records of a poll",
+            "Records per poll",
             "records",
         )
         .on_hover_text("max.poll.records");
     });
     hint(
         ui,
-        "Committed together, and a rebalance waits for them. Kafka's default is 500.",
+        "Each poll is committed as a whole, and a rebalance waits for it. Kafka's default is 500.",
     );
 }
 
@@ -360,7 +363,7 @@ fn rate_field(ui: &mut Ui, form: &mut ConsumeForm) {
             .max_decimals(1),
     )
     .accessible_name("Records processed per second")
-    .on_hover_text("0 is as fast as possible");
+    .on_hover_text("0 means no limit");
     let unit = match form.rate {
         0.0 => "no limit",
         _ => "records/s",
@@ -376,7 +379,8 @@ fn members_field(ui: &mut Ui, form: &mut ConsumeForm) {
 fn instance_id_field(ui: &mut Ui, form: &mut ConsumeForm) {
     let width = ui.available_width() - space::S;
     widgets::text_field(ui, &mut form.instance_id, "Static name", width).on_hover_text(
-        "group.instance.id: comes back within the session timeout without a rebalance. Empty is a dynamic member.",
+        "group.instance.id: a static member can rejoin within the session timeout without a rebalance. Leave empty \
+         for a dynamic member.",
     );
 }
 
@@ -417,7 +421,7 @@ fn draw_buttons(ui: &mut Ui, view: &mut ViewContext<'_>, form: &mut ConsumeForm)
     ui.horizontal_wrapped(|ui| {
         if form.page == ConsumePanelPage::New {
             let text = match (form.kind, form.members) {
-                (ConsumerKind::Standalone, _) => "Start reading".to_owned(),
+                (ConsumerKind::Standalone, _) => "Start consuming".to_owned(),
                 (_, 1) => "Start a member".to_owned(),
                 (_, several) => format!("Start {several} members"),
             };

@@ -22,7 +22,7 @@ const RECORDS_PER_CONSUMER: usize = 2;
 pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) -> bool {
     let snapshot = view.snapshot.clone();
     if snapshot.consumers.is_empty() {
-        widgets::paragraph(ui, "No consumer of klar's own runs.");
+        widgets::paragraph(ui, "None of klar's own consumers are running.");
         return widgets::link(ui, "Start one").clicked();
     }
     let alive = snapshot.consumers.iter().filter(|one| one.state.is_alive());

@@ -55,7 +55,7 @@ fn draw_form(ui: &mut Ui, view: &mut ViewContext<'_>, form: &mut ProduceForm) {
         &mut form.mode,
         &[
             (ProduceMode::Once, "One record"),
-            (ProduceMode::AtRate, "At a rate"),
+            (ProduceMode::AtRate, "Continuous"),
         ],
     );
     if form.mode == ProduceMode::AtRate {
@@ -109,7 +109,7 @@ fn topic_field(ui: &mut Ui, view: &ViewContext<'_>, form: &mut ProduceForm) {
             if view.is_remote() {
                 "The cluster lists no such topic."
             } else {
-                "No such topic yet: sending makes it."
+                "This topic does not exist yet. Sending creates it."
             },
         );
     }
@@ -123,7 +123,7 @@ fn draw_templates(ui: &mut Ui, form: &mut ProduceForm) {
         ui.spacing_mut().interact_size.y = 0.0;
         for template in TEMPLATES {
             let link = widgets::link(ui, template.name);
-            if link.on_hover_text("Start from these records").clicked() {
+            if link.on_hover_text("Use this template").clicked() {
                 form.key = BytesField::from_text(template.key);
                 form.value = BytesField::from_text(template.value);
             }
@@ -216,7 +216,7 @@ fn settings_fields(ui: &mut Ui, view: &ViewContext<'_>, form: &mut ProduceForm) 
                 // A horizontal layout centres the text on its label, as a checkbox would be.
                 ui.horizontal(|ui| widgets::muted(ui, "yes, for transactions"));
             } else {
-                ui.checkbox(&mut form.settings.idempotence, "no doubles");
+                ui.checkbox(&mut form.settings.idempotence, "no duplicates");
             }
         });
         facts.field("Acks", |ui| acks_field(ui, view, form));
@@ -241,13 +241,13 @@ fn acks_field(ui: &mut Ui, view: &ViewContext<'_>, form: &mut ProduceForm) {
 /// What an acknowledgement guarantees for a topic with several replicas.
 fn describe_acks(acks: Acks, topic: &TopicSnapshot) -> String {
     match acks {
-        Acks::None => "Nobody says whether it was written.".to_owned(),
-        Acks::Leader => "The leader has it; lost if that dies first.".to_owned(),
+        Acks::None => "No acknowledgement: the write may fail unnoticed.".to_owned(),
+        Acks::Leader => "Only the leader confirms; lost if it dies first.".to_owned(),
         Acks::All => {
             let least = topic.configs.iter();
             let least = least.clone().find(|c| c.name == "min.insync.replicas");
             let least = least.map_or("1", |config| config.value.as_str());
-            format!("Every in-sync replica has it, {least} at least (min.insync.replicas).")
+            format!("All in-sync replicas confirm, at least {least} (min.insync.replicas).")
         }
     }
 }
@@ -281,7 +281,7 @@ fn describe_target_partition(form: &ProduceForm, partitions: i32) -> String {
         _ if form.key.is_blank() && !form.key.blank_is_empty_string => NO_KEY.to_owned(),
         FieldEncoding::Null => NO_KEY.to_owned(),
         _ if !form.literal_placeholders && form.key.text.contains('{') => {
-            format!("murmur2(key) mod {partitions}, key by key")
+            format!("murmur2(key) mod {partitions}, for each key")
         }
         _ if partitions == 0 => "murmur2(key) mod partitions".to_owned(),
         _ if form.key.oversized().is_some() => format!("murmur2(key) mod {partitions}"),
@@ -309,7 +309,7 @@ fn timestamp_field(ui: &mut Ui, form: &mut ProduceForm) {
         facts.field("Timestamp, ms", |ui| {
             let width = ui.available_width();
             widgets::text_field(ui, &mut form.timestamp, "Timestamp in milliseconds", width)
-                .on_hover_text("Milliseconds since 1970-01-01 UTC; empty is the moment of sending");
+                .on_hover_text("Milliseconds since 1970-01-01 UTC; empty for the current time");
         });
     });
     if let Ok(ms) = form.timestamp.trim().parse::<i64>() {
@@ -334,12 +334,12 @@ fn rate_fields(ui: &mut Ui, form: &mut ProduceForm) {
         });
         facts.field("Stop after", |ui| {
             let width = ui.available_width();
-            widgets::text_field(ui, &mut form.count, "Stop after so many records", width)
-                .on_hover_text("A number of records; empty goes on until stopped");
+            widgets::text_field(ui, &mut form.count, "Stop after this many records", width)
+                .on_hover_text("Number of records; empty to run until stopped");
         });
         facts.field("Name", |ui| {
             let width = ui.available_width();
-            widgets::text_field(ui, &mut form.name, "Name of the producer", width);
+            widgets::text_field(ui, &mut form.name, "Producer name", width);
         });
     });
 }

@@ -74,7 +74,7 @@ pub fn draw(ui: &mut Ui, name: &str, field: &mut BytesField, lines: usize, null_
         let most = format::bytes(MAX_EDITABLE_BYTES as u64);
         widgets::small(
             ui,
-            &format!("No more than {most} fits here: paste a longer one whole."),
+            &format!("You can type up to {most} here. Paste a longer value in one piece."),
         );
     }
 }
@@ -91,11 +91,12 @@ fn draw_byte_count(ui: &mut Ui, name: &str, field: &BytesField) {
 /// For a blank field, lets the user choose between null and an empty string.
 fn draw_null_or_empty_choice(ui: &mut Ui, name: &str, empty_text: &mut bool) {
     ui.horizontal(|ui| {
-        widgets::small(ui, "Nothing typed is sent as");
-        for (value, text) in [(false, "null"), (true, "an empty text")] {
+        let name = name.to_lowercase();
+        widgets::small(ui, &format!("Empty {name}:"));
+        for (value, text) in [(false, "null"), (true, "\"\"")] {
             let chosen = *empty_text == value;
             let response = small_choice(ui, chosen, text);
-            let label = format!("Empty {} is {text}", name.to_lowercase());
+            let label = format!("Empty {name} is {text}");
             response.widget_info(|| {
                 egui::WidgetInfo::selected(egui::Role::RadioButton, true, chosen, &label)
             });

@@ -55,10 +55,10 @@ fn draw_buttons(ui: &mut Ui, view: &mut ViewContext<'_>, form: &mut ProduceForm)
             form.last_sent.is_some() && view.read_only_reason().is_none(),
             "Send again",
             view.read_only_reason()
-                .unwrap_or("Nothing was sent from here yet"),
+                .unwrap_or("Nothing has been sent yet"),
         );
         if again
-            .on_hover_text("Sends the last record once more, as it was")
+            .on_hover_text("Sends the last record again, unchanged")
             .clicked()
             && let Some(last) = form.last_sent.clone()
         {
@@ -136,8 +136,8 @@ fn result_text(view: &ViewContext<'_>, done: &CommandSuccess) -> String {
     };
     match view.snapshot.producer(id) {
         Some(producer) if producer.running => done.sentence.clone(),
-        Some(producer) => format!("Producer {id} has ended: {}.", delivery_summary(producer)),
-        None => format!("Producer {id} has ended."),
+        Some(producer) => format!("Producer {id} stopped: {}.", delivery_summary(producer)),
+        None => format!("Producer {id} stopped."),
     }
 }
 

@@ -12,7 +12,7 @@ pub fn draw(ui: &mut Ui, form: &mut TransactionsForm) {
         facts.field("Transactions", |ui| {
             ui.checkbox(&mut form.enabled, "all or nothing")
                 .on_hover_text(
-                    "Readers of committed records get all records of a transaction, or none",
+                    "Consumers with read_committed receive all of a transaction's records, or none",
                 );
         });
         if !form.enabled {
@@ -21,26 +21,30 @@ pub fn draw(ui: &mut Ui, form: &mut TransactionsForm) {
         facts.field("Transactional id", |ui| {
             let width = ui.available_width();
             widgets::text_field(ui, &mut form.id, "Transactional id", width).on_hover_text(
-                "transactional.id: a producer that starts with the same one aborts what this one left open. \
-                 If it is empty, the producer's name is used.",
+                "transactional.id: a new producer with the same id aborts whatever this one left open. Defaults to \
+                 the producer's name.",
             );
         });
         facts.field("Timeout", |ui| {
             milliseconds_field(ui, &mut form.timeout, "Transaction timeout in milliseconds")
                 .on_hover_text(
-                    "transaction.timeout.ms: the coordinator aborts a transaction that is open for longer",
+                    "transaction.timeout.ms: the coordinator aborts a transaction that stays open longer than this",
                 );
         });
-        facts.field("Each ends", |ui| {
+        facts.field("Ending", |ui| {
             let all = [
-                (TransactionEndMode::Automatic, "by itself"),
-                (TransactionEndMode::Manual, "by hand"),
+                (TransactionEndMode::Automatic, "automatic"),
+                (TransactionEndMode::Manual, "manual"),
             ];
             widgets::choices(ui, &mut form.end_mode, &all);
         });
         if form.end_mode == TransactionEndMode::Automatic {
-            facts.field("Lasts", |ui| {
-                milliseconds_field(ui, &mut form.duration, "Milliseconds a transaction lasts");
+            facts.field("Duration", |ui| {
+                milliseconds_field(
+                    ui,
+                    &mut form.duration,
+                    "Transaction duration in milliseconds",
+                );
             });
             facts.field("Aborted", |ui| {
                 abort_rate_field(ui, &mut form.aborts_one_in)
@@ -56,13 +60,13 @@ pub fn draw(ui: &mut Ui, form: &mut TransactionsForm) {
 fn describe_settings(form: &TransactionsForm) -> &'static str {
     match form.end_mode {
         _ if form.outlasts_timeout() => {
-            "The timeout comes first: the coordinator aborts every transaction."
+            "The timeout is too short: the coordinator will abort every transaction."
         }
         TransactionEndMode::Automatic => {
-            "Readers of committed records get them once their transaction commits."
+            "Consumers with read_committed receive the records once their transaction commits."
         }
         TransactionEndMode::Manual => {
-            "Commit or abort it below, crash the producer, or leave it open until its timeout."
+            "Commit or abort it below, crash the producer, or leave it open until it times out."
         }
     }
 }

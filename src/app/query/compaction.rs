@@ -67,13 +67,13 @@ pub fn uncleanable_reason(
 ) -> String {
     let active = partition.segments.iter().find(|segment| segment.active);
     if active.is_some_and(|active| active.base_offset <= from) {
-        return "still written to".to_owned();
+        return "active segment".to_owned();
     }
     if partition.last_stable <= from && partition.last_stable < partition.high_watermark {
         return "a transaction is open".to_owned();
     }
     if partition.high_watermark <= from {
-        return "not in all replicas in sync yet".to_owned();
+        return "not yet fully replicated".to_owned();
     }
     let lag = topic.config("min.compaction.lag.ms");
     let lag = lag.and_then(|lag| lag.value.parse().ok());
@@ -119,10 +119,10 @@ pub fn last_run_text(now: Time, run: &CleaningRun) -> String {
     let took = format::duration_ms(run.took_ms);
     if run.records_after == run.records_before {
         let records = format::pluralize(run.records_before, "record");
-        return format!("{ago}: it looked through {records} in {took} and found none to remove");
+        return format!("{ago}: scanned {records} in {took}, nothing to remove");
     }
     format!(
-        "{ago}: {} became {}, {} became {}, in {took}",
+        "{ago}: {} → {}, {} → {}, in {took}",
         format::pluralize(run.records_before, "record"),
         format::count(run.records_after),
         format::bytes(run.bytes_before),
@@ -258,9 +258,9 @@ mod tests {
             uncleanable_reason(&lagging, partition, Offset(from))
         };
         let still = partition(250, 250);
-        assert_eq!(why(&still, 200), "still written to");
+        assert_eq!(why(&still, 200), "active segment");
         assert!(why(&still, 100).starts_with("newer than 1 min"));
         assert_eq!(why(&partition(120, 250), 120), "a transaction is open");
-        assert!(why(&partition(120, 120), 120).starts_with("not in all replicas"));
+        assert!(why(&partition(120, 120), 120).starts_with("not yet fully replicated"));
     }
 }

@@ -26,22 +26,22 @@ impl ConsumerAction {
             ConsumerAction::Resume => "Resume",
             ConsumerAction::Crash => "Crash",
             ConsumerAction::Remove => "Remove",
-            ConsumerAction::StartAgain => "Start again",
+            ConsumerAction::StartAgain => "Restart",
         }
     }
 
     pub fn tooltip(self) -> &'static str {
         match self {
             ConsumerAction::Pause => {
-                "Takes no records, stays in its group and keeps its partitions."
+                "Stops fetching, but stays in its group and keeps its partitions."
             }
-            ConsumerAction::Resume => "Goes on where it stopped.",
+            ConsumerAction::Resume => "Continues where it left off.",
             ConsumerAction::Crash => {
-                "Ends it on the spot, as kill -9 ends a process: nothing is committed, nobody is told. Its group \
-                 finds out after the session timeout."
+                "Kills it, like kill -9: it neither commits nor leaves its group. The group finds out after the \
+                 session timeout."
             }
-            ConsumerAction::Remove => "Commits what it has processed, leaves its group and ends.",
-            ConsumerAction::StartAgain => "Starts another one with the same plan.",
+            ConsumerAction::Remove => "Commits what it has processed, leaves its group and stops.",
+            ConsumerAction::StartAgain => "Starts a new consumer with the same settings.",
         }
     }
 }
@@ -59,10 +59,10 @@ pub fn start_command(plan: ConsumerPlan, isolation: Isolation, members: u32) -> 
 pub fn isolation_description(isolation: Isolation) -> &'static str {
     match isolation {
         Isolation::ReadUncommitted => {
-            "Gets every record, also those of open and of aborted transactions."
+            "Receives every record, including those of open and aborted transactions."
         }
         Isolation::ReadCommitted => {
-            "Gets no record before its transaction commits, and waits at the first open one."
+            "Receives only committed records, and waits at the first open transaction."
         }
     }
 }
@@ -111,7 +111,7 @@ pub fn membership_text(
     if !consumer.state.is_alive() {
         let ago = format::ago(now, consumer.since);
         let missed = if is_stale_member(consumer, snapshot) {
-            ", not missed yet"
+            ", session not expired yet"
         } else {
             ""
         };

@@ -141,8 +141,7 @@ fn delete_topic(snapshot: &ClusterSnapshot, name: &str) -> DestructivePreview {
         action_label: "Delete topic",
         resource_kind: ConfirmedResourceKind::Topic,
         confirmation_name: name.to_owned(),
-        warning: "The topic is deleted at once, with its records, its settings and the offsets that groups \
-                  committed for it. This cannot be undone.",
+        warning: "The topic is deleted immediately, along with its records, settings and committed offsets. This cannot be undone.",
         rows: vec![
             row("Partitions", partitions, "none"),
             row("Records", topic.and_then(reported::records), "none"),
@@ -167,8 +166,7 @@ fn empty_topic(snapshot: &ClusterSnapshot, name: &str) -> DestructivePreview {
         action_label: "Empty topic",
         resource_kind: ConfirmedResourceKind::Topic,
         confirmation_name: name.to_owned(),
-        warning: "Every record is deleted, including those that arrive before you confirm. The topic and its \
-                  settings stay. This cannot be undone.",
+        warning: "Every record is deleted, including any that arrive before you confirm. The topic and its settings are kept. This cannot be undone.",
         rows,
     }
 }
@@ -192,15 +190,14 @@ fn alter_configs<'a>(
         };
         let after = value
             .as_deref()
-            .map_or_else(|| "the broker's value".to_owned(), spelled);
+            .map_or_else(|| "the broker default".to_owned(), spelled);
         row(key, now(key).map(spelled), after)
     };
     configs.iter().any(deletes).then(|| DestructivePreview {
         action_label: "Change settings",
         resource_kind,
         confirmation_name: name.to_owned(),
-        warning: "With these settings the brokers may delete records that they keep today. Changing the \
-                  settings back does not restore them.",
+        warning: "With these settings the brokers may delete records that they currently keep. Changing the settings back will not restore them.",
         rows: configs.iter().map(change).collect(),
     })
 }
@@ -262,8 +259,7 @@ fn delete_offsets<'a>(
         action_label,
         resource_kind: ConfirmedResourceKind::Group,
         confirmation_name: group.to_owned(),
-        warning: "The group's next consumer starts where auto.offset.reset says, so it skips records or \
-                  processes them again. This cannot be undone.",
+        warning: "The group's next consumer starts according to auto.offset.reset, so it may skip or reprocess records. This cannot be undone.",
         rows: places.map(one).collect(),
     }
 }
@@ -293,7 +289,7 @@ fn reset_offsets(
         action_label: "Reset offsets",
         resource_kind: ConfirmedResourceKind::Group,
         confirmation_name: group.to_owned(),
-        warning: "The group's consumers continue from the new offsets: they skip records or process them again.",
+        warning: "The group's consumers continue from the new offsets, so they will skip or reprocess records.",
         rows: offsets.iter().map(one).collect(),
     }
 }
@@ -375,7 +371,7 @@ fn fence(snapshot: &ClusterSnapshot, id: &str) -> DestructivePreview {
         .transaction(id)
         .map(|one| format!("producer {}", one.producer_id));
     DestructivePreview {
-        action_label: "Take transactional id",
+        action_label: "Take over transactional id",
         resource_kind: ConfirmedResourceKind::Transaction,
         confirmation_name: id.to_owned(),
         warning: "If an application uses this id, its producer is fenced and its open transaction is aborted.",
@@ -408,11 +404,10 @@ fn elect(
     );
     let end = partition.and_then(|p| reported::number(p.high_watermark.0));
     DestructivePreview {
-        action_label: "Elect uncleanly",
+        action_label: "Force unclean election",
         resource_kind: ConfirmedResourceKind::Topic,
         confirmation_name: topic.to_owned(),
-        warning: "The new leader is not in sync. Committed records that it lacks are lost for good, and the \
-                  cluster does not report how many.",
+        warning: "The new leader is not in sync. Any committed records that it is missing are lost permanently, and the cluster does not report how many.",
         rows: vec![
             row(format!("Leader of partition {index}"), leader, &after),
             row("In sync", partition.map(|p| brokers_text(&p.isr)), after),

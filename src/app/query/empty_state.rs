@@ -50,18 +50,18 @@ impl EmptyStateRemedy {
             EmptyStateRemedy::ClearFilter => "Clear the filter",
             EmptyStateRemedy::ReadFromStart => "Read from the start",
             EmptyStateRemedy::AllPartitions => "Read all partitions",
-            EmptyStateRemedy::SearchAgain => "Look again",
-            EmptyStateRemedy::SearchAll => "Search all of them",
-            EmptyStateRemedy::WriteRecord(_) => "Write a record",
+            EmptyStateRemedy::SearchAgain => "Refresh",
+            EmptyStateRemedy::SearchAll => "Search all fields",
+            EmptyStateRemedy::WriteRecord(_) => "Produce a record",
             EmptyStateRemedy::CreateTopic => "Create a topic",
             EmptyStateRemedy::AddPartitions(_) => "Add partitions",
             EmptyStateRemedy::AddMember(_) => "Join this group",
             EmptyStateRemedy::ShowGroup(_) => "Show the group",
             EmptyStateRemedy::ShowLog(_) => "Show the log",
-            EmptyStateRemedy::ResumeTime => "Let time go on",
-            EmptyStateRemedy::ResumeConsumer(_) => "Let it go on",
-            EmptyStateRemedy::WriteInTransactions(_) => "Write in transactions",
-            EmptyStateRemedy::AllTransactions => "Show those of other topics",
+            EmptyStateRemedy::ResumeTime => "Resume time",
+            EmptyStateRemedy::ResumeConsumer(_) => "Resume it",
+            EmptyStateRemedy::WriteInTransactions(_) => "Produce in transactions",
+            EmptyStateRemedy::AllTransactions => "Show all topics",
         }
     }
 }
@@ -118,7 +118,7 @@ pub fn no_records(
         _ => "",
     };
     let (filter, parts) = (&query.filter, parts.join(", "));
-    let reason = format!("No record{since} has “{filter}” in its {parts}: all were read.");
+    let reason = format!("No record{since} has “{filter}” in its {parts}.");
     empty_state(reason, EmptyStateRemedy::ClearFilter)
 }
 
@@ -142,13 +142,13 @@ fn empty_log(
     if waiting > 0 {
         let waiting = format::pluralize(waiting.unsigned_abs(), "record");
         let reason = format!(
-            "{waiting} in {name} are not committed yet: consumers get them once all replicas in sync have them."
+            "{waiting} in {name} not committed yet. Consumers receive records once all in-sync replicas have them."
         );
         return empty_state(reason, EmptyStateRemedy::SearchAgain);
     }
     let write = EmptyStateRemedy::WriteRecord(name.clone());
     if searched.iter().all(|p| p.log_end == Offset::ZERO) {
-        return empty_state(format!("Nobody has written to {name} yet."), write);
+        return empty_state(format!("Nothing has been written to {name} yet."), write);
     }
     let mut newest_first = snapshot.events.iter().rev();
     let cause = newest_first.find_map(|event| match &event.kind {
@@ -216,7 +216,7 @@ pub fn no_records_consumed(
         return None;
     }
     if own.iter().all(|(_, p)| p.log_end == Offset::ZERO) {
-        let reason = format!("Nobody has written to {first} yet.");
+        let reason = format!("Nothing has been written to {first} yet.");
         return Some(empty_state(
             reason,
             EmptyStateRemedy::WriteRecord(first.clone()),
@@ -236,11 +236,11 @@ pub fn no_records_consumed(
         ConsumerMode::Group(plan) if committed => {
             let group = &plan.group;
             format!(
-                "{group} has committed up to the end, and nothing new has come. From the start there are {all}."
+                "{group} is caught up, and no new records have arrived. Reading from the start would return {all}."
             )
         }
         ConsumerMode::Group(plan) if plan.reset == AutoOffsetReset::Latest => format!(
-            "It began at the end (auto.offset.reset is latest), and nothing new has come. From the start there are {all}."
+            "It started at the end (auto.offset.reset is latest), and no new records have arrived. Reading from the start would return {all}."
         ),
         ConsumerMode::Standalone {
             from: ReadFrom::Earliest,
@@ -249,7 +249,7 @@ pub fn no_records_consumed(
         | ConsumerMode::Group(_) => return None,
         ConsumerMode::Standalone { .. } => {
             format!(
-                "It began at the end, and nothing new has come. From the start there are {all}."
+                "It started at the end, and no new records have arrived. Reading from the start would return {all}."
             )
         }
     };
@@ -272,7 +272,7 @@ fn waits_for_transaction(
     let whose = blocking_transaction(partition)
         .map(|open| transactional_id_label(snapshot, open.producer_id));
     let reason = format!(
-        "It waits in {}-{} at offset {} until {} ends: with read_committed it gets nothing that comes after that.",
+        "It is blocked on {}-{} at offset {} until {} ends: read_committed cannot read past an open transaction.",
         one.topic,
         one.partition,
         format::signed(partition.last_stable.0),
@@ -293,7 +293,7 @@ fn no_assignment(snapshot: &ClusterSnapshot, consumer: &ConsumerSnapshot) -> Opt
     if group.state != "Stable" {
         let state = state_label(&group.state);
         let reason = format!(
-            "{} is {state}: it gets partitions when that is over.",
+            "{} is {state}. Partitions are assigned when the rebalance completes.",
             plan.group
         );
         return Some(empty_state(
@@ -309,7 +309,7 @@ fn no_assignment(snapshot: &ClusterSnapshot, consumer: &ConsumerSnapshot) -> Opt
     let members = format::pluralize(group.members.len() as u64, "member");
     let shared = format::pluralize(all.len() as u64, "partition");
     let reason = format!(
-        "{} has {members} for {shared}, and a partition has one reader in a group.",
+        "{} has {members} for {shared}, and each partition goes to only one member.",
         plan.group
     );
     Some(empty_state(
@@ -342,13 +342,13 @@ pub fn no_offsets(snapshot: &ClusterSnapshot, group: &GroupSnapshot) -> EmptySta
         && partitions().all(|p| p.log_end == Offset::ZERO)
     {
         let reason = format!(
-            "Nobody has written to {} yet, so there is nothing to commit.",
+            "Nothing has been written to {} yet, so there is nothing to commit.",
             topic.name
         );
         return empty_state(reason, EmptyStateRemedy::WriteRecord(topic.name.clone()));
     }
     let reason =
-        "Its members have committed nothing yet. Offsets appear here with the first commit.";
+        "Its members have not committed anything yet. Offsets appear here after the first commit.";
     empty_state(reason, EmptyStateRemedy::ShowGroup(name))
 }
 
@@ -361,8 +361,7 @@ pub fn caught_up(snapshot: &ClusterSnapshot, group: &GroupSnapshot) -> Option<Em
     }
     let records: i64 = all.iter().map(|lag| lag.end - lag.log_start).sum();
     let records = format::pluralize(u64::try_from(records).ok().filter(|n| *n > 0)?, "record");
-    let reason =
-        format!("This group has committed up to the end. From the start there are {records}.");
+    let reason = format!("This group is caught up. Reading from the start would return {records}.");
     Some(empty_state(reason, EmptyStateRemedy::ReadFromStart))
 }
 
@@ -372,14 +371,13 @@ pub fn no_transactions(snapshot: &ClusterSnapshot, topic: Option<&TopicSnapshot>
         EmptyStateRemedy::WriteInTransactions(topic.map(|topic| topic.name.clone()))
     };
     let Some(topic) = topic else {
-        let reason =
-            "Nobody writes in transactions: a producer does once it has a transactional.id.";
+        let reason = "No transactions yet. A producer needs a transactional.id to use them.";
         return empty_state(reason, write(None));
     };
     let name = &topic.name;
     if snapshot.transactions.is_empty() {
         let reason = format!(
-            "Nobody writes to {name} in transactions: a producer does once it has a transactional.id."
+            "No transactions in {name} yet. A producer needs a transactional.id to use them."
         );
         return empty_state(reason, write(Some(topic)));
     }
@@ -449,7 +447,7 @@ mod tests {
             (
                 &[(0, 0)][..],
                 query(Newest, None, ""),
-                "Nobody has written to orders yet.",
+                "Nothing has been written to orders yet.",
                 write(),
             ),
             (
@@ -473,7 +471,7 @@ mod tests {
             (
                 &[(0, 42)],
                 query(Newest, None, "bike"),
-                "No record has “bike” in its key: all were read.",
+                "No record has “bike” in its key.",
                 EmptyStateRemedy::ClearFilter,
             ),
         ] {

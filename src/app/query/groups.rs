@@ -228,7 +228,7 @@ pub fn subtitle(group: &GroupSnapshot) -> String {
     let classic = classic.filter(|m| m.protocol == GroupType::Classic).count();
     if group.kind == GroupType::Consumer && classic > 0 {
         facts.push(format!(
-            "{classic} of {} members speak the classic protocol",
+            "{classic} of {} members use the classic protocol",
             group.members.len()
         ));
     }
@@ -256,14 +256,14 @@ pub fn idle_members_explanation(
         .collect();
     let (first, name) = idle.first()?;
     let who = match idle.len() {
-        1 => format!("{name} owns nothing"),
-        2 => format!("{name} and {} own nothing", idle[1].1),
-        several => format!("{name} and {} others own nothing", several - 1),
+        1 => format!("{name} has no partitions"),
+        2 => format!("{name} and {} have no partitions", idle[1].1),
+        several => format!("{name} and {} others have no partitions", several - 1),
     };
     if group.state != "Stable" {
         let state = state_label(&group.state);
         return Some(format!(
-            "{who} yet: the group is {state}, and members get their partitions when that is over."
+            "{who} yet: the group is {state}, and partitions are assigned when the rebalance completes."
         ));
     }
     let topics = &first.subscribed;
@@ -274,7 +274,7 @@ pub fn idle_members_explanation(
         .map(String::as_str)
         .collect();
     if topics.is_empty() {
-        return Some(format!("{who}: it subscribes to no topic."));
+        return Some(format!("{who}: it is not subscribed to any topic."));
     }
     if missing.len() == topics.len() {
         let missing = missing.join(", ");

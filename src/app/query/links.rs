@@ -113,10 +113,10 @@ impl BrokerPairLink {
             direction.cut,
             direction.delay_ms,
         ) {
-            (true, _) => Some(format!("nothing arrives from {from} at {to}")),
+            (true, _) => Some(format!("cut from {from} to {to}")),
             (false, 0) => None,
             (false, ms) => Some(format!(
-                "{} longer from {from} to {to}",
+                "delayed by {} from {from} to {to}",
                 format::duration_ms(ms)
             )),
         };
@@ -127,7 +127,7 @@ impl BrokerPairLink {
         let mut parts: Vec<String> = directions.into_iter().flatten().collect();
         parts.extend(self.down.clone());
         if parts.is_empty() {
-            format!("{name}: as good as new")
+            format!("{name}: healthy")
         } else {
             format!("{name}: {}", parts.join(", "))
         }
@@ -196,7 +196,7 @@ fn describe_request(request: &InFlightRequest, from: BrokerId, now: Time) -> Str
     let about = if about.is_empty() {
         String::new()
     } else {
-        format!(", about {}", about.join(", "))
+        format!(", for {}", about.join(", "))
     };
     format!(
         "{} from broker {from} to broker {}, sent {}, {}{about}",
@@ -210,14 +210,14 @@ fn describe_request(request: &InFlightRequest, from: BrokerId, now: Time) -> Str
 /// What a request waits for, in words.
 pub fn wait_reason_text(what: WaitReason) -> &'static str {
     match what {
-        WaitReason::Answer => "not answered yet",
-        WaitReason::Records => "waits there for records",
-        WaitReason::Replicas => "waits there for replicas",
-        WaitReason::Durability => "waits there for the disk or the voters",
-        WaitReason::Controller => "was passed on to the controller",
-        WaitReason::Group => "waits there for the other members of its group",
-        WaitReason::Coordinator => "waits there for the coordinator of its group",
-        WaitReason::Joining => "waits there until the broker has caught up with the metadata",
+        WaitReason::Answer => "awaiting a response",
+        WaitReason::Records => "waiting for records",
+        WaitReason::Replicas => "waiting for replicas",
+        WaitReason::Durability => "waiting for the disk or the quorum",
+        WaitReason::Controller => "forwarded to the controller",
+        WaitReason::Group => "waiting for the other group members",
+        WaitReason::Coordinator => "waiting for the group coordinator",
+        WaitReason::Joining => "waiting for the broker to catch up with the metadata",
     }
 }
 
@@ -258,7 +258,7 @@ mod tests {
         }
         let parts = link(cut, slow).description();
         assert!(
-            parts.ends_with("nothing arrives from 1 at 2, 200 ms longer from 2 to 1"),
+            parts.ends_with("cut from 1 to 2, delayed by 200 ms from 2 to 1"),
             "{parts}"
         );
     }

@@ -12,9 +12,9 @@ const INDENT: usize = 2;
 /// Where and why bytes are not JSON.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum JsonSyntaxError {
-    #[error("not JSON: it ends too early, at byte {at}")]
+    #[error("not JSON: unexpected end at byte {at}")]
     UnexpectedEnd { at: usize },
-    #[error("not JSON: byte {at} does not belong there")]
+    #[error("not JSON: unexpected character at byte {at}")]
     UnexpectedByte { at: usize },
     #[error("JSON nested deeper than {MAX_DEPTH} levels")]
     TooDeep,

@@ -236,9 +236,9 @@ pub fn missing_reason(snapshot: &ClusterSnapshot, fact: FactKind) -> String {
     let name = fact_name(fact);
     withheld_reason(snapshot, fact).unwrap_or_else(|| {
         if is_current(snapshot) {
-            format!("Asking the cluster for {name}…")
+            format!("Loading {name}…")
         } else {
-            format!("The cluster does not answer, so klar cannot read {name}.")
+            format!("The cluster is not responding, so klar cannot read {name}.")
         }
     })
 }
@@ -246,7 +246,7 @@ pub fn missing_reason(snapshot: &ClusterSnapshot, fact: FactKind) -> String {
 /// Why the list of topics is empty.
 pub fn no_topics(snapshot: &ClusterSnapshot) -> String {
     match &snapshot.remote {
-        None => "No topics yet: one is made when a client writes.".to_owned(),
+        None => "No topics yet. One is created when a client first writes to it.".to_owned(),
         Some(remote) if remote.listed.is_none() => missing_reason(snapshot, FactKind::Topics),
         Some(_) => none_visible(snapshot, FactKind::Topics),
     }
@@ -256,7 +256,7 @@ pub fn no_topics(snapshot: &ClusterSnapshot) -> String {
 pub fn none_visible(snapshot: &ClusterSnapshot, fact: FactKind) -> String {
     let none = || {
         format!(
-            "The cluster has listed no {} that this user may see.",
+            "The cluster lists no {} that this user can see.",
             fact_name(fact)
         )
     };

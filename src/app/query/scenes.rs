@@ -22,13 +22,13 @@ pub static SCENES: [DemoScene; 3] = [
         toml: include_str!("../assets/scenes/connected-cars.toml"),
     },
     DemoScene {
-        name: "Clicks in a shop",
-        description: "Many visitors look, few buy: two topics, one of them much busier than the other.",
+        name: "Web shop",
+        description: "Many visitors browse and few buy: two topics, one much busier than the other.",
         toml: include_str!("../assets/scenes/shop-clicks.toml"),
     },
     DemoScene {
-        name: "Readings of servers",
-        description: "Two racks report their load. A dashboard and an alarm each read all of it.",
+        name: "Server metrics",
+        description: "Two racks report their load. A dashboard and an alerting service each read all of it.",
         toml: include_str!("../assets/scenes/server-readings.toml"),
     },
 ];

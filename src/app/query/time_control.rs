@@ -30,10 +30,10 @@ pub fn status_text(snapshot: &ClusterSnapshot) -> Option<(String, [String; 2])> 
     let title = match pace {
         PaceSnapshot {
             searching: true, ..
-        } => "Time goes on until a broker sends something".to_owned(),
-        PaceSnapshot { paused: true, .. } => "Time stands still".to_owned(),
+        } => "Running until a broker sends a message".to_owned(),
+        PaceSnapshot { paused: true, .. } => "Time paused".to_owned(),
         PaceSnapshot { slowdown: 1, .. } => "Replication frozen".to_owned(),
-        PaceSnapshot { slowdown, .. } => format!("A second takes {slowdown} s"),
+        PaceSnapshot { slowdown, .. } => format!("Running at 1/{slowdown} speed"),
     };
     // Each part has a long and a short form, so that the affected clients are mentioned even when there is no space for
     // the next message.
@@ -44,12 +44,12 @@ pub fn status_text(snapshot: &ClusterSnapshot) -> Option<(String, [String; 2])> 
     }
     if let Some(next) = pace.held.first() {
         let count = pace.held.len() as u64;
-        let messages = format::counted_as(count, "message waits", "messages wait");
+        let messages = format::counted_as(count, "message waiting", "messages waiting");
         parts.push([format!("{messages}, next: {}", next.describe()), messages]);
     } else if pace.paused {
-        parts.push(both("nothing is on its way between brokers"));
+        parts.push(both("no messages in flight between brokers"));
     } else if pace.replication_frozen {
-        parts.push(both("followers get nothing"));
+        parts.push(both("followers receive nothing"));
     }
     if pace.paused || pace.slowdown > 1 {
         parts.extend(external_clients_warning(snapshot));
@@ -79,9 +79,9 @@ fn external_clients_warning(snapshot: &ClusterSnapshot) -> Option<[String; 2]> {
         .map(|connection| (connection.client_id.as_str(), connection.software.as_str()))
         .collect();
     let count = names.len() as u64;
-    let clients = format::counted_as(count, "foreign client keeps", "foreign clients keep");
-    let shorter = format!("{clients} real time");
-    (count > 0).then(|| [format!("{shorter} and may give up waiting"), shorter])
+    let clients = format::counted_as(count, "external client runs", "external clients run");
+    let shorter = format!("{clients} in real time");
+    (count > 0).then(|| [format!("{shorter} and may time out"), shorter])
 }
 
 /// The index in [`SLOWDOWNS`] that is nearest to this slowdown.
@@ -94,16 +94,16 @@ pub fn nearest_slowdown_index(slowdown: u32) -> usize {
 pub fn real_time_commands(pace: &PaceSnapshot) -> Vec<(&'static str, Command)> {
     let mut commands = Vec::new();
     if pace.searching {
-        commands.push(("Stand still", Command::PauseTime));
+        commands.push(("Pause", Command::PauseTime));
     }
     if pace.paused {
-        commands.push(("Go on", Command::ResumeTime));
+        commands.push(("Resume", Command::ResumeTime));
     }
     if pace.slowdown > 1 {
         commands.push(("Full speed", Command::SlowTime { times: 1 }));
     }
     if pace.replication_frozen {
-        commands.push(("Thaw replication", Command::ThawReplication));
+        commands.push(("Resume replication", Command::ThawReplication));
     }
     commands
 }
@@ -135,6 +135,6 @@ mod tests {
             replication_frozen: true,
             ..PaceSnapshot::default()
         };
-        assert_eq!(names(all), ["Go on", "Full speed", "Thaw replication"]);
+        assert_eq!(names(all), ["Resume", "Full speed", "Resume replication"]);
     }
 }

@@ -87,7 +87,7 @@ pub enum TransactionProblem {
 impl TransactionProblem {
     pub fn label(self) -> &'static str {
         match self {
-            TransactionProblem::Hanging => "hangs",
+            TransactionProblem::Hanging => "hanging",
             TransactionProblem::Overdue => "overdue",
             TransactionProblem::Unknown => "unknown",
             TransactionProblem::Unlisted => "not listed",
@@ -98,20 +98,20 @@ impl TransactionProblem {
     pub fn explanation(self) -> &'static str {
         match self {
             TransactionProblem::Hanging => {
-                "No coordinator knows that this transaction is open here, so nobody will end it. Consumers that read \
-                 committed records only wait for ever. Abort it to let them go on."
+                "No coordinator knows about this open transaction, so it will never end. Consumers with \
+                 read_committed are blocked until you abort it."
             }
             TransactionProblem::Overdue => {
-                "Its timeout is over, and its coordinator has not aborted it. Consumers that read committed records only \
-                 wait until it has ended. Abort it to let them go on."
+                "It has timed out, but its coordinator has not aborted it. Consumers with read_committed are blocked \
+                 until it ends or you abort it."
             }
             TransactionProblem::Unlisted => {
-                "The coordinators have not listed this transaction. It may have just begun, or this user may not describe \
-                 its transactional id."
+                "The coordinators do not list this transaction. It may have just begun, or this user may not be \
+                 allowed to describe its transactional id."
             }
             TransactionProblem::Unknown => {
-                "Some partitions of __transaction_state have no leader, so nobody can tell whether this transaction goes \
-                 on. Bring their brokers back."
+                "Some partitions of __transaction_state have no leader, so the state of this transaction is unknown. \
+                 Restart their brokers."
             }
         }
     }

@@ -17,9 +17,9 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
     let mut closed = None;
     for (index, line) in view.state.copies.lines.clone().iter().enumerate() {
         let state = line.copying.state();
-        let (verb, color) = title_prefix_and_color(ui, &state);
+        let (prefix, color) = title_prefix_and_color(ui, &state);
         let title = format!(
-            "{verb} {} to {}",
+            "{prefix} {} to {}",
             line.order.plan.subject(),
             line.order.to.name
         );
@@ -105,7 +105,7 @@ fn draw_details(ui: &mut Ui, line: &CopyStatusLine, state: &CopyState) {
             "To resume, both clusters must be open and the target unlocked.".to_owned()
         }
         CopyState::Cancelled => {
-            "The copied records stay. Resuming continues after them.".to_owned()
+            "The copied records are kept. Resuming continues after them.".to_owned()
         }
         CopyState::Failed(failure) => format!("{}: {}", failure.name, failure.sentence()),
     };

@@ -39,7 +39,7 @@ pub fn handle_file_drop(ctx: &Context, view: &mut ViewContext<'_>) {
             let topic = target.map(|target| target.topic);
             view.state.dialog = Some(DialogKind::ImportRecords(Some(file), topic));
             if files.count > 1 {
-                let message = format!("Only the first of {} files is read", files.count);
+                let message = format!("Only the first of {} files is imported", files.count);
                 view.notices.confirm(view.wall, message);
             }
         }

@@ -53,7 +53,7 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
             let at = pos2(x, inner.center().y - galley.size().y / 2.0);
             ui.painter().galley(at, galley, ink);
         }
-        let why = format!("{label}: all records are seen alike again (Esc)");
+        let why = format!("{label}: show all records again (Esc)");
         response.on_hover_text(why).clicked()
     });
     if clicked.inner {

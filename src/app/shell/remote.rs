@@ -25,18 +25,18 @@ pub fn draw_lock(ui: &mut Ui, view: &mut ViewContext<'_>) {
         return;
     };
     let theme = ColorTheme::of(ui);
-    let button = |state: &str, color, verb: &str| {
+    let button = |state: &str, color, action: &str| {
         Button::new(RichText::new(state).color(color))
-            .right_text(RichText::new(verb).color(theme.accent))
+            .right_text(RichText::new(action).color(theme.accent))
             .min_size(vec2(LOCK_WIDTH, size::CONTROL))
     };
     let Some(until) = remote.unlocked_until else {
         let response = ui
             .add_enabled(can_unlock(view), button("Read-only", theme.text, "Unlock"))
-            .on_hover_text("klar only reads this cluster. Unlock it for a time to make changes.")
+            .on_hover_text("This cluster is read-only. Unlock it temporarily to make changes.")
             .on_disabled_hover_text(
                 view.read_only_reason()
-                    .unwrap_or("Go back to now first: Esc."),
+                    .unwrap_or("Press Esc to return to live first."),
             );
         if response.clicked() {
             view.state.dialog = Some(DialogKind::Unlock);
@@ -125,12 +125,15 @@ pub fn draw_banners(ui: &mut Ui, view: &mut ViewContext<'_>, remote: &RemoteSnap
             let ago = format::ago(view.now, *since);
             (
                 "Connection lost",
-                format!("{ago}. The views show the last answers. {}", why.sentence()),
+                format!(
+                    "{ago}. The views show the last known state. {}",
+                    why.sentence()
+                ),
             )
         }
         RemoteState::Refused(why) => (
             "Not connected",
-            format!("The views show the last answers. {}", why.sentence()),
+            format!("The views show the last known state. {}", why.sentence()),
         ),
     };
     if banner(ui, view, ColorTheme::of(ui).bad, title, message) {
@@ -155,7 +158,7 @@ fn offline_banner(ui: &mut Ui, view: &mut ViewContext<'_>) {
         theme.warning
     };
     let mut message = problems.labels();
-    message.push("the cluster does not say why".to_owned());
+    message.push("the cluster gives no reason".to_owned());
     if banner(
         ui,
         view,

@@ -63,7 +63,7 @@ fn draw_controls(ui: &mut Ui, view: &mut ViewContext<'_>, room: f32) {
         ui,
         PlaybackIcon::Step,
         steps,
-        "Step one message between brokers",
+        "Deliver the next message between brokers",
         ".",
     );
     if step.clicked() && steps {

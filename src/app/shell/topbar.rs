@@ -99,11 +99,11 @@ fn bootstrap_chip(ui: &mut Ui, view: &mut ViewContext<'_>) {
         widgets::muted_term(ui, "Bootstrap", theme::body());
         ui.add(egui::Label::new(shown.color(ColorTheme::of(ui).text)).selectable(true))
             .on_hover_text(&view.snapshot.bootstrap);
-        let copy = text_button(ui, "copy").on_hover_text("Copy the bootstrap string (B)");
-        copy.widget_info(|| WidgetInfo::labeled(Role::Button, true, "Copy the bootstrap string"));
+        let copy = text_button(ui, "copy").on_hover_text("Copy the bootstrap servers (B)");
+        copy.widget_info(|| WidgetInfo::labeled(Role::Button, true, "Copy the bootstrap servers"));
         if copy.clicked() {
             let text = view.snapshot.bootstrap.clone();
-            view.copy(text, "Bootstrap string copied");
+            view.copy(text, "Bootstrap servers copied");
         }
     });
 }

@@ -247,7 +247,7 @@ mod tests {
         });
         let mut state = UiState::default();
         state.preferences.traces = vec![leftovers()];
-        state.begin_lesson(0);
+        state.begin_lesson(&crate::state::lessons::ALL_LESSONS[0]);
         let mut begun = None;
         for second in 0..i64::from(3 * MAX_CLEANUP_ATTEMPTS) {
             let now = Time(0).plus_ms(1_000 * second);

@@ -75,14 +75,17 @@ impl NoticeQueue {
     pub fn notify_past_is_read_only(&mut self, now: Time, is_live: bool) {
         let (what, what_to_do) = if is_live {
             (
-                "Nothing can be changed in it.",
-                "Go back to now first: Esc.",
+                "The past cannot be changed.",
+                "Press Esc to return to live first.",
             )
         } else {
-            ("A recording cannot be changed.", "Start klar without it.")
+            (
+                "A recording cannot be changed.",
+                "Start klar without --replay.",
+            )
         };
         let failure = Failure {
-            name: "This is the past".into(),
+            name: "Viewing the past".into(),
             what: what.into(),
             what_to_do: what_to_do.into(),
         };
@@ -164,9 +167,9 @@ impl NoticeQueue {
         if self.awaited.len() < before {
             self.show(CornerNotice {
                 severity: EventSeverity::Warning,
-                title: "An outcome was missed".into(),
+                title: "A result was missed".into(),
                 text: format!(
-                    "More than {OUTCOMES_KEPT} commands ended at once. The timeline shows what happened."
+                    "More than {OUTCOMES_KEPT} commands finished at once. The timeline shows what happened."
                 ),
                 since: now,
             });
@@ -226,7 +229,7 @@ impl NoticeQueue {
         self.ports_notified = true;
         self.show(CornerNotice {
             severity: EventSeverity::Bad,
-            title: "Ports were taken".into(),
+            title: "Ports in use".into(),
             text: event.kind.sentence(),
             since: now,
         });

@@ -143,7 +143,9 @@ fn a_crashed_broker_keeps_its_last_message() {
 #[test]
 fn other_brokers_and_the_links_to_them_are_a_click_away() {
     let mut window = page(&troubled(), BrokerId(1));
-    window.get_by_label("Link between broker 1 and broker 4: nothing arrives from 1 at 4, nothing arrives from 4 at 1").click();
+    window
+        .get_by_label("Link between broker 1 and broker 4: cut from 1 to 4, cut from 4 to 1")
+        .click();
     window.run();
     let link = SelectedItem::Link(BrokerId(1), BrokerId(4));
     assert_eq!(selected(&mut window), link);

@@ -93,8 +93,8 @@ fn the_cleaner_in_every_theme_and_size() {
 fn the_cleaner_shows_its_progress_and_the_uncleanable_range() {
     let window = open(&cars(None), SIZES[0], true, segments);
     window.get_by_label("cars-0: 60 % dirty, so the cleaner will run soon");
-    window.get_by_label("from offset 923: still written to");
-    window.get_by_label_contains("12,000 records became 40, 1.2 MiB became 3.9 KiB, in 30 ms");
+    window.get_by_label("from offset 923: active segment");
+    window.get_by_label_contains("12,000 records → 40, 1.2 MiB → 3.9 KiB, in 30 ms");
     let window = open(&cars(Some(420)), SIZES[0], true, segments);
     window.get_by_label("cars-0: cleaning, 42 % done");
     // A topic that is not compacted shows no cleaner.
@@ -115,7 +115,7 @@ fn a_topic_is_compacted_now_after_confirmation() {
     window.run();
     assert_eq!(fixture.commands(), []);
     window.get_by_label_contains("more than 50 % of a partition is dirty");
-    window.get_by_label("Remove older records").click();
+    window.get_by_label("Compact topic").click();
     window.run();
     let name = Some("cars".to_owned());
     assert_eq!(fixture.commands(), [Command::CompactNow { name }]);

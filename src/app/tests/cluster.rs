@@ -267,9 +267,9 @@ fn every_state_and_link_has_a_text_description() {
         "Broker 3 in the cluster: stopped, ",
         "Broker 4 in the cluster: running, fenced, ",
         "Broker 6 in the cluster: crashed, ",
-        "Link between broker 1 and broker 4: nothing arrives from 1 at 4, nothing arrives from 4 at 1",
-        "Link between broker 4 and broker 5: nothing arrives from 4 at 5",
-        "Link between broker 1 and broker 2: 200 ms longer from 1 to 2, 200 ms longer from 2 to 1",
+        "Link between broker 1 and broker 4: cut from 1 to 4, cut from 4 to 1",
+        "Link between broker 4 and broker 5: cut from 4 to 5",
+        "Link between broker 1 and broker 2: delayed by 200 ms from 1 to 2, delayed by 200 ms from 2 to 1",
         "Link between broker 2 and broker 3: broker 2 is paused",
     ] {
         window.get_by_label_contains(said);
@@ -354,14 +354,16 @@ fn requests_between_brokers_match_the_snapshot() {
     let fixture = healthy(orders(), 3, 3);
     let mut window = open(&fixture, SIZES[0], true, |_| {});
     show(&mut window);
-    window.get_by_label_contains("Fetch v18 from broker 2 to broker 1, sent 312 ms ago, waits there for records, about orders-0");
+    window.get_by_label_contains(
+        "Fetch v18 from broker 2 to broker 1, sent 312 ms ago, waiting for records, for orders-0",
+    );
     window
-        .get_by_label_contains("Link between broker 1 and broker 2: as good as new")
+        .get_by_label_contains("Link between broker 1 and broker 2: healthy")
         .click();
     window.run();
     let selected = window.state_mut().state_mut().selection.clone();
     assert_eq!(selected, SelectedItem::Link(BrokerId(1), BrokerId(2)));
-    window.get_by_label("Requests without an answer");
+    window.get_by_label("Requests in flight");
 }
 
 #[test]
@@ -376,7 +378,7 @@ fn clients_are_drawn_beside_the_brokers_if_they_fit() {
         selected,
         SelectedItem::Connection(BrokerId(1), klar_base::ids::ConnectionId(2))
     );
-    window.get_by_label_contains("Fetch v11 to broker 1, waits there for records");
+    window.get_by_label_contains("Fetch v11 to broker 1, waiting for records");
     let mut window = open(&healthy(orders(), 3, 3), SIZES[1], true, |_| {});
     show(&mut window);
     window.get_by_label_contains("Client kcat, connected");
@@ -519,7 +521,7 @@ fn a_power_loss_happens_only_after_confirmation() {
     window.run();
     window.get_by_label("Pull the plug").click();
     window.run();
-    window.get_by_label_contains("an ack waits until a record is written");
+    window.get_by_label_contains("acknowledged before they reach the disk");
     window.get_by_label("Cancel").click();
     window.run();
     assert_eq!(fixture.commands(), []);
@@ -624,12 +626,12 @@ fn an_added_broker_is_removed_through_its_dialog() {
     shown.go_to(ViewKey::Cluster);
     shown.select(SelectedItem::Broker(added));
     stage.click("Remove broker 4");
-    stage.wait_for_text("It has to be stopped first.");
+    stage.wait_for_text("Stop it first.");
     stage.click("Stop broker");
     stage.wait_until("its end", |snapshot| {
         state(snapshot) == Some(BrokerState::Stopped)
     });
-    stage.wait_for_text("The cluster forgets it (UnregisterBroker)");
+    stage.wait_for_text("It is unregistered");
     a_second_later(&mut stage.window);
     stage.click("Remove broker");
     stage.wait_until("a cluster without it", |snapshot| state(snapshot).is_none());

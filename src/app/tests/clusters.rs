@@ -211,7 +211,7 @@ fn a_cluster_is_opened_saved_opened_again_and_forgotten() {
     user.click("Close: staging");
     user.click("Forget: staging");
     assert_eq!(saved(home.path()).clusters.len(), 1);
-    user.click("Forget it");
+    user.click("Forget cluster");
     user.wait_until(|_| SECRETS.lock().unwrap().is_empty());
     assert!(saved(home.path()).clusters.is_empty());
     assert_eq!(user.0.state().title(), "klar");
@@ -225,7 +225,7 @@ fn without_a_keyring_the_password_is_asked_for_each_time() {
     fs::write(&file, format!("bootstrap.servers={address}\n{login}")).unwrap();
     let mut user = WindowDriver::at(home.path(), ABSENT);
     user.click("Open a cluster…");
-    user.click("Read a file");
+    user.click("From a file");
     user.fill("Configuration file", file.to_str().unwrap());
     user.click("Open");
     user.wait_until(|user| user.sees("The password of \"alice\" is needed"));

@@ -187,7 +187,7 @@ fn members_are_started_from_the_keyboard() {
     let mut window = open(&fixture, SIZES[0], true, |state| state.open_topic("orders"));
     window.key_press(Key::C);
     window.run();
-    window.get_by_label("Group: type a name, or choose one");
+    window.get_by_label("Group: enter a name, or choose one");
     window.get_by_label("Group id").focus();
     window.run();
     window.get_by_label("Group id").type_text("billing");
@@ -236,7 +236,7 @@ fn a_standalone_consumer_is_started_from_the_form() {
     window.run();
     window.get_by_label("Partition number").type_text("1");
     window.run();
-    window.get_by_label("Start reading").click();
+    window.get_by_label("Start consuming").click();
     window.run();
     let plan = ConsumerPlan {
         reads: ConsumerMode::Standalone {
@@ -267,7 +267,7 @@ fn buttons_pause_crash_and_remove() {
     }
     // A consumer that has ended can be started again.
     window
-        .get_by_label("Undo: Consumer 1 leaves; undo starts another")
+        .get_by_label("Undo: Consumer 1 stopped. Undo starts a new one")
         .click();
     window.run();
     let again = Command::StartConsumer {
@@ -303,7 +303,7 @@ fn a_card_shows_its_consumers_state() {
     use ConsumerState::{Crashed, Paused, Running};
     let fixture = three([Running, Crashed, Paused]);
     let mut window = panel(&fixture);
-    window.get_by_label("Running 2");
+    window.get_by_label("Running (2)");
     assert_eq!(
         window
             .query_all_by_label("billing · stable · generation 4")
@@ -313,8 +313,8 @@ fn a_card_shows_its_consumers_state() {
     window.get_by_label("orders 0");
     window.get_by_label("12,000 records · 10/s · lag 12");
     window.get_by_label("12,000 records · 6 unprocessed");
-    window.get_by_label("billing · 4.2 s ago, not missed yet");
-    window.get_by_label("Start again consumer 2");
+    window.get_by_label("billing · 4.2 s ago, session not expired yet");
+    window.get_by_label("Restart consumer 2");
     assert!(window.query_by_label("Crash consumer 2").is_none());
     window.get_by_label("Resume consumer 3").click();
     window.run();
@@ -436,7 +436,7 @@ fn members_share_crash_and_make_way_for_a_reset() {
     stage.wait_until("a crash", |p| {
         p.consumers[0].state == ConsumerState::Crashed
     });
-    stage.wait_for_text("not missed yet");
+    stage.wait_for_text("session not expired yet");
     stage.wait_until("the other one has both", |p| {
         p.consumers[1].partitions.len() == 2
     });

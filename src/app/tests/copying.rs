@@ -163,7 +163,7 @@ fn a_move_to_production_needs_the_unlock_and_the_name() {
     desk.wait_for_text("payments");
     desk.click("More");
     desk.click("Move to another cluster");
-    desk.click("Choose all");
+    desk.click("Select all");
     desk.click("gzip");
     desk.screenshots("copy-move");
     desk.click("Show the plan");
@@ -176,7 +176,7 @@ fn a_move_to_production_needs_the_unlock_and_the_name() {
     desk.screenshots("copy-plan");
     assert!(desk.state().copies.lines.is_empty());
     assert!(desk.production.snapshot().unwrap().topics.is_empty());
-    desk.type_over("Name of the target", "production");
+    desk.type_over("Target cluster name", "production");
     desk.click("Start the copy");
     desk.wait_for_text("Copied 3 records and 1 group offset. Count and digest match in 4 of 4");
     desk.screenshots("copy-done");
@@ -189,7 +189,7 @@ fn a_move_to_production_needs_the_unlock_and_the_name() {
 fn a_slice_begins_only_when_its_rules_fit() {
     let mut desk = CopyTestSetup::new(3);
     desk.click("More");
-    desk.click("Bring a slice here");
+    desk.click("Copy records to the local cluster");
     desk.type_over("Number of records", "1");
     desk.click("Add a rule");
     desk.wait_for_text("Field 1: use key, value");

@@ -70,7 +70,7 @@ fn a_filter_that_no_record_matches_is_cleared_by_one_click() {
     type_over(&mut window, "Filter records", "zebra");
     window.key_press(Key::Enter);
     window.run();
-    window.get_by_label("No record has “zebra” in its key, value, headers: all were read.");
+    window.get_by_label("No record has “zebra” in its key, value, headers.");
     window.get_by_label("Clear the filter").click();
     window.run();
     assert_eq!(newest_search(&fixture).filter, "");
@@ -157,7 +157,7 @@ fn running(fixture: &Fixture) -> Window {
 #[test]
 fn a_consumer_that_reads_nothing_says_why() {
     let mut window = running(&idle(|_| {}));
-    window.get_by_label_contains("billing has committed up to the end");
+    window.get_by_label_contains("billing is caught up");
     window.get_by_label("Read from the start").click();
     window.run();
     let state = window.state_mut().state_mut();
@@ -172,7 +172,7 @@ fn a_consumer_that_reads_nothing_says_why() {
 
     let fixture = idle(|one| one.state = ConsumerState::Paused);
     let mut window = running(&fixture);
-    window.get_by_label("Let it go on").click();
+    window.get_by_label("Resume it").click();
     window.run();
     assert_eq!(fixture.commands(), [Command::ResumeConsumer { id: 1 }]);
 
@@ -180,7 +180,7 @@ fn a_consumer_that_reads_nothing_says_why() {
         one.partitions.clear();
         one.partition_count = 0;
     }));
-    window.get_by_label_contains("a partition has one reader in a group");
+    window.get_by_label_contains("each partition goes to only one member");
     window.get_by_label("Add partitions").click();
     window.run();
     assert!(window.state_mut().state_mut().dialog.is_some());
@@ -197,7 +197,7 @@ fn a_read_committed_consumer_says_which_transaction_it_waits_for() {
         orders.partitions[0].last_stable = Offset(40);
     });
     let mut window = running(&fixture);
-    window.get_by_label_contains("It waits in orders-0 at offset 40 until a transaction ends");
+    window.get_by_label_contains("It is blocked on orders-0 at offset 40 until a transaction ends");
     window.get_by_label("Show the log").click();
     window.run();
     let state = window.state_mut().state_mut();
@@ -209,9 +209,7 @@ fn a_group_that_has_read_everything_says_so() {
     let mut window = open(&idle(|_| {}), SIZES[0], true, |state| {
         state.open_group("billing")
     });
-    window.get_by_label(
-        "This group has committed up to the end. From the start there are 42 records.",
-    );
+    window.get_by_label("This group is caught up. Reading from the start would return 42 records.");
     window.get_by_label("Read from the start").click();
     window.run();
     assert_eq!(

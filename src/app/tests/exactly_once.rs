@@ -88,7 +88,7 @@ fn transactions_in_every_theme_and_size() {
         state.produce.transactions.enabled = true;
         state.produce.transactions.end_mode = TransactionEndMode::Manual;
         window.run();
-        scroll_to(window, "by hand");
+        scroll_to(window, "manual");
     });
     check_every_theme_and_size("producer-transactional", &shop(), |window| {
         let state = window.state_mut().state_mut();
@@ -110,7 +110,7 @@ fn the_form_for_one_record_hides_transaction_options() {
         state.open_produce_panel();
     });
     assert!(window.query_by_label("all or nothing").is_none());
-    window.get_by_label("At a rate").click();
+    window.get_by_label("Continuous").click();
     window.run();
     window.get_by_label("all or nothing");
     assert!(window.query_by_label("Transactional id").is_none());
@@ -123,8 +123,8 @@ fn a_ticked_box_starts_a_producer_that_writes_in_transactions() {
     scroll_to(&mut window, "all or nothing");
     window.get_by_label("all or nothing").click();
     window.run();
-    scroll_to(&mut window, "by hand");
-    window.get_by_label("by hand").click();
+    scroll_to(&mut window, "manual");
+    window.get_by_label("manual").click();
     window.run();
     window.get_by_label("Start producing").click();
     window.run();
@@ -171,13 +171,13 @@ fn consumers_are_started_with_read_committed() {
         state.consume_from("orders");
         state.consume.kind = ConsumerKind::Standalone;
     });
-    window.get_by_label_contains("Gets every record");
+    window.get_by_label_contains("Receives every record");
     window.get_by_label("Isolation level").click();
     window.run();
     window.get_by_label("read_committed").click();
     window.run();
-    window.get_by_label_contains("waits at the first open one");
-    window.get_by_label("Start reading").click();
+    window.get_by_label_contains("waits at the first open transaction");
+    window.get_by_label("Start consuming").click();
     window.run();
     let [Command::StartIsolated { plan, members: 1 }] = &fixture.commands()[..] else {
         panic!("{:?}", fixture.commands());

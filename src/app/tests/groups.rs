@@ -363,7 +363,9 @@ fn cells_members_and_idle_members_have_accessibility_text() {
         assert!(label.contains(&how_far), "{label}");
     }
     window.get_by_label_contains("c3, idle · static · confluent");
-    window.get_by_label_contains("c3 owns nothing: orders has 3 partitions, and a partition has");
+    window.get_by_label_contains(
+        "c3 has no partitions: orders has 3 partitions, and a partition has",
+    );
     window.get_by_label_contains("Lag over time: orders-0 from");
     window.get_by_label_contains("2 rebalances");
     window.get_by_label_contains("initial rebalance delay 0 ms");
@@ -575,7 +577,7 @@ fn deleting_a_group_asks_first() {
         state.open_group("billing")
     });
     palette(&mut window, "delete this group");
-    window.get_by_label_contains("Forgets 3 committed offsets.");
+    window.get_by_label_contains("Deletes 3 committed offsets.");
     assert!(fixture.commands().is_empty());
     window.get_by_label("Delete group").click();
     window.run();

@@ -181,7 +181,7 @@ fn a_name_the_broker_would_refuse_is_explained_and_not_sent() {
     window.key_press(Key::Enter);
     window.run();
     assert_eq!(fixture.commands(), []);
-    window.get_by_label_contains("cannot be in a topic's name");
+    window.get_by_label_contains("is not allowed in a topic name");
 }
 
 #[test]
@@ -266,7 +266,7 @@ fn a_blank_key_is_sent_as_null_or_empty_as_the_form_says() {
     window.key_press(Key::Backspace);
     window.run();
     assert_eq!(send(&mut window, &fixture).key, None);
-    window.get_by_label("Empty key is an empty text").click();
+    window.get_by_label("Empty key is \"\"").click();
     window.run();
     assert_eq!(send(&mut window, &fixture).key, Some(Vec::new()));
     window.get_by_label("Empty key is null").click();
@@ -319,7 +319,7 @@ fn retention_is_applied_now_after_confirmation() {
         state.dialog = Some(DialogKind::ApplyRetention("orders".into()));
     });
     assert_eq!(fixture.commands(), []);
-    window.get_by_label("Delete what has expired").click();
+    window.get_by_label("Delete expired segments").click();
     window.run();
     assert_eq!(
         fixture.commands(),
@@ -507,7 +507,7 @@ fn a_producer_that_has_ended_does_not_send_any_more() {
     window.get_by_label("Producer 1 is sending to orders.");
     fixture.edit(started(false));
     window.run();
-    window.get_by_label("Producer 1 has ended: 1,042 acked.");
+    window.get_by_label("Producer 1 stopped: 1,042 acked.");
 }
 
 #[test]

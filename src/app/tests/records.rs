@@ -223,7 +223,7 @@ fn importing_in_every_theme_and_size() {
         let dialog = DialogKind::ImportRecords(Some(path.clone()), Some("returns".into()));
         window.state_mut().state_mut().dialog = Some(dialog);
         wait_for(window, "Line 2: key 7");
-        choose(window, "qty becomes: In the value", "As a number");
+        choose(window, "Use qty as: JSON string", "JSON number");
         wait_for(window, "is not a number");
     });
     check_every_theme_and_size("import-empty", &Fixture::shop(), |window| {
@@ -273,11 +273,11 @@ fn what_a_column_becomes_is_changed_and_shown_at_once() {
     let fixture = Fixture::shop();
     let mut window = importing(&fixture, &path);
     wait_for(&mut window, r#""qty":"2""#);
-    choose(&mut window, "qty becomes: In the value", "As a number");
+    choose(&mut window, "Use qty as: JSON string", "JSON number");
     wait_for(&mut window, r#""qty":2"#);
-    choose(&mut window, "sku becomes: In the value", "Key");
+    choose(&mut window, "Use sku as: JSON string", "Key");
     wait_for(&mut window, "Line 2: key bike-17");
-    window.get_by_label("id becomes: In the value");
+    window.get_by_label("Use id as: JSON string");
     window.get_by_label("Import").click();
     window.run();
     let sent = fixture.commands();
@@ -296,12 +296,12 @@ fn an_invalid_line_is_named_and_nothing_is_sent_until_it_is_skipped() {
     let fixture = Fixture::shop();
     let mut window = importing(&fixture, &path);
     wait_for(&mut window, "Line 2: key 7");
-    choose(&mut window, "qty becomes: In the value", "As a number");
+    choose(&mut window, "Use qty as: JSON string", "JSON number");
     wait_for(&mut window, "Line 3, column qty: many is not a number");
     window.get_by_label("Import").click();
     window.run();
     assert_eq!(fixture.commands(), []);
-    window.get_by_label("what cannot be read").click();
+    window.get_by_label("invalid records").click();
     window.run();
     a_second_later(&mut window);
     window.get_by_label("Import").click();
@@ -362,7 +362,7 @@ fn a_new_topic_is_created_before_records_are_written_to_it() {
     // That spot is not a drop target, so the dialog asks for the topic.
     drop_at(&mut window, &path, egui::pos2(700.0, 20.0));
     wait_for(&mut window, "Line 2: key 7");
-    window.get_by_label("Choose a topic, or name a new one.");
+    window.get_by_label("Choose a topic, or enter a new name.");
     assert!(window.get_by_label("Topic to write to").is_focused());
     window
         .get_by_label("Topic to write to")
@@ -406,7 +406,7 @@ fn nothing_is_dropped_into_the_past_or_onto_an_internal_topic() {
     window.run();
     drop_at(&mut window, &path, egui::pos2(400.0, 200.0));
     assert_eq!(window.state_mut().state_mut().dialog, None);
-    window.get_by_label("End the presentation first: F5.");
+    window.get_by_label("Press F5 to leave presenter mode first.");
 }
 
 #[test]
@@ -418,7 +418,7 @@ fn exporting_in_every_theme_and_size() {
         window.get_by_label("From: Offset").click();
         window.run();
         type_over(window, "From offset", "300");
-        type_over(window, "File to write", "/home/ada/orders.csv");
+        type_over(window, "Output file", "/home/ada/orders.csv");
     });
 }
 
@@ -440,7 +440,7 @@ fn the_hits_of_a_search_are_exported_to_a_file() {
     window.run();
     window.get_by_label("Export").click();
     window.run();
-    type_over(&mut window, "File to write", path.to_str().unwrap());
+    type_over(&mut window, "Output file", path.to_str().unwrap());
     a_second_later(&mut window);
     let buttons = window.get_all_by_label("Export").collect::<Vec<_>>();
     buttons.last().unwrap().click();
@@ -466,9 +466,9 @@ fn an_existing_file_is_replaced_only_after_confirmation() {
     let mut window = open(&fixture, SIZES[0], true, |state| {
         state.dialog = Some(DialogKind::ExportRecords("orders".into(), None));
     });
-    type_over(&mut window, "File to write", path.to_str().unwrap());
+    type_over(&mut window, "Output file", path.to_str().unwrap());
     window.get_by_label("Export").click();
-    wait_for(&mut window, "orders.csv is there already.");
+    wait_for(&mut window, "orders.csv already exists.");
     assert_eq!(fixture.commands(), []);
     window.get_by_label("Replace it").click();
     window.run();
@@ -485,8 +485,8 @@ fn old_records_are_not_lost_to_retention() {
     let path = file(&dir, "orders.csv", &ORDERS.replace("2026-11", "2019-11"));
     let fixture = Fixture::shop();
     let mut window = importing(&fixture, &path);
-    wait_for(&mut window, "Retention would soon delete them");
-    window.get_by_label("Keep them for ever").click();
+    wait_for(&mut window, "Retention will soon delete these records");
+    window.get_by_label("Keep them forever").click();
     window.run();
     window.get_by_label("Import").click();
     window.run();

@@ -384,7 +384,7 @@ fn data_that_was_not_recorded_is_marked_as_missing() {
     );
     window.state_mut().state_mut().select(record);
     window.run();
-    window.get_by_label_contains("The window did not show this record then");
+    window.get_by_label_contains("This record was not on screen at the time");
 }
 
 #[test]
@@ -395,8 +395,8 @@ fn the_last_minutes_are_saved_and_another_window_shows_them() {
     let mut window = watched(&fixture);
     window.key_press_modifiers(Modifiers::SHIFT, Key::S);
     window.run();
-    window.get_by_label_contains("the keys and values of records, too");
-    type_over(&mut window, "File to write", path.to_str().unwrap());
+    window.get_by_label_contains("record keys and values");
+    type_over(&mut window, "Output file", path.to_str().unwrap());
     window.get_by_label("Save").click();
     let said = format!("written to {}.", path.display());
     let begun = std::time::Instant::now();
@@ -433,7 +433,11 @@ fn the_last_minutes_are_saved_and_another_window_shows_them() {
     window.run();
     assert_eq!(window.state_mut().state_mut().dialog, None);
     assert!(window.query_by_label("Connect").is_none());
-    assert!(window.query_by_label("Copy the bootstrap string").is_none());
+    assert!(
+        window
+            .query_by_label("Copy the bootstrap servers")
+            .is_none()
+    );
     window.get_by_label_contains("from 2026-11-21 22:17:05.4");
     window.get_by_label("Play").click();
     window.run();
@@ -473,7 +477,7 @@ fn saving_in_every_theme_and_size() {
         run_for(window, &fixture, 2_000);
         window.state_mut().state_mut().dialog = Some(DialogKind::SaveRecording);
         window.run();
-        type_over(window, "File to write", "/home/ada/failover.klar");
+        type_over(window, "Output file", "/home/ada/failover.klar");
     });
 }
 

@@ -129,7 +129,7 @@ fn notices_and_undo_in_every_theme_and_size() {
             now,
             &Failure {
                 name: "TOPIC_ALREADY_EXISTS (36)".into(),
-                what: "There is a topic orders already.".into(),
+                what: "Topic orders already exists.".into(),
                 what_to_do: "Choose another name, or add partitions to it.".into(),
             },
         );
@@ -229,8 +229,8 @@ fn the_bootstrap_string_is_copied_by_its_key_and_its_button() {
     let mut window = open(&Fixture::shop(), SIZES[0], true, |_| {});
     window.key_press(Key::B);
     window.run();
-    assert_eq!(confirmations(&mut window), ["Bootstrap string copied"]);
-    window.get_by_label("Copy the bootstrap string").click();
+    assert_eq!(confirmations(&mut window), ["Bootstrap servers copied"]);
+    window.get_by_label("Copy the bootstrap servers").click();
     window.run();
     assert_eq!(confirmations(&mut window).len(), 2);
 }

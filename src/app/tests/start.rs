@@ -125,18 +125,18 @@ fn one_click_fills_the_cluster_and_one_removes_it() {
 fn a_scene_that_failed_says_why_and_can_be_tried_again() {
     let fixture = empty();
     let mut window = start(&fixture, SIZES[0]);
-    click(&mut window, "Load: Clicks in a shop");
+    click(&mut window, "Load: Web shop");
     fixture.edit(|snapshot| {
         snapshot.outcomes = first_outcome(Err(Failure {
             name: "TIME_STANDS_STILL".into(),
             what: "nothing can be created while time is paused".into(),
-            what_to_do: "Let it go on".into(),
+            what_to_do: "Resume it".into(),
         }));
     });
     a_second_later(&mut window);
     assert_eq!(view(&mut window), ViewKey::Start);
     window.get_by_label("TIME_STANDS_STILL");
-    click(&mut window, "Load: Clicks in a shop");
+    click(&mut window, "Load: Web shop");
     assert_eq!(fixture.commands().len(), 2);
 }
 
@@ -163,11 +163,7 @@ fn a_cluster_is_saved_as_start_file_with_as_many_records_as_wished() {
         state.dialog = Some(DialogKind::SaveStartFile);
     });
     type_over(&mut window, "Start file to write", "/somewhere/now.toml");
-    for label in [
-        "Newest 100 of each topic",
-        "Replace files that are there",
-        "Save",
-    ] {
+    for label in ["Newest 100 per topic", "Overwrite existing files", "Save"] {
         window.get_by_label(label).click();
         window.run();
     }

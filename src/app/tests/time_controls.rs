@@ -100,12 +100,12 @@ fn the_banner_names_clients_unaffected_by_slow_time_while_it_fits() {
     let (_, [full, shorter]) = klar_app::query::time_control::status_text(&snapshot).unwrap();
     assert_eq!(
         full,
-        "2 messages wait, next: Fetch v18 from broker 2 to broker 1 · 2 foreign clients keep real time and may give up \
-         waiting"
+        "2 messages waiting, next: Fetch v18 from broker 2 to broker 1 · 2 external clients run in real time and may \
+         time out"
     );
     assert_eq!(
         shorter,
-        "2 messages wait · 2 foreign clients keep real time"
+        "2 messages waiting · 2 external clients run in real time"
     );
 }
 
@@ -148,12 +148,16 @@ fn every_view_shows_what_is_held_and_offers_to_release_it() {
     };
     let fixture = at_pace(pace);
     let mut window = open(&fixture, SIZES[1], true, |_| {});
-    window.get_by_label_contains("2 messages wait, next: Fetch v18 from broker 2");
+    window.get_by_label_contains("2 messages waiting, next: Fetch v18 from broker 2");
     window
-        .get_by_label("Step one message between brokers")
+        .get_by_label("Deliver the next message between brokers")
         .click();
     window.run();
-    for way in ["Undo: Go on", "Undo: Full speed", "Undo: Thaw replication"] {
+    for way in [
+        "Undo: Resume",
+        "Undo: Full speed",
+        "Undo: Resume replication",
+    ] {
         window.get_by_label(way).click();
         window.run();
     }

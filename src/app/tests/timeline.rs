@@ -60,7 +60,7 @@ fn exporting_in_every_theme_and_size() {
 
 /// Types over the proposed path.
 fn name_file(window: &mut Window, path: &str) {
-    type_over(window, "File to write", path);
+    type_over(window, "Output file", path);
 }
 
 #[test]

@@ -296,7 +296,7 @@ fn a_search_shows_what_was_scanned_and_can_continue() {
         }
     });
     settle(&mut window);
-    window.get_by_label_contains("all read");
+    window.get_by_label_contains("done");
     window.get_by_label_contains("There was no record when this was searched");
 }
 

@@ -478,8 +478,7 @@ fn a_click_on_a_span_selects_its_transaction() {
     assert_eq!(found, shop_3());
     settle(&mut window);
     window.get_by_label("aborted by the coordinator in 51.8 s");
-    window
-        .get_by_label_contains("It stands still on payments-0 and payments-1, 23 offsets behind.");
+    window.get_by_label_contains("is blocked on payments-0 and payments-1, 23 offsets behind.");
     // Escape leads back to the topic, not out of it.
     window.key_press(Key::Escape);
     settle(&mut window);
@@ -540,15 +539,15 @@ fn a_hanging_transaction_stands_out_and_is_aborted_everywhere() {
     window.get_by_label_contains("2 transactions are hanging: no coordinator will end them");
     window.get_by_label("Transactions 2");
     window
-        .get_by_label_contains("Transaction shop-2, hangs")
+        .get_by_label_contains("Transaction shop-2, hanging")
         .click();
     settle(&mut window);
     assert_eq!(
         window.state_mut().state_mut().selection,
         SelectedItem::OrphanedTransaction(ProducerId(4_002))
     );
-    window.get_by_label_contains("No coordinator knows that this transaction is open here");
-    window.get_by_label("Abort it").click();
+    window.get_by_label_contains("No coordinator knows about this open transaction");
+    window.get_by_label("Abort").click();
     settle(&mut window);
     window.get_by_label("Abort transaction").click();
     settle(&mut window);
@@ -595,8 +594,8 @@ fn views_without_transactions_say_why() {
     let mut window = open(&Fixture::shop(), SIZES[0], true, |state| {
         state.open_transactions()
     });
-    window.get_by_label_contains("Nobody writes in transactions");
-    window.get_by_label("Write in transactions").click();
+    window.get_by_label_contains("No transactions yet");
+    window.get_by_label("Produce in transactions").click();
     settle(&mut window);
     let state = window.state_mut().state_mut();
     assert!(state.form_panel == Some(FormPanel::Produce) && state.produce.is_transactional());
@@ -605,7 +604,7 @@ fn views_without_transactions_say_why() {
     });
     settle(&mut window);
     window.get_by_label_contains("No transaction is open in orders");
-    window.get_by_label("Show those of other topics").click();
+    window.get_by_label("Show all topics").click();
     settle(&mut window);
     assert_eq!(window.state_mut().state_mut().view, ViewKey::Clients);
 }
@@ -619,7 +618,7 @@ fn a_transaction_of_the_past_is_seen_and_cannot_be_aborted() {
         fixture.set_now_ms(NOW_MS + step * 250);
         window.step();
     }
-    window.get_by_label("Abort it");
+    window.get_by_label("Abort");
     let looking = PlaybackPosition::at(Time::from_ms(NOW_MS + 1_500));
     window.state_mut().state_mut().show_past(looking);
     settle(&mut window);
@@ -627,5 +626,5 @@ fn a_transaction_of_the_past_is_seen_and_cannot_be_aborted() {
         &window,
         "shop-3 open 9.7 s"
     ));
-    assert!(window.query_by_label("Abort it").is_none());
+    assert!(window.query_by_label("Abort").is_none());
 }

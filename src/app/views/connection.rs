@@ -91,8 +91,8 @@ fn draw_cluster_facts(ui: &mut Ui, view: &mut ViewContext<'_>, remote: &RemoteSn
             facts.text("Topics listed", &format::ago(view.now, listed));
         }
     });
-    if widgets::link(ui, "Copy the bootstrap string").clicked() {
-        view.copy(snapshot.bootstrap.clone(), "Bootstrap string copied");
+    if widgets::link(ui, "Copy the bootstrap servers").clicked() {
+        view.copy(snapshot.bootstrap.clone(), "Bootstrap servers copied");
     }
 }
 

@@ -28,10 +28,10 @@ pub fn draw_move_form(
         facts.field("Topics", |ui| {
             _ = ui.vertical(|ui| draw_topic_picker(ui, view, form))
         });
-        facts.field("With", |ui| {
+        facts.field("Include", |ui| {
             ui.horizontal(|ui| {
-                ui.checkbox(&mut form.with_records, "Their records");
-                ui.checkbox(&mut form.with_groups, "Committed offsets of their groups");
+                ui.checkbox(&mut form.with_records, "Records");
+                ui.checkbox(&mut form.with_groups, "Committed group offsets");
             });
         });
         facts.field("On the target", |ui| {
@@ -64,16 +64,16 @@ fn draw_topic_picker(ui: &mut Ui, view: &ViewContext<'_>, form: &mut MoveTopicsF
         .filter(|name| name.contains(form.filter.trim()))
         .collect();
     ui.horizontal(|ui| {
-        widgets::search_field(ui, &mut form.filter, "Part of a name", size::FIELD_TIME);
-        if widgets::button(ui, "Choose all").clicked() {
+        widgets::search_field(ui, &mut form.filter, "Filter topics", size::FIELD_TIME);
+        if widgets::button(ui, "Select all").clicked() {
             form.topics.extend(names.iter().copied().cloned());
         }
-        if widgets::button(ui, "Choose none").clicked() {
+        if widgets::button(ui, "Select none").clicked() {
             form.topics.clear();
         }
         widgets::muted(
             ui,
-            &format!("{} chosen", format::count(form.topics.len() as u64)),
+            &format!("{} selected", format::count(form.topics.len() as u64)),
         );
     });
     // A floating bar would hide that there are more topics.
@@ -119,16 +119,16 @@ pub fn draw_slice_form(ui: &mut Ui, form: &mut SliceForm, codec: &mut Option<Com
                 "From",
                 &mut form.from,
                 "From time",
-                "14:05 or 2026-11-22 14:05; empty is the log start",
+                "14:05 or 2026-11-22 14:05; empty for the log start",
             ),
             (
                 "Until",
                 &mut form.until,
                 "Until time",
-                "empty is the log end",
+                "empty for the log end",
             ),
             (
-                "With the text",
+                "Containing",
                 &mut form.find,
                 "Text to find",
                 "in the key, the value or a header",
@@ -137,13 +137,13 @@ pub fn draw_slice_form(ui: &mut Ui, form: &mut SliceForm, codec: &mut Option<Com
                 "Only the last",
                 &mut form.last,
                 "Number of records",
-                "of all partitions together; empty takes all",
+                "records across all partitions; empty for all",
             ),
             (
                 "Into",
                 &mut form.topic.to,
                 "Local topic",
-                "a topic of klar's own cluster",
+                "a topic in the local cluster",
             ),
         ] {
             facts.field(label, |ui| {
@@ -153,7 +153,7 @@ pub fn draw_slice_form(ui: &mut Ui, form: &mut SliceForm, codec: &mut Option<Com
                 });
             });
         }
-        facts.field("On arrival", |ui| {
+        facts.field("On the target", |ui| {
             draw_target_options(ui, &mut form.target_options)
         });
         facts.field("Compression", |ui| draw_compression_choice(ui, codec));
@@ -165,7 +165,7 @@ pub fn draw_slice_form(ui: &mut Ui, form: &mut SliceForm, codec: &mut Option<Com
 
 fn draw_rules(ui: &mut Ui, form: &mut SliceForm) {
     ui.horizontal(|ui| {
-        let why_not = format!("A slice has at most {MAX_RULES} rules.");
+        let why_not = format!("You can add at most {MAX_RULES} rules.");
         if widgets::button_if(ui, form.rules.len() < MAX_RULES, "Add a rule", &why_not).clicked() {
             form.rules.push(FieldRuleRow::default());
         }
@@ -192,7 +192,7 @@ fn draw_rules(ui: &mut Ui, form: &mut SliceForm) {
     });
     ui.checkbox(
         &mut form.skip_unreadable,
-        "Leave out records that a rule cannot read, instead of stopping",
+        "Skip records that a rule cannot read, instead of stopping",
     );
 }
 

@@ -117,7 +117,10 @@ impl CopyDialogs {
                 )
             }
             CopyDialogMode::Slice(topic) => {
-                widgets::title(ui, &format!("Bring a slice of {} here", one_line(topic)));
+                widgets::title(
+                    ui,
+                    &format!("Copy records from {} to the local cluster", one_line(topic)),
+                );
                 fields::draw_slice_form(ui, &mut self.slice_form, &mut self.compression);
                 (
                     self.slice_form.plan(view.now.as_ms()),
@@ -155,7 +158,10 @@ impl CopyDialogs {
             match order {
                 Ok(order) if clicked => self.start_planning(view, order, false),
                 Ok(_) => {
-                    _ = widgets::small(ui, "Nothing is written yet. The source keeps its records.")
+                    _ = widgets::small(
+                        ui,
+                        "Nothing is written until you confirm the plan. The source is not changed.",
+                    )
                 }
                 Err(error) => colored_line(ui, &error, ColorTheme::of(ui).warning),
             }

@@ -40,9 +40,9 @@ impl CopyPlanReview {
                 looked_at: read @ 1..,
             } => {
                 let read = format::pluralize(*read, "record");
-                widgets::paragraph(ui, &format!("Looking for the slice: {read} read…"));
+                widgets::paragraph(ui, &format!("Searching for matching records: {read} read…"));
             }
-            _ => _ = widgets::paragraph(ui, "Asking both clusters…"),
+            _ => _ = widgets::paragraph(ui, "Checking both clusters…"),
         });
         widgets::divider(ui);
         let forecast = match &*state {
@@ -85,7 +85,7 @@ impl CopyPlanReview {
         }
         let warning = ColorTheme::of(ui).warning;
         if !may_write {
-            if widgets::button(ui, "Go there").clicked() {
+            if widgets::button(ui, "Go to cluster").clicked() {
                 view.state.cluster_request = Some(ClusterListRequest::Show(target.clone()));
                 if view
                     .state
@@ -107,7 +107,7 @@ impl CopyPlanReview {
             widgets::text_field(
                 ui,
                 &mut self.typed_name,
-                "Name of the target",
+                "Target cluster name",
                 size::FIELD_NUMBER,
             );
             colored_line(ui, &format!("Type {target} to confirm."), warning);
@@ -142,7 +142,7 @@ fn draw_forecast(ui: &mut Ui, forecast: &CopyForecast) {
             widgets::small_wrapped(ui, &format!("Created with {}", one_line(&settings)));
         }
         if let Some(example) = &topic.example {
-            widgets::small(ui, "One record after the rules:");
+            widgets::small(ui, "Sample record with the rules applied:");
             ui.add(Label::new(RichText::new(example).font(theme::mono())).wrap());
         }
     }

@@ -16,25 +16,29 @@ const COLUMN_USES: [(ColumnUse, &str, &str); 8] = [
         "Key",
         "Records with the same key stay in order",
     ),
-    (ColumnUse::Value, "Value", "This column alone is the value"),
+    (ColumnUse::Value, "Value", "This column is the entire value"),
     (
         ColumnUse::Member,
-        "In the value",
-        "The value is a JSON object; this column is a text in it",
+        "JSON string",
+        "The value is a JSON object, with this column as a string field",
     ),
     (
         ColumnUse::Number,
-        "As a number",
-        "The value is a JSON object; this column is a number in it",
+        "JSON number",
+        "The value is a JSON object, with this column as a number field",
     ),
-    (ColumnUse::Timestamp, "Timestamp", "The record's time"),
-    (ColumnUse::Partition, "Partition", "Where the record goes"),
+    (ColumnUse::Timestamp, "Timestamp", "The record's timestamp"),
+    (
+        ColumnUse::Partition,
+        "Partition",
+        "The partition to write the record to",
+    ),
     (
         ColumnUse::Header,
         "Header",
         "A header with the column's name",
     ),
-    (ColumnUse::Ignored, "Left out", "It is not in the record"),
+    (ColumnUse::Ignored, "Ignore", "This column is not imported"),
 ];
 
 const PREVIEW_ROWS: usize = 4;
@@ -103,7 +107,7 @@ fn draw_column(ui: &mut Ui, column: &ImportColumn, examples: &[String]) -> Optio
                 }
             }
         });
-    let name = format!("{} becomes: {text}", column.name);
+    let name = format!("Use {} as: {text}", column.name);
     list.response
         .widget_info(|| WidgetInfo::labeled(Role::ComboBox, true, &name));
     ui.add_space(space::XS);

@@ -160,7 +160,7 @@ impl ImportRecordsDialog {
                     self.last_good_sample.as_ref(),
                 );
             });
-            facts.field("Leave out", |ui| draw_skip_options(ui, &mut self.form));
+            facts.field("Skip", |ui| draw_skip_options(ui, &mut self.form));
         });
         ui.add_space(space::S);
         self.draw_preview(ui, view);
@@ -243,7 +243,7 @@ impl ImportRecordsDialog {
             );
         }
         match &self.current_sample {
-            None => nothing(ui, "Reading …"),
+            None => nothing(ui, "Loading…"),
             Some((_, Err(error))) => nothing(ui, error),
             Some((_, Ok(found))) => match &found.sample {
                 Err(problem) => {
@@ -304,8 +304,7 @@ impl ImportRecordsDialog {
             return Some(String::new());
         };
         let has_problem = sample.error.is_some() && !self.form.skip_invalid;
-        let problem =
-            has_problem.then(|| "Correct the file, or leave out what cannot be read.".to_owned());
+        let problem = has_problem.then(|| "Fix the file, or skip the invalid records.".to_owned());
         problem.or_else(|| self.form.validation_error(view.snapshot))
     }
 
@@ -345,15 +344,16 @@ fn draw_retention_warning(
         return;
     };
     let kept = format::duration_ms(kept_ms);
-    let message =
-        format!("Retention would soon delete them: their timestamps are older than {kept}.");
+    let message = format!(
+        "Retention will soon delete these records: their timestamps are older than {kept}."
+    );
     ui.horizontal(|ui| {
         let color = ColorTheme::of(ui).warning;
         ui.add(Label::new(RichText::new(message).color(color)));
         let mut keeps = form.should_retain_forever(view.snapshot);
-        let keep = ui.checkbox(&mut keeps, "Keep them for ever");
+        let keep = ui.checkbox(&mut keeps, "Keep them forever");
         if keep
-            .on_hover_text("Sets retention.ms of the topic to -1")
+            .on_hover_text("Sets the topic's retention.ms to -1")
             .changed()
         {
             form.retain_forever = Some(keeps);
@@ -364,11 +364,11 @@ fn draw_retention_warning(
 /// Draws the options for skipping records of the file.
 fn draw_skip_options(ui: &mut Ui, form: &mut ImportForm) {
     ui.horizontal(|ui| {
-        ui.checkbox(&mut form.skip_invalid, "what cannot be read");
+        ui.checkbox(&mut form.skip_invalid, "invalid records");
         ui.add_space(space::M);
         widgets::muted(ui, "the first");
         ui.add(DragValue::new(&mut form.skip))
-            .accessible_name("Records to leave out at the beginning");
+            .accessible_name("Records to skip at the start");
         widgets::muted(ui, "records");
     });
 }

@@ -71,7 +71,7 @@ pub fn draw(
 ) {
     ui.horizontal(|ui| {
         let Some(is_readable) = is_readable else {
-            widgets::muted(ui, "klar detects it in the file");
+            widgets::muted(ui, "Detected from the file");
             return;
         };
         let reading = effective_options(form, sample);

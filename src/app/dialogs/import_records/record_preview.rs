@@ -58,7 +58,7 @@ fn draw_row(ui: &mut Ui, columns: &[TableColumn], record: &FileRecord, partition
     };
     let time = match record.timestamp_ms {
         Some(ms) => TableCell::mono(format::date_time(ms)),
-        None => TableCell::text("when written").color(muted),
+        None => TableCell::text("time of import").color(muted),
     };
     let headers = record.headers.iter().map(|(name, value)| {
         let value = value

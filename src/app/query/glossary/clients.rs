@@ -47,7 +47,7 @@ pub const ENTRIES: &[GlossaryEntry] = &[
     GlossaryEntry {
         term: "idempotent producer",
         aliases: &["enable.idempotence", "idempotence"],
-        labels: &["Idempotent", "Idempotent by"],
+        labels: &["Idempotent"],
         definition: [
             "A producer that can retry a write without creating duplicates.",
             "It numbers its batches, so the broker can recognise one that it has already stored.",

@@ -110,7 +110,7 @@ fn log_facts(report: &mut ComparisonReport, frame: &FrameContent, p: &Value) {
     let segments = array(&p["segments"]).len().to_string();
     let producers = usize::try_from(int(&p["producers"])).unwrap();
     let log = [
-        ("producers", "Idempotent by", plural(producers, "producer")),
+        ("producers", "Idempotent", plural(producers, "producer")),
         ("last stable", "Last stable", number("last_stable")),
         ("size", "Size", size(&p["bytes"])),
         ("segments", "Segments", segments),

@@ -424,9 +424,9 @@ fn expected_link(printed: &PrintedSnapshot, a: i64, b: i64) -> String {
         let link = links.find(|link| link["from"] == from && link["to"] == to);
         match link.map(|link| (&link["cut"], int(&link["delay_ms"]))) {
             Some((Value::Bool(true), _)) => {
-                said.push(format!("nothing arrives from {from} at {to}"));
+                said.push(format!("cut from {from} to {to}"));
             }
-            Some((_, ms)) if ms > 0 => said.push(format!("{ms} ms longer from {from} to {to}")),
+            Some((_, ms)) if ms > 0 => said.push(format!("delayed by {ms} ms from {from} to {to}")),
             _ => {}
         }
     }
@@ -434,7 +434,7 @@ fn expected_link(printed: &PrintedSnapshot, a: i64, b: i64) -> String {
     let down = ends.find(|id| !printed.is_up(*id) && printed.state(*id) != "starting");
     said.extend(down.map(|id| format!("broker {id} is {}", printed.state(id))));
     if said.is_empty() {
-        "as good as new".to_owned()
+        "healthy".to_owned()
     } else {
         said.join(", ")
     }

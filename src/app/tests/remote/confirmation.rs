@@ -67,8 +67,8 @@ fn an_unlocked_cluster_offers_nothing_that_needs_klars_own_brokers() {
         "Create a topic",
         "Kill broker",
         "Pause time",
-        "Show me:",
-        "Fill the cluster",
+        klar_app::state::lessons::ALL_LESSONS[0].title.as_str(),
+        "Load demo",
         "Open a start file",
         "Connect a client",
     ];

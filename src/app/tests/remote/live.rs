@@ -68,6 +68,6 @@ fn a_user_reads_unlocks_and_deletes_a_topic() {
     window.get_by_label("Name to confirm").type_text("orders");
     a_second_later(&mut window);
     window.key_press(egui::Key::Enter);
-    wait_for(&mut window, "The cluster has listed no topics");
+    wait_for(&mut window, "The cluster lists no topics");
     assert!(cluster.snapshot().unwrap().topic("orders").is_none());
 }

@@ -130,7 +130,7 @@ fn assert_shows(window: &Window, text: &str) {
 /// Finds a placeholder that leaked from an unknown field, or a control of klar's own cluster.
 fn leaks() -> regex::Regex {
     regex::Regex::new(
-        r"(?m)(^|[\s(-])[-−]1\b|1970|(^|\s)0 (B|segments)\b|Kill|Pull the plug|Show me|Faults|temporary",
+        r"(?m)(^|[\s(-])[-−]1\b|1970|(^|\s)0 (B|segments)\b|Kill|Pull the plug|Show me|Experiment|Faults|temporary",
     )
     .unwrap()
 }
@@ -249,7 +249,7 @@ fn a_cluster_that_does_not_answer_says_why() {
     screenshots("lost", &lost, |state| state.go_to(ViewKey::Topics));
     let window = open(&lost, "topics");
     window.get_by_label("Health: connection lost");
-    assert_shows(&window, "The views show the last answers.");
+    assert_shows(&window, "The views show the last known state.");
     assert_shows(&window, "throttled by the cluster");
 }
 
