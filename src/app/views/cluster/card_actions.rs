@@ -37,28 +37,42 @@ impl BrokerCard<'_> {
                 perform(view, offer);
             }
         }
+        if !self.has_room_in_body() && !self.is_narrow() && self.offers_spread(view) {
+            self.draw_spread_button(ui, view);
+        }
     }
 
-    /// Offers to move replicas to a broker that has none. Returns whether it did.
+    /// Offers to move replicas to a broker that has none, if its card has room below the header. Returns whether it did.
     pub(super) fn draw_spread_offer(&self, ui: &mut Ui, view: &mut ViewContext<'_>) -> bool {
-        let id = self.broker.id;
-        let body = card_body(self.rect);
-        let has_room = self.rows.is_empty() && body.height() >= measure::BUTTON[1];
-        if !has_room || !can_balance(view) || !is_waiting_for_replicas(view.snapshot, id) {
+        if !self.has_room_in_body() || !self.offers_spread(view) {
             return false;
         }
         let layout = Layout::left_to_right(Align::Center);
-        let mut ui = ui.new_child(UiBuilder::new().max_rect(body).layout(layout));
+        let body = UiBuilder::new().max_rect(card_body(self.rect));
+        let mut ui = ui.new_child(body.layout(layout));
         ui.spacing_mut().interact_size.y = measure::BUTTON[1];
+        self.draw_spread_button(&mut ui, view);
+        let reason = RichText::new("It holds no replicas yet.").color(ColorTheme::of(&ui).muted);
+        ui.add(Label::new(reason).truncate());
+        true
+    }
+
+    fn has_room_in_body(&self) -> bool {
+        card_body(self.rect).height() >= measure::BUTTON[1]
+    }
+
+    fn offers_spread(&self, view: &ViewContext<'_>) -> bool {
+        self.rows.is_empty()
+            && can_balance(view)
+            && is_waiting_for_replicas(view.snapshot, self.broker.id)
+    }
+
+    fn draw_spread_button(&self, ui: &mut Ui, view: &mut ViewContext<'_>) {
         let button = ui.add(Button::new(SPREAD_REPLICAS));
-        let name = format!("{SPREAD_REPLICAS} to broker {id}");
+        let name = format!("{SPREAD_REPLICAS} to broker {}", self.broker.id);
         button.widget_info(|| WidgetInfo::labeled(Role::Button, true, &name));
         if button.clicked() {
             open_spread_replicas(view);
         }
-        let reason = "It holds no replicas yet.";
-        let reason = RichText::new(reason).color(ColorTheme::of(&ui).muted);
-        ui.add(Label::new(reason).truncate());
-        true
     }
 }
