@@ -59,26 +59,26 @@ pub fn perform(view: &mut ViewContext<'_>, offer: &ClusterOperation) {
     }
 }
 
-fn find_operation(view: &ViewContext<'_>, verb: OperationKind) -> Option<ClusterOperation> {
+fn find_operation(view: &ViewContext<'_>, kind: OperationKind) -> Option<ClusterOperation> {
     let mut offers = on_selection(view).into_iter();
-    offers.find(|offer| offer.kind == verb)
+    offers.find(|offer| offer.kind == kind)
 }
 
-fn run_first(view: &mut ViewContext<'_>, verb: OperationKind) {
-    if let Some(offer) = find_operation(view, verb) {
+fn run_first(view: &mut ViewContext<'_>, kind: OperationKind) {
+    if let Some(offer) = find_operation(view, kind) {
         perform(view, &offer);
     }
 }
 
 /// An action that runs the selection's first fault operation of the given kind.
 macro_rules! on_selected {
-    ($name:literal, $keys:expr, $verb:expr) => {
+    ($name:literal, $keys:expr, $kind:expr) => {
         UiAction {
             name: $name,
             group: "Faults",
             shortcut: Some($keys),
-            is_enabled: |view| find_operation(view, $verb).is_some(),
-            run: |view| run_first(view, $verb),
+            is_enabled: |view| find_operation(view, $kind).is_some(),
+            run: |view| run_first(view, $kind),
         }
     };
 }

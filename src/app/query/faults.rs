@@ -221,7 +221,7 @@ pub fn elect(
     unclean: bool,
 ) -> ClusterOperation {
     let subject = format!("as leader of {topic}-{index}");
-    let (verb, short) = if unclean {
+    let (kind, short) = if unclean {
         (
             OperationKind::ElectUnclean,
             format!("Elect broker {broker} uncleanly"),
@@ -235,7 +235,7 @@ pub fn elect(
         broker,
         unclean,
     };
-    ClusterOperation::new(verb, &short, &subject, command)
+    ClusterOperation::new(kind, &short, &subject, command)
 }
 
 /// Checks whether a broker can be elected leader. `Ok(true)` means the election would be unclean; the error says why it
