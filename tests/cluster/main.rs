@@ -12,6 +12,7 @@ mod doctor;
 mod groups;
 mod interrupted;
 mod large_records;
+mod lesson_option;
 mod listeners;
 mod live;
 mod many_connections;

@@ -426,7 +426,9 @@ fn draw_failure(ui: &mut Ui, view: &ViewContext<'_>, failure: &Failure) -> bool 
             );
             return false;
         }
-        widgets::button(ui, "Try again").clicked()
+        // During a task, the learner's own controls try again.
+        view.state.lessons.accepts(LessonInput::TryAgain)
+            && widgets::button(ui, "Try again").clicked()
     })
 }
 

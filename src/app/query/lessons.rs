@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use klar_inspect::faults::list;
 use klar_inspect::{BrokerSnapshot, BrokerState, ClusterSnapshot, Command};
 use klar_source::lessons::Lesson;
 
@@ -38,7 +39,7 @@ impl LessonObstacle {
             return Some(LessonObstacle {
                 message: format!(
                     "{} already {exist} on this cluster. The experiment needs to create {them}, and it never changes your data.",
-                    join_with_and(&names)
+                    list(&names)
                 ),
                 can_override: false,
             });
@@ -68,7 +69,7 @@ impl LessonObstacle {
         (is_disruptive && !others.is_empty()).then(|| LessonObstacle {
             message: format!(
                 "The experiment kills brokers or pauses the cluster, which would also affect {}.",
-                join_with_and(&others)
+                list(&others)
             ),
             can_override: true,
         })
@@ -158,15 +159,6 @@ fn bystanders(snapshot: &ClusterSnapshot) -> Vec<String> {
         some => others.push(format::pluralize(some as u64, "topic")),
     }
     others
-}
-
-/// `a`, `a and b`, `a, b and c`.
-fn join_with_and(names: &[String]) -> String {
-    match names {
-        [] => String::new(),
-        [one] => one.clone(),
-        [most @ .., last] => format!("{} and {last}", most.join(", ")),
-    }
 }
 
 #[cfg(test)]

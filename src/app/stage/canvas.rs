@@ -127,14 +127,15 @@ impl<'a> StageCanvas<'a> {
         place: ButtonPlace,
         id: i64,
         subject: &str,
-    ) -> bool {
+    ) {
         let mut buttons = self.run.step().buttons.iter().enumerate();
         let found = buttons.find(|(_, button)| button.on == place && self.run.is_hands_on());
         let Some((nth, button)) = found else {
-            return false;
+            return;
         };
         let rect = Align2::RIGHT_CENTER
             .anchor_size(right_center, vec2(stage::BUTTON_WIDTH, size::CONTROL));
+        let label = self.run.text(&button.label);
         let layout = egui::Layout::right_to_left(egui::Align::Center);
         let mut inside = ui.new_child(
             UiBuilder::new()
@@ -142,15 +143,13 @@ impl<'a> StageCanvas<'a> {
                 .max_rect(rect)
                 .layout(layout),
         );
-        let response =
-            widgets::primary_button_if(&mut inside, self.run.can_press(nth), &button.label);
+        let response = widgets::primary_button_if(&mut inside, self.run.can_press(nth), &label);
         if response
-            .accessible_name(format!("{} {subject}", button.label))
+            .accessible_name(format!("{label} {subject}"))
             .clicked()
         {
             self.input = Some(LessonInput::Press(nth, Some(id)));
         }
-        true
     }
 
     pub fn draw_panel(&self, ui: &Ui, rect: Rect, edge: PanelEdge) {

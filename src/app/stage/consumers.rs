@@ -120,7 +120,8 @@ pub fn row_count(canvas: &StageCanvas<'_>, group: &str) -> usize {
 
 /// The height of a consumer's row without its cards, with the space below it.
 pub fn row_frame_height(canvas: &StageCanvas<'_>, has_name_column: bool) -> f32 {
-    let has_notes = !has_name_column && canvas.shows(StageDetail::CommittedOffsets);
+    let has_notes = !has_name_column
+        && (canvas.shows(StageDetail::CommittedOffsets) || canvas.shows(StageDetail::Sum));
     RowLayout::frame_height(has_name_column)
         + space::XS
         + if has_notes { stage::NOTE_LINE } else { 0.0 }
@@ -144,7 +145,7 @@ fn draw_group_caption(ui: &Ui, canvas: &StageCanvas<'_>, caption: Rect, group: &
         "Consumer group"
     };
     canvas.draw_caption(ui, line, kind, group, note);
-    if canvas.groups().len() == 1 {
+    if canvas.groups().len() == 1 && canvas.partitions().len() == 1 {
         let x = caption.right() - space::XL;
         draw_arrow(
             ui,
@@ -274,6 +275,12 @@ impl AlignedInbox<'_, '_> {
             if has_notes && received.any(|other| is_same_record(record, other)) {
                 draw_note(ui, rect, "again", theme.warning);
             }
+            let seen = canvas.memory.record(self.partition.index, offset);
+            let has_waited = own.consumer.isolation == Isolation::ReadCommitted
+                && seen.is_some_and(|seen| seen.was_held_back);
+            if has_waited && canvas.shows(StageDetail::Sum) {
+                draw_note(ui, rect, "at COMMIT", theme.muted);
+            }
         }
         if let Some(last) = own
             .consumer
@@ -348,7 +355,7 @@ impl AlignedInbox<'_, '_> {
         let is_skipped = committed.is_some_and(|one| offset < one.committed)
             && !received.any(|one| one.offset == offset);
         let (style, note, color) = match consumer.state {
-            ConsumerState::Crashed if is_skipped => (CardStyle::Lost, "never", theme.bad),
+            ConsumerState::Crashed if is_skipped => (CardStyle::Lost, "skipped", theme.bad),
             ConsumerState::Running if offset - position < consumer.in_hand.cast_signed() => {
                 (CardStyle::Hollow, "to do", theme.muted)
             }

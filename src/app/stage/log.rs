@@ -268,7 +268,10 @@ fn row_title(
             canvas.memory.record_count(partition.index) as u64,
         ),
     };
-    (title.to_owned(), format::pluralize(count, "record"))
+    // The stage has not seen all records of a longer log.
+    let is_counted = partition.log_end.0 <= super::REQUESTED_BEFORE_END;
+    let count = is_counted.then(|| format::pluralize(count, "record"));
+    (title.to_owned(), count.unwrap_or_default())
 }
 
 /// Draws a row's cards with their offsets.
@@ -369,7 +372,14 @@ fn draw_brackets(
             let is_deleted = offsets.end <= partition.log_start.0;
             let (label, color) = match (is_deleted, content) {
                 (true, RowContent::Log) => continue,
-                (true, RowContent::History) => (format!("segment {number}: deleted"), theme.bad),
+                (true, RowContent::History)
+                    if segment[0].1.gone_in_step == Some(canvas.run.step_index()) =>
+                {
+                    (format!("segment {number}: just deleted"), theme.bad)
+                }
+                (true, RowContent::History) => {
+                    (format!("segment {number}: deleted earlier"), theme.muted)
+                }
                 (false, _) => (format!("segment {number}"), theme.muted),
             };
             if let Some(extent) = columns.extent(offsets) {
@@ -429,7 +439,7 @@ fn flags(canvas: &StageCanvas<'_>, partition: &PartitionSnapshot) -> Vec<OffsetF
             }
         }
         if let Some((from, offset)) = canvas.memory.rewind(group, partition.index) {
-            let label = format!("was moved back from {from} to {offset}");
+            let label = format!("bookmark moved back from {from} to {offset}");
             flags.push(OffsetFlag {
                 offset,
                 label,

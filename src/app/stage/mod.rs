@@ -28,6 +28,8 @@ use crate::views::cluster::draw_presentation;
 
 /// Requested ranges begin at multiples of this, so that most new records need no new request.
 const REQUEST_STEP: i64 = 16;
+/// At least this many offsets before a partition's end are requested.
+const REQUESTED_BEFORE_END: i64 = 32;
 
 /// Draws the running lesson's stage into all of `ui`.
 pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
@@ -86,7 +88,8 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
 fn lane_request(topic: &TopicSnapshot) -> LaneFocus {
     let partitions = topic.partitions.iter().take(MAX_STAGE_PARTITIONS);
     let ranges = partitions.map(|partition| {
-        let from = (partition.log_end.0 / REQUEST_STEP - 2).max(0) * REQUEST_STEP;
+        let from =
+            (partition.log_end.0 - REQUESTED_BEFORE_END).max(0) / REQUEST_STEP * REQUEST_STEP;
         (partition.index, Offset(from), PREVIEWED_CELLS)
     });
     LaneFocus {

@@ -10,18 +10,11 @@ use super::canvas::{
 };
 use crate::state::lessons::LessonInput;
 use crate::theme::{self, size, space, stage};
+use crate::views::cluster::waiting_records;
 use crate::{format, widgets};
 
 /// The most producers in the strip; the newest are shown.
 const MAX_PRODUCERS: usize = 3;
-
-/// The records of a producer that are neither acknowledged nor failed.
-pub fn waiting_records(producer: &ProducerSnapshot) -> u64 {
-    let unanswered = producer
-        .sent
-        .saturating_sub(producer.acked + producer.failed);
-    if producer.running { unanswered } else { 0 }
-}
 
 fn has_form(canvas: &StageCanvas<'_>) -> bool {
     canvas.run.step().form.is_some()
@@ -61,7 +54,9 @@ pub fn draw_strip(
     }
     canvas.draw_caption(ui, caption, "Producer", "", "");
     let producers = canvas.run.producers(canvas.snapshot);
-    let shown = &producers[producers.len().saturating_sub(MAX_PRODUCERS)..];
+    // A single wire comes from a single producer.
+    let most = if has_arrows { MAX_PRODUCERS } else { 1 };
+    let shown = &producers[producers.len().saturating_sub(most)..];
     let width = (strip.width() + space::M) / shown.len().max(2) as f32;
     let place = |nth: usize| {
         Rect::from_min_size(
@@ -293,8 +288,8 @@ fn partitioner_lines(canvas: &StageCanvas<'_>) -> (Vec<(String, Color32)>, Optio
     let Some(hash) = record.key_hash.map(|hash| u64::from(hash & 0x7fff_ffff)) else {
         let lines = [
             ("no key, no hash:".to_owned(), theme.text),
-            ("take turns".to_owned(), theme.text),
-            (format!("this time {partition}"), theme.accent),
+            ("any partition,".to_owned(), theme.text),
+            (format!("this time: {partition}"), theme.accent),
         ];
         return (lines.into(), chosen);
     };

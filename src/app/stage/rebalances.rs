@@ -96,6 +96,9 @@ pub fn draw(ui: &Ui, canvas: &StageCanvas<'_>, mut area: Rect) {
             let bar = Rect::from_x_y_ranges(span, row.y_range().shrink(space::XS));
             let spans = canvas.memory.reading_spans(group, partition.index);
             let (verdict, color) = match draw_bar(ui, canvas, &clock, &spans, &consumers, bar) {
+                None if spans.iter().all(|span| span.consumer.is_none()) => {
+                    (String::new(), theme.muted)
+                }
                 None => ("never stopped".to_owned(), theme.ok),
                 Some(ms) if ms < RESOLUTION_MS => ("stopped briefly".to_owned(), theme.bad),
                 Some(ms) => (
@@ -130,7 +133,7 @@ fn draw_time_axis(
     let theme = canvas.theme;
     let axis = take_top(&mut area, stage::TITLE_LINE).translate(vec2(0.0, -space::S));
     let label = format!(
-        "time: {} s",
+        "{} seconds",
         clock.axis_end.since_us(clock.start) / 1_000_000
     );
     let at = pos2(span.min, axis.center().y);

@@ -13,6 +13,7 @@ use super::record_row::{OffsetColumns, draw_bracket, draw_offset};
 use crate::query::replicas::{ReplicaDisplayRole, broker_state_label, is_up, min_isr};
 use crate::state::stage_memory::epoch_at;
 use crate::theme::{self, size, space, stage};
+use crate::views::cluster::waiting_records;
 use crate::widgets::record_card::CardStyle;
 
 /// The most brokers on the stage. Those with a replica come first.
@@ -112,6 +113,56 @@ fn draw_isr_count(ui: &Ui, canvas: &StageCanvas<'_>, partition: &PartitionSnapsh
     );
 }
 
+/// A broker's role for the partition in a few words, their colour, and the edge of its panel.
+fn broker_status(
+    canvas: &StageCanvas<'_>,
+    broker: &BrokerSnapshot,
+    partition: &PartitionSnapshot,
+) -> (String, Color32, PanelEdge) {
+    let (theme, memory) = (canvas.theme, canvas.memory);
+    if !is_up(&broker.state) {
+        let was = if memory.leaders.contains(&broker.id) {
+            ", was the leader"
+        } else {
+            ""
+        };
+        return (
+            format!("{}{was}", broker_state_label(&broker.state)),
+            theme.bad,
+            PanelEdge::Dead,
+        );
+    }
+    let is_original = memory.first_replicas.contains(&broker.id);
+    let Some(replica) = partition.replica(broker.id) else {
+        let status = if is_original {
+            "its replica was moved to another broker"
+        } else {
+            "has no replica of this partition"
+        };
+        return (status.to_owned(), theme.muted, PanelEdge::Inactive);
+    };
+    let (status, color) = match ReplicaDisplayRole::of(partition, replica) {
+        ReplicaDisplayRole::Leader => {
+            return ("leader".to_owned(), theme.accent, PanelEdge::Highlighted);
+        }
+        ReplicaDisplayRole::Adding => {
+            let behind = (partition.log_end - replica.log_end.max(Offset(0))).max(0);
+            return (
+                format!("new replica, copying: {behind} behind"),
+                theme.warning,
+                PanelEdge::Plain,
+            );
+        }
+        ReplicaDisplayRole::InSync if partition.removing.contains(&broker.id) => {
+            ("follower, until the new replica has caught up", theme.muted)
+        }
+        ReplicaDisplayRole::InSync if !is_original => ("new replica, caught up", theme.ok),
+        ReplicaDisplayRole::InSync => ("follower", theme.muted),
+        _ => ("follower, not in sync", theme.warning),
+    };
+    (status.to_owned(), color, PanelEdge::Plain)
+}
+
 /// Draws a broker's panel and title, and returns the space below the title.
 fn draw_broker(
     ui: &mut Ui,
@@ -121,42 +172,7 @@ fn draw_broker(
     panel: Rect,
 ) -> Rect {
     let theme = canvas.theme;
-    let replica = partition.replica(broker.id);
-    let role = replica.map(|replica| ReplicaDisplayRole::of(partition, replica));
-    let behind = replica.map_or(0, |replica| {
-        (partition.log_end - replica.log_end.max(Offset(0))).max(0)
-    });
-    let (status, color, edge) = match role {
-        _ if !is_up(&broker.state) => (
-            broker_state_label(&broker.state).to_owned(),
-            theme.bad,
-            PanelEdge::Dead,
-        ),
-        None => (
-            "has no replica of this partition".to_owned(),
-            theme.muted,
-            PanelEdge::Inactive,
-        ),
-        Some(ReplicaDisplayRole::Leader) => {
-            ("leader".to_owned(), theme.accent, PanelEdge::Highlighted)
-        }
-        Some(ReplicaDisplayRole::Adding) => (
-            format!("new replica, copying: {behind} behind"),
-            theme.warning,
-            PanelEdge::Plain,
-        ),
-        Some(ReplicaDisplayRole::InSync) if partition.removing.contains(&broker.id) => (
-            "follower, until the new replica has caught up".to_owned(),
-            theme.muted,
-            PanelEdge::Plain,
-        ),
-        Some(ReplicaDisplayRole::InSync) => ("follower".to_owned(), theme.muted, PanelEdge::Plain),
-        Some(_) => (
-            "follower, not in sync".to_owned(),
-            theme.warning,
-            PanelEdge::Plain,
-        ),
-    };
+    let (status, color, edge) = broker_status(canvas, broker, partition);
     canvas.draw_panel(ui, panel, edge);
     let mut inside = panel.shrink2(vec2(space::M, stage::ROW_PADDING));
     let title = take_top(&mut inside, stage::TITLE_LINE);
@@ -183,18 +199,19 @@ fn draw_broker(
     inside
 }
 
-/// The offsets after the log's end whose records were lost in this step. While a producer still waits for a response, it
-/// will send its records again, so none counts as lost.
+/// The offsets after the log's end whose records were lost in this step. Until the step is answered, a producer may
+/// still send them again, so none counts as lost.
 fn lost_offsets(canvas: &StageCanvas<'_>, partition: &PartitionSnapshot) -> Range<i64> {
     let producers = canvas.run.producers(canvas.snapshot);
     let will_retry = producers
         .iter()
-        .any(|one| producers::waiting_records(one) > 0);
+        .any(|one| one.running && waiting_records(one) > 0);
+    let is_settled = canvas.memory.answered_at.is_some() && !will_retry;
     let is_lost = |offset: &i64| {
         let removed = canvas
             .memory
             .removed_record(partition.index, Offset(*offset));
-        !will_retry
+        is_settled
             && removed.is_some_and(|record| record.gone_in_step == Some(canvas.run.step_index()))
     };
     let start = partition.log_end.0;
@@ -257,6 +274,18 @@ impl ReplicaRow<'_> {
         }
     }
 
+    /// The newest offsets whose records were lost with a leader in this step, and then written again.
+    fn resent_offsets(&self, canvas: &StageCanvas<'_>) -> Range<i64> {
+        let (memory, index, end) = (canvas.memory, self.partition.index, self.replica.log_end.0);
+        let is_resent = |offset: &i64| {
+            let lost = memory.removed_record(index, Offset(*offset));
+            let lost = lost.filter(|lost| lost.gone_in_step == Some(canvas.run.step_index()));
+            let both = lost.zip(memory.record(index, Offset(*offset)));
+            !self.is_down() && both.is_some_and(|(lost, now)| lost.card == now.card)
+        };
+        (0..end).rev().take_while(is_resent).last().unwrap_or(end)..end
+    }
+
     fn draw_brackets(&self, ui: &Ui, canvas: &StageCanvas<'_>) {
         let (replica, theme) = (self.replica, canvas.theme);
         let bracket = |offsets: Range<i64>, label: &str, color: Color32| {
@@ -287,6 +316,11 @@ impl ReplicaRow<'_> {
                 .filter(|other| other.broker != replica.broker);
             let copied = others.map(|other| other.log_end.0).max().unwrap_or(end);
             bracket(copied.max(0)..end, "only on this broker", theme.warning);
+            bracket(
+                self.resent_offsets(canvas),
+                "sent again by the producer",
+                theme.ok,
+            );
         }
         if canvas.shows(StageDetail::Acks) || canvas.shows(StageDetail::Synced) {
             bracket(

@@ -6,8 +6,10 @@
 use std::sync::{Arc, LazyLock};
 
 use klar_base::ids::Time;
-use klar_inspect::{ClusterSnapshot, Command, CommandId};
-use klar_source::lessons::{self, Lesson, LessonPhase, LessonRecord, LessonRun, StageLayout};
+use klar_inspect::{ClusterSnapshot, Command};
+use klar_source::lessons::{
+    self, Lesson, LessonPhase, LessonRecord, LessonRun, SendCommand, StageLayout,
+};
 
 use super::lesson_leftovers::{LessonLeftovers, MAX_CLEANUP_ATTEMPTS};
 use super::stage_memory::StageMemory;
@@ -21,9 +23,6 @@ pub static ALL_LESSONS: LazyLock<Vec<Arc<Lesson>>> =
 
 /// How long the cluster gets to settle after a lesson, before the window removes the leftovers itself.
 const SETTLE_MS: i64 = 2_000;
-
-/// Sends a command; `None` when it has to wait.
-type SendCommand<'a> = &'a mut dyn FnMut(Command) -> Option<CommandId>;
 
 /// User input to the visible lesson.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -175,8 +174,9 @@ impl ActiveLesson {
                 self.shown_phase == LessonPhase::Answered && !self.is_leaving()
             }
             LessonInput::Skip => is_asking && self.run.is_hands_on(),
-            LessonInput::TryAgain => self.run.failure().is_some(),
-            LessonInput::StartOver | LessonInput::Leave => !self.is_leaving(),
+            LessonInput::TryAgain => self.run.failure().is_some() && !self.run.is_hands_on(),
+            LessonInput::StartOver => !self.is_leaving(),
+            LessonInput::Leave => !self.is_leaving() || self.run.will_start_over(),
             LessonInput::StartAnyway | LessonInput::StartElsewhere => false,
         }
     }

@@ -3,7 +3,7 @@
 //!
 //! It holds only what the brokers reported at some time during the lesson.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use klar_base::ids::{BrokerId, LeaderEpoch, Offset, PartitionIndex, Time};
 use klar_inspect::{
@@ -31,6 +31,8 @@ pub struct SeenRecord {
     pub timestamp_ms: i64,
     /// The first offset of its segment.
     pub segment: Offset,
+    /// An open transaction kept it from `read_committed` consumers for a while.
+    pub was_held_back: bool,
     /// The step in which it disappeared from the leader's log.
     pub gone_in_step: Option<usize>,
 }
@@ -56,6 +58,10 @@ pub struct StageMemory {
     rewound: BTreeMap<(String, PartitionIndex), (Offset, Offset)>,
     /// The topic's partition count when the stage first saw it.
     pub first_partition_count: Option<usize>,
+    /// The brokers that had a replica of the first partition when the stage first saw it.
+    pub first_replicas: BTreeSet<BrokerId>,
+    /// The brokers that have led the first partition in this step.
+    pub leaders: BTreeSet<BrokerId>,
     /// When this step's actions began.
     pub acted_at: Option<Time>,
     pub answered_at: Option<Time>,
@@ -75,10 +81,14 @@ impl StageMemory {
             self.step = run.step_index();
             (self.acted_at, self.answered_at) = (None, None);
             self.rewound.clear();
+            self.leaders.clear();
         }
         match run.phase() {
             LessonPhase::Acting => self.acted_at = self.acted_at.or(Some(snapshot.time)),
             LessonPhase::Answered => self.answered_at = self.answered_at.or(Some(snapshot.time)),
+            LessonPhase::Asking if run.is_hands_on() && run.has_pending_actions() => {
+                self.acted_at = self.acted_at.or(Some(snapshot.time));
+            }
             _ => {}
         }
         let lesson = run.lesson();
@@ -92,16 +102,8 @@ impl StageMemory {
                 self.observe_log(partition, snapshot.lane(&topic.name, partition.index));
             }
         }
-        for replica in topic
-            .partitions
-            .iter()
-            .take(1)
-            .flat_map(|first| &first.replicas)
-        {
-            if let Some(reported) = replica.synced {
-                let synced = self.synced.entry(replica.broker).or_default();
-                *synced = reported.max(*synced).min(replica.log_end);
-            }
+        if let Some(first) = topic.partitions.first() {
+            self.observe_replicas(first);
         }
         for group in &lesson.names {
             self.observe_offsets(snapshot, topic, group);
@@ -134,6 +136,7 @@ impl StageMemory {
                     .rev()
                     .find(|base| *base <= cell.offset)
                     .unwrap_or_default(),
+                was_held_back: false,
                 gone_in_step: None,
             });
         }
@@ -153,8 +156,23 @@ impl StageMemory {
                 && epoch_at(&partition.epochs, *offset) == *epoch
                 && !is_compacted_away;
             record.gone_in_step = record.gone_in_step.or(Some(step)).filter(|_| !is_there);
+            record.was_held_back |=
+                (partition.last_stable..partition.high_watermark).contains(offset);
             partition.log_end - *offset <= MAX_REMEMBERED_OFFSETS
         });
+    }
+
+    fn observe_replicas(&mut self, partition: &PartitionSnapshot) {
+        if self.first_replicas.is_empty() {
+            self.first_replicas = partition.replicas.iter().map(|one| one.broker).collect();
+        }
+        self.leaders.extend(partition.leader);
+        for replica in &partition.replicas {
+            if let Some(reported) = replica.synced {
+                let synced = self.synced.entry(replica.broker).or_default();
+                *synced = reported.max(*synced).min(replica.log_end);
+            }
+        }
     }
 
     fn observe_offsets(&mut self, snapshot: &ClusterSnapshot, topic: &TopicSnapshot, group: &str) {

@@ -102,6 +102,15 @@ fn failover_animation() {
     println!("{}: {bytes} bytes", path.display());
 }
 
+#[test]
+#[ignore = "overwrites screenshots/experiment.png: make screenshots runs it"]
+fn an_experiment() {
+    let mut live = crate::stage::at_first_answer("Partitions");
+    live.window.set_size(crate::harness::SIZES[1]);
+    take_screenshot(&mut live, "experiment", ThemeChoice::Dark);
+    live.close();
+}
+
 fn state_of(stage: &mut LiveWindow) -> &mut UiState {
     stage.window.state_mut().state_mut()
 }

@@ -1,6 +1,6 @@
 //! Takes lessons on a real cluster with clicks and typing alone, and checks what their stages show.
 //!
-//! `make pictures ARGS='--ignored stage::'` saves every step of every lesson.
+//! `make pictures ARGS='--ignored stage::every'` saves every step of every lesson.
 
 use std::time::{Duration, Instant};
 
@@ -299,6 +299,13 @@ fn compacted_records_are_shown_before_and_after() {
     );
     learner.check_legibility();
     learner.leave();
+}
+
+/// A window at the first answer of a lesson.
+pub fn at_first_answer(lesson: &str) -> LiveWindow {
+    let mut learner = LessonTaker::at(lesson);
+    learner.take_step();
+    learner.live
 }
 
 #[test]

@@ -129,7 +129,7 @@ pub fn rebalancing(step: &CompletedStep<'_>) {
             [[1, 2]; 2]
         ),
         1 => assert_eq!(step.assigned("alerts"), [3]),
-        _ => assert_eq!(step.assigned("archive").len(), 1),
+        _ => assert_eq!(step.assigned("archive"), [3]),
     }
 }
 
@@ -194,10 +194,9 @@ pub fn min_insync_replicas(step: &CompletedStep<'_>) {
 }
 
 pub fn power_cut(step: &CompletedStep<'_>) {
-    // On a busy machine, a sync may come before time is paused. Whatever it missed is lost, and nothing else.
-    assert!(step.number("unsynced") <= 3);
+    // Exactly the records that no disk had are lost.
     if step.index() == 1 {
-        assert!(step.number("k") <= 3);
+        assert_eq!(step.number("k"), step.number("unsynced"));
         assert!(step.now.brokers.iter().all(|broker| broker.is_in_use()));
     }
 }

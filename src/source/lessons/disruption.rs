@@ -10,6 +10,7 @@ const DISRUPTIVE_COMMANDS: &[&str] = &[
     "pause_broker",
     "pull_plug",
     "cut_link",
+    "isolate_broker",
     "slow_link",
     "slow_time",
     "pause_time",

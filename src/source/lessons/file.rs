@@ -38,6 +38,9 @@ pub struct Lesson {
     /// The names of its topics and groups, which must not be in use already.
     #[serde(skip)]
     pub names: BTreeSet<String>,
+    /// The names of its producers. Starting one stops a running producer of the same name.
+    #[serde(skip)]
+    pub producer_names: BTreeSet<String>,
     /// The file that it was read from; `None` for a built-in lesson.
     #[serde(skip)]
     pub path: Option<PathBuf>,
@@ -195,12 +198,19 @@ impl LessonCode {
 }
 
 impl Lesson {
-    /// The lesson's topic and group names that are already in use.
+    /// The lesson's topic, group and producer names that are already in use.
     pub fn conflicting_names(&self, snapshot: &ClusterSnapshot) -> Vec<&str> {
-        let names = self.names.iter().map(String::as_str);
-        names
-            .filter(|name| snapshot.topic(name).is_some() || snapshot.group(name).is_some())
-            .collect()
+        let exists =
+            |name: &&String| snapshot.topic(name).is_some() || snapshot.group(name).is_some();
+        let is_running = |name: &&String| {
+            snapshot
+                .producers
+                .iter()
+                .any(|one| one.running && one.plan.name == **name)
+        };
+        let producers = self.producer_names.iter().filter(is_running);
+        let taken: BTreeSet<&String> = self.names.iter().filter(exists).chain(producers).collect();
+        taken.into_iter().map(String::as_str).collect()
     }
 
     /// The start file name under which the cluster records what the lesson created.

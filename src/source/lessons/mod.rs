@@ -25,7 +25,7 @@ pub use file::{
 pub use groups::is_same_record;
 pub use metric::{LessonMetric, LessonProbe};
 pub use producers::last_produce_error;
-pub use run::{LessonPhase, LessonRun};
+pub use run::{LessonPhase, LessonRun, SendCommand};
 pub use stage::{LessonStage, StageDetail, StageLayout};
 pub use validate::{LessonFileError, MAX_GUESSES, MAX_LESSON_BYTES};
 

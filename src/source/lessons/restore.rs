@@ -80,12 +80,12 @@ impl LessonChanges {
             }
             AddBroker | RemoveBroker { .. } => self.brokers = true,
             PullPlug => (self.brokers, self.power_loss) = (true, true),
-            CutLink { .. }
-            | SlowLink { .. }
-            | HealLink { .. }
-            | HealLinks
-            | IsolateBroker { .. }
-            | ReconnectBroker { .. } => self.links = true,
+            CutLink { .. } | SlowLink { .. } | HealLink { .. } | HealLinks => self.links = true,
+            IsolateBroker { broker } | ReconnectBroker { broker } => {
+                self.links = true;
+                self.wanted_down
+                    .insert(*broker, matches!(command, IsolateBroker { .. }));
+            }
             SlowTime { .. } | Step => self.time = true,
             PauseTime => (self.time, self.wants_pause) = (true, true),
             ResumeTime => (self.time, self.wants_pause) = (true, false),

@@ -230,6 +230,7 @@ impl LessonRun {
         if let Some(id) = clicked {
             self.facts.set(CLICKED, LessonFact::Number(id));
         }
+        self.failure = None;
         self.pending_actions = button.actions.into();
     }
 
@@ -237,6 +238,7 @@ impl LessonRun {
     pub fn send_record(&mut self, record: LessonRecord) {
         let has_form = self.is_hands_on() && self.step().form.is_some();
         if has_form && self.pending_actions.len() < MAX_QUEUED_ACTIONS {
+            self.failure = None;
             self.pending_actions.push_back(LessonAction::Send(record));
         }
     }
@@ -254,6 +256,10 @@ impl LessonRun {
         self.step_index += 1;
         self.guess = None;
         self.before = Arc::clone(&self.latest);
+        self.failure = None;
+        // Of a skipped task's actions, only the one in flight is left.
+        self.pending_actions
+            .truncate(usize::from(self.sent.is_some()));
         self.pending_actions.extend(self.step().prepare.clone());
         self.phase = LessonPhase::Preparing;
     }
@@ -273,6 +279,11 @@ impl LessonRun {
         }
     }
 
+    /// Whether the lesson starts again once it is left.
+    pub fn will_start_over(&self) -> bool {
+        self.restart
+    }
+
     /// Undoes everything and starts the lesson again.
     pub fn start_over(&mut self) {
         self.leave();
@@ -282,8 +293,25 @@ impl LessonRun {
     /// Processes a snapshot and takes the next action.
     pub fn advance(&mut self, snapshot: &Arc<ClusterSnapshot>, send: SendCommand<'_>) {
         self.latest = Arc::clone(snapshot);
-        if !self.take_outcome() || self.failure.is_some() {
+        if !self.take_outcome() {
             return;
+        }
+        if self.failure.is_some() {
+            if !self.is_hands_on() {
+                return;
+            }
+            // What the learner did has failed. They can simply do something else.
+            self.pending_actions.clear();
+        }
+        let is_idle = matches!(self.phase, LessonPhase::Asking | LessonPhase::Answered);
+        if is_idle
+            && self.pending_actions.is_empty()
+            && self.wants_time_paused()
+            && !snapshot.pace.paused
+        {
+            // The next question is about the paused moment, which must not pass before the guess.
+            let pause = toml::Table::from_iter([("command".to_owned(), "pause_time".into())]);
+            self.pending_actions.push_back(LessonAction::Run(pause));
         }
         match self.phase {
             LessonPhase::Leaving => self.undo_next(send),
@@ -387,6 +415,9 @@ impl LessonRun {
         }
         let command = match action {
             LessonAction::Until(_) => return,
+            LessonAction::Make(_) | LessonAction::Send(_) if self.wants_time_paused() => {
+                Err("`make` and `send` need time to run; use `resume_time` first".to_owned())
+            }
             // Nothing can be created while time is paused.
             LessonAction::Make(_) if self.latest.pace.paused => return,
             LessonAction::Make(start) => Ok(Command::ApplyStart {
@@ -402,6 +433,7 @@ impl LessonRun {
             }
         };
         let command = command.and_then(|command| {
+            self.check_own_client(&command)?;
             self.changes.record(&command)?;
             Ok(command)
         });
@@ -409,6 +441,25 @@ impl LessonRun {
             Ok(command) => self.sent = send(command),
             Err(what) => self.failure = Some(invalid_lesson(&self.lesson.title, what)),
         }
+    }
+
+    /// Rejects a command for a producer or consumer that existed before the lesson.
+    fn check_own_client(&self, command: &Command) -> Result<(), String> {
+        use Command::*;
+        let is_foreign = match command {
+            PauseConsumer { id }
+            | ResumeConsumer { id }
+            | CrashConsumer { id }
+            | StopConsumer { id } => self.first.consumer(*id).is_some(),
+            StopProducer { id } | EndTransaction { producer: id, .. } => {
+                self.first.producer(*id).is_some()
+            }
+            _ => false,
+        };
+        if is_foreign {
+            return Err("it acts on a client that the lesson did not start".to_owned());
+        }
+        Ok(())
     }
 
     fn produce_command(&self, record: LessonRecord) -> Command {

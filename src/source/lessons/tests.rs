@@ -93,6 +93,11 @@ fn a_mistake_is_reported_with_its_line_and_cause() {
             "{q} has not been measured",
         ),
         ("as = \"p\"", "as = \"n\"", "`n` is reserved"),
+        (
+            "of = \"cafe\"",
+            "of = \"caffe\"",
+            "is nothing in this lesson",
+        ),
         ("partitions = 2", "partitions = = 2", "expected"),
         (
             kill,

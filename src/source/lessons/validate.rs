@@ -11,8 +11,10 @@ use serde::Deserialize as _;
 
 use super::facts::{LessonFact, LessonFacts, placeholders};
 use super::file::{ButtonPlace, CLICKED, Lesson, LessonAction, LessonStep};
-use super::metric::LessonProbe;
+use super::metric::{LessonMetric, LessonProbe};
+use super::probes::parse_partition;
 use super::restore::LessonChanges;
+use super::stage::StageLayout;
 
 /// The size limit of a lesson's file.
 pub const MAX_LESSON_BYTES: usize = 256 * 1024;
@@ -66,6 +68,7 @@ fn line_at(text: &str, at: usize) -> usize {
 fn toml_error(error: &toml::de::Error, text: &str, from: usize) -> LessonFileError {
     let cause = error.message().replace("unknown field", "unknown key");
     let cause = cause.replace("missing field", "missing key");
+    let cause = cause.replace("expected usize", "expected a number");
     LessonFileError {
         line: line_at(text, from + error.span().map_or(0, |span| span.start)),
         cause: cause.replace("unknown variant", "unknown value"),
@@ -86,10 +89,10 @@ impl Lesson {
     pub fn parse(text: &str) -> Result<Lesson, LessonFileError> {
         let mut lesson: Lesson = toml::from_str(text).map_err(|e| toml_error(&e, text, 0))?;
         let positions: StepPositions = toml::from_str(text).map_err(|e| toml_error(&e, text, 0))?;
-        lesson.names = own_names(&lesson, text)?;
+        [lesson.names, lesson.producer_names] = own_names(&lesson, text)?;
         check_outline(&lesson).map_err(|mistake| mistake.locate(text, 0))?;
         let mut checker = StepChecker {
-            names: &lesson.names,
+            lesson: &lesson,
             facts: LessonFacts::default(),
         };
         for (step, position) in lesson.steps.iter().zip(&positions.step) {
@@ -130,9 +133,10 @@ impl Lesson {
     }
 }
 
-/// The topics and groups that the lesson's start files create. They may create nothing else, and use no other topic.
-fn own_names(lesson: &Lesson, text: &str) -> Result<BTreeSet<String>, LessonFileError> {
-    let mut names = BTreeSet::new();
+/// The topics and groups, and the producers, that the lesson's start files create. They may create nothing else, and
+/// write to no other topic.
+fn own_names(lesson: &Lesson, text: &str) -> Result<[BTreeSet<String>; 2], LessonFileError> {
+    let mut names = Default::default();
     for start in lesson.start_files() {
         let from = text.find(start).unwrap_or(0);
         let table: toml::Table = toml::from_str(start).map_err(|e| toml_error(&e, text, from))?;
@@ -141,7 +145,10 @@ fn own_names(lesson: &Lesson, text: &str) -> Result<BTreeSet<String>, LessonFile
     Ok(names)
 }
 
-fn add_names(start: &toml::Table, names: &mut BTreeSet<String>) -> Result<(), LessonMistake> {
+fn add_names(
+    start: &toml::Table,
+    [names, producers]: &mut [BTreeSet<String>; 2],
+) -> Result<(), LessonMistake> {
     for key in ["brokers", "settings"] {
         if start.contains_key(key) {
             return mistake(
@@ -161,6 +168,7 @@ fn add_names(start: &toml::Table, names: &mut BTreeSet<String>) -> Result<(), Le
     for producer in entries("producer") {
         if let Some(topic) = text(producer, "topic") {
             check_own(names, &topic)?;
+            producers.insert(text(producer, "name").unwrap_or(topic));
         }
     }
     Ok(())
@@ -188,7 +196,7 @@ fn check_outline(lesson: &Lesson) -> Result<(), LessonMistake> {
 
 /// Goes through the steps in the order in which a run does.
 struct StepChecker<'a> {
-    names: &'a BTreeSet<String>,
+    lesson: &'a Lesson,
     /// A stand-in for each value that has been measured so far.
     facts: LessonFacts,
 }
@@ -196,8 +204,9 @@ struct StepChecker<'a> {
 impl StepChecker<'_> {
     fn check_step(&mut self, step: &LessonStep) -> Result<(), LessonMistake> {
         check_step_kind(step)?;
+        check_controls(step, self.lesson.stage.layout)?;
         for group in step.groups.iter().flatten() {
-            check_own(self.names, group)?;
+            check_own(&self.lesson.names, group)?;
         }
         self.check_actions(&step.prepare)?;
         self.check_probes(&step.measure)?;
@@ -233,6 +242,7 @@ impl StepChecker<'_> {
     fn check_probes(&mut self, probes: &[LessonProbe]) -> Result<(), LessonMistake> {
         for probe in probes {
             self.check_text(&probe.of)?;
+            self.check_subject(probe)?;
         }
         for name in probes.iter().filter_map(|probe| probe.name.as_deref()) {
             if RESERVED_NAMES.contains(&name) {
@@ -244,6 +254,38 @@ impl StepChecker<'_> {
             self.facts.set(name, LessonFact::Number(1));
         }
         Ok(())
+    }
+
+    /// Checks that a probe measures something of the lesson's. Otherwise it would wait forever.
+    fn check_subject(&self, probe: &LessonProbe) -> Result<(), LessonMistake> {
+        use LessonMetric::*;
+        let (of, names) = (probe.of.as_str(), &self.lesson.names);
+        let quote = format!("\"{of}\"");
+        if matches!(probe.metric, WrittenTo | Error) && probe.at_least.or(probe.at_most).is_some() {
+            return mistake(
+                &quote,
+                "this metric is text, so it cannot have `at_least` or `at_most`",
+            );
+        }
+        let is_partition =
+            |name| parse_partition(name).is_some_and(|(topic, _)| names.contains(topic));
+        let is_known = match probe.metric {
+            Brokers | NewBroker | FencingDelayMs => true,
+            _ if of.contains('{') => true,
+            Producer | Acked | Error => self.lesson.producer_names.contains(of),
+            Owner | NewOwner => of
+                .rsplit_once(' ')
+                .is_some_and(|(group, partition)| names.contains(group) && is_partition(partition)),
+            Leader | NewLeader | Follower | Isr | Copied | WriteOutageMs => is_partition(of),
+            _ => names.contains(of) || is_partition(of),
+        };
+        if is_known {
+            return Ok(());
+        }
+        mistake(
+            &quote,
+            format!("`of = {quote}` is nothing in this lesson that the metric can measure"),
+        )
     }
 
     fn check_actions(&mut self, actions: &[LessonAction]) -> Result<(), LessonMistake> {
@@ -280,7 +322,7 @@ impl StepChecker<'_> {
             );
         }
         let mut subjects = ["topic", "name", "group"].into_iter().filter_map(text);
-        subjects.try_for_each(|subject| check_own(self.names, subject))
+        subjects.try_for_each(|subject| check_own(&self.lesson.names, subject))
     }
 }
 
@@ -333,6 +375,40 @@ fn check_step_kind(step: &LessonStep) -> Result<(), LessonMistake> {
             quote,
             format!("`right` must be the number of the right guess, from 1 to {guesses}"),
         );
+    }
+    Ok(())
+}
+
+/// Checks that the stage's layout has a place for each of a task's controls.
+fn check_controls(step: &LessonStep, layout: StageLayout) -> Result<(), LessonMistake> {
+    use StageLayout::{Assignment, Log, Replicas};
+    if step.form.is_some() && !matches!(layout, Log | Replicas) {
+        return mistake(
+            "form",
+            "only the layouts `log` and `replicas` can show a `form`",
+        );
+    }
+    for (nth, button) in step.buttons.iter().enumerate() {
+        let has_place = match button.on {
+            ButtonPlace::Task => continue,
+            ButtonPlace::Consumer => matches!(layout, Log | Assignment),
+            ButtonPlace::RunningBroker | ButtonPlace::StoppedBroker => layout == Replicas,
+        };
+        if !has_place {
+            return mistake(
+                &button.label,
+                "the stage's layout does not draw what this button is `on`",
+            );
+        }
+        if step.buttons[..nth]
+            .iter()
+            .any(|other| other.on == button.on)
+        {
+            return mistake(
+                &button.label,
+                "a consumer or a broker has space for only one button",
+            );
+        }
     }
     Ok(())
 }

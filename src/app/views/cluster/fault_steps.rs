@@ -79,7 +79,7 @@ impl StepAppearance {
         }
     }
 
-    fn draw(&self, ui: &Ui, rect: Rect, is_large: bool) {
+    fn draw(&self, ui: &Ui, rect: Rect, is_large: bool, is_longest: bool) {
         let theme = ColorTheme::of(ui);
         let (painter, corner) = (ui.painter(), f32::from(radius::SMALL));
         let bar = Rect::from_min_size(rect.min, vec2(rect.width(), measure::STEP_BAR));
@@ -107,7 +107,18 @@ impl StepAppearance {
         let ink = self.color.filter(|_| self.is_current);
         let ink = ink.unwrap_or(theme.muted);
         let detail = widgets::elided(ui, &self.detail, theme::mono(), ink, rect.width());
+        let beside = below + vec2(detail.size().x + space::S, 0.0);
         painter.galley(below, detail, ink);
+        let note = widgets::elided(
+            ui,
+            "took longest",
+            theme::small_heading(),
+            theme.text,
+            rect.right() - beside.x,
+        );
+        if is_longest && !note.elided {
+            painter.galley(beside, note, theme.text);
+        }
         let response = ui.interact(rect, ui.scope_id().with(self.label), Sense::hover());
         response.widget_info(|| {
             let detail = match self.detail.as_str() {
@@ -124,6 +135,7 @@ pub fn draw(ui: &Ui, view: &ViewContext<'_>, steps: Option<&[ProgressStep]>, rec
     let theme = ColorTheme::of(ui);
     let producers = view.snapshot.producers.iter().filter(|one| one.running);
     let waiting = producers.map(waiting_records).sum();
+    let longest = steps.and_then(longest_step);
     let steps: Vec<StepAppearance> = match steps {
         Some(steps) => steps
             .iter()
@@ -140,6 +152,16 @@ pub fn draw(ui: &Ui, view: &ViewContext<'_>, steps: Option<&[ProgressStep]>, rec
     for (nth, step) in steps.iter().enumerate() {
         let corner = (rect.min + vec2(pitch * nth as f32, 0.0)).round();
         let place = Rect::from_min_size(corner, vec2(pitch - gap, rect.height()));
-        step.draw(ui, place, is_large);
+        step.draw(ui, place, is_large, longest == Some(nth));
     }
+}
+
+/// The index of the step that took longest, once all steps are done.
+fn longest_step(steps: &[ProgressStep]) -> Option<usize> {
+    let time = |step: &ProgressStep| match step.state {
+        ProgressState::Done { after_us } => Some(after_us),
+        _ => None,
+    };
+    let times: Vec<_> = steps.iter().map(time).collect::<Option<_>>()?;
+    (1..times.len()).max_by_key(|nth| times[*nth].saturating_sub(times[nth - 1]))
 }

@@ -7,6 +7,7 @@
 use egui::{Sense, Ui, UiBuilder};
 use klar_inspect::BrokerSnapshot;
 
+pub(crate) use self::clients::waiting_records;
 use super::MainView;
 use crate::query::empty_state::no_filter_match;
 use crate::query::reported;

@@ -84,6 +84,61 @@ fn a_question_waits_for_a_broker_that_somebody_else_took_down() {
 }
 
 #[test]
+fn a_paused_moment_is_held_until_the_guess() {
+    let text = KILLS.replacen(
+        "[[step]]",
+        "[[step]]\nprepare = [{ run = { command = \"pause_time\" } }]",
+        1,
+    );
+    let running = cluster(&[BrokerState::Running]);
+    let mut paused = (*running).clone();
+    paused.pace.paused = true;
+    let paused = Arc::new(paused);
+    let mut run = LessonRun::begin(Arc::new(Lesson::parse(&text).unwrap()), &running);
+    let mut sent = Vec::new();
+    for snapshot in [
+        &running, &running, &paused, &paused, &running, &paused, &paused,
+    ] {
+        run.advance(snapshot, &mut |command| {
+            sent.push(command);
+            Some(CommandId(1))
+        });
+    }
+    assert_eq!(sent[1..], [Command::PauseTime, Command::PauseTime]);
+    assert_eq!(run.phase(), LessonPhase::Asking);
+}
+
+#[test]
+fn a_rejected_record_does_not_block_the_next_one() {
+    let text = KILLS.split("[[step]]").next().unwrap().to_owned()
+        + "[[step]]\ntask = 'Send.'\nform = {}\nanswer = 'Sent.'\nuntil = [{ metric = 'written', of = 'cars', at_least = 1 }]";
+    let accepting = cluster(&[BrokerState::Running]);
+    let mut rejecting = (*accepting).clone();
+    rejecting.outcomes[0].result = Err(invalid_lesson("any", String::new()));
+    let mut run = LessonRun::begin(Arc::new(Lesson::parse(&text).unwrap()), &accepting);
+    see(&mut run, &[BrokerState::Running]);
+    let mut keys = Vec::new();
+    for (key, snapshot) in [("", Arc::new(rejecting)), ("car-4", accepting)] {
+        let key = key.to_owned();
+        run.send_record(LessonRecord {
+            key,
+            ..LessonRecord::default()
+        });
+        for _ in 0..3 {
+            run.advance(&snapshot, &mut |command| {
+                let Command::Produce(record) = command else {
+                    panic!("{command:?}");
+                };
+                keys.push(record.key);
+                Some(CommandId(1))
+            });
+        }
+    }
+    assert_eq!(keys, [None, Some(b"car-4".to_vec())]);
+    assert_eq!(run.failure(), None);
+}
+
+#[test]
 fn a_task_is_done_when_the_cluster_shows_it_and_not_before() {
     use BrokerState::{Killed, Running};
     let lesson = Arc::new(Lesson::parse(KILLS).unwrap());
