@@ -279,7 +279,17 @@ impl AlignedInbox<'_, '_> {
             let has_waited = own.consumer.isolation == Isolation::ReadCommitted
                 && seen.is_some_and(|seen| seen.was_held_back);
             if has_waited && canvas.shows(StageDetail::Sum) {
-                draw_note(ui, rect, "at COMMIT", theme.muted);
+                let is_wide = rect.width() >= stage::BUTTON_WIDTH;
+                draw_note(
+                    ui,
+                    rect,
+                    if is_wide {
+                        "waited for commit"
+                    } else {
+                        "waited"
+                    },
+                    theme.text,
+                );
             }
         }
         if let Some(last) = own

@@ -74,6 +74,11 @@ impl ScriptedCluster {
             } else {
                 snapshot.outcomes = (1..=20).map(|id| outcome(id, now)).collect();
             }
+            // The lesson starts with three records.
+            set_log_end(
+                &mut std::sync::Arc::make_mut(&mut snapshot.topics[0]).partitions[0],
+                3,
+            );
             if now == FakeClusterStage::Nothing {
                 snapshot.topics.clear();
             }
@@ -86,7 +91,7 @@ impl ScriptedCluster {
             snapshot.pace.paused = now == FakeClusterStage::Paused;
             if now == FakeClusterStage::Written {
                 let topic = std::sync::Arc::make_mut(&mut snapshot.topics[0]);
-                write_ten(&mut topic.partitions[2]);
+                set_log_end(&mut topic.partitions[2], 10);
                 let written = lanes.into_iter().filter(|lane| lane.partition.0 == 2);
                 snapshot.lanes = written.collect();
             }
@@ -125,8 +130,8 @@ fn outcome(id: u64, happened: FakeClusterStage) -> CommandOutcome {
     }
 }
 
-fn write_ten(partition: &mut PartitionSnapshot) {
-    let end = Offset(10);
+fn set_log_end(partition: &mut PartitionSnapshot, end: i64) {
+    let end = Offset(end);
     (partition.high_watermark, partition.log_end) = (end, end);
     for replica in &mut partition.replicas {
         (replica.high_watermark, replica.log_end) = (end, end);

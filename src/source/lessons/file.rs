@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use klar_inspect::{ClusterSnapshot, Durability};
 use serde::Deserialize;
 
-use super::metric::LessonProbe;
+use super::metric::{LessonMetric, LessonProbe};
 use super::stage::LessonStage;
 
 /// A lesson, as parsed from its file.
@@ -216,6 +216,30 @@ impl Lesson {
     /// The start file name under which the cluster records what the lesson created.
     pub fn start_file_name(&self) -> String {
         format!("the experiment \u{201c}{}\u{201d}", self.title)
+    }
+
+    /// The condition that snapshots show the records that `start` writes to the stage's topic. Steps count new records
+    /// from there.
+    pub(super) fn start_records_are_visible(&self) -> LessonProbe {
+        let start: toml::Table = toml::from_str(&self.start).unwrap_or_default();
+        let topics = start
+            .get("topic")
+            .and_then(toml::Value::as_array)
+            .into_iter()
+            .flatten();
+        let own = topics.filter(|topic| {
+            topic.get("name").and_then(toml::Value::as_str) == Some(&self.stage.topic)
+        });
+        let count: usize = own
+            .filter_map(|topic| Some(topic.get("records")?.as_array()?.len()))
+            .sum();
+        LessonProbe {
+            metric: LessonMetric::Written,
+            of: self.stage.topic.clone(),
+            name: None,
+            at_least: i64::try_from(count).ok(),
+            at_most: None,
+        }
     }
 
     /// Its title, and the one that it had in earlier releases.

@@ -74,7 +74,10 @@ pub type SendCommand<'a> = &'a mut dyn FnMut(Command) -> Option<CommandId>;
 impl LessonRun {
     /// Begins a lesson on the cluster that the snapshot shows.
     pub fn begin(lesson: Arc<Lesson>, snapshot: &Arc<ClusterSnapshot>) -> LessonRun {
-        let mut pending_actions = VecDeque::from([LessonAction::Make(lesson.start.clone())]);
+        let mut pending_actions = VecDeque::from([
+            LessonAction::Make(lesson.start.clone()),
+            LessonAction::Until(vec![lesson.start_records_are_visible()]),
+        ]);
         pending_actions.extend(lesson.steps[0].prepare.iter().cloned());
         let changes = match lesson.stage.layout {
             StageLayout::Cluster => LessonChanges::with_fault_buttons(),

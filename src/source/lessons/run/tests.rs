@@ -49,7 +49,7 @@ fn cluster(states: &[BrokerState]) -> Arc<ClusterSnapshot> {
 
 /// Advances the run often enough for a command to be sent and to complete.
 fn see(run: &mut LessonRun, states: &[BrokerState]) {
-    for _ in 0..3 {
+    for _ in 0..4 {
         run.advance(&cluster(states), &mut |_| Some(CommandId(1)));
     }
 }
@@ -97,7 +97,7 @@ fn a_paused_moment_is_held_until_the_guess() {
     let mut run = LessonRun::begin(Arc::new(Lesson::parse(&text).unwrap()), &running);
     let mut sent = Vec::new();
     for snapshot in [
-        &running, &running, &paused, &paused, &running, &paused, &paused,
+        &running, &running, &running, &paused, &paused, &running, &paused, &paused,
     ] {
         run.advance(snapshot, &mut |command| {
             sent.push(command);
