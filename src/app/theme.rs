@@ -324,7 +324,7 @@ pub mod stage {
 
     /// The width of the lesson's text in a window of this width.
     pub fn text_width(window: f32) -> f32 {
-        (window * 0.28).clamp(296.0, 420.0).round()
+        (window * 0.28).clamp(280.0, 420.0).round()
     }
 }
 

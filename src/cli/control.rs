@@ -201,7 +201,9 @@ pub enum ReplicationAction {
 /// Why a `klar ctl` command failed.
 #[derive(Debug, thiserror::Error)]
 pub enum CtlError {
-    #[error("no klar runs on {dir} ({cause}); start one, or name its directory with --data-dir")]
+    #[error(
+        "no klar is running on {dir} ({cause}); start one, or name its directory with --data-dir"
+    )]
     NotRunning { dir: String, cause: std::io::Error },
     #[error("no response from the running klar: {0}")]
     NoResponse(std::io::Error),

@@ -185,7 +185,7 @@ fn stop_returns_when_klar_has_stopped() {
     let nobody = klar.ctl(&["snapshot"]);
     assert_eq!(nobody.status.code(), Some(1));
     let said = String::from_utf8(nobody.stderr).unwrap();
-    assert!(said.contains("no klar runs on"), "{said}");
+    assert!(said.contains("no klar is running on"), "{said}");
 }
 
 #[test]

@@ -167,7 +167,7 @@ pub const ACTIONS: &[UiAction] = &[
         },
     },
     UiAction {
-        name: "Pull the plug",
+        name: "Power cut",
         group: "Faults",
         shortcut: Some(KeyShortcut::shift(Key::U).destructive()),
         is_enabled: |view| {

@@ -268,7 +268,7 @@ mod tests {
                 vec!["Next snapshot", "Deliver the next message between brokers"],
             ),
             ("Ctrl L", vec!["Unlock this cluster", "Lock this cluster"]),
-            ("Esc", vec!["Back to now", "Up one level"]),
+            ("Esc", vec!["Back to live", "Up one level"]),
             ("Shift F", vec!["Freeze replication", "Resume replication"]),
             (
                 "Shift I",

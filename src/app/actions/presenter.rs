@@ -18,7 +18,7 @@ pub const ACTIONS: &[UiAction] = &[
         run: |view| view.state.toggle_presenter_mode(),
     },
     UiAction {
-        name: "Take the marked answer, or go on",
+        name: "Choose the highlighted guess, or continue",
         group: GROUP,
         shortcut: Some(KeyShortcut::plain(Key::ArrowRight)),
         is_enabled: |view| {
@@ -36,7 +36,7 @@ pub const ACTIONS: &[UiAction] = &[
         },
     },
     UiAction {
-        name: "Mark the next answer",
+        name: "Highlight the next guess",
         group: GROUP,
         shortcut: Some(KeyShortcut::plain(Key::ArrowDown)),
         is_enabled: |view| {
@@ -46,7 +46,7 @@ pub const ACTIONS: &[UiAction] = &[
         run: |view| view.state.presenter.marked_answer += 1,
     },
     UiAction {
-        name: "Mark the answer before",
+        name: "Highlight the previous guess",
         group: GROUP,
         shortcut: Some(KeyShortcut::plain(Key::ArrowUp)),
         is_enabled: |view| {

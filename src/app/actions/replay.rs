@@ -133,7 +133,7 @@ const fn action(
 /// The replay actions, available in every view. While the past is shown, these keys have no other meaning.
 pub const ACTIONS: &[UiAction] = &[
     action(
-        "Back to now",
+        "Back to live",
         KeyShortcut::plain(Key::Escape),
         can_go_back,
         back_to_now,
@@ -175,7 +175,7 @@ pub const ACTIONS: &[UiAction] = &[
         |view| change_speed(view, false),
     ),
     action(
-        "Watch the last failover again at 1/50",
+        "Replay the last failover at 1/50 speed",
         KeyShortcut::plain(Key::V),
         |view| last_failover(view).is_some(),
         |view| {

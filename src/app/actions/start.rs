@@ -2,25 +2,25 @@
 //! created.
 
 use egui::Key;
-use klar_inspect::Command;
 
 use super::{KeyShortcut, UiAction};
 use crate::query::scenes::{DemoScene, SCENES};
 use crate::state::DialogKind;
+use crate::state::notices::NoticePolicy;
 use crate::view_context::ViewContext;
 
 /// Creates what a demo scene describes.
 pub fn fill(view: &mut ViewContext<'_>, start: &'static DemoScene) {
-    send_scene_command(view, start, start.apply_command());
+    // Its undo chip reports the success.
+    if let Some(id) = view.send_quietly(start.apply_command()) {
+        view.notices.await_outcome(id, NoticePolicy::FailuresOnly);
+        view.state.await_scene(start, id);
+    }
 }
 
 /// Removes what a demo scene created.
 pub fn remove(view: &mut ViewContext<'_>, start: &'static DemoScene) {
-    send_scene_command(view, start, start.remove_command());
-}
-
-fn send_scene_command(view: &mut ViewContext<'_>, start: &'static DemoScene, command: Command) {
-    if let Some(id) = view.send(command) {
+    if let Some(id) = view.send(start.remove_command()) {
         view.state.await_scene(start, id);
     }
 }

@@ -59,7 +59,7 @@ impl ChildInstances {
 
 fn failure(what: String) -> Failure {
     Failure {
-        name: "The other klar ended".into(),
+        name: "The other klar exited".into(),
         what,
         what_to_do: "Start one yourself: klar --ephemeral --port 0".into(),
     }

@@ -8,7 +8,7 @@ use crate::view_context::ViewContext;
 use crate::widgets;
 
 pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
-    widgets::title(ui, "Pull the plug");
+    widgets::title(ui, "Power cut");
     widgets::paragraph(
         ui,
         "Simulates a power cut: all brokers die at once, every file loses its unsynced data, and the brokers that \
@@ -19,7 +19,7 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
         ui,
         "klar lists the lost records of each partition. This cannot be undone.",
     );
-    draw_confirm_buttons(ui, view, "Pull the plug", true, |view| {
+    draw_confirm_buttons(ui, view, "Power cut", true, |view| {
         view.send_from_dialog(Command::PullPlug);
     });
 }

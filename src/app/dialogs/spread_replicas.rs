@@ -66,7 +66,7 @@ fn draw_totals(ui: &mut Ui, plan: &ReplicaSpreadPlan) {
         for (broker, (before, after)) in &plan.replica_counts {
             let replicas = format::pluralize(*after as u64, "replica");
             let text = if before == after {
-                format!("{replicas}, as now")
+                format!("{replicas} (unchanged)")
             } else {
                 format!("{} → {replicas}", format::count(*before as u64))
             };

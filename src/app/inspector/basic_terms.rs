@@ -17,6 +17,6 @@ pub fn draw(ui: &mut Ui) {
     }
     widgets::small_wrapped(
         ui,
-        "Everywhere in klar, a term with a dot explains itself when you point at it.",
+        "Everywhere in klar, a term with a dot or an underline explains itself when you point at it.",
     );
 }

@@ -218,6 +218,9 @@ fn draw_question(ui: &mut Ui, active: &ActiveLesson, marked: Option<usize>) -> O
         }
     }
     match phase {
+        LessonPhase::Asking if marked.is_some() => {
+            _ = widgets::small(ui, "Pick a guess with ↑ and ↓, and try it with →.")
+        }
         LessonPhase::Asking => _ = widgets::small(ui, "Take a guess, and klar tries it."),
         LessonPhase::Acting if run.failure().is_none() => {
             match run.text(&step.waiting_for).as_str() {

@@ -49,7 +49,8 @@ impl LessonObstacle {
             .is_some_and(|needed| needed != snapshot.durability)
         {
             return Some(LessonObstacle {
-                message: "The experiment needs another `--durability` than this cluster was started with.".to_owned(),
+                message: "The experiment needs a cluster started with a different `--durability`."
+                    .to_owned(),
                 can_override: false,
             });
         }
@@ -90,7 +91,7 @@ impl LessonStall {
     pub fn time_paused() -> LessonStall {
         LessonStall {
             title: "Time is paused".to_owned(),
-            explanation: "The experiment continues when time does.",
+            explanation: "The experiment continues when you resume time.",
             remedy: Some(("Resume time".to_owned(), Command::ResumeTime)),
         }
     }

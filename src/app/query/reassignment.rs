@@ -285,7 +285,7 @@ impl ReassignmentPreview {
 
     fn leader_text(&self) -> String {
         match (self.leader, self.leader_after) {
-            (Some(now), Some(then)) if now == then => format!("broker {now}, as now"),
+            (Some(now), Some(then)) if now == then => format!("broker {now} (unchanged)"),
             (Some(now), Some(then)) => {
                 format!("broker {now}, then broker {then} in a new leader epoch")
             }

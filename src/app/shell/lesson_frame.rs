@@ -2,13 +2,14 @@
 //! The navigation, the timeline and the cluster's health are left out.
 
 use egui::{Align, CentralPanel, Frame, Label, Layout, Margin, Panel, RichText, Ui};
+use klar_source::lessons::StageLayout;
 
 use super::draw_side_panel;
 use crate::query::time_control;
 use crate::state::lessons::{self, LessonInput};
 use crate::theme::{self, ColorTheme, size, space, stage};
 use crate::view_context::ViewContext;
-use crate::{format, widgets};
+use crate::widgets;
 
 /// Draws the whole window except for dialogs and notices.
 pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
@@ -38,8 +39,19 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
     } else {
         space::XL
     };
+    // The cluster diagram needs the whole width of a small window to show its clients.
+    let has_diagram = view
+        .state
+        .lessons
+        .visible()
+        .is_some_and(|lesson| lesson.stage.layout == StageLayout::Cluster);
+    let side = if has_diagram && width < stage::WIDE_WINDOW {
+        space::XS
+    } else {
+        margin
+    };
     CentralPanel::no_frame()
-        .frame(frame(theme.window, margin, top))
+        .frame(frame(theme.window, side, top))
         .show(ui, |ui| crate::stage::draw(ui, view));
     view.state.has_inline_form = false;
     view.state.clear_key_requests();
@@ -77,8 +89,7 @@ fn draw_bar(ui: &mut Ui, view: &mut ViewContext<'_>) {
                     theme.warning,
                 )
             } else {
-                let brokers = format::pluralize(view.snapshot.brokers.len() as u64, "real broker");
-                (format!("Live on {brokers}"), theme.muted)
+                ("Live on real brokers".to_owned(), theme.muted)
             };
             ui.add(Label::new(RichText::new(status).color(color)));
             ui.with_layout(Layout::left_to_right(Align::Center), |ui| {

@@ -131,7 +131,7 @@ fn draw_status_line(ui: &mut Ui, view: &mut ViewContext<'_>) {
         }
         if view.abilities.turn_time {
             let began = last_failover(view);
-            let why_not = "There has been no failover in the last minutes.";
+            let why_not = "There has been no recent failover.";
             let again = widgets::button_if(ui, began.is_some(), "Watch again", why_not);
             if let Some(began) = began.filter(|_| again.clicked()) {
                 replay_from(view, began);

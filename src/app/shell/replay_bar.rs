@@ -110,7 +110,7 @@ fn draw_controls(
     present: LatestState<'_>,
     looking: PlaybackPosition,
 ) {
-    if present.is_live && button(ui, "Back to now", false).clicked() {
+    if present.is_live && button(ui, "Back to live", false).clicked() {
         back_to_now(view);
     }
     if present.is_live && !view.state.presenter.is_on && button(ui, "Save…", false).clicked() {

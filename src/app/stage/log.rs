@@ -262,7 +262,7 @@ fn row_title(
         return (title, String::new());
     }
     let (title, count) = match content {
-        RowContent::History => ("All that was written", partition.log_end.0.unsigned_abs()),
+        RowContent::History => ("Everything written", partition.log_end.0.unsigned_abs()),
         RowContent::Log => (
             "In the log now",
             canvas.memory.record_count(partition.index) as u64,

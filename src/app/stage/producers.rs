@@ -76,12 +76,15 @@ pub fn draw_strip(
 
 fn draw_absent_producer(ui: &Ui, canvas: &StageCanvas<'_>, rect: Rect) {
     canvas.draw_panel(ui, rect, PanelEdge::Inactive);
+    // A `send` action writes its record without starting a producer that lasts.
+    let has_sent = canvas.memory.answered_at.is_some() || canvas.run.step_index() > 0;
+    let text = if has_sent { "done" } else { "not sending yet" };
     let style = (theme::body(), canvas.theme.muted);
     draw_text(
         ui,
         rect.center(),
         Align2::CENTER_CENTER,
-        "not sending yet",
+        text,
         style,
         rect.width(),
     );

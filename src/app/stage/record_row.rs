@@ -92,8 +92,14 @@ pub fn draw_note(ui: &Ui, card: Rect, note: &str, color: Color32) {
 /// Draws a card's offset below it. The first in a row says what the numbers are.
 pub fn draw_offset(ui: &Ui, columns: &OffsetColumns, offset: Offset, y: Rangef) {
     let number = format::signed(offset.0);
-    let is_first = offset.0 == columns.offsets().start && offset.0 < 100;
-    let note = if is_first {
+    let is_first = offset.0 == columns.offsets().start;
+    if is_first && offset.0 > 0 {
+        // Earlier records are out of view.
+        let at = pos2(columns.span.min - space::XS / 2.0, y.center());
+        let style = (theme::heading(), ColorTheme::of(ui).muted);
+        draw_text(ui, at, Align2::RIGHT_CENTER, "‹", style, space::M);
+    }
+    let note = if is_first && offset.0 < 100 {
         format!("offset {number}")
     } else {
         number

@@ -483,6 +483,11 @@ impl UiState {
             } else {
                 leftovers.record(active.run.lesson(), snapshot);
             }
+            // The report of an earlier failover would give the next answer away.
+            let shows_faults = active.run.lesson().stage.layout == StageLayout::Cluster;
+            if shows_faults && active.shown_phase == LessonPhase::Preparing {
+                self.fault_cards.forget(|_| true);
+            }
             self.track_lesson_end(now, is_guarded);
         } else if snapshot.controller.is_some() {
             // By the second attempt, all groups have been loaded.

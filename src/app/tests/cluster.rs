@@ -519,14 +519,14 @@ fn a_power_loss_happens_only_after_confirmation() {
     show(&mut window);
     window.get_by_label("More").click();
     window.run();
-    window.get_by_label("Pull the plug").click();
+    window.get_by_label("Power cut").click();
     window.run();
     window.get_by_label_contains("acknowledged before they reach the disk");
     window.get_by_label("Cancel").click();
     window.run();
     assert_eq!(fixture.commands(), []);
     press_on_view(&mut window, egui::Modifiers::SHIFT, egui::Key::U);
-    let buttons = window.get_all_by_role_and_label(egui::accesskit::Role::Button, "Pull the plug");
+    let buttons = window.get_all_by_role_and_label(egui::accesskit::Role::Button, "Power cut");
     buttons
         .last()
         .expect("the dialog's, above the view's")

@@ -177,7 +177,7 @@ fn check_that_nothing_moves(brokers: u32, kills_controller: bool) {
                 let moment = PlaybackPosition::at(snapshot.time);
                 window.state_mut().state_mut().show_past(moment);
                 window.run_steps(2);
-                window.get_by_label("Back to now");
+                window.get_by_label("Back to live");
                 assert_eq!(DiagramGeometry::of(&window), before, "{case}, in replay");
             }
         }

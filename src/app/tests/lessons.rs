@@ -302,7 +302,7 @@ fn a_stalled_lesson_says_what_blocks_it() {
     window.get_by_label(&answer).click();
     window.run();
     scripted.advance(&mut window, FakeClusterStage::Paused);
-    window.get_by_label("The experiment continues when time does.");
+    window.get_by_label("The experiment continues when you resume time.");
     assert_eq!(problems(&window), Vec::<String>::new());
 }
 
@@ -395,7 +395,7 @@ fn a_lesson_leaves_user_data_alone() {
     // The test binary is not klar, so the child exits at once, which is reported.
     window.get_by_label("Use a separate cluster").click();
     let begun = Instant::now();
-    while window.query_by_label("The other klar ended").is_none() {
+    while window.query_by_label("The other klar exited").is_none() {
         assert!(begun.elapsed() < TIMEOUT, "its end was never told");
         std::thread::sleep(Duration::from_millis(20));
         window.step();

@@ -296,7 +296,7 @@ fn a_failover_is_replayed_at_a_fiftieth_snapshot_by_snapshot() {
     window.run();
     let after = looking(&mut window).unwrap();
     assert_eq!((after.at.as_ms() - before.at.as_ms()), EVERY_MS);
-    window.get_by_label("Back to now").click();
+    window.get_by_label("Back to live").click();
     window.run();
     assert_eq!(looking(&mut window), None);
 }
@@ -419,7 +419,7 @@ fn the_last_minutes_are_saved_and_another_window_shows_them() {
     // The replay begins at the fault, whatever was viewed last, and there is no present to return to.
     window.get_by_label_contains("Recording at 2026-11-21 22:17:11.4");
     assert_eq!(window.state_mut().state_mut().view, ViewKey::Cluster);
-    assert!(window.query_by_label("Back to now").is_none());
+    assert!(window.query_by_label("Back to live").is_none());
     window.key_press(Key::Escape);
     window.run();
     window.get_by_label_contains("Recording at");

@@ -92,7 +92,7 @@ impl MainView for StartView {
                 ui.add_space(space::S);
                 lessons::draw_chapters(ui, view);
                 ui.add_space(space::S);
-                section_heading(ui, "More demo data", "One click removes it again");
+                section_heading(ui, "More demo data", "Remove it with one click");
                 draw_card_grid(ui, SCENES.len(), |ui, number| match number + 1 {
                     number if number < SCENES.len() => draw_scene_card(ui, view, number),
                     _ => draw_start_file_card(ui, view),

@@ -185,9 +185,8 @@ pub fn glossary_card(ui: &mut Ui, entry: &GlossaryEntry, context: &ExampleContex
         super::small_wrapped(ui, &names);
     }
     line(ui, &entry.definition.join(" "), theme.muted);
-    match entry.example_sentence(context) {
-        Some(example) => line(ui, &example, theme.text),
-        None => line(ui, "There is no example in this cluster yet.", theme.text),
+    if let Some(example) = entry.example_sentence(context) {
+        line(ui, &example, theme.text);
     }
 }
 

@@ -29,7 +29,7 @@ pub(super) enum BrokerMilestone {
 }
 
 /// The immediate result of a broker command.
-enum GroupAdminState {
+enum BrokerCommandProgress {
     Done(String),
     Pending(BrokerId, BrokerMilestone),
 }
@@ -102,10 +102,10 @@ impl BrokerSupervisor {
             BrokerCommand::Add => self.add_one(),
         };
         match step {
-            Ok(GroupAdminState::Done(message)) => {
+            Ok(BrokerCommandProgress::Done(message)) => {
                 self.results.push(CommandResult::done(id, message))
             }
-            Ok(GroupAdminState::Pending(broker, until)) => {
+            Ok(BrokerCommandProgress::Pending(broker, until)) => {
                 self.pending_commands.push(PendingBrokerCommand {
                     id,
                     broker,
@@ -117,28 +117,28 @@ impl BrokerSupervisor {
         }
     }
 
-    fn kill(&mut self, id: BrokerId) -> Result<GroupAdminState, Failure> {
+    fn kill(&mut self, id: BrokerId) -> Result<BrokerCommandProgress, Failure> {
         let member = self.live_member(id)?;
         member.restart_pending = false;
         if member.kill() {
             self.events.push((Some(id), killed_event(USER_REQUEST)));
         }
-        Ok(GroupAdminState::Pending(id, BrokerMilestone::Stopped))
+        Ok(BrokerCommandProgress::Pending(id, BrokerMilestone::Stopped))
     }
 
-    fn stop_one(&mut self, id: BrokerId) -> Result<GroupAdminState, Failure> {
+    fn stop_one(&mut self, id: BrokerId) -> Result<BrokerCommandProgress, Failure> {
         let others = self.has_running_peers(id);
         let member = self.live_member(id)?;
         member.restart_pending = false;
         if member.stop(USER_REQUEST, others) {
             self.mark_resumed(id);
-            Ok(GroupAdminState::Pending(id, BrokerMilestone::Stopped))
+            Ok(BrokerCommandProgress::Pending(id, BrokerMilestone::Stopped))
         } else {
             Err(busy_failure(id))
         }
     }
 
-    fn restart(&mut self, id: BrokerId) -> Result<GroupAdminState, Failure> {
+    fn restart(&mut self, id: BrokerId) -> Result<BrokerCommandProgress, Failure> {
         let others = self.has_running_peers(id);
         let member = self.member(id)?;
         if member.is_alive() {
@@ -150,7 +150,7 @@ impl BrokerSupervisor {
         } else {
             self.relaunch(id, 1)?;
         }
-        Ok(GroupAdminState::Pending(
+        Ok(BrokerCommandProgress::Pending(
             id,
             BrokerMilestone::Joined { known: true },
         ))
@@ -161,7 +161,7 @@ impl BrokerSupervisor {
         self.running().any(|other| other != id)
     }
 
-    fn pause(&mut self, id: BrokerId) -> Result<GroupAdminState, Failure> {
+    fn pause(&mut self, id: BrokerId) -> Result<BrokerCommandProgress, Failure> {
         let member = self.live_member(id)?;
         if member.state != BrokerState::Running {
             return Err(not_running_failure(id, &member.state));
@@ -177,10 +177,12 @@ impl BrokerSupervisor {
         let cause = USER_REQUEST.to_owned();
         self.events
             .push((Some(id), EventKind::BrokerPaused { cause }));
-        Ok(GroupAdminState::Done(format!("Broker {id} is paused.")))
+        Ok(BrokerCommandProgress::Done(format!(
+            "Broker {id} is paused."
+        )))
     }
 
-    fn resume(&mut self, id: BrokerId) -> Result<GroupAdminState, Failure> {
+    fn resume(&mut self, id: BrokerId) -> Result<BrokerCommandProgress, Failure> {
         let member = self.live_member(id)?;
         if member.state != BrokerState::Paused {
             let what = format!("broker {id} is not paused");
@@ -190,7 +192,7 @@ impl BrokerSupervisor {
             thread.resume();
         }
         self.mark_resumed(id);
-        Ok(GroupAdminState::Done(format!("Broker {id} resumed.")))
+        Ok(BrokerCommandProgress::Done(format!("Broker {id} resumed.")))
     }
 
     /// Marks a paused broker as running and emits the event.
@@ -211,7 +213,7 @@ impl BrokerSupervisor {
         from: BrokerId,
         to: BrokerId,
         both_ways: bool,
-    ) -> Result<GroupAdminState, Failure> {
+    ) -> Result<BrokerCommandProgress, Failure> {
         self.check_link(from, to)?;
         let kind = |to| EventKind::LinkCut {
             to,
@@ -226,7 +228,7 @@ impl BrokerSupervisor {
         } else {
             format!("Cut the link from broker {from} to broker {to}.")
         };
-        Ok(GroupAdminState::Done(message))
+        Ok(BrokerCommandProgress::Done(message))
     }
 
     fn slow(
@@ -234,7 +236,7 @@ impl BrokerSupervisor {
         a: BrokerId,
         b: BrokerId,
         delay_ms: u32,
-    ) -> Result<GroupAdminState, Failure> {
+    ) -> Result<BrokerCommandProgress, Failure> {
         self.check_link(a, b)?;
         if delay_ms > MAX_LINK_DELAY_MS {
             let what =
@@ -249,18 +251,18 @@ impl BrokerSupervisor {
         let change = |wire: &mut LinkFaults| wire.delay_us = u64::from(delay_ms) * 1_000;
         self.change_link(a, b, change, kind);
         self.change_link(b, a, change, kind);
-        Ok(GroupAdminState::Done(format!(
+        Ok(BrokerCommandProgress::Done(format!(
             "Slowed the link between brokers {a} and {b} by {delay_ms} ms each way."
         )))
     }
 
-    fn heal_one(&mut self, a: BrokerId, b: BrokerId) -> Result<GroupAdminState, Failure> {
+    fn heal_one(&mut self, a: BrokerId, b: BrokerId) -> Result<BrokerCommandProgress, Failure> {
         self.check_link(a, b)?;
         let mut faulty = self.faulty_links();
         faulty.retain(|link| [(a, b), (b, a)].contains(&(link.from, link.to)));
         if faulty.is_empty() {
             let message = format!("The link between brokers {a} and {b} is already healthy.");
-            return Ok(GroupAdminState::Done(message));
+            return Ok(BrokerCommandProgress::Done(message));
         }
         for link in faulty {
             let kind = |to| EventKind::LinkHealed {
@@ -270,12 +272,12 @@ impl BrokerSupervisor {
             let heal = |wire: &mut LinkFaults| *wire = LinkFaults::default();
             self.change_link(link.from, link.to, heal, kind);
         }
-        Ok(GroupAdminState::Done(format!(
+        Ok(BrokerCommandProgress::Done(format!(
             "Healed the link between brokers {a} and {b}."
         )))
     }
 
-    fn heal_all(&mut self) -> GroupAdminState {
+    fn heal_all(&mut self) -> BrokerCommandProgress {
         for link in self.faulty_links() {
             let (to, cause) = (link.to, USER_REQUEST.to_owned());
             self.events
@@ -283,23 +285,23 @@ impl BrokerSupervisor {
         }
         self.links.heal();
         self.publish_peers();
-        GroupAdminState::Done("Healed all links.".to_owned())
+        BrokerCommandProgress::Done("Healed all links.".to_owned())
     }
 
-    fn isolate(&mut self, id: BrokerId) -> Result<GroupAdminState, Failure> {
+    fn isolate(&mut self, id: BrokerId) -> Result<BrokerCommandProgress, Failure> {
         for other in self.peers_of(id)? {
             self.cut(id, other, true)?;
         }
-        Ok(GroupAdminState::Done(format!(
+        Ok(BrokerCommandProgress::Done(format!(
             "Broker {id} is cut off from the other brokers. Clients can still reach it."
         )))
     }
 
-    fn reconnect(&mut self, id: BrokerId) -> Result<GroupAdminState, Failure> {
+    fn reconnect(&mut self, id: BrokerId) -> Result<BrokerCommandProgress, Failure> {
         for other in self.peers_of(id)? {
             self.heal_one(id, other)?;
         }
-        Ok(GroupAdminState::Done(format!(
+        Ok(BrokerCommandProgress::Done(format!(
             "Broker {id} is connected to the other brokers."
         )))
     }
@@ -346,7 +348,7 @@ impl BrokerSupervisor {
     }
 
     /// Starts one more broker, on the port after the last broker's. It replicates the metadata log but is not a voter.
-    fn add_one(&mut self) -> Result<GroupAdminState, Failure> {
+    fn add_one(&mut self) -> Result<BrokerCommandProgress, Failure> {
         let max_brokers = usize::try_from(MAX_BROKERS).unwrap_or(usize::MAX);
         if self.members.len() >= max_brokers {
             let what = format!("the cluster already has the maximum of {max_brokers} brokers");
@@ -376,7 +378,7 @@ impl BrokerSupervisor {
             .push((Some(id), EventKind::BrokerAdded { port, cause }));
         let launched = self.launch(id, listeners, 1);
         launched.map_err(|error| start_failure(id, &error.to_string()))?;
-        Ok(GroupAdminState::Pending(
+        Ok(BrokerCommandProgress::Pending(
             id,
             BrokerMilestone::Joined { known: true },
         ))

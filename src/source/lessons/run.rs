@@ -192,7 +192,9 @@ impl LessonRun {
     pub fn has_caused(&self, fault: &TrackedFault) -> bool {
         let mut brokers = fault.brokers.iter();
         let is_own = |id: &BrokerId| self.changes.has_hit(*id) || self.first.broker(*id).is_none();
-        fault.number > self.first.event_number && brokers.all(is_own)
+        // This layout has buttons with which the learner causes faults.
+        let has_fault_buttons = self.lesson.stage.layout == StageLayout::Cluster;
+        fault.number > self.first.event_number && (has_fault_buttons || brokers.all(is_own))
     }
 
     /// Chooses a guess, which starts the step's actions.

@@ -118,7 +118,7 @@ fn a_preview_says_what_is_copied_who_leads_and_what_is_at_risk() {
             healthy(),
             &[1, 2, 4][..],
             "1,042 records, 4.0 KiB, from broker 1, the leader, to broker 4",
-            "broker 1, as now",
+            "broker 1 (unchanged)",
             None,
         ),
         (
@@ -132,7 +132,7 @@ fn a_preview_says_what_is_copied_who_leads_and_what_is_at_risk() {
             healthy(),
             &[2, 1, 3],
             "nothing: only the preferred leader changes",
-            "broker 1, as now",
+            "broker 1 (unchanged)",
             None,
         ),
         (
@@ -146,7 +146,7 @@ fn a_preview_says_what_is_copied_who_leads_and_what_is_at_risk() {
             thin(),
             &[1, 4],
             "1,042 records, 4.0 KiB, from broker 1, the leader, to broker 4",
-            "broker 1, as now",
+            "broker 1 (unchanged)",
             Some("rejected now: 1 in sync, but min.insync.replicas is 2"),
         ),
     ] {

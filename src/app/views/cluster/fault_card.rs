@@ -85,7 +85,9 @@ fn idle_sentence(view: &ViewContext<'_>) -> String {
     }
     let sentence = match brokers.len() {
         0 | 1 => "With one broker there is no failover: while it is down, clients must wait.",
-        _ if view.abilities.break_things => "All brokers are up. Kill one to watch a failover.",
+        _ if view.abilities.break_things && !view.state.shows_stage() => {
+            "All brokers are up. Kill one to watch a failover."
+        }
         _ => "All brokers are up.",
     };
     sentence.to_owned()

@@ -332,10 +332,7 @@ impl LogTab {
                 if button(ui, "−").on_hover_text("Zoom out").clicked() {
                     viewport.zoom(1.0 / ZOOM_PER_KEY_PRESS, bounds.width / 2.0, bounds);
                 }
-                if button(ui, "Fit")
-                    .on_hover_text("Show whole logs (A)")
-                    .clicked()
-                {
+                if button(ui, "Fit").on_hover_text("Zoom to fit (A)").clicked() {
                     viewport.follow = false;
                     viewport.fit(bounds);
                 }
@@ -441,7 +438,7 @@ fn handle_click_and_hover(
             small(
                 ui,
                 &format!(
-                    "These offsets held other records before: {}.",
+                    "These offsets previously held other records: {}.",
                     lost.describe()
                 ),
             );

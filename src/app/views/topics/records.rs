@@ -76,7 +76,7 @@ impl RecordsTab {
     pub fn draw(&mut self, ui: &mut Ui, view: &mut ViewContext<'_>, topic: &Arc<TopicSnapshot>) {
         if let Some(present) = view.present {
             let sentence = "Searching needs running brokers. During a replay, the Log tab has the records that were on screen.";
-            if placeholder(ui, sentence, present.is_live.then_some("Back to now")) {
+            if placeholder(ui, sentence, present.is_live.then_some("Back to live")) {
                 back_to_now(view);
             }
             return;
