@@ -113,8 +113,8 @@ pub fn draw(ui: &mut Ui, views: &mut [Box<dyn MainView>], view: &mut ViewContext
             .show(ui, |ui| draw_side_panel(ui, view));
         form = has_form.then_some(drawn.response.rect);
     }
-    let room = vec2(space::M, space::S);
-    draw_central_area(ui, views, view, room, form, |_, _| {});
+    let available = vec2(space::M, space::S);
+    draw_central_area(ui, views, view, available, form, |_, _| {});
     true
 }
 
@@ -149,13 +149,13 @@ fn draw_status_line(ui: &mut Ui, view: &mut ViewContext<'_>) {
             let ends = words.rmatch_indices(" · ").map(|(end, _)| end);
             let ends = std::iter::once(words.len()).chain(ends);
             let variants: Vec<String> = ends.map(|end| words[..end].to_owned()).collect();
-            let room = ui.available_width() - space::S;
+            let available = ui.available_width() - space::S;
             ui.label(widgets::first_that_fits(
                 ui,
                 &variants,
                 theme::heading(),
                 theme.text,
-                room,
+                available,
             ));
         });
     });

@@ -3,13 +3,12 @@
 //! With one partition, all rows share their columns, so a record stands directly above its copies in the inboxes.
 
 use egui::{Align2, Color32, Rangef, Rect, Stroke, StrokeKind, Ui, vec2};
-use klar_base::ids::Offset;
 use klar_inspect::{Isolation, PartitionSnapshot, TransactionOutcome};
 use klar_source::lessons::StageDetail;
 
 use super::canvas::{PanelEdge, StageCanvas, draw_phrases, draw_text, take_top};
-use super::record_row::{OffsetColumns, draw_bracket, draw_flag, draw_note, draw_offset};
-use super::{consumers, producers};
+use super::record_row::{OffsetColumns, draw_bracket, draw_note, draw_offset};
+use super::{consumers, flags, producers};
 use crate::format;
 use crate::query::isolation::IsolationFilter;
 use crate::theme::{self, radius, size, space, stage};
@@ -17,13 +16,6 @@ use crate::widgets::lane_paint::key_color;
 use crate::widgets::record_card::{CardStyle, dashed_outline};
 
 const DAY_MS: i64 = 24 * 60 * 60 * 1_000;
-
-/// A mark at an offset of a partition.
-struct OffsetFlag {
-    offset: Offset,
-    label: String,
-    color: Color32,
-}
 
 /// What a row of a partition shows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -165,7 +157,7 @@ fn lines_around(canvas: &StageCanvas<'_>, partition: &PartitionSnapshot) -> (f32
         } else {
             1.0
         };
-    let flags = flags(canvas, partition).len() as f32 * stage::FLAG_LINE;
+    let flags = flags::height(canvas, partition);
     (
         if has_brackets {
             stage::BRACKET_LINE
@@ -215,7 +207,7 @@ fn draw_topic(
         layout.draw_name(ui, canvas, name, &title, (&status, canvas.theme.muted));
         draw_brackets(ui, canvas, partition, content, &columns, cards.min);
         if content == RowContent::Log {
-            draw_flags(ui, canvas, partition, &columns, cards.min, body);
+            flags::draw(ui, canvas, partition, &columns, cards.min, body);
             panels.push(panel);
         }
     }
@@ -410,104 +402,6 @@ fn draw_brackets(
                 extent.max,
             );
         }
-    }
-}
-
-/// The committed offsets and positions that the lesson shows in a partition.
-fn flags(canvas: &StageCanvas<'_>, partition: &PartitionSnapshot) -> Vec<OffsetFlag> {
-    let (theme, name) = (canvas.theme, &canvas.topic.name);
-    let mut flags = Vec::new();
-    for group in canvas.groups() {
-        let known = canvas.snapshot.group(group);
-        let committed = known.and_then(|known| known.offset(name, partition.index));
-        if let Some(offset) = committed.map(|one| one.committed) {
-            let lag = (partition.high_watermark - offset).max(0);
-            if canvas.shows(StageDetail::Lag) {
-                let color = if lag > 1 { theme.warning } else { theme.ok };
-                flags.push(OffsetFlag {
-                    offset,
-                    label: format!("{group}: lag {lag}"),
-                    color,
-                });
-            } else if canvas.shows(StageDetail::CommittedOffsets) {
-                let label = format!("{group}: committed offset {offset}");
-                flags.push(OffsetFlag {
-                    offset,
-                    label,
-                    color: theme.ok,
-                });
-            }
-        }
-        if let Some((from, offset)) = canvas.memory.rewind(group, partition.index) {
-            let label = format!("bookmark moved back from {from} to {offset}");
-            flags.push(OffsetFlag {
-                offset,
-                label,
-                color: theme.accent,
-            });
-        }
-        if canvas.shows(StageDetail::Positions) {
-            flags.extend(position_flag(canvas, partition, group));
-        }
-    }
-    // A pole then never crosses the label of a flag above it: labels point to the middle of the row.
-    flags.sort_by_key(|flag| (2 * flag.offset.0 - partition.log_end.0).abs());
-    flags
-}
-
-/// Where a group's first consumer is, or was when it crashed.
-fn position_flag(
-    canvas: &StageCanvas<'_>,
-    partition: &PartitionSnapshot,
-    group: &str,
-) -> Option<OffsetFlag> {
-    let consumers = canvas.run.consumers(canvas.snapshot, group);
-    let first = consumers.first()?;
-    let last = first
-        .newest
-        .iter()
-        .find(|record| record.partition == partition.index)?;
-    let offset = last.offset + 1;
-    let (label, color) = if first.state.is_alive() {
-        (
-            format!("Consumer A: position {offset}"),
-            canvas.theme.accent,
-        )
-    } else {
-        (
-            format!("Consumer A crashed at position {offset}"),
-            canvas.theme.bad,
-        )
-    };
-    Some(OffsetFlag {
-        offset,
-        label,
-        color,
-    })
-}
-
-/// Draws each flag on a line of its own at the bottom of `below`.
-fn draw_flags(
-    ui: &Ui,
-    canvas: &StageCanvas<'_>,
-    partition: &PartitionSnapshot,
-    columns: &OffsetColumns,
-    top: f32,
-    below: Rect,
-) {
-    let flags = flags(canvas, partition);
-    let first = below.bottom() - flags.len() as f32 * stage::FLAG_LINE;
-    let mut lines = Rect::from_x_y_ranges(columns.span, first..=below.bottom());
-    for flag in flags {
-        let line = take_top(&mut lines, stage::FLAG_LINE);
-        draw_flag(
-            ui,
-            columns,
-            flag.offset,
-            top,
-            line,
-            (&flag.label, flag.color),
-        );
     }
 }
 

@@ -6,6 +6,7 @@
 mod assignment;
 mod canvas;
 mod consumers;
+mod flags;
 mod log;
 mod producers;
 mod rebalances;

@@ -23,7 +23,7 @@ use klar_system::DesktopKeyring;
 use self::mock::{Mock, only};
 use crate::fixture::Fixture;
 use crate::harness;
-use crate::raster::Raster;
+use crate::raster::CpuRasterizer;
 
 const TIMEOUT: Duration = Duration::from_secs(120);
 
@@ -68,7 +68,7 @@ impl WindowDriver {
             .with_size(size)
             .with_render_cursor(false)
             .with_context_setup(theme::install)
-            .renderer(Raster::default());
+            .renderer(CpuRasterizer::default());
         WindowDriver(window.build_ui_state(
             draw,
             MainWindow::new(

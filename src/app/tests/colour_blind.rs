@@ -22,7 +22,7 @@ use klar_inspect::BrokerState;
 use crate::cluster::show;
 use crate::fixture::Fixture;
 use crate::harness::{SIZES, open, screenshot_path};
-use crate::raster::Raster;
+use crate::raster::CpuRasterizer;
 use crate::three_brokers::{self, DEAD};
 
 /// CIE76 difference from which two colours are taken for different at a glance; 2.3 can just be noticed.
@@ -249,7 +249,7 @@ fn render_marks(kind: MarkFamily, dark: bool) -> Vec<(String, Vec<[u8; 3]>)> {
             egui::Theme::Light
         })
         .with_context_setup(theme::install)
-        .renderer(Raster::default())
+        .renderer(CpuRasterizer::default())
         .build_ui(move |ui| {
             let theme = ColorTheme::for_mode(dark);
             let whole = ui.ctx().content_rect();

@@ -11,7 +11,7 @@ use klar_base::ids::Time;
 
 use crate::fixture::{Fixture, NOW_MS};
 use crate::legibility;
-use crate::raster::Raster;
+use crate::raster::CpuRasterizer;
 
 /// A window under test.
 pub type Window = Harness<'static, App>;
@@ -57,7 +57,7 @@ pub fn window_on(app: App, size: Vec2, dark: bool) -> Window {
         .with_max_steps(12)
         .with_render_cursor(false)
         .with_context_setup(theme::install)
-        .renderer(Raster::default())
+        .renderer(CpuRasterizer::default())
         .build_ui_state(draw, app)
 }
 

@@ -5,9 +5,9 @@ use egui_kittest::TestRenderer;
 use klar_app::image_export::MeshRasterizer;
 
 #[derive(Default)]
-pub struct Raster(MeshRasterizer);
+pub struct CpuRasterizer(MeshRasterizer);
 
-impl TestRenderer for Raster {
+impl TestRenderer for CpuRasterizer {
     fn handle_delta(&mut self, delta: &mut TexturesDelta) {
         self.0.update_textures(delta);
     }

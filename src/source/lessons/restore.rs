@@ -139,7 +139,7 @@ impl LessonChanges {
         if self.replication && is.replication_frozen && !was.replication_frozen {
             return Some(Command::ThawReplication);
         }
-        if self.time && is.paused && (self.wants_pause || !was.paused) {
+        if self.time && is.paused && !was.paused {
             return Some(Command::ResumeTime);
         }
         if self.time && is.slowdown != was.slowdown {

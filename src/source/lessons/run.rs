@@ -83,6 +83,9 @@ impl LessonRun {
             StageLayout::Cluster => LessonChanges::with_fault_buttons(),
             _ => LessonChanges::default(),
         };
+        // A lesson gets going only once time runs, so that is the state to restore.
+        let mut first = ClusterSnapshot::clone(snapshot);
+        first.pace.paused = false;
         LessonRun {
             lesson,
             step_index: 0,
@@ -93,7 +96,7 @@ impl LessonRun {
             sent: None,
             failure: None,
             changes,
-            first: Arc::clone(snapshot),
+            first: Arc::new(first),
             before: Arc::clone(snapshot),
             latest: Arc::clone(snapshot),
             restart: false,

@@ -42,7 +42,7 @@ impl BrokerCard<'_> {
         }
     }
 
-    /// Offers to move replicas to a broker that has none, if its card has room below the header. Returns whether it did.
+    /// Offers to move replicas to a broker that has none, if its card has space below the header. Returns whether it did.
     pub(super) fn draw_spread_offer(&self, ui: &mut Ui, view: &mut ViewContext<'_>) -> bool {
         if !self.has_room_in_body() || !self.offers_spread(view) {
             return false;

@@ -64,19 +64,19 @@ impl<'a> ClusterDiagram<'a> {
         self.rows.is_empty()
     }
 
-    /// Draws the diagram into `room`, and returns where its cards are.
-    pub fn draw(&self, ui: &mut Ui, view: &mut ViewContext<'_>, room: Rect) -> CardsLayout {
+    /// Draws the diagram into `available`, and returns where its cards are.
+    pub fn draw(&self, ui: &mut Ui, view: &mut ViewContext<'_>, available: Rect) -> CardsLayout {
         let stepped = step_selection(view);
         let least = CardsLayout::min_height(self.snapshot.brokers.len());
-        let mut ui = ui.new_child(UiBuilder::new().max_rect(room));
-        if room.height() >= least {
-            return self.draw_parts(&mut ui, view, room);
+        let mut ui = ui.new_child(UiBuilder::new().max_rect(available));
+        if available.height() >= least {
+            return self.draw_parts(&mut ui, view, available);
         }
         // There is too little space, so the cards scroll rather than overlap.
         let scrolled = ScrollArea::vertical().min_scrolled_height(0.0);
         let drawn = scrolled.show(&mut ui, |ui| {
-            let (_, room) = ui.allocate_space(vec2(ui.available_width(), least));
-            let layout = self.draw_parts(ui, view, room);
+            let (_, available) = ui.allocate_space(vec2(ui.available_width(), least));
+            let layout = self.draw_parts(ui, view, available);
             if let Some(nth) = stepped {
                 ui.scroll_to_rect(layout.cards[nth], None);
             }
@@ -99,11 +99,11 @@ impl<'a> ClusterDiagram<'a> {
         }
     }
 
-    fn draw_parts(&self, ui: &mut Ui, view: &mut ViewContext<'_>, room: Rect) -> CardsLayout {
+    fn draw_parts(&self, ui: &mut Ui, view: &mut ViewContext<'_>, available: Rect) -> CardsLayout {
         let brokers = &self.snapshot.brokers;
         let counts = brokers.iter().map(|broker| self.rows_of(broker.id));
         let counts: Vec<Vec<usize>> = counts.map(heatmap::replica_counts_by_topic).collect();
-        let sides = client_boxes::diagram_columns(self.snapshot, room);
+        let sides = client_boxes::diagram_columns(self.snapshot, available);
         let layout = CardsLayout::new(sides.brokers, &counts, !view.is_remote());
         let columns = LaneColumns::new(ui, view, &self.rows, &layout, self.scope.is_presenting);
         let metrics = lane_paint::metrics(ui.ctx().pixels_per_point());

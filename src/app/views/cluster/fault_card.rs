@@ -77,8 +77,8 @@ fn idle_sentence(view: &ViewContext<'_>) -> String {
     let links = faults::faulty_links(view.snapshot).into_iter();
     let mut problems: Vec<String> = links.map(|link| link.description).collect();
     if !down.is_empty() {
-        let verb = if down.len() == 1 { "is" } else { "are" };
-        problems.insert(0, format!("{} {verb} down", brokers_text(&down)));
+        let be = if down.len() == 1 { "is" } else { "are" };
+        problems.insert(0, format!("{} {be} down", brokers_text(&down)));
     }
     if !problems.is_empty() {
         return format!("{}.", format::capitalized(&problems.join(", ")));
@@ -108,17 +108,20 @@ fn draw_sentence(
     view: &mut ViewContext<'_>,
     sentence: &str,
     broker: Option<BrokerId>,
-    room: Rect,
+    available: Rect,
     is_presenting: bool,
 ) {
     let theme = ColorTheme::of(ui);
     let ink = broker.map_or(theme.muted, |_| theme.text);
-    let layout = |(font, rows)| layout_paragraph(ui, sentence, font, ink, room.width(), rows);
+    let layout = |(font, rows)| layout_paragraph(ui, sentence, font, ink, available.width(), rows);
     let fonts = [(theme::headline(), 1), (theme::heading(), 2)];
     let mut galleys = fonts.into_iter().skip(usize::from(!is_presenting));
     let galley = galleys.find_map(|font| Some(layout(font)).filter(|galley| !galley.elided));
     let galley = galley.unwrap_or_else(|| layout((theme::small_heading(), 2)));
-    let corner = pos2(room.left(), room.center().y - galley.size().y / 2.0);
+    let corner = pos2(
+        available.left(),
+        available.center().y - galley.size().y / 2.0,
+    );
     let rect = Rect::from_min_size(corner.round(), galley.size());
     let (sense, role) = match broker {
         Some(_) => (Sense::click(), Role::Button),
@@ -149,8 +152,8 @@ fn draw_buttons(
             view.state.fault_cards.dismiss();
         }
         let is_expanded = &mut view.state.fault_cards.is_expanded;
-        let verb = if *is_expanded { "Hide" } else { "Show" };
-        *is_expanded ^= button(ui, "Details", &format!("{verb} the fault's details"));
+        let action = if *is_expanded { "Hide" } else { "Show" };
+        *is_expanded ^= button(ui, "Details", &format!("{action} the fault's details"));
         if is_wide {
             replay_button(ui, view, fault);
         }

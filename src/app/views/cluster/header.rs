@@ -120,14 +120,14 @@ fn count_visible(ui: &Ui, buttons: &[HeaderButton]) -> usize {
         let text = painter.layout_no_wrap(label.to_owned(), theme::body(), color);
         text.size().x + 2.0 * ui.spacing().button_padding.x + ui.spacing().item_spacing.x
     };
-    let mut room = ui.available_width() - measure::LEGEND;
-    if buttons.iter().map(|one| width(one.label)).sum::<f32>() <= room {
+    let mut available = ui.available_width() - measure::LEGEND;
+    if buttons.iter().map(|one| width(one.label)).sum::<f32>() <= available {
         return buttons.len();
     }
-    room -= width(MENU_LABEL);
+    available -= width(MENU_LABEL);
     let fitting = buttons.iter().take_while(|button| {
-        room -= width(button.label);
-        room >= 0.0
+        available -= width(button.label);
+        available >= 0.0
     });
     fitting.count().clamp(1, MAX_BESIDE_MENU)
 }
@@ -142,13 +142,13 @@ fn draw_key_legend_and_summary(ui: &mut Ui, view: &mut ViewContext<'_>) {
     );
     let muted = ColorTheme::of(ui).muted;
     let summary = ui.painter().layout_no_wrap(summary, theme::small(), muted);
-    let (room, wanted) = (ui.available_width(), summary.size().x + space::M);
+    let (available, wanted) = (ui.available_width(), summary.size().x + space::M);
     let mut lanes = view.snapshot.lanes.iter();
     let has_keys = lanes.any(|lane| !lane.cells.is_empty());
-    let both = room >= wanted + if has_keys { measure::LEGEND } else { 0.0 };
+    let both = available >= wanted + if has_keys { measure::LEGEND } else { 0.0 };
     if has_keys {
-        let room = room - if both { wanted } else { 0.0 };
-        widgets::key_legend(ui, &mut view.state.key_palette, room);
+        let available = available - if both { wanted } else { 0.0 };
+        widgets::key_legend(ui, &mut view.state.key_palette, available);
     }
     if both {
         ui.with_layout(Layout::left_to_right(Align::Center), |ui| {

@@ -105,9 +105,9 @@ impl LaneColumns {
             false if width >= measure::MIN_WIDTH_FOR_NOTES => (measure::NOTE, number),
             _ => (0.0, number.max(measure::NOTE - space::S)),
         };
-        let room = width - badge[0] - name - note - number - 2.0 * space::S;
+        let available = width - badge[0] - name - note - number - 2.0 * space::S;
         let cell = if is_labelled {
-            labelled_cell(fit.pitch, room, &view.state.key_palette)
+            labelled_cell(fit.pitch, available, &view.state.key_palette)
         } else {
             let height = (fit.pitch - space::XS).min(lane_measure::CELL_HEIGHT - space::S);
             vec2(lane_measure::CELL, height.floor())
@@ -115,7 +115,7 @@ impl LaneColumns {
         LaneColumns {
             is_labelled,
             name_font,
-            cell_count: (room / cell.x).max(0.0) as i64,
+            cell_count: (available / cell.x).max(0.0) as i64,
             badge: badge.into(),
             name,
             cell,
@@ -146,14 +146,14 @@ impl LaneColumns {
     }
 }
 
-/// The pitch and the height of labelled records in a lane that has `room` for them.
-fn labelled_cell(lane_pitch: f32, room: f32, keys: &KeyPalette) -> Vec2 {
+/// The pitch and the height of labelled records in a lane that has `available` for them.
+fn labelled_cell(lane_pitch: f32, available: f32, keys: &KeyPalette) -> Vec2 {
     let gap = (lane_pitch / 7.0).floor().max(measure::RECORD_GAP);
     let height = lane_pitch - gap;
     let for_key = keys.longest_name_chars() as f32 * measure::RECORD_CHAR + space::XS;
     let wanted = for_key.max(height * measure::RECORD_ASPECT) + measure::RECORD_GAP;
     let least = theme::record::KEY_MIN[0] + measure::RECORD_GAP;
-    let pitch = wanted.min(room / MIN_LABELLED_RECORDS).max(least);
+    let pitch = wanted.min(available / MIN_LABELLED_RECORDS).max(least);
     vec2(pitch, height.min(pitch - measure::RECORD_GAP)).floor()
 }
 

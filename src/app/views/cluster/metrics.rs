@@ -59,8 +59,8 @@ fn draw_rebalance_offer(ui: &mut Ui, view: &mut ViewContext<'_>) {
         return;
     }
     // A child takes no space from the line, whose height therefore stays the same.
-    let room = UiBuilder::new().max_rect(ui.available_rect_before_wrap());
-    let mut ui = ui.new_child(room.layout(Layout::right_to_left(Align::Center)));
+    let available = UiBuilder::new().max_rect(ui.available_rect_before_wrap());
+    let mut ui = ui.new_child(available.layout(Layout::right_to_left(Align::Center)));
     let text = RichText::new(REBALANCE_LEADERS).font(theme::small());
     let text = text.color(ColorTheme::of(&ui).accent);
     let link = ui.add(Button::new(text).frame(false).small().truncate());

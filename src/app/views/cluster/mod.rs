@@ -97,8 +97,8 @@ pub fn draw_presentation(ui: &mut Ui, view: &mut ViewContext<'_>, topic: Option<
     };
     let snapshot = view.snapshot.clone();
     let whole = ui.available_rect_before_wrap();
-    let (room, card) = fault_card::split(whole);
-    ClusterDiagram::new(view, &snapshot, scope).draw(ui, view, room);
+    let (available, card) = fault_card::split(whole);
+    ClusterDiagram::new(view, &snapshot, scope).draw(ui, view, available);
     fault_card::draw(ui, view, card, true);
     ui.allocate_rect(whole, Sense::hover());
 }
@@ -119,13 +119,13 @@ impl ClusterOverview {
             });
         }
         let whole = ui.available_rect_before_wrap();
-        let (mut room, card) = fault_card::split(whole);
+        let (mut available, card) = fault_card::split(whole);
         if !is_local {
-            room = whole;
+            available = whole;
         }
-        let legend = room.with_min_y(room.bottom() - LEGEND_HEIGHT);
+        let legend = available.with_min_y(available.bottom() - LEGEND_HEIGHT);
         if !is_presenting {
-            room.max.y = legend.top();
+            available.max.y = legend.top();
         }
         let (snapshot, filter) = (view.snapshot.clone(), self.filter.trim().to_lowercase());
         let scope = DiagramScope {
@@ -134,9 +134,9 @@ impl ClusterOverview {
             is_presenting,
         };
         let diagram = ClusterDiagram::new(view, &snapshot, scope);
-        let layout = diagram.draw(ui, view, room);
+        let layout = diagram.draw(ui, view, available);
         if diagram.is_empty() {
-            let below = room.with_min_y(layout.gutter.bottom());
+            let below = available.with_min_y(layout.gutter.bottom());
             let below = &mut ui.new_child(UiBuilder::new().max_rect(below));
             self.draw_empty_state(below, view);
         }

@@ -29,8 +29,8 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, rect: Rect) -> bool {
     ui.with_layout(Layout::left_to_right(Align::Center), |ui| {
         let title = RichText::new(title).font(theme::heading());
         ui.add(egui::Label::new(title.color(theme.warning)).truncate());
-        let room = ui.available_width();
-        let line = widgets::first_that_fits(ui, &details, theme::body(), theme.muted, room);
+        let available = ui.available_width();
+        let line = widgets::first_that_fits(ui, &details, theme::body(), theme.muted, available);
         ui.label(line).on_hover_text(&details[0]);
     });
     true

@@ -70,8 +70,8 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, group: &Arc<GroupSnapshot>)
 fn draw_header(ui: &mut Ui, view: &mut ViewContext<'_>, group: &Arc<GroupSnapshot>) {
     ui.horizontal(|ui| {
         let theme = ColorTheme::of(ui);
-        let room = (ui.available_width() * 0.4).max(theme::size::COLUMN_MIN);
-        let name = elided(ui, &group.group, theme::title(), theme.text, room);
+        let available = (ui.available_width() * 0.4).max(theme::size::COLUMN_MIN);
+        let name = elided(ui, &group.group, theme::title(), theme.text, available);
         let is_truncated = name.elided;
         let response = ui.add(egui::Label::new(name));
         if is_truncated {
@@ -87,8 +87,8 @@ fn draw_header(ui: &mut Ui, view: &mut ViewContext<'_>, group: &Arc<GroupSnapsho
                     theme.muted
                 };
                 let text = subtitle(group);
-                let (texts, room) = (fewer_phrases(&text), ui.available_width());
-                let galley = first_that_fits(ui, &texts, theme::body(), color, room);
+                let (texts, available) = (fewer_phrases(&text), ui.available_width());
+                let galley = first_that_fits(ui, &texts, theme::body(), color, available);
                 let is_truncated = galley.elided || galley.text() != text;
                 let response = ui.add(egui::Label::new(galley));
                 if is_truncated {

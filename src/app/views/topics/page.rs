@@ -179,8 +179,9 @@ fn draw_header(ui: &mut Ui, view: &mut ViewContext<'_>, topic: &TopicSnapshot) {
                 } else {
                     summary_text(topic, open)
                 };
-                let (color, room) = (ColorTheme::of(ui).muted, ui.available_width());
-                let galley = first_that_fits(ui, &fewer_phrases(&text), theme::body(), color, room);
+                let (color, available) = (ColorTheme::of(ui).muted, ui.available_width());
+                let galley =
+                    first_that_fits(ui, &fewer_phrases(&text), theme::body(), color, available);
                 ui.add(egui::Label::new(galley));
             });
         });
@@ -194,8 +195,8 @@ fn draw_log_controls(ui: &mut Ui, view: &mut ViewContext<'_>, topic: &TopicSnaps
     }
     let has_room = ui.available_width() >= theme::lane::KEY_LEGEND_MIN;
     if !view.snapshot.lanes.is_empty() && has_room {
-        let room = ui.available_width() * LEGEND_SHARE;
-        key_legend(ui, &mut view.state.key_palette, room);
+        let available = ui.available_width() * LEGEND_SHARE;
+        key_legend(ui, &mut view.state.key_palette, available);
     }
     let is_other_partitioner = has_keys_from_other_partitioner(view.snapshot, topic);
     let hints = if is_other_partitioner {
@@ -203,8 +204,14 @@ fn draw_log_controls(ui: &mut Ui, view: &mut ViewContext<'_>, topic: &TopicSnaps
     } else {
         LogTab::hints(topic)
     };
-    let (color, room) = (ColorTheme::of(ui).muted, ui.available_width() - space::S);
-    let galley = first_that_fits(ui, &hints.map(str::to_owned), theme::small(), color, room);
+    let (color, available) = (ColorTheme::of(ui).muted, ui.available_width() - space::S);
+    let galley = first_that_fits(
+        ui,
+        &hints.map(str::to_owned),
+        theme::small(),
+        color,
+        available,
+    );
     let hint = ui.add(egui::Label::new(galley));
     if is_other_partitioner {
         hint.on_hover_text(OTHER_PARTITIONER_NOTE);

@@ -8,7 +8,7 @@ use super::*;
 const KILLS: &str = r#"
 title = "Kills"
 start = 'topic = [{ name = "cars" }]'
-stage = { topic = "cars" }
+stage = { topic = "cars", layout = "replicas" }
 
 [[step]]
 question = "What if broker 1 dies?"

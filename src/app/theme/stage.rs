@@ -1,0 +1,43 @@
+//! Measures of a lesson's stage, in points.
+
+/// A wider stage is centred.
+pub const MAX_WIDTH: f32 = 1_200.0;
+/// A window at least this wide, and a stage at least this tall, have wider margins.
+pub const WIDE_WINDOW: f32 = 1_200.0;
+pub const TALL_STAGE: f32 = 760.0;
+/// The heights of a caption above a panel, of a title in it, and of the lines around its cards.
+pub const CAPTION_LINE: f32 = 26.0;
+pub const TITLE_LINE: f32 = 22.0;
+pub const BRACKET_LINE: f32 = 22.0;
+pub const NOTE_LINE: f32 = 16.0;
+pub const FLAG_LINE: f32 = 20.0;
+/// Above and below the content of a row's panel.
+pub const ROW_PADDING: f32 = 6.0;
+pub const CARD_GAP: f32 = 6.0;
+pub const CARD_MIN_HEIGHT: f32 = 18.0;
+/// The most records in a row.
+pub const MAX_COLUMNS: i64 = 13;
+/// The column with the rows' names.
+pub const NAME_WIDTH: f32 = 88.0;
+/// The least and the greatest width of the column with the producer and the partitioner.
+pub const COLUMN_WIDTH: [f32; 2] = [164.0, 220.0];
+pub const PRODUCER_HEIGHT: f32 = 56.0;
+pub const FORM_HEIGHT: f32 = 162.0;
+/// The largest card.
+pub const CARD_MAX: [f32; 2] = [104.0, 84.0];
+/// Left of the brokers, where the wire from the producer to the leader runs.
+pub const GUTTER: f32 = 28.0;
+pub const FIELDS_HEIGHT: f32 = 100.0;
+pub const BUTTON_WIDTH: f32 = 96.0;
+pub const ARROW_HEAD: f32 = 8.0;
+/// The distance between the bars of two partitions, and the column that says whether reading stopped.
+pub const BAR_PITCH: f32 = 56.0;
+pub const VERDICT_WIDTH: f32 = 112.0;
+/// The shortest interruption is drawn this wide.
+pub const GAP_MIN_WIDTH: f32 = 8.0;
+pub const GUESS_HEIGHT: f32 = 38.0;
+
+/// The width of the lesson's text in a window of this width.
+pub fn text_width(window: f32) -> f32 {
+    (window * 0.28).clamp(280.0, 420.0).round()
+}
