@@ -18,7 +18,7 @@ pub struct DemoScene {
 pub static SCENES: [DemoScene; 3] = [
     DemoScene {
         name: "Connected cars",
-        description: "Six cars report their position. One group raises alerts at once; another stores the data in batches.",
+        description: "Six cars report their position, and a fast and a slow group read it.",
         toml: include_str!("../assets/scenes/connected-cars.toml"),
     },
     DemoScene {
