@@ -9,7 +9,7 @@ use klar_inspect::{
 use super::probes::{SnapshotPair, parse_partition};
 
 const STABLE: &str = "Stable";
-const EMPTY: &str = "Empty";
+pub(super) const EMPTY: &str = "Empty";
 
 impl SnapshotPair<'_> {
     /// The member count, once the group is stable or empty.

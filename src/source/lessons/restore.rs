@@ -7,7 +7,7 @@ use klar_inspect::{BrokerState, ClusterSnapshot, Command};
 
 /// A group that remains after the lesson's resources were removed.
 pub enum LeftoverGroup {
-    /// It still lists a consumer that has ended, until that session expires.
+    /// It still waits for a consumer that has ended, until that session expires.
     HasCrashedMember,
     Empty(Command),
 }
@@ -26,7 +26,8 @@ pub fn leftover(
             let mut own = now.consumers.iter();
             own.any(|consumer| consumer.client_id == client_id && !consumer.state.is_alive())
         };
-        if group.members.is_empty() {
+        // A group without members may still be in a rebalance, waiting for one that asked for an id and never joined.
+        if group.members.is_empty() && group.state == super::groups::EMPTY {
             let group = group.group.clone();
             return Some(LeftoverGroup::Empty(Command::DeleteGroup { group }));
         }
