@@ -346,6 +346,8 @@ impl RunningProducers {
                     self.results.push(delivery_result(id, &delivery, at));
                 }
             }
+            // The client lives on, and would create the topic again with its next metadata request after a deletion.
+            single.machine.invalidate_metadata(&delivery.topic);
         }
         any
     }

@@ -39,6 +39,18 @@ fn records_survive_the_loss_of_their_leader() -> Result<(), ClusterError> {
 }
 
 #[test]
+fn a_deleted_topic_is_not_created_again_by_a_later_record() -> Result<(), ClusterError> {
+    let cluster = Cluster::with_brokers(1)?;
+    cluster.produce("orders", "a", "1")?;
+    let name = "orders".to_owned();
+    cluster.run(Command::DeleteTopic { name, now: true })?;
+    cluster.produce("payments", "b", "2")?;
+    let snapshot = cluster.wait_until("the second topic", |now| now.topic("payments").is_some())?;
+    assert!(snapshot.topic("orders").is_none());
+    Ok(())
+}
+
+#[test]
 fn links_and_brokers_are_broken_and_healed() -> Result<(), ClusterError> {
     let cluster = Cluster::with_brokers(3)?;
     cluster.cut(1, 2)?;
