@@ -108,6 +108,7 @@ fuzz: build-packages
 
 manual: build-packages
 	KLAR_WRITE_MANUAL=1 cargo test --locked --workspace --test manual
+	KLAR_WRITE_MANUAL=1 cargo test --locked --workspace --test injection manual::
 
 looks: build-packages
 	KLAR_WRITE_LOOKS=1 cargo test --locked --workspace --test window looks

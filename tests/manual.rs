@@ -112,6 +112,21 @@ fn the_manual_has_every_ctl_command() {
 }
 
 #[test]
+fn the_manual_has_every_scenario_and_option_of_a_check() {
+    let mut scenarios = vec![row(&["name", "what happens"]), "|---|---|".into()];
+    let all = [&klar_check::NO_FAULT]
+        .into_iter()
+        .chain(klar_check::SCENARIOS);
+    scenarios.extend(all.map(|one| row(&[&code(one.name), one.description])));
+    check_or_write_section("check.md", "scenarios", &scenarios);
+    let klar = klar::cli::grammar();
+    let all = options(klar.find_subcommand("check").unwrap());
+    let mut lines = vec![row(&["option", "does"]), "|---|---|".into()];
+    lines.extend(all.map(|arg| row(&[&code(&usage(arg)), &help_text(arg)])));
+    check_or_write_section("check.md", "options", &lines);
+}
+
+#[test]
 fn the_manual_has_every_option_of_a_copy() {
     let klar = klar::cli::grammar();
     let own = options(klar.find_subcommand("copy").unwrap()).filter(|arg| !arg.is_global_set());
@@ -206,6 +221,16 @@ fn the_manual_has_every_api() {
         ]));
     }
     check_or_write_section("apis.md", "apis", &lines);
+}
+
+#[test]
+fn the_manual_has_the_acls_of_every_api() {
+    let mut rows: Vec<_> = klar_broker::acl_rules()
+        .map(|(key, rule)| row(&[key.name(), &rule]))
+        .collect();
+    rows.sort();
+    let head = [row(&["API", "needs"]), "|---|---|".into()];
+    check_or_write_section("acls.md", "acls", &[&head[..], &rows].concat());
 }
 
 /// Each supported API with the file of its handler, read from the broker's table.

@@ -1,24 +1,20 @@
-//! Verifies the chain of a broker's certificate that says `CA:TRUE`.
+//! Verifies the chain of a certificate that says `CA:TRUE`.
 //!
 //! openssl's default configuration sets that flag, and Java and librdkafka do not mind it. webpki refuses such a
 //! certificate and has no option to allow it. So webpki gets a copy in which that one byte is cleared, and applies all
 //! its rules to the copy. The issuer's signature is verified over the original bytes.
 
-use rustls::client::verify_server_cert_signed_by_trust_anchor;
 use rustls::pki_types::{
-    AlgorithmIdentifier, CertificateDer, InvalidSignature, SignatureVerificationAlgorithm, UnixTime,
+    AlgorithmIdentifier, CertificateDer, InvalidSignature, SignatureVerificationAlgorithm,
 };
-use rustls::server::ParsedCertificate;
-use rustls::{CertificateError, Error, RootCertStore};
+use rustls::{CertificateError, Error};
 
 use super::certificate::ParsedX509;
 use super::ecdsa::ALGORITHMS;
 
 pub fn verify_chain_ignoring_ca_flag(
     der: &[u8],
-    roots: &RootCertStore,
-    chain: &[CertificateDer],
-    now: UnixTime,
+    verify: impl FnOnce(&CertificateDer, &[&dyn SignatureVerificationAlgorithm]) -> Result<(), Error>,
 ) -> Result<(), Error> {
     let malformed = || Error::from(CertificateError::BadEncoding);
     let original = ParsedX509::parse(der).map_err(|_| malformed())?;
@@ -38,8 +34,7 @@ pub fn verify_chain_ignoring_ca_flag(
     let over_original: Vec<_> = over_original.collect();
     let algorithms: Vec<&dyn SignatureVerificationAlgorithm> =
         over_original.iter().map(|one| one as _).collect();
-    let parsed = ParsedCertificate::try_from(&copy)?;
-    verify_server_cert_signed_by_trust_anchor(&parsed, roots, chain, now, &algorithms)
+    verify(&copy, &algorithms)
 }
 
 /// An algorithm that verifies the original where it is given the copy, and the rest of the chain as usual.

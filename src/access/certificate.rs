@@ -87,6 +87,16 @@ impl<'a> ParsedX509<'a> {
         Ok(certificate)
     }
 
+    /// The hosts that it is valid for. Its common name counts only if it has no DNS name.
+    pub fn host_names(&self) -> Vec<String> {
+        let mut names = self.dns_names.clone();
+        if names.is_empty() {
+            names.extend(common_name(self.subject));
+        }
+        names.extend(self.addresses.iter().map(ToString::to_string));
+        names
+    }
+
     /// The size of its key, if that is an RSA key.
     pub fn rsa_bits(&self) -> Option<usize> {
         let modulus = DerReader(self.key).sequence().ok()?.take(INTEGER).ok()?;

@@ -11,7 +11,7 @@ use tokio::time::timeout;
 
 use super::exchange::SetupConnection;
 use super::explain::{DialFault, explain};
-use super::{ClusterAccess, DialError, MaybeTlsStream, sasl};
+use super::{ClusterAccess, DialError, MaybeTlsStream, SessionRenewal, sasl};
 
 /// The maximum number of addresses tried per host name.
 const MAX_HOST_ADDRESSES: usize = 4;
@@ -37,7 +37,7 @@ impl DialAttempt<'_> {
     pub async fn run(
         access: &ClusterAccess,
         to: &BrokerAddress,
-    ) -> Result<MaybeTlsStream, DialError> {
+    ) -> Result<(MaybeTlsStream, Option<SessionRenewal>), DialError> {
         let stage = DialStage::Lookup;
         let mut dial = DialAttempt { access, to, stage };
         let opened = timeout(access.timeout, dial.open()).await;
@@ -45,25 +45,28 @@ impl DialAttempt<'_> {
         opened.map_err(|fault| explain(&dial, fault))
     }
 
-    async fn open(&mut self) -> Result<MaybeTlsStream, DialFault> {
+    async fn open(&mut self) -> Result<(MaybeTlsStream, Option<SessionRenewal>), DialFault> {
         let access = self.access;
         let stream = self.open_transport().await?;
         let is_proven = access.is_protocol_verified.load(Ordering::Relaxed);
         if is_proven && access.tls.is_none() && access.login.is_none() {
-            return Ok(stream);
+            return Ok((stream, None));
         }
         // TLS 1.3 reports a rejected client certificate only with the first read.
         let mut exchange = SetupConnection::begin(stream).await?;
+        let mut lifetime_ms = 0;
         if let Some(login) = &access.login {
             self.stage = DialStage::Login;
-            sasl::log_in(&mut exchange, login).await?;
+            sasl::handshake(&mut exchange, login.mechanism).await?;
+            lifetime_ms = sasl::prove_identity(&mut exchange, login).await?;
         } else if !is_proven && let Err(fault) = probe_without_login(&mut exchange).await {
             let offered = self.offered_mechanisms().await;
             self.stage = DialStage::FirstResponse;
             return Err(offered.map_or(fault, DialFault::LoginRequired));
         }
         access.is_protocol_verified.store(true, Ordering::Relaxed);
-        Ok(exchange.stream)
+        let renewal = SessionRenewal::after_login(self, exchange.versions, lifetime_ms);
+        Ok((exchange.stream, renewal))
     }
 
     async fn open_transport(&mut self) -> Result<MaybeTlsStream, DialFault> {

@@ -18,22 +18,31 @@ const MAX_RESPONSE_BYTES: u32 = 512 * 1024;
 /// A connection to a server that has responded to ApiVersions.
 pub struct SetupConnection {
     pub stream: MaybeTlsStream,
-    versions: ApiVersionsResponse,
+    pub versions: ApiVersionsResponse,
     correlation_id: i32,
 }
 
 impl SetupConnection {
     pub async fn begin(stream: MaybeTlsStream) -> Result<SetupConnection, DialFault> {
-        let mut connection = SetupConnection {
-            stream,
-            versions: ApiVersionsResponse::default(),
-            correlation_id: 0,
-        };
+        let mut connection = SetupConnection::resume(stream, ApiVersionsResponse::default(), 0);
         let mut response = connection
             .request(ApiKey::ApiVersions, 0, |_| Ok(()))
             .await?;
         connection.versions = ApiVersionsResponse::decode(&mut response, 0)?;
         Ok(connection)
+    }
+
+    /// Continues on a connection with no request in flight, whose last one had this correlation id.
+    pub fn resume(
+        stream: MaybeTlsStream,
+        versions: ApiVersionsResponse,
+        correlation_id: i32,
+    ) -> SetupConnection {
+        SetupConnection {
+            stream,
+            versions,
+            correlation_id,
+        }
     }
 
     /// The highest of these versions that the broker speaks.
@@ -52,16 +61,8 @@ impl SetupConnection {
         body: impl FnOnce(&mut WireWriter) -> Result<(), EncodeError>,
     ) -> Result<WireReader, DialFault> {
         self.correlation_id += 1;
-        let header = RequestHeader {
-            api_key,
-            api_version,
-            correlation_id: self.correlation_id,
-            client_id: Some("klar".into()),
-        };
-        let mut writer = WireWriter::new();
-        let written = header.encode(&mut writer).and_then(|()| body(&mut writer));
-        written.map_err(io::Error::other)?;
-        let sent = self.send(&writer.finish_frame().concat()).await;
+        let frame = request_frame(api_key, api_version, self.correlation_id, body);
+        let sent = self.send(&frame.map_err(io::Error::other)?).await;
         // Read even if sending failed: a server that closed the connection may have sent a reason.
         let mut response = self.receive().await?;
         sent?;
@@ -92,4 +93,23 @@ impl SetupConnection {
         self.stream.read_exact(&mut frame).await?;
         Ok(WireReader::new(frame.into()))
     }
+}
+
+/// A whole request with its length prefix.
+pub fn request_frame(
+    api_key: ApiKey,
+    api_version: i16,
+    correlation_id: i32,
+    body: impl FnOnce(&mut WireWriter) -> Result<(), EncodeError>,
+) -> Result<Vec<u8>, EncodeError> {
+    let header = RequestHeader {
+        api_key,
+        api_version,
+        correlation_id,
+        client_id: Some("klar".into()),
+    };
+    let mut writer = WireWriter::new();
+    header.encode(&mut writer)?;
+    body(&mut writer)?;
+    Ok(writer.finish_frame().concat())
 }

@@ -17,7 +17,8 @@ const MAX_CHAIN_CERTIFICATES: usize = 10;
 
 #[derive(Debug, Default)]
 pub struct ClientIdentities {
-    keys: Vec<Arc<CertifiedKey>>,
+    /// Not empty if they come from a store.
+    pub keys: Vec<Arc<CertifiedKey>>,
     /// The common name in the first certificate.
     pub name: Option<String>,
     /// Whether a broker has requested a certificate, which explains why it closed the connection afterwards.

@@ -8,7 +8,7 @@
 //! that does. Requests after the login are up to `klar-client`.
 //!
 //! Reading order: `profile` (settings become a [`ClusterAccess`]), `dial` (a `ClusterAccess` opens a connection),
-//! `explain`.
+//! `explain`. `tls_server` is the other side: it serves TLS on klar's own listeners, with the same stores and checks.
 
 mod ca_flag;
 mod certificate;
@@ -19,18 +19,21 @@ mod error;
 mod exchange;
 mod explain;
 mod identity;
-mod jaas;
+mod local_ca;
 mod login;
 mod profile;
 mod properties;
 mod registry;
+mod renewal;
 mod sasl;
 mod scram;
 mod secret;
 mod settings;
 mod stores;
 mod stream;
+mod subject;
 mod tls;
+mod tls_server;
 mod trust;
 
 use std::io::{self, IsTerminal as _};
@@ -43,16 +46,20 @@ use klar_client::BrokerAddress;
 use klar_inspect::one_line;
 
 pub use self::error::{DialError, dial_error};
+pub use self::local_ca::PemKeyPair;
 pub use self::login::{MECHANISMS, TOKEN_URL};
 use self::login::{SaslCredentials, SaslLogin};
 pub use self::profile::{ConnectionProfile, PROTOCOLS, parse_addresses};
 pub use self::registry::{
     REGISTRY_UNREACHABLE, REGISTRY_URL_KEY, REGISTRY_USER_KEY, RegistryAccess,
 };
+pub use self::renewal::SessionRenewal;
 pub use self::secret::{PasswordKind, Passwords, SecretString};
-pub use self::settings::ClientConfigError;
+pub use self::settings::{ClientConfigError, read_file};
 pub use self::stream::MaybeTlsStream;
+pub use self::subject::certificate_subject;
 use self::tls::TlsClient;
+pub use self::tls_server::{TlsServer, explain_client_certificate};
 use self::trust::CertificateChecks;
 
 /// The parsers that the fuzz target `key_stores` calls.
@@ -162,6 +169,18 @@ impl ClusterAccess {
     /// # Errors
     /// The broker is unreachable, is not trusted, or rejects the login. [`dial_error`] extracts the details.
     pub async fn dial(&self, to: &BrokerAddress) -> io::Result<MaybeTlsStream> {
+        Ok(self.dial_with_renewal(to).await?.0)
+    }
+
+    /// Like [`ClusterAccess::dial`], for a connection that may outlive its SASL session.
+    ///
+    /// # Errors
+    /// Same as [`ClusterAccess::dial`].
+    #[doc(hidden)]
+    pub async fn dial_with_renewal(
+        &self,
+        to: &BrokerAddress,
+    ) -> io::Result<(MaybeTlsStream, Option<SessionRenewal>)> {
         Ok(dial::DialAttempt::run(self, to).await?)
     }
 

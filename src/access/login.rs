@@ -2,7 +2,8 @@
 
 use std::path::{Path, PathBuf};
 
-use super::jaas::JaasConfig;
+use klar_security::{JaasConfig, kafka_class_name, path_of_file_url};
+
 use super::settings::{ClientSettings, quote_safely, read_file};
 use super::{ClientConfigError, PasswordKind, SecretString, properties};
 
@@ -85,9 +86,7 @@ fn refuse_classes(
     let named = CLASS_KEYS.map(|key| Some((key, settings.get(key)?)));
     let module = jaas.map(|jaas| (JAAS, jaas.module.as_str()));
     for (key, class) in named.into_iter().flatten().chain(module) {
-        // Flink and Spark put a prefix before Kafka's packages.
-        let (package, name) = class.rsplit_once('.').unwrap_or_default();
-        if !package.contains("org.apache.kafka.") || !BUILT_IN_CLASSES.contains(&name) {
+        if !kafka_class_name(class).is_some_and(|name| BUILT_IN_CLASSES.contains(&name)) {
             let why = format!(
                 "klar cannot load Java classes, so it cannot log in with {}. Use a user and password, or a token \
                  from a file",
@@ -127,33 +126,20 @@ fn token_credentials(
     settings: &ClientSettings,
     jaas: &JaasConfig,
 ) -> Result<SaslCredentials, ClientConfigError> {
-    let Some(path) = settings.get(TOKEN_URL).and_then(path_of_url) else {
+    let Some(path) = settings.get(TOKEN_URL).and_then(path_of_file_url) else {
         let why = "klar does not fetch tokens. Write the token to a file and set this key to file:/path/to/token";
         return Err(settings.error(TOKEN_URL, why));
     };
     let file = settings.path(&path);
     read_token(&file).map_err(|why| settings.error(TOKEN_URL, why))?;
-    let java_extensions = jaas.options.iter().filter_map(|(name, value)| {
-        let name = name.strip_prefix("extension_")?;
-        Some(SecretString::new(format!("{name}={}", value.expose())))
-    });
+    let java_extensions = jaas
+        .options_with_prefix("extension_")
+        .map(|(name, value)| SecretString::new(format!("{name}={value}")));
     let kcat_extensions = settings.get("sasl.oauthbearer.extensions").into_iter();
     let kcat_extensions =
         kcat_extensions.flat_map(|list| list.split(',').map(|one| SecretString::new(one.trim())));
     let extensions = java_extensions.chain(kcat_extensions).collect();
     Ok(SaslCredentials::Token { file, extensions })
-}
-
-/// The path of a `file:` URL on this machine.
-fn path_of_url(url: &str) -> Option<String> {
-    let path = url.strip_prefix("file:")?;
-    let path = match path.strip_prefix("//") {
-        Some(rest) => Some(rest.trim_start_matches("localhost")).filter(|p| p.starts_with('/'))?,
-        None => path,
-    };
-    // `/C:/token` names a drive.
-    let on_drive = path.strip_prefix('/').filter(|p| p.get(1..2) == Some(":"));
-    Some(on_drive.unwrap_or(path).replace("%20", " "))
 }
 
 /// Reads a bearer token (RFC 6750). A file with any other content is rejected, so that it is never sent.

@@ -3,12 +3,14 @@
 //! The settings have the names that Confluent's clients use. Reading them connects to nothing.
 
 use std::io::{self, ErrorKind};
+use std::net::{Ipv4Addr, SocketAddr};
+use std::pin::Pin;
 use std::sync::Arc;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use klar_client::BrokerAddress;
-use klar_inspect::{Failure, one_line};
+use klar_inspect::{ClusterSnapshot, Failure, one_line};
 use tokio::net::TcpStream;
 
 use super::settings::{ClientSettings, quote_safely};
@@ -28,6 +30,10 @@ pub const REGISTRY_UNREACHABLE: &str = "REGISTRY_UNREACHABLE";
 /// A registry's own TLS settings are those of brokers with this prefix.
 const KEY_PREFIX: &str = "schema.registry.";
 
+/// Opens a connection to the registry of this process that needs neither TLS nor a password.
+pub type InternalConnector =
+    fn(SocketAddr) -> Pin<Box<dyn Future<Output = io::Result<TcpStream>> + Send>>;
+
 /// The address and credentials of a schema registry.
 #[derive(Clone)]
 pub struct RegistryAccess {
@@ -35,6 +41,7 @@ pub struct RegistryAccess {
     tls: Option<Arc<TlsClient>>,
     /// The value of the `Authorization` header.
     authorization: Option<SecretString>,
+    internal: Option<InternalConnector>,
 }
 
 #[derive(Clone)]
@@ -58,6 +65,43 @@ impl RegistryAccess {
         let address = RegistryAddress::parse(url).map_err(ClientConfigError::new)?;
         let (profile, passwords) = (ConnectionProfile::default(), Passwords::new());
         RegistryAccess::new(address, &ClientSettings::read(&profile, &passwords)?)
+    }
+
+    /// For the registry that runs in this process. `connect` is used only if it is secured.
+    ///
+    /// # Errors
+    /// The text is not an `http` or `https` address.
+    pub fn internal(
+        url: &str,
+        connect: InternalConnector,
+    ) -> Result<RegistryAccess, ClientConfigError> {
+        let address = RegistryAddress::parse(url).map_err(ClientConfigError::new)?;
+        Ok(RegistryAccess {
+            internal: address.is_https.then_some(connect),
+            address: Arc::new(address),
+            tls: None,
+            authorization: None,
+        })
+    }
+
+    /// For the registry of a running klar, as one of its ordinary clients: with the CA and the user of `--secure`, if it
+    /// has them. Returns `None` if the registry is off.
+    pub fn of_own_cluster(snapshot: &ClusterSnapshot) -> Option<RegistryAccess> {
+        let url = &snapshot.registry.as_ref()?.url;
+        let files = snapshot
+            .listeners
+            .iter()
+            .find_map(|one| one.security.client_files.as_ref());
+        let configured = files.and_then(|files| {
+            let profile = ConnectionProfile {
+                file: Some(files.java_properties.clone().into()),
+                ..ConnectionProfile::default()
+            };
+            RegistryAccess::read(&ClientSettings::read(&profile, &Passwords::new()).ok()?).ok()?
+        });
+        configured
+            .filter(|one| one.url() == url)
+            .or_else(|| RegistryAccess::from_url(url).ok())
     }
 
     /// Returns `None` if the settings name no registry. Of several addresses, the first is used.
@@ -87,6 +131,7 @@ impl RegistryAccess {
             address: Arc::new(address),
             tls: tls.transpose()?.map(Arc::new),
             authorization: user_info.map(header).map(SecretString::new),
+            internal: None,
         })
     }
 
@@ -117,6 +162,13 @@ impl RegistryAccess {
     pub async fn dial(&self) -> Result<MaybeTlsStream, Failure> {
         let BrokerAddress { host, port } = &self.address.server;
         let open = async {
+            if let Some(connect) = self.internal {
+                // The only name in such an address is `localhost`.
+                let ip = host.parse().unwrap_or(Ipv4Addr::LOCALHOST.into());
+                return Ok(MaybeTlsStream::Plain(
+                    connect(SocketAddr::new(ip, *port)).await?,
+                ));
+            }
             let socket = TcpStream::connect((host.as_str(), *port)).await?;
             socket.set_nodelay(true)?;
             Ok(match &self.tls {

@@ -2,10 +2,9 @@
 
 use std::path::Path;
 
-use bytes::Bytes;
 use klar_wire::messages::sasl_authenticate::{SaslAuthenticateRequest, SaslAuthenticateResponse};
 use klar_wire::messages::sasl_handshake::{SaslHandshakeRequest, SaslHandshakeResponse};
-use klar_wire::{ApiKey, ErrorCode};
+use klar_wire::{ApiKey, ErrorCode, WireReader};
 use ring::rand::{SystemRandom, generate};
 
 use super::SecretString;
@@ -14,15 +13,23 @@ use super::explain::DialFault;
 use super::login::{SaslCredentials, SaslLogin, read_token};
 use super::scram::ScramClient;
 
-pub async fn log_in(connection: &mut SetupConnection, login: &SaslLogin) -> Result<(), DialFault> {
-    handshake(connection, login.mechanism).await?;
+/// The first version after which the messages travel in SaslAuthenticate.
+pub const HANDSHAKE_VERSION: i16 = 1;
+
+/// Exchanges the mechanism's messages after a handshake. Returns the session's lifetime in milliseconds, or 0 if it has no end.
+pub async fn prove_identity(
+    connection: &mut SetupConnection,
+    login: &SaslLogin,
+) -> Result<i64, DialFault> {
     match &login.credentials {
         SaslCredentials::Token { file, extensions } => {
             bearer_login(connection, file, extensions).await
         }
         SaslCredentials::User { name, password, .. } if login.mechanism == "PLAIN" => {
             let message = format!("\0{name}\0{}", password.expose());
-            authenticate(connection, message, password).await.map(drop)
+            Ok(authenticate(connection, message, password)
+                .await?
+                .session_lifetime_ms)
         }
         SaslCredentials::User {
             name,
@@ -38,12 +45,18 @@ pub async fn log_in(connection: &mut SetupConnection, login: &SaslLogin) -> Resu
 /// Proposes a mechanism. A broker that does not offer it lists those it does.
 pub async fn handshake(connection: &mut SetupConnection, mechanism: &str) -> Result<(), DialFault> {
     let key = ApiKey::SaslHandshake;
-    let version = connection.version(key, 1..=1).ok_or(DialFault::NoSasl)?;
+    let version = connection
+        .version(key, HANDSHAKE_VERSION..=HANDSHAKE_VERSION)
+        .ok_or(DialFault::NoSasl)?;
     let request = SaslHandshakeRequest {
         mechanism: mechanism.to_owned(),
     };
     let pending = connection.request(key, version, |writer| request.encode(writer, version));
-    let response = SaslHandshakeResponse::decode(&mut pending.await?, version)?;
+    check_handshake_response(pending.await?)
+}
+
+pub fn check_handshake_response(mut body: WireReader) -> Result<(), DialFault> {
+    let response = SaslHandshakeResponse::decode(&mut body, HANDSHAKE_VERSION)?;
     match response.error_code {
         0 => Ok(()),
         _ if response.mechanisms.is_empty() => Err(DialFault::NoSasl),
@@ -55,15 +68,15 @@ async fn scram_login(
     connection: &mut SetupConnection,
     scram: ScramClient,
     password: &SecretString,
-) -> Result<(), DialFault> {
+) -> Result<i64, DialFault> {
     let challenge = authenticate(connection, scram.first_message(), password).await?;
     let owned = password.clone();
-    let proof = off_thread(move || scram.prove(&challenge, &owned)).await?;
+    let proof = off_thread(move || scram.prove(&challenge.auth_bytes, &owned)).await?;
     let proof = proof.map_err(DialFault::Scram)?;
     let last = authenticate(connection, proof.message.clone(), password).await?;
-    match last.strip_prefix(b"e=") {
+    match last.auth_bytes.strip_prefix(b"e=") {
         Some(why) => Err(denied(&String::from_utf8_lossy(why), password)),
-        None if proof.is_confirmed_by(&last) => Ok(()),
+        None if proof.is_confirmed_by(&last.auth_bytes) => Ok(last.session_lifetime_ms),
         None => Err(DialFault::Scram(
             "it did not prove that it knows the password".into(),
         )),
@@ -75,27 +88,30 @@ async fn bearer_login(
     connection: &mut SetupConnection,
     file: &Path,
     extensions: &[SecretString],
-) -> Result<(), DialFault> {
+) -> Result<i64, DialFault> {
     let file = file.to_owned();
     let token = off_thread(move || read_token(&file)).await?;
     let token = token.map_err(DialFault::NoToken)?;
     let mut message = format!("n,,\x01auth=Bearer {}\x01", token.expose());
     message.extend(extensions.iter().flat_map(|one| [one.expose(), "\x01"]));
     message.push('\x01');
-    let server_error = authenticate(connection, message, &token).await?;
-    if server_error.is_empty() {
-        return Ok(());
+    let response = authenticate(connection, message, &token).await?;
+    if response.auth_bytes.is_empty() {
+        return Ok(response.session_lifetime_ms);
     }
     // The server expects its error message to be acknowledged, and then fails the login.
     let _ = authenticate(connection, "\x01".into(), &token).await;
-    Err(denied(&String::from_utf8_lossy(&server_error), &token))
+    Err(denied(
+        &String::from_utf8_lossy(&response.auth_bytes),
+        &token,
+    ))
 }
 
 async fn authenticate(
     connection: &mut SetupConnection,
     message: String,
     secret: &SecretString,
-) -> Result<Bytes, DialFault> {
+) -> Result<SaslAuthenticateResponse, DialFault> {
     let key = ApiKey::SaslAuthenticate;
     let version = connection.version(key, 0..=2).ok_or(DialFault::NoSasl)?;
     let request = SaslAuthenticateRequest {
@@ -104,7 +120,7 @@ async fn authenticate(
     let pending = connection.request(key, version, |writer| request.encode(writer, version));
     let response = SaslAuthenticateResponse::decode(&mut pending.await?, version)?;
     match response.error_code {
-        0 => Ok(response.auth_bytes),
+        0 => Ok(response),
         code if code == ErrorCode::SaslAuthenticationFailed.code() => {
             Err(denied(&response.error_message.unwrap_or_default(), secret))
         }

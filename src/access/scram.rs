@@ -5,7 +5,7 @@ use std::ops::RangeInclusive;
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD as BASE64;
-use ring::{digest, hmac, pbkdf2};
+use klar_security::{ScramHash, ScramKeys};
 
 use super::SecretString;
 
@@ -15,7 +15,7 @@ const ITERATIONS: RangeInclusive<u32> = 4_096..=100_000;
 
 /// The client's state before the server's challenge.
 pub struct ScramClient {
-    hash: (hmac::Algorithm, pbkdf2::Algorithm),
+    hash: ScramHash,
     nonce: String,
     first_bare: String,
 }
@@ -23,7 +23,7 @@ pub struct ScramClient {
 /// The client's response to a challenge.
 pub struct ScramProof {
     pub message: String,
-    server_key: hmac::Key,
+    keys: ScramKeys,
     signed: String,
 }
 
@@ -33,8 +33,8 @@ impl ScramClient {
         let extension = if is_delegated { ",tokenauth=true" } else { "" };
         ScramClient {
             hash: match mechanism {
-                "SCRAM-SHA-256" => (hmac::HMAC_SHA256, pbkdf2::PBKDF2_HMAC_SHA256),
-                _ => (hmac::HMAC_SHA512, pbkdf2::PBKDF2_HMAC_SHA512),
+                "SCRAM-SHA-256" => ScramHash::Sha256,
+                _ => ScramHash::Sha512,
             },
             first_bare: format!("n={user},r={nonce}{extension}"),
             nonce,
@@ -59,21 +59,14 @@ impl ScramClient {
                 "it asks for {rounds} iterations, and klar accepts {least} to {most}"
             ));
         }
-        let (mac, stretch) = self.hash;
-        let sign = |key: &[u8], text: &str| hmac::sign(&hmac::Key::new(mac, key), text.as_bytes());
-        let mut salted = vec![0; mac.digest_algorithm().output_len()];
-        let password = password.expose().as_bytes();
-        pbkdf2::derive(stretch, rounds, &salt, password, &mut salted);
-        let client_key = sign(&salted, "Client Key");
-        let stored_key = digest::digest(mac.digest_algorithm(), client_key.as_ref());
+        let salted = self.hash.salted_password(password.expose(), &salt, rounds);
+        let keys = ScramKeys::derive(self.hash, &salted);
         let unproven = format!("c=biws,r={nonce}");
         let signed = format!("{},{challenge},{unproven}", self.first_bare);
-        let signature = sign(stored_key.as_ref(), &signed);
-        let pairs = client_key.as_ref().iter().zip(signature.as_ref());
-        let proof: Vec<u8> = pairs.map(|(a, b)| a ^ b).collect();
+        let proof = keys.client_proof(&signed);
         Ok(ScramProof {
             message: format!("{unproven},p={}", BASE64.encode(proof)),
-            server_key: hmac::Key::new(mac, sign(&salted, "Server Key").as_ref()),
+            keys,
             signed,
         })
     }
@@ -84,9 +77,7 @@ impl ScramProof {
     pub fn is_confirmed_by(&self, last: &[u8]) -> bool {
         let first = last.split(|byte| *byte == b',').next();
         let signature = first.and_then(|first| BASE64.decode(first.strip_prefix(b"v=")?).ok());
-        signature.is_some_and(|signature| {
-            hmac::verify(&self.server_key, self.signed.as_bytes(), &signature).is_ok()
-        })
+        signature.is_some_and(|signature| self.keys.is_server_signature(&self.signed, &signature))
     }
 }
 

@@ -63,7 +63,7 @@ impl TlsClient {
         let trust = BrokerCertVerifier::new(read_truststore(settings)?, checks);
         let identities = Arc::new(read_identities(settings)?);
         let config = ClientConfig::builder_with_provider(Arc::new(provider()))
-            .with_protocol_versions(&enabled_versions(settings))
+            .with_protocol_versions(&enabled_versions(settings.get("ssl.enabled.protocols")))
             .map_err(|_| settings.error("ssl.enabled.protocols", "klar needs TLSv1.2 or TLSv1.3"))?
             .dangerous()
             .with_custom_certificate_verifier(Arc::new(trust))
@@ -113,8 +113,8 @@ fn read_checks(settings: &ClientSettings) -> Result<CertificateChecks, ClientCon
     })
 }
 
-fn enabled_versions(settings: &ClientSettings) -> Vec<&'static SupportedProtocolVersion> {
-    let enabled = settings.get("ssl.enabled.protocols");
+/// The versions that a value of `ssl.enabled.protocols` allows.
+pub fn enabled_versions(enabled: Option<&str>) -> Vec<&'static SupportedProtocolVersion> {
     let is_enabled = |name: &str| enabled.is_none_or(|list| list.contains(name));
     let all = [("TLSv1.3", &TLS13), ("TLSv1.2", &TLS12)].into_iter();
     all.filter_map(|(name, version)| is_enabled(name).then_some(version))

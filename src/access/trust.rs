@@ -1,4 +1,4 @@
-//! Decides whether a broker's certificate is trusted.
+//! Decides whether the certificate of a broker, or of a client of klar's listeners, is trusted.
 //!
 //! rustls applies the rules of the web. Kafka's clients accept four more kinds of certificate, which private clusters
 //! often have. klar accepts them only from a truststore that the user named: a certificate that is itself in the
@@ -12,7 +12,7 @@ use jiff::Timestamp;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_name};
 use rustls::crypto;
-use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
+use rustls::pki_types::{CertificateDer, ServerName, SignatureVerificationAlgorithm, UnixTime};
 use rustls::server::ParsedCertificate;
 use rustls::{
     CertificateError, DigitallySignedStruct, Error, OtherError, RootCertStore, SignatureScheme,
@@ -49,6 +49,13 @@ pub enum CertificateChecks {
     AllButHost,
     /// `enable.ssl.certificate.verification=false`.
     Nothing,
+}
+
+/// What a certificate's extended key usage must allow.
+#[derive(Debug, Clone, Copy)]
+pub enum CertificateRole {
+    Server,
+    Client,
 }
 
 /// Why a certificate is not trusted. The text continues "The certificate of HOST".
@@ -114,8 +121,9 @@ impl BrokerCertVerifier {
         }
     }
 
-    fn check_issuer(
+    pub fn check_issuer(
         &self,
+        role: CertificateRole,
         der: &CertificateDer,
         chain: &[CertificateDer],
         now: UnixTime,
@@ -124,13 +132,26 @@ impl BrokerCertVerifier {
         if self.truststore.iter().any(|own| own == der) || self.has_signed_version_1(&leaf) {
             return check_dates(&leaf, timestamp(now));
         }
+        let verify =
+            |der: &CertificateDer, algorithms: &[&dyn SignatureVerificationAlgorithm]| match role {
+                CertificateRole::Server => {
+                    let (parsed, roots) = (ParsedCertificate::try_from(der)?, &self.roots);
+                    verify_server_cert_signed_by_trust_anchor(
+                        &parsed, roots, chain, now, algorithms,
+                    )
+                }
+                CertificateRole::Client => {
+                    let parsed = webpki::EndEntityCert::try_from(der).map_err(chain_error)?;
+                    let (roots, usage) = (&self.roots.roots, webpki::KeyUsage::client_auth());
+                    let path =
+                        parsed.verify_for_usage(algorithms, roots, chain, now, usage, None, None);
+                    path.map(drop).map_err(chain_error)
+                }
+            };
         let verified = if leaf.ca_flag.is_some() && !self.truststore.is_empty() {
-            verify_chain_ignoring_ca_flag(der, &self.roots, chain, now)
+            verify_chain_ignoring_ca_flag(der, verify)
         } else {
-            ParsedCertificate::try_from(der).and_then(|parsed| {
-                let (roots, algorithms) = (&self.roots, ALGORITHMS.all);
-                verify_server_cert_signed_by_trust_anchor(&parsed, roots, chain, now, algorithms)
-            })
+            verify(der, ALGORITHMS.all)
         };
         verified.map_err(|error| self.explain_chain(&leaf, chain, &error))?;
         if leaf.ca_flag.is_some() && leaf.forbids_handshakes {
@@ -249,7 +270,7 @@ impl ServerCertVerifier for BrokerCertVerifier {
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
         if self.checks != CertificateChecks::Nothing {
-            self.check_issuer(leaf, chain, now)?;
+            self.check_issuer(CertificateRole::Server, leaf, chain, now)?;
         }
         if self.checks == CertificateChecks::Everything {
             self.check_host(leaf, chain, host)?;
@@ -309,6 +330,26 @@ fn parse(der: &[u8]) -> Result<ParsedX509<'_>, UntrustedCertificate> {
     ParsedX509::parse(der).map_err(|_| UntrustedCertificate::Unusable(MALFORMED))
 }
 
+/// rustls converts webpki's errors only for the chains that it verifies itself.
+fn chain_error(error: webpki::Error) -> Error {
+    use webpki::Error as W;
+    Error::InvalidCertificate(match error {
+        W::UnknownIssuer => CertificateError::UnknownIssuer,
+        W::InvalidSignatureForPublicKey => CertificateError::BadSignature,
+        W::CertExpired { time, not_after } => CertificateError::ExpiredContext { time, not_after },
+        W::CertNotValidYet { time, not_before } => {
+            CertificateError::NotValidYetContext { time, not_before }
+        }
+        W::UnsupportedSignatureAlgorithmContext(context) => {
+            CertificateError::UnsupportedSignatureAlgorithmContext {
+                signature_algorithm_id: context.signature_algorithm_id,
+                supported_algorithms: context.supported_algorithms,
+            }
+        }
+        other => CertificateError::Other(OtherError(Arc::new(other))),
+    })
+}
+
 /// Explains why the signature of a handshake is rejected.
 fn explain_handshake(leaf: &ParsedX509, error: Error) -> Error {
     match error {
@@ -350,6 +391,9 @@ fn explain_rejection(error: &Error) -> UntrustedCertificate {
         C::Other(other) => match other.0.downcast_ref() {
             Some(W::CaUsedAsEndEntity) => {
                 "says CA:TRUE, which klar accepts only with configured CA certificates"
+            }
+            Some(W::RequiredEkuNotFoundContext(_)) => {
+                "is not for clients: its extended key usage, or that of its CA, lacks clientAuth"
             }
             Some(W::EndEntityUsedAsCa) => "was signed by a certificate that is not a CA",
             Some(W::PathLenConstraintViolated | W::MaximumPathDepthExceeded) => {

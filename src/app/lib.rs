@@ -304,8 +304,21 @@ impl App {
             self.history.set_visible_rows(&visible_rows);
             self.sent_visible_rows = visible_rows;
         }
+        self.send_traffic_query();
         self.settings.update(&self.state.preferences);
         self.schedule_repaint(&ctx, wall);
+    }
+
+    /// Ends the tracing of requests for this window. Call when it is hidden or shows another cluster.
+    pub fn on_hidden(&mut self) {
+        self.send_traffic_query();
+    }
+
+    fn send_traffic_query(&mut self) {
+        // The past shows the requests that were recorded with it.
+        self.state.traffic.is_drawn_this_frame &= self.is_live && self.state.playback.is_none();
+        self.state
+            .send_traffic_query(|command| self.source.send(command));
     }
 
     /// Feeds the newest snapshot to the history, the notices, the UI state and the recorder.

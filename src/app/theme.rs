@@ -3,7 +3,11 @@
 //! Views use tokens from here and never define a colour or a size themselves. Contrast of text (4.5:1) and of shapes
 //! (3:1) is tested below. It draws nothing.
 
+pub mod group;
+pub mod injections;
 pub mod records;
+pub mod requests;
+pub mod sequence;
 pub mod stage;
 
 use std::sync::Arc;
@@ -368,36 +372,6 @@ pub mod cluster {
     pub const LEADERLESS_TINT: f32 = 0.14;
     /// The opacity at which a dead broker's replicas are drawn.
     pub const DIMMED: f32 = 0.45;
-}
-
-/// Measures of a group's page, points.
-pub mod group {
-    /// Width of a member's card, and its minimum.
-    pub const MEMBER: f32 = 280.0;
-    pub const MEMBER_MIN: f32 = 144.0;
-    /// A partition's column of cells.
-    pub const CELL: f32 = 164.0;
-    pub const CELL_MIN: f32 = 100.0;
-    pub const CELL_HEIGHT: f32 = 50.0;
-    pub const GAP: f32 = 8.0;
-    /// Names and offsets above the columns.
-    pub const HEAD: f32 = 40.0;
-    /// More partitions are drawn as bars.
-    pub const MAX_CELL_COLUMNS: usize = 24;
-    /// A column of bars.
-    pub const BAR_MIN: f32 = 5.0;
-    pub const BAR_MAX: f32 = 28.0;
-    pub const BAR_HEIGHT: f32 = 26.0;
-    pub const BAR_HEAD: f32 = 18.0;
-    /// Height of the bar in a cell.
-    pub const METER: f32 = 6.0;
-    /// The minimum height of the lag chart.
-    pub const CHART_MIN: f32 = 96.0;
-    /// Height of a band in the rebalance chart, and the distance between bands.
-    pub const BAND: f32 = 16.0;
-    pub const BAND_PITCH: f32 = 22.0;
-    /// Spacing of the hatching on a band that had no owner.
-    pub const HATCH: f32 = 6.0;
 }
 
 /// Font sizes, points.

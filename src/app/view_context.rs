@@ -3,6 +3,7 @@
 mod confirmation_gate;
 mod registry;
 mod remote;
+mod traffic;
 
 use std::sync::Arc;
 
@@ -109,6 +110,8 @@ impl ViewContext<'_> {
             | Command::SlowLink { .. }
             | Command::HealLink { .. }
             | Command::HealLinks => NoticePolicy::FailuresOnly,
+            // The Traffic view shows the result, and the banner of armed rules.
+            Command::Traffic(_) | Command::RemoveInjection { .. } => NoticePolicy::FailuresOnly,
             // The time banner shows the result, and the timeline shows which messages were released.
             Command::SlowTime { .. }
             | Command::PauseTime

@@ -2,9 +2,11 @@
 
 use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
+use std::sync::Arc;
 
 use klar_base::ids::BrokerId;
 use klar_inspect::Durability;
+use klar_security::ListenerSecurity;
 use klar_state::metadata::configs::InvalidConfigValue;
 use klar_storage::StorageError;
 
@@ -33,17 +35,30 @@ impl BrokerConfig {
         found.expect("every broker has an inter-broker listener")
     }
 
-    /// Returns the index of the listener that has this local port.
-    pub(crate) fn listener_for_port(&self, port: u16) -> usize {
+    /// Returns the index of the listener that has this local address. Listeners on different addresses may get the same
+    /// free port.
+    pub fn listener_for(&self, local: SocketAddr) -> usize {
         let listeners = || self.listeners.iter();
-        let found = listeners().position(|listener| listener.address.port() == port);
+        let ip = local.ip().to_canonical();
+        let on_port = listeners()
+            .enumerate()
+            .filter(|(_, listener)| listener.address.port() == local.port());
+        let found = on_port.min_by_key(|(_, listener)| {
+            let bound = listener.address.ip();
+            // A listener on one loopback address is also bound to the other.
+            (
+                bound != ip,
+                !bound.is_unspecified() && bound.is_loopback() != ip.is_loopback(),
+            )
+        });
+        let found = found.map(|(index, _)| index);
         let found = found.or_else(|| listeners().position(|listener| listener.is_inter_broker));
         found.expect("whoever starts a broker gives it a listener between brokers")
     }
 }
 
 /// One listener of a broker.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone)]
 pub struct BrokerListener {
     /// Its name in Kafka's settings, such as `PLAINTEXT`.
     pub name: String,
@@ -53,6 +68,7 @@ pub struct BrokerListener {
     pub advertised: Option<AdvertisedListener>,
     /// Whether other brokers and klar's own clients use this listener.
     pub is_inter_broker: bool,
+    pub security: Arc<ListenerSecurity>,
 }
 
 /// The address advertised to the clients of a listener. It is the same for all brokers.
@@ -72,6 +88,7 @@ impl BrokerListener {
             address,
             advertised: None,
             is_inter_broker: true,
+            security: Arc::default(),
         }
     }
 
@@ -108,8 +125,17 @@ pub struct ConnectionInfo {
     pub peer: SocketAddr,
     /// The address that the client connected to. Its port identifies the listener.
     pub local: SocketAddr,
-    /// Whether the client is one of klar's own panels.
-    pub own: bool,
+}
+
+/// What the transport has proved about the other end of a connection. Nothing in a request can change it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum ConnectionIdentity {
+    /// A TLS client, with the subject of its verified certificate in the form of RFC 2253.
+    Certificate { subject: String },
+    /// Another broker of this cluster. It needs no login, and may do everything.
+    Broker,
+    /// One of klar's own clients. It needs no login, and may do everything unless it acts as a user.
+    OwnClient { user: Option<String> },
 }
 
 /// Why a broker does not start.

@@ -7,12 +7,14 @@ use std::sync::Arc;
 use klar_base::ids::{BrokerId, ConnectionId, Time};
 use klar_inspect::{
     AdvertisedBrokers, ApiUsage, ConnectionEnd, ConnectionHistory, ConnectionSnapshot, Isolation,
-    MAX_CLOSED_CONNECTIONS, UNKNOWN_TOPIC, is_broker_name, one_line,
+    LoginFailure, MAX_CLOSED_CONNECTIONS, UNKNOWN_TOPIC, one_line,
 };
+use klar_security::{SaslRequestKind, SaslSession};
 use klar_wire::{ApiKey, ErrorCode};
 
-use crate::config::ConnectionInfo;
+use crate::config::{ConnectionIdentity, ConnectionInfo};
 use crate::event_rate::EventRateLimiter;
+use crate::principal::KafkaPrincipal;
 use crate::request::RequestContext;
 
 /// Client ids and software names are truncated to this many characters.
@@ -28,6 +30,14 @@ pub const MAX_CONNECTIONS_IN_SNAPSHOT: usize = 256;
 #[derive(Debug)]
 pub(super) struct ConnectionRecord {
     pub info: ConnectionInfo,
+    /// `None` for an external client without a certificate.
+    pub identity: Option<ConnectionIdentity>,
+    pub principal: KafkaPrincipal,
+    pub login_failure: Option<Box<LoginFailure>>,
+    /// Set if the connection must log in with SASL, or has done so.
+    pub sasl: Option<Box<SaslSession>>,
+    /// How far cluster time is behind the wall clock, as the driver last reported it for this connection.
+    pub clock_lag_us: u64,
     pub connected_at: Time,
     /// The time of its last request or response.
     pub last_active: Time,
@@ -61,6 +71,11 @@ impl ConnectionTable {
     pub fn add(&mut self, now: Time, id: ConnectionId, info: ConnectionInfo) {
         let connection = ConnectionRecord {
             info,
+            identity: None,
+            principal: KafkaPrincipal::Anonymous,
+            login_failure: None,
+            sasl: None,
+            clock_lag_us: 0,
             connected_at: now,
             last_active: now,
             requests: 0,
@@ -158,7 +173,7 @@ impl ConnectionTable {
                 let client = sanitize_name(&envelope.client_id);
                 format!("requested by {client} through another broker")
             }
-            None if connection.info.own => "requested in klar".to_owned(),
+            None if connection.is_own_client() => "requested in klar".to_owned(),
             None if client.is_empty() => format!("requested by {peer}"),
             None => format!("requested by {client} ({peer})"),
         }
@@ -194,6 +209,31 @@ impl ConnectionRecord {
         if self.client_id != client_id {
             self.client_id = sanitize_name(client_id);
         }
+    }
+
+    /// Decides whether the state of its login lets the connection send a request to this API.
+    pub fn check_login(&self, now: Time, api: ApiKey) -> Result<(), LoginFailure> {
+        let Some(session) = &self.sasl else {
+            return Ok(());
+        };
+        let kind = match api {
+            ApiKey::ApiVersions => SaslRequestKind::ApiVersions,
+            ApiKey::SaslHandshake => SaslRequestKind::Handshake,
+            ApiKey::SaslAuthenticate => SaslRequestKind::Authenticate,
+            _ => SaslRequestKind::Other,
+        };
+        session.admit(kind, api.name(), self.wall_clock(now))
+    }
+
+    pub fn expects_bare_token(&self) -> bool {
+        self.sasl
+            .as_ref()
+            .is_some_and(|session| session.expects_bare_token())
+    }
+
+    /// The time by which the client's token and session expire.
+    pub fn wall_clock(&self, now: Time) -> Time {
+        now.plus_us(self.clock_lag_us)
     }
 
     fn count_api_request(&mut self, api: ApiKey, version: i16) {
@@ -250,24 +290,21 @@ impl ConnectionRecord {
         self.close_reason = Some(sanitize_reason(reason));
     }
 
-    fn is_from_broker(&self) -> bool {
-        is_broker_name(&self.client_id) && self.software.is_empty()
+    pub fn is_from_broker(&self) -> bool {
+        self.identity == Some(ConnectionIdentity::Broker)
+    }
+
+    pub fn is_own_client(&self) -> bool {
+        matches!(self.identity, Some(ConnectionIdentity::OwnClient { .. }))
     }
 
     /// Whether this is an external client, neither klar's own nor another broker.
-    fn is_external_client(&self) -> bool {
-        !(self.info.own || self.is_from_broker())
+    pub fn is_external_client(&self) -> bool {
+        !self.is_own_client() && !self.is_from_broker()
     }
 
     pub fn client_id(&self) -> &str {
         &self.client_id
-    }
-
-    /// Whether this is one of klar's own clients, which run next to the brokers. Those that connect while this broker
-    /// is starting are not announced to it, so they are recognized by their software name and local address.
-    pub fn is_local_klar_client(&self) -> bool {
-        let ConnectionInfo { peer, local, own } = self.info;
-        own || (self.software.starts_with("klar ") && peer.ip() == local.ip())
     }
 
     /// Records the client library's name and version from ApiVersions 3+.
@@ -289,13 +326,16 @@ impl ConnectionRecord {
             last_api: self
                 .last_api
                 .map_or_else(String::new, |(api, version)| format!("{api:?} v{version}")),
-            own: self.info.own,
+            own: self.is_own_client(),
             contact: ConnectionHistory {
                 dialed: canonical_address(self.info.local),
                 asked: self.api_stats.clone(),
                 isolation: self.isolation,
                 told: self.advertised.clone(),
                 ended: None,
+                principal: matches!(self.principal, KafkaPrincipal::Named(_))
+                    .then(|| self.principal.to_string()),
+                login_failure: self.login_failure.clone(),
             },
         }
     }
@@ -307,12 +347,12 @@ fn canonical_address(local: SocketAddr) -> String {
     SocketAddr::new(local.ip().to_canonical(), local.port()).to_string()
 }
 
-fn sanitize_reason(reason: &str) -> String {
+pub(crate) fn sanitize_reason(reason: &str) -> String {
     one_line(reason).chars().take(MAX_REASON_CHARS).collect()
 }
 
 /// Prepares a client-supplied name for events, logs and the window: truncated, and with control characters escaped so
 /// that it cannot forge a line of its own.
-fn sanitize_name(name: &str) -> String {
+pub(crate) fn sanitize_name(name: &str) -> String {
     one_line(name).chars().take(MAX_NAME_CHARS).collect()
 }

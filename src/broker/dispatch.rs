@@ -5,10 +5,11 @@
 
 use bytes::Bytes;
 use klar_base::ids::{ConnectionId, Time};
-use klar_wire::request::decode_header;
+use klar_wire::request::{RequestHeader, decode_header};
 use klar_wire::{ApiKey, WireReader};
 
 use crate::api::produce_transactional::resume_verified_produce;
+use crate::api::sasl::fail_login;
 use crate::api::{api_versions, handler_for};
 use crate::control_steps::forwarding::{forward_to_controller, on_forward_failed};
 use crate::coordinator_steps::waits::park_for_coordinator;
@@ -17,6 +18,7 @@ use crate::effect::PeerChannel;
 use crate::loopback;
 use crate::parked::{ParkedRequest, ParkedRequests};
 use crate::peers::{ForwardedRequest, PeerRequestPurpose};
+use crate::principal::KafkaPrincipal;
 use crate::request::{ApiRoute, Disposition, ENVELOPE_VERSION, HandlerResult, RequestContext};
 use crate::responses::{close_connection, finish_request};
 use crate::state::Broker;
@@ -44,17 +46,22 @@ pub(crate) fn dispatch_request(broker: &mut Broker, now: Time, id: ConnectionId,
     let config = &broker.node.config;
     let mut local = config.inter_broker_listener().address;
     let mut peer = local;
+    // Only loopback requests have no connection.
+    let mut principal = KafkaPrincipal::Internal;
     if let Some(connection) = broker.connections.get_mut(id) {
         let (api, version) = (header.api_key, header.api_version);
         connection.on_request(now, api, version, header.client_id.as_deref());
+        if let Err(failure) = connection.check_login(now, api) {
+            return fail_login(broker, now, id, failure);
+        }
         (local, peer) = (connection.info.local, connection.info.peer);
+        principal = connection.principal.clone();
     }
-    let origin = (
-        config.listener_for_port(local.port()),
-        peer.ip().to_canonical(),
-    );
+    let origin = (config.listener_for(local), peer.ip().to_canonical());
     let mut context = RequestContext::new(now, id, origin, &header, route);
+    context.principal = principal;
     context.body = kept.map(|frame| frame.slice(reader.position()..));
+    meter_request(broker, &context, &header, &reader);
     let result = if header.is_version_supported() {
         let forwarded =
             forward_to_controller(&mut broker.control, &mut broker.parked, &context, &header);
@@ -76,6 +83,32 @@ pub(crate) fn dispatch_request(broker: &mut Broker, now: Time, id: ConnectionId,
     finish_request(broker, &context, result);
 }
 
+/// Subjects a request to the quotas of its client. Before a login, the client is not known.
+fn meter_request(
+    broker: &mut Broker,
+    context: &RequestContext,
+    header: &RequestHeader,
+    reader: &WireReader,
+) {
+    let clients = broker.node.image.clients();
+    if clients.has_quotas() && !broker.needs_login(context.connection) {
+        let metadata = (clients, broker.control.applied);
+        let client_id = header.client_id.as_deref().unwrap_or_default();
+        let bytes = reader.position() + reader.remaining();
+        broker
+            .quotas
+            .begin_request(metadata, context, client_id, bytes);
+    }
+}
+
+/// Handles the request that a connection sent during its throttle time, which has now passed.
+pub(crate) fn dispatch_muted_request(broker: &mut Broker, now: Time, id: ConnectionId) {
+    if let Some(ParkedRequest::Muted(frame)) = broker.parked.unpark(id) {
+        dispatch_request(broker, now, id, frame);
+        broker.change_count += 1;
+    }
+}
+
 fn run_handler(
     broker: &mut Broker,
     context: &RequestContext,
@@ -85,7 +118,7 @@ fn run_handler(
         return Ok(Disposition::RetryLater);
     }
     match handler_for(context.api as i16) {
-        Some(handler) => (handler.handle)(broker, context, reader),
+        Some(handler) => handler.run(broker, context, reader),
         None => {
             let why = format!("{} is not answered", context.api.name());
             Ok(Disposition::Close(why))

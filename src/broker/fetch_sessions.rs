@@ -3,12 +3,15 @@
 //!
 //! The number of sessions is limited by `max.incremental.fetch.session.cache.slots`, and their partitions in total by
 //! [`MAX_CACHED_PARTITIONS`]. When the cache is full, a client gets session id 0 and fetches without a session. A
-//! session can be evicted when it was not used for [`EVICT_UNUSED_MS`]. This module knows nothing of logs.
+//! session can be evicted when it was not used for [`EVICT_UNUSED_MS`]. Only the principal that created a session
+//! can use or close it. This module knows nothing of logs.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use klar_base::ids::{Time, TopicId};
+
+use crate::principal::KafkaPrincipal;
 
 /// The limit on cached partitions across all sessions.
 const MAX_CACHED_PARTITIONS: usize = 200_000;
@@ -33,6 +36,10 @@ pub struct RequestedPartition {
     pub last_fetched_epoch: i32,
     /// The follower's log start offset; −1 from consumers.
     pub log_start: i64,
+    /// The high watermark that a follower knows (KIP-1166); the largest number from consumers.
+    pub high_watermark: i64,
+    /// Set before each read if the ACLs do not let the client read it.
+    pub is_denied: bool,
 }
 
 /// The parts of a partition's result that decide whether an incremental response includes it.
@@ -65,8 +72,9 @@ pub struct FetchContext {
 }
 
 /// The session part of a Fetch request.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone)]
 pub struct FetchSessionRequest {
+    pub principal: KafkaPrincipal,
     pub session_id: i32,
     pub session_epoch: i32,
     /// Topics are named by id (version 13 on).
@@ -83,6 +91,7 @@ pub struct FetchSessionCache {
 
 #[derive(Debug)]
 struct CachedFetchSession {
+    owner: KafkaPrincipal,
     /// The epoch the next incremental request must have.
     epoch: i32,
     by_id: bool,
@@ -125,24 +134,27 @@ impl FetchSessionCache {
         forgotten: &[(FetchTopicRef, i32)],
         fresh_id: i32,
     ) -> Result<(FetchContext, Vec<RequestedPartition>), FetchSessionError> {
+        let is_own = |session: &CachedFetchSession| session.owner == request.principal;
         if matches!(request.session_epoch, NO_EPOCH | INITIAL_EPOCH) {
-            self.remove_session(request.session_id);
+            if self.sessions.get(&request.session_id).is_some_and(is_own) {
+                self.remove_session(request.session_id);
+            }
             let wanted = without_duplicates(wanted);
             let created = request.session_epoch == INITIAL_EPOCH
-                && self.create_session(now, request.by_id, &wanted, fresh_id);
+                && self.create_session(now, &request, &wanted, fresh_id);
             let session_id = if created { fresh_id } else { NO_SESSION };
+            let is_full = true;
             return Ok((
                 FetchContext {
                     session_id,
-                    is_full: true,
+                    is_full,
                 },
                 wanted,
             ));
         }
-        let session = self
-            .sessions
-            .get_mut(&request.session_id)
-            .ok_or(FetchSessionError::NotFound)?;
+        let session = self.sessions.get_mut(&request.session_id);
+        let session = session.filter(|session| is_own(session));
+        let session = session.ok_or(FetchSessionError::NotFound)?;
         if session.epoch != request.session_epoch {
             return Err(FetchSessionError::WrongEpoch);
         }
@@ -175,20 +187,15 @@ impl FetchSessionCache {
             .collect();
         self.partitions = self.partitions - before + after;
         let session_id = request.session_id;
-        if after == 0 {
+        let is_full = after == 0;
+        if is_full {
             self.remove_session(session_id);
-            return Ok((
-                FetchContext {
-                    session_id: NO_SESSION,
-                    is_full: true,
-                },
-                wanted,
-            ));
         }
+        let session_id = if is_full { NO_SESSION } else { session_id };
         Ok((
             FetchContext {
                 session_id,
-                is_full: false,
+                is_full,
             },
             wanted,
         ))
@@ -227,10 +234,20 @@ impl FetchSessionCache {
         context.is_full || result.has_records || result.must_include || changed
     }
 
+    /// The session id for a throttled response, which has no partitions. A client that gets no full response does not begin
+    /// the session that it asked for, so that session is removed.
+    pub fn throttled_session_id(&mut self, context: FetchContext) -> i32 {
+        if context.is_full {
+            self.remove_session(context.session_id);
+            return NO_SESSION;
+        }
+        context.session_id
+    }
+
     fn create_session(
         &mut self,
         now: Time,
-        by_id: bool,
+        request: &FetchSessionRequest,
         wanted: &[RequestedPartition],
         id: i32,
     ) -> bool {
@@ -243,7 +260,8 @@ impl FetchSessionCache {
         }
         let mut session = CachedFetchSession {
             epoch: INITIAL_EPOCH + 1,
-            by_id,
+            owner: request.principal.clone(),
+            by_id: request.by_id,
             last_used: now,
             next_position: 0,
             positions: BTreeMap::new(),
@@ -364,11 +382,14 @@ mod tests {
             leader_epoch: -1,
             last_fetched_epoch: -1,
             log_start: -1,
+            high_watermark: i64::MAX,
+            is_denied: false,
         }
     }
 
     fn session_request(session_id: i32, session_epoch: i32) -> FetchSessionRequest {
         FetchSessionRequest {
+            principal: KafkaPrincipal::Anonymous,
             session_id,
             session_epoch,
             by_id: false,

@@ -3,15 +3,18 @@
 use bytes::Bytes;
 use klar_base::ids::{BrokerId, ConnectionId, Time};
 use klar_base::plants::{PlantedBug, is_planted};
-use klar_inspect::EventKind;
+use klar_inspect::{AuthorizerSettings, EventKind, LoginFailure};
 use klar_state::quorum::QuorumChannel;
 use klar_storage::CleanerRun;
 
-use crate::config::ConnectionInfo;
+use crate::api::sasl::{fail_login, handle_bare_token};
+use crate::config::{ConnectionIdentity, ConnectionInfo};
 use crate::control_steps::quorum_log::on_quorum_request_failed;
 use crate::dispatch::dispatch_request;
 use crate::effect::{BrokerEffect, PeerChannel};
+use crate::parked::ParkedRequest;
 use crate::peer_responses::{receive_peer_frame, route_peer_failure};
+use crate::principal::KafkaPrincipal;
 use crate::responses::{close_connection, remove_connection};
 use crate::settle::after_input;
 use crate::state::Broker;
@@ -44,8 +47,66 @@ impl Broker {
             return;
         }
         self.connections.add(now, id, facts);
+        let listener = self.node.config.listener_for(facts.local);
+        if self.node.config.listeners[listener]
+            .security
+            .protocol
+            .has_sasl()
+            && let Some(connection) = self.connections.get_mut(id)
+        {
+            connection.sasl = Some(Box::default());
+        }
         self.change_count += 1;
         after_input(self, now);
+    }
+
+    /// Records who is at the other end of a connection. Call it before the connection's first frame.
+    pub fn on_identified(&mut self, now: Time, id: ConnectionId, identity: ConnectionIdentity) {
+        if let Some(connection) = self.connections.get_mut(id) {
+            let config = &self.node.config;
+            let listener = &config.listeners[config.listener_for(connection.info.local)];
+            let principal = match &identity {
+                // On a SASL listener the login names the user, whatever the certificate says.
+                ConnectionIdentity::Certificate { .. } if connection.sasl.is_some() => {
+                    Ok(KafkaPrincipal::Anonymous)
+                }
+                ConnectionIdentity::Certificate { subject } => {
+                    let user = listener.security.certificate_user(subject);
+                    user.map(|user| KafkaPrincipal::user(&user))
+                }
+                ConnectionIdentity::OwnClient { user: Some(user) } => {
+                    Ok(KafkaPrincipal::user(user))
+                }
+                ConnectionIdentity::Broker | ConnectionIdentity::OwnClient { user: None } => {
+                    Ok(KafkaPrincipal::Internal)
+                }
+            };
+            connection.identity = Some(identity);
+            if !connection.is_external_client() {
+                connection.sasl = None;
+            }
+            match principal {
+                Ok(principal) => connection.principal = principal,
+                Err(failure) => fail_login(self, now, id, failure),
+            }
+        }
+        self.change_count += 1;
+        after_input(self, now);
+    }
+
+    /// Closes a connection whose TLS handshake has failed, and keeps the cause for the doctor.
+    pub fn on_login_failed(&mut self, now: Time, id: ConnectionId, failure: LoginFailure) {
+        fail_login(self, now, id, failure);
+        self.change_count += 1;
+        after_input(self, now);
+    }
+
+    /// Records how far `now` is behind the wall clock, by which tokens and sessions expire. Call it before each frame of a
+    /// connection that uses SASL.
+    pub fn set_clock_lag(&mut self, id: ConnectionId, lag_us: u64) {
+        if let Some(connection) = self.connections.get_mut(id) {
+            connection.clock_lag_us = lag_us;
+        }
     }
 
     /// Handles one request: a frame without its length prefix. The response is an effect of this call or, for a long
@@ -54,8 +115,15 @@ impl Broker {
         if self.parked.is_parked(id) {
             let why = "a second request arrived before the first response was sent";
             close_connection(self, now, id, why.to_owned());
-        } else if self.connections.get(id).is_some() {
-            dispatch_request(self, now, id, frame);
+        } else if let Some(until) = self.quotas.muted_until(now, id) {
+            self.parked
+                .park(id, Some(until), ParkedRequest::Muted(frame));
+        } else if let Some(connection) = self.connections.get(id) {
+            if connection.expects_bare_token() {
+                handle_bare_token(self, now, id, &frame);
+            } else {
+                dispatch_request(self, now, id, frame);
+            }
         }
         self.change_count += 1;
         after_input(self, now);
@@ -135,6 +203,35 @@ impl Broker {
         self.change_count += 1;
         after_input(self, now);
         begun
+    }
+
+    /// Turns the authorizer on or off, or changes its settings, for all requests from now on. The ACLs are kept.
+    /// The configured `super.users` stay super users.
+    pub fn set_authorizer(&mut self, mut settings: Option<AuthorizerSettings>) {
+        if let Some(settings) = &mut settings {
+            let known = settings.super_users.clone();
+            let configured = self.authorizer.configured_super_users.iter();
+            settings
+                .super_users
+                .extend(configured.filter(|user| !known.contains(user)).cloned());
+        }
+        if settings == self.authorizer.settings {
+            return;
+        }
+        let change = match (&self.authorizer.settings, &settings) {
+            (None, _) => "Turned the authorizer on.",
+            (_, None) => "Turned the authorizer off.",
+            _ => "Changed the authorizer's settings.",
+        };
+        // All brokers are switched together, and one of them reports it.
+        if self.control.is_controller() {
+            self.node.emit_event(EventKind::SecurityChanged {
+                change: change.to_owned(),
+            });
+        }
+        self.authorizer.settings = settings;
+        self.groups.on_acls_changed();
+        self.change_count += 1;
     }
 
     /// Declares that this broker starts as one of `brokers` brokers. Call it before any other input.

@@ -10,10 +10,11 @@
 //!    `event_rate`.
 //! 2. What every part may use: `node` (settings, the applied metadata, the disk) with `peers` and `loopback`.
 //! 3. The parts, which own their state and their methods: `control/` (quorum and controller), `replicas/` (partitions and their
-//!    logs), `coordinators/` (groups and transactions), `txn_verification`, `connections`, `fetch_sessions`, `timers`, `parked/`
-//!    (requests that wait) and `snapshot/` (snapshots for the window).
+//!    logs), `coordinators/` (groups and transactions), `txn_verification`, `connections`, `fetch_sessions`, `authorizer`, `timers`,
+//!    `parked/` (requests that wait), `quotas/` and `snapshot/` (snapshots for the window).
 //! 4. `state`: the [`Broker`] that holds the parts.
-//! 5. Functions that coordinate several parts: `responses`, `control_steps/`, `coordinator_steps/`, and the handlers in `api/`.
+//! 5. Functions that coordinate several parts: `responses`, `control_steps/`, `coordinator_steps/`, the ACL checks in
+//!    `authorization/`, and the handlers in `api/`.
 //! 6. Routing: `dispatch` (frames), `peer_responses`, `syncs`, and `settle` (the work that follows every input).
 //! 7. The public methods: `open`, `inputs`, `ticks`, `outputs`.
 //!
@@ -32,6 +33,8 @@
 #![deny(clippy::disallowed_methods, clippy::disallowed_types)]
 
 mod api;
+mod authorization;
+mod authorizer;
 mod config;
 mod connections;
 mod control;
@@ -52,6 +55,7 @@ mod partition_key;
 mod peer_responses;
 mod peers;
 mod principal;
+mod quotas;
 mod replicas;
 mod request;
 mod responses;
@@ -63,13 +67,17 @@ mod ticks;
 mod timers;
 mod txn_verification;
 
-pub use api::supported_apis;
+pub use api::{acl_rules, supported_apis};
 pub use config::{
-    AdvertisedListener, BrokerConfig, BrokerListener, BrokerOpenError, ConnectionInfo,
+    AdvertisedListener, BrokerConfig, BrokerListener, BrokerOpenError, ConnectionIdentity,
+    ConnectionInfo,
 };
 pub use connections::MAX_CONNECTIONS_IN_SNAPSHOT;
 pub use event_rate::EventRateLimiter;
-pub use klar_state::metadata::{BrokerSettings, ignored_with_reasons, is_broker_config};
+pub use klar_state::metadata::security_configs;
+pub use klar_state::metadata::{
+    BrokerSettings, RACKS_SETTING, ignored_with_reasons, is_broker_config, parse_racks,
+};
 pub use node::FATAL_STOP_PREFIX;
 pub use snapshot::BrokerStateSnapshot;
 pub use state::Broker;

@@ -33,6 +33,8 @@ pub(super) struct BrokerNode {
     pub dir: BrokerDir,
     /// Whether the file system of `dir` treats `Orders-0` and `orders-0` as the same name.
     pub folds_case: bool,
+    /// Whether `replica.selector.class` is set, so that consumers may fetch from followers (KIP-392).
+    pub has_replica_selector: bool,
     pub rng: SmallRng,
     /// The requests in flight to other brokers.
     pub peers: PeerRequests,
@@ -54,13 +56,16 @@ impl BrokerNode {
         rng: SmallRng,
     ) -> BrokerNode {
         let folds_case = disk.is_case_insensitive(dir.path());
+        let image = MetadataImage::default();
+        let selector = settings.text(&image, "replica.selector.class");
         BrokerNode {
             config,
             settings,
-            image: MetadataImage::default(),
+            image,
             disk,
             dir,
             folds_case,
+            has_replica_selector: selector.is_some_and(|class| !class.trim().is_empty()),
             rng,
             peers: PeerRequests::default(),
             loopback: LoopbackQueue::default(),

@@ -15,6 +15,7 @@ use klar_storage::{BrokerDir, Disk, LogConfig, StorageError};
 use rand::SeedableRng as _;
 use rand::rngs::SmallRng;
 
+use crate::authorizer::BrokerAuthorizer;
 use crate::config::{BrokerConfig, BrokerListener, BrokerOpenError};
 use crate::connections::ConnectionTable;
 use crate::control::metadata_delta::MetadataDelta;
@@ -34,6 +35,7 @@ use crate::coordinators::waits::CoordinatorWaits;
 use crate::fetch_sessions::FetchSessionCache;
 use crate::node::BrokerNode;
 use crate::parked::ParkedRequests;
+use crate::quotas::QuotaEnforcer;
 use crate::replicas::ReplicaManager;
 use crate::snapshot::SnapshotCache;
 use crate::state::Broker;
@@ -129,6 +131,7 @@ impl Broker {
         let number = |name| settings.number(&MetadataImage::default(), name);
         let slots = number("max.incremental.fetch.session.cache.slots");
         let timers = BrokerTimers::new(now, number);
+        let quotas = QuotaEnforcer::new(number);
         let fresh = metadata_log.log().log_end() == Offset::ZERO && recovered.truncated_bytes == 0;
         let clean = last_run.clean || fresh;
         let unfinished = std::mem::take(&mut last_run.failed_deletions);
@@ -147,6 +150,7 @@ impl Broker {
         let mut replicas = ReplicaManager::new(now, &node, last_run, tail_budget);
         replicas.open_stats.add(&recovered);
         let mut broker = Broker {
+            authorizer: BrokerAuthorizer::new(node.settings.authorizer.clone()),
             node,
             control,
             replicas,
@@ -158,6 +162,7 @@ impl Broker {
             coordinator_waits: CoordinatorWaits::default(),
             txn_verifications: TxnVerifications::default(),
             timers,
+            quotas,
             reported_topic_limit: false,
             wrote_metadata: false,
             totals: ClusterTotals::default(),

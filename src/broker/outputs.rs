@@ -1,16 +1,49 @@
 //! What a driver reads from a broker: its effects, its status and its snapshots.
 
-use klar_base::ids::{BrokerId, Time};
-use klar_inspect::SnapshotFocus;
+use std::sync::Arc;
+
+use klar_base::ids::{BrokerId, ConnectionId, Offset, Time, TopicId};
+use klar_inspect::{SecuritySnapshot, SnapshotFocus, WaitReason};
 
 use crate::coordinators::coordinator_loads;
 use crate::effect::BrokerEffect;
+use crate::parked::ParkedRequest;
 use crate::settle::check_cheap_invariants;
 use crate::snapshot::BrokerStateSnapshot;
-use crate::snapshot::quorum::{snapshot_in_flight, snapshot_quorum, snapshot_registrations};
+use crate::snapshot::quorum::{
+    snapshot_in_flight, snapshot_quorum, snapshot_registrations, wait_reason,
+};
 use crate::state::Broker;
 
 impl Broker {
+    /// Whether a connection has yet to log in with SASL. Until then, the driver limits its bytes and its time.
+    pub fn needs_login(&self, id: ConnectionId) -> bool {
+        let session = self
+            .connections
+            .get(id)
+            .and_then(|connection| connection.sasl.as_ref());
+        session.is_some_and(|session| session.user().is_none())
+    }
+
+    /// Whether a connection's next frame is a SASL message without a request header. The driver must not trace it.
+    pub fn expects_bare_token(&self, id: ConnectionId) -> bool {
+        let connection = self.connections.get(id);
+        connection.is_some_and(|connection| connection.expects_bare_token())
+    }
+
+    /// How long the driver holds back the response to a failed login and the closing of its connection.
+    pub fn failed_login_delay_ms(&self) -> u64 {
+        let delay_ms = self
+            .node
+            .config_number("connection.failed.authentication.delay.ms");
+        u64::try_from(delay_ms).unwrap_or(0)
+    }
+
+    /// Whether a connection's request waits for the end of its throttle time.
+    pub fn is_muted(&self, id: ConnectionId) -> bool {
+        matches!(self.parked.get(id), Some(ParkedRequest::Muted(_)))
+    }
+
     /// Takes the effects that the driver must execute, in order. Call it after every input.
     pub fn take_effects(&mut self) -> Vec<BrokerEffect> {
         std::mem::take(&mut self.node.effects)
@@ -30,6 +63,26 @@ impl Broker {
     pub fn request_max_bytes(&self) -> usize {
         let limit = self.node.config_number("socket.request.max.bytes");
         usize::try_from(limit).unwrap_or(0)
+    }
+
+    /// What a connection's request waits for, if it is parked.
+    pub fn wait_reason(&self, connection: ConnectionId) -> Option<WaitReason> {
+        Some(wait_reason(&self.control, self.parked.get(connection)?))
+    }
+
+    /// The end of the metadata that this broker has applied. Its topics change only when this does.
+    pub fn applied_metadata(&self) -> Offset {
+        self.control.applied
+    }
+
+    pub fn topic_name(&self, id: TopicId) -> Option<&str> {
+        self.node.image.topic(id).map(|topic| &*topic.name)
+    }
+
+    /// The id and the name of every topic.
+    pub fn topic_names(&self) -> impl Iterator<Item = (TopicId, &str)> {
+        let topics = self.node.image.topics_by_name();
+        topics.map(|topic| (topic.id, &*topic.name))
     }
 
     /// Whether this incarnation is live, and at least `all` brokers are, according to this broker's
@@ -121,6 +174,7 @@ impl Broker {
                 &self.groups,
                 &self.transactions,
             ),
+            security: self.snapshot_security(),
             totals: self.totals,
             quorum: snapshot_quorum(&self.node, &self.control, now),
             applied: self.control.applied,
@@ -140,6 +194,19 @@ impl Broker {
             record,
             segment,
         }
+    }
+
+    fn snapshot_security(&mut self) -> Arc<SecuritySnapshot> {
+        let users = &mut self.snapshot_cache.users;
+        let (reports, clients) = (&mut self.quotas.reports, self.node.image.clients());
+        let users_and_quotas = SecuritySnapshot {
+            quotas: reports.quotas(clients, self.control.applied),
+            throttled: reports.throttled_clients(),
+            users: users.snapshot_users(&self.node, self.control.applied),
+            ..SecuritySnapshot::default()
+        };
+        let cache = &mut self.snapshot_cache.security;
+        cache.snapshot_security(&self.node.image, &self.authorizer, users_and_quotas)
     }
 
     /// Asserts all invariants. It walks the whole state, so it is meant for tests and simulations.

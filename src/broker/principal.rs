@@ -1,7 +1,8 @@
 //! The identity under which a request is made.
 //!
-//! No listener authenticates, so every connection is `User:ANONYMOUS`. Only an Envelope can name another principal.
+//! Brokers and klar's own clients have a principal of a type other than `User`, so that no login or certificate can yield it.
 
+use std::fmt;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -16,19 +17,53 @@ const VERSION: i16 = 0;
 pub(crate) enum KafkaPrincipal {
     /// `User:ANONYMOUS`, the principal of a connection that is not authenticated.
     Anonymous,
+    /// `Internal:klar`, the principal of brokers and of klar's own clients. ACLs and quotas do not apply to it.
+    Internal,
     Named(Arc<DefaultPrincipalData>),
 }
 
+impl fmt::Display for KafkaPrincipal {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (kind, name) = self.type_and_name();
+        write!(f, "{kind}:{name}")
+    }
+}
+
 impl KafkaPrincipal {
+    pub fn user(name: &str) -> KafkaPrincipal {
+        KafkaPrincipal::from_data(DefaultPrincipalData {
+            r#type: "User".to_owned(),
+            name: name.to_owned(),
+            token_authenticated: false,
+        })
+    }
+
+    fn from_data(data: DefaultPrincipalData) -> KafkaPrincipal {
+        let mut constants = [KafkaPrincipal::Anonymous, KafkaPrincipal::Internal].into_iter();
+        let found = constants.find(|known| known.type_and_name() == (&data.r#type, &data.name));
+        found.unwrap_or_else(|| KafkaPrincipal::Named(Arc::new(data)))
+    }
+
+    pub fn type_and_name(&self) -> (&str, &str) {
+        match self {
+            KafkaPrincipal::Anonymous => ("User", "ANONYMOUS"),
+            KafkaPrincipal::Internal => ("Internal", "klar"),
+            KafkaPrincipal::Named(data) => (&data.r#type, &data.name),
+        }
+    }
+
     /// Serializes the principal for an Envelope, as Kafka's default principal builder does.
     pub fn encode(&self) -> Bytes {
         let mut writer = WireWriter::new();
         writer.i16(VERSION);
-        let written = match self {
-            KafkaPrincipal::Anonymous => anonymous().encode(&mut writer, VERSION),
-            KafkaPrincipal::Named(principal) => principal.encode(&mut writer, VERSION),
+        let (kind, name) = self.type_and_name();
+        let data = DefaultPrincipalData {
+            r#type: kind.to_owned(),
+            name: name.to_owned(),
+            token_authenticated: false,
         };
-        written.expect("a principal was read from this format");
+        let written = data.encode(&mut writer, VERSION);
+        written.expect("the name of a principal has a limited length");
         writer.finish_value()
     }
 
@@ -37,18 +72,6 @@ impl KafkaPrincipal {
         let mut reader = WireReader::new(bytes);
         reader.i16().ok().filter(|version| *version == VERSION)?;
         let principal = DefaultPrincipalData::decode(&mut reader, VERSION).ok()?;
-        Some(if principal == anonymous() {
-            KafkaPrincipal::Anonymous
-        } else {
-            KafkaPrincipal::Named(Arc::new(principal))
-        })
-    }
-}
-
-fn anonymous() -> DefaultPrincipalData {
-    DefaultPrincipalData {
-        r#type: "User".to_owned(),
-        name: "ANONYMOUS".to_owned(),
-        token_authenticated: false,
+        Some(KafkaPrincipal::from_data(principal))
     }
 }

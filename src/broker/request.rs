@@ -2,14 +2,17 @@
 //!
 //! Every module that handles or parks a request shares these types. They know nothing of the broker's state.
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
+use std::fmt;
 use std::net::IpAddr;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use klar_base::ids::{ConnectionId, Time};
+use klar_inject::MessageStruct;
 use klar_wire::messages::envelope::EnvelopeResponse;
 use klar_wire::request::RequestHeader;
-use klar_wire::{ApiKey, DecodeError, EncodeError, ErrorCode, WireWriter, response};
+use klar_wire::{ApiKey, DecodeError, EncodeError, ErrorCode, WireReader, WireWriter, response};
 
 use crate::principal::KafkaPrincipal;
 
@@ -105,6 +108,50 @@ pub(crate) struct RequestContext {
     last_error: Cell<ErrorCode>,
     /// The encoded request body, if it may be forwarded or handled again later.
     pub body: Option<Bytes>,
+    /// Set by the ACL check if the handler's response must be changed.
+    pub response_edits: RefCell<Option<Arc<ResponseEdits>>>,
+}
+
+type ResponseEdit = Box<dyn Fn(&mut MessageStruct) + Send + Sync>;
+
+/// The changes that remove from a response what its client may not see, and add the errors of what it may not do.
+#[derive(Default)]
+pub(crate) struct ResponseEdits(Vec<ResponseEdit>);
+
+impl fmt::Debug for ResponseEdits {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "ResponseEdits({})", self.0.len())
+    }
+}
+
+impl ResponseEdits {
+    pub fn push(&mut self, edit: impl Fn(&mut MessageStruct) + Send + Sync + 'static) {
+        self.0.push(Box::new(edit));
+    }
+
+    /// Makes the edits apply to the request's response, whenever that is encoded.
+    pub fn attach_to(self, context: &RequestContext) {
+        if !self.0.is_empty() {
+            context.response_edits.replace(Some(Arc::new(self)));
+        }
+    }
+
+    fn write_edited(
+        &self,
+        context: &RequestContext,
+        body: Bytes,
+        writer: &mut WireWriter,
+    ) -> Result<(), RequestError> {
+        let (schema, version) = (klar_wire::apis::api(context.api).response, context.version);
+        // The broker's own response is limited by its request and by the metadata.
+        let response =
+            MessageStruct::decode_up_to(usize::MAX, WireReader::new(body), schema, version);
+        let mut response = response.ok_or(RequestError::Unchecked)?;
+        for edit in &self.0 {
+            edit(&mut response);
+        }
+        Ok(response.encode(writer, schema, version)?)
+    }
 }
 
 /// What the broker does with a request after its handler has run.
@@ -138,6 +185,8 @@ pub(crate) enum RequestError {
     Encode(#[from] EncodeError),
     #[error("{0} entries in one request, more than {MAX_ENTRIES}")]
     TooManyEntries(usize),
+    #[error("malformed or too large to be checked against the ACLs")]
+    Unchecked,
 }
 
 pub(crate) type HandlerResult = Result<Disposition, RequestError>;
@@ -166,6 +215,7 @@ impl RequestContext {
             failed: Cell::new(false),
             last_error: Cell::new(ErrorCode::None),
             body: None,
+            response_edits: RefCell::new(None),
         }
     }
 
@@ -216,7 +266,13 @@ impl RequestContext {
     ) -> Result<Vec<Bytes>, RequestError> {
         let mut writer = WireWriter::new();
         response::encode_header(&mut writer, self.api, self.version, self.correlation_id);
-        body(&mut writer)?;
+        if let Some(edits) = &*self.response_edits.borrow() {
+            let mut unedited = WireWriter::new();
+            body(&mut unedited)?;
+            edits.write_edited(self, unedited.finish_value(), &mut writer)?;
+        } else {
+            body(&mut writer)?;
+        }
         if let Some(envelope) = &self.envelope {
             let outer = EnvelopeResponse {
                 response_data: Some(std::mem::take(&mut writer).finish_value()),

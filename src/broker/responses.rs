@@ -92,6 +92,7 @@ pub(crate) fn remove_connection(broker: &mut Broker, now: Time, id: ConnectionId
     broker.replicas.pending_wakeups.fetches.remove(&id);
     broker.coordinator_waits.remove_coordinator_waiter(id);
     broker.txn_verifications.cancel_verification(id);
+    broker.quotas.forget_connection(id);
     match broker.parked.unpark(id) {
         Some(ParkedRequest::Fetch(wait)) => {
             broker.replicas.unwatch_fetch_partitions(id, &wait.watched)

@@ -28,6 +28,7 @@ pub(crate) fn after_input(broker: &mut Broker, now: Time) {
     while process_loopback(broker, now) {
         run_pending_work(broker, now);
     }
+    broker.quotas.throttle_responses(&mut broker.node, now);
     if cfg!(debug_assertions) {
         check_cheap_invariants(&broker.control, &broker.replicas);
     }

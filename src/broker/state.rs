@@ -5,6 +5,7 @@
 
 use klar_inspect::ClusterTotals;
 
+use crate::authorizer::BrokerAuthorizer;
 use crate::connections::ConnectionTable;
 use crate::control::ControlPlane;
 use crate::coordinators::groups::GroupCoordinator;
@@ -13,6 +14,7 @@ use crate::coordinators::waits::CoordinatorWaits;
 use crate::fetch_sessions::FetchSessionCache;
 use crate::node::BrokerNode;
 use crate::parked::ParkedRequests;
+use crate::quotas::QuotaEnforcer;
 use crate::replicas::ReplicaManager;
 use crate::snapshot;
 use crate::timers::BrokerTimers;
@@ -26,10 +28,12 @@ pub struct Broker {
     pub(crate) connections: ConnectionTable,
     pub(crate) parked: ParkedRequests,
     pub(crate) sessions: FetchSessionCache,
+    pub(crate) quotas: QuotaEnforcer,
     pub(crate) groups: GroupCoordinator,
     pub(crate) transactions: TxnCoordinator,
     pub(crate) coordinator_waits: CoordinatorWaits,
     pub(crate) txn_verifications: TxnVerifications,
+    pub(crate) authorizer: BrokerAuthorizer,
     pub(crate) timers: BrokerTimers,
     /// Whether it has been reported that automatic topic creation has reached its limit.
     pub(crate) reported_topic_limit: bool,

@@ -16,7 +16,7 @@ use crate::control_steps::registration::controller_requests_wakeup;
 use crate::coordinator_steps::groups::tick_groups;
 use crate::coordinator_steps::transactions::tick_transactions;
 use crate::coordinator_steps::waits::expire_coordinator_response;
-use crate::dispatch::retry_parked_request;
+use crate::dispatch::{dispatch_muted_request, retry_parked_request};
 use crate::effect::BrokerEffect;
 use crate::parked::ParkedRequest;
 use crate::peer_responses::expire_peer_requests;
@@ -45,6 +45,7 @@ impl Broker {
         if self.timers.idle_check <= now {
             self.timers.idle_check = now.plus_ms(IDLE_CHECK_INTERVAL_MS);
             close_idle_connections(self, now);
+            self.quotas.expire_idle_state(now);
         }
         if self.timers.recovery_points <= now {
             let interval_ms = self
@@ -202,6 +203,7 @@ fn expire_parked_requests(broker: &mut Broker, now: Time) {
             Some(ParkedRequest::RetryLater(_)) => {
                 retry_parked_request(broker, now, connection, false)
             }
+            Some(ParkedRequest::Muted(_)) => dispatch_muted_request(broker, now, connection),
             Some(
                 ParkedRequest::MetadataCommit(_)
                 | ParkedRequest::Forwarded

@@ -18,12 +18,15 @@ use super::doctor;
 use super::events::{self, EventsArguments};
 use super::files::{self, FilesArguments};
 use super::groups::{self, GroupsCommand};
+use super::injections::{self, InjectArguments, InjectionsArguments};
 use super::options::GlobalOptions;
 use super::print::{print_json, print_line};
 use super::produce::{self, ProduceArguments};
 use super::registry::{self, RegistrySwitchCommand};
+use super::security::{self, AccessCommand};
 use super::start_files::{self, ExportArguments, ResetClusterArguments};
 use super::topics::{TopicsCommand, list_topics, topics_command};
+use super::traffic::{self, TrafficArguments};
 use super::transactions::{self, TransactionsCommand};
 
 /// What every snapshot line begins with; the rest of the line is the snapshot and one brace.
@@ -42,6 +45,8 @@ pub enum CtlCommand {
         /// Only clients with this client id
         client_id: Option<String>,
     },
+    #[command(flatten)]
+    Requests(RequestsCommand),
     /// List the files of a broker that is not running: path, kind, offsets, bytes
     Files(FilesArguments),
     /// List, create, change and delete topics
@@ -53,6 +58,8 @@ pub enum CtlCommand {
     /// List, describe and abort transactions, and run producers that write them
     #[command(subcommand)]
     Transactions(TransactionsCommand),
+    #[command(flatten)]
+    Access(AccessCommand),
     /// Print the schema registry's address and subjects, or turn it on or off
     Registry {
         #[command(subcommand)]
@@ -62,7 +69,7 @@ pub enum CtlCommand {
     Apply { file: PathBuf },
     /// Write the cluster to a start file
     Export(ExportArguments),
-    /// Reset the cluster to a start file, and delete everything else
+    /// Reset the cluster to a start file, and delete everything else, injection rules included
     Reset(ResetClusterArguments),
     /// Send one record, or the records of a file
     Produce(Box<ProduceArguments>),
@@ -121,7 +128,8 @@ pub enum CtlCommand {
         #[arg(value_enum)]
         what: ReplicationAction,
     },
-    /// Undo every cut and delay of the link between two brokers (`heal 1 2`), or of all links
+    /// Undo every cut and delay of the link between two brokers (`heal 1 2`); without brokers, heal all links and remove all
+    /// injection rules
     Heal {
         #[arg(value_parser = parse_broker_id, requires = "b")]
         a: Option<BrokerId>,
@@ -187,6 +195,23 @@ pub enum CtlCommand {
     },
 }
 
+/// The subcommands that show requests or make them fail.
+#[derive(Debug, Subcommand)]
+pub enum RequestsCommand {
+    /// Print the requests that clients sent, one line each with its result, or one request in full
+    Traffic(TrafficArguments),
+    /// Print what clients do badly, with the evidence and the setting that fixes it
+    Findings {
+        /// Print a JSON object for each finding, with all its fields
+        #[arg(long)]
+        json: bool,
+    },
+    /// Make selected requests fail: with an error, a delay or a broken connection
+    Inject(Box<InjectArguments>),
+    /// List the rules of `inject` with their hits, or remove them
+    Injections(InjectionsArguments),
+}
+
 /// The factor by which the cluster's time is slowed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct SlowdownFactor(u32);
@@ -245,10 +270,17 @@ fn dispatch(dir: &Path, ctl: CtlCommand) -> Result<(), CtlError> {
         CtlCommand::Doctor { client_id } => {
             doctor::print(&fetch_snapshot(dir)?, client_id.as_deref())
         }
+        CtlCommand::Requests(command) => match command {
+            RequestsCommand::Traffic(arguments) => traffic::run(dir, arguments),
+            RequestsCommand::Findings { json } => traffic::print_findings(dir, json),
+            RequestsCommand::Inject(arguments) => injections::inject(dir, *arguments),
+            RequestsCommand::Injections(arguments) => injections::list_or_remove(dir, &arguments),
+        },
         CtlCommand::Files(arguments) => list_files(dir, &arguments),
         CtlCommand::Topics(TopicsCommand::List) => list_topics(&fetch_snapshot(dir)?),
         CtlCommand::Groups(groups) => groups::run(dir, groups),
         CtlCommand::Transactions(transactions) => transactions::run(dir, transactions),
+        CtlCommand::Access(command) => security::run(dir, command),
         CtlCommand::Registry { switch } => registry::run(dir, switch),
         CtlCommand::Apply { file } => start_files::apply(dir, &file),
         CtlCommand::Export(arguments) => start_files::export(dir, &arguments),
@@ -267,9 +299,11 @@ fn to_command(ctl: CtlCommand) -> Result<Command, CtlError> {
         CtlCommand::Snapshot
         | CtlCommand::Events(_)
         | CtlCommand::Doctor { .. }
+        | CtlCommand::Requests(_)
         | CtlCommand::Files(_)
         | CtlCommand::Groups(_)
         | CtlCommand::Transactions(_)
+        | CtlCommand::Access(_)
         | CtlCommand::Registry { .. }
         | CtlCommand::Apply { .. }
         | CtlCommand::Export(_)
@@ -292,10 +326,9 @@ fn to_command(ctl: CtlCommand) -> Result<Command, CtlError> {
         } => Command::SlowTime { times },
         CtlCommand::Time { what } => what.command(),
         CtlCommand::Replication { what } => what.command(),
-        CtlCommand::Heal { a, b } => match a.zip(b) {
-            Some((a, b)) => Command::HealLink { a, b },
-            None => Command::HealLinks,
-        },
+        CtlCommand::Heal { a, b } => a
+            .zip(b)
+            .map_or(Command::HealLinks, |(a, b)| Command::HealLink { a, b }),
         CtlCommand::PullPlug { yes: true } => Command::PullPlug,
         CtlCommand::PullPlug { yes: false } => return Err(needs_confirmation(POWER_LOSS_WARNING)),
         CtlCommand::Isolate { broker } => Command::IsolateBroker { broker },

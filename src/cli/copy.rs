@@ -356,10 +356,10 @@ impl CopyArguments {
         dir: &Path,
     ) -> Result<CopyEndpoint, CtlError> {
         let usage = |error: ClientConfigError| CtlError::Usage(error.to_string());
-        let (mut connect, mut registry) = (connect.clone(), registry.clone());
+        let (mut connect, mut own_registry) = (connect.clone(), None);
         if connect.is_none() && config.is_none() {
             let snapshot = fetch_snapshot(dir)?;
-            registry = registry.or(snapshot.registry.map(|own| own.url.clone()));
+            own_registry = RegistryAccess::of_own_cluster(&snapshot);
             connect = Some(snapshot.bootstrap);
         }
         let mut access =
@@ -367,8 +367,11 @@ impl CopyArguments {
         for ignored in access.ignored() {
             eprintln!("klar: {}", one_line(ignored));
         }
-        let given = registry.map(|url| RegistryAccess::from_url(&url));
-        access.registry = match (given.transpose().map_err(usage)?, access.registry.take()) {
+        let given = registry.as_deref().map(RegistryAccess::from_url);
+        access.registry = match (
+            given.transpose().map_err(usage)?.or(own_registry),
+            access.registry.take(),
+        ) {
             // The credentials of a config file go only to the address in that file.
             (Some(given), Some(configured)) if given.url() == configured.url() => Some(configured),
             (Some(given), _) => Some(given),

@@ -1,23 +1,28 @@
-//! What `consume`, `produce` and `copy` share about filters, formats and subjects.
+//! What `consume`, `produce`, `copy` and `check` share about filters, formats and subjects.
 
 use std::path::Path;
 
-use klar_decode::{RecordFilter, SearchScope};
+use klar_decode::{FilterError, RecordFilter, SearchScope};
 use klar_inspect::{Failure, FormatChoice, one_line};
 
 use super::control::CtlError;
 use super::produce::parse_enum;
 
-/// Parses the value of `--where`. A syntax error shows the filter with carets under the mistake.
+/// Parses the value of `--where`.
 pub fn parse_filter(text: &str) -> Result<String, String> {
-    let Err(error) = RecordFilter::parse(text, SearchScope::default()) else {
-        return Ok(text.to_owned());
-    };
+    match RecordFilter::parse(text, SearchScope::default()) {
+        Ok(_) => Ok(text.to_owned()),
+        Err(error) => Err(mark_mistake(text, &error)),
+    }
+}
+
+/// The error's message, and the expression with carets under the mistake.
+pub fn mark_mistake(text: &str, error: &FilterError) -> String {
     let width = |end: usize| one_line(text.get(..end).unwrap_or(text)).chars().count();
     let (start, end) = (width(error.span.start), width(error.span.end));
     let carets = "^".repeat(end.saturating_sub(start).max(1));
     let (message, shown) = (one_line(&error.message), one_line(text));
-    Err(format!("{message}\n\n  {shown}\n  {:start$}{carets}", ""))
+    format!("{message}\n\n  {shown}\n  {:start$}{carets}", "")
 }
 
 /// Parses the name of a format, or `FILE.proto[:MESSAGE]`.

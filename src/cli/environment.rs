@@ -4,6 +4,8 @@
 //! `-`. Only names of Apache Kafka's broker configurations count. The log names every other `KAFKA_*` variable, but no
 //! value.
 
+mod security;
+
 use std::collections::BTreeMap;
 use std::ffi::OsString;
 
@@ -33,6 +35,7 @@ enum IgnoreReason {
     Empty,
     OtherVariable,
     Overridden,
+    NoClientCertificates,
 }
 
 /// The configuration read from environment variables.
@@ -74,6 +77,7 @@ impl EnvironmentConfig {
         environment.read_settings()?;
         environment.read_advertised_host()?;
         environment.add_default_listeners();
+        environment.read_security()?;
         environment.read_cluster_id()?;
         let separators = environment.take(TOPICS_SEPARATOR)?;
         let separators = separators.filter(|text| !text.is_empty());
@@ -247,6 +251,7 @@ impl EnvironmentConfig {
         for (reason, variables) in &self.ignored {
             let why = match reason {
                 IgnoreReason::Unknown => "are not broker configurations of Apache Kafka 4.4",
+                IgnoreReason::NoClientCertificates => "matter only with ssl.client.auth",
                 IgnoreReason::Empty => "are empty",
                 IgnoreReason::OtherVariable => "another variable overrides",
                 IgnoreReason::Overridden => "the command line or the start file overrides",

@@ -5,7 +5,7 @@ use klar_base::ids::BrokerId;
 use klar_inspect::{BrokerFile, BrokerFiles, one_line};
 
 use super::control::{CtlError, parse_broker_id};
-use super::print::{print_json, print_line};
+use super::print::{print_as_json, print_line};
 
 #[derive(Debug, Args)]
 pub struct FilesArguments {
@@ -19,8 +19,7 @@ pub struct FilesArguments {
 /// Prints the list: path, kind, offsets and bytes of each file.
 pub fn print(files: &BrokerFiles, json: bool) -> Result<(), CtlError> {
     if json {
-        let text = serde_json::to_string(files).map_err(CtlError::InvalidResponse)?;
-        return print_json(&text);
+        return print_as_json(files);
     }
     if let Some(trouble) = &files.trouble {
         return print_line(trouble);

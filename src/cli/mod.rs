@@ -1,8 +1,9 @@
-//! The command line: `klar`, `klar serve`, `klar ctl …`, `klar copy`, `klar dump FILE`, `klar sim`, and the tools of
-//! Kafka's container images.
+//! The command line: `klar`, `klar serve`, `klar ctl …`, `klar check`, `klar copy`, `klar dump FILE`, `klar sim`, and
+//! the tools of Kafka's container images.
 //!
 //! Results go to stdout and everything else to stderr. This module contains no Kafka logic.
 
+mod check;
 mod consume;
 mod control;
 mod copy;
@@ -13,18 +14,23 @@ mod events;
 mod files;
 mod groups;
 mod initial_topics;
+mod injections;
 mod interrupt;
+mod listener_notices;
 mod options;
 #[cfg(feature = "plants")]
 mod plant;
 mod print;
 mod produce;
 mod registry;
+mod security;
 mod serve;
 mod sim;
 mod start_files;
 mod tools;
 mod topics;
+mod traffic;
+mod traffic_text;
 mod transactions;
 mod transfer;
 #[cfg(feature = "window")]
@@ -59,7 +65,7 @@ struct CliArguments {
     #[arg(long, value_name = "FILE", conflicts_with = "replay")]
     config: Option<PathBuf>,
     /// Replay a recording saved from klar's window; starts no broker
-    #[arg(long, value_name = "FILE", conflicts_with_all = ["data_dir", "ephemeral", "brokers", "port", "listen", "advertise", "durability", "settings", "registry", "start"])]
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["data_dir", "ephemeral", "brokers", "port", "listen", "advertise", "durability", "settings", "registry", "start", "racks", "secure"])]
     replay: Option<PathBuf>,
     #[command(subcommand)]
     command: Option<CliCommand>,
@@ -72,6 +78,8 @@ enum CliCommand {
     /// Control the klar that is running on a data directory
     #[command(subcommand)]
     Ctl(control::CtlCommand),
+    /// Run a program through Kafka's failures, and report the records that it loses or duplicates
+    Check(Box<check::CheckArguments>),
     /// Copy topics, or a slice of their records, from one cluster to another
     Copy(Box<copy::CopyArguments>),
     /// Print a segment, index, snapshot or checkpoint file
@@ -97,6 +105,8 @@ const START_OPTIONS: &[&str] = &[
     "settings",
     "registry",
     "start",
+    "racks",
+    "secure",
 ];
 
 /// The subcommands that start no cluster, each with whether it accepts `--data-dir`.
@@ -107,6 +117,28 @@ const NON_STARTING_SUBCOMMANDS: &[(&str, bool)] = &[
     ("sim", false),
     ("plant", false),
 ];
+
+/// The global options that `klar check` accepts, each with its help there. Its cluster is temporary and on loopback.
+const CHECK_OPTIONS: &[(&str, &str)] = &[
+    (
+        "start",
+        "Start file with the topics and the input records; every run begins with it",
+    ),
+    (
+        "port",
+        "First broker's port, for a program with a fixed address [default: any free port]",
+    ),
+    (
+        "registry",
+        "Run a schema registry, whose URL is in SCHEMA_REGISTRY_URL and in place of {registry} [default port: 8081, or the next free one]",
+    ),
+];
+
+/// The global options that `klar check` rejects.
+fn options_not_for_check() -> impl Iterator<Item = &'static str> {
+    let all = START_OPTIONS.iter().copied().chain(["data_dir"]);
+    all.filter(|option| CHECK_OPTIONS.iter().all(|(accepted, _)| accepted != option))
+}
 
 impl CliArguments {
     fn opens_remote_cluster(&self) -> bool {
@@ -126,7 +158,18 @@ impl CliArguments {
                     .mut_subcommand(subcommand, |subcommand| hide_options(subcommand, &hidden));
             }
         }
-        command
+        command.mut_subcommand("check", |check| {
+            let check = hide_options(check, &options_not_for_check().collect::<Vec<_>>());
+            check.mut_args(
+                |arg| match CHECK_OPTIONS.iter().find(|(id, _)| arg.get_id() == id) {
+                    Some((_, help)) => {
+                        let order = if arg.get_id() == "start" { 0 } else { 100 };
+                        arg.help(help).long_help(None).display_order(order)
+                    }
+                    None => arg,
+                },
+            )
+        })
     }
 
     /// Parses a command line. Start options are rejected, not ignored, by subcommands that start no cluster.
@@ -148,6 +191,16 @@ impl CliArguments {
         #[cfg(feature = "window")]
         if arguments.lesson.is_some() && arguments.command.is_some() {
             let why = "--lesson opens a window and cannot be used with a subcommand";
+            return Err(CliArguments::command().error(ErrorKind::ArgumentConflict, why));
+        }
+        if matches!(arguments.command, Some(CliCommand::Check(_))) {
+            let Some(option) = options_not_for_check().find(|option| given(&option)) else {
+                return Ok(arguments);
+            };
+            let option = option.replace("settings", "set").replace('_', "-");
+            let why = format!(
+                "--{option} does not apply to a check, whose cluster is temporary and comes from the start file"
+            );
             return Err(CliArguments::command().error(ErrorKind::ArgumentConflict, why));
         }
         match START_OPTIONS.iter().find(given) {
@@ -192,10 +245,13 @@ pub fn main() -> ExitCode {
         return code;
     }
     let arguments = CliArguments::parse_and_validate(line).unwrap_or_else(|error| error.exit());
-    write_logs_to_stderr();
+    // The brokers' messages would bury the lines of a check.
+    let is_check = matches!(arguments.command, Some(CliCommand::Check(_)));
+    write_logs_to_stderr(if is_check { "klar=error" } else { "klar=info" });
     match arguments.command {
         Some(CliCommand::Serve) => serve::run(&arguments.options),
         Some(CliCommand::Ctl(ctl)) => control::run(&arguments.options, ctl),
+        Some(CliCommand::Check(check)) => check::run(&arguments.options, &check),
         Some(CliCommand::Copy(copy)) => copy::run(&arguments.options, &copy),
         Some(CliCommand::Dump { file }) => dump(&file),
         Some(CliCommand::Sim(arguments)) => sim::run(&arguments),
@@ -257,9 +313,9 @@ fn dump(file: &std::path::Path) -> ExitCode {
 
 /// Logs go to stderr, filtered by `KLAR_LOG` (such as `debug` or `klar_runtime=trace`). By default only klar's own
 /// messages appear, not those of its libraries.
-fn write_logs_to_stderr() {
+fn write_logs_to_stderr(default_filter: &str) {
     let filter =
-        EnvFilter::try_from_env("KLAR_LOG").unwrap_or_else(|_| EnvFilter::new("klar=info"));
+        EnvFilter::try_from_env("KLAR_LOG").unwrap_or_else(|_| EnvFilter::new(default_filter));
     tracing_subscriber::fmt()
         .with_env_filter(filter)
         .with_writer(std::io::stderr)

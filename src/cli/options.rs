@@ -4,6 +4,8 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::path::PathBuf;
 
 use clap::{Args, ValueEnum};
+use klar_broker::security_configs::is_secret_config;
+use klar_broker::{RACKS_SETTING, parse_racks};
 use klar_cluster::{ClusterConfig, ExternalListener, MAX_BROKERS, StartExtras, StartFile};
 use klar_inspect::{Command, Durability, StartFrom};
 
@@ -37,6 +39,13 @@ pub struct GlobalOptions {
     /// port: 19092, and the ones after it for the other brokers]
     #[arg(long, value_name = "HOST[:PORT]", global = true, value_parser = parse_advertise)]
     pub advertise: Option<ExternalListener>,
+    /// Racks that the brokers take in turn, such as a,b,c; consumers with client.rack then fetch from a replica in their rack
+    #[arg(long, value_name = "LIST", global = true, value_parser = parse_rack_list)]
+    pub racks: Option<String>,
+    /// Open another listener with TLS and SASL, 100 ports higher, and write a CA, a password and files for clients to
+    /// DIR/secure
+    #[arg(long, global = true)]
+    pub secure: bool,
     /// When records are written and synced to disk
     #[arg(long, value_enum, global = true, default_value = "os")]
     pub durability: DurabilityChoice,
@@ -106,6 +115,9 @@ impl GlobalOptions {
             in_start_file.is_some_and(|in_start_file| in_start_file != value)
         };
         if let Some((name, value)) = self.settings.iter().find(contradicts) {
+            if is_secret_config(name) {
+                return Err(format!("--set {name} conflicts with the start file"));
+            }
             let in_start_file = &file.settings[name];
             return Err(format!(
                 "--set {name}={value} conflicts with the start file, which sets {in_start_file}"
@@ -119,6 +131,8 @@ impl GlobalOptions {
             origins.extend(file.settings.keys().map(origin));
         }
         let settings = environment.settings.into_iter().chain(file.settings);
+        let racks = self.racks.clone();
+        let settings = settings.chain(racks.map(|list| (RACKS_SETTING.to_owned(), list)));
         let data_dir = if self.ephemeral {
             None
         } else {
@@ -139,6 +153,7 @@ impl GlobalOptions {
         };
         let extras = StartExtras {
             advertise: self.advertise.clone(),
+            is_secure: self.secure,
             cluster_id: environment.cluster_id,
             origins,
         };
@@ -157,6 +172,12 @@ impl GlobalOptions {
         let by_options = self.port.is_some() || self.listen != Ipv4Addr::LOCALHOST;
         let mut environment = EnvironmentConfig::read(std::env::vars_os())?;
         if by_options || set.iter().any(|name| name.ends_with("listeners")) {
+            if environment.has_secured_listener() && set.iter().all(|name| *name != "listeners") {
+                tracing::warn!(
+                    "{}: the command line or the start file replaces these secured listeners with a plaintext one",
+                    environment.origins["listeners"]
+                );
+            }
             environment.drop_listener_settings();
         }
         for name in &set {
@@ -199,6 +220,10 @@ fn parse_advertise(text: &str) -> Result<ExternalListener, String> {
         host: host.to_owned(),
         port: port.unwrap_or(ADVERTISED_PORT),
     })
+}
+
+fn parse_rack_list(text: &str) -> Result<String, String> {
+    parse_racks(text).map(|_| text.to_owned())
 }
 
 fn parse_listen_address(text: &str) -> Result<IpAddr, String> {

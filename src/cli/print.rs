@@ -4,6 +4,7 @@ use std::borrow::Cow;
 use std::io::{self, ErrorKind, Write};
 
 use klar_inspect::{plain_json, plain_text};
+use serde::Serialize;
 
 use super::control::CtlError;
 
@@ -15,6 +16,11 @@ pub fn print_line(line: &str) -> Result<(), CtlError> {
 /// Prints JSON on one line.
 pub fn print_json(json: &str) -> Result<(), CtlError> {
     print(&plain_json(json))
+}
+
+/// Prints a value as JSON on one line.
+pub fn print_as_json(value: &impl Serialize) -> Result<(), CtlError> {
+    print_json(&serde_json::to_string(value).map_err(CtlError::InvalidResponse)?)
 }
 
 /// Prints a line as it is. A closed pipe (`| head`) is not an error.

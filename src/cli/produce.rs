@@ -46,6 +46,9 @@ pub struct ProduceArguments {
     /// A header of the record; may be repeated
     #[arg(long = "header", value_name = "KEY=VALUE", value_parser = parse_setting)]
     headers: Vec<(String, String)>,
+    /// Send the record as User:NAME, to try out that user's ACLs and quotas
+    #[arg(long, value_name = "NAME")]
+    as_user: Option<String>,
     #[command(flatten)]
     subjects: SubjectArguments,
     /// Write in a transaction with this transactional.id; a file is written completely or not at all
@@ -210,10 +213,24 @@ fn produce(
             let why = "--end is for one record: the transaction of a file commits, or aborts if the import fails";
             Err(CtlError::Usage(why.into()))
         }
-        None => execute_and_print(
-            dir,
-            klar_formats::with_encoding(subjects, single_record_command(arguments)),
-        ),
+        Some(_) if arguments.as_user.is_some() => Err(CtlError::Usage(
+            "--as-user is for one record, not for a file".into(),
+        )),
+        None => {
+            let user = arguments.as_user.clone();
+            let command = klar_formats::with_encoding(subjects, single_record_command(arguments));
+            let Some(user) = user else {
+                return execute_and_print(dir, command);
+            };
+            execute_and_print(
+                dir,
+                Command::AsUser {
+                    user,
+                    run: Box::new(command),
+                },
+            )
+            .map_err(|error| explain_older_klar(error, "--as-user"))
+        }
         Some(file) if file.as_os_str() == "-" => {
             let received = SpooledStdin::new().map_err(|error| {
                 CtlError::Usage(format!("cannot buffer standard input: {error}"))

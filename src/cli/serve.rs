@@ -4,11 +4,11 @@ use std::io::Write as _;
 use std::process::ExitCode;
 
 use klar_cluster::{Cluster, ClusterEnd, PortChoice, stopping_failure};
-use klar_inspect::{Command, RegistryCommand, one_line, open_to_others};
-use klar_system::shows_colours;
+use klar_inspect::{Command, RegistryCommand, one_line};
 use serde::Serialize;
 
 use super::initial_topics;
+use super::listener_notices;
 use super::options::GlobalOptions;
 
 /// The exit code after a broker crash: `EX_SOFTWARE` in sysexits.
@@ -45,6 +45,9 @@ pub fn serve_until_stopped(options: &GlobalOptions, cluster: Cluster) -> ExitCod
         Ok(true) => {
             print_ready(&cluster);
             log_kafka_startup_lines(&cluster);
+            if let Ok(snapshot) = cluster.snapshot() {
+                listener_notices::warn_of_unenforced_acls(&snapshot);
+            }
         }
         Ok(false) => {}
         Err(error) => {
@@ -95,28 +98,12 @@ pub fn start_on(
     let cluster = started.map_err(|error| error.to_string())?;
     // Whoever reads the ready line may stop klar at once, so the signal handlers are installed first.
     cluster.stop_on_signals();
-    if let Some(open) = open_to_others(&cluster.link.latest().listeners) {
-        warn_in_red(&format!(
-            "klar: open to other machines: {open}. There is no authentication: anyone who can connect can read, write and delete everything."
-        ));
-    }
+    listener_notices::print(&cluster.link.latest());
     initial_topics::create(&cluster, request.topics)?;
     if let Some(port) = options.registry {
         run_and_log(&cluster, Command::Registry(RegistryCommand::Start { port }))?;
     }
     Ok(cluster)
-}
-
-/// Prints a warning on stderr, in red on a terminal.
-fn warn_in_red(sentence: &str) {
-    // Listener names come from a start file, so they must be escaped.
-    let sentence = one_line(sentence);
-    let plain = std::env::var_os("NO_COLOR").is_some_and(|value| !value.is_empty());
-    if shows_colours() && !plain {
-        eprintln!("\x1b[31m{sentence}\x1b[0m")
-    } else {
-        eprintln!("{sentence}")
-    }
 }
 
 /// Waits until the cluster stops and returns the exit code.

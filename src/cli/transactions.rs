@@ -16,7 +16,7 @@ use klar_inspect::{
 use serde::Serialize;
 
 use super::control::{CtlError, execute_and_print, fetch_snapshot, parse_topic_partition};
-use super::print::{print_json, print_line};
+use super::print::{print_as_json, print_line};
 
 #[derive(Debug, Subcommand)]
 pub enum TransactionsCommand {
@@ -225,10 +225,6 @@ impl StartProducerArguments {
     }
 }
 
-fn json_line(value: &impl Serialize) -> Result<(), CtlError> {
-    print_json(&serde_json::to_string(value).map_err(CtlError::InvalidResponse)?)
-}
-
 fn duration_ms(snapshot: &ClusterSnapshot, transaction: &TransactionSnapshot) -> Option<i64> {
     let began = transaction.began?;
     Some(snapshot.time.as_ms() - began.as_ms())
@@ -297,7 +293,7 @@ fn list(
         .filter(matches_filter)
     {
         if json {
-            json_line(one)?;
+            print_as_json(one)?;
             continue;
         }
         print_line(&format!(
@@ -316,7 +312,7 @@ fn describe(snapshot: &ClusterSnapshot, id: &str, json: bool) -> Result<(), CtlE
         return Err(CtlError::Usage(format!("unknown transactional id {id}")));
     };
     if json {
-        return json_line(one);
+        return print_as_json(one);
     }
     let number = |number: Option<i64>| number.map_or("None".to_owned(), |n| n.to_string());
     let partitions = one.partitions.iter().map(|(t, p)| format!("{t}-{p}"));
@@ -350,7 +346,7 @@ fn print_hanging(
     json: bool,
 ) -> Result<(), CtlError> {
     if json {
-        return hanging.iter().try_for_each(json_line);
+        return hanging.iter().try_for_each(print_as_json);
     }
     print_line(
         "Topic\tPartition\tProducerId\tProducerEpoch\tStartOffset\tLastTimestamp\tDuration(min)",

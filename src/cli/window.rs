@@ -1,11 +1,13 @@
 //! `klar` without a subcommand: runs the cluster with its window, or headless if no window can open. Also opens a
-//! window on a remote cluster or a recording.
+//! window on a remote cluster, a recording or a check.
 
 use klar_source::lessons::{Lesson, MAX_LESSON_BYTES};
 use std::io::Read as _;
 use std::path::Path;
 use std::process::ExitCode;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
 use klar_access::ConnectionProfile;
 use klar_app::{SavedClusters, WindowOpenError, WindowOptions};
@@ -17,6 +19,8 @@ use klar_system::leave_own_console;
 
 use super::options::GlobalOptions;
 use super::serve;
+
+const INTERRUPT_POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Reports why no window opened: on stderr, and in a message box if nobody sees stderr.
 #[derive(Clone, Copy)]
@@ -197,4 +201,42 @@ fn show(
     let source = LiveSource::new(cluster.link.clone());
     klar_app::run(Box::new(source), REMOTE_BACKEND, window)
         .inspect_err(|_| cluster.return_when_stopped())
+}
+
+/// Runs a check while the window shows its cluster, and returns the check's exit status. The window stays open after the
+/// check, and closing it earlier interrupts the check.
+pub fn watch_check(
+    cluster: Cluster,
+    interrupted: &AtomicBool,
+    check: impl FnOnce(&Cluster, &AtomicBool) -> u8 + Send,
+) -> u8 {
+    let (source, is_closed) = (
+        LiveSource::new(cluster.link.clone()),
+        AtomicBool::new(false),
+    );
+    std::thread::scope(|scope| {
+        let checker = scope.spawn(|| {
+            let status = check(&cluster, interrupted);
+            if !interrupted.load(Ordering::Acquire) {
+                eprintln!("klar: close the window, or press Ctrl-C, to exit.");
+            }
+            while !interrupted.load(Ordering::Acquire) {
+                std::thread::sleep(INTERRUPT_POLL_INTERVAL);
+            }
+            drop(cluster);
+            // After Ctrl-C, the main thread is still inside the window's loop.
+            if !is_closed.load(Ordering::Relaxed) {
+                std::process::exit(status.into());
+            }
+            status
+        });
+        let options = WindowOptions::for_this_user();
+        if let Err(error) = klar_app::run(Box::new(source), REMOTE_BACKEND, options) {
+            eprintln!("klar: {error}");
+        }
+        is_closed.store(true, Ordering::Relaxed);
+        interrupted.store(true, Ordering::Release);
+        let status = checker.join();
+        status.unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+    })
 }

@@ -15,6 +15,7 @@ use klar_wire::messages::api_versions::{ApiVersionsRequest, ApiVersionsResponse}
 use klar_wire::request::RequestHeader;
 use klar_wire::{ApiKey, EncodeError, ErrorCode, WireReader, WireWriter, apis, response};
 
+use super::throttle::MAX_THROTTLE_MS;
 use super::{BrokerAddress, ClientConfig, ClusterView};
 
 /// Identifies one connection of one client. It is never reused.
@@ -91,6 +92,8 @@ struct PooledConnection {
     channel: LinkChannel,
     state: PooledConnectionState,
     since: Time,
+    /// The broker reads no request before this time, because it has throttled the client.
+    muted_until: Time,
     versions: BTreeMap<i16, (i16, i16)>,
     in_flight: VecDeque<AwaitedResponse>,
 }
@@ -368,6 +371,7 @@ impl ConnectionPool {
                 channel,
                 state: PooledConnectionState::Connecting,
                 since: now,
+                muted_until: Time(i64::MIN),
                 versions: BTreeMap::new(),
                 in_flight: VecDeque::new(),
             },
@@ -415,6 +419,19 @@ impl ConnectionPool {
     pub fn extend_timeout(&mut self, id: LinkId, extra_ms: i64) {
         if let Some(request) = self.links.get_mut(&id).and_then(|l| l.in_flight.back_mut()) {
             request.deadline = request.deadline.plus_ms(extra_ms.max(0));
+        }
+    }
+
+    /// Keeps the requests to a broker from timing out during the throttle time that it has announced (KIP-219).
+    pub fn on_throttled(&mut self, now: Time, broker: BrokerId, throttle_ms: i32) {
+        if throttle_ms <= 0 {
+            return;
+        }
+        let address = self.cluster.brokers.get(&broker);
+        for link in self.links.values_mut() {
+            if Some(&link.to) == address && link.channel == LinkChannel::Main {
+                link.muted_until = now.plus_ms(throttle_ms.min(MAX_THROTTLE_MS).into());
+            }
         }
     }
 
@@ -503,7 +520,8 @@ impl PooledConnection {
         if self.state != PooledConnectionState::Ready {
             return Some(self.since.plus_ms(timeout_ms));
         }
-        self.in_flight.front().map(|request| request.deadline)
+        let request = self.in_flight.front()?;
+        Some(request.deadline.max(self.muted_until.plus_ms(timeout_ms)))
     }
 }
 

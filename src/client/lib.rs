@@ -34,7 +34,7 @@ pub use admin::{
     OperationId, PartitionPlacement, PlacementRequest, TransactionAdmin,
 };
 #[doc(hidden)]
-pub use admin::{GroupChange, RawClient, RawRequest};
+pub use admin::{GroupChange, RawClient, RawRequest, SecurityRequest};
 #[doc(hidden)]
 pub use aliases::*;
 pub use cluster_view::{ClusterView, PartitionView, TopicView};

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use klar_base::ids::{BrokerId, Time};
 
 /// The longest wait that one response can demand, in milliseconds.
-const MAX_THROTTLE_MS: i32 = 300_000;
+pub(super) const MAX_THROTTLE_MS: i32 = 300_000;
 
 /// The time until which each broker has throttled this client.
 #[derive(Debug, Default)]

@@ -3,24 +3,23 @@
 //! Every command has at least one result. The clients are state machines: this module feeds them the time and the bytes
 //! from their connections, and executes the actions they request.
 
-use std::net::SocketAddr;
-
 use klar_base::ids::Time;
 use klar_client::{AbortRequest, BrokerAddress, ClientMachine};
 use klar_formats::RecordEncoders;
 use klar_inspect::{CommandId, ConsumerPlan, EndTransaction, Failure, IsolatedPlan};
-use tokio::sync::mpsc;
+use klar_runtime::administration_client_ids as client_ids;
 
 use super::admin::groups::{GroupCommand, GroupCommands};
 use super::admin::topics::{TopicCommand, TopicCommands};
 use super::admin::transactions::TransactionCommands;
+use super::as_user::ActingUser;
 use super::browse::{RecordBrowser, SearchPlan};
 use super::command_result::CommandResult;
 use super::connections::{
     ClientConnections, ConnectionEvent, OwnClientId, client_config, deliver_event,
 };
 use super::consumers::RunningConsumers;
-use super::producers::{RecordSource, RunningProducers};
+use super::producers::{RecordsToSend, RunningProducers};
 use super::schemas::SchemaService;
 use super::snapshot::merge::SnapshotExtras;
 
@@ -36,15 +35,15 @@ pub enum ClientCommand {
 
 /// The numbers are producer ids, as snapshots show them.
 pub enum ProducerCommand {
-    Send(RecordSource, RecordEncoders),
+    Send(Box<RecordsToSend>, RecordEncoders),
     EndTransaction(u64, EndTransaction),
     Stop(u64),
 }
 
 /// A plan comes with its number of members. The other numbers are consumer ids, as snapshots show them.
 pub enum ConsumerCommand {
-    Start(ConsumerPlan, u32),
-    StartIsolated(Box<IsolatedPlan>, u32),
+    Start(ConsumerPlan, u32, ActingUser),
+    StartIsolated(Box<IsolatedPlan>, u32, ActingUser),
     Pause(u64),
     Resume(u64),
     Crash(u64),
@@ -119,29 +118,24 @@ impl CommandRunner {
         self.bootstrap = bootstrap;
     }
 
-    /// Registers the channel that informs the broker on `port` which connections belong to klar's own clients.
-    pub fn register_broker(&mut self, port: u16, own: mpsc::Sender<SocketAddr>) {
-        self.connections.register_broker(port, own);
-    }
-
     /// Starts a command.
     pub fn run(&mut self, now: Time, id: CommandId, command: ClientCommand) {
         self.changed = true;
         match command {
             ClientCommand::Topic(command) => {
-                let links = client_config(&self.bootstrap, "klar-admin");
+                let links = client_config(&self.bootstrap, client_ids::ADMIN);
                 let topics = self.topics.get_or_insert_with(|| TopicCommands::new(links));
                 self.results.extend(topics.run(now, id, command));
                 self.pump(now, OwnClientId::Admin);
             }
             ClientCommand::Group(command) => {
-                let links = client_config(&self.bootstrap, "klar-groups");
+                let links = client_config(&self.bootstrap, client_ids::GROUPS);
                 let groups = self.groups.get_or_insert_with(|| GroupCommands::new(links));
                 let client = groups.run(now, id, command);
                 self.pump(now, client);
             }
             ClientCommand::Abort(request) => {
-                let links = client_config(&self.bootstrap, "klar-admin");
+                let links = client_config(&self.bootstrap, client_ids::ADMIN);
                 let transactions = self
                     .transactions
                     .get_or_insert_with(|| TransactionCommands::new(links));
@@ -186,7 +180,7 @@ impl CommandRunner {
         use ProducerCommand as C;
         let producers = &mut self.producers;
         let started = match command {
-            C::Send(source, encoders) => producers.send(now, id, source, encoders),
+            C::Send(records, encoders) => producers.send(now, id, *records, encoders),
             C::EndTransaction(producer, how) => producers.end_transaction(now, id, producer, how),
             C::Stop(producer) => producers.stop(now, id, producer),
         };
@@ -197,8 +191,10 @@ impl CommandRunner {
         use ConsumerCommand as C;
         let consumers = &mut self.consumers;
         let clients: Vec<OwnClientId> = match command {
-            C::Start(plan, members) => consumers.start(now, id, plan, members),
-            C::StartIsolated(plan, members) => consumers.start_isolated(now, id, &plan, members),
+            C::Start(plan, members, user) => consumers.start(now, id, plan, members, &user),
+            C::StartIsolated(plan, members, user) => {
+                consumers.start_isolated(now, id, &plan, members, &user)
+            }
             C::Pause(consumer) => Vec::from_iter(consumers.pause(now, id, consumer)),
             C::Resume(consumer) => Vec::from_iter(consumers.resume(now, id, consumer)),
             C::Crash(consumer) => Vec::from_iter(consumers.crash(now, id, consumer)),
@@ -211,7 +207,11 @@ impl CommandRunner {
     }
 
     fn browse(&mut self, now: Time, plan: SearchPlan) -> Result<(), Failure> {
-        let browser = RecordBrowser::new(now, plan, client_config(&self.bootstrap, "klar-browse"))?;
+        let browser = RecordBrowser::new(
+            now,
+            plan,
+            client_config(&self.bootstrap, client_ids::BROWSE),
+        )?;
         self.drop_browser();
         self.browse_id += 1;
         self.browser = Some(browser);
@@ -409,7 +409,11 @@ impl CommandRunner {
             let Some(action) = machine.poll_action(now) else {
                 return;
             };
-            self.connections.execute(client, action);
+            let user = match client {
+                OwnClientId::Consumer(number) => self.consumers.user(number),
+                _ => self.producers.user(client),
+            };
+            self.connections.execute_as(client, user, action);
         }
     }
 

@@ -9,11 +9,13 @@ use std::io;
 use std::net::{IpAddr, SocketAddr};
 
 use bytes::{Bytes, BytesMut};
-use klar_access::{ClusterAccess, DialError, dial_error};
+use klar_access::{ClusterAccess, DialError, MaybeTlsStream, SessionRenewal, dial_error};
 use klar_base::ids::Time;
+use klar_broker::ConnectionIdentity;
 use klar_client::{BrokerAddress, ClientAction, ClientConfig, ClientMachine, LinkId};
+use klar_runtime::connect_internally;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, BufWriter};
-use tokio::net::{TcpSocket, TcpStream};
+use tokio::net::TcpStream;
 use tokio::sync::mpsc;
 use tokio::task::{AbortHandle, spawn_local};
 
@@ -62,8 +64,6 @@ const INITIAL_BUFFER_BYTES: usize = 64 * 1024;
 pub struct ClientConnections {
     open: BTreeMap<(OwnClientId, LinkId), ConnectionTask>,
     events: mpsc::Sender<ConnectionEvent>,
-    /// For each broker's port, the channel that announces klar's own connections before they are opened.
-    own_connection_senders: BTreeMap<u16, mpsc::Sender<SocketAddr>>,
     /// The connection settings of a remote cluster; `None` for klar's own.
     access: Option<ClusterAccess>,
 }
@@ -88,7 +88,6 @@ impl ClientConnections {
         ClientConnections {
             open: BTreeMap::new(),
             events,
-            own_connection_senders: BTreeMap::new(),
             access,
         }
     }
@@ -98,15 +97,17 @@ impl ClientConnections {
         ClientConnections::new(self.events.clone(), self.access.clone())
     }
 
-    /// Registers the channel that announces klar's own connections to the broker on `port`.
-    pub fn register_broker(&mut self, port: u16, own: mpsc::Sender<SocketAddr>) {
-        self.own_connection_senders.insert(port, own);
-    }
-
     /// Executes an action of a client's state machine.
     pub fn execute(&mut self, client: OwnClientId, action: ClientAction) {
+        self.execute_as(client, None, action);
+    }
+
+    /// Like `execute`, for a client that may act as a user of klar's own cluster.
+    pub fn execute_as(&mut self, client: OwnClientId, user: Option<&str>, action: ClientAction) {
         match action {
-            ClientAction::Connect { link, to } => self.connect(client, link, to),
+            ClientAction::Connect { link, to } => {
+                self.connect(client, user.map(str::to_owned), link, to)
+            }
             ClientAction::Send { link, parts } => {
                 if let Some(connection) = self.open.get(&(client, link)) {
                     // A closed connection is reported by an event.
@@ -133,11 +134,16 @@ impl ClientConnections {
         }
     }
 
-    fn connect(&mut self, client: OwnClientId, link: LinkId, to: BrokerAddress) {
+    fn connect(
+        &mut self,
+        client: OwnClientId,
+        user: Option<String>,
+        link: LinkId,
+        to: BrokerAddress,
+    ) {
         // The queue can be unbounded, because a client has few requests in flight at a time.
         let (outgoing, queue) = mpsc::unbounded_channel();
         let events = self.events.clone();
-        let own = self.own_connection_senders.get(&to.port).cloned();
         let access = self.access.clone();
         let task = spawn_local(async move {
             let report = async |event| {
@@ -145,10 +151,11 @@ impl ClientConnections {
                 let _ = events.send((client, link, event)).await;
             };
             let session = async {
-                match access {
-                    Some(access) => run_connection(access.dial(&to).await?, queue, &report).await,
-                    None => run_connection(dial(&to, own).await?, queue, &report).await,
-                }
+                let (stream, renewal) = match access {
+                    Some(access) => access.dial_with_renewal(&to).await?,
+                    None => (MaybeTlsStream::Plain(dial(&to, user).await?), None),
+                };
+                run_connection(stream, renewal, queue, &report).await
             };
             let (reason, access_error) = match session.await {
                 Ok(()) => ("the broker closed the connection".to_owned(), None),
@@ -166,63 +173,79 @@ impl ClientConnections {
     }
 }
 
-/// Writes requests and reports responses until the connection ends.
+/// Writes requests and reports responses until the connection ends. Between requests, it renews a SASL session that is about
+/// to end.
 async fn run_connection(
-    stream: impl AsyncRead + AsyncWrite,
-    queue: mpsc::UnboundedReceiver<Vec<Bytes>>,
+    mut stream: MaybeTlsStream,
+    mut renewal: Option<SessionRenewal>,
+    mut queue: mpsc::UnboundedReceiver<Vec<Bytes>>,
     report: &impl AsyncFn(LinkEvent),
 ) -> io::Result<()> {
     report(LinkEvent::Connected).await;
-    let (mut reading, writing) = tokio::io::split(stream);
-    let read = async {
-        let mut buffer = BytesMut::new();
-        while let Some(frame) = read_frame(&mut reading, &mut buffer).await? {
-            report(LinkEvent::Frame(frame)).await;
-        }
-        Ok(())
-    };
-    tokio::select! {
-        ended = read => ended,
-        ended = write(writing, queue) => ended,
+    let mut held_request = None;
+    loop {
+        let (mut reading, writing) = tokio::io::split(&mut stream);
+        let read = async {
+            let mut buffer = BytesMut::new();
+            while let Some(frame) = read_frame(&mut reading, &mut buffer).await? {
+                if renewal.is_some() && SessionRenewal::is_handshake_response(&frame) {
+                    return Ok(Some(frame));
+                }
+                report(LinkEvent::Frame(frame)).await;
+            }
+            io::Result::Ok(None)
+        };
+        let handshake_response = tokio::select! {
+            ended = read => ended?,
+            ended = write(writing, &mut queue, renewal.as_ref(), &mut held_request) => return ended,
+        };
+        drop(reading);
+        let Some((due, response)) = renewal.zip(handshake_response) else {
+            return Ok(());
+        };
+        (stream, renewal) = Box::pin(due.finish(stream, response)).await?;
     }
 }
 
-/// Connects to a local broker, after announcing the source address to it.
-async fn dial(to: &BrokerAddress, own: Option<mpsc::Sender<SocketAddr>>) -> io::Result<TcpStream> {
+/// Connects to one of klar's own brokers.
+async fn dial(to: &BrokerAddress, user: Option<String>) -> io::Result<TcpStream> {
     let host: IpAddr = to.host.parse().map_err(|_| {
         io::Error::new(
             io::ErrorKind::InvalidInput,
             format!("{} is not an IP address", to.host),
         )
     })?;
-    let socket = match host {
-        IpAddr::V4(_) => TcpSocket::new_v4()?,
-        IpAddr::V6(_) => TcpSocket::new_v6()?,
-    };
-    // The broker runs on this machine, so its address is one of ours.
-    socket.bind(SocketAddr::new(host, 0))?;
-    if let Some(own) = own {
-        // If the broker misses the announcement, it shows this connection as an external one.
-        let _ = own.try_send(socket.local_addr()?);
-    }
-    let stream = socket.connect(SocketAddr::new(host, to.port)).await?;
-    stream.set_nodelay(true)?;
-    Ok(stream)
+    let identity = ConnectionIdentity::OwnClient { user };
+    connect_internally(SocketAddr::new(host, to.port), &identity).await
 }
 
+/// Writes the held request, then those of the queue. Once a renewal is due, it writes that handshake instead of the next
+/// request, holds the request, and waits forever.
 async fn write(
     stream: impl AsyncWrite + Unpin,
-    mut queue: mpsc::UnboundedReceiver<Vec<Bytes>>,
+    queue: &mut mpsc::UnboundedReceiver<Vec<Bytes>>,
+    renewal: Option<&SessionRenewal>,
+    held_request: &mut Option<Vec<Bytes>>,
 ) -> io::Result<()> {
     // Small parts are written together; large ones bypass the buffer.
     let mut stream = BufWriter::new(stream);
-    while let Some(parts) = queue.recv().await {
+    let mut parts = held_request.take().unwrap_or_default();
+    loop {
         for part in parts {
             stream.write_all(&part).await?;
         }
         stream.flush().await?;
+        let Some(next) = queue.recv().await else {
+            return Ok(());
+        };
+        if let Some(handshake) = renewal.and_then(SessionRenewal::handshake_if_due) {
+            *held_request = Some(next);
+            stream.write_all(&handshake).await?;
+            stream.flush().await?;
+            return std::future::pending().await;
+        }
+        parts = next;
     }
-    Ok(())
 }
 
 /// Reads the next frame without its length prefix, or `None` at the end of the stream. `buffer` grows only with the

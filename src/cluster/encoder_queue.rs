@@ -11,14 +11,14 @@ use super::command_result::CommandResult;
 use super::commands::{ClientCommand, ProducerCommand};
 use super::job::{JobContext, spawn_job};
 use super::link::ClusterRequest;
-use super::producers::RecordSource;
+use super::producers::RecordsToSend;
 
 const MAX_WAITING_COMMANDS: usize = 256;
 
 pub struct EncoderQueue {
     requests: mpsc::Sender<ClusterRequest>,
     /// The schemas of the first are being looked up.
-    waiting: VecDeque<(CommandId, Box<(RecordSubjects, RecordSource)>)>,
+    waiting: VecDeque<(CommandId, Box<(RecordSubjects, RecordsToSend)>)>,
 }
 
 /// A command that is ready to run, or that has failed.
@@ -36,7 +36,7 @@ impl EncoderQueue {
     pub fn push(
         &mut self,
         id: CommandId,
-        command: Box<(RecordSubjects, RecordSource)>,
+        command: Box<(RecordSubjects, RecordsToSend)>,
     ) -> Option<CommandResult> {
         let accepted = match self.waiting.len() {
             0 => self.look_up(command.0.clone()),
@@ -58,8 +58,9 @@ impl EncoderQueue {
     pub fn on_found(&mut self, mut found: Result<RecordEncoders, Failure>) -> Vec<EncodedCommand> {
         let mut ready = Vec::new();
         while let Some((id, command)) = self.waiting.pop_front() {
-            let send =
-                |encoders| ClientCommand::Producer(ProducerCommand::Send(command.1, encoders));
+            let send = |encoders| {
+                ClientCommand::Producer(ProducerCommand::Send(Box::new(command.1), encoders))
+            };
             ready.push((id, found.map(send)));
             match self
                 .waiting

@@ -1,6 +1,6 @@
 //! Random values for seeds, ids and names, which must differ from run to run.
 //!
-//! They come from the operating system through the standard library's hasher keys. Do not use them for secrets.
+//! They come from the operating system through the standard library's hasher keys. Only `secret_bytes` is fit for secrets.
 
 use std::hash::{BuildHasher as _, Hasher as _, RandomState};
 
@@ -13,6 +13,11 @@ pub fn random_bytes() -> [u8; 16] {
     bytes[..8].copy_from_slice(&random_u64().to_be_bytes());
     bytes[8..].copy_from_slice(&random_u64().to_be_bytes());
     bytes
+}
+
+pub fn secret_bytes() -> [u8; 32] {
+    let bytes = ring::rand::generate(&ring::rand::SystemRandom::new());
+    bytes.expect("the system has a random source").expose()
 }
 
 #[cfg(test)]

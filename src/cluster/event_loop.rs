@@ -4,18 +4,21 @@
 //! It owns all of the cluster's state. An iteration blocks at most until a thread has started, or has exited after its
 //! last report.
 
+mod propagation;
+mod snapshots;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
-use std::time::Duration;
 
 use klar_base::ids::{BrokerId, Time};
 use klar_formats::RecordEncoders;
-use klar_inspect::{ClusterSnapshot, Command, CommandId, EventKind, Failure, SnapshotFocus};
-use klar_runtime::{BrokerExit, BrokerReport, ClusterClock};
+use klar_inspect::{CheckStatus, Command, CommandId, EventKind, Failure, SnapshotFocus};
+use klar_runtime::{BrokerReport, ClusterClock};
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 
+use self::propagation::PropagationWaiters;
 use super::admin::placement::PlacementStep;
 use super::admin::topics::TopicCommand;
 use super::brokers::offline_logs::BackgroundResult;
@@ -27,16 +30,20 @@ use super::command_result::{
 use super::commands::{BrowseCommand, ClientCommand, CommandRunner};
 use super::connections::{ClientConnections, ConnectionEvent};
 use super::encoder_queue::EncoderQueue;
-use super::link::{ClusterRequest, CommandReply, ConnectInfo, stopping_failure};
+use super::injections::InjectionList;
+use super::link::{CheckRequest, ClusterRequest, CommandReply, TracerUpdate, stopping_failure};
 use super::registry::RegistryHost;
 use super::routing::{LocalCommand, RoutedCommand, route};
 use super::schemas::SchemaService;
+use super::shutdown::ClusterShutdown;
 use super::signals;
-use super::snapshot::merge::{EventLog, SnapshotExtras, merge_snapshots};
+use super::snapshot::merge::EventLog;
+use super::snapshot::merge_security::MergedSecurity;
 use super::snapshot::merge_topics::MergedTopics;
 use super::snapshot::publisher::SnapshotPublisher;
 use super::snapshot::waiters::SnapshotWaiters;
 use super::start_file::StartFileRunner;
+use super::traffic::{RequestInterception, TrafficService};
 use super::transfers::RunningTransfers;
 use super::waiters::CommandWaiters;
 use super::{ClusterEnd, ClusterFacts};
@@ -49,6 +56,7 @@ pub struct ClusterLoop {
     iteration_time: Time,
     brokers: BrokerSupervisor,
     merged_topics: MergedTopics,
+    merged_security: MergedSecurity,
     /// Selects the details that snapshots contain.
     focus: SnapshotFocus,
     event_log: EventLog,
@@ -56,13 +64,8 @@ pub struct ClusterLoop {
     publisher: SnapshotPublisher,
     snapshot_waiters: SnapshotWaiters,
     waiters: CommandWaiters,
-    /// The cause of a requested stop, and its deadline. The brokers stop once pending deletions are done or the
-    /// deadline is reached.
-    pending_stop: Option<(String, Instant)>,
-    /// The brokers were ordered to stop; the cluster stops with the last one.
-    stop_ordered: bool,
-    /// Keeps running and shows crashed brokers, instead of stopping.
-    stays_after_crash: bool,
+    propagation: PropagationWaiters,
+    shutdown: ClusterShutdown,
     /// The brokers to remove once their command has succeeded.
     removing: BTreeMap<CommandId, BrokerId>,
     registry: RegistryHost,
@@ -70,8 +73,10 @@ pub struct ClusterLoop {
     start_files: StartFileRunner,
     transfers: RunningTransfers,
     encoder_queue: EncoderQueue,
+    traffic: TrafficService,
+    injections: InjectionList,
+    check_status: Option<Arc<CheckStatus>>,
     handles_signals: bool,
-    end: Option<ClusterEnd>,
 }
 
 /// The queues the loop reads.
@@ -82,13 +87,14 @@ pub struct LoopChannels {
     pub background_results: mpsc::Receiver<BackgroundResult>,
 }
 
-/// How long a stop waits for scheduled deletions, which it starts early.
-const DELETION_TIMEOUT: Duration = Duration::from_secs(1);
-
 impl ClusterLoop {
     pub fn new(
         facts: ClusterFacts,
         brokers: BrokerSupervisor,
+        RequestInterception {
+            traffic,
+            injections,
+        }: RequestInterception,
         publisher: SnapshotPublisher,
         events: mpsc::Sender<ConnectionEvent>,
         next_command: Arc<AtomicU64>,
@@ -100,24 +106,26 @@ impl ClusterLoop {
             iteration_time: clock.now(),
             clock,
             commands: CommandRunner::new(brokers.addresses(), ClientConnections::new(events, None)),
+            registry: RegistryHost::new(job_requests.clone(), brokers.listener_plan()),
             brokers,
             merged_topics: MergedTopics::default(),
+            merged_security: MergedSecurity::default(),
             focus: SnapshotFocus::default(),
             event_log: EventLog::default(),
             publisher,
             snapshot_waiters: SnapshotWaiters::default(),
             waiters: CommandWaiters::new(next_command),
-            pending_stop: None,
-            stop_ordered: false,
-            stays_after_crash: false,
+            propagation: PropagationWaiters::default(),
+            shutdown: ClusterShutdown::default(),
             removing: BTreeMap::new(),
-            registry: RegistryHost::new(job_requests.clone()),
             schemas: SchemaService::for_own_cluster(job_requests.clone()),
             encoder_queue: EncoderQueue::new(job_requests.clone()),
             start_files: StartFileRunner::new(job_requests.clone()),
             transfers: RunningTransfers::new(job_requests),
+            traffic,
+            injections,
+            check_status: None,
             handles_signals: false,
-            end: None,
         };
         let running: Vec<BrokerId> = event_loop.brokers.running().collect();
         for broker in running {
@@ -128,14 +136,13 @@ impl ClusterLoop {
 
     /// With a window, crashes are shown; without one, the last broker's crash ends the program.
     pub fn stay_after_crash(&mut self, stay: bool) {
-        self.stays_after_crash = stay;
+        self.shutdown.stays_after_crash = stay;
     }
 
     /// Runs until the cluster has stopped.
     pub async fn run(mut self, mut channels: LoopChannels) -> ClusterEnd {
         self.begin_iteration();
-        self.register_launched_brokers();
-        self.collect_broker_events();
+        self.collect_events();
         loop {
             let due = self.next_due();
             let timer = tokio::time::sleep_until(due.unwrap_or_else(Instant::now));
@@ -163,15 +170,17 @@ impl ClusterLoop {
                     self.commands.on_time(self.iteration_time);
                 }
             }
-            self.register_launched_brokers();
-            self.collect_broker_events();
+            self.collect_events();
             self.commands
                 .supply_schemas(self.iteration_time, &mut self.schemas);
             self.collect_results();
-            self.stop_if_due();
+            let is_busy = self.commands.is_finishing() || self.transfers.any_running();
+            self.shutdown
+                .stop_brokers_if_due(&mut self.brokers, is_busy);
             self.reply_to_snapshot_waiters();
+            self.poll_propagation();
             self.publish_if_due();
-            if let Some(end) = self.end.take() {
+            if let Some(end) = self.shutdown.take_end() {
                 return end;
             }
         }
@@ -181,9 +190,16 @@ impl ClusterLoop {
         let wakeup = self.commands.next_wakeup();
         let wakeup = wakeup.and_then(|time| self.clock.instant_of(time));
         let wakeup = wakeup.map(Instant::from_std);
-        let stop = self.pending_stop.as_ref().map(|(_, at)| *at);
+        let stop = self.shutdown.deadline();
         let snapshot_deadline = self.snapshot_waiters.next_deadline();
-        let deadlines = [wakeup, self.publisher.due(), stop, snapshot_deadline];
+        let deadlines = [
+            wakeup,
+            self.publisher.due(),
+            stop,
+            snapshot_deadline,
+            self.propagation.next_poll(),
+            self.injections.next_poll(),
+        ];
         deadlines.into_iter().flatten().min()
     }
 
@@ -214,7 +230,9 @@ impl ClusterLoop {
             }
             BrokerUpdate::Stopped(broker, ended) => {
                 self.on_broker_snapshot(broker, u64::MAX);
-                self.on_broker_stopped(&ended);
+                let views = self.brokers.views();
+                self.merged_security.on_broker_stopped(broker, &views);
+                self.shutdown.on_broker_stopped(&self.brokers, &ended);
             }
         }
         self.publisher.mark_changed();
@@ -224,32 +242,6 @@ impl ClusterLoop {
         self.commands.set_bootstrap(self.brokers.addresses());
         self.brokers
             .request_snapshot(broker, Some(&self.focus), None);
-    }
-
-    /// Makes klar's own clients announce their connections to the brokers that have just started.
-    fn register_launched_brokers(&mut self) {
-        for broker in self.brokers.take_launched() {
-            self.registry.on_broker_launched();
-            if let Some((port, own)) = self.brokers.own_connection_sender(broker) {
-                self.commands.register_broker(port, own);
-            }
-        }
-    }
-
-    fn on_broker_stopped(&mut self, ended: &BrokerExit) {
-        if self.brokers.any_alive() {
-            return;
-        }
-        if self.stop_ordered {
-            self.end = Some(ClusterEnd::Stopped);
-            return;
-        }
-        if let BrokerExit::Crashed { message } | BrokerExit::Failed { message } = ended
-            && !self.stays_after_crash
-        {
-            let message = message.clone();
-            self.end = Some(ClusterEnd::Crashed { message });
-        }
     }
 
     fn on_request(&mut self, request: ClusterRequest) {
@@ -276,13 +268,13 @@ impl ClusterLoop {
             }
             ClusterRequest::OnUpdate(wake) => self.publisher.on_update(wake),
             // The caller may have hung up.
-            ClusterRequest::ConnectInfo(reply) => drop(reply.send(self.connect_info())),
+            ClusterRequest::ConnectInfo(reply) => drop(reply.send(self.brokers.connect_info())),
             ClusterRequest::StartFileJobFinished(id, mut ended) => {
-                if self.is_stopping() && ended.result.is_err() {
+                if self.shutdown.has_begun() && ended.result.is_err() {
                     // Any failure during shutdown is reported as the shutdown.
                     ended.result = Err(stopping_failure());
                 }
-                for result in self.start_files.on_job_finished(id, ended) {
+                for result in self.start_files.on_job_finished(id, *ended) {
                     self.complete_command(result);
                 }
             }
@@ -305,18 +297,18 @@ impl ClusterLoop {
                 }
                 self.publisher.mark_changed();
             }
+            ClusterRequest::Traffic(update) => self.on_tracer_update(update),
+            ClusterRequest::Check(request) => self.on_check_request(request),
             ClusterRequest::Registry(message) => {
                 let results = self.registry.on_message(message, &self.brokers.listeners());
                 self.on_registry_changed(results);
             }
-            ClusterRequest::Snapshot(reply) => {
-                let sequence = self.snapshot_waiters.add(reply, self.brokers.running());
-                self.brokers.request_snapshots(None, Some(sequence));
-            }
+            ClusterRequest::Snapshot(reply) => self.request_fresh_snapshot(reply),
             // Once a stop has begun, no handlers are installed, so a program that outlives the cluster keeps its own
             // signal handling.
             ClusterRequest::HandleSignals { requests, .. } => {
-                if !self.is_stopping() && !std::mem::replace(&mut self.handles_signals, true) {
+                if !self.shutdown.has_begun() && !std::mem::replace(&mut self.handles_signals, true)
+                {
                     signals::install_handlers(requests);
                 }
             }
@@ -324,15 +316,23 @@ impl ClusterLoop {
         }
     }
 
-    fn connect_info(&self) -> ConnectInfo {
-        let running = self.brokers.running();
-        ConnectInfo {
-            addresses: self.brokers.addresses(),
-            own_connection_senders: running
-                .filter_map(|id| self.brokers.own_connection_sender(id))
-                .collect(),
-            time_scale: self.brokers.subscribe_time_scale(),
-            access: None,
+    fn on_check_request(&mut self, request: CheckRequest) {
+        match request {
+            CheckRequest::HoldRequests(holder, _ack) => self.injections.set_holder(holder),
+            CheckRequest::Event(kind) => self.record_event(None, self.iteration_time, *kind),
+            CheckRequest::Status(status) => self.check_status = Some(status),
+        }
+        self.publisher.mark_changed();
+    }
+
+    fn on_tracer_update(&mut self, update: TracerUpdate) {
+        match update {
+            TracerUpdate::Snapshot(snapshot) => {
+                self.traffic.set_snapshot(snapshot);
+                self.publisher.mark_changed();
+            }
+            TracerUpdate::Finished(result) => self.complete_command(result),
+            TracerUpdate::Read(result) => drop(self.waiters.complete(result)),
         }
     }
 
@@ -379,6 +379,7 @@ impl ClusterLoop {
             }
             LocalCommand::Broker(command) => self.brokers.run(id, command),
             LocalCommand::RemoveBroker(broker) => self.remove_broker(id, broker),
+            LocalCommand::SetAuthorizer(settings) => self.brokers.set_authorizer(id, settings),
             LocalCommand::Pace(command) => self.brokers.run_time_command(id, command),
             LocalCommand::ApplyRetention { topic } => self.brokers.apply_retention(id, topic),
             LocalCommand::CompactNow { topic } => self.brokers.compact_now(id, topic),
@@ -391,6 +392,20 @@ impl ClusterLoop {
                 let results = self.registry.run(id, command, &self.brokers.listeners());
                 self.on_registry_changed(results);
             }
+            LocalCommand::Heal => {
+                let removed_injections = self.injections.remove_all(self.iteration_time);
+                self.brokers
+                    .run(id, BrokerCommand::HealAll { removed_injections });
+            }
+            LocalCommand::Injection(command) => {
+                let result = self.injections.run(self.iteration_time, command);
+                self.complete_command(CommandResult { id, result });
+            }
+            LocalCommand::Traffic(command) => {
+                if let Err(failure) = self.traffic.run(id, command, &self.event_log.events) {
+                    self.complete_command(CommandResult::failed(id, failure));
+                }
+            }
             LocalCommand::Stop => {
                 self.complete_command(CommandResult::done(id, "Stopping klar."));
                 self.stop("stop requested".to_owned());
@@ -400,6 +415,9 @@ impl ClusterLoop {
 
     fn run_on_clients(&mut self, id: CommandId, command: ClientCommand) {
         if self.brokers.any_alive() || command.works_without_brokers() {
+            if matches!(command, ClientCommand::Topic(TopicCommand::Security(_))) {
+                self.propagation.commands.insert(id);
+            }
             self.commands.run(self.clock.now(), id, command);
         } else {
             self.complete_command(CommandResult::failed(id, no_broker_failure()));
@@ -420,7 +438,7 @@ impl ClusterLoop {
         id: CommandId,
         run: impl FnOnce(&mut RunningTransfers, Time) -> Option<CommandResult>,
     ) {
-        let result = if self.is_stopping() {
+        let result = if self.shutdown.has_begun() {
             Some(CommandResult::failed(id, stopping_failure()))
         } else if !self.brokers.any_alive() {
             Some(CommandResult::failed(id, no_broker_failure()))
@@ -446,11 +464,16 @@ impl ClusterLoop {
         self.iteration_time = self.clock.now();
     }
 
-    /// Logs the events that the supervisor observed. They carry the iteration's start time, because other brokers may
-    /// notice an action before it is complete.
-    fn collect_broker_events(&mut self) {
+    /// Logs the events of the supervisor and of the injection rules. They carry the iteration's start time, because other
+    /// brokers may notice an action before it is complete.
+    fn collect_events(&mut self) {
         let now = self.iteration_time;
-        for (broker, kind) in self.brokers.take_events() {
+        if self.injections.poll(now) {
+            self.publisher.mark_changed();
+        }
+        let mut events = self.brokers.take_events();
+        events.extend(self.injections.take_events().map(|kind| (None, kind)));
+        for (broker, kind) in events {
             match broker {
                 Some(broker) => tracing::info!("broker {broker}: {}", kind.sentence()),
                 None => tracing::info!("cluster: {}", kind.sentence()),
@@ -468,7 +491,9 @@ impl ClusterLoop {
             .into_iter()
             .chain(self.commands.take_results())
         {
-            self.complete_command(result);
+            if let Some(result) = self.propagation.pass(result) {
+                self.complete_command(result);
+            }
         }
     }
 
@@ -492,74 +517,9 @@ impl ClusterLoop {
 
     /// Begins to stop all brokers. The loop ends with the last one's report, or immediately if none is running.
     fn stop(&mut self, cause: String) {
-        if !self.brokers.any_alive() {
-            self.end = Some(ClusterEnd::Stopped);
-        } else if !self.is_stopping() {
+        if self.shutdown.begin(&self.brokers, cause) {
             self.commands.begin_shutdown(self.clock.now());
             self.transfers.cancel_all();
-            self.pending_stop = Some((cause, Instant::now() + DELETION_TIMEOUT));
         }
-    }
-
-    fn is_stopping(&self) -> bool {
-        self.pending_stop.is_some() || self.stop_ordered
-    }
-
-    fn stop_if_due(&mut self) {
-        let is_busy = self.commands.is_finishing() || self.transfers.any_running();
-        let due = |at: &Instant| !is_busy || *at <= Instant::now();
-        if self.pending_stop.as_ref().is_some_and(|(_, at)| due(at))
-            && let Some((cause, _)) = self.pending_stop.take()
-        {
-            self.stop_ordered = true;
-            if !self.brokers.stop_all(&cause) {
-                self.end = Some(ClusterEnd::Stopped);
-            }
-        }
-    }
-
-    fn on_broker_snapshot(&mut self, broker: BrokerId, sequence: u64) {
-        self.publisher.on_broker_responded(broker);
-        self.snapshot_waiters.on_broker_snapshot(broker, sequence);
-    }
-
-    fn reply_to_snapshot_waiters(&mut self) {
-        let mut snapshot = None;
-        for reply in self.snapshot_waiters.take_due() {
-            let snapshot = snapshot.get_or_insert_with(|| Arc::new(self.build_snapshot()));
-            // The caller may have hung up.
-            let _ = reply.send(Arc::clone(snapshot));
-        }
-    }
-
-    fn publish_if_due(&mut self) {
-        if self
-            .publisher
-            .due()
-            .is_some_and(|due| due <= Instant::now())
-        {
-            let snapshot = Arc::new(self.build_snapshot());
-            self.publisher.publish(snapshot);
-        }
-    }
-
-    fn build_snapshot(&mut self) -> ClusterSnapshot {
-        let merged = merge_snapshots(
-            &self.facts,
-            self.clock.now(),
-            &self.brokers.views(),
-            &self.focus,
-            &mut self.merged_topics,
-            &self.event_log,
-            SnapshotExtras {
-                links: self.brokers.faulty_links(),
-                listeners: self.brokers.listeners(),
-                pace: self.brokers.pace_snapshot(),
-                created: self.start_files.created(),
-                transfers: self.transfers.snapshots(),
-                ..self.commands.snapshot_extras()
-            },
-        );
-        self.schemas.complete_snapshot(merged)
     }
 }

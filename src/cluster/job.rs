@@ -184,13 +184,9 @@ impl ClientDriver {
 
     fn new(connect_info: ConnectInfo) -> ClientDriver {
         let (events, incoming) = mpsc::channel(EVENT_QUEUE_CAPACITY);
-        let mut connections = ClientConnections::new(events, connect_info.access);
-        for (port, own) in connect_info.own_connection_senders {
-            connections.register_broker(port, own);
-        }
         ClientDriver {
             addresses: connect_info.addresses,
-            connections,
+            connections: ClientConnections::new(events, connect_info.access),
             events: incoming,
             clock: ClusterClock::new(),
             time_scale: connect_info.time_scale,

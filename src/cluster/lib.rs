@@ -19,10 +19,12 @@
 //!
 //! Reading order: `start`, `event_loop`, `routing`, `brokers`, `snapshot`, then `commands` with klar's own clients (`admin`,
 //! `browse`, `producers`, `consumers`). The rest builds on those: `start_file`, `transfers` (imports and exports), `copying`,
-//! `registry` (hosts the schema registry), `remote` (clusters that klar does not run) and `embedded` (the blocking API for tests).
+//! `registry` (hosts the schema registry), `traffic` and `injections` (traced requests, and the rules that make them fail),
+//! `remote` (clusters that klar does not run) and `embedded` (the blocking API for tests).
 
 mod admin;
 mod aliases;
+mod as_user;
 mod blocking;
 mod brokers;
 mod browse;
@@ -38,6 +40,7 @@ mod encoder_queue;
 mod entropy;
 mod ephemeral;
 mod event_loop;
+mod injections;
 mod job;
 mod link;
 mod listeners;
@@ -47,12 +50,14 @@ mod registry;
 mod remote;
 mod routing;
 mod schemas;
+mod shutdown;
 mod signals;
 mod snapshot;
 #[doc(hidden)]
 pub mod sources;
 mod start;
 mod start_file;
+mod traffic;
 mod transfers;
 mod waiters;
 
@@ -66,7 +71,7 @@ use std::time::Duration;
 
 #[doc(hidden)]
 pub use admin::connection::{AdminConnection, CallTimeout};
-pub use embedded::{ClusterError, TIME_LIMIT, TopicRecord};
+pub use embedded::{ClusterError, InjectionHandle, TIME_LIMIT, TopicRecord};
 use klar_inspect::Durability;
 pub use link::ClusterLink;
 use link::ClusterRequest;
@@ -78,7 +83,10 @@ pub use listeners::SETTINGS as LISTENER_SETTINGS;
 pub use signals::ShutdownSignals;
 pub use start::StartError;
 #[doc(hidden)]
-pub use start_file::StartFile;
+pub use start_file::{
+    StartFile, acl_resource_key, acls_to_toml, parse_acl_operation, parse_delay_ms,
+    parse_duration_ms, read_password,
+};
 #[doc(hidden)]
 pub use transfers::{FileCheck, SampledFile, TopicLimits};
 
@@ -86,7 +94,7 @@ pub use transfers::{FileCheck, SampledFile, TopicLimits};
 pub const MAX_BROKERS: u32 = 10;
 
 /// The configuration of a cluster to start.
-#[derive(Debug, Clone)]
+#[derive(Clone)]
 pub struct ClusterConfig {
     /// Where data is stored. With `None`, all data is discarded when the cluster stops.
     pub data_dir: Option<PathBuf>,
@@ -102,6 +110,22 @@ pub struct ClusterConfig {
     pub settings: Vec<(String, String)>,
     /// Keeps the cluster up and shows crashed brokers, instead of stopping when the last broker has crashed.
     pub stay_after_crash: bool,
+}
+
+impl std::fmt::Debug for ClusterConfig {
+    /// Prints only the names of the settings, because a value may be a password.
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let names: Vec<&String> = self.settings.iter().map(|(name, _)| name).collect();
+        f.debug_struct("ClusterConfig")
+            .field("data_dir", &self.data_dir)
+            .field("listen", &self.listen)
+            .field("port", &self.port)
+            .field("brokers", &self.brokers)
+            .field("durability", &self.durability)
+            .field("settings", &names)
+            .field("stay_after_crash", &self.stay_after_crash)
+            .finish()
+    }
 }
 
 impl Default for ClusterConfig {
@@ -134,6 +158,8 @@ pub struct ExternalListener {
 #[doc(hidden)]
 pub struct StartExtras {
     pub advertise: Option<ExternalListener>,
+    /// `--secure`.
+    pub is_secure: bool,
     /// The name and value of an environment variable that gives a new data directory its cluster id.
     pub cluster_id: Option<(String, String)>,
     /// The variable or file that a setting comes from, for messages about that setting.

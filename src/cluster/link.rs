@@ -1,9 +1,9 @@
 //! How other threads communicate with the cluster: a watch channel for snapshots, and a bounded queue for everything
 //! else.
 //!
-//! Only [`ClusterLink::run`] blocks.
+//! Only [`ClusterLink::run`] and `hold_requests` block.
 
-use std::net::SocketAddr;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
@@ -12,12 +12,13 @@ use klar_base::ids::{BrokerId, TopicId};
 use klar_client::BrokerAddress;
 use klar_formats::RecordEncoders;
 use klar_inspect::{
-    BrokerFiles, ClusterSnapshot, Command, CommandId, CommandSuccess, CompatibilityLevel,
-    CreatedResources, ExportDecoding, ExportPlan, Failure, Isolation, RegistrySnapshot,
-    ResolvedSchema, SchemaQuery, SnapshotFocus, StartFrom, SubjectSnapshot, VisibleRows,
+    AclBinding, AuthorizerSettings, BrokerFiles, CheckStatus, ClusterSnapshot, Command, CommandId,
+    CommandSuccess, CompatibilityLevel, CreatedResources, EventKind, ExportDecoding, ExportPlan,
+    Failure, Isolation, QuotaEntity, RegistrySnapshot, ResolvedSchema, SchemaQuery, SnapshotFocus,
+    StartFrom, SubjectSnapshot, TrafficSnapshot, VisibleRows,
 };
 use klar_registry::RegistryClientError;
-use klar_runtime::{ClusterClock, TimeScale};
+use klar_runtime::{ClusterClock, HeldRequest, RequestHolder, TimeScale, hold_channel};
 use tokio::sync::{mpsc, oneshot, watch};
 
 use super::blocking;
@@ -32,12 +33,10 @@ pub type CommandReply = oneshot::Sender<Result<CommandSuccess, Failure>>;
 /// Sends either a receiver for a broker's file listing, or the reason why there is none.
 pub type FilesReply = oneshot::Sender<Result<oneshot::Receiver<BrokerFiles>, Failure>>;
 
-/// What a client on another thread needs to connect: the brokers' addresses, the channels that announce klar's own
-/// connections, and the time scale.
+/// What a client on another thread needs to connect: the brokers' addresses and the time scale.
 #[derive(Debug)]
 pub struct ConnectInfo {
     pub addresses: Vec<BrokerAddress>,
-    pub own_connection_senders: Vec<(u16, mpsc::Sender<SocketAddr>)>,
     pub time_scale: watch::Receiver<TimeScale>,
     /// The connection settings of a remote cluster; `None` for klar's own.
     pub access: Option<ClusterAccess>,
@@ -48,7 +47,6 @@ impl ConnectInfo {
     pub fn from_access(access: ClusterAccess) -> ConnectInfo {
         ConnectInfo {
             addresses: access.servers.clone(),
-            own_connection_senders: Vec::new(),
             time_scale: ClusterClock::new().time_scales(),
             access: Some(access),
         }
@@ -61,12 +59,25 @@ pub struct StartFileJobResult {
     /// The resources that the job created, even if it failed.
     pub created: CreatedResources,
     pub created_subjects: Vec<String>,
+    pub created_injections: Vec<u64>,
+    pub created_security: CreatedSecurity,
     /// The file that counts as applied from now on.
     pub applied: Option<StartFrom>,
     /// All previously created resources were removed.
     pub cleared: bool,
     /// The name of the start file whose resources were removed.
     pub removed: Option<String>,
+}
+
+/// The ACLs and users that a start file has created, and the settings that it has replaced.
+#[derive(Debug, Clone, PartialEq, Default)]
+pub struct CreatedSecurity {
+    pub acls: BTreeSet<AclBinding>,
+    pub users: BTreeSet<String>,
+    /// By entity and key; `None` if the quota did not exist.
+    pub quotas_before: BTreeMap<(QuotaEntity, String), Option<f64>>,
+    /// Set if the file has changed the authorizer; the inner `None` means that it was off.
+    pub authorizer_before: Option<Option<AuthorizerSettings>>,
 }
 
 /// What an export reads, and how it decodes it.
@@ -101,6 +112,14 @@ pub enum SchemaUpdate {
     Finished(CommandResult, Vec<RegistryChange>),
 }
 
+/// A report from the tracer thread.
+pub enum TracerUpdate {
+    Snapshot(Arc<TrafficSnapshot>),
+    Finished(CommandResult),
+    /// A page of requests, which is too large and too frequent to appear among a snapshot's outcomes.
+    Read(CommandResult),
+}
+
 /// What a command has done to a registry, or learned about it.
 pub enum RegistryChange {
     Written,
@@ -118,6 +137,15 @@ pub enum RegistryMessage {
     /// Makes the registry read its topic now. A reset names the `_schemas` that it has deleted, which a broker may still
     /// serve. The sender is dropped when the registry has read the topic, or is off.
     Reload(Option<TopicId>, oneshot::Sender<()>),
+}
+
+/// A request from `klar check`.
+pub enum CheckRequest {
+    /// Passes every request of an application to this holder from now on. The sender is dropped once that applies.
+    HoldRequests(RequestHolder, oneshot::Sender<()>),
+    /// Adds an event that happened outside the cluster to its log.
+    Event(Box<EventKind>),
+    Status(Arc<CheckStatus>),
 }
 
 /// How a transfer finished.
@@ -146,6 +174,7 @@ pub enum ClusterRequest {
     /// Like `Run`, for one step of a larger command. Only the larger command's outcome appears in snapshots.
     RunStep(Command, CommandReply),
     Focus(SnapshotFocus),
+    Traffic(TracerUpdate),
     VisibleRows(VisibleRows),
     /// The latest snapshot was read; publish another when something changes.
     NextSnapshot,
@@ -156,7 +185,7 @@ pub enum ClusterRequest {
     /// Returns what a client on another thread needs to connect.
     ConnectInfo(oneshot::Sender<ConnectInfo>),
     /// A start-file job has finished.
-    StartFileJobFinished(CommandId, StartFileJobResult),
+    StartFileJobFinished(CommandId, Box<StartFileJobResult>),
     /// Streams records as text, chunk by chunk, and then replies with the result.
     Read(Box<ExportRequest>, mpsc::Sender<Vec<u8>>, CommandReply),
     /// The encoders for the producer command that has waited longest.
@@ -165,6 +194,7 @@ pub enum ClusterRequest {
     Transfer(u64, TransferUpdate),
     Schemas(SchemaUpdate),
     Registry(RegistryMessage),
+    Check(CheckRequest),
     /// Returns a fresh snapshot.
     Snapshot(oneshot::Sender<Arc<ClusterSnapshot>>),
     /// Installs handlers that forward stop signals to `requests`. `ack` is dropped once that is done.
@@ -240,6 +270,30 @@ impl ClusterLink {
     pub fn run(&self, command: Command) -> Result<CommandSuccess, Failure> {
         let result = blocking::wait(self.call(|reply| ClusterRequest::Run(command, reply)));
         result.unwrap_or_else(|| Err(stopping_failure()))
+    }
+
+    /// Makes every request of an application wait in the returned queue, for as long as that exists.
+    #[doc(hidden)]
+    pub fn hold_requests(&self) -> std::sync::mpsc::Receiver<HeldRequest> {
+        let (holder, held) = hold_channel();
+        blocking::wait(
+            self.call(|ack| ClusterRequest::Check(CheckRequest::HoldRequests(holder, ack))),
+        );
+        held
+    }
+
+    /// Adds an event that happened outside the cluster to its log.
+    #[doc(hidden)]
+    pub fn record_event(&self, kind: EventKind) {
+        self.try_send(ClusterRequest::Check(CheckRequest::Event(Box::new(kind))));
+    }
+
+    /// Sets what later snapshots say about the check.
+    #[doc(hidden)]
+    pub fn set_check_status(&self, status: CheckStatus) {
+        self.try_send(ClusterRequest::Check(CheckRequest::Status(Arc::new(
+            status,
+        ))));
     }
 
     /// Sends a request, waiting for room in the queue, and awaits the reply. Returns `None` if the cluster has stopped.

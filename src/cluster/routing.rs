@@ -7,18 +7,21 @@ use klar_base::ids::BrokerId;
 use klar_client::{AbortRequest, AdminRequest, GroupChange};
 use klar_formats::RecordEncoders;
 use klar_inspect::{
-    BrowseQuery, Command, ExportDecoding, Failure, Isolation, RecordSubjects, RegistryCommand,
+    AuthorizerSettings, BrowseQuery, Command, ExportDecoding, Failure, Isolation, RecordSubjects,
+    RegistryCommand, SecurityCommand, TrafficCommand,
 };
 
 use super::admin::groups::GroupCommand;
 use super::admin::placement::PlacementStep;
 use super::admin::topics::TopicCommand;
+use super::as_user::{cannot_act_as_user_failure, check_user_name};
 use super::brokers::BrokerCommand;
 use super::brokers::time_control::TimeCommand;
 use super::browse::SearchPlan;
 use super::commands::{BrowseCommand, ClientCommand, ConsumerCommand, ProducerCommand};
+use super::injections::InjectionCommand;
 use super::link::ExportRequest;
-use super::producers::RecordSource;
+use super::producers::{RecordSource, RecordsToSend};
 use super::registry::RegistrySwitch;
 use super::schemas::SchemaCommand;
 use super::start_file::StartFileCommand;
@@ -32,7 +35,7 @@ pub enum RoutedCommand {
     Schemas(SchemaCommand),
     Transfer(TransferCommand),
     /// Records to send once the schemas of these subjects are known.
-    Encode(Box<(RecordSubjects, RecordSource)>),
+    Encode(Box<(RecordSubjects, RecordsToSend)>),
     /// The command contradicts itself.
     Invalid(Failure),
     /// Only a remote cluster has a lock.
@@ -47,11 +50,20 @@ pub enum RoutedCommand {
 pub enum LocalCommand {
     Broker(BrokerCommand),
     RemoveBroker(BrokerId),
+    /// Heals all links and removes all injection rules.
+    Heal,
+    SetAuthorizer(Option<AuthorizerSettings>),
     Pace(TimeCommand),
-    ApplyRetention { topic: Option<String> },
-    CompactNow { topic: Option<String> },
+    ApplyRetention {
+        topic: Option<String>,
+    },
+    CompactNow {
+        topic: Option<String>,
+    },
     StartFile(StartFileCommand),
     Registry(RegistrySwitch),
+    Injection(InjectionCommand),
+    Traffic(TrafficCommand),
     Stop,
 }
 
@@ -67,7 +79,7 @@ pub fn route(command: Command) -> RoutedCommand {
     let groups = |command| Client(ClientCommand::Group(command));
     let abort = |request| Client(ClientCommand::Abort(request));
     let producers = |command| Client(ClientCommand::Producer(command));
-    let send = |source| producers(ProducerCommand::Send(source, RecordEncoders::default()));
+    let send = |source| producers(ProducerCommand::Send(Box::new(RecordsToSend { source, user: None }), RecordEncoders::default()));
     let import = |plan, transaction| Transfer(TransferCommand::Import(Box::new(ImportRequest { plan, transaction, subjects: RecordSubjects::default() })));
     let export = |plan, isolation, decoding| Transfer(TransferCommand::Export(Box::new(ExportRequest { plan, isolation, decoding })));
     let consumers = |command| Client(ClientCommand::Consumer(command));
@@ -107,11 +119,12 @@ pub fn route(command: Command) -> RoutedCommand {
         C::StartProducer(plan) => send(RecordSource::Plan(plan)),
         C::StartTransactions(plan) => send(RecordSource::TransactionalPlan(plan)),
         C::Encode { subjects, records } => with_subjects(subjects, route(*records)),
+        C::AsUser { user, run } => as_user(user, route(*run)),
         C::EndTransaction { producer, how } => producers(ProducerCommand::EndTransaction(producer, how)),
         C::StopProducer { id } => producers(ProducerCommand::Stop(id)),
 
-        C::StartConsumer { plan, members } => consumers(ConsumerCommand::Start(plan, members)),
-        C::StartIsolated { plan, members } => consumers(ConsumerCommand::StartIsolated(plan, members)),
+        C::StartConsumer { plan, members } => consumers(ConsumerCommand::Start(plan, members, None)),
+        C::StartIsolated { plan, members } => consumers(ConsumerCommand::StartIsolated(plan, members, None)),
         C::PauseConsumer { id } => consumers(ConsumerCommand::Pause(id)),
         C::ResumeConsumer { id } => consumers(ConsumerCommand::Resume(id)),
         C::CrashConsumer { id } => consumers(ConsumerCommand::Crash(id)),
@@ -139,7 +152,7 @@ pub fn route(command: Command) -> RoutedCommand {
         C::CutLink { from, to, both_ways } => brokers(BrokerCommand::Cut { from, to, both_ways }),
         C::SlowLink { a, b, delay_ms } => brokers(BrokerCommand::Slow { a, b, delay_ms }),
         C::HealLink { a, b } => brokers(BrokerCommand::HealOne { a, b }),
-        C::HealLinks => brokers(BrokerCommand::HealAll),
+        C::HealLinks => Local(LocalCommand::Heal),
         C::IsolateBroker { broker } => brokers(BrokerCommand::Isolate(broker)),
         C::ReconnectBroker { broker } => brokers(BrokerCommand::Reconnect(broker)),
         C::PullPlug => brokers(BrokerCommand::PowerLoss),
@@ -165,15 +178,46 @@ pub fn route(command: Command) -> RoutedCommand {
 
         C::ApplyRetention { name } => Local(LocalCommand::ApplyRetention { topic: name }),
         C::CompactNow { name } => Local(LocalCommand::CompactNow { topic: name }),
+        C::Inject(rule) => Local(LocalCommand::Injection(InjectionCommand::Add(rule))),
+        C::RemoveInjection { id } => Local(LocalCommand::Injection(InjectionCommand::Remove(id))),
+        C::Traffic(command) => Local(LocalCommand::Traffic(command)),
+        C::Security(command) => match *command {
+            SecurityCommand::SetAuthorizer { settings } => Local(LocalCommand::SetAuthorizer(settings)),
+            command => topics(TopicCommand::Security(command)),
+        },
+
         C::Stop => Local(LocalCommand::Stop),
         C::Unlock { minutes } => Unlock { minutes },
     }
 }
 
+fn as_user(name: String, mut command: RoutedCommand) -> RoutedCommand {
+    use ConsumerCommand::{Start, StartIsolated};
+    if let Err(failure) = check_user_name(&name) {
+        return RoutedCommand::Invalid(failure);
+    }
+    let user = match &mut command {
+        RoutedCommand::Client(ClientCommand::Producer(ProducerCommand::Send(records, _))) => {
+            &mut records.user
+        }
+        RoutedCommand::Encode(encoded) => &mut encoded.1.user,
+        RoutedCommand::Client(ClientCommand::Consumer(
+            Start(_, _, user) | StartIsolated(_, _, user),
+        )) => user,
+        _ => return RoutedCommand::Invalid(cannot_act_as_user_failure()),
+    };
+    match user.replace(name) {
+        None => command,
+        Some(_) => RoutedCommand::Invalid(cannot_act_as_user_failure()),
+    }
+}
+
 fn with_subjects(subjects: RecordSubjects, records: RoutedCommand) -> RoutedCommand {
     match records {
-        RoutedCommand::Client(ClientCommand::Producer(ProducerCommand::Send(source, _))) => {
-            RoutedCommand::Encode(Box::new((subjects, source)))
+        RoutedCommand::Client(ClientCommand::Producer(ProducerCommand::Send(records, _)))
+            if records.user.is_none() =>
+        {
+            RoutedCommand::Encode(Box::new((subjects, *records)))
         }
         RoutedCommand::Transfer(TransferCommand::Import(mut import))
             if import.subjects == RecordSubjects::default() =>

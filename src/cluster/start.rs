@@ -2,6 +2,7 @@
 //!
 //! A failed start leaves nothing behind, except a directory that it created.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -11,7 +12,8 @@ use klar_base::ids::{BrokerId, Time, TopicId};
 use klar_broker::{BrokerSettings, ignored_with_reasons};
 use klar_inspect::{Durability, EventKind, SnapshotFocus, one_line, shell_word};
 use klar_runtime::{
-    BindError, BrokerExit, BrokerReport, ClusterClock, connections_allowed, raise_limit,
+    BindError, BrokerExit, BrokerReport, ClusterClock, ListenSockets, connections_allowed,
+    raise_limit,
 };
 use klar_storage::{BrokerRoster, ClusterIdentity, DirLock, RealDisk, SavedPorts, StorageError};
 use tokio::runtime::{Builder, LocalOptions};
@@ -25,10 +27,12 @@ use super::connections::EVENT_QUEUE_CAPACITY;
 use super::control::ControlServer;
 use super::event_loop::{ClusterLoop, LoopChannels};
 use super::link::{ClusterRequest, REQUEST_QUEUE_CAPACITY};
-use super::listeners::{ListenerConfigError, ListenerPlan};
+use super::listeners::secure::{SecureDirectory, add_default_authorizer};
+use super::listeners::{ListenerConfigError, ListenerPlan, why_unused};
 use super::snapshot::merge::{EventLog, SnapshotExtras, merge_snapshots};
 use super::snapshot::merge_topics::MergedTopics;
 use super::snapshot::publisher::SnapshotPublisher;
+use super::traffic::RequestInterception;
 use super::{
     Cluster, ClusterConfig, ClusterEnd, ClusterFacts, ClusterLink, ClusterThread, MAX_BROKERS,
     PortChoice, StartExtras, TIME_LIMIT, entropy, ephemeral,
@@ -95,8 +99,13 @@ impl Drop for LockedDataDir {
 }
 
 /// Warns about each setting that klar accepts but ignores.
-fn warn_ignored_settings(settings: &[(String, String)], extras: &StartExtras) {
-    for (name, why) in ignored_with_reasons(settings.iter().map(|(name, _)| name.as_str())) {
+fn warn_ignored_settings(settings: &[(String, String)], plan: &ListenerPlan, extras: &StartExtras) {
+    let names = settings.iter().map(|(name, _)| name.as_str());
+    let unused = names
+        .clone()
+        .filter_map(|name| Some((name, why_unused(name, &plan.listeners)?)));
+    let reasons: BTreeMap<_, _> = unused.chain(ignored_with_reasons(names)).collect();
+    for (name, why) in reasons {
         let message = extras.with_origin(name, format!("{name} has no effect: {why}"));
         tracing::warn!("{}", one_line(&message));
     }
@@ -131,19 +140,47 @@ fn load_identity(dir: &Path, extras: &StartExtras) -> Result<ClusterIdentity, St
 }
 
 pub fn start(
-    config: ClusterConfig,
+    mut config: ClusterConfig,
     choice: PortChoice,
     extras: &StartExtras,
 ) -> Result<Cluster, StartError> {
-    let config_error =
-        |why: ListenerConfigError| StartError::Broker(extras.with_origin(why.setting, &why));
-    let mut plan = ListenerPlan::new(&config, extras.advertise.as_ref()).map_err(config_error)?;
+    let plan = ListenerPlan::new(&config, extras.advertise.as_ref());
+    let mut plan = plan.map_err(|why| listener_error(&why, extras))?;
     check_values(&config.settings, extras)?;
     if choice == PortChoice::Temporary {
         plan.take_any_ports();
     }
-    let connections = connections_allowed(raise_limit());
     let locked_dir = LockedDataDir::open(config.data_dir.as_deref())?;
+    if !extras.is_secure {
+        return start_brokers(config, plan, locked_dir, choice, extras);
+    }
+    let failed = |why: String| StartError::Broker(format!("--secure: {why}"));
+    let secure = SecureDirectory::open(&locked_dir.dir).map_err(failed)?;
+    secure
+        .add_listeners(&mut plan, &config.settings)
+        .map_err(failed)?;
+    add_default_authorizer(&mut config.settings);
+    let cluster = start_brokers(config, plan, locked_dir, choice, extras)?;
+    let created = cluster.link.run(secure.set_user_command());
+    created.map_err(|failure| failed(failure.sentence()))?;
+    secure
+        .write_client_files(&cluster.link.latest().listeners)
+        .map_err(failed)?;
+    Ok(cluster)
+}
+
+fn listener_error(why: &ListenerConfigError, extras: &StartExtras) -> StartError {
+    StartError::Broker(extras.with_origin(&why.setting, why))
+}
+
+fn start_brokers(
+    config: ClusterConfig,
+    plan: ListenerPlan,
+    locked_dir: LockedDataDir,
+    choice: PortChoice,
+    extras: &StartExtras,
+) -> Result<Cluster, StartError> {
+    let connections = connections_allowed(raise_limit());
     let identity = load_identity(&locked_dir.dir, extras)?;
     let roster = load_membership(&locked_dir.dir, &config)?;
     let count = u16::try_from(roster.brokers.len()).unwrap_or(u16::MAX);
@@ -152,35 +189,32 @@ pub fn start(
     } else {
         SavedPorts::default()
     };
-    plan.check_ports(&roster.brokers).map_err(config_error)?;
+    plan.check_ports(&roster.brokers)
+        .map_err(|why| listener_error(&why, extras))?;
     let opened = ports::open(&plan, &roster.brokers, &previous_ports)?;
-    let beyond_loopback = plan.is_beyond_loopback();
     let is_persistent = config.durability != Durability::Memory && !locked_dir.ephemeral;
-    let settings = config.settings;
+    let (requests, queued_requests) = mpsc::channel(REQUEST_QUEUE_CAPACITY);
+    let (interception, interceptor) = RequestInterception::start(requests.clone())?;
     let shared_config = SharedBrokerConfig {
+        interceptor,
         cluster_id: identity.cluster_id.clone(),
         dir: locked_dir.dir.clone(),
         durability: config.durability,
-        settings: settings.clone(),
+        settings: config.settings.clone(),
         roster: roster.clone(),
-        listeners: plan,
+        listeners: plan.clone(),
         max_connections: (connections / usize::from(count)).max(1),
     };
     let (reports, queued_reports) = mpsc::channel(REPORT_QUEUE_CAPACITY);
     let (background_sender, background_results) = mpsc::channel(BACKGROUND_QUEUE_CAPACITY);
     let mut brokers = BrokerSupervisor::new(shared_config, reports, background_sender);
-    let mut listeners = Vec::new();
-    for (id, (ports, listening)) in roster.brokers.into_iter().zip(opened.brokers) {
-        brokers.add(id, ports);
-        listeners.push((id, listening));
-    }
-    brokers.save_ports(opened.taken);
+    let listeners = add_brokers(&mut brokers, roster, opened);
     let views = brokers.views();
     let facts = ClusterFacts {
         cluster_id: identity.cluster_id,
         bootstrap: bootstrap(&views),
         listen: views[0].listen,
-        beyond_loopback,
+        beyond_loopback: plan.is_beyond_loopback(),
         kept_dir: is_persistent.then(|| locked_dir.dir.display().to_string()),
         dir: locked_dir.dir.clone(),
         durability: config.durability,
@@ -189,14 +223,37 @@ pub fn start(
         brokers.launch(id, listening, usize::from(count))?;
     }
     let (brokers, startup_events, reports) = wait_until_ready(brokers, queued_reports)?;
-    warn_ignored_settings(&settings, extras);
+    warn_ignored_settings(&config.settings, &plan, extras);
     let started = StartedBrokers {
         brokers,
         startup_events,
         reports,
         background_results,
+        interception,
     };
-    launch(facts, locked_dir, started, config.stay_after_crash)
+    let requests = (requests, queued_requests);
+    launch(
+        facts,
+        locked_dir,
+        started,
+        requests,
+        config.stay_after_crash,
+    )
+}
+
+/// Adds the brokers with their ports, and returns the sockets on which each will listen.
+fn add_brokers(
+    brokers: &mut BrokerSupervisor,
+    roster: BrokerRoster,
+    opened: ports::ClusterPorts,
+) -> Vec<(BrokerId, ListenSockets)> {
+    let mut listeners = Vec::new();
+    for (id, (ports, listening)) in roster.brokers.into_iter().zip(opened.brokers) {
+        brokers.add(id, ports);
+        listeners.push((id, listening));
+    }
+    brokers.save_ports(opened.taken);
+    listeners
 }
 
 /// Loads the cluster's membership, and adds brokers if more are requested.
@@ -268,10 +325,10 @@ fn launch(
     facts: ClusterFacts,
     locked_dir: LockedDataDir,
     started: StartedBrokers,
+    (requests, queued_requests): (mpsc::Sender<ClusterRequest>, mpsc::Receiver<ClusterRequest>),
     stay_after_crash: bool,
 ) -> Result<Cluster, StartError> {
     let control = ControlServer::open(&facts.dir)?;
-    let (requests, queued_requests) = mpsc::channel(REQUEST_QUEUE_CAPACITY);
     let first = merge_snapshots(
         &facts,
         ClusterClock::new().now(),
@@ -281,6 +338,7 @@ fn launch(
         &EventLog::default(),
         SnapshotExtras {
             listeners: started.brokers.listeners(),
+            traffic: Some(Arc::default()),
             ..SnapshotExtras::default()
         },
     );
@@ -331,6 +389,7 @@ struct StartedBrokers {
     startup_events: Vec<StartupEvent>,
     reports: ReportReceiver,
     background_results: mpsc::Receiver<BackgroundResult>,
+    interception: RequestInterception,
 }
 
 type StartupEvent = (BrokerId, Time, EventKind);
@@ -382,6 +441,7 @@ impl ClusterThreadContext {
         let mut event_loop = ClusterLoop::new(
             facts,
             started.brokers,
+            started.interception,
             publisher,
             events,
             self.next_command,

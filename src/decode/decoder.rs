@@ -8,7 +8,7 @@ use klar_inspect::{
 };
 
 use crate::codec::EncodeError;
-use crate::filter::{FilterBuffers, FilterVerdict, RecordFilter};
+use crate::filter::{FilterBuffers, FilterVerdict, RecordExpression, RecordFilter};
 use crate::json::JsonWriter;
 use crate::recognize::FormatRecognizer;
 use crate::sink::{FieldError, FieldSink};
@@ -86,6 +86,19 @@ impl RecordDecoder {
         record: &RecordInput<'_>,
     ) -> Result<FilterVerdict, SchemaNeeded> {
         filter.check(record, &self.recognizer, &mut self.buffers)
+    }
+
+    /// Returns the value of an expression as text, or a clause that says why this record has none. Lists and objects
+    /// are JSON. Any other value is as in JSON but without quotes or escapes, so bytes are Base64.
+    ///
+    /// # Errors
+    /// A schema must be provided first.
+    pub fn evaluate(
+        &mut self,
+        expression: &RecordExpression,
+        record: &RecordInput<'_>,
+    ) -> Result<Result<String, String>, SchemaNeeded> {
+        expression.evaluate(record, &self.recognizer, &mut self.buffers)
     }
 
     /// Appends the whole key or value as compact JSON, which [`crate::RecordEncoder::encode`] accepts, and returns its

@@ -31,8 +31,8 @@ pub use avro::read_with_schema;
 pub use codec::{EncodeError, RecordEncoder};
 pub use decoder::RecordDecoder;
 pub use filter::{
-    FilterCompletion, FilterError, FilterKind, FilterTokenKind, FilterVerdict, RecordFilter,
-    SearchScope, complete_filter, equality_filter, filter_tokens, literal_filter,
+    FilterCompletion, FilterError, FilterKind, FilterTokenKind, FilterVerdict, RecordExpression,
+    RecordFilter, SearchScope, complete_filter, equality_filter, filter_tokens, literal_filter,
 };
 pub use marker::{SchemaMarker, schema_id_header, schema_marker};
 pub use tree::node_json;

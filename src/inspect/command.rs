@@ -7,9 +7,9 @@ use klar_base::ids::{BrokerId, Offset, PartitionIndex};
 use serde::{Deserialize, Serialize};
 
 use super::{
-    ConsumerPlan, EndTransaction, ExportDecoding, ExportPlan, ImportPlan, IsolatedPlan, Isolation,
-    OneTransaction, RecordSubjects, RegistryCommand, ResolvedSchema, StartFrom, TopicFormats,
-    TransactionalPlan,
+    ConsumerPlan, EndTransaction, ExportDecoding, ExportPlan, ImportPlan, InjectionRule,
+    IsolatedPlan, Isolation, OneTransaction, RecordSubjects, RegistryCommand, ResolvedSchema,
+    SecurityCommand, StartFrom, TopicFormats, TrafficCommand, TrafficPage, TransactionalPlan,
 };
 
 /// Identifies a command so that its outcome can be found in a later snapshot.
@@ -131,7 +131,7 @@ pub enum Command {
         a: BrokerId,
         b: BrokerId,
     },
-    /// Removes all cuts and delays between brokers.
+    /// Removes all cuts and delays between brokers, and all injection rules.
     HealLinks,
     /// Cuts all links between a broker and the other brokers, in both directions. Clients can still reach it.
     IsolateBroker {
@@ -308,6 +308,23 @@ pub enum Command {
     },
     #[doc(hidden)]
     Registry(RegistryCommand),
+    /// Adds a rule that makes selected requests fail. It applies to every request that arrives after the outcome.
+    Inject(Box<InjectionRule>),
+    /// Removes the rule with this id, or all rules. [`Command::HealLinks`] and a reset remove all, too.
+    RemoveInjection {
+        id: Option<u64>,
+    },
+    #[doc(hidden)]
+    Traffic(TrafficCommand),
+    #[doc(hidden)]
+    Security(Box<SecurityCommand>),
+    /// Runs a command that produces records or starts consumers as `User:NAME`, to whom ACLs and quotas apply. It needs
+    /// no password, because klar's own clients may do everything anyway.
+    #[doc(hidden)]
+    AsUser {
+        user: String,
+        run: Box<Command>,
+    },
     /// Stops the whole program cleanly.
     Stop,
 }
@@ -465,6 +482,14 @@ pub struct CommandSuccess {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[doc(hidden)]
     pub schema: Option<Arc<ResolvedSchema>>,
+    /// The id of the rule that [`Command::Inject`] added.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[doc(hidden)]
+    pub injection: Option<u64>,
+    /// The result of [`TrafficCommand::Read`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[doc(hidden)]
+    pub traffic: Option<Arc<TrafficPage>>,
 }
 
 /// An error as it is shown to the user: its name, what happened and what to do.

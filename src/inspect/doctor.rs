@@ -1,5 +1,5 @@
 //! The connection doctor: which address a client connected to, which addresses Metadata advertised to it, and whether
-//! it reached them.
+//! it reached them. `login_advice` has its texts about TLS, logins and ACLs.
 //!
 //! The diagnosis is derived from what the brokers recorded about open and closed connections. Where it infers something
 //! that no broker can see, such as a name that the client could not resolve, the text says "probably".
@@ -11,8 +11,13 @@ use std::sync::Arc;
 use klar_base::ids::{BrokerId, Time};
 use serde::{Deserialize, Serialize};
 
+use super::login_advice::{
+    explain_refusal, explain_rejected_certificate, is_past_failure, listener_of, required_settings,
+};
 use super::second_dial::remedy;
-use super::{ClusterSnapshot, ConnectionSnapshot, Isolation, ListenerSnapshot};
+use super::{
+    ClusterSnapshot, ConnectionSnapshot, Isolation, ListenerRequirements, ListenerSnapshot,
+};
 
 /// How many closed connections a broker remembers.
 pub const MAX_CLOSED_CONNECTIONS: usize = 64;
@@ -32,6 +37,7 @@ const BOOTSTRAP_APIS: &[&str] = &[
     "ApiVersions",
     "Metadata",
     "SaslHandshake",
+    "SaslAuthenticate",
     "DescribeCluster",
 ];
 
@@ -49,6 +55,13 @@ pub struct ConnectionHistory {
     pub told: Option<Arc<AdvertisedBrokers>>,
     /// Set once the connection is closed.
     pub ended: Option<ConnectionEnd>,
+    /// Set if the client has logged in or shown a certificate.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[doc(hidden)]
+    pub principal: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[doc(hidden)]
+    pub login_failure: Option<Box<super::LoginFailure>>,
 }
 
 /// Request counts for one version of one API on one connection.
@@ -95,6 +108,19 @@ impl ConnectionSnapshot {
             && self.client_id.is_empty()
             && self.host() == host
             && ended.is_none_or(|end| end.why.is_empty())
+    }
+
+    /// Whether it cannot be another broker's, whatever its client id is. Brokers never log in or name their software,
+    /// and only for clients are advertised addresses and closed connections recorded.
+    #[doc(hidden)]
+    pub fn is_surely_a_client(&self) -> bool {
+        let history = &self.contact;
+        self.own
+            || !self.software.is_empty()
+            || history.ended.is_some()
+            || history.told.is_some()
+            || history.principal.is_some()
+            || history.login_failure.is_some()
     }
 
     /// The client's host.
@@ -164,7 +190,7 @@ impl AddressContact {
 pub enum ClientFinding {
     /// It received advertised addresses and connected to none of them.
     NeverArrived,
-    /// Its connections were closed by the broker.
+    /// Its connections were closed by the broker, it failed to log in, or the ACLs deny it something.
     Refused,
     /// It only requested a topic that does not exist.
     MissingTopic,
@@ -209,23 +235,30 @@ impl ClientFinding {
 impl ClusterSnapshot {
     /// Diagnoses every client that is connected or was recently, worst finding first.
     pub fn client_diagnoses(&self, now: Time) -> Vec<ClientDiagnosis> {
-        let mut clients: BTreeMap<(&str, &str), Vec<&ConnectionSnapshot>> = BTreeMap::new();
+        let mut clients: BTreeMap<_, Vec<&ConnectionSnapshot>> = BTreeMap::new();
         let is_inter_broker = |c: &ConnectionSnapshot| {
             is_broker_name(&c.client_id) || c.client_id.starts_with("klar-forwarded:")
         };
         for connection in self.gone.iter().chain(&self.connections) {
-            let peer = is_inter_broker(connection) && connection.software.is_empty();
             // A follower connects before it sends its first request, which a slow, cut or paused link holds back.
             let maybe_peer = self.brokers.len() > 1 && connection.is_unidentified_peer();
-            if !(connection.own || peer || maybe_peer) {
-                let key = (connection.client_id.as_str(), connection.host());
+            let peer =
+                (is_inter_broker(connection) || maybe_peer) && !connection.is_surely_a_client();
+            if !(connection.own || peer || is_past_failure(self, connection)) {
+                // A connection that failed before its first request has no client id, so its listener tells it apart.
+                let listener = listener_of(connection, &self.listeners)
+                    .filter(|_| connection.client_id.is_empty());
+                let key = (
+                    connection.client_id.as_str(),
+                    connection.host(),
+                    listener.map(|one| &one.name),
+                );
                 clients.entry(key).or_default().push(connection);
             }
         }
-        let there = |topic: &str| self.topics.iter().any(|known| known.name == topic);
         let diagnoses = clients.into_values();
         let mut diagnoses: Vec<ClientDiagnosis> = diagnoses
-            .filter_map(|connections| diagnose_client(now, connections, &self.listeners, there))
+            .filter_map(|connections| diagnose_client(now, connections, self))
             .collect();
         diagnoses.sort_by_key(|diagnosis| diagnosis.finding);
         diagnoses
@@ -235,9 +268,10 @@ impl ClusterSnapshot {
 fn diagnose_client(
     now: Time,
     mut connections: Vec<&ConnectionSnapshot>,
-    listeners: &[ListenerSnapshot],
-    exists: impl Fn(&str) -> bool,
+    snapshot: &ClusterSnapshot,
 ) -> Option<ClientDiagnosis> {
+    let listeners = &snapshot.listeners;
+    let exists = |topic: &str| snapshot.topics.iter().any(|known| known.name == topic);
     connections.sort_by_key(|connection| (connection.since, connection.broker, connection.id));
     let first = connections.first()?;
     let advertised = connections.iter().filter_map(|c| c.contact.told.as_ref());
@@ -252,7 +286,7 @@ fn diagnose_client(
         host: first.host().to_owned(),
         software: software.map_or_else(String::new, |c| c.software.clone()),
         first_dial: (first.broker, first.contact.dialed.clone(), first.since),
-        listener: listener_of(first, listeners),
+        listener: listener_of(first, listeners).map_or_else(String::new, |one| one.name.clone()),
         open,
         gone: connections.len() - open,
         asked: total_api_usage(&connections),
@@ -266,25 +300,16 @@ fn diagnose_client(
         means: String::new(),
         remedy: String::new(),
     };
+    if let Some(explanation) = explain_refusal(&connections, snapshot) {
+        diagnosis.finding = ClientFinding::Refused;
+        (diagnosis.means, diagnosis.remedy) = explanation;
+        return Some(diagnosis);
+    }
     diagnosis.finding = classify(now, &diagnosis, &connections);
-    (diagnosis.means, diagnosis.remedy) = explain(&diagnosis, listeners);
+    let listener = listener_of(connections.last()?, listeners);
+    let needs = listener.map(|one| one.security.clone()).unwrap_or_default();
+    (diagnosis.means, diagnosis.remedy) = explain(&diagnosis, listeners, &needs);
     Some(diagnosis)
-}
-
-/// The listener that a connection came in through, by its port.
-fn listener_of(connection: &ConnectionSnapshot, listeners: &[ListenerSnapshot]) -> String {
-    let (_, port) = connection
-        .contact
-        .dialed
-        .rsplit_once(':')
-        .unwrap_or_default();
-    let port = port.parse().unwrap_or(0);
-    let is_it = |listener: &&ListenerSnapshot| {
-        let mut ports = listener.ports.iter();
-        ports.any(|one| one.broker == connection.broker && one.opened == port)
-    };
-    let found = listeners.iter().find(is_it);
-    found.map_or_else(String::new, |listener| listener.name.clone())
 }
 
 /// Sums the API usage of all the client's connections, in order of first request.
@@ -408,8 +433,12 @@ fn classify(
     }
 }
 
-/// Returns the explanation and the remedy.
-fn explain(diagnosis: &ClientDiagnosis, listeners: &[ListenerSnapshot]) -> (String, String) {
+/// Returns the explanation and the remedy. `needs` is what the listener of the client's newest connection requires.
+fn explain(
+    diagnosis: &ClientDiagnosis,
+    listeners: &[ListenerSnapshot],
+    needs: &ListenerRequirements,
+) -> (String, String) {
     let (broker, dialed, _) = &diagnosis.first_dial;
     let first = format!("It connected to broker {broker} at {dialed}");
     match diagnosis.finding {
@@ -426,7 +455,7 @@ fn explain(diagnosis: &ClientDiagnosis, listeners: &[ListenerSnapshot]) -> (Stri
         ),
         ClientFinding::Refused => {
             let why = diagnosis.closed.first().map_or("", |(why, _)| why.as_str());
-            (format!("{first} and was rejected: {why}."), remedy_for_close(why))
+            (format!("{first} and was rejected: {why}."), remedy_for_close(why, needs, listeners))
         }
         ClientFinding::MissingTopic => (
             format!(
@@ -435,11 +464,15 @@ fn explain(diagnosis: &ClientDiagnosis, listeners: &[ListenerSnapshot]) -> (Stri
             ),
             "Create it, or correct the name. A topic is auto-created only if auto.create.topics.enable is true and the client allows it.".to_owned(),
         ),
+        // Node.js checks the certificate only after the handshake, and then just disconnects.
+        ClientFinding::Silent if needs.protocol.has_tls() => {
+            let (cause, remedy) = explain_rejected_certificate(None, None, dialed, needs);
+            let means = format!("{first} but sent no request. It is a port check, or it rejected the certificate. {cause}");
+            (means, remedy)
+        }
         ClientFinding::Silent => (
-            format!(
-                "{first} but sent no request. It is a port check, or a client that expects TLS or SASL."
-            ),
-            "If it is a Kafka client, set security.protocol=PLAINTEXT.".to_owned(),
+            format!("{first} but sent no request. It is a port check, or a client of another protocol."),
+            format!("If it is a Kafka client, check its settings. {}", required_settings(needs)),
         ),
         ClientFinding::NotTold => (
             format!("{first} but has not requested metadata yet, so it knows no other address."),
@@ -470,10 +503,24 @@ fn advertised_addresses(diagnosis: &ClientDiagnosis) -> String {
 }
 
 /// The remedy for a close reason.
-fn remedy_for_close(why: &str) -> String {
-    let remedy = if why.contains("TLS") {
-        "This port has no TLS: set security.protocol=PLAINTEXT."
-    } else if why.contains("HTTP") {
+fn remedy_for_close(
+    why: &str,
+    needs: &ListenerRequirements,
+    listeners: &[ListenerSnapshot],
+) -> String {
+    if why.contains("TLS") && !needs.protocol.has_tls() {
+        let settings = required_settings(needs);
+        let other = match listeners.iter().find(|one| one.security.protocol.has_tls()) {
+            Some(listener) => format!(
+                "the listener {} on {}",
+                listener.name,
+                listener.describe_ports()
+            ),
+            None => "a listener with TLS, which klar --secure adds".to_owned(),
+        };
+        return format!("This listener has no TLS. {settings} Or connect to {other}.");
+    }
+    let remedy = if why.contains("HTTP") {
         "This is a browser or another HTTP client. This port serves only Kafka clients."
     } else if why.contains(NO_VERSION) {
         "Use a newer client. Like Apache Kafka 4, klar does not support clients older than 2.1."
@@ -484,7 +531,7 @@ fn remedy_for_close(why: &str) -> String {
     } else if why.contains("connections.max.idle.ms") {
         "Nothing to fix: clients reconnect when they need to."
     } else {
-        "Check that it uses the Kafka protocol without encryption, and that no proxy alters the traffic."
+        "Check that it uses the Kafka protocol, and that no proxy alters the traffic."
     };
     remedy.to_owned()
 }
@@ -494,7 +541,10 @@ fn explain_errors(diagnosis: &ClientDiagnosis) -> String {
     let failed = failed.map(|asked| {
         let last = asked.last_error.as_ref();
         let last = last.map_or_else(String::new, |e| format!(", most recently {e}"));
-        format!("{} {} times{last}", asked.api, asked.errors)
+        match asked.errors {
+            1 => format!("{} once{last}", asked.api),
+            errors => format!("{} {errors} times{last}", asked.api),
+        }
     });
     let failed: Vec<String> = failed.collect();
     let message = format!(
@@ -573,6 +623,8 @@ mod tests {
             last_api: String::new(),
             own: false,
             contact: ConnectionHistory {
+                principal: None,
+                login_failure: None,
                 dialed: format!("127.0.0.1:{}", 9091 + broker),
                 asked: apis.iter().copied().map(asked).collect(),
                 isolation: None,
@@ -630,6 +682,7 @@ mod tests {
     /// Listener PLAINTEXT is advertised as `host`, and EXTERNAL under a container's name for this machine.
     fn lost_at(host: &str, client: &str) -> ClientDiagnosis {
         let listener = |name: &str, first: u16, host: &str| ListenerSnapshot {
+            security: Default::default(),
             name: name.to_owned(),
             host: "0.0.0.0".to_owned(),
             beyond_loopback: true,

@@ -111,6 +111,28 @@ pub enum EventKind {
         to: BrokerId,
         cause: String,
     },
+    /// A rule that makes requests fail was added. `rule` describes it.
+    InjectionAdded {
+        id: u64,
+        rule: String,
+    },
+    /// A rule hit its first request.
+    InjectionFired {
+        id: u64,
+        rule: String,
+    },
+    /// A rule hits no more requests.
+    InjectionEnded {
+        id: u64,
+        hits: u64,
+        cause: String,
+    },
+    /// `klar check` did something to the program that it checks, or saw it exit. `step` is a sentence.
+    #[doc(hidden)]
+    CheckStep {
+        step: String,
+        is_fault: bool,
+    },
     /// The cluster's clock now runs `times` times slower.
     TimeSlowed {
         times: u32,
@@ -360,6 +382,18 @@ pub enum EventKind {
         peer: String,
         cause: String,
     },
+    /// The first denial of this action to this principal.
+    #[doc(hidden)]
+    AccessDenied {
+        principal: String,
+        action: super::AclAction,
+        cause: super::DenialCause,
+    },
+    /// An ACL, a user, a quota or the authorizer has changed. `change` is a sentence.
+    #[doc(hidden)]
+    SecurityChanged {
+        change: String,
+    },
     LimitReached {
         /// What has reached its limit.
         what: String,
@@ -413,9 +447,13 @@ impl EventKind {
             BrokerStarted { .. }
             | BrokerPaused { .. }
             | LinkSlowed { .. }
+            | InjectionAdded { .. }
+            | InjectionFired { .. }
+            | CheckStep { is_fault: true, .. }
             | PortsTaken { .. }
             | MachineOverloaded { .. }
             | LimitReached { .. }
+            | AccessDenied { .. }
             | ConnectionRefused { .. } => EventSeverity::Warning,
             LogRecovered { cut_bytes, .. } if *cut_bytes > 0 => EventSeverity::Warning,
             _ => EventSeverity::Neutral,

@@ -114,6 +114,10 @@ impl EventKind {
             | LinkCut { .. }
             | LinkSlowed { .. }
             | LinkHealed { .. }
+            | InjectionAdded { .. }
+            | InjectionFired { .. }
+            | InjectionEnded { .. }
+            | CheckStep { .. }
             | LogDamaged { .. }
             | StorageFailed { .. }
             | StorageHealed { .. } => EventCategory::Faults,
@@ -130,7 +134,10 @@ impl EventKind {
             ProducerFenced { .. } | TransactionAborted { .. } | HangingAborted { .. } => {
                 EventCategory::Transactions
             }
-            ConnectionRefused { .. } | LimitReached { .. } => EventCategory::Clients,
+            ConnectionRefused { .. }
+            | AccessDenied { .. }
+            | SecurityChanged { .. }
+            | LimitReached { .. } => EventCategory::Clients,
             TimeSlowed { .. }
             | MachineOverloaded { .. }
             | TimePaused { .. }

@@ -72,6 +72,17 @@ impl EventKind {
             LinkHealed { to, cause } => {
                 format!("Link to broker {to} healed: {cause}.")
             }
+            InjectionAdded { id, rule } => format!("Injection rule {id} armed: {rule}."),
+            InjectionFired { id, rule } => {
+                format!("Injection rule {id} hit its first request: {rule}.")
+            }
+            InjectionEnded { id, hits: 1, cause } => {
+                format!("Injection rule {id} ended after 1 hit: {cause}.")
+            }
+            InjectionEnded { id, hits, cause } => {
+                format!("Injection rule {id} ended after {hits} hits: {cause}.")
+            }
+            CheckStep { step, .. } => step.clone(),
             TimeSlowed { times: 1, cause } => format!("Back to full speed: {cause}."),
             TimeSlowed { times, cause } => {
                 format!("Time slowed to 1/{times} speed: {cause}.")
@@ -406,6 +417,12 @@ impl EventKind {
             ConnectionRefused { peer, cause } => {
                 format!("Closed a connection from {peer}: {cause}.")
             }
+            AccessDenied {
+                principal,
+                action,
+                cause,
+            } => format!("Denied {principal} {action}, because {cause}."),
+            SecurityChanged { change } => change.clone(),
             LimitReached { what, limit } => format!("Reached the limit of {limit} {what}."),
         }
     }

@@ -10,10 +10,13 @@
 
 #![deny(clippy::disallowed_methods, clippy::disallowed_types)]
 
+mod acl_lookup;
+mod acls;
 mod aliases;
 #[doc(hidden)]
 pub mod amounts;
 mod availability;
+mod check;
 mod command;
 mod consumers;
 mod contents;
@@ -31,22 +34,30 @@ mod fields;
 mod files;
 mod find;
 mod groups;
+mod injection;
 mod listeners;
+mod login_advice;
 mod remote;
 mod replica_spread;
 mod reset;
 mod schemas;
 mod second_dial;
+mod security;
 mod snapshot;
 mod start_files;
 mod static_str;
+mod traffic;
 mod transactions;
 mod transfers;
 
 #[doc(hidden)]
+pub use acls::*;
+#[doc(hidden)]
 pub use aliases::*;
 #[doc(hidden)]
 pub use availability::{AvailabilityCheck, PartitionAvailability};
+#[doc(hidden)]
+pub use check::*;
 pub use command::*;
 pub use consumers::*;
 pub use contents::*;
@@ -64,6 +75,7 @@ pub use event_text::share;
 pub use fields::*;
 pub use files::*;
 pub use groups::*;
+pub use injection::*;
 pub use listeners::*;
 pub use remote::*;
 #[doc(hidden)]
@@ -71,10 +83,14 @@ pub use replica_spread::{MAX_SPREAD_MOVES, ReplicaMove, ReplicaSpreadPlan};
 pub use reset::*;
 #[doc(hidden)]
 pub use schemas::*;
+#[doc(hidden)]
+pub use security::*;
 pub use snapshot::*;
 pub use start_files::*;
 pub use static_str::StaticStr;
 #[doc(hidden)]
 pub use static_str::intern;
+#[doc(hidden)]
+pub use traffic::*;
 pub use transactions::*;
 pub use transfers::*;

@@ -21,6 +21,9 @@ pub struct ListenerSnapshot {
     pub between_brokers: bool,
     /// By broker.
     pub ports: Vec<ListenerPort>,
+    #[serde(default)]
+    #[doc(hidden)]
+    pub security: super::ListenerRequirements,
 }
 
 /// The port of a listener on one broker.
@@ -171,6 +174,7 @@ mod tests {
             told: 19_091 + n,
         };
         ListenerSnapshot {
+            security: Default::default(),
             name: "PLAINTEXT".into(),
             host: host.into(),
             beyond_loopback: !is_loopback(host),

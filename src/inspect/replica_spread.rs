@@ -1,8 +1,8 @@
 //! Plans a reassignment that gives every broker about the same number of replicas.
 //!
 //! Each move takes a replica from the fullest broker to the emptiest, so no broker both gives and receives, and no
-//! plan evens the counts with fewer moves. Replication factors stay as they are. Internal topics, and brokers that are
-//! down or fenced, are left alone.
+//! plan evens the counts with fewer moves. Replication factors stay as they are, and no partition ends up on fewer racks.
+//! Internal topics, and brokers that are down or fenced, are left alone.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -92,6 +92,8 @@ struct SpreadPlanner<'a> {
     partitions: Vec<PlannedPartition<'a>>,
     /// The brokers that take part.
     loads: BTreeMap<BrokerId, BrokerLoad>,
+    /// The brokers that have a rack.
+    racks: BTreeMap<BrokerId, &'a str>,
 }
 
 impl<'a> SpreadPlanner<'a> {
@@ -122,7 +124,26 @@ impl<'a> SpreadPlanner<'a> {
                 });
             }
         }
-        SpreadPlanner { partitions, loads }
+        let racks = snapshot.brokers.iter().filter_map(|broker| {
+            let mut settings = broker.settings.iter();
+            let (_, rack, _) =
+                settings.find(|(name, rack, _)| name == "broker.rack" && !rack.is_empty())?;
+            Some((broker.id, rack.as_str()))
+        });
+        SpreadPlanner {
+            partitions,
+            loads,
+            racks: racks.collect(),
+        }
+    }
+
+    /// Whether a partition is on at least as many racks after a move as before.
+    fn keeps_racks(&self, replicas: &[BrokerId], from: BrokerId, to: BrokerId) -> bool {
+        let is_covered_by_others = |broker| {
+            let mut others = replicas.iter().filter(|id| **id != from);
+            others.any(|id| self.racks.get(id) == self.racks.get(&broker))
+        };
+        is_covered_by_others(from) || !is_covered_by_others(to)
     }
 
     /// Plans one more move, unless the counts differ by at most one or no replica can move.
@@ -170,7 +191,11 @@ impl<'a> SpreadPlanner<'a> {
             };
             let surplus = count(from).saturating_sub(count(to));
             for (index, one) in (first_index..).zip(topic) {
-                if one.can_move && one.replicas.contains(&from) && !one.replicas.contains(&to) {
+                if one.can_move
+                    && one.replicas.contains(&from)
+                    && !one.replicas.contains(&to)
+                    && self.keeps_racks(&one.replicas, from, to)
+                {
                     let suits_leaders = (one.replicas[0] == from) == moves_leader;
                     candidates.push((!suits_leaders, Reverse(surplus), one.current.bytes, index));
                 }
@@ -263,6 +288,19 @@ mod tests {
             change(&mut snapshot);
             assert_eq!(ReplicaSpreadPlan::new(&snapshot).moves, []);
         }
+    }
+
+    #[test]
+    fn no_partition_loses_a_rack() {
+        let mut snapshot = cluster(4, 12, 3);
+        for (broker, rack) in snapshot.brokers.iter_mut().zip(["a", "b", "c", "a"]) {
+            broker
+                .settings
+                .push(("broker.rack".to_owned(), rack.to_owned(), false));
+        }
+        let moves = ReplicaSpreadPlan::new(&snapshot).moves;
+        let moves: Vec<_> = moves.iter().map(|one| (one.from.0, one.to.0)).collect();
+        assert_eq!(moves, [(1, 4); 6]);
     }
 
     #[test]

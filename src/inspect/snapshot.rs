@@ -101,6 +101,21 @@ pub struct ClusterSnapshot {
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[doc(hidden)]
     pub topic_formats: Arc<BTreeMap<String, super::TopicFormats>>,
+    /// The rules that make requests fail, oldest first. A finished rule stays until it is removed.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub injections: Vec<super::InjectionSnapshot>,
+    /// Traced requests and findings; `None` for a remote cluster.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[doc(hidden)]
+    pub traffic: Option<Arc<super::TrafficSnapshot>>,
+    /// Set while `klar check` uses the cluster, and in its recordings.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[doc(hidden)]
+    pub check: Option<Arc<super::CheckStatus>>,
+    /// Users, ACLs and quotas.
+    #[serde(default)]
+    #[doc(hidden)]
+    pub security: Arc<super::SecuritySnapshot>,
 }
 
 impl ClusterSnapshot {

@@ -1,4 +1,4 @@
-//! Keeps web pages out. The registry has no authentication, and a page in the user's browser can send requests to it.
+//! Keeps web pages out. An unsecured cluster's registry has no login, and a page in the user's browser can send requests to it.
 //!
 //! A browser marks a page's requests with `Origin` or `Sec-Fetch-Site`, and these are refused. It marks none if the page
 //! has pointed its own name at this machine (DNS rebinding), so `Host` must be a name that no public site can have. A

@@ -4,13 +4,14 @@
 //! the records that must first be stored in `_schemas`. Only [`SchemaRegistry::apply`] changes its state, for new
 //! records and for replayed ones alike. Its host stores the records; this crate knows nothing about Kafka.
 //!
-//! Rules, metadata, tags, aliases, contexts and authentication are absent on purpose.
+//! Rules, metadata, tags, aliases, contexts and authorization are absent on purpose.
 //!
-//! Reading order: `records`, `state`, `parse_cache`, `routes`, then `guard` and `server` for HTTP. `client` is
+//! Reading order: `records`, `state`, `parse_cache`, `routes`, then `guard`, `https` and `server` for HTTP. `client` is
 //! independent of them.
 
 mod client;
 mod guard;
+mod https;
 mod parse_cache;
 mod records;
 mod rest;
@@ -20,6 +21,7 @@ mod state;
 
 pub use client::{RegistryClient, RegistryClientError, describe_query};
 pub use guard::AllowedHosts;
+pub use https::{HttpsPolicy, PasswordCheck};
 pub use records::EncodedRecord;
 pub use rest::{RestError, RestRequest, RestResponse};
 pub use routes::{RegistryDecision, SchemaRegistry};

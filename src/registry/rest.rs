@@ -44,6 +44,7 @@ const MAX_MESSAGE_CHARS: usize = 8 * 1024;
 
 impl RestError {
     pub(crate) const BAD_REQUEST: u32 = 400;
+    pub const UNAUTHORIZED: u32 = 401;
     pub(crate) const FORBIDDEN: u32 = 403;
     pub(crate) const NO_ROUTE: u32 = 404;
     pub(crate) const WRONG_METHOD: u32 = 405;

@@ -1,7 +1,7 @@
 //! Serves HTTP/1.1 with hyper: accepts connections, guards and limits each request, and passes it to a handler.
 //!
 //! It sends no CORS headers. A client that stalls, whether before a request, within one or while it reads the response,
-//! loses its connection.
+//! loses its connection. So does one whose login fails, and its body is never read into memory.
 
 use std::cell::Cell;
 use std::convert::Infallible;
@@ -11,7 +11,10 @@ use std::time::Duration;
 use bytes::Bytes;
 use http_body_util::{BodyExt as _, Full, LengthLimitError, Limited};
 use hyper::body::{Body as _, Incoming};
-use hyper::header::{ACCEPT, CONTENT_TYPE, HeaderValue, X_CONTENT_TYPE_OPTIONS};
+use hyper::header::{
+    ACCEPT, CONNECTION, CONTENT_TYPE, HeaderValue, WWW_AUTHENTICATE, X_CONTENT_TYPE_OPTIONS,
+};
+use hyper::http::request::Parts;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper::{Request, Response, StatusCode};
@@ -22,6 +25,7 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use crate::guard::{AllowedHosts, MEDIA_TYPE};
+use crate::https::{ConnectionStanding, HttpStream, HttpsPolicy};
 use crate::rest::{RestError, RestRequest, RestResponse};
 
 /// It leaves room for the largest schema with its quotes escaped.
@@ -32,6 +36,8 @@ const MAX_HEAD_BYTES: usize = 32 * 1024;
 const MAX_REFUSED_CONNECTIONS: usize = 32;
 /// How long a refused client has to send its request, and any client to notice that its connection has ended.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
+/// How long a client of a secured registry has for the TLS handshake, and again for the headers of its first request.
+const LOGIN_TIMEOUT: Duration = Duration::from_secs(10);
 /// The pause after a failure to accept, such as running out of file descriptors.
 const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
 
@@ -56,6 +62,7 @@ impl Default for HttpLimits {
 struct HttpServer<H> {
     hosts: AllowedHosts,
     limits: HttpLimits,
+    https: Option<HttpsPolicy>,
     connections: Semaphore,
     refused_connections: Semaphore,
     handler: H,
@@ -66,11 +73,13 @@ pub async fn serve_http(
     listeners: Vec<TcpListener>,
     hosts: AllowedHosts,
     limits: HttpLimits,
+    https: Option<HttpsPolicy>,
     handler: impl AsyncFn(RestRequest) -> RestResponse + 'static,
 ) -> Infallible {
     let server = Rc::new(HttpServer {
         hosts,
         limits,
+        https,
         connections: Semaphore::new(limits.max_connections),
         refused_connections: Semaphore::new(MAX_REFUSED_CONNECTIONS),
         handler,
@@ -100,24 +109,39 @@ impl<H: AsyncFn(RestRequest) -> RestResponse + 'static> HttpServer<H> {
         }
     }
 
-    async fn serve_connection(&self, mut stream: TcpStream) {
+    async fn serve_connection(&self, socket: TcpStream) {
         let permit = self.connections.try_acquire();
         let is_admitted = permit.is_ok();
         let Ok(_permit) = permit.or_else(|_| self.refused_connections.try_acquire()) else {
             return;
         };
         // Without it the connection works, only more slowly.
-        let _ = stream.set_nodelay(true);
+        let _ = socket.set_nodelay(true);
         let idle_timeout = if is_admitted {
             self.limits.idle_timeout
         } else {
             CLOSE_TIMEOUT
         };
+        let (mut stream, standing, first_timeout): (Box<dyn HttpStream>, _, _) = match &self.https {
+            None => (Box::new(socket), ConnectionStanding::Admitted, idle_timeout),
+            Some(https) => {
+                let limit = idle_timeout.min(LOGIN_TIMEOUT);
+                let Ok(Ok((stream, standing))) = timeout(limit, https.accept(socket)).await else {
+                    return;
+                };
+                (stream, standing, limit)
+            }
+        };
+        let standing = if is_admitted {
+            standing
+        } else {
+            ConnectionStanding::OverLimit
+        };
         // It is `None` while a request is handled.
-        let deadline = &Cell::new(Some(Instant::now() + idle_timeout));
+        let deadline = &Cell::new(Some(Instant::now() + first_timeout));
         let service = service_fn(move |request| async move {
             deadline.set(None);
-            let response = self.respond(request, is_admitted).await;
+            let response = self.respond(request, standing).await;
             deadline.set(Some(Instant::now() + idle_timeout));
             Ok::<_, Infallible>(response)
         });
@@ -146,7 +170,7 @@ impl<H: AsyncFn(RestRequest) -> RestResponse + 'static> HttpServer<H> {
     async fn respond(
         &self,
         request: Request<Incoming>,
-        is_admitted: bool,
+        standing: ConnectionStanding,
     ) -> Response<Full<Bytes>> {
         let accepted = request
             .headers()
@@ -156,7 +180,14 @@ impl<H: AsyncFn(RestRequest) -> RestResponse + 'static> HttpServer<H> {
         // A browser displays plain JSON, but would download an unknown type.
         let is_plain = !accepted.contains("schemaregistry")
             && (accepted.contains("text/html") || accepted.contains("application/json"));
-        let RestResponse { status, body } = match self.read_request(request, is_admitted).await {
+        let (head, body) = request.into_parts();
+        let admission = self.admit(&head, standing).await;
+        let is_turned_away = admission.is_err() && standing != ConnectionStanding::Admitted;
+        let request = match admission {
+            Ok(()) => self.read_request(head, body).await,
+            Err(error) => Err(error),
+        };
+        let RestResponse { status, body } = match request {
             Ok(request) => (self.handler)(request).await,
             Err(error) => error.into(),
         };
@@ -174,21 +205,39 @@ impl<H: AsyncFn(RestRequest) -> RestResponse + 'static> HttpServer<H> {
         headers.insert(X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
         let same_origin = HeaderValue::from_static("same-origin");
         headers.insert("cross-origin-resource-policy", same_origin);
+        if u32::from(status) == RestError::UNAUTHORIZED {
+            headers.insert(
+                WWW_AUTHENTICATE,
+                HeaderValue::from_static("Basic realm=\"klar\", charset=\"UTF-8\""),
+            );
+        }
+        if is_turned_away {
+            headers.insert(CONNECTION, HeaderValue::from_static("close"));
+        }
         response
     }
 
-    async fn read_request(
-        &self,
-        request: Request<Incoming>,
-        is_admitted: bool,
-    ) -> Result<RestRequest, RestError> {
-        if !is_admitted {
-            let limit = self.limits.max_connections;
-            let message = format!("The registry serves at most {limit} connections at a time.");
-            return Err(RestError::new(RestError::BUSY, message));
+    /// Checks a request before its body is read.
+    async fn admit(&self, head: &Parts, standing: ConnectionStanding) -> Result<(), RestError> {
+        match (standing, &self.https) {
+            (ConnectionStanding::OverLimit, _) => {
+                let limit = self.limits.max_connections;
+                let message = format!("The registry serves at most {limit} connections at a time.");
+                Err(RestError::new(RestError::BUSY, message))
+            }
+            (ConnectionStanding::Unencrypted, _) => {
+                let message = "The cluster is secured, so its registry serves only HTTPS. Begin the address with https://.";
+                Err(RestError::new(RestError::BAD_REQUEST, message))
+            }
+            (ConnectionStanding::Anonymous, Some(https)) => {
+                self.hosts.check(head)?;
+                https.check_login(&head.headers).await
+            }
+            (ConnectionStanding::Admitted, _) | (_, None) => self.hosts.check(head),
         }
-        let (head, body) = request.into_parts();
-        self.hosts.check(&head)?;
+    }
+
+    async fn read_request(&self, head: Parts, body: Incoming) -> Result<RestRequest, RestError> {
         let too_large = || {
             let message = format!("A request body has at most {} KiB.", MAX_BODY_BYTES / 1024);
             RestError::new(RestError::BODY_TOO_LARGE, message)

@@ -4,15 +4,15 @@
 //! other threads: commands come in and reports go out over bounded queues.
 
 use std::cell::RefCell;
-use std::collections::BTreeSet;
-use std::net::SocketAddr;
+use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::rc::Rc;
 use std::sync::Arc;
 use std::thread::JoinHandle;
 
+use klar_access::TlsServer;
 use klar_broker::{Broker, BrokerConfig};
-use klar_inspect::SnapshotFocus;
+use klar_inspect::{AuthorizerSettings, SnapshotFocus};
 use klar_storage::{Disk, MemoryDisk, MemoryFiles, SyncMarks, SyncTrackingDisk, UnsyncedFiles};
 use tokio::runtime::{Builder, LocalOptions};
 use tokio::sync::mpsc::{self, Receiver, Sender, UnboundedReceiver};
@@ -24,6 +24,9 @@ use super::cleaner::{self, CleanerQueue, CleaningJobReceiver};
 use super::clock::{ClusterClock, TimeScale};
 use super::driver::BrokerDriver;
 use super::flush::{FlushResult, FlushThread};
+use super::handshake::HandshakePolicy;
+use super::identity_proof::ProofTime;
+use super::intercept::InterceptorLink;
 use super::kill::KillSwitch;
 use super::limits::{
     CONTROLLED_SHUTDOWN_TIMEOUT, JOIN_TIMEOUT, RESPONSE_DRAIN_TIMEOUT, SYNC_DRAIN_TIMEOUT,
@@ -41,13 +44,9 @@ const COMMAND_QUEUE_CAPACITY: usize = 256;
 /// The stack size: what the decoders and the panic machinery need, with a margin.
 const STACK_BYTES: usize = 2 * 1024 * 1024;
 
-/// How many addresses of klar's own clients may be announced and not yet seen.
-const OWN_CLIENT_QUEUE_CAPACITY: usize = 1_024;
-
 /// The broker thread's ends of its channels.
 struct BrokerThreadChannels {
     commands: Receiver<BrokerThreadCommand>,
-    own_clients: Receiver<SocketAddr>,
     kill_switch: Arc<KillSwitch>,
     reports: ReportSender,
 }
@@ -63,8 +62,15 @@ pub struct BrokerThreadConfig {
     /// How time passes in the cluster.
     pub time_scales: watch::Receiver<TimeScale>,
     pub stalls: Arc<StallBoard>,
+    pub interceptor: InterceptorLink,
     pub listeners: ListenSockets,
+    /// When the sockets began to listen.
+    pub opened_at: ProofTime,
+    /// By the name of the listener, for each that has TLS.
+    pub tls_servers: BTreeMap<String, Arc<TlsServer>>,
     pub storage: StorageMode,
+    /// Replaces the authorizer of the settings; `Some(None)` turns it off.
+    pub authorizer_override: Option<Option<AuthorizerSettings>>,
     pub seed: u64,
     /// The limit on open connections.
     pub connections_allowed: usize,
@@ -150,6 +156,11 @@ pub enum BrokerThreadCommand {
         topic: Option<String>,
         saved: oneshot::Sender<Result<u64, String>>,
     },
+    /// Turn the authorizer on or off, and reply once that applies.
+    SetAuthorizer {
+        settings: Option<AuthorizerSettings>,
+        applied: oneshot::Sender<()>,
+    },
     /// Freeze, as after SIGSTOP, until the sender of this channel is dropped.
     Pause(std::sync::mpsc::Receiver<()>),
 }
@@ -158,8 +169,6 @@ pub enum BrokerThreadCommand {
 #[derive(Debug)]
 pub struct BrokerThread {
     pub commands: Sender<BrokerThreadCommand>,
-    /// Addresses klar's own clients are about to connect from.
-    pub own_clients: Sender<SocketAddr>,
     kill_switch: Arc<KillSwitch>,
     /// The thread stays frozen while this is set.
     paused: Option<std::sync::mpsc::Sender<()>>,
@@ -176,7 +185,6 @@ impl BrokerThread {
         reports: Sender<BrokerReport>,
     ) -> std::io::Result<BrokerThread> {
         let (commands, command_receiver) = mpsc::channel(COMMAND_QUEUE_CAPACITY);
-        let (own_clients, announced) = mpsc::channel(OWN_CLIENT_QUEUE_CAPACITY);
         let kill_switch = Arc::new(KillSwitch::default());
         let reports = ReportSender {
             broker: start.config.id,
@@ -185,7 +193,6 @@ impl BrokerThread {
         };
         let channels = BrokerThreadChannels {
             commands: command_receiver,
-            own_clients: announced,
             kill_switch: Arc::clone(&kill_switch),
             reports: reports.clone(),
         };
@@ -200,7 +207,6 @@ impl BrokerThread {
             })?;
         Ok(BrokerThread {
             commands,
-            own_clients,
             kill_switch,
             paused: None,
             thread: Some(thread),
@@ -249,6 +255,8 @@ fn run_thread(
 ) -> (BrokerExit, StorageMode) {
     let none = StorageMode::Files(UnsyncedFiles::default());
     let mounted = MountedStorage::new(std::mem::replace(&mut start.storage, none));
+    let is_mapped = matches!(mounted, MountedStorage::Files(_));
+    let traces = start.interceptor.traces.clone().filter(|_| is_mapped);
     // The files must survive even a panic of the thread. Otherwise the broker would lose its vote and could vote twice.
     let exit = catch_unwind(AssertUnwindSafe(|| {
         run_event_loop(&mounted, start, channels)
@@ -256,7 +264,11 @@ fn run_thread(
     let exit = exit.unwrap_or_else(|payload| BrokerExit::Crashed {
         message: crash_message(payload.as_ref()),
     });
-    // All users of the disk were dropped with the event loop.
+    // Captured responses may point into mapped segments, which a power loss or the next start truncates in place.
+    if let Some(traces) = traces {
+        traces.wait_until_released();
+    }
+    // All other users of the disk were dropped with the event loop.
     (exit, mounted.unmount())
 }
 
@@ -298,31 +310,39 @@ async fn run_broker(
         Ok(opened) => opened,
         Err(message) => return BrokerExit::Failed { message },
     };
-    let listeners = start.listeners.into_iter();
-    let listeners = listeners.map(tokio::net::TcpListener::from_std);
-    let listeners: Vec<_> = match listeners.collect::<Result<_, _>>() {
-        Ok(listeners) => listeners,
+    let accept = |socket: std::net::TcpListener| {
+        let config = &start.config;
+        let listener = &config.listeners[config.listener_for(socket.local_addr()?)];
+        let protocol = listener.security.protocol;
+        let tls = start.tls_servers.get(&listener.name).cloned();
+        assert_eq!(
+            tls.is_some(),
+            protocol.has_tls(),
+            "exactly the listeners with TLS have a certificate"
+        );
+        let is_secured = protocol.has_tls() || protocol.has_sasl();
+        let policy = HandshakePolicy {
+            tls,
+            is_secured,
+            opened_at: start.opened_at,
+        };
+        let socket = tokio::net::TcpListener::from_std(socket)?;
+        Ok(spawn_local(listener::accept(
+            socket,
+            Rc::clone(&driver),
+            start.connections_allowed,
+            policy,
+        )))
+    };
+    let accepting: std::io::Result<Vec<_>> = start.listeners.into_iter().map(accept).collect();
+    let accepting = match accepting {
+        Ok(accepting) => accepting,
         Err(error) => {
             return BrokerExit::Failed {
                 message: format!("cannot listen: {error}"),
             };
         }
     };
-    let own = Rc::new(OwnClientAddresses {
-        announced: RefCell::new(channels.own_clients),
-        expected: RefCell::default(),
-    });
-    let accept = |on| {
-        let (driver, own) = (Rc::clone(&driver), Rc::clone(&own));
-        let is_own = move |peer| own.take_announced(peer);
-        spawn_local(listener::accept(
-            on,
-            driver,
-            start.connections_allowed,
-            is_own,
-        ))
-    };
-    let accepting: Vec<_> = listeners.into_iter().map(accept).collect();
     let mut commands = channels.commands;
     driver.report(BrokerThreadEvent::Ready);
     driver.report_when_joined(start.expected_brokers);
@@ -358,33 +378,19 @@ fn open(
     let clock = ClusterClock::following(start.time_scales.clone());
     let mut broker = Broker::open(start.config.clone(), disk, start.seed, clock.now())
         .map_err(|error| error.to_string())?;
+    if let Some(settings) = start.authorizer_override.clone() {
+        broker.set_authorizer(settings);
+    }
     broker.start_with_cluster(start.expected_brokers);
     let peer_directory = start.peer_directory.clone();
     let (cleaner, cleanings) = CleanerQueue::new();
     let threads = (flush, cleaner);
     let time = (clock, StallWatch::new(Arc::clone(&start.stalls)));
-    let driver = BrokerDriver::new(broker, time, threads, reports, peer_directory, kill_switch);
+    let cluster = (reports, start.interceptor.clone());
+    let driver = BrokerDriver::new(broker, time, threads, cluster, peer_directory, kill_switch);
     // Executes the effects of opening and arms the timer.
     let _ = driver.drive(|_, _| ());
     Ok((driver, flushed, cleanings))
-}
-
-/// Addresses klar's own clients announced before they connected.
-struct OwnClientAddresses {
-    announced: RefCell<Receiver<SocketAddr>>,
-    expected: RefCell<BTreeSet<SocketAddr>>,
-}
-
-impl OwnClientAddresses {
-    /// Returns true once for each announced address.
-    fn take_announced(&self, peer: SocketAddr) -> bool {
-        let mut expected = self.expected.borrow_mut();
-        let mut announced = self.announced.borrow_mut();
-        while let Ok(address) = announced.try_recv() {
-            expected.insert(address);
-        }
-        expected.remove(&peer)
-    }
 }
 
 /// Reports a timeout if the broker has not joined its cluster in time, then waits forever.
@@ -459,6 +465,15 @@ async fn handle_commands(
                     driver.drive(|broker, now| broker.request_compaction(now, topic.as_deref()));
                 if let Ok(begun) = begun {
                     driver.cleaner.register_waiter(begun, saved);
+                }
+            }
+            Some(BrokerThreadCommand::SetAuthorizer { settings, applied }) => {
+                if driver
+                    .drive(|broker, _| broker.set_authorizer(settings))
+                    .is_ok()
+                {
+                    // Nobody waits for a broker that was paused.
+                    let _ = applied.send(());
                 }
             }
             Some(BrokerThreadCommand::Stop {

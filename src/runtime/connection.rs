@@ -1,18 +1,28 @@
 //! One client's connection: read a request, pass it to the broker, write the response, repeat.
 //!
 //! There is one request in flight, responses are in request order, each takes one vectored write, and the broker is
-//! always told when the connection ends. This module decides nothing: the broker interprets the bytes.
+//! always told when the connection ends. This module decides nothing: the broker interprets the bytes, and
+//! `intercept` decides which requests are traced, are held or get an injected fault.
 
 use std::io;
 use std::net::SocketAddr;
 use std::rc::Rc;
+use std::time::Duration;
 
+use bytes::Bytes;
 use klar_base::ids::ConnectionId;
+use klar_broker::ConnectionIdentity;
+use klar_inject::FaultAction;
+use klar_inspect::{LoginFailure, RequestEnding};
 use tokio::time::timeout;
 
 use super::driver::{BrokerDown, BrokerDriver};
 use super::frame_reader::{FrameReadError, FrameReader};
-use super::limits::{HALF_CLOSED_WAIT, PARKED_CHECK_INTERVAL, YIELD_AFTER_BYTES};
+use super::handshake::{HandshakeError, HandshakePolicy};
+use super::intercept::{ConnectedClient, RequestDiscarded, RequestTrace};
+use super::limits::{
+    HALF_CLOSED_WAIT, LOGIN_TIMEOUT, MAX_DELAYED_BYTES, PARKED_CHECK_INTERVAL, YIELD_AFTER_BYTES,
+};
 use super::response::FrameWriter;
 use super::slot::{ConnectionSlot, SlotReadiness, SlotResponse};
 use super::transport::Transport;
@@ -22,13 +32,19 @@ use super::transport::Transport;
 enum DisconnectReason {
     #[error(transparent)]
     Frame(#[from] FrameReadError),
+    #[error(transparent)]
+    Handshake(Box<HandshakeError>),
     #[error("{0}")]
     ClosedByBroker(String),
     #[error("the client disconnected before its response was ready")]
     ClientLeft,
     #[error("writing the response failed: {0}")]
     Write(io::Error),
-    #[error("the broker is down")]
+    #[error("rule {0} closed the connection")]
+    Injected(u64),
+    #[error("delayed requests already hold {} MiB", MAX_DELAYED_BYTES >> 20)]
+    TooManyDelayed,
+    #[error("the broker went down")]
     BrokerDown,
 }
 
@@ -38,113 +54,386 @@ impl From<BrokerDown> for DisconnectReason {
     }
 }
 
-/// Serves one client until either side ends it.
-pub async fn serve(driver: Rc<BrokerDriver>, stream: Transport, peer: SocketAddr, own: bool) {
-    let Ok(local) = stream.local_addr() else {
-        return;
-    };
-    let Ok((id, slot)) = driver.connect(peer, local, own) else {
-        return;
-    };
-    let reason = serve_requests(&driver, &stream, &slot, id).await;
-    drop(slot);
-    if let DisconnectReason::Frame(error) = &reason
-        && !matches!(error, FrameReadError::Closed)
-    {
-        driver.on_bad_frame(id, &error.to_string());
-    }
-    driver.disconnect(id);
-    drop(stream);
-    match reason {
-        DisconnectReason::ClosedByBroker(why) => tracing::debug!("closed {peer}: {why}"),
-        DisconnectReason::Frame(error) if !error.is_benign() => {
-            driver.report_refused_connection(peer, error.to_string())
-        }
-        reason => tracing::trace!("{peer}: {reason}"),
+impl From<HandshakeError> for DisconnectReason {
+    fn from(error: HandshakeError) -> DisconnectReason {
+        DisconnectReason::Handshake(Box::new(error))
     }
 }
 
-/// Serves requests one after the other until the connection ends.
-async fn serve_requests(
-    driver: &BrokerDriver,
-    stream: &Transport,
-    slot: &ConnectionSlot,
-    id: ConnectionId,
-) -> DisconnectReason {
-    let mut reader = FrameReader::default();
-    let mut bytes_since_yield = 0;
-    loop {
-        match serve_request(driver, stream, slot, id, &mut reader).await {
-            Ok(moved) => bytes_since_yield += moved,
-            Err(reason) => {
-                return slot
-                    .close_reason()
-                    .map_or(reason, DisconnectReason::ClosedByBroker);
+impl From<RequestDiscarded> for DisconnectReason {
+    fn from(_: RequestDiscarded) -> DisconnectReason {
+        DisconnectReason::ClientLeft
+    }
+}
+
+/// How a connection begins.
+pub enum ConnectionStart {
+    Handshake(Rc<HandshakePolicy>),
+    /// The handshake has already shown that the connection is klar's own.
+    Proven(Box<ConnectionIdentity>),
+}
+
+/// Serves one client until either side ends it.
+#[expect(
+    clippy::manual_async_fn,
+    reason = "the future of an async function holds its arguments twice"
+)]
+pub fn serve(
+    driver: Rc<BrokerDriver>,
+    stream: Transport,
+    peer: SocketAddr,
+    start: ConnectionStart,
+) -> impl Future<Output = ()> {
+    async move {
+        let Ok(local) = stream.local_addr() else {
+            return;
+        };
+        let Ok((id, slot)) = driver.connect(peer, local) else {
+            return;
+        };
+        let connection = ClientConnection {
+            driver: &driver,
+            stream: &stream,
+            slot: &slot,
+        };
+        let mut client = ConnectedClient::new(id, peer);
+        let mut reader = FrameReader::default();
+        let reason = match Box::pin(connection.authenticate(&mut client, &mut reader, start)).await
+        {
+            Ok(()) => connection.serve_requests(&mut client, &mut reader).await,
+            Err(reason) => connection.actual_reason(reason),
+        };
+        connection.report_end(&client, reason);
+    }
+}
+
+/// What a connection's task works with.
+struct ClientConnection<'a> {
+    driver: &'a BrokerDriver,
+    stream: &'a Transport,
+    slot: &'a ConnectionSlot,
+}
+
+impl ClientConnection<'_> {
+    /// Reports to the broker that the connection has ended, and why.
+    fn report_end(&self, client: &ConnectedClient, reason: DisconnectReason) {
+        let (driver, id, peer) = (self.driver, client.connection, client.address);
+        let fail_login =
+            |failure| driver.drive(|broker, now| broker.on_login_failed(now, id, failure));
+        let refuse = |why: String| {
+            driver.on_bad_frame(id, &why);
+            driver.report_refused_connection(peer, why);
+        };
+        match reason {
+            DisconnectReason::Handshake(error) => match *error {
+                HandshakeError::Closed => {}
+                HandshakeError::InvalidProof => refuse(error.to_string()),
+                // This fails only after a crash, when it no longer matters.
+                HandshakeError::Login(failure) => fail_login(failure).unwrap_or(()),
+            },
+            DisconnectReason::Frame(FrameReadError::Closed | FrameReadError::Io(_))
+                if client.requests == 0 =>
+            {
+                self.stream.certificate_rejection().map(fail_login);
+            }
+            DisconnectReason::Frame(FrameReadError::Closed) => {}
+            DisconnectReason::Frame(error) if error.is_benign() => {
+                driver.on_bad_frame(id, &error.to_string())
+            }
+            DisconnectReason::Frame(error) => refuse(error.to_string()),
+            DisconnectReason::ClosedByBroker(why) => tracing::debug!("closed {peer}: {why}"),
+            reason => tracing::trace!("{peer}: {reason}"),
+        }
+        driver.disconnect(id);
+    }
+
+    /// Runs the handshake and serves the requests of the login. On a secured listener, both have limited time.
+    async fn authenticate(
+        &self,
+        client: &mut ConnectedClient,
+        reader: &mut FrameReader,
+        start: ConnectionStart,
+    ) -> Result<(), DisconnectReason> {
+        let policy = match start {
+            ConnectionStart::Proven(identity) => return self.identify(client, *identity),
+            ConnectionStart::Handshake(policy) => policy,
+        };
+        let steps = async {
+            let identity = tokio::select! {
+                biased;
+                // No response is pending, so the broker has closed the connection.
+                _ = self.slot.wait_for_response() => return Err(DisconnectReason::ClientLeft),
+                identity = policy.run(self.stream, client.address) => identity?,
+            };
+            if let Some(identity) = identity {
+                self.identify(client, identity)?;
+            }
+            reader.needs_login = true;
+            while self.driver.needs_login(client.connection) {
+                self.slot.uses_sasl.set(true);
+                Box::pin(self.serve_request(client, reader)).await?;
+            }
+            reader.needs_login = false;
+            Ok(())
+        };
+        if !policy.is_secured {
+            return steps.await;
+        }
+        let finished = timeout(LOGIN_TIMEOUT, steps).await;
+        finished.unwrap_or_else(|_| Err(HandshakeError::Login(LoginFailure::TimedOut).into()))
+    }
+
+    fn identify(
+        &self,
+        client: &mut ConnectedClient,
+        identity: ConnectionIdentity,
+    ) -> Result<(), DisconnectReason> {
+        let id = client.connection;
+        client.on_identified(&identity);
+        Ok(self
+            .driver
+            .drive(|broker, now| broker.on_identified(now, id, identity))?)
+    }
+
+    /// Serves requests one after the other until the connection ends.
+    async fn serve_requests(
+        &self,
+        client: &mut ConnectedClient,
+        reader: &mut FrameReader,
+    ) -> DisconnectReason {
+        let mut bytes_since_yield = 0;
+        loop {
+            match self.serve_request(client, reader).await {
+                Ok(moved) => bytes_since_yield += moved,
+                Err(reason) => return self.actual_reason(reason),
+            }
+            if bytes_since_yield >= YIELD_AFTER_BYTES {
+                bytes_since_yield = 0;
+                tokio::task::yield_now().await;
             }
         }
-        if bytes_since_yield >= YIELD_AFTER_BYTES {
-            bytes_since_yield = 0;
-            tokio::task::yield_now().await;
-        }
     }
-}
 
-/// Serves one request and returns the bytes transferred.
-async fn serve_request(
-    driver: &BrokerDriver,
-    stream: &Transport,
-    slot: &ConnectionSlot,
-    id: ConnectionId,
-    reader: &mut FrameReader,
-) -> Result<usize, DisconnectReason> {
-    let frame = reader.next(stream, slot, &driver.frames).await?;
-    let received = frame.len();
-    driver.drive(|broker, now| broker.on_frame(now, id, frame))?;
-    let outcome = match slot.take() {
-        Some(outcome) => outcome,
-        // Boxed, so that the task of an idle connection stays small.
-        None => Box::pin(wait_for_response(stream, slot)).await?,
-    };
-    let written = match outcome {
-        SlotResponse::NoReply => 0,
-        SlotResponse::Reply(parts) => {
-            let _writing = WriteGuard::begin(driver);
-            FrameWriter::new(parts)
-                .write_to(stream)
-                .await
-                .map_err(DisconnectReason::Write)?
+    /// Prefers the broker's reason for closing the connection to the error that this has caused.
+    fn actual_reason(&self, reason: DisconnectReason) -> DisconnectReason {
+        let closed = self.slot.close_reason();
+        closed.map_or(reason, DisconnectReason::ClosedByBroker)
+    }
+
+    /// Serves one request and returns the bytes transferred.
+    async fn serve_request(
+        &self,
+        client: &mut ConnectedClient,
+        reader: &mut FrameReader,
+    ) -> Result<usize, DisconnectReason> {
+        let frame = reader
+            .next(self.stream, self.slot, &self.driver.frames)
+            .await?;
+        let (id, received) = (client.connection, frame.len());
+        client.on_request(&frame);
+        // A bare SASL token is all secret and no request, so it is neither held nor traced (A2).
+        let is_request = !(self.slot.uses_sasl.get() && self.driver.before_sasl_frame(id));
+        // The rare paths are boxed, so that the task of an idle connection stays small.
+        if is_request && let Some(holder) = self.driver.interceptor.holder(client) {
+            Box::pin(self.driver.hold_request(holder, client, &frame)).await?;
         }
-    };
-    // Add a fixed cost, so that a connection with many small requests yields, too.
-    Ok(received + written + YIELD_AFTER_BYTES / 64)
-}
+        let written = if is_request && let Some(mut trace) = self.driver.intercept(client, &frame) {
+            trace.set_read_us(reader.last_read_us());
+            Box::pin(self.serve_traced_request(id, frame, trace)).await?
+        } else {
+            self.driver
+                .drive(|broker, now| broker.on_frame(now, id, frame))?;
+            if self.has_failed_login() {
+                Box::pin(tokio::time::sleep(self.driver.failed_login_delay())).await;
+            }
+            let outcome = match self.slot.take() {
+                Some(outcome) => outcome,
+                None => Box::pin(self.wait_for_response(id)).await?,
+            };
+            match outcome {
+                SlotResponse::NoReply => 0,
+                SlotResponse::Reply(parts) => self.write(parts).await?,
+            }
+        };
+        // Add a fixed cost, so that a connection with many small requests yields, too.
+        Ok(received + written + YIELD_AFTER_BYTES / 64)
+    }
 
-/// Waits for the response to a parked request. A client that closes meanwhile is dropped, after a short grace period
-/// for one that only closed its sending side.
-async fn wait_for_response(
-    stream: &Transport,
-    slot: &ConnectionSlot,
-) -> Result<SlotResponse, DisconnectReason> {
-    let mut pipelined = false;
-    loop {
-        tokio::select! {
-            biased;
-            outcome = slot.wait_for_response() => return outcome.ok_or(DisconnectReason::ClientLeft),
-            ready = slot.readable_or_closed(stream), if !pipelined => {
-                match ready.map_err(FrameReadError::Io)? {
-                    // The other branch picks up the response or the close.
-                    SlotReadiness::Closing => continue,
-                    SlotReadiness::Readable if stream.is_read_closed() => {
-                        return timeout(HALF_CLOSED_WAIT, slot.wait_for_response())
-                            .await
-                            .ok()
-                            .flatten()
-                            .ok_or(DisconnectReason::ClientLeft);
-                    }
-                    SlotReadiness::Readable => pipelined = true,
+    /// Whether the broker has just closed a SASL connection. Its client learns that only after a delay, which slows the
+    /// guessing of passwords. The delay is in real time, because cluster time may be paused.
+    fn has_failed_login(&self) -> bool {
+        self.slot.uses_sasl.get() && self.slot.close_reason().is_some()
+    }
+
+    async fn write(&self, parts: Vec<Bytes>) -> Result<usize, DisconnectReason> {
+        let _writing = WriteGuard::begin(self.driver);
+        let written = FrameWriter::new(parts).write_to(self.stream).await;
+        written.map_err(DisconnectReason::Write)
+    }
+
+    /// Serves a request that is traced, and returns the bytes written.
+    async fn serve_traced_request(
+        &self,
+        id: ConnectionId,
+        frame: Bytes,
+        mut trace: Box<RequestTrace>,
+    ) -> Result<usize, DisconnectReason> {
+        let frame = trace.rewritten_frame.take().unwrap_or(frame);
+        let written = match self.respond_with_fault(id, frame, &mut trace).await {
+            Ok(Some(parts)) => match trace.hold_response().await {
+                Ok(()) => self.write(parts).await,
+                Err(discarded) => Err(discarded.into()),
+            },
+            Ok(None) => {
+                trace.finish(RequestEnding::NoResponseExpected);
+                return Ok(0);
+            }
+            Err(reason) => Err(reason),
+        };
+        let written = written.map_err(|reason| self.actual_reason(reason));
+        trace.end_stage(|stages, us| stages.write_us = us);
+        trace.finish(match &written {
+            Ok(_) => RequestEnding::Responded,
+            Err(
+                DisconnectReason::Frame(_)
+                | DisconnectReason::ClientLeft
+                | DisconnectReason::Write(_),
+            ) => RequestEnding::ClosedByClient,
+            Err(reason) => RequestEnding::ClosedByBroker {
+                reason: reason.to_string(),
+            },
+        });
+        written
+    }
+
+    /// Executes the fault of the rule that hit the request, if one did. Returns the response for the client.
+    async fn respond_with_fault(
+        &self,
+        id: ConnectionId,
+        frame: Bytes,
+        trace: &mut RequestTrace,
+    ) -> Result<Option<Vec<Bytes>>, DisconnectReason> {
+        let Some((rule, fault)) = trace.take_fault() else {
+            return self.handle(id, frame, trace).await;
+        };
+        match fault {
+            // The broker handles the request even if the client has given up by then, as it would a slow one.
+            FaultAction::Delay { delay_ms } => {
+                let delayed = self
+                    .delay(frame.len(), Duration::from_millis(delay_ms), rule)
+                    .await;
+                trace.end_stage(|stages, us| stages.delay_us = us);
+                delayed?;
+                return self.handle(id, frame, trace).await;
+            }
+            FaultAction::Disconnect => {}
+            FaultAction::DropResponse => drop(self.handle(id, frame, trace).await?),
+            FaultAction::WithholdResponse => {
+                if self.handle(id, frame, trace).await?.is_none() {
+                    return Ok(None);
+                }
+                trace.finish(RequestEnding::ResponseWithheld);
+                tokio::select! {
+                    closed = self.wait_for_response(id) => drop(closed?),
+                    () = self.driver.interceptor.rule_removed(rule) => {}
                 }
             }
-            () = tokio::time::sleep(PARKED_CHECK_INTERVAL), if pipelined => pipelined = false,
+            FaultAction::Fail {
+                remaining_request,
+                response,
+            } => {
+                let from_broker = match remaining_request {
+                    Some(remaining) => self.handle(id, remaining, trace).await?,
+                    None => None,
+                };
+                let parts = response.build(from_broker);
+                trace.set_response(parts.as_ref());
+                trace.end_stage(|stages, us| stages.handle_us += us);
+                if parts.is_some() {
+                    return Ok(parts);
+                }
+            }
+        }
+        Err(DisconnectReason::Injected(rule))
+    }
+
+    /// Waits in real time, as the client's timeouts do, or until the rule is removed.
+    async fn delay(
+        &self,
+        frame_bytes: usize,
+        delay: Duration,
+        rule: u64,
+    ) -> Result<(), DisconnectReason> {
+        let held = &self.driver.delayed_bytes;
+        if held.get() + frame_bytes > MAX_DELAYED_BYTES {
+            return Err(DisconnectReason::TooManyDelayed);
+        }
+        held.set(held.get() + frame_bytes);
+        // Only the end of the broker cancels this, so the count needs no guard.
+        let result = tokio::select! {
+            () = tokio::time::sleep(delay) => Ok(()),
+            () = self.driver.interceptor.rule_removed(rule) => Ok(()),
+            // No response is pending, so the broker has closed the connection.
+            _ = self.slot.wait_for_response() => Err(DisconnectReason::ClientLeft),
+        };
+        held.set(held.get() - frame_bytes);
+        result
+    }
+
+    /// Passes a traced request to the broker, and returns its response if it has one.
+    async fn handle(
+        &self,
+        id: ConnectionId,
+        frame: Bytes,
+        trace: &mut RequestTrace,
+    ) -> Result<Option<Vec<Bytes>>, DisconnectReason> {
+        let waits_for = self.driver.drive(|broker, now| {
+            broker.on_frame(now, id, frame);
+            broker.wait_reason(id)
+        })?;
+        trace.end_stage(|stages, us| (stages.handle_us, stages.waited_for) = (us, waits_for));
+        if self.has_failed_login() {
+            tokio::time::sleep(self.driver.failed_login_delay()).await;
+            trace.end_stage(|stages, us| stages.wait_us = us);
+        }
+        let outcome = if let Some(outcome) = self.slot.take() {
+            outcome
+        } else {
+            let outcome = self.wait_for_response(id).await;
+            trace.end_stage(|stages, us| stages.wait_us = us);
+            outcome?
+        };
+        let response = match outcome {
+            SlotResponse::Reply(parts) => Some(parts),
+            SlotResponse::NoReply => None,
+        };
+        trace.set_response(response.as_ref());
+        Ok(response)
+    }
+
+    /// Waits for the response to a parked request. A client that closes meanwhile is dropped, after a short grace period
+    /// for one that only closed its sending side.
+    async fn wait_for_response(&self, id: ConnectionId) -> Result<SlotResponse, DisconnectReason> {
+        let (stream, slot) = (self.stream, self.slot);
+        let mut pipelined = false;
+        loop {
+            tokio::select! {
+                biased;
+                outcome = slot.wait_for_response() => return outcome.ok_or(DisconnectReason::ClientLeft),
+                ready = slot.readable_or_closed(stream), if !pipelined => {
+                    match ready.map_err(FrameReadError::Io)? {
+                        // The other branch picks up the response or the close.
+                        SlotReadiness::Closing => continue,
+                        // A throttled producer with acks=0 may close before its requests have had their turn.
+                        SlotReadiness::Readable if stream.is_read_closed() && !self.driver.is_muted(id) => {
+                            let outcome = timeout(HALF_CLOSED_WAIT, slot.wait_for_response()).await;
+                            return outcome.ok().flatten().ok_or(DisconnectReason::ClientLeft);
+                        }
+                        SlotReadiness::Readable => pipelined = true,
+                    }
+                }
+                () = tokio::time::sleep(PARKED_CHECK_INTERVAL), if pipelined => pipelined = false,
+            }
         }
     }
 }

@@ -10,6 +10,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::rc::{Rc, Weak};
 use std::sync::Arc;
 
+use bytes::Bytes;
 use klar_base::ids::{ConnectionId, Time};
 use klar_broker::effect::BrokerEffect;
 use klar_broker::{Broker, ConnectionInfo, EventRateLimiter};
@@ -21,6 +22,10 @@ use super::cleaner::CleanerQueue;
 use super::clock::{self, ClusterClock};
 use super::flush::{FlushRequest, FlushThread};
 use super::frame_reader::FrameReadContext;
+use super::intercept::{
+    ConnectedClient, HoldPoint, InterceptorLink, RequestDiscarded, RequestHolder,
+    RequestInterceptor, RequestTrace,
+};
 use super::kill::KillSwitch;
 use super::peers::{PeerConnections, PeerDirectory, PeerEvent};
 use super::slot::{ConnectionSlot, SlotResponse};
@@ -40,6 +45,7 @@ pub struct BrokerDriver {
     pub(super) kill_switch: Arc<KillSwitch>,
     pub(super) snapshots: SnapshotScheduler,
     pub(super) frames: FrameReadContext,
+    pub(super) interceptor: Rc<RequestInterceptor>,
     timer: WakeupTimer,
     stalls: StallWatch,
     crash: CrashSignal,
@@ -53,6 +59,8 @@ pub struct BrokerDriver {
     shutdown_allowed: Notify,
     /// Responses being written.
     pub(super) writes_in_progress: Cell<u32>,
+    /// The size of the requests that are in an injected delay.
+    pub(super) delayed_bytes: Cell<usize>,
 }
 
 /// The broker panicked, was killed or was stopped, and accepts no more calls.
@@ -76,7 +84,7 @@ impl BrokerDriver {
         broker: Broker,
         (clock, stalls): (ClusterClock, StallWatch),
         (flush, cleaner): (FlushThread, CleanerQueue),
-        reports: ReportSender,
+        (reports, interceptor): (ReportSender, InterceptorLink),
         peer_directory: watch::Receiver<Arc<PeerDirectory>>,
         kill_switch: Arc<KillSwitch>,
     ) -> Rc<BrokerDriver> {
@@ -103,6 +111,7 @@ impl BrokerDriver {
                 kill_switch,
                 snapshots: SnapshotScheduler::default(),
                 frames,
+                interceptor: RequestInterceptor::new(interceptor),
                 timer: WakeupTimer::default(),
                 stalls,
                 crash: CrashSignal::default(),
@@ -112,6 +121,7 @@ impl BrokerDriver {
                 expected_brokers: Cell::new(0),
                 shutdown_allowed: Notify::new(),
                 writes_in_progress: Cell::new(0),
+                delayed_bytes: Cell::new(0),
             }
         })
     }
@@ -192,16 +202,62 @@ impl BrokerDriver {
         &self,
         peer: SocketAddr,
         local: SocketAddr,
-        own: bool,
     ) -> Result<(ConnectionId, Rc<ConnectionSlot>), BrokerDown> {
         let id = ConnectionId(self.next_connection.get());
         self.next_connection.set(id.0 + 1);
         let slot = Rc::new(ConnectionSlot::default());
         self.slots.borrow_mut().insert(id, Rc::clone(&slot));
         self.drive(|broker, now| {
-            broker.on_connected(now, id, ConnectionInfo { peer, local, own });
+            broker.on_connected(now, id, ConnectionInfo { peer, local });
         })?;
         Ok((id, slot))
+    }
+
+    /// Whether a connection has yet to log in with SASL.
+    pub fn needs_login(&self, id: ConnectionId) -> bool {
+        self.crash.message.borrow().is_none() && self.broker.borrow().needs_login(id)
+    }
+
+    /// Prepares the broker for a frame of a connection that uses SASL. Returns whether the frame is a bare token.
+    pub fn before_sasl_frame(&self, id: ConnectionId) -> bool {
+        if self.crash.message.borrow().is_some() {
+            return false;
+        }
+        let mut broker = self.broker.borrow_mut();
+        broker.set_clock_lag(id, self.clock.behind_us().unsigned_abs());
+        broker.expects_bare_token(id)
+    }
+
+    pub fn failed_login_delay(&self) -> std::time::Duration {
+        std::time::Duration::from_millis(self.broker.borrow().failed_login_delay_ms())
+    }
+
+    /// Whether a connection's request waits for the end of its throttle time.
+    pub fn is_muted(&self, id: ConnectionId) -> bool {
+        self.crash.message.borrow().is_none() && self.broker.borrow().is_muted(id)
+    }
+
+    /// Begins the trace of a request, if it is traced or a rule hits it.
+    pub fn intercept(&self, client: &ConnectedClient, frame: &Bytes) -> Option<Box<RequestTrace>> {
+        // A broker that has panicked may be in any state, and handles no more requests.
+        if self.crash.message.borrow().is_some() {
+            return None;
+        }
+        let now = || self.clock.now();
+        self.interceptor
+            .begin(&self.broker.borrow(), now, client, frame)
+    }
+
+    /// Waits until the holder lets a request that has just been read continue.
+    pub async fn hold_request(
+        &self,
+        holder: RequestHolder,
+        client: &ConnectedClient,
+        frame: &Bytes,
+    ) -> Result<(), RequestDiscarded> {
+        let (broker, now) = (self.broker.borrow().id(), self.clock.now());
+        let captured = self.interceptor.capture(broker, now, client, frame);
+        holder.hold(HoldPoint::Arrived, captured).await
     }
 
     /// Tells the broker why a connection's bytes were rejected, before the disconnect.

@@ -85,6 +85,10 @@ pub struct FrameReader {
     recent_frame_bytes: usize,
     /// Whether the first four bytes have been checked.
     protocol_checked: bool,
+    /// The client has yet to log in, so its frames must be small.
+    pub needs_login: bool,
+    /// How long the last frame took from its first read to its last.
+    last_read_us: u32,
 }
 
 /// A frame that is partly received.
@@ -95,6 +99,7 @@ struct PartialFrame {
     kind: FrameKind,
     lease: BudgetLease,
     rate: ReceiveRate,
+    begun_at: Instant,
 }
 
 /// A frame's receive rate: the bytes received at two instants, the older at least a window ago.
@@ -222,6 +227,7 @@ impl FrameReader {
             kind: read_context.kind,
             lease: BudgetLease::empty(&read_context.budget),
             rate: ReceiveRate::begin(begun.len()),
+            begun_at: Instant::now(),
         }));
         Ok(None)
     }
@@ -240,11 +246,15 @@ impl FrameReader {
             self.protocol_checked = true;
         }
         let declared = i32::from_be_bytes(prefix);
+        let mut limit = read_context.max_bytes;
+        if self.needs_login {
+            limit = limit.min(MAX_LOGIN_BYTES);
+        }
         match usize::try_from(declared) {
-            Ok(length) if length <= read_context.max_bytes => Ok(length),
+            Ok(length) if length <= limit => Ok(length),
             _ => Err(FrameReadError::TooLong {
                 declared: i64::from(declared),
-                limit: read_context.max_bytes,
+                limit,
             }),
         }
     }
@@ -278,10 +288,18 @@ impl FrameReader {
             .take()
             .expect("the partial frame is still there");
         self.record_frame_size(partial.declared);
+        let read_us = partial.begun_at.elapsed().as_micros();
+        self.last_read_us = u32::try_from(read_us).unwrap_or(u32::MAX);
         Ok(partial.buffer.freeze())
     }
 
+    /// How long the last frame took to arrive, in microseconds. It is 0 if one read brought it.
+    pub fn last_read_us(&self) -> u64 {
+        u64::from(self.last_read_us)
+    }
+
     fn record_frame_size(&mut self, bytes: usize) {
+        self.last_read_us = 0;
         self.max_frame_seen = self.max_frame_seen.max(bytes);
         self.recent_frame_bytes = bytes.max(self.recent_frame_bytes / 2);
     }

@@ -7,11 +7,14 @@
 //!   (`limits`, `budget`). A response takes one vectored write, and shares its records with the log's tail cache and memory maps.
 //! - There is one connection per channel to each other broker, and its loss is reported once (`peers`). Messages on it are
 //!   subject to link faults, and can be held until the user steps time (`peers/link_shaper`).
+//! - A connection starts with TLS, in plaintext, or with the proof that it comes from this process (`handshake`, `tls`,
+//!   `identity_proof`). Until it has authenticated, its bytes and its time are limited.
+//! - Requests are traced or held, and injected faults are executed, between a connection and its broker (`intercept`).
 //! - A kill stops all output and resets every socket (`kill`). A dead broker's ports stay reserved (`listener`).
 //! - All clocks of a cluster follow one time scale, which can be slowed and paused (`clock`). Time in which a broker's thread
 //!   could not run is measured (`stalls`), and every broker extends its timeouts by it.
 //!
-//! Reading order: `broker_thread`, `driver`, `transport`, `connection`, `peers`, `flush`, `snapshots`.
+//! Reading order: `broker_thread`, `driver`, `transport`, `connection`, `handshake`, `intercept`, `peers`, `flush`, `snapshots`.
 
 mod broker_thread;
 mod budget;
@@ -22,6 +25,9 @@ mod driver;
 mod flush;
 mod foreign_protocols;
 mod frame_reader;
+mod handshake;
+mod identity_proof;
+mod intercept;
 mod kill;
 mod limits;
 mod listener;
@@ -31,12 +37,19 @@ mod response;
 mod slot;
 mod snapshots;
 mod stalls;
+mod tls;
 mod transport;
 
 use std::any::Any;
 
 pub use broker_thread::{BrokerThread, BrokerThreadCommand, BrokerThreadConfig, StorageMode};
 pub use clock::{ClockSpeed, ClusterClock, TimeScale};
+pub use identity_proof::{ProofTime, connect_internally, own_client_proof_bytes};
+pub use intercept::{
+    HeldRequest, HoldPoint, InjectionRuleSet, InterceptorLink, RequestHolder, TraceInterest,
+    TraceMessage, TraceReceiver, TraceSender, administration_client_ids, hold_channel,
+    trace_channel,
+};
 use klar_base::ids::{BrokerId, Time};
 use klar_broker::BrokerStateSnapshot;
 use klar_inspect::{EventKind, HeldMessage};

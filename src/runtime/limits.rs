@@ -1,6 +1,6 @@
 //! Every limit of the runtime, with its unit, in one place.
 //!
-//! Hitting one closes a connection or holds it back, and is always reported.
+//! Hitting one closes a connection, holds it back or leaves a request out of the trace, and is always reported.
 
 use std::time::Duration;
 
@@ -97,3 +97,37 @@ pub const JOIN_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A broker that is stopped while others keep running gets this long to hand its leaderships over.
 pub const CONTROLLED_SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// While nobody watches, a broker traces as much as a token bucket of this size allows. A request costs one token.
+pub const TRACE_BURST_TOKENS: f64 = 2_000.0;
+/// The rate at which that bucket refills.
+pub const TRACE_TOKENS_PER_S: f64 = 100.0;
+/// An empty bucket pauses tracing until it has this many tokens again.
+pub const TRACE_RUN_TOKENS: f64 = 200.0;
+/// This many bytes of a request or its response cost one more token.
+pub const TRACE_BYTES_PER_TOKEN: f64 = 16.0 * 1024.0;
+/// The most tokens that one request costs, and the largest debt of a bucket.
+pub const MAX_TRACE_COST: f64 = 500.0;
+
+/// The memory that captured requests may hold while they wait for the tracer. Further requests are counted as skipped.
+pub const MAX_QUEUED_TRACE_BYTES: usize = 64 * 1024 * 1024;
+/// What a captured request counts besides its frames. It limits the queue to 16,384 requests, and with that the wait of a
+/// query behind them.
+pub const TRACE_OVERHEAD_BYTES: usize = 4 * 1024;
+
+/// The memory that the requests in an injected delay may hold in one broker. Beyond it, their connections are closed.
+pub const MAX_DELAYED_BYTES: usize = 256 * 1024 * 1024;
+
+/// How long a client of a secured listener has for the TLS handshake and the login. Clients give up after 10 to 30 s.
+pub const LOGIN_TIMEOUT: Duration = Duration::from_secs(30);
+/// The largest TLS handshake, and the largest request before a login: Kafka's default `sasl.server.max.receive.size`.
+pub const MAX_LOGIN_BYTES: usize = 512 * 1024;
+/// How much ciphertext one read takes from a socket.
+pub const TLS_READ_BYTES: usize = 64 * 1024;
+/// How much ciphertext may wait for a socket.
+pub const TLS_WRITE_BYTES: usize = 128 * 1024;
+
+/// How many local connections beyond the limit may wait to prove that they are klar's own, which keeps the window working.
+pub const MAX_UNPROVEN_CONNECTIONS: usize = 16;
+/// How long each of them may wait.
+pub const PROOF_TIMEOUT: Duration = Duration::from_millis(500);

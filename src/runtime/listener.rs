@@ -11,14 +11,20 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::rc::Rc;
 
 use klar_base::ids::BrokerId;
+use klar_broker::ConnectionIdentity;
 use klar_system::{PORT_RESERVATION, PortReservation};
 use socket2::{Domain, Protocol, Socket, Type};
 use tokio::net::TcpListener;
 use tokio::task::spawn_local;
+use tokio::time::timeout;
 
-use super::connection;
+use super::connection::{self, ConnectionStart};
 use super::driver::BrokerDriver;
-use super::limits::{ACCEPT_BACKOFF, LISTEN_BACKLOG, PORTS_TRIED};
+use super::handshake::HandshakePolicy;
+use super::identity_proof::ProofTime;
+use super::limits::{
+    ACCEPT_BACKOFF, LISTEN_BACKLOG, MAX_UNPROVEN_CONNECTIONS, PORTS_TRIED, PROOF_TIMEOUT,
+};
 use super::transport::Transport;
 
 /// Why no port could be opened.
@@ -60,6 +66,7 @@ pub struct ReservedPort {
     /// Sockets that are bound but not listening, so that connections are refused and other programs cannot bind the
     /// port.
     held: Vec<Socket>,
+    opened_at: ProofTime,
 }
 
 impl ReservedPort {
@@ -73,6 +80,7 @@ impl ReservedPort {
             address: requested,
             other: None,
             held: Vec::new(),
+            opened_at: ProofTime::now(),
         };
         let listener = port.reserve(requested).and_then(listen)?;
         port.address = listener.local_addr()?;
@@ -129,7 +137,13 @@ impl ReservedPort {
         if PORT_RESERVATION == PortReservation::WhileClosed {
             self.held.clear();
         }
+        self.opened_at = ProofTime::now();
         self.addresses().map(listen).collect()
+    }
+
+    /// When listening last began.
+    pub fn opened_at(&self) -> ProofTime {
+        self.opened_at
     }
 
     fn addresses(&self) -> impl Iterator<Item = SocketAddr> + use<> {
@@ -240,16 +254,37 @@ fn bind_socket(address: SocketAddr) -> io::Result<Socket> {
     Ok(socket)
 }
 
-/// Accepts clients until dropped, at most `allowed` at a time. `is_own` tells klar's own from others.
+/// Accepts clients until dropped, at most `allowed` at a time besides klar's own.
 pub async fn accept(
     listener: TcpListener,
     driver: Rc<BrokerDriver>,
     allowed: usize,
-    is_own: impl Fn(SocketAddr) -> bool,
+    policy: HandshakePolicy,
 ) {
+    let policy = Rc::new(policy);
+    // Each connection beyond the limit holds a clone until it has proved to be klar's own, or is closed.
+    let unproven = Rc::new(());
     loop {
         match Transport::accept(&listener, &driver.kill_switch).await {
-            Ok((stream, peer)) => admit_connection(&driver, stream, peer, allowed, is_own(peer)),
+            Ok((stream, peer)) if driver.connection_count() < allowed => {
+                let start = ConnectionStart::Handshake(Rc::clone(&policy));
+                spawn_local(connection::serve(Rc::clone(&driver), stream, peer, start));
+            }
+            Ok((stream, peer)) => {
+                let is_local = stream
+                    .local_addr()
+                    .is_ok_and(|local| local.ip() == peer.ip());
+                if is_local && Rc::strong_count(&unproven) <= MAX_UNPROVEN_CONNECTIONS {
+                    let (driver, policy, slot) =
+                        (Rc::clone(&driver), Rc::clone(&policy), Rc::clone(&unproven));
+                    spawn_local(async move {
+                        admit_if_own(driver, stream, peer, &policy, allowed).await;
+                        drop(slot);
+                    });
+                } else {
+                    report_limit(&driver, peer, allowed);
+                }
+            }
             Err(error) if is_per_connection_error(&error) => {}
             Err(error) => {
                 tracing::warn!("cannot accept: {error}");
@@ -259,22 +294,27 @@ pub async fn accept(
     }
 }
 
-fn admit_connection(
-    driver: &Rc<BrokerDriver>,
+async fn admit_if_own(
+    driver: Rc<BrokerDriver>,
     stream: Transport,
     peer: SocketAddr,
+    policy: &HandshakePolicy,
     allowed: usize,
-    own: bool,
 ) {
-    if driver.connection_count() >= allowed && !own {
-        drop(stream);
-        driver.report_refused_connection(
-            peer,
-            format!("{allowed} connections are open, the most that the open file limit allows"),
-        );
-        return;
+    match timeout(PROOF_TIMEOUT, policy.run(&stream, peer)).await {
+        Ok(Ok(Some(
+            identity @ (ConnectionIdentity::Broker | ConnectionIdentity::OwnClient { .. }),
+        ))) => {
+            let start = ConnectionStart::Proven(Box::new(identity));
+            spawn_local(connection::serve(driver, stream, peer, start));
+        }
+        _ => report_limit(&driver, peer, allowed),
     }
-    spawn_local(connection::serve(Rc::clone(driver), stream, peer, own));
+}
+
+fn report_limit(driver: &BrokerDriver, peer: SocketAddr, allowed: usize) {
+    let cause = format!("{allowed} connections are open, the most that the open file limit allows");
+    driver.report_refused_connection(peer, cause);
 }
 
 /// Whether the error concerns only one client, which disconnected before it was accepted.

@@ -36,7 +36,7 @@ impl FrameWriter {
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => 0,
             Err(error) => return Err(error),
         };
-        if self.is_done() {
+        if self.is_done() && stream.try_flush().is_ok() {
             return Ok(written);
         }
         // The slow path is boxed, so that the task of an idle connection stays small.
@@ -63,7 +63,14 @@ impl FrameWriter {
                 Err(error) => return Err(error),
             }
         }
-        Ok(written)
+        loop {
+            match stream.try_flush() {
+                Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
+                    timeout(WRITE_STALL_TIMEOUT, stream.writable()).await??;
+                }
+                flushed => return flushed.map(|()| written),
+            }
+        }
     }
 
     fn is_done(&self) -> bool {

@@ -3,7 +3,7 @@
 //! A slot holds one response at a time. Responses are in request order because a connection has one request in flight.
 //! The slot has no buffer, so that idle connections stay small.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::future::poll_fn;
 use std::io;
 use std::task::{Context, Poll, Waker};
@@ -36,6 +36,8 @@ pub struct ConnectionSlot {
     response: RefCell<Option<SlotResponse>>,
     close_reason: RefCell<Option<Box<str>>>,
     waker: RefCell<Option<Waker>>,
+    /// Whether the connection must log in with SASL, or has done so.
+    pub uses_sasl: Cell<bool>,
 }
 
 impl ConnectionSlot {

@@ -1,8 +1,9 @@
 //! The byte stream of one connection, to a client or to another broker.
 //!
-//! Only this file knows that the stream is a TCP socket; TLS belongs here, too. A transport has no buffer of its own
-//! and copies nothing. It is reset instead of closed when it is dropped after its broker was killed.
+//! Only this file and `tls` know that the stream is a TCP socket. Without TLS, a transport has no buffer of its own and
+//! copies nothing. It is reset instead of closed when it is dropped after its broker was killed.
 
+use std::cell::{OnceCell, RefCell};
 use std::io::{self, IoSlice};
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -10,16 +11,22 @@ use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 use bytes::BufMut;
+use klar_access::TlsServer;
+use klar_broker::ConnectionIdentity;
+use klar_inspect::LoginFailure;
 use socket2::SockRef;
 use tokio::io::Interest;
 use tokio::net::{TcpListener, TcpStream};
 
+use super::identity_proof::connect_internally;
 use super::kill::KillSwitch;
+use super::tls::TlsSession;
 
 /// An open connection. Its `try_` methods never wait: they fail with `WouldBlock` instead.
 #[derive(Debug)]
 pub struct Transport {
     socket: TcpStream,
+    tls: OnceCell<Box<RefCell<TlsSession>>>,
     kill_switch: Arc<KillSwitch>,
 }
 
@@ -33,11 +40,12 @@ impl Transport {
         Ok((Transport::new(socket, kill_switch), peer))
     }
 
+    /// Connects to another broker.
     pub async fn connect(
         address: SocketAddr,
         kill_switch: &Arc<KillSwitch>,
     ) -> io::Result<Transport> {
-        let socket = TcpStream::connect(address).await?;
+        let socket = connect_internally(address, &ConnectionIdentity::Broker).await?;
         Ok(Transport::new(socket, kill_switch))
     }
 
@@ -46,6 +54,7 @@ impl Transport {
         let _ = socket.set_nodelay(true);
         Transport {
             socket,
+            tls: OnceCell::new(),
             kill_switch: Arc::clone(kill_switch),
         }
     }
@@ -54,17 +63,44 @@ impl Transport {
         self.socket.local_addr()
     }
 
+    /// Waits for the first bytes of a connection, and leaves them unread.
+    pub async fn peek(&self, buffer: &mut [u8]) -> io::Result<usize> {
+        self.socket.peek(buffer).await
+    }
+
+    /// Runs the TLS handshake, after which all bytes are encrypted. Returns the client's certificate, if it showed one.
+    pub async fn accept_tls(&self, server: &TlsServer) -> Result<Option<Vec<u8>>, LoginFailure> {
+        let session = TlsSession::accept(&self.socket, server).await?;
+        let session = self.tls.get_or_init(|| Box::new(RefCell::new(session)));
+        Ok(session.borrow().client_certificate().map(<[u8]>::to_vec))
+    }
+
+    /// The failure to report if the client disconnects right after the TLS handshake, as those do that check the host name
+    /// only then.
+    pub fn certificate_rejection(&self) -> Option<LoginFailure> {
+        Some(self.tls.get()?.borrow().certificate_rejection(None))
+    }
+
     pub fn poll_read_ready(&self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        self.socket.poll_read_ready(context)
+        match self.tls.get() {
+            Some(tls) if tls.borrow().has_buffered_input() => Poll::Ready(Ok(())),
+            _ => self.socket.poll_read_ready(context),
+        }
     }
 
-    pub fn try_read(&self, buffer: &mut [u8]) -> io::Result<usize> {
-        self.socket.try_read(buffer)
+    pub fn try_read(&self, mut buffer: &mut [u8]) -> io::Result<usize> {
+        match self.tls.get() {
+            Some(tls) => tls.borrow_mut().try_read(&self.socket, &mut buffer),
+            None => self.socket.try_read(buffer),
+        }
     }
 
-    /// Appends to a buffer whose spare capacity need not be initialised.
+    /// Appends to a buffer whose spare capacity need not be initialised. The buffer must limit its own growth.
     pub fn try_read_buf(&self, buffer: &mut impl BufMut) -> io::Result<usize> {
-        self.socket.try_read_buf(buffer)
+        match self.tls.get() {
+            Some(tls) => tls.borrow_mut().try_read(&self.socket, buffer),
+            None => self.socket.try_read_buf(buffer),
+        }
     }
 
     /// Whether the other side has finished sending. Some of its bytes may still be unread.
@@ -79,7 +115,17 @@ impl Transport {
     }
 
     pub fn try_write_vectored(&self, parts: &[IoSlice<'_>]) -> io::Result<usize> {
-        self.socket.try_write_vectored(parts)
+        match self.tls.get() {
+            Some(tls) => tls.borrow_mut().try_write(&self.socket, parts),
+            None => self.socket.try_write_vectored(parts),
+        }
+    }
+
+    /// Sends the ciphertext that the last write has left.
+    pub fn try_flush(&self) -> io::Result<()> {
+        self.tls
+            .get()
+            .map_or(Ok(()), |tls| tls.borrow_mut().try_flush(&self.socket))
     }
 
     /// Opens a loopback connection, and returns the client's socket and the broker's transport.
@@ -98,6 +144,8 @@ impl Drop for Transport {
         if self.kill_switch.is_triggered() {
             // If the socket refuses this option, the other side sees an orderly close instead of a reset.
             let _ = SockRef::from(&self.socket).set_linger(Some(Duration::ZERO));
+        } else if let Some(tls) = self.tls.get_mut() {
+            tls.get_mut().close(&self.socket);
         }
     }
 }

@@ -2,8 +2,8 @@
 
 use bytes::Bytes;
 use klar_base::ids::{BrokerId, ConnectionId};
-use klar_broker::ConnectionInfo;
 use klar_broker::effect::PeerChannel;
+use klar_broker::{ConnectionIdentity, ConnectionInfo};
 use klar_client::{ClientAction, LinkId};
 
 use super::clients::{SimWorkload, WorkloadContext, broker_at, port};
@@ -39,9 +39,15 @@ impl SimWorld {
                     return;
                 }
                 connection.broker_open = true;
+                let is_peer = matches!(connection.caller, ConnectionOwner::Peer { .. });
                 self.send_to_caller(id, BrokerMessage::Accepted);
                 let facts = connection_facts(to, id);
-                self.drive(to, |broker, now| broker.on_connected(now, id, facts));
+                self.drive(to, |broker, now| {
+                    broker.on_connected(now, id, facts);
+                    if is_peer {
+                        broker.on_identified(now, id, ConnectionIdentity::Broker);
+                    }
+                });
             }
             CallerMessage::Request(frame) if connection.broker_open => {
                 if connection.busy {
@@ -247,7 +253,6 @@ fn connection_facts(to: BrokerId, id: ConnectionId) -> ConnectionInfo {
     ConnectionInfo {
         peer: peer.parse().expect("an address and a port"),
         local: local.parse().expect("an address and a port"),
-        own: false,
     }
 }
 

@@ -381,8 +381,8 @@ impl Segment {
 }
 
 impl TailCache {
-    /// Caches a copy of a small replicated batch (the fetch response holds many batches). Nobody reads from a follower,
-    /// but it may become the leader.
+    /// Caches a copy of a small replicated batch (the fetch response holds many batches). Consumers in its rack read
+    /// from a follower, and it may become the leader.
     fn cache_replicated_batch(&mut self, base: Offset, batch: &[u8], limit: usize) {
         if batch.len() <= MAX_COPIED_BATCH_BYTES {
             let copy = Bytes::copy_from_slice(batch);

@@ -33,7 +33,7 @@ use self::connection::{ProbeResponse, SurveyFrame};
 use self::model::RemoteClusterModel;
 use self::pool::SurveyConnectionPool;
 use self::probes::{PROBES, ProbeDecoder, ProbeEncoder, ProbeSubject, ProbeTarget};
-use self::schedule::{ProbeSchedule, ProbeSlot};
+use self::schedule::{ProbeSchedule, ProbeSlot, reason_text};
 
 /// How often the schedule is checked while no response arrives.
 const TICK_MS: i64 = 50;
@@ -135,6 +135,11 @@ impl Survey {
             described: self.model.described_groups(),
             listed: self.model.listed_at,
         };
+        let reason = |subject| self.schedule.error_for(subject).as_ref().map(reason_text);
+        let security = &mut self.model.security;
+        security.acls_error = reason(ProbeSubject::Acls);
+        security.users_error = reason(ProbeSubject::Users);
+        security.quotas_error = reason(ProbeSubject::Quotas);
         (self.model.snapshot(now), remote)
     }
 
@@ -246,7 +251,7 @@ impl Survey {
                     .on_response(now, slot, bytes, every_ms, changed);
             }
         }
-        if slot.probe().fact == FactKind::Topics {
+        if slot.probe().fact == Some(FactKind::Topics) {
             let addresses = self.model.addresses();
             self.schedule
                 .retain_brokers(|id| addresses.contains_key(&id));

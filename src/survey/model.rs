@@ -10,8 +10,8 @@ use klar_base::ids::{BrokerId, PartitionIndex, Time};
 use klar_client::BrokerAddress;
 use klar_inspect::{
     BrokerSnapshot, ClusterSnapshot, EventKind, Failure, LogDir, MAX_VISIBLE_ROWS,
-    PartitionSnapshot, QuorumSnapshot, RemoteBroker, SnapshotFocus, TopicSnapshot,
-    TransactionSnapshot, VisibleRows,
+    PartitionSnapshot, QuorumSnapshot, RemoteBroker, SecuritySnapshot, SnapshotFocus,
+    TopicSnapshot, TransactionSnapshot, VisibleRows,
 };
 
 use super::probes::ProbeSubject;
@@ -56,6 +56,9 @@ pub struct RemoteClusterModel {
     pub reassigning: BTreeSet<TopicPartitionKey>,
     pub groups: BTreeMap<String, SurveyedGroup>,
     pub records: FetchedRecordCache,
+    pub security: SecuritySnapshot,
+    /// `security` as the last snapshot had it.
+    shared_security: Arc<SecuritySnapshot>,
     /// The error that ends the survey.
     pub fatal_error: Option<Failure>,
     /// The probes to send without waiting for their interval.
@@ -292,6 +295,9 @@ impl RemoteClusterModel {
     }
 
     pub fn snapshot(&mut self, now: Time) -> ClusterSnapshot {
+        if *self.shared_security != self.security {
+            self.shared_security = Arc::new(self.security.clone());
+        }
         let transactions = self
             .brokers
             .values()
@@ -317,6 +323,7 @@ impl RemoteClusterModel {
             transactions: transactions.into_values().cloned().collect(),
             lanes: self.records.lanes(),
             record: self.records.record(),
+            security: Arc::clone(&self.shared_security),
             ..ClusterSnapshot::default()
         }
     }

@@ -155,15 +155,13 @@ impl ProbeSchedule {
 
     /// The kinds of facts that the cluster refuses to provide, each with one reason.
     pub fn missing_facts(&self) -> Vec<MissingFact> {
-        let reasons = self.errors().map(|(probe, failure)| (probe.fact, failure));
+        let reasons = self
+            .errors()
+            .filter_map(|(probe, failure)| Some((probe.fact?, failure)));
         let reasons: BTreeMap<FactKind, &Failure> = reasons.collect();
         let absent = |(what, failure): (FactKind, &Failure)| MissingFact {
             what,
-            why: format!(
-                "{}: {}",
-                failure.name,
-                one_line(failure.what.trim_end_matches('.'))
-            ),
+            why: reason_text(failure),
         };
         reasons.into_iter().map(absent).collect()
     }
@@ -174,10 +172,16 @@ impl ProbeSchedule {
     }
 }
 
+/// Why something is missing from a snapshot.
+pub fn reason_text(failure: &Failure) -> String {
+    let what = one_line(failure.what.trim_end_matches('.'));
+    format!("{}: {what}", failure.name)
+}
+
 /// The earliest time to repeat a probe after a response of this size. Records are fetched only once, so no share
 /// applies to them.
 fn earliest_repeat(now: Time, slot: ProbeSlot, bytes: usize) -> Time {
-    let shares = if slot.probe().fact == FactKind::Records {
+    let shares = if slot.probe().fact == Some(FactKind::Records) {
         0
     } else {
         BUDGET_SHARES

@@ -1,5 +1,5 @@
-//! Everything that differs between operating systems: files, ports, signals, the console, the mouse pointer, the
-//! keyring, and the socket of `klar ctl`.
+//! Everything that differs between operating systems: files, ports, signals, child processes, the console, the mouse
+//! pointer, the keyring, and the socket of `klar ctl`.
 //!
 //! `unix` and `windows` offer the same functions with the same guarantees. The Unix functions document them, and the
 //! Windows ones document only what differs. No other crate uses an operating system's interfaces directly.
@@ -17,8 +17,8 @@ mod windows;
 #[cfg(feature = "window")]
 pub use keyring::DesktopKeyring;
 pub use this::files::{
-    MAPS_FILES, absolute, make_private_dir, owner, read_at, retry_if_busy, sync_path,
-    verbatim_path, volume, write_all_at,
+    MAPS_FILES, absolute, make_private_dir, owner, read_at, restrict_to_owner, retry_if_busy,
+    sync_path, verbatim_path, volume, write_all_at,
 };
 pub use this::local::{
     LocalAcceptor, LocalClient, LocalListener, LocalStream, connect, local_path,
@@ -29,6 +29,7 @@ pub use this::process::{
     PORT_RESERVATION, StopSignals, bind, leave_own_console, open_files, raise_open_files,
     shows_colours, without_console,
 };
+pub use this::process_tree::{ProcessTree, shell_command};
 #[cfg(unix)]
 use unix as this;
 pub use user_files::{AtomicFile, open_regular};

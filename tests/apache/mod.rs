@@ -2,7 +2,7 @@
 //! installed from Maven Central when first wanted; that takes `mvn`, running them `java`.
 
 #[allow(dead_code, reason = "not every program that shares this file logs in")]
-mod secure;
+pub mod secure;
 
 use std::fs;
 use std::io::{self, Read as _, Write as _};
@@ -247,7 +247,7 @@ pub fn installed() -> io::Result<PathBuf> {
 }
 
 /// All ports stay bound until the last is found, so that none is returned twice.
-fn free_ports(count: usize) -> io::Result<Vec<u16>> {
+pub fn free_ports(count: usize) -> io::Result<Vec<u16>> {
     let held = (0..count).map(|_| TcpListener::bind("127.0.0.1:0"));
     let held = held.collect::<io::Result<Vec<_>>>()?;
     held.iter()

@@ -26,7 +26,6 @@ offsets.topic.num.partitions=3
 transaction.state.log.num.partitions=3
 group.initial.rebalance.delay.ms=0
 log.cleaner.dedupe.buffer.size=8388608
-ssl.keystore.type=PEM
 ssl.truststore.type=PEM
 listener.name.ssl.ssl.client.auth=required
 sasl.enabled.mechanisms=PLAIN,SCRAM-SHA-256,SCRAM-SHA-512,OAUTHBEARER
@@ -44,14 +43,35 @@ sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule require
 ssl.truststore.type=PEM
 "#;
 
+fn inline(setting: &str, pem: &str) -> String {
+    format!("{setting}={}", pem.replace('\n', " "))
+}
+
+/// The settings that give a broker its certificate.
+pub fn tls_settings() -> [String; 3] {
+    [
+        "ssl.keystore.type=PEM".to_owned(),
+        inline("ssl.keystore.certificate.chain", CERTIFICATE),
+        inline("ssl.keystore.key", KEY),
+    ]
+}
+
 impl ApacheCluster {
+    /// Starts one broker with an SSL listener beside the plaintext one.
+    pub fn start_with_tls(dir: &Path, options: &[&str]) -> io::Result<ApacheCluster> {
+        let extras = ExtraSetup {
+            listeners: &["SSL"],
+            format: &[],
+        };
+        let map = "listener.security.protocol.map=CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,SSL:SSL";
+        ApacheCluster::start_with(dir, 1, options, &[map, &tls_settings().join("\n")], &extras)
+    }
+
     /// Starts them with a listener for each security protocol. `bootstrap` is the first broker's SASL_SSL listener,
     /// which has every mechanism. SASL_PLAINTEXT has SCRAM-SHA-512 only, and SSL requires a client certificate.
     pub fn start_secure(dir: &Path) -> io::Result<ApacheCluster> {
-        let inline = |key: &str, pem: &str| format!("{key}={}", pem.replace('\n', " "));
         let trust = inline("ssl.truststore.certificates", CA);
-        let chain = inline("ssl.keystore.certificate.chain", CERTIFICATE);
-        let settings = [SETTINGS, &trust, &chain, &inline("ssl.keystore.key", KEY)];
+        let settings = [SETTINGS, &trust, &tls_settings().join("\n")];
         let mut apache = ApacheCluster::start_with(dir, 3, OPTIONS, &settings, &EXTRAS)?;
         apache.bootstrap = apache.address(1, "SASL_SSL");
         let client = format!("bootstrap.servers={}{CLIENT}{trust}\n", apache.bootstrap);

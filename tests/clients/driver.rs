@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader, Write};
 use std::path::Path;
-use std::process::{Child, ChildStdin, Stdio};
+use std::process::{Child, ChildStdin, Command, Stdio};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::mpsc::{Receiver, channel};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -24,7 +24,8 @@ pub struct ClientDriver {
     process: Mutex<DriverProcess>,
 }
 
-struct DriverProcess {
+/// A driver for one caller, who sees its errors. It ends when it is dropped.
+pub struct DriverProcess {
     child: Child,
     commands: ChildStdin,
     responses: Receiver<String>,
@@ -140,8 +141,12 @@ pub fn forward_lines(child: &mut Child, on_line: impl Fn(String) -> bool + Send 
 }
 
 impl DriverProcess {
-    fn start(client: &str) -> Self {
-        let mut child = install::driver(client)
+    pub fn start(client: &str) -> Self {
+        DriverProcess::from_command(client, &mut install::driver(client))
+    }
+
+    pub fn from_command(client: &str, command: &mut Command) -> Self {
+        let mut child = command
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .stderr(Stdio::inherit())
@@ -161,7 +166,8 @@ impl DriverProcess {
         }
     }
 
-    fn execute(&mut self, command: &str) -> Option<String> {
+    /// Returns `ok` or `error …`, or nothing if the driver ended or hangs.
+    pub fn execute(&mut self, command: &str) -> Option<String> {
         let sent = writeln!(self.commands, "{command}").and_then(|()| self.commands.flush());
         let answer = sent
             .ok()
@@ -171,5 +177,12 @@ impl DriverProcess {
             let _ = self.child.wait();
         }
         answer
+    }
+}
+
+impl Drop for DriverProcess {
+    fn drop(&mut self) {
+        let _ = self.child.kill();
+        let _ = self.child.wait();
     }
 }

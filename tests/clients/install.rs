@@ -64,7 +64,9 @@ const CLIENTS: &[ClientPackage] = &[
             "go/main.go",
             "go/admin.go",
             "go/kafka_go.go",
+            "go/login.go",
             "go/sarama.go",
+            "go/send.go",
             "go/member/main.go",
             "go/transform/main.go",
         ],
@@ -164,6 +166,44 @@ const CLIENTS: &[ClientPackage] = &[
         ],
         install: "cp \"$ROOT\"/docs/examples/go/go.* . && go mod download",
     },
+    // The programs of docs/examples/check, built as its README says, so that `check.rs` can run the same commands.
+    ClientPackage {
+        names: &["check-python"],
+        programs: &[("python3", "python3 python3-venv")],
+        pins: &["../../../docs/examples/check/python"],
+        install: "cp \"$ROOT\"/docs/examples/check/python/{*.py,requirements.txt} . && \
+                  { python3 -m venv venv || { \"$ROOT/.ci/packages\" python3-venv && python3 -m venv venv; }; } && \
+                  venv/bin/python -m pip install -q -r requirements.txt && \
+                  venv/bin/ruff check *.py && venv/bin/ruff format --check *.py && venv/bin/mypy --strict *.py",
+    },
+    ClientPackage {
+        names: &["check-java"],
+        programs: &[("javac", "default-jdk-headless"), ("mvn", "maven")],
+        pins: &["../../../docs/examples/check/java"],
+        install: "cp -r \"$ROOT\"/docs/examples/check/java/{pom.xml,src} . && \
+                  mvn -q -B compile dependency:copy-dependencies",
+    },
+    ClientPackage {
+        names: &["check-spring"],
+        programs: &[("javac", "default-jdk-headless"), ("mvn", "maven")],
+        pins: &["../../../docs/examples/check/spring"],
+        install: "cp -r \"$ROOT\"/docs/examples/check/spring/{pom.xml,src} . && \
+                  mvn -q -B compile dependency:copy-dependencies",
+    },
+    ClientPackage {
+        names: &["check-go"],
+        programs: &[("go", "golang-go")],
+        pins: &["../../../docs/examples/check/go"],
+        install: "to=$PWD && cd \"$ROOT/docs/examples/check/go\" && ! gofmt -l . | grep . && \
+                  go vet ./... && go build -mod=readonly -buildvcs=false -o \"$to/bin/\" ./...",
+    },
+    ClientPackage {
+        names: &["check-node"],
+        programs: &[("node", "nodejs"), ("npm", "npm")],
+        pins: &["../../../docs/examples/check/node"],
+        install: "cp \"$ROOT\"/docs/examples/check/node/{*.js,package.json} . && \
+                  npm install --no-audit --no-fund --loglevel=error",
+    },
 ];
 
 /// Only one installation runs at a time, because apt and the package caches do not allow concurrent use.
@@ -260,10 +300,11 @@ pub fn member(client: &str) -> Command {
             "java".into(),
             vec!["-cp".into(), "libs/*:classes".into(), "Member".into()],
         ),
-        "franz" | "sarama" => (home.join("group-member"), vec![client.into()]),
+        "franz" | "sarama" | "kafka_go" => (home.join("group-member"), vec![client.into()]),
         "kafkajs" => ("node".into(), vec!["member.js".into()]),
         python => {
             let file = match python {
+                "kcat" => "member_kcat.py",
                 "confluent" => "member_confluent.py",
                 _ => "member_pure.py",
             };
@@ -337,9 +378,23 @@ fn wanted_stamp(client: &ClientPackage) -> String {
     let mut hasher = DefaultHasher::new();
     client.install.hash(&mut hasher);
     for pin in client.pins {
-        fs::read(drivers().join(pin)).unwrap().hash(&mut hasher);
+        hash_contents(&drivers().join(pin), &mut hasher);
     }
     format!("{:016x}\n", hasher.finish())
+}
+
+/// Hashes a file, or every file below a directory.
+fn hash_contents(path: &Path, hasher: &mut DefaultHasher) {
+    if !path.is_dir() {
+        return fs::read(path).unwrap().hash(hasher);
+    }
+    let entries = fs::read_dir(path).unwrap();
+    let mut entries: Vec<_> = entries.map(|entry| entry.unwrap().path()).collect();
+    entries.sort();
+    for entry in entries {
+        entry.file_name().hash(hasher);
+        hash_contents(&entry, hasher);
+    }
 }
 
 fn is_on_path(program: &str) -> bool {

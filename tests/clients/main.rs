@@ -15,23 +15,30 @@ mod admin;
 #[allow(dead_code)]
 mod apache;
 mod broker;
+mod check;
 mod containers;
 mod driver;
 mod exactly_once;
 mod examples;
 mod failover;
+mod findings;
 mod first_record;
 mod gaps;
 mod groups;
 mod install;
 mod logins;
 mod moving;
+mod presets;
+mod quotas;
 mod records;
 mod remote;
 mod schemas;
+mod secure;
 mod segments;
+#[cfg(feature = "window")]
 mod snippets;
 mod soak;
+mod suggested_acls;
 mod tools;
 #[path = "../cluster/remote/watcher.rs"]
 mod watcher;

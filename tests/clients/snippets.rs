@@ -1,10 +1,14 @@
 //! The programs of the window's Connect card, each run as a user would paste it: twice, because the first run
-//! makes the topic and the second finds it there. Each must end by itself, without an error, and print the
-//! record it wrote.
+//! makes the topic and the second finds it there, and once more on the listener of `--secure`. Each must end by
+//! itself, without an error, and print the record it wrote.
 
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::sync::OnceLock;
+
+use klar_app::query::snippets::SNIPPETS;
+use klar_inspect::{ClientLocation, ListenerRequirements, ListenerSnapshot, Route};
 
 use crate::broker::{self, ClusterUnderTest};
 use crate::install;
@@ -65,12 +69,39 @@ fn node() {
     });
 }
 
+/// A cluster with `--secure`, and the address and requirements of that listener.
+fn secure_listener() -> &'static (ClusterUnderTest, String, ListenerRequirements) {
+    static SECURE: OnceLock<(ClusterUnderTest, String, ListenerRequirements)> = OnceLock::new();
+    SECURE.get_or_init(|| {
+        // The space checks that the programs quote the paths of the generated files.
+        let cluster =
+            ClusterUnderTest::start_with_options("secure snippets", 1, &[], &["--secure"]);
+        let listeners = cluster.snapshot()["listeners"].take();
+        let listeners: Vec<ListenerSnapshot> = serde_json::from_value(listeners).unwrap();
+        let mut listeners = listeners.into_iter();
+        let listener = listeners
+            .find(|one| one.security.client_files.is_some())
+            .unwrap();
+        let Route::Bootstrap(bootstrap) = listener.route_from(ClientLocation::ThisMachine) else {
+            panic!("{listener:?} cannot be reached from this machine");
+        };
+        (cluster, bootstrap, listener.security)
+    })
+}
+
 fn assert_runs(name: &str, client: &str, command: impl Fn(&Path) -> Command) {
     install::home(client);
-    let broker = ClusterUnderTest::get();
-    let topic = format!("connect-{name}");
-    let file = write_snippet(name, &broker.bootstrap, &topic);
-    for run in ["first", "second"] {
+    let plain = (
+        &ClusterUnderTest::get().bootstrap,
+        &ListenerRequirements::default(),
+    );
+    let (_, bootstrap, needs) = secure_listener();
+    for (run, (bootstrap, needs)) in [
+        ("first", plain),
+        ("second", plain),
+        ("secure", (bootstrap, needs)),
+    ] {
+        let file = write_snippet(name, bootstrap, needs);
         let output = command(&file).output().unwrap();
         let said = String::from_utf8_lossy(&output.stdout);
         let errors = String::from_utf8_lossy(&output.stderr);
@@ -90,13 +121,13 @@ fn assert_runs(name: &str, client: &str, command: impl Fn(&Path) -> Command) {
 }
 
 /// The program with its blanks filled in, as the card's copy button gives it.
-fn write_snippet(name: &str, bootstrap: &str, topic: &str) -> PathBuf {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR"));
-    let program = root.join(format!("src/app/dialogs/snippets/{name}.txt"));
-    let program = fs::read_to_string(program).unwrap();
-    let program = program
-        .replace("BOOTSTRAP", bootstrap)
-        .replace("TOPIC", topic);
+fn write_snippet(name: &str, bootstrap: &str, needs: &ListenerRequirements) -> PathBuf {
+    let snippet = SNIPPETS
+        .iter()
+        .find(|one| one.name.eq_ignore_ascii_case(name));
+    let program = snippet
+        .unwrap()
+        .program(bootstrap, &format!("connect-{name}"), needs);
     let file = broker::scratch().join(format!("connect-{name}.{}", file_extension(name)));
     fs::write(&file, program).unwrap();
     file

@@ -1,6 +1,6 @@
 //! A minimal blocking Kafka client that sends one request at a time.
 
-use std::io::{self, Read as _, Write as _};
+use std::io::{self, Read, Write};
 use std::net::TcpStream;
 use std::time::Duration;
 
@@ -14,8 +14,8 @@ use klar_wire::records::{BatchBuilder, RecordView, batches};
 use klar_wire::request::RequestHeader;
 use klar_wire::{ApiKey, WireReader, WireWriter, response};
 
-pub struct Client {
-    pub stream: TcpStream,
+pub struct Client<S = TcpStream> {
+    pub stream: S,
 }
 
 impl Client {
@@ -25,7 +25,9 @@ impl Client {
         stream.set_read_timeout(Some(Duration::from_secs(30)))?;
         Ok(Client { stream })
     }
+}
 
+impl<S: Read + Write> Client<S> {
     /// Sends a request and returns the response body.
     pub fn call(
         &mut self,
@@ -33,7 +35,12 @@ impl Client {
         version: i16,
         write: impl FnOnce(&mut WireWriter),
     ) -> io::Result<WireReader> {
-        self.stream.write_all(&request(api, version, write))?;
+        self.exchange(api, version, &request(api, version, write))
+    }
+
+    /// Like [`Client::call`], for a whole frame with the correlation id 7.
+    pub fn exchange(&mut self, api: ApiKey, version: i16, frame: &[u8]) -> io::Result<WireReader> {
+        self.stream.write_all(frame)?;
         let mut length = [0; 4];
         self.stream.read_exact(&mut length)?;
         let mut frame = vec![0; u32::from_be_bytes(length) as usize];

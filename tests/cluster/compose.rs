@@ -124,7 +124,11 @@ fn the_log_names_every_variable_without_effect_and_no_value() {
             "a-secret",
             "not broker configurations",
         ),
-        ("KAFKA_SSL_KEY_PASSWORD", "a-secret", "klar has no TLS"),
+        (
+            "KAFKA_SSL_KEYMANAGER_ALGORITHM",
+            "a-secret",
+            "tunes Java's TLS",
+        ),
         ("KAFKA_LOG_DIRS", "/a-secret", "uses --data-dir instead"),
         (
             "KAFKA_LISTENERS",
@@ -136,6 +140,7 @@ fn the_log_names_every_variable_without_effect_and_no_value() {
     ];
     let mut variables = ignored.map(|(name, value, _)| (name, value)).to_vec();
     variables.push(("KAFKA_NUM_PARTITIONS", "3"));
+    variables.push(("KAFKA_SSL_KEY_PASSWORD", "a-secret"));
     let log = log_of_start(fresh_dir().path(), &variables);
     for (name, _, why) in ignored {
         let lines: Vec<&str> = log.lines().filter(|line| line.contains(name)).collect();
@@ -145,6 +150,7 @@ fn the_log_names_every_variable_without_effect_and_no_value() {
         );
     }
     assert!(log.contains("environment: KAFKA_NUM_PARTITIONS"), "{log}");
+    assert!(log.contains("ssl.key.password has no effect"), "{log}");
     assert!(!log.contains("a-secret"), "{log}");
 }
 
@@ -157,7 +163,16 @@ fn a_bad_value_is_reported_under_the_name_of_its_variable() {
             "yes",
             "true or false",
         ),
-        ("KAFKA_CFG_LISTENERS", "SSL://127.0.0.1:0", "neither TLS"),
+        (
+            "KAFKA_CFG_LISTENERS",
+            "A://127.0.0.1:0",
+            "no security protocol",
+        ),
+        (
+            "KAFKA_PRINCIPAL_BUILDER_CLASS",
+            "my.Builder",
+            "cannot load Java classes",
+        ),
         (
             "KAFKA_ADVERTISED_LISTENERS",
             "kafka:9092",

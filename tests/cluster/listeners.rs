@@ -254,7 +254,7 @@ fn broker_is_not_added_if_its_ports_would_overlap() {
 #[test]
 fn overlapping_port_ranges_are_rejected_with_advice() {
     let said = start_error(&["--set", "listeners=PLAINTEXT://:9092,SSL://:9093"]);
-    assert!(said.contains("neither TLS nor authentication"), "{said}");
+    assert!(said.contains("so it needs a keystore"), "{said}");
     let map = "listener.security.protocol.map=A:PLAINTEXT,PLAINTEXT:PLAINTEXT";
     let listeners = "listeners=PLAINTEXT://127.0.0.1:9092,A://127.0.0.1:9093";
     let said = start_error(&["--brokers", "3", "--set", listeners, "--set", map]);

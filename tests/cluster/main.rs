@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used)]
 
 mod brokers;
+mod check;
 mod client;
 mod compose;
 mod consumers;
@@ -14,6 +15,7 @@ mod encoded_records;
 mod groups;
 #[path = "../../src/registry/tests/http_call.rs"]
 mod http_call;
+mod interception;
 mod interrupted;
 mod large_records;
 mod lesson_option;
@@ -26,8 +28,13 @@ mod program;
 mod registry;
 mod released;
 mod remote;
+mod sasl;
+mod secure;
+mod security_commands;
 mod serve;
 mod start_files;
 mod time_control;
+mod tls;
+mod traffic_commands;
 mod transactions;
 mod transfers;

@@ -55,15 +55,18 @@ impl Klar {
 
     /// As [`Klar::with`], with these variables.
     pub fn in_environment(arguments: &[&str], variables: &[(&str, &str)]) -> Klar {
-        let began = Instant::now();
-        let mut child = command()
+        let mut serve = command();
+        serve
             .arg("serve")
             .args(arguments)
-            .envs(variables.iter().copied())
-            .stdout(Stdio::piped())
-            .stderr(Stdio::null())
-            .spawn()
-            .unwrap();
+            .envs(variables.iter().copied());
+        Klar::from_command(serve.stderr(Stdio::null()))
+    }
+
+    /// Starts a command that runs `klar serve`, and waits for its ready line.
+    pub fn from_command(serve: &mut Command) -> Klar {
+        let began = Instant::now();
+        let mut child = serve.stdout(Stdio::piped()).spawn().unwrap();
         let mut stdout = BufReader::new(child.stdout.take().unwrap());
         let (lines, first) = mpsc::channel();
         let (ends, rest) = mpsc::channel();

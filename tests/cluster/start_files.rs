@@ -268,7 +268,8 @@ fn scenes_and_examples_are_applied_as_they_stand() {
         std::fs::write(&file, example.split("```").next().unwrap()).unwrap();
         files.push(file);
     }
-    assert_eq!(files.len(), 6);
+    assert_eq!(files.len(), 8);
+    std::fs::write(dir.path().join("shop.password"), "a-secret\n").unwrap();
     std::fs::write(
         dir.path().join("cars.csv"),
         "name,price,seats\nEnte,900,4\n",

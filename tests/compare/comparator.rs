@@ -5,9 +5,9 @@ use std::time::{Duration, Instant};
 use serde_json::Value;
 
 use crate::differences::{self, FieldDifference, KnownDifferences};
-use crate::notation;
 use crate::sequence::{RequestSequence, SequenceRequest, StepAction};
 use crate::servers::ComparedCluster;
+use crate::{acls, notation};
 
 /// How long a cluster may take until every broker knows of a change.
 const SETTLE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -51,6 +51,8 @@ pub struct ClusterComparator<'a> {
 pub struct StepMismatch {
     pub step: usize,
     pub request: String,
+    /// The ACLs that the sequence has set last.
+    pub acls: Option<String>,
     pub differences: Vec<FieldDifference>,
 }
 
@@ -81,16 +83,8 @@ impl ClusterComparator<'_> {
 
     /// Runs a sequence on both clusters. Continues after a difference, because later steps may differ independently.
     pub fn run(&mut self, sequence: &RequestSequence) -> Vec<StepMismatch> {
-        self.runs += 1;
-        let run = self.runs;
-        let ids = (1..=TRANSACTIONAL_IDS)
-            .map(|number| (format!("run-{run:06}-{number}"), format!("txn#{number}")));
-        let ids: Vec<_> = ids.collect();
-        self.both(|server| {
-            server.reset();
-            server.placeholders.add_known(&ids);
-        });
-        let mut findings = Vec::new();
+        self.begin_sequence();
+        let (mut findings, mut acl_list) = (Vec::new(), None);
         let mut sent: Vec<(&str, &SequenceRequest)> = Vec::new();
         for (at, step) in sequence.steps.iter().enumerate() {
             let client = step.client.as_str();
@@ -119,6 +113,11 @@ impl ClusterComparator<'_> {
                     self.both(|server| server.resume(*broker));
                     continue;
                 }
+                StepAction::ReplaceAcls(list) => {
+                    self.both(|server| acls::replace(server, list));
+                    acl_list = Some(acls::print_list(list));
+                    continue;
+                }
             };
             self.compared += 1;
             if request.api.name == "CreateTopics" && request.body["validate_only"] != true {
@@ -136,12 +135,26 @@ impl ClusterComparator<'_> {
                 findings.push(StepMismatch {
                     step: at + 1,
                     request: request.print(),
+                    acls: acl_list.clone(),
                     differences,
                 });
             }
         }
         self.clean();
         findings
+    }
+
+    /// Drops all connections and placeholders, and chooses new transactional ids.
+    fn begin_sequence(&mut self) {
+        self.runs += 1;
+        let run = self.runs;
+        let ids = (1..=TRANSACTIONAL_IDS)
+            .map(|number| (format!("run-{run:06}-{number}"), format!("txn#{number}")));
+        let ids: Vec<_> = ids.collect();
+        self.both(|server| {
+            server.reset();
+            server.placeholders.add_known(&ids);
+        });
     }
 
     /// Sends to both at once; otherwise group members of one would time out while waiting for the other's response.
@@ -208,6 +221,9 @@ impl ClusterComparator<'_> {
         self.both(|server| {
             server.resume_all();
             server.reset();
+            if server.is_secured {
+                acls::replace(server, &[]);
+            }
             clean(server);
         });
     }

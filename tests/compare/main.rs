@@ -12,6 +12,7 @@
 
 #![allow(clippy::unwrap_used)]
 
+mod acls;
 #[path = "../apache/mod.rs"]
 mod apache;
 mod batches;
@@ -61,6 +62,21 @@ const EXPIRY: ClusterSetup = ClusterSetup {
         "offsets.retention.check.interval.ms=500",
     ],
 };
+/// Every client logs in, and only the super user has access without an ACL. Kafka's controller listener has no login.
+const SECURED: ClusterSetup = ClusterSetup {
+    brokers: 1,
+    settings: &[
+        "listener.security.protocol.map=CONTROLLER:PLAINTEXT,PLAINTEXT:SASL_PLAINTEXT",
+        "inter.broker.listener.name=PLAINTEXT",
+        "sasl.enabled.mechanisms=PLAIN,SCRAM-SHA-512",
+        "sasl.mechanism.inter.broker.protocol=PLAIN",
+        "listener.name.plaintext.plain.sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required \
+         username=\"admin\" password=\"secret\" user_admin=\"secret\" user_u=\"secret\";",
+        "listener.name.plaintext.scram-sha-512.sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required;",
+        "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+        "super.users=User:admin;User:ANONYMOUS",
+    ],
+};
 /// The variable that enables the comparison and gives the number of minutes for random sequences.
 const MINUTES: &str = "KLAR_COMPARE";
 /// Longest one difference may be shrunk.
@@ -83,7 +99,7 @@ fn main() -> ExitCode {
         .and_then(|minutes| minutes.parse().ok())
         .unwrap_or(0.0);
     let mut count = ComparisonCounts::default();
-    for setup in [DEFAULT_SETUP, THREE_BROKERS, EXPIRY] {
+    for setup in [DEFAULT_SETUP, THREE_BROKERS, EXPIRY, SECURED] {
         let of_these = |(file, _): &&(String, RequestSequence)| setup_of(file) == setup;
         let sequences: Vec<_> = sequences.iter().filter(of_these).collect();
         let seeds = selection.seeds(minutes).filter(|_| setup == DEFAULT_SETUP);
@@ -123,6 +139,8 @@ fn setup_of(file: &str) -> ClusterSetup {
         THREE_BROKERS
     } else if file.starts_with("expiry") {
         EXPIRY
+    } else if file.starts_with("secured") {
+        SECURED
     } else {
         DEFAULT_SETUP
     }
@@ -314,6 +332,9 @@ fn report(file: &str, sequence: &RequestSequence, findings: &[StepMismatch]) {
     println!("\n{file}: {}", sequence.name);
     for finding in findings {
         println!("  step {}: {}", finding.step, finding.request);
+        if let Some(acls) = &finding.acls {
+            println!("    with {acls}");
+        }
         for difference in &finding.differences {
             println!(
                 "    {} ({} → {})",

@@ -13,12 +13,14 @@
 //! A request without a version uses the highest advertised one. `v*` and `v2-5` make one step per version. An indented
 //! line continues the line above it. `b` names the client that asks; each client has its own connection. `b!` sends
 //! without waiting for the response, and `b?` takes it later. A client asks broker 1, unless its name ends with another
-//! id: `b3`. `pause 3` stops broker 3 as SIGSTOP does, until `resume 3` or the end of the sequence.
+//! id: `b3`. `pause 3` stops broker 3 as SIGSTOP does, until `resume 3` or the end of the sequence. `acls.rs` has the steps
+//! `acls` and `needs`.
 
+use klar::inspect::AclBinding;
 use serde_json::{Value, json};
 
 use crate::model::MessageDef;
-use crate::{notation, protocol};
+use crate::{acls, notation, protocol};
 
 /// Client of steps that name none.
 pub const FIRST_CLIENT: &str = "a";
@@ -42,6 +44,7 @@ pub enum StepAction {
     Receive,
     Pause(i64),
     Resume(i64),
+    ReplaceAcls(Vec<AclBinding>),
 }
 
 #[derive(Debug, Clone)]
@@ -97,6 +100,9 @@ fn steps(line: &str) -> Result<Vec<SequenceStep>, String> {
             action: StepAction::Receive,
         }]);
     }
+    if let "acls" | "needs" = first {
+        return acl_steps(first, rest);
+    }
     if let "pause" | "resume" = first {
         // Broker 1 is Apache Kafka's only controller.
         let broker = rest.trim().parse().ok().filter(|broker| *broker > 1);
@@ -123,6 +129,25 @@ fn steps(line: &str) -> Result<Vec<SequenceStep>, String> {
         },
     };
     Ok(requests(asked)?.into_iter().map(step).collect())
+}
+
+fn acl_steps(keyword: &str, text: &str) -> Result<Vec<SequenceStep>, String> {
+    let (list, rest) = acls::parse_list(text)?;
+    let (sets, requests) = match keyword {
+        "needs" => (acls::variations(&list), requests(rest)?),
+        _ => (vec![list], Vec::new()),
+    };
+    let calls = requests.into_iter().map(StepAction::Call);
+    let actions = sets.into_iter().flat_map(|set| {
+        [StepAction::ReplaceAcls(set)]
+            .into_iter()
+            .chain(calls.clone())
+    });
+    let step = |action| SequenceStep {
+        client: acls::USER_CLIENT.to_owned(),
+        action,
+    };
+    Ok(actions.map(step).collect())
 }
 
 fn requests(text: &str) -> Result<Vec<SequenceRequest>, String> {
@@ -175,6 +200,7 @@ impl RequestSequence {
                 StepAction::Receive => format!("{client}?\n"),
                 StepAction::Pause(broker) => format!("pause {broker}\n"),
                 StepAction::Resume(broker) => format!("resume {broker}\n"),
+                StepAction::ReplaceAcls(list) => format!("acls {}\n", acls::print_list(list)),
             });
         }
         text

@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 
+use crate::acls::{CLIENT_WITHOUT_LOGIN, USER_CLIENT};
 use crate::apache::{ApacheCluster, UNTIL_CLOSED};
 use crate::normalize::Placeholders;
 use crate::protocol;
@@ -51,6 +52,8 @@ pub struct ClusterSetup {
 pub struct ComparedCluster {
     /// Where each broker listens, by its id.
     brokers: BTreeMap<i64, String>,
+    /// Clients log in, and there is an authorizer.
+    pub is_secured: bool,
     pub placeholders: Placeholders,
     connections: BTreeMap<String, ClientConnection>,
     log_dir: String,
@@ -80,7 +83,7 @@ impl ComparedCluster {
         let bootstrap = apache.bootstrap.clone();
         Ok(ComparedCluster::at(
             bootstrap,
-            brokers,
+            setup,
             ClusterProcess::Apache(apache),
         ))
     }
@@ -115,14 +118,19 @@ impl ComparedCluster {
         let dir = dir.to_owned();
         Ok(ComparedCluster::at(
             bootstrap,
-            brokers,
+            setup,
             ClusterProcess::Klar { child, dir },
         ))
     }
 
-    fn at(bootstrap: String, brokers: usize, process: ClusterProcess) -> ComparedCluster {
+    fn at(bootstrap: String, setup: &ClusterSetup, process: ClusterProcess) -> ComparedCluster {
+        let brokers = setup.brokers;
         let mut server = ComparedCluster {
             brokers: BTreeMap::from([(1, bootstrap)]),
+            is_secured: setup
+                .settings
+                .iter()
+                .any(|setting| setting.starts_with("authorizer.")),
             placeholders: Placeholders::new(""),
             connections: BTreeMap::new(),
             log_dir: String::new(),
@@ -237,6 +245,9 @@ impl ComparedCluster {
                 pending: None,
             };
             self.connections.insert(client.to_owned(), connection);
+            if self.is_secured && client != CLIENT_WITHOUT_LOGIN {
+                self.log_in(client);
+            }
         }
         let body = self.placeholders.fill_in(&request.body);
         let connection = self.connections.get_mut(client).expect("it is there");
@@ -250,6 +261,18 @@ impl ComparedCluster {
         );
         connection.pending = Some(request.clone());
         connection.stream.write_all(&frame)
+    }
+
+    fn log_in(&mut self, client: &str) {
+        let user = if client == USER_CLIENT { "u" } else { "admin" };
+        let token = json!(format!("\0{user}\0secret"));
+        for request in [
+            "SaslHandshake {mechanism: PLAIN}".to_owned(),
+            format!("SaslAuthenticate {{auth_bytes: {token}}}"),
+        ] {
+            let response = self.call(client, &crate::sequence::request(&request));
+            assert_eq!(response["error_code"], 0, "{request}: {response}");
+        }
     }
 
     /// Waits for the response to this client's last request.

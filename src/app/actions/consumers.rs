@@ -2,7 +2,6 @@
 
 use klar_inspect::{Command, ConsumerSnapshot};
 
-use super::UiAction;
 use crate::query::consumers::{ConsumerAction, available_actions, start_command};
 use crate::query::undo::{self, UndoOffer};
 use crate::state::SelectedItem;
@@ -40,21 +39,6 @@ pub fn selected(view: &ViewContext<'_>) -> Option<ConsumerSnapshot> {
         _ => None,
     };
     found.cloned()
-}
-
-/// Creates an action on the selected consumer.
-pub const fn consumer_action(
-    name: &'static str,
-    is_enabled: fn(&ViewContext<'_>) -> bool,
-    run: fn(&mut ViewContext<'_>),
-) -> UiAction {
-    UiAction {
-        name,
-        group: "Clients",
-        shortcut: None,
-        is_enabled,
-        run,
-    }
 }
 
 pub fn can_perform(view: &ViewContext<'_>, act: ConsumerAction) -> bool {

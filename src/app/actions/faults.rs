@@ -40,7 +40,7 @@ pub fn all_operations(view: &ViewContext<'_>) -> Vec<ClusterOperation> {
     for (nth, a) in ids.iter().enumerate() {
         for b in &ids[nth + 1..] {
             let links = faults::on_link(snapshot, *a, *b).into_iter();
-            offers.extend(links.filter(|offer| offer.kind != OperationKind::HealAllLinks));
+            offers.extend(links.filter(|offer| offer.kind != OperationKind::HealAll));
         }
     }
     offers
@@ -156,12 +156,10 @@ pub const ACTIONS: &[UiAction] = &[
         OperationKind::Elect
     ),
     UiAction {
-        name: "Heal all links",
+        name: "Heal all links and remove all rules",
         group: "Faults",
         shortcut: Some(KeyShortcut::shift(Key::H).with_effect(KeyEffect::Reversible)),
-        is_enabled: |view| {
-            view.abilities.break_things && faults::heal_all_links(view.snapshot).is_some()
-        },
+        is_enabled: |view| view.abilities.break_things && faults::heal_all(view.snapshot).is_some(),
         run: |view| {
             view.send(Command::HealLinks);
         },

@@ -3,9 +3,9 @@
 use egui::Key;
 use klar_inspect::Command;
 
-use super::consumers::{can_perform, consumer_action, perform_on_selected};
+use super::consumers::{can_perform, perform_on_selected};
 use super::replay::can_go_back;
-use super::{KeyShortcut, UiAction};
+use super::{KeyShortcut, UiAction, without_shortcut};
 use crate::query::consumers::ConsumerAction;
 use crate::state::{DialogKind, ThemeChoice, TopicTab, ViewKey};
 use crate::view_context::ViewContext;
@@ -105,27 +105,32 @@ pub const ACTIONS: &[UiAction] = &[
             view.state.open_consume_panel(&snapshot);
         },
     },
-    consumer_action(
+    without_shortcut(
+        "Clients",
         "Pause this consumer",
         |view| can_perform(view, ConsumerAction::Pause),
         |view| perform_on_selected(view, ConsumerAction::Pause),
     ),
-    consumer_action(
+    without_shortcut(
+        "Clients",
         "Resume this consumer",
         |view| can_perform(view, ConsumerAction::Resume),
         |view| perform_on_selected(view, ConsumerAction::Resume),
     ),
-    consumer_action(
+    without_shortcut(
+        "Clients",
         "Crash this consumer",
         |view| can_perform(view, ConsumerAction::Crash),
         |view| perform_on_selected(view, ConsumerAction::Crash),
     ),
-    consumer_action(
+    without_shortcut(
+        "Clients",
         "Remove this consumer",
         |view| can_perform(view, ConsumerAction::Remove),
         |view| perform_on_selected(view, ConsumerAction::Remove),
     ),
-    consumer_action(
+    without_shortcut(
+        "Clients",
         "Restart this consumer",
         |view| can_perform(view, ConsumerAction::StartAgain),
         |view| perform_on_selected(view, ConsumerAction::StartAgain),
@@ -250,6 +255,7 @@ fn shows_filter(view: &ViewContext<'_>) -> bool {
         ViewKey::Start => false,
         ViewKey::Groups => view.state.open_group.is_none(),
         ViewKey::Schemas => view.ready_registry().is_some() && view.state.schemas.shows_list(),
+        ViewKey::Traffic => view.is_tracing() && view.state.traffic.tab.shows_requests(),
         ViewKey::Topics => matches!(
             view.state.tab(),
             None | Some(TopicTab::Records | TopicTab::Config)

@@ -14,6 +14,7 @@ pub mod follow_key;
 pub mod global;
 pub mod groups;
 pub mod images;
+pub mod injections;
 pub mod lessons;
 pub mod presenter;
 pub mod producers;
@@ -23,11 +24,13 @@ pub mod remedies;
 pub mod remote;
 pub mod replay;
 pub mod schemas;
+pub mod security;
 mod shortcut;
 pub mod start;
 pub mod time_control;
 pub mod timeline;
 pub mod topics;
+pub mod traffic;
 pub mod transactions;
 pub mod transfers;
 
@@ -70,7 +73,10 @@ pub const ACTION_TABLE: &[ActionSection] = &[
     for_view(ViewKey::Topics, topics::ACTIONS),
     for_view(ViewKey::Groups, groups::ACTIONS),
     for_view(ViewKey::Timeline, timeline::ACTIONS),
+    for_view(ViewKey::Traffic, traffic::VIEW_ACTIONS),
+    for_view(ViewKey::Security, security::VIEW_ACTIONS),
     for_all_views(faults::ACTIONS),
+    for_all_views(injections::ACTIONS),
     for_all_views(time_control::ACTIONS),
     for_all_views(reassignment::ACTIONS),
     for_all_views(images::ACTIONS),
@@ -84,6 +90,8 @@ pub const ACTION_TABLE: &[ActionSection] = &[
     for_all_views(producers::ACTIONS),
     for_all_views(transactions::ACTIONS),
     for_all_views(schemas::ACTIONS),
+    for_all_views(security::ACTIONS),
+    for_all_views(traffic::ACTIONS),
     for_all_views(global::ACTIONS),
 ];
 
@@ -113,6 +121,22 @@ const fn with_shortcut(
         name,
         group,
         shortcut: Some(keys),
+        is_enabled,
+        run,
+    }
+}
+
+/// Creates an action that only the palette offers.
+const fn without_shortcut(
+    group: &'static str,
+    name: &'static str,
+    is_enabled: fn(&ViewContext<'_>) -> bool,
+    run: fn(&mut ViewContext<'_>),
+) -> UiAction {
+    UiAction {
+        name,
+        group,
+        shortcut: None,
         is_enabled,
         run,
     }
@@ -298,7 +322,7 @@ mod tests {
 
     #[test]
     fn destructive_shortcuts_require_the_view_to_be_active() {
-        let harmless = ["Heal this link", "Heal all links"];
+        let harmless = ["Heal this link", "Heal all links and remove all rules"];
         for action in faults::ACTIONS {
             let keys = action.shortcut.unwrap();
             assert_eq!(

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use klar_inspect::{Command, RegistryCommand, RegistryStatus, SubjectSnapshot};
 
-use super::UiAction;
+use super::{UiAction, without_shortcut};
 use crate::forms::schema_draft::SchemaDraft;
 use crate::state::{ClusterListRequest, DialogKind, ViewKey};
 use crate::view_context::ViewContext;
@@ -12,26 +12,30 @@ use crate::view_context::ViewContext;
 const GROUP: &str = "Schemas";
 
 pub const ACTIONS: &[UiAction] = &[
-    palette_action(
+    without_shortcut(
+        GROUP,
         "Turn on the schema registry",
         |view| can_switch(view) && view.registry().is_none(),
         |view| switch_registry(view, true),
     ),
-    palette_action(
+    without_shortcut(
+        GROUP,
         "Turn off the schema registry",
         |view| can_switch(view) && view.registry().is_some(),
         |view| switch_registry(view, false),
     ),
-    palette_action(
+    without_shortcut(
+        GROUP,
         "Copy the schema registry's address",
         |view| view.registry().is_some_and(|one| !one.url.is_empty()),
         copy_address,
     ),
-    palette_action("Refresh the subjects", can_refresh, refresh),
-    palette_action("New subject", can_change, |view| {
+    without_shortcut(GROUP, "Refresh the subjects", can_refresh, refresh),
+    without_shortcut(GROUP, "New subject", can_change, |view| {
         view.state.edit_schema(SchemaDraft::new_subject(""));
     }),
-    palette_action(
+    without_shortcut(
+        GROUP,
         "New version of this subject",
         |view| can_change(view) && open_subject(view).is_some(),
         |view| {
@@ -40,7 +44,8 @@ pub const ACTIONS: &[UiAction] = &[
             }
         },
     ),
-    palette_action(
+    without_shortcut(
+        GROUP,
         "Delete this subject",
         |view| can_change(view) && open_subject(view).is_some(),
         |view| {
@@ -49,20 +54,6 @@ pub const ACTIONS: &[UiAction] = &[
         },
     ),
 ];
-
-const fn palette_action(
-    name: &'static str,
-    is_enabled: fn(&ViewContext<'_>) -> bool,
-    run: fn(&mut ViewContext<'_>),
-) -> UiAction {
-    UiAction {
-        name,
-        group: GROUP,
-        shortcut: None,
-        is_enabled,
-        run,
-    }
-}
 
 fn open_subject<'a>(view: &ViewContext<'a>) -> Option<&'a Arc<SubjectSnapshot>> {
     let name = view.state.schemas.open_subject.as_ref();

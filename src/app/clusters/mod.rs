@@ -26,6 +26,7 @@ use self::cluster_dialogs::ClusterDialog;
 pub use self::saved::{ClusterConnectionConfig, SavedClusters};
 use super::App;
 use super::input::shortcut_scope::ShortcutScope;
+use super::query::security::plaintext_bootstrap;
 use super::state::notices::CornerNotice;
 use super::state::{ClusterListRequest, DialogKind, OpenCluster};
 use super::theme::ColorTheme;
@@ -343,6 +344,7 @@ impl MainWindow {
         // The brokers of klar's own cluster may have changed while it was shown.
         self.tabs[OWN_TAB].access = own_access(&self.tabs[OWN_TAB].app);
         if let Ok([from, to]) = self.tabs.get_disjoint_mut([self.shown, next]) {
+            from.app.on_hidden();
             move_window_state(&mut from.app, &mut to.app);
         }
         self.shown = next;
@@ -366,11 +368,12 @@ fn move_window_state(from: &mut App, to: &mut App) {
     to.state.shortcut_scope = ShortcutScope::Elsewhere;
 }
 
+/// It has no servers if every listener is secured.
 fn own_access(own: &App) -> ClusterAccess {
     let snapshot = own.source.latest();
-    let mut access = ClusterAccess::plain(parse_addresses(&snapshot.bootstrap).unwrap_or_default());
-    let registry = snapshot.registry.as_ref();
-    access.registry = registry.and_then(|registry| RegistryAccess::from_url(&registry.url).ok());
+    let bootstrap = plaintext_bootstrap(&snapshot).unwrap_or_default();
+    let mut access = ClusterAccess::plain(parse_addresses(&bootstrap).unwrap_or_default());
+    access.registry = RegistryAccess::of_own_cluster(&snapshot);
     access
 }
 

@@ -209,6 +209,13 @@ struct EframeApp {
 }
 
 impl eframe::App for EframeApp {
+    /// eframe calls this even while it draws no frames.
+    fn logic(&mut self, ctx: &egui::Context, _frame: &mut eframe::Frame) {
+        if ctx.input(|input| input.viewport().visible()) == Some(false) {
+            self.window.shown_mut().on_hidden();
+        }
+    }
+
     fn ui(&mut self, ui: &mut egui::Ui, _frame: &mut eframe::Frame) {
         let viewport = ui.input(|input| input.viewport().clone());
         let resized = viewport.inner_rect.map(|rect| rect.size());

@@ -2,7 +2,7 @@
 //! user to type the name.
 
 use egui::{Label, RichText, ScrollArea, Ui};
-use klar_inspect::{Command, one_line};
+use klar_inspect::{Command, SecurityCommand, one_line};
 
 use super::{delete_schema, draw_command_failure, is_command_pending, unlock};
 use crate::input::enter_key;
@@ -42,6 +42,9 @@ pub fn replace_simple_confirmation(view: &mut ViewContext<'_>) {
             Command::AbortTransaction { transactional_id }
         }
         Some(DialogKind::DeleteSchema(name, version)) => delete_schema::command(&name, version),
+        Some(DialogKind::DeleteUser(name)) => {
+            Command::Security(Box::new(SecurityCommand::DeleteUser { name }))
+        }
         _ => return,
     };
     view.send(command);

@@ -1,52 +1,19 @@
 //! The Connect dialog: each listener's bootstrap strings, and a sample program per client language that produces and
-//! consumes.
+//! consumes through the chosen listener.
 
 use std::sync::Arc;
 
-use egui::{CornerRadius, Frame, Label, Margin, RichText, Role, ScrollArea, Ui, WidgetInfo};
-use klar_inspect::{ClientLocation, Route, open_to_others};
+use egui::{
+    Align, CornerRadius, Frame, Label, Layout, Margin, RichText, Role, ScrollArea, Ui, WidgetInfo,
+};
+use klar_inspect::{ClientLocation, ClusterSnapshot, ListenerSnapshot, Route};
 
 use crate::actions::schemas::copy_address;
+use crate::query::security::{is_bootstrap_listener, open_without_login};
+use crate::query::snippets::{DEFAULT_TOPIC, SNIPPETS};
 use crate::theme::{self, ColorTheme, radius, space};
 use crate::view_context::ViewContext;
 use crate::widgets;
-
-/// One language's snippet.
-struct ClientSnippet {
-    name: &'static str,
-    /// How to get the client.
-    install: &'static str,
-    /// The program's text, in which `BOOTSTRAP` and `TOPIC` are replaced.
-    program: &'static str,
-}
-
-const SNIPPETS: &[ClientSnippet] = &[
-    ClientSnippet {
-        name: "kcat",
-        install: "apt-get install kcat   or   brew install kcat",
-        program: include_str!("snippets/kcat.txt"),
-    },
-    ClientSnippet {
-        name: "Python",
-        install: "pip install confluent-kafka",
-        program: include_str!("snippets/python.txt"),
-    },
-    ClientSnippet {
-        name: "Java",
-        install: "org.apache.kafka:kafka-clients:4.1.0 in pom.xml or build.gradle",
-        program: include_str!("snippets/java.txt"),
-    },
-    ClientSnippet {
-        name: "Go",
-        install: "go mod init hello && go get github.com/twmb/franz-go/pkg/kgo",
-        program: include_str!("snippets/go.txt"),
-    },
-    ClientSnippet {
-        name: "Node",
-        install: "npm install kafkajs",
-        program: include_str!("snippets/node.txt"),
-    },
-];
 
 /// The height of two listeners, in points. A longer list scrolls.
 const LISTENERS_HEIGHT: f32 = 208.0;
@@ -54,8 +21,7 @@ const LISTENERS_HEIGHT: f32 = 208.0;
 const CHROME_HEIGHT: f32 = 494.0;
 const CODE_MIN_HEIGHT: f32 = 120.0;
 const CODE_MAX_HEIGHT: f32 = 320.0;
-/// Topic the snippets use when none is selected.
-const DEFAULT_TOPIC: &str = "orders";
+const LISTENER_CHOICE_WIDTH: f32 = 200.0;
 
 pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
     widgets::title(ui, "Connect a client");
@@ -70,14 +36,21 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
         .enumerate()
         .map(|(index, snippet)| (index, snippet.name.to_owned()))
         .collect();
-    if widgets::tabs(ui, &mut chosen, &all) {
-        view.state.preferences.snippet = SNIPPETS[chosen].name.to_owned();
-    }
+    ui.horizontal(|ui| {
+        if widgets::tabs(ui, &mut chosen, &all) {
+            view.state.preferences.snippet = SNIPPETS[chosen].name.to_owned();
+        }
+        draw_listener_choice(ui, view);
+    });
     let snippet = &SNIPPETS[chosen];
     ui.add_space(space::XS);
     draw_install_hint(ui, snippet.name);
     let topic = view.state.selection.topic().unwrap_or(DEFAULT_TOPIC);
-    let program = fill_template(snippet.program, &view.snapshot.bootstrap, topic);
+    let listener = chosen_listener(view);
+    let bootstrap = listener.and_then(|listener| bootstrap_of(view.snapshot, listener));
+    let bootstrap = bootstrap.unwrap_or_else(|| view.snapshot.bootstrap.clone());
+    let needs = listener.map(|one| one.security.clone()).unwrap_or_default();
+    let program = snippet.program(&bootstrap, topic, &needs);
     let available = ui.ctx().content_rect().height() - CHROME_HEIGHT - registry_height;
     draw_code(ui, &program, available.min(CODE_MAX_HEIGHT));
     ui.horizontal(|ui| {
@@ -87,6 +60,57 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
         if widgets::button(ui, "Close").clicked() {
             view.state.dialog = None;
         }
+        let is_secured = needs.protocol.has_tls() || needs.protocol.has_sasl();
+        if is_secured && needs.client_files.is_none() {
+            widgets::small(ui, "Replace the values in <angle brackets>.");
+        }
+    });
+}
+
+/// The listener that the user chose, else that of `--secure`, else that of the bootstrap string.
+fn chosen_listener<'a>(view: &ViewContext<'a>) -> Option<&'a ListenerSnapshot> {
+    let snapshot = view.snapshot;
+    let all = || snapshot.listeners.iter();
+    let chosen = all().find(|one| Some(&one.name) == view.state.connect_listener.as_ref());
+    chosen
+        .or_else(|| all().find(|one| one.security.client_files.is_some()))
+        .or_else(|| all().find(|one| is_bootstrap_listener(snapshot, one)))
+        .or(snapshot.listeners.first())
+}
+
+fn bootstrap_of(snapshot: &ClusterSnapshot, listener: &ListenerSnapshot) -> Option<String> {
+    if is_bootstrap_listener(snapshot, listener) {
+        return Some(snapshot.bootstrap.clone());
+    }
+    let mut routes = ClientLocation::ALL
+        .into_iter()
+        .map(|place| listener.route_from(place));
+    routes.find_map(|route| match route {
+        Route::Bootstrap(addresses) => Some(addresses),
+        Route::OwnAddress(_) | Route::None(_) => None,
+    })
+}
+
+fn draw_listener_choice(ui: &mut Ui, view: &mut ViewContext<'_>) {
+    let listeners = &view.snapshot.listeners;
+    let Some(chosen) = chosen_listener(view).filter(|_| listeners.len() > 1) else {
+        return;
+    };
+    ui.with_layout(Layout::right_to_left(Align::Center), |ui| {
+        widgets::drop_down(
+            ui,
+            "Listener of the program",
+            &chosen.name,
+            LISTENER_CHOICE_WIDTH,
+            |ui| {
+                for ListenerSnapshot { name, .. } in listeners {
+                    if ui.selectable_label(*name == chosen.name, name).clicked() {
+                        view.state.connect_listener = Some(name.clone());
+                    }
+                }
+            },
+        );
+        widgets::muted(ui, "Listener");
     });
 }
 
@@ -117,6 +141,10 @@ fn draw_listeners(ui: &mut Ui, view: &mut ViewContext<'_>) {
                 widgets::heading(ui, &listener.name);
                 let (host, ports) = (&listener.host, listener.describe_ports());
                 widgets::muted(ui, &format!("on {host}, {ports}"));
+                let protocol = listener.security.protocol;
+                if protocol.has_tls() || protocol.has_sasl() {
+                    widgets::badge(ui, protocol.name(), ColorTheme::of(ui).muted);
+                }
             });
             widgets::property_list(ui, |facts| {
                 for place in ClientLocation::ALL {
@@ -126,14 +154,15 @@ fn draw_listeners(ui: &mut Ui, view: &mut ViewContext<'_>) {
             });
         }
     });
-    match open_to_others(&snapshot.listeners) {
+    match open_without_login(&snapshot.listeners) {
         Some(open) => {
             let color = ColorTheme::of(ui).bad;
             let text = format!(
-                "Open to other machines: {open}. There is no encryption or authentication, so use it only on a network you trust."
+                "Open to other machines: {open}. It asks for no login, so use it only on a network you trust."
             );
             ui.add(Label::new(RichText::new(text).font(theme::body()).color(color)).wrap());
         }
+        None if snapshot.listens_beyond_loopback => {}
         None => {
             widgets::paragraph(
                 ui,
@@ -210,52 +239,4 @@ fn snippet_index(name: &str) -> usize {
         .iter()
         .position(|snippet| snippet.name == name)
         .unwrap_or(0)
-}
-
-/// Kafka allows only characters in topic names that need no escaping in any language's strings or in a shell.
-fn is_valid_topic_name(name: &str) -> bool {
-    let is_plain = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '_' | '-');
-    !name.is_empty() && name.chars().all(is_plain)
-}
-
-fn fill_template(program: &str, bootstrap: &str, topic: &str) -> String {
-    let topic = if is_valid_topic_name(topic) {
-        topic
-    } else {
-        DEFAULT_TOPIC
-    };
-    program
-        .replace("BOOTSTRAP", bootstrap)
-        .replace("TOPIC", topic)
-        .trim_end()
-        .to_owned()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    proptest::proptest! {
-        #[test]
-        fn only_valid_topic_names_get_into_a_program(name in ".*|[a-zA-Z0-9._-]{1,249}") {
-            for snippet in SNIPPETS {
-                let program = fill_template(snippet.program, "127.0.0.1:9092", &name);
-                let named = if is_valid_topic_name(&name) { name.as_str() } else { "orders" };
-                assert_eq!(program, fill_template(snippet.program, "127.0.0.1:9092", named));
-            }
-            let strange = |c: char| !c.is_ascii_alphanumeric() && !"._-".contains(c);
-            assert!(!is_valid_topic_name(&name) || !name.contains(strange));
-        }
-    }
-
-    // The tests with real clients check that each program runs, produces and consumes.
-    #[test]
-    fn every_program_names_the_bootstrap_and_the_topic() {
-        for snippet in SNIPPETS {
-            let program = fill_template(snippet.program, "127.0.0.1:9092", "clicks");
-            assert!(program.contains("127.0.0.1:9092"), "{}", snippet.name);
-            assert!(program.contains("clicks"), "{}", snippet.name);
-            assert!(!program.contains("BOOTSTRAP") && !program.contains("TOPIC"));
-        }
-    }
 }

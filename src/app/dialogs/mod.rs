@@ -12,13 +12,16 @@ mod file_write;
 mod glossary_term;
 mod group;
 mod import_records;
+mod inject;
 mod lesson_code;
 mod moves;
 mod palette;
 mod power_loss;
 mod remove_broker;
+mod save_capture;
 mod save_image;
 mod save_recording;
+mod security;
 mod shortcuts;
 mod spread_replicas;
 mod start_file;
@@ -59,9 +62,11 @@ pub struct DialogHost {
     export_records: export_records::ExportRecordsDialog,
     copying: copying::CopyDialogs,
     export_events: export_events::ExportEventsDialog,
+    capture: save_capture::SaveCaptureDialog,
     recording: save_recording::SaveRecordingDialog,
     image: save_image::SaveImageDialog,
     start_file: start_file::StartFileDialogs,
+    security: security::SecurityDialogs,
 }
 
 impl DialogHost {
@@ -71,6 +76,7 @@ impl DialogHost {
         confirm_destructive::replace_simple_confirmation(view);
         self.export_records.poll(view);
         self.export_events.poll(view);
+        self.capture.poll(view);
         self.recording.poll(view);
         self.image.poll(view);
         self.start_file.poll();
@@ -138,12 +144,18 @@ impl DialogHost {
             DialogKind::ExportRecords(..) => self.export_records.draw(ui, view),
             DialogKind::Copy(start) => self.copying.draw(ui, view, start),
             DialogKind::ExportEvents => self.export_events.draw(ui, view),
+            DialogKind::SaveCapture => self.capture.draw(ui, view),
             DialogKind::SaveRecording => self.recording.draw(ui, view),
             DialogKind::SaveImage(kind) => self.image.draw(ui, view, *kind),
             DialogKind::OpenStartFile => self.start_file.draw_open(ui, view),
             DialogKind::SaveStartFile => self.start_file.draw_save(ui, view),
+            DialogKind::Inject => inject::draw(ui, view),
             DialogKind::PowerLoss => power_loss::draw(ui, view),
             DialogKind::ConfirmDestructive(_) => self.confirm_destructive.draw(ui, view),
+            DialogKind::AddAcl => self.security.draw_add_acl(ui, view),
+            DialogKind::AddUser => self.security.draw_add_user(ui, view),
+            DialogKind::AddQuota => self.security.draw_add_quota(ui, view),
+            DialogKind::DeleteUser(name) => security::draw_delete_user(ui, view, name),
             DialogKind::Unlock => unlock::draw(ui, view),
             DialogKind::RemoveBroker(broker) => remove_broker::draw(ui, view, *broker),
             DialogKind::DeleteGroup(name) => group::draw_delete_group(ui, view, name),
@@ -199,6 +211,7 @@ impl DialogHost {
         self.topic = topic::TopicDialogs::default();
         self.moves = moves::ReassignDialogs::default();
         self.spread = spread_replicas::SpreadReplicasDialog::default();
+        self.security = security::SecurityDialogs::default();
         self.create.request_focus();
         self.start_file.on_open();
         self.copying.on_close();
@@ -207,6 +220,10 @@ impl DialogHost {
             Some(DialogKind::Copy(start)) => self.copying.on_open(view, start),
             Some(DialogKind::SaveImage(kind)) => self.image.on_open(view.now, *kind),
             Some(DialogKind::TopicFormats(name)) => self.topic_formats.on_open(view, name),
+            Some(DialogKind::Inject) => {
+                self.anchor = DialogAnchor::at(theme::injections::DIALOG_TOP)
+            }
+            Some(DialogKind::SaveCapture) => self.capture.on_open(view),
             Some(DialogKind::SaveRecording) => self.recording.on_open(view.now),
             Some(DialogKind::ImportRecords(file, topic)) => {
                 let was_open = matches!(before, Some(DialogKind::ImportRecords(..)));
@@ -225,6 +242,7 @@ impl DialogHost {
     fn has_unsaved_input(&self, dialog: &DialogKind) -> bool {
         match dialog {
             DialogKind::ConfirmDestructive(_) | DialogKind::Copy(_) => true,
+            DialogKind::AddAcl | DialogKind::AddUser | DialogKind::AddQuota => true,
             DialogKind::CreateTopic => self.create.has_unsaved_input(),
             DialogKind::SaveImage(_) => self.image.is_saving(),
             DialogKind::Reassign(..) => self.moves.has_unsaved_input(),

@@ -42,6 +42,9 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, id: BrokerId) {
             if let BrokerState::Crashed { message } = &broker.state {
                 facts.coloured("Last message", message, color);
             }
+            if let Some(rack) = crate::query::reported::rack(&snapshot, broker) {
+                facts.one_line("Rack", rack);
+            }
             if snapshot.brokers.len() > 1 {
                 add_cluster_facts(facts, &snapshot, broker, theme);
             }

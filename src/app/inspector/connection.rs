@@ -2,8 +2,12 @@
 
 use egui::Ui;
 use klar_base::ids::{BrokerId, ConnectionId};
+use klar_inspect::{TrafficFilter, one_line};
 
 use super::{header, missing_item_panel};
+use crate::query::replicas::is_inter_broker;
+use crate::query::security;
+use crate::state::TrafficTab;
 use crate::view_context::ViewContext;
 use crate::{format, widgets};
 
@@ -25,9 +29,20 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, broker: BrokerId, id: Conne
         &connection.client_id
     };
     view.focus.counters = true;
+    let is_client = !is_inter_broker(view.snapshot, connection);
+    let principal = security::principal_of(connection).filter(|_| is_client);
     header(ui, name, "client");
     widgets::property_list(ui, |facts| {
         facts.mono("From", &connection.peer);
+        if let Some(principal) = principal {
+            facts.text("Principal", &one_line(principal));
+        }
+        if let Some(client) = security::throttling_of(&view.snapshot.security, connection, view.now)
+        {
+            let time = format::duration_ms(client.throttle_time_ms);
+            let text = format!("for {time}, by {}", security::quota_text(&client.quota));
+            facts.text("Throttled", &one_line(&text));
+        }
         facts.mono("Broker", &connection.broker.to_string());
         facts.text("Software", &connection.software);
         facts.mono(
@@ -38,4 +53,26 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, broker: BrokerId, id: Conne
         facts.mono("Errors", &format::count(connection.errors));
         facts.text("Last request", &connection.last_api);
     });
+    draw_findings(ui, view, &connection.client_id);
+}
+
+/// Links to what the client does badly, if anything.
+fn draw_findings(ui: &mut Ui, view: &mut ViewContext<'_>, client_id: &str) {
+    let traffic = view.snapshot.traffic.iter();
+    let findings = traffic.flat_map(|traffic| traffic.findings.iter());
+    let mut findings = findings.filter(|finding| finding.client_id == client_id);
+    let Some(first) = findings.next() else {
+        return;
+    };
+    let text = match findings.count() {
+        0 => format!("Finding: {}", first.title),
+        more => format!("Findings: {}, and {more} more", first.title),
+    };
+    if widgets::link(ui, &text).clicked() {
+        let filter = TrafficFilter {
+            client: Some(client_id.to_owned()),
+            ..TrafficFilter::default()
+        };
+        view.state.open_traffic(filter, TrafficTab::Findings);
+    }
 }

@@ -4,7 +4,7 @@ use egui::Ui;
 
 use super::{header, missing_item_panel};
 use crate::actions::replay::{can_replay_from, replay_from};
-use crate::state::SelectedItem;
+use crate::state::{SelectedItem, ViewKey};
 use crate::theme::space;
 use crate::view_context::ViewContext;
 use crate::{format, widgets};
@@ -41,6 +41,13 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, number: u64) {
     let can = !view.is_remote() && can_replay_from(view, event.time);
     if can && widgets::button(ui, "Replay at 1/50 speed").clicked() {
         replay_from(view, event.time);
+    }
+    let is_denial = matches!(event.kind, klar_inspect::EventKind::AccessDenied { .. });
+    if is_denial
+        && view.state.view != ViewKey::Security
+        && widgets::button(ui, "Show the denial").clicked()
+    {
+        view.state.follow_event(newest, event);
     }
     let about = SelectedItem::for_event(newest, event);
     let Some(place) = about.subject() else {

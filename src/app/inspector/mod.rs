@@ -12,7 +12,10 @@ mod partition;
 mod producer;
 mod record;
 mod record_fields;
+mod record_writer;
 pub mod remote;
+mod request;
+mod request_bytes;
 mod segment;
 mod topic;
 mod transaction;
@@ -48,29 +51,7 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
             "Details appear here once the cluster responds.",
         );
     }
-    let can_produce = view.abilities.produce;
-    match view.state.selection.clone() {
-        SelectedItem::Record(name, index, offset) => {
-            pinned_footer(ui, |ui| {
-                record::draw_actions(ui, view, &name, index, offset)
-            });
-        }
-        SelectedItem::Partition(name, index) => {
-            pinned_footer(ui, |ui| partition::draw_actions(ui, view, &name, index));
-        }
-        SelectedItem::Transaction(_) | SelectedItem::OrphanedTransaction(_) => {
-            pinned_footer(ui, |ui| transaction::draw_actions(ui, view));
-        }
-        SelectedItem::Producer(id) if can_produce && producer::is_running(view, id) => {
-            pinned_footer(ui, |ui| producer::draw_actions(ui, view, id));
-        }
-        SelectedItem::Consumer(_) | SelectedItem::Member(..) if can_produce => {
-            if let Some(consumer) = selected(view) {
-                pinned_footer(ui, |ui| consume_running::draw_buttons(ui, view, &consumer));
-            }
-        }
-        _ => {}
-    }
+    draw_footer(ui, view);
     ScrollArea::vertical()
         .auto_shrink([false, false])
         .show(ui, |ui| {
@@ -92,6 +73,7 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
                 SelectedItem::Producer(id) => producer::draw(ui, view, id),
                 SelectedItem::Consumer(id) => consumer::draw(ui, view, id),
                 SelectedItem::Event(number) => event::draw(ui, view, number),
+                SelectedItem::Request(selected) => request::draw(ui, view, &selected),
                 SelectedItem::Group(name) => group::draw(ui, view, &name),
                 SelectedItem::Member(group, id) => group::draw_member(ui, view, &group, &id),
                 SelectedItem::Transaction(id) => transaction::draw(ui, view, &id),
@@ -100,6 +82,38 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
                 }
             }
         });
+}
+
+/// Draws the selection's buttons, if it has any.
+fn draw_footer(ui: &mut Ui, view: &mut ViewContext<'_>) {
+    let can_produce = view.abilities.produce;
+    match view.state.selection.clone() {
+        SelectedItem::Record(name, index, offset) => {
+            pinned_footer(ui, |ui| {
+                record::draw_actions(ui, view, &name, index, offset)
+            });
+        }
+        SelectedItem::Partition(name, index) => {
+            pinned_footer(ui, |ui| partition::draw_actions(ui, view, &name, index));
+        }
+        SelectedItem::Transaction(_) | SelectedItem::OrphanedTransaction(_) => {
+            pinned_footer(ui, |ui| transaction::draw_actions(ui, view));
+        }
+        SelectedItem::Request(_) if view.is_tracing() => {
+            if let Ok(detail) = view.request_detail() {
+                pinned_footer(ui, |ui| request::draw_actions(ui, view, &detail.summary));
+            }
+        }
+        SelectedItem::Producer(id) if can_produce && producer::is_running(view, id) => {
+            pinned_footer(ui, |ui| producer::draw_actions(ui, view, id));
+        }
+        SelectedItem::Consumer(_) | SelectedItem::Member(..) if can_produce => {
+            if let Some(consumer) = selected(view) {
+                pinned_footer(ui, |ui| consume_running::draw_buttons(ui, view, &consumer));
+            }
+        }
+        _ => {}
+    }
 }
 
 /// Draws buttons in a footer that stays visible however long the content is.
@@ -219,7 +233,9 @@ fn coalesce_events<'a>(
     for event in events {
         let alike = |(last, _): &&mut (&ClusterEvent, u64)| {
             let same = std::mem::discriminant(&last.kind) == std::mem::discriminant(&event.kind);
-            same && last.time.since_us(event.time) < COALESCE_WINDOW_US
+            // The steps of a check share a kind, but each says something else.
+            let is_step = matches!(event.kind, klar_inspect::EventKind::CheckStep { .. });
+            same && !is_step && last.time.since_us(event.time) < COALESCE_WINDOW_US
         };
         let full = listed.len() == MAX_LISTED_EVENTS;
         match listed.last_mut().filter(alike) {

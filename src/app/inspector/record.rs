@@ -1,4 +1,4 @@
-//! The inspector for a record: its contents, who has read it, its batch and position on disk, and its actions.
+//! The inspector for a record: its contents, who wrote and read it, its batch and position on disk, and its actions.
 
 use egui::{Id, RichText, Ui};
 use klar_base::ids::{Offset, PartitionIndex};
@@ -7,8 +7,8 @@ use klar_inspect::{
     RecordFormat, RecordLookup, RecordPart, RecordSubjects, SchemaType, SubjectChoice,
 };
 
-use super::header;
 use super::record_fields::{self, InspectedRecord};
+use super::{header, record_writer};
 use crate::query::key_colours::key_of;
 use crate::query::record_fields::{clipboard_text, is_stored_as_text};
 use crate::theme::{self, ColorTheme, size, space};
@@ -92,6 +92,9 @@ fn draw_found(ui: &mut Ui, view: &mut ViewContext<'_>, detail: &RecordDetail) {
         let time = RichText::new(format::date_time_with_zone(detail.timestamp_ms));
         ui.add(egui::Label::new(time.font(theme::mono())).selectable(true));
     });
+    if record_writer::can_be_traced(view, detail) {
+        section(ui, |ui| record_writer::draw(ui, view, detail));
+    }
     draw_consumer_groups(ui, view, detail);
     let id = Id::unique("batch of the inspected record");
     let is_unfolded = ui.data(|data| data.get_temp(id)).unwrap_or(false);

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use egui::text::{LayoutJob, TextFormat};
-use egui::{CornerRadius, Frame, Id, Label, Margin, RichText, ScrollArea, Ui};
+use egui::{CornerRadius, Frame, Id, Label, Margin, RichText, Ui};
 use klar_decode::{RecordDecoder, RecordInput, SchemaNeeded};
 use klar_inspect::{
     DecodedPart, FieldTree, FieldTreeLimit, FieldValue, FocusedRecordFields, RecordDetail,
@@ -25,6 +25,7 @@ use crate::state::ValueFormat;
 use crate::theme::records::{MONO_CHAR, TEXT_LINE, TREE_ROW};
 use crate::theme::{self, ColorTheme, radius, size, space};
 use crate::view_context::ViewContext;
+use crate::widgets::ScrollingRows;
 use crate::widgets::field_row::{FieldRow, field_row, syntax_color};
 use crate::{format, widgets};
 
@@ -277,20 +278,17 @@ fn scrolling_rows(
     id: Id,
     row_height: f32,
     count: usize,
-    mut draw_row: impl FnMut(&mut Ui, usize),
+    draw_row: impl FnMut(&mut Ui, usize),
 ) {
     let height = (count as f32 * row_height).clamp(row_height, size::BODY_MAX);
-    ui.scope(|ui| {
-        ui.spacing_mut().item_spacing.y = 0.0;
-        ScrollArea::vertical()
-            .id_salt(id)
-            .max_height(height)
-            .min_scrolled_height(height)
-            .auto_shrink([false, true])
-            .show_rows(ui, row_height, count, |ui, visible| {
-                visible.for_each(|index| draw_row(ui, index));
-            });
-    });
+    let rows = ScrollingRows {
+        id,
+        row_height,
+        count,
+        height,
+        reveal: None,
+    };
+    rows.show(ui, draw_row);
 }
 
 fn draw_tree(
@@ -324,6 +322,7 @@ fn draw_tree(
             value: &value,
             style: style_of(&node.value),
             type_name: &short_text(&node.type_name, MAX_ROW_CHARS),
+            ..FieldRow::default()
         };
         let response = field_row(ui, &shown);
         if response.secondary_clicked() {

@@ -68,9 +68,7 @@ pub(super) fn draw_broker_facts(ui: &mut Ui, view: &ViewContext<'_>, broker: &Br
             "Listens on",
             &one_line(&or_unknown(reported::address(broker))),
         );
-        if let Some(rack) =
-            reported::remote_broker(snapshot, broker.id).and_then(|one| one.rack.as_ref())
-        {
+        if let Some(rack) = reported::rack(snapshot, broker) {
             facts.one_line("Rack", rack);
         }
         facts.mono(

@@ -3,6 +3,7 @@
 //! A command that is not listed as harmless counts as destructive, so a new one cannot slip through.
 
 mod schemas;
+mod security;
 
 use klar_base::ids::{BrokerId, Offset, PartitionIndex};
 use klar_inspect::{ClusterSnapshot, Command, ConsumerPlan, FactKind, PartitionSnapshot, ResetRow};
@@ -94,6 +95,7 @@ pub fn preview(snapshot: &ClusterSnapshot, command: &Command) -> Option<Destruct
         } => fence(snapshot, transactional_id),
         Encode { records, .. } => preview(snapshot, records)?,
         Registry(command) => schemas::preview(snapshot.registry.as_deref(), cluster, command)?,
+        Security(command) => security::preview(&snapshot.security, cluster, command)?,
         harmless if is_harmless(harmless) => return None,
         _ => DestructivePreview {
             action_label: "Change cluster",
@@ -120,6 +122,7 @@ fn is_harmless(command: &Command) -> bool {
             | StopBrowse
             | FindOffsets { .. }
             | ListMoves
+            | Traffic(_)
             | ExportRecords(_)
             | ExportIsolated { .. }
             | ImportRecords(_)

@@ -7,8 +7,8 @@
 use klar_base::ids::{BrokerId, PartitionIndex};
 use klar_inspect::{BrokerSnapshot, BrokerState, ClusterSnapshot, Command, PartitionSnapshot};
 
-use super::reassignment;
 use super::replicas::{ReplicaDisplayRole, is_up};
+use super::{injections, reassignment};
 
 /// The link delays on offer.
 const DELAYS_MS: [u32; 3] = [50, 200, 1_000];
@@ -27,11 +27,12 @@ pub enum OperationKind {
     Slow,
     RemoveDelay,
     HealLink,
-    HealAllLinks,
+    /// Heals all links and removes all injection rules.
+    HealAll,
+    RemoveRule,
     Elect,
     ElectUnclean,
     CancelMove,
-    Add,
     /// Removes a broker from the cluster, after confirmation.
     Remove,
     /// Controls the cluster's time.
@@ -158,7 +159,7 @@ pub fn on_link(snapshot: &ClusterSnapshot, a: BrokerId, b: BrokerId) -> Vec<Clus
         "Remove delay".clone_into(&mut offer.short_label);
         offers.push(offer);
     }
-    offers.extend(heal_all_links(snapshot));
+    offers.extend(heal_all(snapshot).filter(|_| !snapshot.links.is_empty()));
     offers
 }
 
@@ -180,19 +181,35 @@ pub fn heal_link(snapshot: &ClusterSnapshot, a: BrokerId, b: BrokerId) -> Option
     })
 }
 
-/// The operation that heals all links, if any has a fault.
-pub fn heal_all_links(snapshot: &ClusterSnapshot) -> Option<ClusterOperation> {
-    let needed = !snapshot.links.is_empty();
-    needed.then(|| {
-        let mut offer = ClusterOperation::new(
-            OperationKind::HealAllLinks,
-            "Heal",
-            "all links",
-            Command::HealLinks,
-        );
-        offer.short_label.clone_from(&offer.label);
-        offer
+/// The operation that heals all links and removes all injection rules, if a link has a fault or a rule is armed.
+pub fn heal_all(snapshot: &ClusterSnapshot) -> Option<ClusterOperation> {
+    let has_rules = injections::armed(snapshot).next().is_some();
+    let (short_label, label) = match (!snapshot.links.is_empty(), has_rules) {
+        (false, false) => return None,
+        (true, false) => ("Heal all links", "Heal all links"),
+        (false, true) => ("Remove all rules", "Remove all injection rules"),
+        (true, true) => (
+            "Heal links, remove rules",
+            "Heal links, remove injection rules",
+        ),
+    };
+    Some(ClusterOperation {
+        kind: OperationKind::HealAll,
+        short_label: short_label.to_owned(),
+        label: label.to_owned(),
+        command: Command::HealLinks,
     })
+}
+
+/// The operation that removes the armed rule, or all rules if several are armed.
+pub fn remove_rules(snapshot: &ClusterSnapshot) -> Option<ClusterOperation> {
+    let mut armed = injections::armed(snapshot);
+    let (subject, id) = match (armed.next()?, armed.next()) {
+        (only, None) => ("rule", Some(only.id)),
+        _ => ("all rules", None),
+    };
+    let (kind, command) = (OperationKind::RemoveRule, Command::RemoveInjection { id });
+    Some(ClusterOperation::new(kind, "Remove", subject, command))
 }
 
 /// The possible leader elections of a partition, and the cancellation of its reassignment.
@@ -264,14 +281,6 @@ pub fn check_election(
             role.label()
         )),
     }
-}
-
-/// What can be done to the cluster as a whole.
-pub fn on_cluster(snapshot: &ClusterSnapshot) -> Vec<ClusterOperation> {
-    let add = ClusterOperation::new(OperationKind::Add, "Add", "a broker", Command::AddBroker);
-    std::iter::once(add)
-        .chain(heal_all_links(snapshot))
-        .collect()
 }
 
 /// A current fault of a link.

@@ -8,10 +8,13 @@ mod cluster;
 mod compaction;
 mod example_context;
 mod groups;
+mod injections;
 mod partitions;
 mod records;
 mod remote;
+mod requests;
 mod schemas;
+mod security;
 mod transactions;
 
 pub use self::example_context::ExampleContext;
@@ -65,6 +68,9 @@ pub fn all() -> impl Iterator<Item = &'static GlossaryEntry> {
         transactions::ENTRIES,
         groups::ENTRIES,
         schemas::ENTRIES,
+        injections::ENTRIES,
+        requests::ENTRIES,
+        security::ENTRIES,
     ];
     sections.into_iter().flatten()
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use klar_inspect::faults::list;
-use klar_inspect::{BrokerSnapshot, BrokerState, ClusterSnapshot, Command};
+use klar_inspect::{AclResourceType, BrokerSnapshot, BrokerState, ClusterSnapshot, Command};
 use klar_source::lessons::Lesson;
 
 use super::faults::{self, ClusterOperation, OperationKind};
@@ -54,6 +54,12 @@ impl LessonObstacle {
                 can_override: false,
             });
         }
+        if let Some(message) = security_conflict(lesson, snapshot) {
+            return Some(LessonObstacle {
+                message,
+                can_override: false,
+            });
+        }
         let is_disruptive = lesson.is_disruptive();
         let running = available_brokers(snapshot);
         if lacks_brokers(snapshot) {
@@ -75,6 +81,34 @@ impl LessonObstacle {
             can_override: true,
         })
     }
+}
+
+/// What on this cluster would change the answers of a lesson about ACLs, or be disturbed by it.
+fn security_conflict(lesson: &Lesson, snapshot: &ClusterSnapshot) -> Option<String> {
+    if !lesson.needs_authorizer() {
+        return None;
+    }
+    let (security, topic) = (&snapshot.security, &lesson.stage.topic);
+    let Some(authorizer) = &security.authorizer else {
+        let message = "The experiment turns the authorizer on, which would enforce the ACLs that this cluster already has.";
+        return (!security.acls.is_empty()).then(|| message.to_owned());
+    };
+    if !security
+        .acls_of_resource(AclResourceType::Topic, topic)
+        .is_empty()
+    {
+        return Some(format!(
+            "The experiment needs a topic without ACLs, but some of this cluster's apply to `{topic}`."
+        ));
+    }
+    let mut principals = lesson
+        .users()
+        .into_iter()
+        .map(|user| format!("User:{user}"));
+    let super_user = principals.find(|principal| authorizer.super_users.contains(principal))?;
+    Some(format!(
+        "The experiment acts as `{super_user}`, who is a super user on this cluster, so no ACL would apply."
+    ))
 }
 
 /// Why a running lesson cannot continue by itself.
@@ -110,7 +144,7 @@ impl LessonStall {
             matches!(offer.kind, OperationKind::Restart | OperationKind::Resume)
         };
         let help = match broker.state {
-            BrokerState::Running => faults::heal_all_links(snapshot),
+            BrokerState::Running => faults::heal_all(snapshot),
             _ => faults::on_broker(snapshot, id)
                 .into_iter()
                 .find(is_recovery),

@@ -10,7 +10,7 @@ use klar_inspect::{
 };
 
 use super::faults::{self, ClusterOperation, OperationKind};
-use super::replicas::{brokers_text, min_isr};
+use super::replicas::brokers_text;
 use super::undo::{MOVE_MS, UndoOffer};
 use super::{internal_topics, reported};
 use crate::format;
@@ -22,7 +22,7 @@ const MAX_TRACKED: usize = 64;
 #[derive(Debug, Clone, PartialEq)]
 pub enum ReplicaDropEffect {
     /// That broker becomes the leader; nothing is copied.
-    ElectLeader(ClusterOperation),
+    ElectLeader(Box<ClusterOperation>),
     /// The replica moves to that broker. Holds the new replica list, preferred leader first.
     Reassign(Vec<BrokerId>),
 }
@@ -43,9 +43,8 @@ pub fn drop_effect(
     match held {
         true if partition.leader == Some(from) => {
             let unclean = faults::check_election(snapshot, partition, to)?;
-            Ok(ReplicaDropEffect::ElectLeader(faults::elect(
-                topic, index, to, unclean,
-            )))
+            let election = faults::elect(topic, index, to, unclean);
+            Ok(ReplicaDropEffect::ElectLeader(Box::new(election)))
         }
         true => Err(format!("broker {to} already has a replica of {name}")),
         false if partition.removing.contains(&from) => Err(format!(
@@ -165,7 +164,7 @@ impl ReassignmentPreview {
                 .then(|| (partition.log_end - partition.log_start).unsigned_abs()),
             bytes: reported::bytes(partition),
             compacted: configs.any(|c| c.name == "cleanup.policy" && c.value.contains("compact")),
-            min_isr: min_isr(topic),
+            min_isr: topic.min_insync_replicas(),
             is_min_isr_known: partition.reported.is_everything() || !topic.configs.is_empty(),
             in_sync: partition.isr.len(),
             in_sync_after: then.iter().filter(ends_in_sync).count(),

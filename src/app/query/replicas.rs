@@ -108,17 +108,12 @@ impl PartitionProblems {
     }
 }
 
-/// The topic's `min.insync.replicas`.
-pub fn min_isr(topic: &TopicSnapshot) -> usize {
-    topic.min_insync_replicas()
-}
-
 /// Why a produce with acks=all to this partition is refused, and what to do about it; `None` if it is accepted.
 pub fn not_enough_replicas_text(
     topic: &TopicSnapshot,
     partition: &PartitionSnapshot,
 ) -> Option<String> {
-    let min_isr_size = min_isr(topic);
+    let min_isr_size = topic.min_insync_replicas();
     partition.leader?;
     if partition.isr.len() >= min_isr_size {
         return None;
@@ -259,11 +254,11 @@ pub fn has_session_countdown(snapshot: &ClusterSnapshot) -> bool {
 pub fn is_inter_broker(snapshot: &ClusterSnapshot, connection: &ConnectionSnapshot) -> bool {
     // A connection that forwards client requests carries that client's id behind a prefix.
     let forwards = connection.client_id.starts_with("klar-forwarded:");
-    let forwards = forwards && connection.software.is_empty() && !connection.own;
     // A connection whose first request is held back, for example while time is paused, has not sent its client id yet.
-    let may_be = snapshot.brokers.len() > 1 && !connection.own;
+    let may_be = snapshot.brokers.len() > 1;
     let is_silent = may_be && connection.is_unidentified_peer();
-    forwards || is_silent || peer_broker(snapshot, connection).is_some()
+    (forwards || is_silent) && !connection.is_surely_a_client()
+        || peer_broker(snapshot, connection).is_some()
 }
 
 /// The broker that opened this connection, if a broker did.
@@ -272,7 +267,7 @@ pub fn peer_broker(
     connection: &ConnectionSnapshot,
 ) -> Option<BrokerId> {
     let named = connection.client_id.strip_prefix("broker-");
-    let named = named.filter(|_| connection.software.is_empty() && !connection.own);
+    let named = named.filter(|_| !connection.is_surely_a_client());
     let id = named.and_then(|id| id.parse().ok()).map(BrokerId);
     id.filter(|id| snapshot.broker(*id).is_some())
 }

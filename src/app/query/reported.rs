@@ -145,6 +145,17 @@ pub fn lag(snapshot: &ClusterSnapshot, group: &GroupSnapshot) -> Option<String> 
     (is_whole || lag > 0).then(|| at_least(is_whole, format::signed(lag)))
 }
 
+/// A broker's rack, on klar's own cluster or a remote one.
+pub fn rack<'a>(snapshot: &'a ClusterSnapshot, broker: &'a BrokerSnapshot) -> Option<&'a str> {
+    let remote = remote_broker(snapshot, broker.id).and_then(|one| one.rack.as_deref());
+    let setting = broker
+        .settings
+        .iter()
+        .find(|(name, ..)| name == "broker.rack");
+    let rack = remote.or(setting.map(|(_, value, _)| value.as_str()));
+    rack.filter(|rack| !rack.is_empty())
+}
+
 /// The rack, log directories and reachability of a remote broker.
 pub fn remote_broker(snapshot: &ClusterSnapshot, id: BrokerId) -> Option<&RemoteBroker> {
     snapshot

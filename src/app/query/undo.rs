@@ -13,6 +13,8 @@ pub const RESET_MS: i64 = 20_000;
 pub const CONSUMER_MS: i64 = 20_000;
 /// How long the removal of a just-loaded demo scene is offered.
 pub const SCENE_MS: i64 = 20_000;
+/// How long a change of ACLs or quotas can be undone.
+pub const SECURITY_MS: i64 = 10_000;
 
 /// A group, and what a reset does to each of its partitions.
 pub type GroupReset = (String, Vec<ResetRow>);

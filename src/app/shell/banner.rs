@@ -1,4 +1,5 @@
-//! Banners above the view for as long as something is wrong: brokers that are down, and links that are cut or slow.
+//! Banners above the view for as long as something is wrong: brokers that are down, links that are cut or slow, and
+//! armed injection rules.
 //!
 //! A banner about a fault has a button that repairs it. The cluster diagram shows faults itself and must not move, so
 //! it gets none of those.
@@ -10,7 +11,7 @@ use crate::actions::faults::perform;
 use crate::query::compaction::percent;
 use crate::query::faults::{self, ClusterOperation, OperationKind};
 use crate::query::replicas::{self, is_up};
-use crate::query::{reassignment, time_control};
+use crate::query::{injections, reassignment, time_control};
 use crate::state::{ClusterTab, SelectedItem, ViewKey};
 use crate::theme::{self, ColorTheme, radius, size, space};
 use crate::view_context::ViewContext;
@@ -36,7 +37,28 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
         brokers_down_banner(ui, view);
         link_faults_banner(ui, view);
     }
+    armed_rules_banner(ui, view);
     loading_banner(ui, view);
+}
+
+fn armed_rules_banner(ui: &mut Ui, view: &mut ViewContext<'_>) {
+    let Some(remove) = faults::remove_rules(view.snapshot) else {
+        return;
+    };
+    let summaries = injections::armed_summaries(view.snapshot);
+    let color = ColorTheme::of(ui).warning;
+    if draw_banner(
+        ui,
+        view,
+        color,
+        "Injecting faults",
+        &summaries,
+        &[remove],
+        true,
+    ) {
+        view.state.open_injections();
+    }
+    ui.add_space(space::S);
 }
 
 /// Shows coordinators that are still loading their partitions. Their clients wait, and their lists are incomplete.
@@ -165,8 +187,7 @@ fn link_faults_banner(ui: &mut Ui, view: &mut ViewContext<'_>) {
         1 => "until it is healed".to_owned(),
         _ => what.join(" · "),
     };
-    let mut undo_actions = faults::on_cluster(&snapshot);
-    undo_actions.retain(|offer| offer.kind == OperationKind::HealAllLinks);
+    let undo_actions = Vec::from_iter(faults::heal_all(&snapshot));
     if draw_banner(
         ui,
         view,

@@ -7,8 +7,10 @@ use klar_source::lessons::StageLayout;
 use super::draw_side_panel;
 use crate::query::time_control;
 use crate::state::lessons::{self, LessonInput};
+use crate::theme::injections::CHIP_SHARE;
 use crate::theme::{self, ColorTheme, size, space, stage};
 use crate::view_context::ViewContext;
+use crate::views::armed_rules;
 use crate::widgets;
 
 /// Draws the whole window except for dialogs and notices.
@@ -92,6 +94,7 @@ fn draw_bar(ui: &mut Ui, view: &mut ViewContext<'_>) {
                 ("Live on real brokers".to_owned(), theme.muted)
             };
             ui.add(Label::new(RichText::new(status).color(color)));
+            armed_rules::draw_chip(ui, view, ui.available_width() * CHIP_SHARE);
             ui.with_layout(Layout::left_to_right(Align::Center), |ui| {
                 ui.add_space(space::S);
                 if let Some(place) = lessons::place_in_chapter(&lesson) {

@@ -1,6 +1,7 @@
 //! The frame around the views: top bar, navigation, inspector, timeline, notices.
 
 mod banner;
+mod check_status;
 mod copies;
 mod event_labels;
 mod file_drop;
@@ -82,6 +83,7 @@ pub fn draw(ui: &mut Ui, views: &mut [Box<dyn MainView>], view: &mut ViewContext
     let room = vec2(space::L, space::M);
     draw_central_area(ui, views, view, room, form, |ui, view| {
         click_guard::with_stable_height(ui, "banner", |ui| {
+            check_status::draw(ui, view);
             banner::draw(ui, view);
             transfers::draw(ui, view);
             copies::draw(ui, view);

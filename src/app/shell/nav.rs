@@ -29,7 +29,7 @@ pub fn draw<'a>(
             name: view.name_for_cluster(context),
             number: &number,
             selected: context.state.view == view.key(),
-            height: size::NAV_ROW,
+            height: size::NAV_TOPIC_ROW,
             dimmed: false,
         };
         if widgets::row(ui, &row).clicked() {

@@ -19,9 +19,10 @@ use crate::actions::replay::{last_failover, replay_from};
 use crate::actions::time_control::toggle_pause;
 use crate::query::time_control::speed_label;
 use crate::state::{PLAYBACK_SLOWDOWNS, ViewKey};
+use crate::theme::injections::CHIP_SHARE;
 use crate::theme::{self, ColorTheme, size, space};
 use crate::view_context::ViewContext;
-use crate::views::MainView;
+use crate::views::{MainView, armed_rules};
 use crate::widgets;
 
 /// Height of the enlarged window, points.
@@ -140,6 +141,7 @@ fn draw_status_line(ui: &mut Ui, view: &mut ViewContext<'_>) {
             draw_speed_control(ui, view);
         }
         ui.add_space(space::S);
+        armed_rules::draw_chip(ui, view, ui.available_width() * CHIP_SHARE);
         draw_pressed_key(ui, view);
         ui.with_layout(Layout::left_to_right(Align::Center), |ui| {
             let side = vec2(2.0 * size::DOT, 2.0 * size::DOT);

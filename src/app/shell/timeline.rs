@@ -20,7 +20,6 @@ use crate::actions::replay::seek_to_event;
 use crate::history::{MetricsHistory, ThroughputPoint};
 use crate::query::internal_topics;
 use crate::query::reported;
-use crate::state::SelectedItem;
 use crate::theme::{self, ColorTheme, size, space};
 use crate::view_context::ViewContext;
 use crate::{format, widgets};
@@ -133,8 +132,7 @@ pub fn draw_strip(ui: &mut Ui, view: &mut ViewContext<'_>) {
             Stroke::new(size::LINE, theme.text),
         );
         if response.clicked() {
-            view.state
-                .select(SelectedItem::for_event(newest.snapshot, &event));
+            view.state.follow_event(newest.snapshot, &event);
             if view.state.playback.is_some() {
                 seek_to_event(view, &event);
             }

@@ -3,7 +3,7 @@
 use egui::{
     Align, Button, Color32, Frame, Layout, Margin, RichText, Role, Sense, Ui, WidgetInfo, vec2,
 };
-use klar_inspect::{BrokerState, open_to_others};
+use klar_inspect::BrokerState;
 
 use super::remote;
 use super::time_controls;
@@ -246,7 +246,11 @@ fn health_chip(ui: &mut Ui, view: &mut ViewContext<'_>) {
 /// Warns, in red and always visibly, that klar is reachable from the network without authentication.
 fn exposure_warning_chip(ui: &mut Ui, view: &ViewContext<'_>) {
     let color = ColorTheme::of(ui).bad;
-    let open = open_to_others(&view.snapshot.listeners);
+    let listeners = &view.snapshot.listeners;
+    let open = crate::query::security::open_without_login(listeners);
+    if open.is_none() && listeners.iter().any(|one| one.beyond_loopback) {
+        return;
+    }
     let short = "Open to the network";
     // The open listeners are named in the chip if they fit, and otherwise in its tooltip.
     let whole = open.as_ref().map(|open| format!("{short}: {open}"));
@@ -262,7 +266,7 @@ fn exposure_warning_chip(ui: &mut Ui, view: &ViewContext<'_>) {
     })
     .response
     .on_hover_text(format!(
-        "{open}. There is no authentication: anyone who can reach the port can read, write and delete."
+        "{open}. It asks for no login: anyone who can reach the port can read, write and delete, unless ACLs forbid it."
     ));
 }
 

@@ -8,7 +8,7 @@ use klar_source::lessons::StageDetail;
 
 use super::canvas::{PanelEdge, StageCanvas, draw_phrases, draw_text, take_top};
 use super::record_row::{OffsetColumns, draw_bracket, draw_note, draw_offset};
-use super::{consumers, flags, producers};
+use super::{consumers, flags, produce_requests, producers};
 use crate::format;
 use crate::query::isolation::IsolationFilter;
 use crate::theme::{self, radius, size, space, stage};
@@ -85,6 +85,9 @@ pub fn draw(ui: &mut Ui, canvas: &mut StageCanvas<'_>, mut area: Rect) {
     if column.is_none() {
         producers::draw_strip(ui, canvas, &mut area, true);
     }
+    if canvas.shows(StageDetail::ProduceRequests) {
+        produce_requests::draw(ui, canvas, &mut area);
+    }
     let layout = fit_rows(canvas, area);
     let panels = draw_topic(ui, canvas, &mut area, layout);
     if let Some(column) = column {
@@ -151,12 +154,10 @@ fn lines_around(canvas: &StageCanvas<'_>, partition: &PartitionSnapshot) -> (f32
     let has_segments = canvas.shows(StageDetail::Segments);
     let lane = canvas.snapshot.lane(&canvas.topic.name, partition.index);
     let has_brackets = has_segments || lane.is_some_and(|lane| !lane.transactions.is_empty());
-    let notes = stage::NOTE_LINE
-        * if has_segments || canvas.shows(StageDetail::RemovedRecords) {
-            2.0
-        } else {
-            1.0
-        };
+    let has_second_note = has_segments
+        || canvas.shows(StageDetail::RemovedRecords)
+        || canvas.shows(StageDetail::ProduceRequests);
+    let notes = stage::NOTE_LINE * if has_second_note { 2.0 } else { 1.0 };
     let flags = flags::height(canvas, partition);
     (
         if has_brackets {
@@ -278,6 +279,7 @@ fn draw_records(
     let (memory, index) = (canvas.memory, partition.index);
     let lane = canvas.snapshot.lane(&canvas.topic.name, index);
     let filter = IsolationFilter::new(partition, lane, Isolation::ReadCommitted);
+    let attempts = produce_requests::attempts(canvas);
     for offset in columns.offsets_below(partition.log_end) {
         draw_offset(ui, columns, offset, cards);
         let removed = memory
@@ -312,6 +314,8 @@ fn draw_records(
                 "tombstone",
                 canvas.theme.text,
             );
+        } else if index.0 == 0 && attempts.iter().any(|one| one.has_duplicated(offset)) {
+            draw_note(ui, below, "duplicate", canvas.theme.bad);
         }
     }
     if content == RowContent::Log && columns.offsets().contains(&partition.log_end.0) {

@@ -3,11 +3,13 @@
 //! The lesson's file chooses a layout and its details (`klar_source::lessons::LessonStage`). Everything comes from the
 //! snapshot, or from earlier snapshots that `StageMemory` kept. `canvas` and `record_row` have what the layouts share.
 
+mod acls;
 mod assignment;
 mod canvas;
 mod consumers;
 mod flags;
 mod log;
+mod produce_requests;
 mod producers;
 mod rebalances;
 mod record_row;
@@ -19,7 +21,7 @@ use std::sync::Arc;
 use egui::Ui;
 use klar_base::ids::Offset;
 use klar_inspect::{LaneFocus, PREVIEWED_CELLS, TopicSnapshot};
-use klar_source::lessons::StageLayout;
+use klar_source::lessons::{StageDetail, StageLayout};
 
 use self::canvas::StageCanvas;
 use crate::state::SelectedItem;
@@ -73,9 +75,16 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
         StageLayout::Rebalances => rebalances::draw(ui, &canvas, area),
         StageLayout::Replicas => replicas::draw(ui, &mut canvas, area),
         StageLayout::Schemas => schemas::draw(ui, &canvas, area),
+        StageLayout::Acls => acls::draw(ui, &mut canvas, area),
         StageLayout::Cluster => {}
     }
+    let record_to_read = produce_requests::record_to_read(&canvas);
     let (form, clicked_record, input) = (canvas.form, canvas.clicked_record, canvas.input);
+    if lesson.stage.shows(StageDetail::ProduceRequests) {
+        view.state.traffic.query_outside_view().filter = produce_requests::filter(&topic.name);
+        // A record that the learner has opened comes first.
+        view.focus.record = view.focus.record.take().or(record_to_read);
+    }
     view.focus.lanes.push(lane_request(topic));
     view.state.lessons.set_form(form);
     if let Some((partition, offset)) = clicked_record {

@@ -74,7 +74,7 @@ pub fn draw_strip(
     Some(wire_start)
 }
 
-fn draw_absent_producer(ui: &Ui, canvas: &StageCanvas<'_>, rect: Rect) {
+pub fn draw_absent_producer(ui: &Ui, canvas: &StageCanvas<'_>, rect: Rect) {
     canvas.draw_panel(ui, rect, PanelEdge::Inactive);
     // A `send` action writes its record without starting a producer that lasts.
     let has_sent = canvas.memory.answered_at.is_some() || canvas.run.step_index() > 0;

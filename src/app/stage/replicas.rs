@@ -10,7 +10,7 @@ use klar_source::lessons::{ButtonPlace, StageDetail};
 use super::canvas::{PanelEdge, StageCanvas, draw_arrow, draw_phrases, draw_text, take_top};
 use super::producers;
 use super::record_row::{OffsetColumns, draw_bracket, draw_offset};
-use crate::query::replicas::{ReplicaDisplayRole, broker_state_label, is_up, min_isr};
+use crate::query::replicas::{ReplicaDisplayRole, broker_state_label, is_up};
 use crate::state::stage_memory::epoch_at;
 use crate::theme::{self, size, space, stage};
 use crate::views::cluster::waiting_records;
@@ -96,7 +96,7 @@ fn shown_brokers<'a>(
 
 /// Draws the number of in-sync replicas against `min.insync.replicas`.
 fn draw_isr_count(ui: &Ui, canvas: &StageCanvas<'_>, partition: &PartitionSnapshot, line: Rect) {
-    let (in_sync, required) = (partition.isr.len(), min_isr(canvas.topic));
+    let (in_sync, required) = (partition.isr.len(), canvas.topic.min_insync_replicas());
     let (verdict, color) = if in_sync >= required {
         ("enough", canvas.theme.ok)
     } else {

@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use klar_inspect::{ClusterSnapshot, Command, GroupSnapshot};
+use klar_inspect::{AclBinding, ClusterSnapshot, Command, GroupSnapshot, SecurityCommand};
 use klar_source::lessons::Lesson;
 use serde::{Deserialize, Serialize};
 
@@ -15,7 +15,7 @@ pub const MAX_CLUSTERS_WITH_LEFTOVERS: usize = 8;
 /// sessions of members that died with klar expire after 45 seconds.
 pub const MAX_CLEANUP_ATTEMPTS: u32 = 30;
 
-/// The topics and groups that lessons created in one cluster.
+/// The topics, groups and ACLs that lessons created in one cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct LessonLeftovers {
@@ -23,11 +23,13 @@ pub struct LessonLeftovers {
     /// Topic names with their ids, so that a later topic of the same name is not mistaken for the lesson's.
     pub topics: BTreeMap<String, String>,
     pub groups: BTreeSet<String>,
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub acls: BTreeSet<AclBinding>,
 }
 
 impl LessonLeftovers {
     pub fn is_empty(&self) -> bool {
-        self.topics.is_empty() && self.groups.is_empty()
+        self.topics.is_empty() && self.groups.is_empty() && self.acls.is_empty()
     }
 
     /// Records what a lesson has created so far.
@@ -39,6 +41,12 @@ impl LessonLeftovers {
             if snapshot.group(name).is_some() {
                 self.groups.insert(name.clone());
             }
+        }
+        if lesson.needs_authorizer() {
+            // Those that it has yet to create count too, because klar may end before it saves this again.
+            self.acls.extend(lesson.acls());
+            self.acls
+                .extend(lesson.existing_acls(snapshot).into_iter().cloned());
         }
         // A step may create more.
         let made_as = lesson.start_file_name();
@@ -55,6 +63,7 @@ impl LessonLeftovers {
     pub fn forget_deleted(&mut self, snapshot: &ClusterSnapshot, saw_groups: bool) {
         self.topics
             .retain(|name, id| topic_exists(snapshot, name, id));
+        self.acls.retain(|acl| snapshot.security.acls.contains(acl));
         let topics = &self.topics;
         let is_others = |group: &GroupSnapshot| {
             let committed = group.offsets.iter().map(|offset| &offset.topic);
@@ -72,6 +81,7 @@ impl LessonLeftovers {
         match removal {
             Command::DeleteTopic { name, .. } => drop(self.topics.remove(name)),
             Command::DeleteGroup { group } => drop(self.groups.remove(group)),
+            Command::Security(_) => self.acls.clear(),
             _ => {}
         }
     }
@@ -79,6 +89,12 @@ impl LessonLeftovers {
     /// The command that removes the next leftover; `None` while nothing can be removed. Groups come first, because the
     /// topics show whether a group is the lesson's.
     pub fn next_removal(&self, snapshot: &ClusterSnapshot) -> Option<Command> {
+        if !self.acls.is_empty() {
+            let acls = self.acls.iter().cloned().collect();
+            return Some(Command::Security(Box::new(SecurityCommand::DeleteAcls {
+                acls,
+            })));
+        }
         if !self.groups.is_empty() {
             let is_made = |topic: &str| {
                 let id = self.topics.get(topic);

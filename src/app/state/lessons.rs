@@ -13,7 +13,7 @@ use klar_source::lessons::{
 
 use super::lesson_leftovers::{LessonLeftovers, MAX_CLEANUP_ATTEMPTS};
 use super::stage_memory::StageMemory;
-use super::{SelectedItem, UiPreferences, UiState, ViewKey};
+use super::{UiPreferences, UiState, ViewKey};
 use crate::forms::sent_command::SentCommand;
 use crate::query::lessons::{LessonObstacle, LessonStall, lacks_brokers};
 
@@ -421,9 +421,9 @@ impl UiState {
         self.go_to(ViewKey::Start);
     }
 
-    /// Closes a record that was opened during a lesson, which uncovers the lesson's text.
+    /// Closes a record or request that was opened during a lesson, which uncovers the lesson's text.
     pub fn close_record(&mut self) {
-        if matches!(self.selection, SelectedItem::Record(..)) {
+        if self.selection.covers_lesson() {
             self.selection = self.selection.parent();
         }
     }
@@ -437,6 +437,7 @@ impl UiState {
         (self.open_broker, self.open_group) = (None, None);
         match stage.layout {
             StageLayout::Log => self.open_log(&stage.topic),
+            StageLayout::Acls => self.go_to(ViewKey::Security),
             StageLayout::Schemas => self.go_to(ViewKey::Schemas),
             StageLayout::Assignment | StageLayout::Rebalances => self.go_to(ViewKey::Groups),
             StageLayout::Replicas | StageLayout::Cluster => self.go_to(ViewKey::Cluster),
@@ -463,7 +464,7 @@ impl UiState {
 
     /// Whether the side panel shows a lesson's text.
     pub fn shows_lesson(&self) -> bool {
-        self.has_lesson_panel() && !matches!(self.selection, SelectedItem::Record(..))
+        self.has_lesson_panel() && !self.selection.covers_lesson()
     }
 
     /// Advances the running lesson. Call once per frame; `is_guarded` is true within a second of a click.

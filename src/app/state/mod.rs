@@ -5,6 +5,7 @@
 mod clusters;
 mod copies;
 mod fault_cards;
+mod injections;
 mod lesson_leftovers;
 pub mod lessons;
 pub mod notices;
@@ -13,8 +14,10 @@ mod preferences;
 mod presenter;
 mod record_browser;
 mod schemas;
+mod security;
 mod selection;
 pub mod stage_memory;
+mod traffic;
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -34,8 +37,11 @@ pub use self::preferences::*;
 pub use self::presenter::PresenterState;
 pub use self::record_browser::{RecordBrowserState, RecordsRequest};
 pub use self::schemas::{SchemasState, VersionSelection};
+pub use self::security::{SecurityItem, SecurityTab, SecurityViewState};
 pub use self::selection::SelectedItem;
+pub use self::traffic::{FieldPointer, TrafficTab, TrafficViewState};
 use super::forms::consume::ConsumeForm;
+use super::forms::injection::InjectionForm;
 use super::forms::produce::{ProduceForm, ProduceMode};
 pub use super::forms::records::{BrowseStart, RecordSearchOptions};
 use super::forms::reset::{OffsetResetForm, ResetStrategy};
@@ -90,6 +96,8 @@ pub enum DialogKind {
     Copy(CopyDialogMode),
     /// Exports the events that the timeline shows.
     ExportEvents,
+    /// Saves the requests that the Traffic view lists.
+    SaveCapture,
     /// Saves the snapshots of the last minutes.
     SaveRecording,
     SaveImage(ImageKind),
@@ -97,6 +105,8 @@ pub enum DialogKind {
     OpenStartFile,
     /// A start file to write.
     SaveStartFile,
+    /// Arms the injection rule that [`UiState::injection_form`] describes.
+    Inject,
     /// Confirms a power loss, which discards everything that is not synced.
     PowerLoss,
     /// Confirms removing this broker from the cluster.
@@ -116,6 +126,11 @@ pub enum DialogKind {
     AbortHanging(ProducerId),
     /// Confirms deleting this version of a subject, or all of them.
     DeleteSchema(String, Option<i32>),
+    AddAcl,
+    AddUser,
+    AddQuota,
+    /// Confirms deleting this user.
+    DeleteUser(String),
 }
 
 /// What is saved as an image.
@@ -204,6 +219,10 @@ pub struct UiState {
     pub open_group: Option<String>,
     pub group_tab: GroupTab,
     pub schemas: SchemasState,
+    pub traffic: TrafficViewState,
+    pub security: SecurityViewState,
+    /// The listener that the programs of the Connect dialog use, once the user has chosen one.
+    pub connect_listener: Option<String>,
     pub dialog: Option<DialogKind>,
     /// The moment of the past that is shown; `None` is the present.
     pub playback: Option<PlaybackPosition>,
@@ -220,6 +239,8 @@ pub struct UiState {
     pub consume_sent: Option<SentCommand>,
     /// What is chosen in the reset panel; kept while it is closed.
     pub reset: OffsetResetForm,
+    /// What is entered in the dialog "Make requests fail"; kept while it is closed.
+    pub injection_form: InjectionForm,
     /// The newest command sent from the produce panel, whose outcome it shows.
     pub produce_sent: Option<SentCommand>,
     /// The command the open dialog sent: it closes when that succeeds, and shows why it did not.
@@ -275,6 +296,10 @@ impl UiState {
     /// Shows a view.
     pub fn go_to(&mut self, view: ViewKey) {
         self.view = view;
+        if view != ViewKey::Traffic && self.selected_request().is_some() {
+            // Its details exist only while the traffic is watched, which makes the brokers trace at full rate.
+            self.selection = SelectedItem::Nothing;
+        }
         if view != ViewKey::Start {
             self.preferences.view = view;
         }
@@ -406,6 +431,7 @@ impl UiState {
 
     /// Opens a tab of a topic's page and keeps what is selected, wherever that is.
     pub fn open_tab(&mut self, topic: &str, tab: TopicTab) {
+        self.go_to(ViewKey::Topics);
         let selection = self.selection.clone();
         self.open_topic(topic);
         self.selection = selection;

@@ -25,6 +25,8 @@ pub enum ViewKey {
     Storage,
     Timeline,
     Schemas,
+    Traffic,
+    Security,
 }
 
 /// Preferences that persist across restarts.

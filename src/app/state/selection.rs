@@ -1,7 +1,7 @@
 //! The selection, which all views share.
 
 use klar_base::ids::{BrokerId, ConnectionId, Offset, PartitionIndex, ProducerId, Time};
-use klar_inspect::{ClusterEvent, ClusterSnapshot, EventCategory, EventSubject};
+use klar_inspect::{ClusterEvent, ClusterSnapshot, EventCategory, EventSubject, RequestSelection};
 
 use crate::query::glossary::ExampleContext;
 
@@ -32,6 +32,8 @@ pub enum SelectedItem {
     Transaction(String),
     /// A producer's open transaction that no coordinator knows.
     OrphanedTransaction(ProducerId),
+    /// A traced request.
+    Request(RequestSelection),
 }
 
 impl SelectedItem {
@@ -48,11 +50,11 @@ impl SelectedItem {
         }
     }
 
-    /// Whether the snapshot contains the item. A selected event always counts, although it may have been evicted.
+    /// Whether the snapshot contains the item. A selected event or request always counts, although it may have been evicted.
     pub fn exists_in(&self, snapshot: &ClusterSnapshot) -> bool {
         let has_broker = |id: &BrokerId| snapshot.broker(*id).is_some();
         match self {
-            SelectedItem::Nothing | SelectedItem::Event(_) => true,
+            SelectedItem::Nothing | SelectedItem::Event(_) | SelectedItem::Request(_) => true,
             SelectedItem::Broker(id) => has_broker(id),
             SelectedItem::Link(a, b) => has_broker(a) && has_broker(b),
             SelectedItem::Topic(topic) => snapshot.topic(topic).is_some(),
@@ -95,6 +97,11 @@ impl SelectedItem {
             SelectedItem::Group(group) | SelectedItem::Member(group, _) => Some(group),
             _ => None,
         }
+    }
+
+    /// Whether its inspector takes the place of a lesson's text.
+    pub fn covers_lesson(&self) -> bool {
+        matches!(self, SelectedItem::Record(..) | SelectedItem::Request(_))
     }
 
     pub fn is_transaction(&self) -> bool {

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use klar_base::ids::{BrokerId, LeaderEpoch, Offset, PartitionIndex, Time};
 use klar_inspect::{
     ClassicAssignor, ClusterSnapshot, ConsumerMode, ConsumerSnapshot, MemberProtocol,
-    PartitionSnapshot, RecordLane, TopicSnapshot,
+    PartitionSnapshot, RecordLane, RecordLookup, TopicSnapshot,
 };
 use klar_source::lessons::{LessonPhase, LessonRun, StageLayout};
 
@@ -31,6 +31,8 @@ pub struct SeenRecord {
     pub timestamp_ms: i64,
     /// The first offset of its segment.
     pub segment: Offset,
+    /// The sequence number of its batch, once the record has been read in full. It is -1 without idempotence.
+    pub base_sequence: Option<i32>,
     /// An open transaction kept it from `read_committed` consumers for a while.
     pub was_held_back: bool,
     /// The step in which it disappeared from the leader's log.
@@ -102,6 +104,14 @@ impl StageMemory {
                 self.observe_log(partition, snapshot.lane(&topic.name, partition.index));
             }
         }
+        if let Some(RecordLookup::Found(read)) = snapshot.record.as_deref()
+            && read.topic == topic.name
+        {
+            let key = (read.partition, read.offset, read.batch.leader_epoch);
+            if let Some(record) = self.records.get_mut(&key) {
+                record.base_sequence = Some(read.batch.base_sequence);
+            }
+        }
         if let Some(first) = topic.partitions.first() {
             self.observe_replicas(first);
         }
@@ -136,6 +146,7 @@ impl StageMemory {
                     .rev()
                     .find(|base| *base <= cell.offset)
                     .unwrap_or_default(),
+                base_sequence: None,
                 was_held_back: false,
                 gone_in_step: None,
             });

@@ -49,6 +49,8 @@ const SCREENS: &[ScreenSetup] = &[
     ("storage", |state| state.go_to(ViewKey::Storage)),
     ("timeline", |state| state.go_to(ViewKey::Timeline)),
     ("schemas", |state| state.go_to(ViewKey::Schemas)),
+    ("traffic", |state| state.go_to(ViewKey::Traffic)),
+    ("security", |state| state.go_to(ViewKey::Security)),
     ("start", |state| state.go_to(ViewKey::Start)),
 ];
 

@@ -2,23 +2,23 @@
 
 use std::net::SocketAddr;
 use std::num::NonZeroU32;
-use std::time::{Duration, Instant};
 
 use egui_kittest::kittest::Queryable as _;
 use klar_access::ClusterAccess;
-use klar_app::App;
 use klar_app::state::{
     CopyDialogMode, CopyStatusLine, DialogKind, OpenCluster, ThemeChoice, UiState,
 };
 use klar_base::ids::{Offset, PartitionIndex};
 use klar_cluster::Cluster;
 use klar_cluster::copying::{CopyEndpoint, CopyRequest, plan_copy};
-use klar_cluster::sources::LiveSource;
 use klar_inspect::{Command, Compression, CopyPlan, CopyTopic};
 
-use crate::harness::{SIZES, Window, save_screenshot, screenshots_are_wanted, window_on};
+use crate::harness::{
+    SIZES, Window, save_screenshot, screenshots_are_wanted, step_until, step_until_text,
+};
+use crate::pinned_source::PinnedSource;
 
-/// A window on `laptop`, with `production` open and unlocked.
+/// A window on the page of `orders` in `laptop`, with `production` open and unlocked.
 struct CopyTestSetup {
     window: Window,
     laptop: Cluster,
@@ -46,7 +46,8 @@ impl CopyTestSetup {
             shown: is_local,
         };
         let dir = tempfile::tempdir().unwrap();
-        let mut app = App::new(Box::new(LiveSource::new(laptop.link.clone())), None);
+        let source = PinnedSource::on_cluster(&laptop);
+        let mut app = source.app();
         let state = app.state_mut();
         state.clusters = vec![
             open("laptop", &laptop, true),
@@ -55,8 +56,14 @@ impl CopyTestSetup {
         state.copies.data_dir = Some(dir.path().into());
         state.copies.backend = Some(klar_cluster::sources::REMOTE_BACKEND);
         state.topic_to_open = Some("orders".into());
+        let mut window = source.open_window(app, SIZES[2]);
+        // Until the topic opens, the window shows the Cluster view, which has a More button too.
+        assert_eq!(
+            window.state_mut().state_mut().open_topic.as_deref(),
+            Some("orders")
+        );
         CopyTestSetup {
-            window: window_on(app, SIZES[2], true),
+            window,
             laptop,
             production,
             dir,
@@ -69,17 +76,7 @@ impl CopyTestSetup {
 
     #[track_caller]
     fn wait_for_text(&mut self, text: &str) {
-        let began = Instant::now();
-        while self
-            .window
-            .query_all_by_label_contains(text)
-            .next()
-            .is_none()
-        {
-            assert!(began.elapsed() < Duration::from_secs(60), "no {text:?}");
-            std::thread::sleep(Duration::from_millis(20));
-            self.window.step();
-        }
+        step_until_text(&mut self.window, text);
         self.window.run_steps(5);
     }
 
@@ -90,6 +87,7 @@ impl CopyTestSetup {
         self.window.run_steps(2);
     }
 
+    #[track_caller]
     fn type_over(&mut self, field: &str, text: &str) {
         self.wait_for_text(field);
         self.window.get_by_label(field).focus();
@@ -160,7 +158,6 @@ fn a_move_to_production_needs_the_unlock_and_the_name() {
         })
         .unwrap();
     desk.state().clusters[1].locked = true;
-    desk.wait_for_text("payments");
     desk.click("More");
     desk.click("Move to another cluster");
     desk.click("Select all");
@@ -208,9 +205,11 @@ fn a_slice_begins_only_when_its_rules_fit() {
     desk.screenshots("copy-example");
     desk.click("Start the copy");
     desk.wait_for_text("Copied 1 record.");
-    desk.wait_for_text("orders-slice");
     desk.click("Open the topic");
-    assert_eq!(desk.state().open_topic.as_deref(), Some("orders-slice"));
+    // The topic opens once a snapshot has it.
+    step_until(&mut desk.window, "the page of orders-slice", |window| {
+        window.state_mut().state_mut().open_topic.as_deref() == Some("orders-slice")
+    });
     assert_eq!(
         desk.laptop.records("orders-slice").unwrap()[0].value_text(),
         expected
@@ -248,7 +247,6 @@ fn only_a_copy_between_remote_clusters_keeps_its_journal_outside_a_temporary_clu
         let (mut desk, lasting) = (CopyTestSetup::new(1), tempfile::tempdir().unwrap());
         desk.state().copies.remote_journal_dir = Some(lasting.path().into());
         desk.state().clusters[0].is_local = is_own;
-        desk.wait_for_text("payments");
         desk.state().dialog = Some(DialogKind::Copy(CopyDialogMode::Move(Some(
             "orders".into(),
         ))));

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use egui::{RawInput, Rect, vec2};
 use klar_app::query::isolation::LogPerspective;
-use klar_app::state::{GroupTab, SelectedItem, UiState, ViewKey};
+use klar_app::state::{GroupTab, SecurityTab, SelectedItem, UiState, ViewKey};
 use klar_app::{App, theme};
 use klar_base::ids::PartitionIndex;
 
@@ -58,6 +58,13 @@ fn check_costs(name: &str, costs: &[Duration]) {
     if !cfg!(debug_assertions) || std::env::var_os("KLAR_JUDGE_COST").is_some() {
         assert!(p99 <= LIMIT, "{name}: p99 {p99:?} is over {LIMIT:?}");
     }
+}
+
+#[test]
+fn a_frame_of_a_sequence_diagram_with_2_000_requests() {
+    let fixture = crate::traffic_panels::with_a_full_page();
+    let costs = measure(&fixture, crate::traffic_panels::open_sequence);
+    check_costs("a sequence diagram of 2,000 requests", &costs);
 }
 
 #[test]
@@ -140,4 +147,11 @@ fn ten_thousand_subjects_and_a_long_schema() {
     check_costs("10,000 subjects", &costs);
     let costs = measure(&fixture, |state| state.open_subject("wide", None));
     check_costs("a schema of 56,000 lines", &costs);
+}
+
+#[test]
+fn ten_thousand_acls() {
+    let fixture = crate::security::large_shop();
+    let costs = measure(&fixture, |state| state.open_security(SecurityTab::Acls));
+    check_costs("10,000 ACLs", &costs);
 }

@@ -35,6 +35,8 @@ fn connection(id: u64, broker: i32, client: &str, ago_s: i64) -> ConnectionSnaps
         last_api: "Metadata v12".into(),
         own: false,
         contact: ConnectionHistory {
+            principal: None,
+            login_failure: None,
             dialed: format!("127.0.0.1:{}", 9091 + broker),
             asked: vec![api("ApiVersions", 4, 1), api("Metadata", 12, 1)],
             isolation: None,

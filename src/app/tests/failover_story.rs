@@ -18,7 +18,11 @@ use klar_inspect::failover::{self, Failover};
 use klar_inspect::*;
 use klar_source::{SnapshotSource, SourceCapabilities};
 
-use crate::harness::{SIZES, Window, save_screenshot, screenshots_are_wanted, window_on};
+use crate::harness::{
+    SIZES, Window, save_screenshot, screen_text, screenshots_are_wanted, step_until,
+    step_until_text, window_on,
+};
+use crate::pinned_source::PinnedSource;
 
 /// The timeout of every step; most take a second.
 const TIMEOUT: Duration = Duration::from_secs(90);
@@ -70,8 +74,8 @@ impl LiveWindow {
     pub fn on(config: ClusterConfig) -> LiveWindow {
         let cluster = Cluster::start(config).unwrap();
         let source = LiveSource::new(cluster.link.clone());
-        let app = App::new(Box::new(LiveSource::new(cluster.link.clone())), None);
-        let window = window_on(app, SIZES[0], true);
+        let pinned = PinnedSource::on_cluster(&cluster);
+        let window = pinned.open_window(pinned.app(), SIZES[0]);
         LiveWindow {
             cluster,
             source,
@@ -81,6 +85,7 @@ impl LiveWindow {
     }
 
     /// Steps the window until the snapshot passes the test.
+    #[track_caller]
     pub fn wait_until(&mut self, what: &str, test: impl Fn(&ClusterSnapshot) -> bool) {
         let begun = Instant::now();
         loop {
@@ -92,7 +97,8 @@ impl LiveWindow {
             let state = self.source.latest().topics.clone();
             assert!(
                 begun.elapsed() < TIMEOUT,
-                "{what} did not happen: {state:#?}"
+                "{what} did not happen: {state:#?}\nThe window shows:\n{}",
+                screen_text(&self.window)
             );
             std::thread::sleep(Duration::from_millis(30));
         }
@@ -111,20 +117,18 @@ impl LiveWindow {
     }
 
     /// Steps the window until it shows this text.
+    #[track_caller]
     pub fn wait_for_text(&mut self, text: &str) {
-        let begun = Instant::now();
-        while self
-            .window
-            .query_all_by_label_contains(text)
-            .next()
-            .is_none()
-        {
-            assert!(begun.elapsed() < TIMEOUT, "{text:?} was never said");
-            std::thread::sleep(Duration::from_millis(30));
-            self.window.step();
-        }
+        step_until_text(&mut self.window, text);
     }
 
+    /// Steps the window until it passes the test.
+    #[track_caller]
+    pub fn wait_for_window(&mut self, what: &str, test: impl Fn(&mut Window) -> bool) {
+        step_until(&mut self.window, what, test);
+    }
+
+    #[track_caller]
     pub fn click(&mut self, label: &str) {
         self.wait_for_text(label);
         self.window.get_by_label(label).click();

@@ -41,6 +41,8 @@ struct FixtureState {
     focus: RefCell<SnapshotFocus>,
     visible_rows: RefCell<VisibleRows>,
     commands: RefCell<Vec<Command>>,
+    /// The queries of `TrafficCommand::Watch`, which is kept apart from the commands that a user causes.
+    traffic_queries: RefCell<Vec<Option<TrafficQuery>>>,
     frozen: std::cell::Cell<bool>,
     /// Adds the groups and their events to a snapshot.
     groups: RefCell<MakeGroups>,
@@ -60,6 +62,7 @@ impl Fixture {
                 focus: RefCell::default(),
                 visible_rows: RefCell::default(),
                 commands: RefCell::default(),
+                traffic_queries: RefCell::default(),
                 frozen: std::cell::Cell::default(),
                 groups: RefCell::default(),
                 cached: RefCell::default(),
@@ -122,6 +125,16 @@ impl Fixture {
         self.inner.commands.borrow().clone()
     }
 
+    /// The traffic queries that the window has sent so far; `None` ends a watch.
+    pub fn traffic_queries(&self) -> Vec<Option<TrafficQuery>> {
+        self.inner.traffic_queries.borrow().clone()
+    }
+
+    /// The traffic query that the window watches now.
+    pub fn watched_traffic(&self) -> Option<TrafficQuery> {
+        self.inner.traffic_queries.borrow().last()?.clone()
+    }
+
     /// The focus that the window last requested.
     pub fn focus(&self) -> SnapshotFocus {
         self.inner.focus.borrow().clone()
@@ -153,6 +166,7 @@ impl Fixture {
             durability: Durability::Os,
             listens_beyond_loopback: false,
             listeners: vec![ListenerSnapshot {
+                security: Default::default(),
                 name: "PLAINTEXT".into(),
                 host: "127.0.0.1".into(),
                 between_brokers: true,
@@ -260,6 +274,13 @@ impl SnapshotSource for Fixture {
     }
 
     fn send(&self, command: Command) -> Option<CommandId> {
+        if let Command::Traffic(TrafficCommand::Watch { query }) = command {
+            self.inner.traffic_queries.borrow_mut().push(query);
+            if !self.inner.frozen.get() {
+                self.inner.cached.take();
+            }
+            return Some(CommandId(0));
+        }
         let mut commands = self.inner.commands.borrow_mut();
         commands.push(command);
         self.inner.cached.take();
@@ -334,6 +355,8 @@ fn connections() -> Vec<ConnectionSnapshot> {
         last_api: "Produce v11".into(),
         own: false,
         contact: ConnectionHistory {
+            principal: None,
+            login_failure: None,
             dialed: "127.0.0.1:9092".into(),
             asked: vec![ApiUsage {
                 api: "Produce".into(),

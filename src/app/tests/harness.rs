@@ -1,6 +1,7 @@
 //! The test harness: opens the window on fake snapshots without a display, and saves screenshots if they are wanted.
 
 use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
 
 use egui::{Theme, Ui, UiBuilder, Vec2};
 use egui_kittest::Harness;
@@ -22,6 +23,10 @@ pub const SIZES: [Vec2; 3] = [
     Vec2::new(1280.0, 720.0),
     Vec2::new(1000.0, 700.0),
 ];
+
+/// Only a broken window waits this long.
+const WAIT_TIMEOUT: Duration = Duration::from_secs(120);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Opens a window on `fixture`, changed by `setup` before its first frame.
 pub fn open(fixture: &Fixture, size: Vec2, dark: bool, setup: impl FnOnce(&mut UiState)) -> Window {
@@ -50,6 +55,16 @@ pub fn open(fixture: &Fixture, size: Vec2, dark: bool, setup: impl FnOnce(&mut U
 
 /// Opens a window on an existing app, without further setup.
 pub fn window_on(app: App, size: Vec2, dark: bool) -> Window {
+    window_drawn_by(app, size, dark, draw)
+}
+
+/// Opens a window whose frames go through a function that wraps [`draw`].
+pub fn window_drawn_by(
+    app: App,
+    size: Vec2,
+    dark: bool,
+    draw: impl FnMut(&mut Ui, &mut App) + 'static,
+) -> Window {
     klar_app::format::use_utc();
     Harness::builder()
         .with_size(size)
@@ -62,11 +77,39 @@ pub fn window_on(app: App, size: Vec2, dark: bool) -> Window {
 }
 
 /// Draws the window over the whole area, because the harness leaves a margin of its own.
-fn draw(ui: &mut Ui, app: &mut App) {
+pub fn draw(ui: &mut Ui, app: &mut App) {
     let whole = ui.ctx().content_rect();
     let mut all = ui.new_child(UiBuilder::new().max_rect(whole));
     all.set_clip_rect(whole);
     app.draw(&mut all);
+}
+
+/// Steps the window until it passes the test. On a timeout it prints the texts on screen.
+#[track_caller]
+pub fn step_until(window: &mut Window, what: &str, mut test: impl FnMut(&mut Window) -> bool) {
+    let begun = Instant::now();
+    while !test(window) {
+        assert!(
+            begun.elapsed() < WAIT_TIMEOUT,
+            "timed out waiting for {what}; the window shows:\n{}",
+            screen_text(window)
+        );
+        std::thread::sleep(POLL_INTERVAL);
+        window.step();
+    }
+}
+
+/// Steps the window until an accessible name contains this text.
+#[track_caller]
+pub fn step_until_text(window: &mut Window, text: &str) {
+    step_until(window, &format!("{text:?}"), |window| {
+        window.query_all_by_label_contains(text).next().is_some()
+    });
+}
+
+/// The visible lines of text, for a failure's message.
+pub fn screen_text(window: &Window) -> String {
+    legibility::texts_within(window, egui::Rect::EVERYTHING).join("\n")
 }
 
 /// Clicks at a point, whatever lies there.

@@ -16,7 +16,8 @@ use crate::cluster::{healthy, palette, show};
 use crate::failover_story::{LiveWindow, TOPIC, in_sync, orders_gen};
 use crate::fixture::{Fixture, fake_topic};
 use crate::harness::{
-    SIZES, Window, check_every_theme_and_size, open, screenshot_path, screenshots_are_wanted,
+    SIZES, Window, check_every_theme_and_size, open, screen_text, screenshot_path,
+    screenshots_are_wanted,
 };
 
 /// How often a test looks whether its export has finished, and how many times at most.
@@ -51,7 +52,10 @@ fn step_until(window: &mut Window, what: &str, test: impl Fn(&Window) -> bool) {
         }
         std::thread::sleep(POLL_INTERVAL);
     }
-    panic!("{what} did not happen");
+    panic!(
+        "{what} did not happen; the window shows:\n{}",
+        screen_text(window)
+    );
 }
 
 fn wait_until_saved(window: &mut Window) {

@@ -4,7 +4,6 @@
 use std::cell::Cell;
 use std::collections::BTreeSet;
 use std::rc::Rc;
-use std::time::{Duration, Instant};
 
 use egui::accesskit::Role;
 use egui::{Key, Modifiers, Vec2};
@@ -21,11 +20,11 @@ use crate::cluster::{healthy, orders};
 use crate::failover_story::LiveWindow;
 use crate::fixture::{Fixture, NOW_MS, fake_topic};
 use crate::groups::group;
-use crate::harness::{SIZES, Window, a_second_later, open, save_screenshot, type_over};
+use crate::harness::{
+    SIZES, Window, a_second_later, open, save_screenshot, step_until_text, type_over,
+};
 use crate::legibility::problems;
 
-/// The timeout of every wait on a real cluster.
-const TIMEOUT: Duration = Duration::from_secs(90);
 /// The names of two lessons: a harmless one, and one that kills a broker.
 const KEYS: &str = "Partitions: where does a record go?";
 const KILLS: &str = "Failover: who takes over?";
@@ -50,13 +49,21 @@ enum FakeClusterStage {
 }
 
 /// A fake cluster whose stage the test controls.
-struct ScriptedCluster {
-    fixture: Fixture,
+pub struct ScriptedCluster {
+    pub fixture: Fixture,
     stage: Rc<Cell<FakeClusterStage>>,
 }
 
 impl ScriptedCluster {
-    fn new() -> ScriptedCluster {
+    /// A window at the lesson's first question.
+    pub fn at_a_question(&self, size: Vec2, dark: bool) -> Window {
+        let mut window = open(&self.fixture, size, dark, |_| {});
+        let (_, ask, _) = PHASE_SETUPS[0];
+        ask(self, &mut window);
+        window
+    }
+
+    pub fn new() -> ScriptedCluster {
         let base = healthy(vec![fake_topic("cars", 3, 0, 0.0)], 3, 3).latest();
         let fixture = Fixture::new(vec![fake_topic("cars", 3, 10, 0.0)]);
         let stage = Rc::new(Cell::new(FakeClusterStage::Nothing));
@@ -219,11 +226,7 @@ const PHASE_SETUPS: [PhaseSetup; 5] = [
 
 /// A window at a lesson's first question.
 pub fn at_a_question(size: Vec2, dark: bool) -> Window {
-    let scripted = ScriptedCluster::new();
-    let mut window = open(&scripted.fixture, size, dark, |_| {});
-    let (_, ask, _) = PHASE_SETUPS[0];
-    ask(&scripted, &mut window);
-    window
+    ScriptedCluster::new().at_a_question(size, dark)
 }
 
 #[test]
@@ -394,12 +397,7 @@ fn a_lesson_leaves_user_data_alone() {
     assert!(window.query_by_label("Start here anyway").is_none());
     // The test binary is not klar, so the child exits at once, which is reported.
     window.get_by_label("Use a separate cluster").click();
-    let begun = Instant::now();
-    while window.query_by_label("The other klar exited").is_none() {
-        assert!(begun.elapsed() < TIMEOUT, "its end was never told");
-        std::thread::sleep(Duration::from_millis(20));
-        window.step();
-    }
+    step_until_text(&mut window, "The other klar exited");
     a_second_later(&mut window);
     assert_eq!(fixture.commands(), []);
     assert_eq!(state(&mut window).lessons.visible(), None);
@@ -416,6 +414,7 @@ fn what_a_lesson_left_is_removed_at_the_next_start() {
         cluster_id: snapshot.cluster_id.clone(),
         topics: topics.collect(),
         groups: BTreeSet::from(["alerts".to_owned()]),
+        ..LessonLeftovers::default()
     };
     let mut window = open(&scripted.fixture, SIZES[0], true, |state| {
         state.preferences.traces = vec![traces];

@@ -35,10 +35,10 @@ fn dialogs() -> impl IntoIterator<Item = DialogKind> {
         ApplyRetention(orders()), CompactNow(orders()), TopicFormats(orders()),
         Reassign(orders(), FIRST, vec![BrokerId(1)]), MoveLeader(orders(), FIRST), SpreadReplicas, ImportRecords(None, None),
         ExportRecords(orders(), None), Copy(CopyDialogMode::Move(None)), ExportEvents, SaveRecording,
-        SaveImage(klar_app::state::ImageKind::Diagram), OpenStartFile,
-        SaveStartFile, PowerLoss, RemoveBroker(BrokerId(3)), DeleteGroup("billing".into()), ConfirmDestructive(String::new()), Unlock,
+        SaveImage(klar_app::state::ImageKind::Diagram), OpenStartFile, SaveCapture,
+        SaveStartFile, Inject, PowerLoss, RemoveBroker(BrokerId(3)), DeleteGroup("billing".into()), ConfirmDestructive(String::new()), Unlock,
         DeleteOffset("billing".into(), orders(), FIRST), AbortTransaction("shop".into()), AbortHanging(ProducerId(1)),
-        DeleteSchema("orders-value".into(), None),
+        DeleteSchema("orders-value".into(), None), AddAcl, AddUser, AddQuota, DeleteUser("alice".into()),
     )
 }
 

@@ -2,7 +2,6 @@
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::{Duration, Instant};
 
 use egui_kittest::kittest::Queryable;
 use klar_app::state::notices::NoticePolicy;
@@ -11,7 +10,10 @@ use klar_base::ids::Time;
 use klar_inspect::*;
 
 use crate::fixture::{Fixture, NOW_MS};
-use crate::harness::{SIZES, Window, a_second_later, check_every_theme_and_size, open, type_over};
+use crate::harness::{
+    SIZES, Window, a_second_later, check_every_theme_and_size, open, step_until, step_until_text,
+    type_over,
+};
 
 fn transfer(id: u64, way: TransferDirection, state: TransferState) -> TransferSnapshot {
     TransferSnapshot {
@@ -183,19 +185,11 @@ fn file(dir: &tempfile::TempDir, name: &str, text: &str) -> PathBuf {
 
 const ORDERS: &str = "id,sku,qty,time\n7,bike-17,2,2026-11-21 09:30\n8,bell-3,1,2026-11-21 09:31\n";
 
-/// How long the disk may take on a busy machine.
-const DISK_TIMEOUT: Duration = Duration::from_secs(20);
-
+#[track_caller]
 fn wait_for(window: &mut Window, text: &str) {
-    let began = Instant::now();
-    loop {
-        window.run();
-        if shows(window, text) {
-            return;
-        }
-        assert!(began.elapsed() < DISK_TIMEOUT, "never said: {text}");
-        std::thread::sleep(Duration::from_millis(5));
-    }
+    window.run();
+    step_until_text(window, text);
+    window.run();
 }
 
 /// A window with the dialog open on a file, for orders.
@@ -444,14 +438,15 @@ fn the_hits_of_a_search_are_exported_to_a_file() {
     a_second_later(&mut window);
     let buttons = window.get_all_by_label("Export").collect::<Vec<_>>();
     buttons.last().unwrap().click();
-    let began = Instant::now();
-    let (plan, decoding) = loop {
-        window.run();
-        if let Some(Command::ExportDecoded { plan, decoding, .. }) = fixture.commands().pop() {
-            break (plan, decoding);
-        }
-        assert!(began.elapsed() < DISK_TIMEOUT, "never sent");
-        std::thread::sleep(Duration::from_millis(5));
+    step_until(&mut window, "the export's command", |_| {
+        matches!(
+            fixture.commands().last(),
+            Some(Command::ExportDecoded { .. })
+        )
+    });
+    window.run();
+    let Some(Command::ExportDecoded { plan, decoding, .. }) = fixture.commands().pop() else {
+        panic!("{:?}", fixture.commands());
     };
     assert_eq!((decoding.filter.as_str(), &plan.file), ("bike", &path));
     assert!(plan.in_key && plan.in_value && !plan.replace);

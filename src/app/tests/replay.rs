@@ -17,7 +17,8 @@ use klar_source::recording::SnapshotRecording;
 use crate::cluster::{healthy, orders};
 use crate::fixture::{Fixture, NOW_MS};
 use crate::harness::{
-    SIZES, Window, a_second_later, check_every_theme_and_size, click_at, open, type_over, window_on,
+    SIZES, Window, a_second_later, check_every_theme_and_size, click_at, open, step_until_text,
+    type_over, window_on,
 };
 use crate::legibility;
 
@@ -28,8 +29,6 @@ const DEAD: BrokerId = BrokerId(2);
 /// How long the window records, and the interval between snapshots.
 const WATCHED_MS: i64 = 12_000;
 const EVERY_MS: i64 = 200;
-/// How long a small file may take to be written on a busy machine.
-const WRITE_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(20);
 
 /// Three brokers, of which one dies while the window is recording.
 fn dying() -> Fixture {
@@ -398,13 +397,7 @@ fn the_last_minutes_are_saved_and_another_window_shows_them() {
     window.get_by_label_contains("record keys and values");
     type_over(&mut window, "Output file", path.to_str().unwrap());
     window.get_by_label("Save").click();
-    let said = format!("written to {}.", path.display());
-    let begun = std::time::Instant::now();
-    while window.query_by_label_contains(&said).is_none() {
-        assert!(begun.elapsed() < WRITE_TIMEOUT, "never said: {said}");
-        std::thread::sleep(std::time::Duration::from_millis(5));
-        window.run();
-    }
+    step_until_text(&mut window, &format!("written to {}.", path.display()));
 
     let recording = SnapshotRecording::open(&path).unwrap();
     let last = recording.snapshot(recording.len() - 1).unwrap();

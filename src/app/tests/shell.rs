@@ -325,6 +325,7 @@ fn the_connect_card_has_each_listener_for_each_place() {
     fixture.edit(|snapshot| {
         snapshot.listens_beyond_loopback = true;
         snapshot.listeners.push(ListenerSnapshot {
+            security: Default::default(),
             name: "EXTERNAL".into(),
             host: "0.0.0.0".into(),
             beyond_loopback: true,

@@ -17,6 +17,7 @@ use klar_source::SnapshotSource;
 use crate::fixture::{Fixture, NOW_MS, fake_topic};
 use crate::record_browser::shop;
 use crate::remote;
+use crate::traffic::fake::FAILED;
 
 /// Frames measured, after those that fill caches.
 const FRAMES: usize = 300;
@@ -145,6 +146,22 @@ fn frame_cost_of_5_000_rows_of_30_fields_with_a_running_filter() {
             state.request_from_records("orders", RecordsRequest::Narrow(filter.into()));
         });
     }
+}
+
+#[test]
+#[ignore = "prints figures, which are not tests: make frames runs it optimised"]
+fn frame_cost_of_a_full_page_of_requests_that_is_new_in_every_frame() {
+    let (fixture, rows) = (Fixture::shop(), klar_inspect::MAX_TRAFFIC_ROWS as u64);
+    crate::traffic::fake::serve(&fixture, move |now| {
+        let first = rows * (1 + ((now.as_ms() - NOW_MS) / FRAME_MS) as u64);
+        // The selected request stays in the buffer.
+        let ids = [FAILED.0].into_iter().chain(first..first + rows - 1);
+        ids.collect()
+    });
+    measure("2,000 new requests, one selected", &fixture, |state| {
+        state.open_request(klar_inspect::RequestSelection::Id(FAILED));
+        state.traffic.is_paused = false;
+    });
 }
 
 #[test]

@@ -11,11 +11,12 @@ use klar_app::query::scenes::is_cluster_empty;
 use klar_app::state::lessons::{self, ALL_LESSONS, ActiveLesson};
 use klar_app::state::{ThemeChoice, UiState, ViewKey};
 use klar_cluster::ClusterConfig;
+use klar_inspect::{Command, InjectionRule, SecurityCommand};
 use klar_source::lessons::LessonPhase;
 
 use self::LearnerInput::{Click, Send};
 use crate::failover_story::LiveWindow;
-use crate::harness::{SIZES, save_screenshot, screenshots_are_wanted};
+use crate::harness::{SIZES, save_screenshot, screen_text, screenshots_are_wanted};
 use crate::legibility::problems;
 use crate::lessons::first_answer;
 
@@ -47,6 +48,12 @@ fn task_of(number: u32) -> &'static [LearnerInput] {
         15 => &[Click("Start a transfer"), Click("Commit")],
         16 => &[Send("car-2"), Click("Compact now")],
         18 => &[Click("Start a consumer")],
+        19 => &[
+            Click("Lose a response"),
+            Click("Lose a response"),
+            Click("Book a seat"),
+        ],
+        20 => &[Click("Delete the deny"), Click("Send as ben")],
         _ => &[Send("me")],
     }
 }
@@ -95,7 +102,11 @@ impl LessonTaker {
             if is_there(self) {
                 return;
             }
-            assert!(begun.elapsed() < TIMEOUT, "{what} did not happen");
+            assert!(
+                begun.elapsed() < TIMEOUT,
+                "{what} did not happen; the window shows:\n{}",
+                screen_text(&self.live.window)
+            );
             std::thread::sleep(Duration::from_millis(50));
         }
     }
@@ -285,6 +296,91 @@ fn each_consumer_of_a_transaction_shows_what_it_received() {
 }
 
 #[test]
+fn a_lost_response_and_its_retry_are_drawn_with_what_the_broker_did() {
+    let mut learner = LessonTaker::at("Idempotence");
+    let steps: [&[&str]; 4] = [
+        &[
+            "idempotence off",
+            "response lost",
+            "retry",
+            "stored again",
+            "duplicate",
+        ],
+        &[
+            "idempotence on",
+            "not stored again",
+            "already has sequence 0",
+        ],
+        &["sent 2 records", "at offset 4"],
+        &["your kiosk", "retry 2", "at offset 6"],
+    ];
+    for (index, labels) in steps.into_iter().enumerate() {
+        if index > 0 {
+            learner.click("Next");
+        }
+        learner.take_step();
+        for label in labels {
+            // The lesson's text has some of these words, too.
+            learner.wait(label, |learner| {
+                learner.live.window.query_all_by_label(label).count() > 0
+            });
+        }
+        learner.check_legibility();
+    }
+    let duplicates = learner.live.window.query_all_by_label("duplicate");
+    assert_eq!(duplicates.count(), 1, "only Anna's was caused by a retry");
+    learner.leave();
+}
+
+#[test]
+fn retries_after_a_lost_request_or_an_error_are_drawn_and_a_seat_can_be_booked_twice() {
+    let mut learner = LessonTaker::at("Idempotence");
+    learner.wait_for_phase(LessonPhase::Asking);
+    let error = InjectionRule::error("NOT_ENOUGH_REPLICAS");
+    for rule in [InjectionRule::disconnect(), error] {
+        let rule = rule.api("Produce").topic("tickets").times(1);
+        learner.live.send(Command::Inject(Box::new(rule)));
+    }
+    learner
+        .live
+        .wait_until("the rules", |now| now.injections.len() == 2);
+    learner.take_step();
+    learner.sees("retry 3");
+    learner.sees("stored again");
+    for label in [
+        "send",
+        "request lost",
+        "NOT_ENOUGH_REPLICAS",
+        "response lost",
+        "stored",
+        "duplicate",
+    ] {
+        let drawn = learner.live.window.query_all_by_label(label);
+        assert_eq!(drawn.count(), 1, "{label}");
+    }
+    learner.check_legibility();
+    for _ in 0..2 {
+        learner.click("Next");
+        learner.take_step();
+    }
+
+    // The learner books before losing a response, and so has to book again.
+    learner.click("Next");
+    learner.wait_for_phase(LessonPhase::Asking);
+    learner.perform(Click("Book a seat"));
+    learner.live.wait_until("the first booking", |now| {
+        let mut producers = now.producers.iter();
+        producers.any(|one| one.plan.name == "your kiosk" && one.acked == 1 && !one.running)
+    });
+    learner.sees("at offset 6");
+    learner.perform(Click("Lose a response"));
+    learner.perform(Click("Book a seat"));
+    learner.wait_for_phase(LessonPhase::Answered);
+    learner.sees("at offset 7");
+    learner.live.close();
+}
+
+#[test]
 fn compacted_records_are_shown_before_and_after() {
     let mut learner = LessonTaker::at("Compaction");
     learner.sees("Partition 0, offset 0: car-4 Berlin");
@@ -319,6 +415,51 @@ fn an_old_consumer_reads_what_its_schema_allows() {
     learner.sees("kitchen read offset 0 as drink tea, size default small");
     learner.check_legibility();
     learner.leave();
+}
+
+#[test]
+fn each_request_is_drawn_with_the_brokers_verdict() {
+    let mut learner = LessonTaker::at("ACLs");
+    let steps: [&[&str]; 5] = [
+        &[
+            "Write by ben: allowed",
+            "allow.everyone.if.no.acl.found=true",
+        ],
+        &[
+            "Write by ana: allowed",
+            "Write by ben: denied",
+            "TOPIC_AUTHORIZATION_FAILED",
+        ],
+        &["Read by ana: denied"],
+        &["Write by ana: allowed", "Write by ben: denied", "Deny"],
+        &["Write by ben: allowed", "offset 4: cola 2 €"],
+    ];
+    for (index, labels) in steps.into_iter().enumerate() {
+        if index > 0 {
+            learner.click("Next");
+        }
+        learner.take_step();
+        labels.iter().for_each(|label| learner.sees(label));
+        learner.check_legibility();
+    }
+    learner.leave();
+}
+
+#[test]
+fn the_acls_of_an_interrupted_lesson_are_removed_before_the_next_one() {
+    let mut learner = LessonTaker::at("ACLs");
+    learner.take_step();
+    learner.click("Next");
+    learner.wait_for_phase(LessonPhase::Asking);
+    learner.sees("to Write");
+    // As after a crash, the window knows only its saved settings, and the authorizer is off again.
+    learner.state().lessons = lessons::LessonController::default();
+    let off = SecurityCommand::SetAuthorizer { settings: None };
+    learner.live.send(Command::Security(Box::new(off)));
+    learner.live.wait_until("a clean cluster", |now| {
+        now.security.acls.is_empty() && now.topic("menu").is_none()
+    });
+    learner.live.close();
 }
 
 /// A window at the first answer of a lesson.

@@ -1,7 +1,6 @@
 //! Tests of the Timeline view: its filters, and exporting it to a file.
 
 use std::sync::Arc;
-use std::time::{Duration, Instant};
 
 use egui::{Key, Modifiers};
 use egui_kittest::kittest::{NodeT as _, Queryable};
@@ -11,11 +10,10 @@ use klar_inspect::{ClusterEvent, ClusterSnapshot, EventCategory, EventKind, Even
 use klar_source::SnapshotSource as _;
 
 use crate::fixture::Fixture;
-use crate::harness::{SIZES, Window, check_every_theme_and_size, double_click, open, type_over};
+use crate::harness::{
+    SIZES, Window, check_every_theme_and_size, double_click, open, step_until_text, type_over,
+};
 use crate::three_brokers::{self, DEAD};
-
-/// How long a small file may take to be written on a busy machine.
-const WRITE_TIMEOUT: Duration = Duration::from_secs(20);
 
 fn timeline(fixture: &Fixture) -> Window {
     open(fixture, SIZES[0], true, |state| {
@@ -136,16 +134,11 @@ fn a_file_that_cannot_be_written_is_named_with_the_cause() {
     );
 }
 
+#[track_caller]
 fn wait_for(window: &mut Window, text: &str) {
-    let began = Instant::now();
-    loop {
-        window.run();
-        if window.query_by_label_contains(text).is_some() {
-            return;
-        }
-        assert!(began.elapsed() < WRITE_TIMEOUT, "never said: {text}");
-        std::thread::sleep(Duration::from_millis(5));
-    }
+    window.run();
+    step_until_text(window, text);
+    window.run();
 }
 
 #[test]

@@ -35,6 +35,14 @@ pub const BAR_PITCH: f32 = 56.0;
 pub const VERDICT_WIDTH: f32 = 112.0;
 /// The shortest interruption is drawn this wide.
 pub const GAP_MIN_WIDTH: f32 = 8.0;
+/// The least and the greatest height of a request with its response, and the size of the card on its arrow.
+pub const REQUEST_ROW: [f32; 2] = [68.0, 108.0];
+pub const REQUEST_CARD: [f32; 2] = [68.0, 40.0];
+/// The height that the requests leave for the log.
+pub const BELOW_REQUESTS: f32 = 220.0;
+/// The greatest height of an ACL's row, and the radius of the tick or cross on it.
+pub const RULE_ROW: f32 = 52.0;
+pub const VERDICT_RADIUS: f32 = 11.0;
 pub const GUESS_HEIGHT: f32 = 38.0;
 
 /// The width of the lesson's text in a window of this width.

@@ -56,7 +56,7 @@ impl<'a> ViewContext<'a> {
         self.abilities.break_things || self.is_remote() && self.abilities.change_topics
     }
 
-    /// Whether klar has snippets for clients. They contain no TLS or SASL settings.
+    /// Whether klar has snippets for clients, which it has only for the listeners of its own cluster.
     pub fn has_snippets(&self) -> bool {
         !self.is_recording() && !self.is_remote()
     }

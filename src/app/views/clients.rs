@@ -9,9 +9,9 @@ use klar_inspect::{
 
 use super::MainView;
 use crate::format;
-use crate::query::consumers;
 use crate::query::empty_state::no_filter_match;
 use crate::query::replicas::is_inter_broker;
+use crate::query::{consumers, security};
 use crate::state::{ClientsTab, DialogKind, SelectedItem, ViewKey};
 use crate::theme::{ColorTheme, size, space};
 use crate::view_context::ViewContext;
@@ -28,12 +28,17 @@ const CONNECTION_COLUMNS: &[TableColumn] = &[
     TableColumn::text("software").at_least(152.0).hide_order(3),
     TableColumn::fixed("broker", 60.0),
     TableColumn::fixed("from", 118.0).hide_order(1),
-    TableColumn::text("last request").at_least(132.0),
+    TableColumn::text("last request")
+        .at_least(132.0)
+        .hide_order(6),
     TableColumn::number("requests", 56.0).hide_order(4),
     TableColumn::number("errors", 40.0),
     TableColumn::text("groups").hide_order(5),
     TableColumn::number("connected", 76.0).hide_order(2),
 ];
+
+/// The column that comes second once a client has logged in or is throttled.
+const PRINCIPAL_COLUMN: TableColumn = TableColumn::text("principal").at_least(152.0);
 
 const PRODUCER_COLUMNS: &[TableColumn] = &[
     TableColumn::text("klar's producers").at_least(CLIENT_ID_WIDTH),
@@ -174,7 +179,12 @@ pub fn draw_connections(ui: &mut Ui, view: &mut ViewContext<'_>, shown: &[&Conne
     view.focus.counters = true;
     let snapshot = view.snapshot.clone();
     let groups = groups_by_client_id(&snapshot);
-    DataTable::plain(CONNECTION_COLUMNS).header(ui);
+    let mut columns = CONNECTION_COLUMNS.to_vec();
+    let has_logins = shown.iter().any(|one| one.contact.principal.is_some());
+    if has_logins || !snapshot.security.throttled.is_empty() {
+        columns.insert(1, PRINCIPAL_COLUMN);
+    }
+    DataTable::plain(&columns).header(ui);
     let current = match view.state.selection {
         SelectedItem::Connection(broker, id) => {
             let is = |c: &&ConnectionSnapshot| (c.broker, c.id) == (broker, id);
@@ -194,6 +204,7 @@ pub fn draw_connections(ui: &mut Ui, view: &mut ViewContext<'_>, shown: &[&Conne
             let same_client_as_previous =
                 before.is_some_and(|before| before.client_id == connection.client_id);
             let row = ConnectionRow {
+                columns: &columns,
                 connection,
                 same_client_as_previous,
                 groups: groups.get(connection.client_id.as_str()),
@@ -209,9 +220,10 @@ pub fn draw_connections(ui: &mut Ui, view: &mut ViewContext<'_>, shown: &[&Conne
     }
 }
 
-/// Whether the connection's client id, software, address or last request contains the lower-case filter text.
+/// Whether the connection's principal, client id, software, address or last request contains the lower-case filter text.
 pub fn matches_filter(connection: &ConnectionSnapshot, wanted: &str) -> bool {
     let texts = [
+        connection.contact.principal.as_deref().unwrap_or_default(),
         &connection.client_id,
         &connection.software,
         &connection.peer,
@@ -271,6 +283,7 @@ fn groups_by_client_id(snapshot: &ClusterSnapshot) -> BTreeMap<&str, BTreeSet<&s
 
 /// The inputs for drawing one row of the connections table.
 struct ConnectionRow<'a> {
+    columns: &'a [TableColumn],
     connection: &'a ConnectionSnapshot,
     same_client_as_previous: bool,
     groups: Option<&'a BTreeSet<&'a str>>,
@@ -300,7 +313,7 @@ fn draw_connection_row(ui: &mut Ui, view: &mut ViewContext<'_>, row: &Connection
     let rate = rate.map_or("–".to_owned(), format::rate);
     let names = row.groups.into_iter().flatten().copied();
     let names: Vec<&str> = names.collect();
-    let cells = [
+    let mut cells = vec![
         name,
         software,
         TableCell::mono(listener_label(view.snapshot, connection)),
@@ -319,12 +332,33 @@ fn draw_connection_row(ui: &mut Ui, view: &mut ViewContext<'_>, row: &Connection
     if !names.is_empty() {
         label.push_str(&format!(", in {}", names.join(", ")));
     }
-    if DataTable::plain(CONNECTION_COLUMNS)
+    if row.columns.len() > cells.len() {
+        let (text, color) = principal_text(view, connection, theme);
+        label.push_str(&format!(", {text}"));
+        cells.insert(1, TableCell::text(text).color(color));
+    }
+    if DataTable::plain(row.columns)
         .row(ui, &cells, row.selected, &label)
         .clicked()
     {
         let selection = SelectedItem::Connection(connection.broker, connection.id);
         view.state.select(selection);
+    }
+}
+
+/// The connection's principal, and whether a quota throttles its client.
+fn principal_text(
+    view: &ViewContext<'_>,
+    connection: &ConnectionSnapshot,
+    theme: &ColorTheme,
+) -> (String, egui::Color32) {
+    let principal =
+        security::principal_of(connection).filter(|_| !is_inter_broker(view.snapshot, connection));
+    let principal = principal.unwrap_or_default();
+    match security::throttling_of(&view.snapshot.security, connection, view.now) {
+        Some(_) => (format!("throttled: {principal}"), theme.warning),
+        None if connection.contact.principal.is_some() => (principal.to_owned(), theme.text),
+        None => (principal.to_owned(), theme.muted),
     }
 }
 

@@ -5,6 +5,7 @@ use egui::Ui;
 use super::state::ViewKey;
 use super::view_context::ViewContext;
 
+pub mod armed_rules;
 pub mod clients;
 pub mod cluster;
 pub mod connection;
@@ -12,11 +13,13 @@ pub mod groups;
 mod log_dirs;
 mod partitions;
 pub mod schemas;
+pub mod security;
 mod sort_throttle;
 pub mod start;
 pub mod storage;
 pub mod timeline;
 pub mod topics;
+pub mod traffic;
 pub mod transactions;
 
 /// A view: an entry in the left navigation and the content it draws in the central area.
@@ -53,5 +56,7 @@ pub fn all() -> Vec<Box<dyn MainView>> {
         Box::new(storage::StorageView::default()),
         Box::new(timeline::TimelineView::default()),
         Box::new(schemas::SchemasView::default()),
+        Box::new(traffic::TrafficView::default()),
+        Box::new(security::SecurityView::default()),
     ]
 }

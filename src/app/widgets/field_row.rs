@@ -21,6 +21,9 @@ pub struct FieldRow<'a> {
     pub style: SyntaxStyle,
     /// It is left out where the value needs the space.
     pub type_name: &'a str,
+    pub is_error: bool,
+    /// The field is marked, together with its bytes.
+    pub is_lit: bool,
 }
 
 pub fn syntax_color(theme: &ColorTheme, style: SyntaxStyle) -> Color32 {
@@ -46,9 +49,14 @@ pub fn field_row(ui: &mut Ui, row: &FieldRow<'_>) -> Response {
         Some(is_unfolded) => WidgetInfo::selected(Role::TreeItem, true, is_unfolded, &label),
         None => WidgetInfo::labeled(Role::TreeItem, true, &label),
     });
-    if response.hovered() {
-        let corner = CornerRadius::same(radius::SMALL);
-        ui.painter().rect_filled(rect, corner, theme.hover);
+    if response.hovered() || row.is_lit {
+        let fill = if row.is_lit {
+            theme.highlight()
+        } else {
+            theme.hover
+        };
+        ui.painter()
+            .rect_filled(rect, CornerRadius::same(radius::SMALL), fill);
     }
     focus_ring(ui, &response, rect);
     let mut rest = rect.shrink2(vec2(space::XS, 0.0));
@@ -67,7 +75,12 @@ pub fn field_row(ui: &mut Ui, row: &FieldRow<'_>) -> Response {
         let (name, cut) = paint(rest.with_max_x(rest.left() + width), row.name, theme.muted);
         (rest.min.x, is_cut) = (name.right() + space::S, cut);
     }
-    let (value, cut) = paint(rest, row.value, syntax_color(theme, row.style));
+    let color = if row.is_error {
+        theme.bad
+    } else {
+        syntax_color(theme, row.style)
+    };
+    let (value, cut) = paint(rest, row.value, color);
     rest.min.x = value.right() + space::S;
     let has_room = row.type_name.chars().count() as f32 * theme::lane::MONO_CHAR < rest.width();
     if has_room {

@@ -27,6 +27,8 @@ mod list;
 mod properties;
 pub mod record_card;
 pub mod record_grid;
+mod scrolling_rows;
+pub mod stage_bar;
 mod table;
 mod text;
 
@@ -37,5 +39,6 @@ pub use inline_code::*;
 pub use key_legend::*;
 pub use list::*;
 pub use properties::*;
+pub use scrolling_rows::ScrollingRows;
 pub use table::*;
 pub use text::*;

@@ -357,6 +357,12 @@ impl<'a> DataTable<'a> {
         places
     }
 
+    /// Where the last column lies if it is shown, for a caller that paints it.
+    pub fn last_column_range(self, ui: &Ui) -> Option<egui::Rangef> {
+        let place = self.column_rects(ui.available_rect_before_wrap()).pop()??;
+        Some(place.x_range())
+    }
+
     /// Draws the column names, and explains those that are glossary terms.
     pub fn header(self, ui: &mut Ui) {
         let muted = ColorTheme::of(ui).muted;

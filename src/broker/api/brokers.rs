@@ -46,6 +46,7 @@ pub(super) fn handle_broker_registration(
                 name: listener.name,
                 host: listener.host,
                 port: listener.port,
+                security_protocol: listener.security_protocol,
             };
         let new = RegistrationInput {
             id: BrokerId(request.broker_id),

@@ -1,11 +1,11 @@
 //! DescribeClientQuotas (48) and AlterClientQuotas (49): quotas of users, client ids and IP addresses.
 //!
-//! Differs from Apache Kafka: quotas are stored and described, but not enforced. An address has to be numeric, not a
-//! host name.
+//! Differs from Apache Kafka: `controller_mutation_rate` and `connection_creation_rate` are stored and described, but
+//! not enforced. An address has to be numeric, not a host name.
 
 use std::collections::BTreeSet;
 
-use klar_state::metadata::QuotaEntity;
+use klar_inspect::QuotaEntity;
 use klar_state::metadata::decide::{ControllerError, QUOTA_ENTITIES, alter_quotas};
 use klar_wire::messages::alter_client_quotas;
 use klar_wire::messages::describe_client_quotas::{

@@ -5,7 +5,7 @@
 //! so a request is never forwarded twice.
 //!
 //! Differs from Apache Kafka: brokers have no controller listener, so the request is accepted on every listener, although
-//! none advertises it. A request inside whose body cannot be decoded closes the connection.
+//! none advertises it. With an authorizer, only brokers may send it. A request inside whose body cannot be decoded closes the connection.
 
 use std::net::IpAddr;
 
@@ -25,11 +25,16 @@ pub(super) fn handle(
     reader: &mut WireReader,
 ) -> HandlerResult {
     let envelope = EnvelopeRequest::decode(reader, context.version)?;
-    let opened = if broker.control.is_controller() {
-        open(context, envelope)
-    } else {
-        Err(ErrorCode::NotController)
-    };
+    // An Envelope names any principal and address, so ClusterAction alone would make its sender a super user. Apache Kafka
+    // relies on clients not reaching its controller listener.
+    let opened =
+        if broker.authorizer.settings.is_some() && context.principal != KafkaPrincipal::Internal {
+            Err(ErrorCode::ClusterAuthorizationFailed)
+        } else if broker.control.is_controller() {
+            open(context, envelope)
+        } else {
+            Err(ErrorCode::NotController)
+        };
     let (row, inner, mut body) = match opened {
         Ok(opened) => opened,
         Err(error) => return refuse(context, error),
@@ -38,7 +43,7 @@ pub(super) fn handle(
         // Snapshots show the client's request while it waits for its commit.
         connection.last_api = Some((inner.api, inner.version));
     }
-    let result = (row.handle)(broker, &inner, &mut body);
+    let result = row.run(broker, &inner, &mut body);
     finish_request(broker, &inner, result);
     Ok(Disposition::Parked)
 }
@@ -49,6 +54,10 @@ fn open(
     envelope: EnvelopeRequest,
 ) -> Result<(&'static ApiHandler, RequestContext, WireReader), ErrorCode> {
     let principal = envelope.request_principal.and_then(KafkaPrincipal::decode);
+    // Only a broker may forward a request in the name of klar itself.
+    let is_trusted =
+        |inner: &KafkaPrincipal| *inner != KafkaPrincipal::Internal || *inner == context.principal;
+    let principal = principal.filter(is_trusted);
     let principal = principal.ok_or(ErrorCode::PrincipalDeserializationFailure)?;
     let address = ip_address(&envelope.client_host_address).ok_or(ErrorCode::InvalidRequest)?;
     let mut body = WireReader::new(envelope.request_data);

@@ -10,7 +10,11 @@
 //!
 //! A `read_committed` consumer gets the records below the last stable offset, and the aborted transactions among them.
 //!
-//! Differs from Apache Kafka: only leaders serve clients; a negative partition_max_bytes counts as 0 instead of causing
+//! With `replica.selector.class`, the leader sends a consumer to a follower in its rack (`fetch_from_follower`), which
+//! serves it up to its own high watermark.
+//!
+//! Differs from Apache Kafka: a follower serves only consumers that name a rack, and only if `replica.selector.class` is
+//! set. Only records count towards `consumer_byte_rate`. A negative partition_max_bytes counts as 0 instead of causing
 //! an internal error. Consumers get no batches that compaction has emptied; where no record follows removed offsets,
 //! they get a commit marker without a producer.
 
@@ -26,10 +30,12 @@ use klar_wire::records::GapMarker;
 use klar_wire::{ErrorCode, RecordRanges, WireReader};
 
 use super::fetch_bytes::bytes_towards_min_bytes;
+use super::fetch_from_follower::redirect_to_rack;
 use super::fetch_log::read_log_for_fetch;
 use super::fetch_response::build_fetch_response;
 use super::replica_fetch::{fetching_follower, validate_follower_fetch};
 use super::{check_is_leader, check_leader_epoch};
+use crate::authorization::mark_denied_partitions;
 use crate::connections::ConnectionTable;
 use crate::control_steps::quorum_log::handle_metadata_fetch;
 use crate::fetch_sessions::{self, FetchSessionError, FetchTopicRef, RequestedPartition};
@@ -38,7 +44,7 @@ use crate::parked::ParkedRequest;
 use crate::parked::fetch::{DelayedFetch, FetchReadLimits, FetchingFollower};
 use crate::partition_key::PartitionKey;
 use crate::replicas::ReplicaManager;
-use crate::replicas::partition::HostedPartition;
+use crate::replicas::partition::{HostedPartition, PartitionRole};
 use crate::replicas::roles::find_partition_mut;
 use crate::request::{Disposition, HandlerResult, RequestContext, check_nested_entry_count};
 use crate::state::Broker;
@@ -68,6 +74,12 @@ pub(super) struct PartitionFetchResult {
     /// Whether the response has a list of aborted transactions, as opposed to null.
     pub has_aborted_list: bool,
     pub aborted: Vec<klar_storage::AbortedTransaction>,
+    /// The partition, if its log was read.
+    pub read_from: Option<PartitionKey>,
+    /// The follower from which the consumer should fetch instead.
+    pub preferred_replica: Option<BrokerId>,
+    /// Whether the fetching follower has yet to learn the high watermark, for which its consumers wait.
+    pub has_new_high_watermark: bool,
 }
 
 pub(super) fn handle(
@@ -78,38 +90,38 @@ pub(super) fn handle(
     let request = FetchRequest::decode(reader, context.version)?;
     check_nested_entry_count(request.topics.iter().map(|topic| topic.partitions.len()))?;
     if let Some(fetch) = QuorumFetchRequest::from_request(&request) {
+        broker.quotas.exempt_request(context.connection);
         let cluster_id = request.cluster_id.as_deref();
         return handle_metadata_fetch(broker, context, cluster_id, request.max_wait_ms, fetch);
     }
     let replica = fetching_follower(context.version, &request);
     if replica.is_none() {
-        record_isolation_level(
-            &mut broker.connections,
-            context.connection,
-            request.isolation_level,
-        );
+        let level = request.isolation_level;
+        record_isolation_level(&mut broker.connections, context.connection, level);
+    } else {
+        broker.quotas.exempt_request(context.connection);
     }
     let by_id = context.version >= FIRST_VERSION_WITH_TOPIC_IDS;
     let (partitions, forgotten) =
         parse_fetch_partitions(&broker.node, &broker.replicas, &request, by_id);
-    let session = session_request(&request, context.version, by_id);
+    let session = session_request(&request, context, by_id);
     let fresh_id = new_fetch_session_id(&mut broker.node);
     let begun =
         broker
             .sessions
             .new_fetch_context(context.now, session, partitions, &forgotten, fresh_id);
-    let (fetch_context, partitions) = match begun {
+    let (fetch_context, mut partitions) = match begun {
         Ok(begun) => begun,
         Err(error) => return session_error_response(context, error),
     };
-    let limits = limits_of(
-        &request,
-        context.version,
-        broker.node.config_number("fetch.max.bytes"),
-    );
+    mark_denied_partitions(broker, context, &mut partitions, replica.is_some());
+    let limits = limits_of(broker, context, &request, replica.is_some());
     let (node, replicas) = (&mut broker.node, &mut broker.replicas);
-    let (results, bytes) =
+    let (mut results, bytes) =
         read_fetch_partitions(node, replicas, context.now, &partitions, limits, replica);
+    if limits.is_rack_aware && replica.is_none() {
+        redirect_to_rack(node, replicas, &request.rack_id, &partitions, &mut results);
+    }
     let immediate = partitions.is_empty()
         || request.max_wait_ms <= 0
         || results
@@ -123,31 +135,28 @@ pub(super) fn handle(
     if immediate || counted >= limits.min_bytes {
         return build_fetch_response(broker, context, fetch_context, &partitions, results);
     }
-    let deadline = context.now.plus_ms(i64::from(request.max_wait_ms));
-    let watched = watch_fetch_partitions(node, replicas, context.connection, &partitions);
-    let wait = DelayedFetch {
+    let deadline = Some(context.now.plus_ms(i64::from(request.max_wait_ms)));
+    let waiting = ParkedRequest::Fetch(Box::new(DelayedFetch {
         context: context.clone(),
         fetch_context,
+        watched: watch_fetch_partitions(node, replicas, context.connection, &partitions),
         partitions,
         limits,
         replica,
         accumulated_bytes: counted,
-        watched,
-    };
-    let waiting = ParkedRequest::Fetch(Box::new(wait));
-    broker
-        .parked
-        .park(context.connection, Some(deadline), waiting);
+    }));
+    broker.parked.park(context.connection, deadline, waiting);
     Ok(Disposition::Parked)
 }
 
 fn session_request(
     request: &FetchRequest,
-    version: i16,
+    context: &RequestContext,
     by_id: bool,
 ) -> fetch_sessions::FetchSessionRequest {
-    let has_sessions = version >= FIRST_VERSION_WITH_SESSIONS;
+    let has_sessions = context.version >= FIRST_VERSION_WITH_SESSIONS;
     fetch_sessions::FetchSessionRequest {
+        principal: context.principal.clone(),
         session_id: request.session_id,
         session_epoch: if has_sessions {
             request.session_epoch
@@ -158,13 +167,24 @@ fn session_request(
     }
 }
 
-/// Returns the limits of a request, capped by the broker's own limit `max_bytes`.
-fn limits_of(request: &FetchRequest, version: i16, max_bytes: i64) -> FetchReadLimits {
+/// Returns the limits of a request, capped by the broker's own limit and by the client's quota.
+fn limits_of(
+    broker: &Broker,
+    context: &RequestContext,
+    request: &FetchRequest,
+    is_from_follower: bool,
+) -> FetchReadLimits {
+    let max_bytes = broker.node.config_number("fetch.max.bytes");
+    let max_bytes = i64::from(request.max_bytes).min(max_bytes);
+    let quota_bytes = broker.quotas.max_fetch_bytes(context.connection);
+    let quota_bytes = quota_bytes.unwrap_or(usize::MAX);
     FetchReadLimits {
-        min_bytes: usize::try_from(request.min_bytes).unwrap_or(0),
-        max_bytes: usize::try_from(i64::from(request.max_bytes).min(max_bytes)).unwrap_or(0),
+        min_bytes: usize::try_from(request.min_bytes).map_or(0, |bytes| bytes.min(quota_bytes)),
+        max_bytes: usize::try_from(max_bytes).map_or(0, |bytes| bytes.min(quota_bytes)),
+        is_rack_aware: broker.node.has_replica_selector
+            && (is_from_follower || !request.rack_id.is_empty()),
         read_committed: request.isolation_level == READ_COMMITTED,
-        gap_marker: match version {
+        gap_marker: match context.version {
             FIRST_VERSION_SKIPPING_MARKERS.. => GapMarker::AtEnd,
             _ => GapMarker::BeforeStart,
         },
@@ -240,6 +260,8 @@ fn parse_fetch_partitions(
             leader_epoch: partition.current_leader_epoch,
             last_fetched_epoch: partition.last_fetched_epoch,
             log_start: partition.log_start_offset,
+            is_denied: false,
+            high_watermark: partition.high_watermark,
         }));
     }
     let mut forgotten = Vec::new();
@@ -292,6 +314,9 @@ pub(super) fn read_fetch_partitions(
         last = Some((&requested.topic, id));
         let remaining_bytes = limits.max_bytes.saturating_sub(bytes);
         let mut result = match id {
+            _ if requested.is_denied => {
+                PartitionFetchResult::unknown(ErrorCode::TopicAuthorizationFailed)
+            }
             Ok(id) => {
                 let key = (id, requested.partition);
                 let validated = match replica {
@@ -345,13 +370,12 @@ fn read_fetch_partition(
     let Some(partition) = index.and_then(|index| topic.partitions.get_mut(index)) else {
         return PartitionFetchResult::unknown(ErrorCode::UnknownTopicOrPartition);
     };
-    let checked = check_is_leader(partition)
-        .and_then(|()| check_leader_epoch(partition, requested.leader_epoch));
-    if let Err(error) = checked {
+    let is_follower = below.is_some();
+    let may_read_follower = limits.is_rack_aware && !is_follower;
+    if let Err(error) = check_serves_fetch(partition, requested, may_read_follower) {
         return failed_with_leader(node, key, error);
     }
     let (high_watermark, last_stable) = (partition.high_watermark, partition.last_stable());
-    let is_follower = below.is_some();
     let divergence = diverging_epoch(partition, requested);
     let Some(log) = partition.log.as_mut() else {
         return PartitionFetchResult::failed(ErrorCode::KafkaStorageError);
@@ -367,6 +391,9 @@ fn read_fetch_partition(
         last_stable: last_stable.0,
         readable_end: below,
         log_start: log.log_start().0,
+        has_new_high_watermark: limits.is_rack_aware
+            && is_follower
+            && requested.high_watermark < high_watermark.0,
         ..PartitionFetchResult::default()
     };
     // A follower's log was already checked for divergence when its fetch was validated.
@@ -396,17 +423,24 @@ fn read_fetch_partition(
             Ok(found) => found,
             Err(error) => return PartitionFetchResult::failed(error),
         };
-    let records = RecordRanges::from(batches.pieces);
-    if !records.is_empty() {
-        partition.counters.bytes_out += records.len() as u64;
-        replicas.snapshot_changes.mark_topic_changed(key.0);
-    }
     PartitionFetchResult {
-        records,
+        read_from: Some(key),
+        records: RecordRanges::from(batches.pieces),
         record_count: batches.record_count,
         aborted,
         ..result
     }
+}
+
+fn check_serves_fetch(
+    partition: &HostedPartition,
+    requested: &RequestedPartition,
+    may_read_follower: bool,
+) -> Result<(), ErrorCode> {
+    if !(may_read_follower && matches!(partition.role, PartitionRole::Follower(_))) {
+        check_is_leader(partition)?;
+    }
+    check_leader_epoch(partition, requested.leader_epoch)
 }
 
 /// A failed result that names the current leader, so that the client can go there without a Metadata request (KIP-951).
@@ -464,8 +498,11 @@ impl PartitionFetchResult {
         }
     }
 
-    /// Whether the result has an error or a divergence, which must be reported without waiting.
+    /// Whether the result has something besides records that must be reported without waiting.
     pub(super) fn needs_immediate_response(&self) -> bool {
-        self.error.is_some() || self.diverging.is_some()
+        self.error.is_some()
+            || self.diverging.is_some()
+            || self.preferred_replica.is_some()
+            || self.has_new_high_watermark
     }
 }

@@ -1,4 +1,5 @@
 //! Builds a Fetch response from the results of its partitions, and leaves out those that its session need not repeat.
+//! A throttled fetch gets no partitions, and its session does not count them as sent.
 //!
 //! Differs from Apache Kafka: nothing known.
 
@@ -16,6 +17,7 @@ use super::metadata::{AdvertisedEndpoint, advertised_endpoints};
 use crate::fetch_sessions::{
     FetchContext, FetchTopicRef, PartitionResultSummary, RequestedPartition,
 };
+use crate::replicas::roles::find_partition_mut;
 use crate::request::{Disposition, HandlerResult, RequestContext};
 use crate::state::Broker;
 
@@ -35,6 +37,15 @@ pub(super) fn build_fetch_response(
         session_id: fetch_context.session_id,
         ..FetchResponse::default()
     };
+    let record_bytes = results.iter().map(|result| result.records.len()).sum();
+    if broker
+        .quotas
+        .charge_fetch(context.now, context.connection, record_bytes)
+    {
+        response.session_id = broker.sessions.throttled_session_id(fetch_context);
+        let parts = context.encode_response(|writer| response.encode(writer, context.version))?;
+        return Ok(Disposition::Reply(parts));
+    }
     let mut positions: BTreeMap<FetchTopicRef, usize> = BTreeMap::new();
     let leaders = results
         .iter()
@@ -58,11 +69,7 @@ pub(super) fn build_fetch_response(
         {
             continue;
         }
-        // Only followers send their log start offset; their fetches do not count as consumed.
-        if requested.log_start < 0 {
-            broker.totals.bytes_out += result.records.len() as u64;
-            broker.totals.records_out += result.record_count;
-        }
+        count_sent_records(broker, requested, &result);
         // Sessions reorder partitions, so a topic may come up again.
         let position = *positions.entry(requested.topic.clone()).or_insert_with(|| {
             response.responses.push(topic_response(&requested.topic));
@@ -73,6 +80,25 @@ pub(super) fn build_fetch_response(
     }
     let results = context.encode_response(|writer| response.encode(writer, context.version))?;
     Ok(Disposition::Reply(results))
+}
+
+fn count_sent_records(
+    broker: &mut Broker,
+    requested: &RequestedPartition,
+    result: &PartitionFetchResult,
+) {
+    let bytes = result.records.len() as u64;
+    if let Some(key) = result.read_from.filter(|_| bytes > 0)
+        && let Some(partition) = find_partition_mut(&mut broker.replicas.topics, key)
+    {
+        partition.counters.bytes_out += bytes;
+        broker.replicas.snapshot_changes.mark_topic_changed(key.0);
+    }
+    // Only followers send their log start offset; their fetches do not count as consumed.
+    if requested.log_start < 0 {
+        broker.totals.bytes_out += bytes;
+        broker.totals.records_out += result.record_count;
+    }
 }
 
 impl PartitionFetchResult {
@@ -88,6 +114,7 @@ impl PartitionFetchResult {
             last_stable_offset: self.last_stable,
             log_start_offset: self.log_start,
             aborted_transactions: self.has_aborted_list.then_some(aborted.collect()),
+            preferred_read_replica: self.preferred_replica.map_or(-1, |id| id.0),
             records: Some(self.records),
             ..PartitionData::default()
         };

@@ -2,7 +2,8 @@
 //!
 //! A `read_uncommitted` fetch is woken by counting appended bytes. A `read_committed` fetch waits for the last stable
 //! offset, which stands still while a transaction is open and then passes many records at once, so its readable bytes
-//! are recounted whenever that offset moves.
+//! are recounted whenever that offset moves. So are those of any consumer when the high watermark has passed an unknown
+//! number of bytes.
 //!
 //! Differs from Apache Kafka: nothing known.
 
@@ -13,6 +14,7 @@ use klar_base::ids::{ConnectionId, Time};
 use super::fetch::{PartitionFetchResult, read_fetch_partitions};
 use super::fetch_bytes::bytes_towards_min_bytes;
 use super::fetch_response::build_fetch_response;
+use crate::authorization::mark_denied_partitions;
 use crate::parked::fetch::FetchingFollower;
 use crate::parked::{ParkedRequest, ParkedRequests};
 use crate::partition_key::PartitionKey;
@@ -53,12 +55,18 @@ pub(crate) fn wake_fetches(broker: &mut Broker, now: Time) {
                 continue;
             };
             if wait.is_from_follower() != growth.for_followers {
+                // The high watermark has moved, and the follower's consumers wait for it (KIP-1166).
+                if wait.is_from_follower() && wait.limits.is_rack_aware {
+                    wakeups.fetches.insert(*connection);
+                }
                 continue;
             }
             if wait.reads_committed() {
                 if more_stable {
                     to_recount.insert(*connection);
                 }
+            } else if growth.bytes == 0 && !growth.for_followers {
+                to_recount.insert(*connection);
             } else if wait.accumulate_bytes(growth.bytes) {
                 wakeups.fetches.insert(*connection);
             }
@@ -76,6 +84,7 @@ fn try_complete_fetch(broker: &mut Broker, now: Time, id: ConnectionId) {
         return;
     };
     wait.context.now = now;
+    mark_denied_partitions(broker, &wait.context, &mut wait.partitions, false);
     let (results, bytes) = read_fetch_partitions(
         &mut broker.node,
         &mut broker.replicas,
@@ -118,6 +127,12 @@ pub(crate) fn complete_fetch(broker: &mut Broker, now: Time, id: ConnectionId) {
         updates_position: false,
         ..replica
     });
+    mark_denied_partitions(
+        broker,
+        &wait.context,
+        &mut wait.partitions,
+        replica.is_some(),
+    );
     let (results, _) = read_fetch_partitions(
         &mut broker.node,
         &mut broker.replicas,

@@ -150,7 +150,7 @@ pub(super) fn advertised_endpoints(
     });
     let listener = &config.listeners[context.listener];
     // klar's own clients run next to the brokers, where an advertised name may not resolve.
-    let is_local_client = client.is_some_and(|client| client.is_local_klar_client());
+    let is_local_client = client.is_some_and(|client| client.is_own_client());
     let advertised = listener.advertised.as_ref().filter(|_| !is_local_client);
     let host = advertised.and_then(|advertised| advertised.host.clone());
     // A client of an IPv6 socket may have connected over IPv4, and could not connect to ::ffff:127.0.0.1.

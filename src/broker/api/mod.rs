@@ -32,6 +32,7 @@ mod end_txn;
 mod envelope;
 mod fetch;
 mod fetch_bytes;
+mod fetch_from_follower;
 mod fetch_log;
 mod fetch_response;
 pub(crate) mod fetch_wakeups;
@@ -56,6 +57,7 @@ pub(crate) mod produce_transactional;
 mod quorum;
 mod reassignments;
 mod replica_fetch;
+pub(crate) mod sasl;
 mod scram_credentials;
 mod sync_group;
 mod txn_offset_commit;
@@ -66,9 +68,17 @@ pub(crate) mod write_txn_markers;
 use std::collections::{BTreeMap, BTreeSet};
 
 use klar_base::ids::LeaderEpoch;
+use klar_inspect::AclOperation::{
+    Alter, AlterConfigs, ClusterAction, Delete, Describe, DescribeConfigs, Read, Write,
+};
+use klar_inspect::AclResourceType::{Cluster, Group, Topic, TransactionalId};
 use klar_storage::{AppendError, ReadError};
 use klar_wire::{ApiKey, ErrorCode, WireReader};
 
+use crate::authorization::AclRule::{self, Needs};
+use crate::authorization::{
+    RequestHandler, authorize_and_handle, cluster_rules, coordinator_rules, topic_rules,
+};
 use crate::control::controller::MetadataChangeError;
 use crate::replicas::partition::HostedPartition;
 use crate::request::{ApiRoute, HandlerResult, RequestContext};
@@ -77,84 +87,106 @@ use crate::state::Broker;
 /// An API that this broker supports, in all versions that the codec knows, and its handler.
 pub(super) struct ApiHandler {
     pub api: ApiKey,
-    pub handle: RequestHandler,
+    handle: RequestHandler,
     pub route: ApiRoute,
+    rule: AclRule,
 }
 
-/// Decodes a request's body and handles it.
-type RequestHandler = fn(&mut Broker, &RequestContext, &mut WireReader) -> HandlerResult;
+impl ApiHandler {
+    /// Handles the part of a request that the ACLs allow. There is no other way to a handler.
+    pub fn run(
+        &self,
+        broker: &mut Broker,
+        context: &RequestContext,
+        reader: &mut WireReader,
+    ) -> HandlerResult {
+        authorize_and_handle(broker, context, reader, &self.rule, self.handle)
+    }
+}
 
-const fn handler(api: ApiKey, handle: RequestHandler, route: ApiRoute) -> ApiHandler {
-    ApiHandler { api, handle, route }
+const fn handler(
+    api: ApiKey,
+    handle: RequestHandler,
+    route: ApiRoute,
+    rule: AclRule,
+) -> ApiHandler {
+    ApiHandler {
+        api,
+        handle,
+        route,
+        rule,
+    }
 }
 
 /// Every API that this broker supports, the most frequent first.
 #[rustfmt::skip]
 pub(super) const API_HANDLERS: &[ApiHandler] = &[
-    handler(ApiKey::Produce, produce::handle, ApiRoute::AnyBroker),
-    handler(ApiKey::Fetch, fetch::handle, ApiRoute::AnyBroker),
-    handler(ApiKey::ListOffsets, list_offsets::handle, ApiRoute::AnyBroker),
-    handler(ApiKey::Metadata, metadata::handle, ApiRoute::CaughtUpBroker),
-    handler(ApiKey::ApiVersions, api_versions::handle, ApiRoute::AnyBroker),
-    handler(ApiKey::InitProducerId, init_producer_id::handle, ApiRoute::Coordinator),
-    handler(ApiKey::OffsetForLeaderEpoch, offset_for_leader_epoch::handle, ApiRoute::AnyBroker),
-    handler(ApiKey::EndTxn, end_txn::handle, ApiRoute::Coordinator),
-    handler(ApiKey::AddPartitionsToTxn, add_partitions_to_txn::handle, ApiRoute::Coordinator),
-    handler(ApiKey::AddOffsetsToTxn, add_offsets_to_txn::handle, ApiRoute::Coordinator),
-    handler(ApiKey::FindCoordinator, find_coordinator::handle, ApiRoute::CoordinatorLookup),
-    handler(ApiKey::Heartbeat, heartbeat::handle, ApiRoute::Coordinator),
-    handler(ApiKey::ConsumerGroupHeartbeat, consumer_group_heartbeat::handle, ApiRoute::Coordinator),
-    handler(ApiKey::OffsetCommit, offset_commit::handle, ApiRoute::Coordinator),
-    handler(ApiKey::TxnOffsetCommit, txn_offset_commit::handle, ApiRoute::Coordinator),
-    handler(ApiKey::OffsetFetch, offset_fetch::handle, ApiRoute::Coordinator),
-    handler(ApiKey::JoinGroup, join_group::handle, ApiRoute::Coordinator),
-    handler(ApiKey::SyncGroup, sync_group::handle, ApiRoute::Coordinator),
-    handler(ApiKey::LeaveGroup, leave_group::handle, ApiRoute::Coordinator),
-    handler(ApiKey::DescribeGroups, describe_groups::handle, ApiRoute::Coordinator),
-    handler(ApiKey::ConsumerGroupDescribe, consumer_group_describe::handle, ApiRoute::Coordinator),
-    handler(ApiKey::ListGroups, list_groups::handle, ApiRoute::Coordinator),
-    handler(ApiKey::DeleteGroups, delete_groups::handle, ApiRoute::Coordinator),
-    handler(ApiKey::OffsetDelete, offset_delete::handle, ApiRoute::Coordinator),
-    handler(ApiKey::DescribeTransactions, describe_transactions::handle, ApiRoute::Coordinator),
-    handler(ApiKey::ListTransactions, list_transactions::handle, ApiRoute::Coordinator),
-    handler(ApiKey::CreateTopics, create_topics::handle, ApiRoute::Controller),
-    handler(ApiKey::DeleteTopics, delete_topics::handle, ApiRoute::Controller),
-    handler(ApiKey::CreatePartitions, create_partitions::handle, ApiRoute::Controller),
-    handler(ApiKey::DeleteRecords, delete_records::handle, ApiRoute::AnyBroker),
-    handler(ApiKey::DescribeConfigs, describe_configs::handle, ApiRoute::AnyBroker),
-    handler(ApiKey::AlterConfigs, configs::handle_alter_configs, ApiRoute::Controller),
-    handler(ApiKey::IncrementalAlterConfigs, configs::handle_incremental_alter_configs, ApiRoute::Controller),
-    handler(ApiKey::ListConfigResources, list_config_resources::handle, ApiRoute::AnyBroker),
-    handler(ApiKey::AlterReplicaLogDirs, alter_replica_log_dirs::handle, ApiRoute::AnyBroker),
-    handler(ApiKey::DescribeAcls, acls::handle_describe_acls, ApiRoute::AnyBroker),
-    handler(ApiKey::CreateAcls, acls::handle_create_acls, ApiRoute::AnyBroker),
-    handler(ApiKey::DeleteAcls, acls::handle_delete_acls, ApiRoute::AnyBroker),
-    handler(ApiKey::DescribeClientQuotas, client_quotas::handle_describe_client_quotas, ApiRoute::AnyBroker),
-    handler(ApiKey::AlterClientQuotas, client_quotas::handle_alter_client_quotas, ApiRoute::Controller),
-    handler(ApiKey::DescribeUserScramCredentials, scram_credentials::handle_describe_scram_credentials, ApiRoute::AnyBroker),
-    handler(ApiKey::AlterUserScramCredentials, scram_credentials::handle_alter_scram_credentials, ApiRoute::Controller),
-    handler(ApiKey::DescribeCluster, describe_cluster::handle, ApiRoute::AnyBroker),
-    handler(ApiKey::DescribeTopicPartitions, describe_topic_partitions::handle, ApiRoute::CaughtUpBroker),
-    handler(ApiKey::DescribeQuorum, describe_quorum::handle, ApiRoute::QuorumLeader),
-    handler(ApiKey::DescribeLogDirs, describe_log_dirs::handle, ApiRoute::AnyBroker),
-    handler(ApiKey::DescribeProducers, describe_producers::handle, ApiRoute::AnyBroker),
+    handler(ApiKey::Produce, produce::handle, ApiRoute::AnyBroker, topic_rules::PRODUCE),
+    handler(ApiKey::Fetch, fetch::handle, ApiRoute::AnyBroker, topic_rules::FETCH),
+    handler(ApiKey::ListOffsets, list_offsets::handle, ApiRoute::AnyBroker, Needs(&[(Describe, Topic)])),
+    handler(ApiKey::Metadata, metadata::handle, ApiRoute::CaughtUpBroker, topic_rules::METADATA),
+    handler(ApiKey::ApiVersions, api_versions::handle, ApiRoute::AnyBroker, AclRule::Open),
+    handler(ApiKey::SaslHandshake, sasl::handle_sasl_handshake, ApiRoute::AnyBroker, AclRule::Open),
+    handler(ApiKey::SaslAuthenticate, sasl::handle_sasl_authenticate, ApiRoute::AnyBroker, AclRule::Open),
+    handler(ApiKey::InitProducerId, init_producer_id::handle, ApiRoute::Coordinator, coordinator_rules::INIT_PRODUCER_ID),
+    handler(ApiKey::OffsetForLeaderEpoch, offset_for_leader_epoch::handle, ApiRoute::AnyBroker, topic_rules::OFFSET_FOR_LEADER_EPOCH),
+    handler(ApiKey::EndTxn, end_txn::handle, ApiRoute::Coordinator, Needs(&[(Write, TransactionalId)])),
+    handler(ApiKey::AddPartitionsToTxn, add_partitions_to_txn::handle, ApiRoute::Coordinator, coordinator_rules::ADD_PARTITIONS_TO_TXN),
+    handler(ApiKey::AddOffsetsToTxn, add_offsets_to_txn::handle, ApiRoute::Coordinator, Needs(&[(Write, TransactionalId), (Read, Group)])),
+    handler(ApiKey::FindCoordinator, find_coordinator::handle, ApiRoute::CoordinatorLookup, coordinator_rules::FIND_COORDINATOR),
+    handler(ApiKey::Heartbeat, heartbeat::handle, ApiRoute::Coordinator, Needs(&[(Read, Group)])),
+    handler(ApiKey::ConsumerGroupHeartbeat, consumer_group_heartbeat::handle, ApiRoute::Coordinator, coordinator_rules::CONSUMER_GROUP_HEARTBEAT),
+    handler(ApiKey::OffsetCommit, offset_commit::handle, ApiRoute::Coordinator, Needs(&[(Read, Group), (Read, Topic)])),
+    handler(ApiKey::TxnOffsetCommit, txn_offset_commit::handle, ApiRoute::Coordinator, Needs(&[(Write, TransactionalId), (Read, Group), (Read, Topic)])),
+    handler(ApiKey::OffsetFetch, offset_fetch::handle, ApiRoute::Coordinator, coordinator_rules::OFFSET_FETCH),
+    handler(ApiKey::JoinGroup, join_group::handle, ApiRoute::Coordinator, Needs(&[(Read, Group)])),
+    handler(ApiKey::SyncGroup, sync_group::handle, ApiRoute::Coordinator, Needs(&[(Read, Group)])),
+    handler(ApiKey::LeaveGroup, leave_group::handle, ApiRoute::Coordinator, Needs(&[(Read, Group)])),
+    handler(ApiKey::DescribeGroups, describe_groups::handle, ApiRoute::Coordinator, coordinator_rules::DESCRIBE_GROUPS),
+    handler(ApiKey::ConsumerGroupDescribe, consumer_group_describe::handle, ApiRoute::Coordinator, coordinator_rules::CONSUMER_GROUP_DESCRIBE),
+    handler(ApiKey::ListGroups, list_groups::handle, ApiRoute::Coordinator, coordinator_rules::LIST_GROUPS),
+    handler(ApiKey::DeleteGroups, delete_groups::handle, ApiRoute::Coordinator, Needs(&[(Delete, Group)])),
+    handler(ApiKey::OffsetDelete, offset_delete::handle, ApiRoute::Coordinator, Needs(&[(Delete, Group), (Read, Topic)])),
+    handler(ApiKey::DescribeTransactions, describe_transactions::handle, ApiRoute::Coordinator, coordinator_rules::DESCRIBE_TRANSACTIONS),
+    handler(ApiKey::ListTransactions, list_transactions::handle, ApiRoute::Coordinator, coordinator_rules::LIST_TRANSACTIONS),
+    handler(ApiKey::CreateTopics, create_topics::handle, ApiRoute::Controller, topic_rules::CREATE_TOPICS),
+    handler(ApiKey::DeleteTopics, delete_topics::handle, ApiRoute::Controller, topic_rules::DELETE_TOPICS),
+    handler(ApiKey::CreatePartitions, create_partitions::handle, ApiRoute::Controller, Needs(&[(Alter, Topic)])),
+    handler(ApiKey::DeleteRecords, delete_records::handle, ApiRoute::AnyBroker, Needs(&[(Delete, Topic)])),
+    handler(ApiKey::DescribeConfigs, describe_configs::handle, ApiRoute::AnyBroker, cluster_rules::DESCRIBE_CONFIGS),
+    handler(ApiKey::AlterConfigs, configs::handle_alter_configs, ApiRoute::Controller, cluster_rules::ALTER_CONFIGS),
+    handler(ApiKey::IncrementalAlterConfigs, configs::handle_incremental_alter_configs, ApiRoute::Controller, cluster_rules::ALTER_CONFIGS),
+    handler(ApiKey::ListConfigResources, list_config_resources::handle, ApiRoute::AnyBroker, Needs(&[(DescribeConfigs, Cluster)])),
+    handler(ApiKey::AlterReplicaLogDirs, alter_replica_log_dirs::handle, ApiRoute::AnyBroker, Needs(&[(Alter, Cluster)])),
+    handler(ApiKey::DescribeAcls, acls::handle_describe_acls, ApiRoute::AnyBroker, Needs(&[(Describe, Cluster)])),
+    handler(ApiKey::CreateAcls, acls::handle_create_acls, ApiRoute::Controller, Needs(&[(Alter, Cluster)])),
+    handler(ApiKey::DeleteAcls, acls::handle_delete_acls, ApiRoute::Controller, Needs(&[(Alter, Cluster)])),
+    handler(ApiKey::DescribeClientQuotas, client_quotas::handle_describe_client_quotas, ApiRoute::AnyBroker, Needs(&[(DescribeConfigs, Cluster)])),
+    handler(ApiKey::AlterClientQuotas, client_quotas::handle_alter_client_quotas, ApiRoute::Controller, Needs(&[(AlterConfigs, Cluster)])),
+    handler(ApiKey::DescribeUserScramCredentials, scram_credentials::handle_describe_scram_credentials, ApiRoute::AnyBroker, Needs(&[(Describe, Cluster)])),
+    handler(ApiKey::AlterUserScramCredentials, scram_credentials::handle_alter_scram_credentials, ApiRoute::Controller, Needs(&[(Alter, Cluster)])),
+    handler(ApiKey::DescribeCluster, describe_cluster::handle, ApiRoute::AnyBroker, cluster_rules::DESCRIBE_CLUSTER),
+    handler(ApiKey::DescribeTopicPartitions, describe_topic_partitions::handle, ApiRoute::CaughtUpBroker, topic_rules::DESCRIBE_TOPIC_PARTITIONS),
+    handler(ApiKey::DescribeQuorum, describe_quorum::handle, ApiRoute::QuorumLeader, Needs(&[(Describe, Cluster)])),
+    handler(ApiKey::DescribeLogDirs, describe_log_dirs::handle, ApiRoute::AnyBroker, Needs(&[(Describe, Cluster)])),
+    handler(ApiKey::DescribeProducers, describe_producers::handle, ApiRoute::AnyBroker, Needs(&[(Read, Topic)])),
     // Sent by transaction coordinators, and by operators who abort a hanging transaction.
-    handler(ApiKey::WriteTxnMarkers, write_txn_markers::handle, ApiRoute::AnyBroker),
-    handler(ApiKey::ElectLeaders, elect_leaders::handle, ApiRoute::Controller),
-    handler(ApiKey::AlterPartitionReassignments, reassignments::handle_alter_reassignments, ApiRoute::Controller),
-    handler(ApiKey::ListPartitionReassignments, reassignments::handle_list_reassignments, ApiRoute::Controller),
-    handler(ApiKey::UnregisterBroker, unregister_broker::handle, ApiRoute::Controller),
-    handler(ApiKey::UpdateFeatures, update_features::handle, ApiRoute::AnyBroker),
-    handler(ApiKey::Vote, quorum::handle_vote, ApiRoute::PeersOnly),
-    handler(ApiKey::BeginQuorumEpoch, quorum::handle_begin_quorum_epoch, ApiRoute::PeersOnly),
-    handler(ApiKey::EndQuorumEpoch, quorum::handle_end_quorum_epoch, ApiRoute::PeersOnly),
-    handler(ApiKey::FetchSnapshot, quorum::handle_fetch_snapshot, ApiRoute::PeersOnly),
-    handler(ApiKey::AlterPartition, alter_partition::handle, ApiRoute::PeersOnly),
-    handler(ApiKey::AssignReplicasToDirs, assign_replicas_to_dirs::handle, ApiRoute::PeersOnly),
-    handler(ApiKey::BrokerRegistration, brokers::handle_broker_registration, ApiRoute::PeersOnly),
-    handler(ApiKey::BrokerHeartbeat, brokers::handle_broker_heartbeat, ApiRoute::PeersOnly),
-    handler(ApiKey::AllocateProducerIds, brokers::handle_allocate_producer_ids, ApiRoute::PeersOnly),
-    handler(ApiKey::Envelope, envelope::handle, ApiRoute::PeersOnly),
+    handler(ApiKey::WriteTxnMarkers, write_txn_markers::handle, ApiRoute::AnyBroker, cluster_rules::WRITE_TXN_MARKERS),
+    handler(ApiKey::ElectLeaders, elect_leaders::handle, ApiRoute::Controller, Needs(&[(Alter, Cluster)])),
+    handler(ApiKey::AlterPartitionReassignments, reassignments::handle_alter_reassignments, ApiRoute::Controller, Needs(&[(Alter, Cluster)])),
+    handler(ApiKey::ListPartitionReassignments, reassignments::handle_list_reassignments, ApiRoute::Controller, Needs(&[(Describe, Cluster)])),
+    handler(ApiKey::UnregisterBroker, unregister_broker::handle, ApiRoute::Controller, Needs(&[(Alter, Cluster)])),
+    handler(ApiKey::UpdateFeatures, update_features::handle, ApiRoute::AnyBroker, Needs(&[(Alter, Cluster)])),
+    handler(ApiKey::Vote, quorum::handle_vote, ApiRoute::PeersOnly, Needs(&[(ClusterAction, Cluster)])),
+    handler(ApiKey::BeginQuorumEpoch, quorum::handle_begin_quorum_epoch, ApiRoute::PeersOnly, Needs(&[(ClusterAction, Cluster)])),
+    handler(ApiKey::EndQuorumEpoch, quorum::handle_end_quorum_epoch, ApiRoute::PeersOnly, Needs(&[(ClusterAction, Cluster)])),
+    handler(ApiKey::FetchSnapshot, quorum::handle_fetch_snapshot, ApiRoute::PeersOnly, Needs(&[(ClusterAction, Cluster)])),
+    handler(ApiKey::AlterPartition, alter_partition::handle, ApiRoute::PeersOnly, Needs(&[(ClusterAction, Cluster)])),
+    handler(ApiKey::AssignReplicasToDirs, assign_replicas_to_dirs::handle, ApiRoute::PeersOnly, Needs(&[(ClusterAction, Cluster)])),
+    handler(ApiKey::BrokerRegistration, brokers::handle_broker_registration, ApiRoute::PeersOnly, Needs(&[(ClusterAction, Cluster)])),
+    handler(ApiKey::BrokerHeartbeat, brokers::handle_broker_heartbeat, ApiRoute::PeersOnly, Needs(&[(ClusterAction, Cluster)])),
+    handler(ApiKey::AllocateProducerIds, brokers::handle_allocate_producer_ids, ApiRoute::PeersOnly, Needs(&[(ClusterAction, Cluster)])),
+    handler(ApiKey::Envelope, envelope::handle, ApiRoute::PeersOnly, Needs(&[(ClusterAction, Cluster)])),
 ];
 
 /// Returns the table's row for this API key, if the broker handles that API.
@@ -170,6 +202,13 @@ pub fn supported_apis() -> impl Iterator<Item = ApiKey> {
         .iter()
         .filter(|handler| handler.route != ApiRoute::PeersOnly);
     advertised.map(|handler| handler.api)
+}
+
+/// Every API that a broker handles, with the ACLs that it requires in words, for the manual.
+pub fn acl_rules() -> impl Iterator<Item = (ApiKey, String)> {
+    API_HANDLERS
+        .iter()
+        .map(|handler| (handler.api, handler.rule.description()))
 }
 
 /// Error message for a change that was made but did not reach every live broker in time.

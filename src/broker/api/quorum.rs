@@ -13,7 +13,7 @@ use klar_wire::messages::fetch_snapshot::{FetchSnapshotRequest, FetchSnapshotRes
 use klar_wire::messages::vote::VoteRequest;
 use klar_wire::{ErrorCode, WireReader};
 
-use crate::control_steps::quorum_log::with_quorum;
+use crate::control_steps::quorum_log::{protect_scram_keys, with_quorum};
 use crate::request::{Disposition, HandlerResult, RequestContext};
 use crate::state::Broker;
 
@@ -64,6 +64,9 @@ pub(super) fn handle_fetch_snapshot(
     context: &RequestContext,
     reader: &mut WireReader,
 ) -> HandlerResult {
+    if let Some(refusal) = protect_scram_keys(context) {
+        return Ok(refusal);
+    }
     let request = FetchSnapshotRequest::decode(reader, context.version)?;
     let response = match SnapshotChunkRequest::from_request(&request) {
         Err(error) => FetchSnapshotResponse {

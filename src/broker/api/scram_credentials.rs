@@ -1,13 +1,16 @@
 //! DescribeUserScramCredentials (50) and AlterUserScramCredentials (51): users with a password.
 //!
-//! Differs from Apache Kafka: users are stored and described, but no password is, because there is no authentication.
+//! Differs from Apache Kafka: a salt has at most 1,024 bytes. A credential with an empty salted password is
+//! stored, but nobody can log in with it.
 
 use std::collections::BTreeMap;
 
+use klar_security::{ScramHash, ScramKeys};
+use klar_state::metadata::StoredScramCredential;
 use klar_state::metadata::decide::{ControllerError, alter_scram};
 use klar_wire::messages::alter_user_scram_credentials::{
     AlterUserScramCredentialsRequest, AlterUserScramCredentialsResponse,
-    AlterUserScramCredentialsResult,
+    AlterUserScramCredentialsResult, ScramCredentialUpsertion,
 };
 use klar_wire::messages::describe_user_scram_credentials::{
     CredentialInfo, DescribeUserScramCredentialsRequest, DescribeUserScramCredentialsResponse,
@@ -99,14 +102,20 @@ pub(super) fn handle_alter_scram_credentials(
     let deletions = request.deletions.into_iter();
     let deletions = deletions.map(|one| (one.name, one.mechanism, None));
     let upsertions = request.upsertions.into_iter();
-    let upsertions = upsertions.map(|one| (one.name, one.mechanism, Some(one.iterations)));
+    let upsertions = upsertions.map(|one| {
+        (
+            one.name.clone(),
+            one.mechanism,
+            Some(stored_credential(&one)),
+        )
+    });
     // Each user gets one result, with the first error if there is any.
     let mut users: BTreeMap<String, Result<(), MetadataChangeError>> = BTreeMap::new();
-    for (user, mechanism, iterations) in deletions.chain(upsertions) {
+    for (user, mechanism, credential) in deletions.chain(upsertions) {
         if users.get(&user).is_some_and(Result::is_err) {
             continue;
         }
-        let outcome = alter_scram_credential(broker, context, &user, mechanism, iterations);
+        let outcome = alter_scram_credential(broker, context, &user, mechanism, credential);
         users.insert(user, outcome);
     }
     let results = users.into_iter().map(|(user, outcome)| {
@@ -128,18 +137,34 @@ pub(super) fn handle_alter_scram_credentials(
     Ok(Disposition::Reply(parts))
 }
 
+/// Derives the keys that a server needs. The salted password itself would let its reader log in, so it is not kept.
+fn stored_credential(upsertion: &ScramCredentialUpsertion) -> StoredScramCredential {
+    let hash =
+        ScramHash::from_code(upsertion.mechanism).filter(|_| !upsertion.salted_password.is_empty());
+    let keys = hash.map(|hash| ScramKeys::derive(hash, &upsertion.salted_password));
+    let (stored_key, server_key) = keys
+        .map(|keys| (keys.stored_key, keys.server_key))
+        .unwrap_or_default();
+    StoredScramCredential {
+        salt: upsertion.salt.to_vec(),
+        stored_key,
+        server_key,
+        iterations: upsertion.iterations,
+    }
+}
+
 fn alter_scram_credential(
     broker: &mut Broker,
     context: &RequestContext,
     user: &str,
     mechanism: i8,
-    iterations: Option<i32>,
+    credential: Option<StoredScramCredential>,
 ) -> Result<(), MetadataChangeError> {
     let record = alter_scram(
         broker.control.decision_inputs(&broker.node),
         user,
         mechanism,
-        iterations,
+        credential,
     )?;
     let cause = broker.connections.describe_requester(context);
     write_metadata_records(broker, context.now, &[record], &cause)

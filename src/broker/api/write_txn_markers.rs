@@ -10,7 +10,7 @@
 use std::collections::BTreeMap;
 
 use klar_base::ids::{ConnectionId, LeaderEpoch, PartitionIndex, ProducerEpoch, ProducerId, Time};
-use klar_inspect::{EventKind, is_broker_name};
+use klar_inspect::EventKind;
 use klar_state::group::OFFSETS_TOPIC;
 use klar_storage::MarkerAppend;
 use klar_wire::messages::write_txn_markers::WriteTxnMarkersRequest;
@@ -44,7 +44,7 @@ pub(super) fn handle(
     let topics = request.markers.iter().flat_map(|marker| &marker.topics);
     check_nested_entry_count(topics.map(|topic| topic.partition_indexes.len()))?;
     let connection = broker.connections.get(context.connection);
-    let by_operator = connection.is_some_and(|client| !is_broker_name(client.client_id()));
+    let by_operator = connection.is_some_and(|client| !client.is_from_broker());
     let mut wait = DelayedTxnMarkers {
         context: context.clone(),
         results: BTreeMap::new(),

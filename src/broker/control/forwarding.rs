@@ -139,7 +139,7 @@ impl ControlPlane {
         let envelope = wrap_in_envelope(
             &header,
             &writer.finish_value(),
-            &KafkaPrincipal::Anonymous,
+            &KafkaPrincipal::Internal,
             address,
         );
         self.queue_forward(now, &header, envelope, None);

@@ -17,6 +17,7 @@ pub(crate) struct MetadataDelta {
     pub added_partitions: BTreeMap<TopicId, (usize, String)>,
     pub settings: BTreeSet<ConfigResourceId>,
     pub brokers_changed: bool,
+    pub acls_changed: bool,
 }
 
 impl MetadataDelta {
@@ -38,6 +39,7 @@ impl MetadataDelta {
             MetadataRecord::RegisterBroker(_)
             | MetadataRecord::UnregisterBroker { .. }
             | MetadataRecord::BrokerChange { .. } => self.brokers_changed = true,
+            MetadataRecord::Acl { .. } => self.acls_changed = true,
             MetadataRecord::RemoveTopic { .. }
             | MetadataRecord::ProducerIds { .. }
             | MetadataRecord::FeatureLevel { .. }

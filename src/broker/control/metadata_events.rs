@@ -6,7 +6,8 @@
 //! before its own registration: that is history being read again.
 
 use klar_base::ids::Offset;
-use klar_inspect::EventKind;
+use klar_inspect::{EventKind, one_line};
+use klar_security::{SaslMechanism, ScramHash};
 use klar_state::metadata::{BrokerImage, ConfigResourceId, MetadataRecord, PartitionImage};
 
 use super::ControlPlane;
@@ -14,14 +15,17 @@ use crate::node::BrokerNode;
 
 /// How many partition events one batch of applied metadata reports individually.
 const MAX_PARTITION_EVENTS: u64 = 256;
+/// How many changes of ACLs one batch of applied metadata reports individually.
+const MAX_ACL_EVENTS: u64 = 64;
 
-/// Counts and limits the partition events of one batch of applied metadata.
+/// Counts and limits the partition and ACL events of one batch of applied metadata.
 #[derive(Debug, Default)]
 pub(crate) struct MetadataEvents {
     reported: u64,
     suppressed: u64,
     /// The cause of the first suppressed event.
     cause: String,
+    acl_changes: u64,
 }
 
 impl MetadataEvents {
@@ -107,11 +111,38 @@ impl BrokerNode {
     /// Reports how many events were suppressed.
     pub(crate) fn report_suppressed_events(&mut self, limiter: MetadataEvents) {
         let MetadataEvents {
-            suppressed, cause, ..
+            suppressed,
+            cause,
+            acl_changes,
+            ..
         } = limiter;
+        if acl_changes > MAX_ACL_EVENTS {
+            let change = format!("Changed {acl_changes} ACLs in all.");
+            self.emit_event(EventKind::SecurityChanged { change });
+        }
         if suppressed > 0 {
             let count = suppressed;
             self.emit_event(EventKind::MorePartitionsChanged { count, cause });
+        }
+    }
+
+    /// Reports a new or deleted ACL, before it is applied.
+    pub(crate) fn report_acl_change(
+        &mut self,
+        record: &MetadataRecord,
+        cause: &str,
+        limiter: &mut MetadataEvents,
+    ) {
+        let MetadataRecord::Acl { id, acl } = record else {
+            return;
+        };
+        limiter.acl_changes += 1;
+        let verb = if acl.is_some() { "Created" } else { "Deleted" };
+        if limiter.acl_changes <= MAX_ACL_EVENTS
+            && let Some(acl) = acl.as_ref().or(self.image.acls().get(*id))
+        {
+            let change = one_line(&format!("{verb} an ACL: {acl} ({cause}).")).into_owned();
+            self.emit_event(EventKind::SecurityChanged { change });
         }
     }
 
@@ -150,6 +181,26 @@ impl BrokerNode {
             to,
             cause: cause.to_owned(),
         });
+    }
+
+    /// Reports a change to a user's SCRAM credential.
+    pub(crate) fn report_user_change(&mut self, record: &MetadataRecord, cause: &str) {
+        if let MetadataRecord::ScramCredential {
+            user,
+            mechanism,
+            credential,
+        } = record
+            && let Some(hash) = ScramHash::from_code(*mechanism)
+        {
+            let verb = if credential.is_some() {
+                "Set"
+            } else {
+                "Deleted"
+            };
+            let (mechanism, user) = (SaslMechanism::Scram(hash).name(), one_line(user));
+            let change = format!("{verb} the {mechanism} password of user {user}, {cause}.");
+            self.emit_event(EventKind::SecurityChanged { change });
+        }
     }
 
     /// Whether this broker reports changes of a partition's in-sync replicas.

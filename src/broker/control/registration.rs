@@ -82,7 +82,7 @@ impl ControlPlane {
                 name: endpoint.name,
                 host: endpoint.host,
                 port: endpoint.port,
-                security_protocol: 0,
+                security_protocol: endpoint.security_protocol,
             };
             let request = BrokerRegistrationRequest {
                 broker_id: new.id.0,
@@ -193,6 +193,7 @@ impl BrokerNode {
             name: listener.name.clone(),
             host: listener.address.ip().to_string(),
             port: listener.address.port(),
+            security_protocol: listener.security.protocol as i16,
         };
         self.config.listeners.iter().map(endpoint).collect()
     }

@@ -107,6 +107,10 @@ fn apply_metadata_records(broker: &mut Broker, now: Time, records: Vec<(Offset, 
         }
         if let Some(cause) = &cause {
             broker.node.report_config_change(&record, cause);
+            broker.node.report_user_change(&record, cause);
+            broker
+                .node
+                .report_acl_change(&record, cause, &mut metadata_events);
         }
         report_metadata_record(
             broker,
@@ -169,6 +173,9 @@ pub(crate) fn apply_metadata_delta(broker: &mut Broker, now: Time, todo: Metadat
         .replicas
         .cleaner
         .apply_cleaner_backoff(&broker.node, now);
+    if todo.acls_changed {
+        broker.groups.on_acls_changed();
+    }
     if todo.brokers_changed {
         broker
             .replicas

@@ -12,6 +12,7 @@ use klar_state::metadata::{LeaderRecovery, MetadataRecord, PartitionChange, Part
 use crate::control::metadata_events::MetadataEvents;
 use crate::node::BrokerNode;
 use crate::partition_key::PartitionKey;
+use crate::quotas::reports::report_quota_change;
 use crate::replicas::ReplicaManager;
 use crate::state::Broker;
 
@@ -40,6 +41,7 @@ pub(super) fn report_metadata_record(
             metadata_events,
         );
     } else if let Some(cause) = cause {
+        report_quota_change(&mut broker.node, record);
         broker
             .control
             .report_broker_record(&mut broker.node, record, cause);

@@ -25,6 +25,7 @@ use super::snapshots::on_fetch_snapshot_response;
 use crate::effect::{BrokerEffect, PeerChannel};
 use crate::parked::{DelayedMetadataFetch, ParkedRequest};
 use crate::peers::{PeerRequestPurpose, PeerResponse};
+use crate::principal::KafkaPrincipal;
 use crate::replicas::log_note_event;
 use crate::request::{Disposition, HandlerResult, RequestContext};
 use crate::responses::finish_request;
@@ -258,6 +259,9 @@ pub(crate) fn handle_metadata_fetch(
     max_wait_ms: i32,
     fetch: QuorumFetchRequest,
 ) -> HandlerResult {
+    if let Some(refusal) = protect_scram_keys(context) {
+        return Ok(refusal);
+    }
     if cluster_id.is_some_and(|id| id != broker.node.config.cluster_id) {
         let response = FetchResponse {
             error_code: context.error_code(ErrorCode::InconsistentClusterId),
@@ -349,4 +353,11 @@ fn may_delay_metadata_fetch(verdict: &QuorumFetchDecision) -> bool {
             ..
         }
     )
+}
+
+/// Refuses a client that asks for the metadata log or its snapshot, whatever the ACLs allow, because these may hold SCRAM keys.
+/// Kafka serves them only on its controller listeners.
+pub(crate) fn protect_scram_keys(context: &RequestContext) -> Option<Disposition> {
+    let is_refused = context.principal != KafkaPrincipal::Internal;
+    is_refused.then(|| Disposition::Close("only brokers may read the metadata log".to_owned()))
 }

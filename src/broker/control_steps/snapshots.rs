@@ -251,5 +251,6 @@ fn replace_metadata_image(broker: &mut Broker, now: Time, image: MetadataImage) 
     // A broker's settings can affect every topic.
     todo.settings.insert(ConfigResourceId::Broker(None));
     todo.brokers_changed = true;
+    todo.acls_changed = true;
     apply_metadata_delta(broker, now, todo);
 }

@@ -58,6 +58,7 @@ pub(crate) fn update_group_shard(
     let connection = broker.connections.get(context.connection);
     let client_id = connection.map(|c| c.client_id().to_owned());
     let host = connection.map(|c| format!("/{}", c.info.peer.ip().to_canonical()));
+    let access = broker.authorizer.access_of(&broker.node.image, context);
     let caller = GroupCaller {
         now: context.now,
         connection: context.connection,
@@ -65,6 +66,7 @@ pub(crate) fn update_group_shard(
         client_host: host.as_deref().unwrap_or_default(),
         unique_id,
         topics: &broker.node.image,
+        access: access.as_ref(),
     };
     let coordinator = broker.groups.shards.by_partition.get_mut(&index);
     let coordinator = coordinator.ok_or(GroupError::NotCoordinator)?;

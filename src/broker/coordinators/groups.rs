@@ -154,6 +154,13 @@ impl GroupCoordinator {
         self.shards.active()
     }
 
+    /// Makes each group resolve its regular expressions again, because they match only what a member may describe.
+    pub fn on_acls_changed(&mut self) {
+        for coordinator in self.shards.by_partition.values_mut() {
+            coordinator.shard.on_topics_changed();
+        }
+    }
+
     /// Reads a partition's groups. The result is committed once the returned barrier is passed.
     pub(crate) fn read_group_shard<T>(
         &self,

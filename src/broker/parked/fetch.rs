@@ -45,6 +45,9 @@ pub(crate) struct FetchReadLimits {
     pub max_bytes: usize,
     pub read_committed: bool,
     pub gap_marker: GapMarker,
+    /// Whether fetching from followers (KIP-392) concerns this fetch: a consumer may then read a follower's log, and a follower
+    /// learns of each new high watermark at once.
+    pub is_rack_aware: bool,
 }
 
 /// The follower that sent a fetch.

@@ -49,6 +49,8 @@ pub(super) enum ParkedRequest {
     Coordinator(Box<DelayedCoordinatorResponse>),
     /// Waits for a coordinator to become available, or for this broker to join the cluster.
     RetryLater(Box<RequestContext>),
+    /// A frame that is not handled yet, and waits for the end of its connection's throttle time.
+    Muted(Bytes),
 }
 
 /// A response that is sent once its metadata is committed.

@@ -97,13 +97,12 @@ impl ReplicaManager {
         }
         let bytes = partition_data.records.len() as u64;
         let log_end = log.log_end();
-        let facts = ReplicaLogView::from(&*log);
         let step = follower.on_response(
             now,
             &partition_data.position,
             &partition_data.reply,
             partition_data.records,
-            facts,
+            ReplicaLogView::from(&*log),
         );
         if step == ReplicationStep::Ignore {
             return self.touch_partition(key);
@@ -124,9 +123,8 @@ impl ReplicaManager {
         else {
             return;
         };
-        let disk = &mut *node.disk;
+        let (disk, epoch) = (&mut *node.disk, follower.leader_epoch());
         let done = lowered.map_err(|error| error.to_string());
-        let epoch = follower.leader_epoch();
         let done = done.and_then(|()| execute_follower_step(step, log, disk, now, epoch));
         let done = done.and_then(
             |()| match follower.on_step_done(ReplicaLogView::from(&*log)) {
@@ -138,13 +136,17 @@ impl ReplicaManager {
         if let Err(why) = done {
             follower.on_step_failed(now, why, ReplicaLogView::from(&*log));
         }
-        let log_start = log.log_start();
-        partition.high_watermark = follower.high_watermark().max(log_start).min(log.log_end());
-        log.on_replicated(partition.high_watermark);
+        let (start, end) = (log.log_start(), log.log_end());
+        let high_watermark = follower.high_watermark().max(start).min(end);
+        let before = std::mem::replace(&mut partition.high_watermark, high_watermark);
+        log.on_replicated(high_watermark);
         if changed {
             partition.counters.bytes_in += bytes;
             self.flushes.mark_dirty(now, key);
             self.report_log_events(node, now, key);
+        }
+        if high_watermark > before {
+            self.on_high_watermark_advanced(key);
         }
         if let Some(truncation) = truncation {
             self.report_truncation(node, key, log_end, truncation, (from, epoch));

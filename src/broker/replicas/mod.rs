@@ -109,6 +109,7 @@ pub(super) struct PendingWakeups {
 #[derive(Debug)]
 pub(super) struct NewReadableData {
     pub key: PartitionKey,
+    /// 0 if the high watermark has passed an unknown number of bytes.
     pub bytes: usize,
     /// Whether they became readable for followers; otherwise for consumers.
     pub for_followers: bool,

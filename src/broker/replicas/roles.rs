@@ -296,7 +296,7 @@ impl ReplicaManager {
         }
     }
 
-    /// Adopts the leader's new high watermark, and wakes the fetches and produce requests that wait for it.
+    /// Wakes the fetches and produce requests that wait for the high watermark. A leader's is adopted first.
     pub(crate) fn on_high_watermark_advanced(&mut self, key: PartitionKey) {
         let Some(partition) = find_partition_mut(&mut self.topics, key) else {
             return;

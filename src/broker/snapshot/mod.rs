@@ -9,8 +9,10 @@ mod lanes;
 pub(crate) mod quorum;
 mod record;
 mod replicas;
+mod security;
 mod segment;
 mod transactions;
+mod users;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -52,6 +54,8 @@ pub struct BrokerStateSnapshot {
     pub transactions: Arc<Vec<CoordinatedTransaction>>,
     /// The partitions of internal topics that it is still loading.
     pub loading: Vec<CoordinatorLoad>,
+    /// The users, ACLs and quotas in its metadata, and what this broker has allowed, denied and throttled.
+    pub security: Arc<klar_inspect::SecuritySnapshot>,
     pub totals: ClusterTotals,
     /// The metadata quorum as this broker sees it.
     pub quorum: QuorumSnapshot,
@@ -95,6 +99,8 @@ pub(super) struct SnapshotCache {
     lanes: LaneSnapshotCache,
     record: RecordSnapshotCache,
     segment: SegmentSnapshotCache,
+    pub users: users::UserSnapshotCache,
+    pub security: security::SecuritySnapshotCache,
 }
 
 /// Cached log contents are valid within one generation of the log. A new leader may truncate the log, and the cleaner

@@ -100,41 +100,41 @@ fn snapshot_parked_request(
 ) -> Option<InFlightRequest> {
     let connection = connections.get(id)?;
     let (api, version) = connection.last_api?;
-    let (waits_for, keys) = match waiting {
+    let keys = match waiting {
         ParkedRequest::Fetch(wait) if wait.is_from_follower() => return None,
-        ParkedRequest::MetadataFetch(_) => return None,
+        ParkedRequest::MetadataFetch(_) | ParkedRequest::Muted(_) => return None,
         _ if !klar_wire::apis::api(api).on_broker => return None,
-        ParkedRequest::Fetch(wait) => (WaitReason::Records, &wait.watched[..]),
-        ParkedRequest::DeleteRecords(wait) => (WaitReason::Replicas, &wait.watched[..]),
-        ParkedRequest::TxnMarkers(wait) => (WaitReason::Replicas, &wait.watched[..]),
-        ParkedRequest::TxnVerification(_) => (WaitReason::Coordinator, &[][..]),
-        ParkedRequest::Produce(wait) if wait.watched.is_empty() => {
-            (WaitReason::Durability, &[][..])
-        }
-        ParkedRequest::Produce(wait) => (WaitReason::Replicas, &wait.watched[..]),
-        ParkedRequest::MetadataCommit(_) | ParkedRequest::Propagation(_) => {
-            (WaitReason::Durability, &[][..])
-        }
-        ParkedRequest::Forwarded | ParkedRequest::ProducerId(_) => {
-            (WaitReason::Controller, &[][..])
-        }
-        ParkedRequest::Coordinator(wait) if wait.response.is_some() => {
-            (WaitReason::Replicas, &[][..])
-        }
-        ParkedRequest::Coordinator(_) => (WaitReason::Group, &[][..]),
-        ParkedRequest::RetryLater(_) if !control.has_joined_cluster() => {
-            (WaitReason::Joining, &[][..])
-        }
-        ParkedRequest::RetryLater(_) => (WaitReason::Coordinator, &[][..]),
+        ParkedRequest::Fetch(wait) => &wait.watched[..],
+        ParkedRequest::DeleteRecords(wait) => &wait.watched[..],
+        ParkedRequest::TxnMarkers(wait) => &wait.watched[..],
+        ParkedRequest::Produce(wait) => &wait.watched[..],
+        _ => &[],
     };
     Some(InFlightRequest {
         from: Requester::Client(id),
         to: node.config.id,
         api: api_name(api, version),
         since: connection.last_active,
-        waits_for,
+        waits_for: wait_reason(control, waiting),
         partitions: partition_names(replicas, keys.iter().copied()),
     })
+}
+
+pub(crate) fn wait_reason(control: &ControlPlane, waiting: &ParkedRequest) -> WaitReason {
+    match waiting {
+        ParkedRequest::Fetch(_) | ParkedRequest::MetadataFetch(_) => WaitReason::Records,
+        ParkedRequest::Produce(wait) if wait.watched.is_empty() => WaitReason::Durability,
+        ParkedRequest::Produce(_)
+        | ParkedRequest::DeleteRecords(_)
+        | ParkedRequest::TxnMarkers(_) => WaitReason::Replicas,
+        ParkedRequest::MetadataCommit(_) | ParkedRequest::Propagation(_) => WaitReason::Durability,
+        ParkedRequest::Forwarded | ParkedRequest::ProducerId(_) => WaitReason::Controller,
+        ParkedRequest::Coordinator(wait) if wait.response.is_some() => WaitReason::Replicas,
+        ParkedRequest::Coordinator(_) => WaitReason::Group,
+        ParkedRequest::RetryLater(_) if !control.has_joined_cluster() => WaitReason::Joining,
+        ParkedRequest::RetryLater(_) | ParkedRequest::TxnVerification(_) => WaitReason::Coordinator,
+        ParkedRequest::Muted(_) => WaitReason::Answer,
+    }
 }
 
 fn partition_names(

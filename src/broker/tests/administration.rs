@@ -204,7 +204,7 @@ fn quotas_are_stored_and_described() {
 }
 
 #[test]
-fn scram_users_are_stored_without_their_password() {
+fn scram_users_are_stored_and_described() {
     let mut rig = TestBroker::new();
     let describe = |rig: &mut TestBroker, user: Option<&str>| {
         let to = rig.connect();

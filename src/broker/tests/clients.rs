@@ -10,6 +10,7 @@ use klar_client::{
 };
 use klar_inspect::{Acks, Compression, ProducerSettings};
 
+use crate::quotas::set_quota;
 use crate::rig::{RequestOutcome, TestBroker};
 
 /// The broker and the connections of the clients that talk to it.
@@ -223,6 +224,47 @@ fn what_klars_producer_sends_klars_consumer_reads_in_every_codec() {
             }
         }
     }
+}
+
+#[test]
+fn klars_clients_wait_out_throttle_times_that_exceed_their_request_timeout() {
+    let mut rig = TestBroker::new();
+    rig.create("t", 1, &[]);
+    for key in ["producer_byte_rate", "consumer_byte_rate"] {
+        set_quota(&mut rig, &[("user", None)], key, Some(100.0));
+    }
+    let mut harness = ClientHarness::new(rig);
+    let mut links = links();
+    links.request_timeout_ms = 500;
+    let settings = ProducerSettings {
+        idempotence: false,
+        ..ProducerSettings::default()
+    };
+    let mut config = ProducerConfig::new(links, &settings).unwrap();
+    // Small batches make the producer send requests behind one that is throttled.
+    config.batch_bytes = 400;
+    let mut producer = Producer::new(config);
+    for n in 0..80 {
+        producer.send(harness.rig.now, record(n)).unwrap();
+    }
+    let began = harness.rig.now;
+    harness.run(&mut producer, |producer| producer.is_idle().then_some(()));
+    assert!(harness.rig.now > began.plus_ms(5_000));
+    assert!(
+        harness.connections.keys().eq([&LinkId(0)]),
+        "it reconnected"
+    );
+    harness.disconnect_all();
+    let mut next = Offset::ZERO;
+    while let Some(batch) = producer.poll_delivery() {
+        assert_eq!(batch.outcome.unwrap(), next);
+        next.0 += batch.records.len() as i64;
+    }
+    assert_eq!(next, Offset(80));
+
+    let began = harness.rig.now;
+    assert_eq!(consume(&mut harness, OffsetSpec::Earliest, 1, 80).len(), 80);
+    assert!(harness.rig.now > began.plus_ms(10_000));
 }
 
 #[test]

@@ -7,7 +7,9 @@ use std::path::PathBuf;
 use bytes::Bytes;
 use klar_base::ids::{BrokerId, ConnectionId, Time};
 use klar_broker::effect::{BrokerEffect, PeerChannel};
-use klar_broker::{Broker, BrokerConfig, BrokerListener, BrokerStateSnapshot, ConnectionInfo};
+use klar_broker::{
+    Broker, BrokerConfig, BrokerListener, BrokerStateSnapshot, ConnectionIdentity, ConnectionInfo,
+};
 use klar_inspect::{Durability, EventKind, SnapshotFocus, TopicSnapshot};
 use klar_storage::{CleanerRun, Disk, MemoryDisk};
 use klar_wire::messages::create_topics::{
@@ -139,16 +141,21 @@ impl TestCluster {
     /// Three brokers with broker configurations.
     pub fn with_settings(settings: &[(&str, &str)]) -> TestCluster {
         let mut cluster = TestCluster::unstarted(3, Durability::Os);
-        for node in cluster.nodes.values_mut() {
+        cluster.set_settings(settings);
+        for id in 1..=3 {
+            cluster.start(BrokerId(id));
+        }
+        cluster
+    }
+
+    /// Changes the broker configurations for each broker's next start.
+    pub fn set_settings(&mut self, settings: &[(&str, &str)]) {
+        for node in self.nodes.values_mut() {
             let set = settings.iter();
             node.config.settings = set
                 .map(|(n, v)| ((*n).to_owned(), (*v).to_owned()))
                 .collect();
         }
-        for id in 1..=3 {
-            cluster.start(BrokerId(id));
-        }
-        cluster
     }
 
     /// One standalone broker.
@@ -306,10 +313,16 @@ impl TestCluster {
         let facts = ConnectionInfo {
             peer: "127.0.0.1:50000".parse().unwrap(),
             local,
-            own,
         };
         self.with(to, |broker, now| broker.on_connected(now, id, facts));
+        if own {
+            self.identify((to, id), ConnectionIdentity::OwnClient { user: None });
+        }
         (to, id)
+    }
+
+    pub fn identify(&mut self, (to, id): Client, identity: ConnectionIdentity) {
+        self.with(to, |broker, now| broker.on_identified(now, id, identity));
     }
 
     fn deliver(&mut self, event: ScheduledEvent) {
@@ -323,6 +336,7 @@ impl TestCluster {
                     Some(connection) => *connection,
                     None => {
                         let (_, connection) = self.connect(to);
+                        self.identify((to, connection), ConnectionIdentity::Broker);
                         self.peer_connections
                             .insert((from, to, channel), connection);
                         connection
@@ -436,6 +450,10 @@ impl TestCluster {
             assert!(self.now < until, "{} is not answered", api.name());
             self.step(until);
         }
+    }
+
+    pub fn has_response(&self, of: Client) -> bool {
+        self.replies.iter().any(|(to, _)| *to == of)
     }
 
     pub fn body(&mut self, of: Client, api: ApiKey, version: i16) -> WireReader {

@@ -101,12 +101,11 @@ fn each_listener_has_its_own_addresses() {
     );
 }
 
-/// They connect again while a broker starts, before it knows which ports are theirs.
 #[test]
-fn klars_own_clients_are_known_by_their_name_on_this_machine_alone() {
+fn a_client_that_calls_itself_klar_is_not_one_of_its_own() {
     let mut cluster = three();
     for (local, expected) in [
-        ("127.0.0.1:9193", consecutive_addresses("127.0.0.1", 9192)),
+        ("127.0.0.1:9193", consecutive_addresses("localhost", 32_001)),
         (
             "172.17.0.1:9193",
             consecutive_addresses("localhost", 32_001),

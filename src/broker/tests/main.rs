@@ -5,8 +5,14 @@
 // Not every test uses all of the fixture.
 #[allow(dead_code)]
 mod rig;
+#[allow(dead_code)]
+#[path = "../../inject/tests/samples.rs"]
+mod samples;
 
+mod acls;
 mod administration;
+mod authorization;
+mod authorized_requests;
 mod basics;
 mod batches;
 mod clients;
@@ -31,8 +37,12 @@ mod lost_replicas;
 mod markers;
 mod polls;
 mod power_losses;
+mod quotas;
+mod racks;
 mod reads;
 mod retention;
+mod sasl;
+mod security_settings;
 mod settings;
 mod snapshots;
 mod stalls;

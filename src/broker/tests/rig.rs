@@ -118,6 +118,12 @@ impl TestBroker {
         TestBroker::start(self.config, self.disk, self.now, faults)
     }
 
+    /// The same disk under a new broker that has one more listener.
+    pub fn with_another_listener(mut self, listener: BrokerListener) -> TestBroker {
+        self.config.listeners.push(listener);
+        self.restart(true)
+    }
+
     /// A broker as this one was started, on another disk.
     pub fn on_disk(&self, disk: MemoryDisk) -> TestBroker {
         TestBroker::start(self.config.clone(), disk, self.now, FaultPlan::default())
@@ -133,7 +139,6 @@ impl TestBroker {
         let facts = ConnectionInfo {
             peer: "127.0.0.1:50000".parse().unwrap(),
             local: local.parse().unwrap(),
-            own: false,
         };
         self.broker.on_connected(self.now, id, facts);
         self.execute_effects();

@@ -158,6 +158,7 @@ fn every_broker_configuration_of_kafka_is_accepted_and_described() {
     let values = known.iter().map(|known| {
         let value = known.default.unwrap_or(match known.name {
             "process.roles" => "broker",
+            "replica.selector.class" => "org.apache.kafka.common.replica.RackAwareReplicaSelector",
             _ => "1",
         });
         (known.name, value)

@@ -46,7 +46,7 @@ pub fn run(line: &[OsString]) -> Option<ExitCode> {
         "nc" => netcat::run,
         _ => return None,
     };
-    super::write_logs_to_stderr();
+    super::write_logs_to_stderr("klar=info");
     Some(tool(line))
 }
 

@@ -1,4 +1,5 @@
-//! The admin client's changes to consumer groups: OffsetCommit without membership, OffsetDelete and DeleteGroups.
+//! The admin client's changes to consumer groups: OffsetCommit without membership, OffsetDelete, DeleteGroups and
+//! LeaveGroup on behalf of members.
 //!
 //! Each attempt sends FindCoordinator to the next bootstrap broker, and then the change to the coordinator. Changes run
 //! one at a time, in the order of their requests, so a retry never overwrites a later change.
@@ -7,6 +8,7 @@ use std::collections::BTreeMap;
 
 use klar_base::ids::{Offset, PartitionIndex, Time};
 use klar_wire::messages::delete_groups::{DeleteGroupsRequest, DeleteGroupsResponse};
+use klar_wire::messages::leave_group::{LeaveGroupRequest, LeaveGroupResponse, MemberIdentity};
 use klar_wire::messages::offset_commit::{
     OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
     OffsetCommitResponse,
@@ -30,6 +32,8 @@ pub enum GroupChange {
     CommitOffsets(Vec<(String, PartitionIndex, Offset)>),
     DeleteOffsets(Vec<(String, PartitionIndex)>),
     DeleteGroup,
+    /// Removes the members with these ids from a group of either protocol. A member that is gone is no error.
+    RemoveMembers(Vec<String>),
 }
 
 #[derive(Clone)]
@@ -81,12 +85,13 @@ impl AdminClient {
         }
     }
 
-    /// Whether this is a group change that waits for an earlier one.
+    /// Whether this is a change of a group or of security that waits for an earlier one.
     pub(super) fn is_queued(&self, id: OperationId) -> bool {
-        let changes_group =
-            |operation: &AdminOperation| matches!(operation.task, AdminTask::Group(_));
+        let is_ordered = |operation: &AdminOperation| {
+            matches!(operation.task, AdminTask::Group(_) | AdminTask::Security(_))
+        };
         let mut earlier = self.operations.range(..id).map(|(_, operation)| operation);
-        self.operations.get(&id).is_some_and(changes_group) && earlier.any(changes_group)
+        self.operations.get(&id).is_some_and(is_ordered) && earlier.any(is_ordered)
     }
 
     pub(super) fn on_group_response(
@@ -134,6 +139,7 @@ impl GroupChange {
             GroupChange::CommitOffsets(_) => (ApiKey::OffsetCommit, 8),
             GroupChange::DeleteOffsets(_) => (ApiKey::OffsetDelete, 0),
             GroupChange::DeleteGroup => (ApiKey::DeleteGroups, 2),
+            GroupChange::RemoveMembers(_) => (ApiKey::LeaveGroup, 4),
         }
     }
 
@@ -160,6 +166,14 @@ impl GroupChange {
             GroupChange::DeleteGroup => {
                 let groups = DeleteGroupsResponse::decode(reader, version)?.results;
                 groups.iter().map(|group| group.error_code).collect()
+            }
+            GroupChange::RemoveMembers(_) => {
+                let response = LeaveGroupResponse::decode(reader, version)?;
+                let codes = response.members.iter().map(|member| member.error_code);
+                let codes = std::iter::once(response.error_code).chain(codes);
+                codes
+                    .filter(|code| *code != ErrorCode::UnknownMemberId.code())
+                    .collect()
             }
         };
         Ok(codes.into_iter().find(|code| *code != 0))
@@ -207,6 +221,19 @@ impl GroupTask {
             GroupChange::DeleteGroup => {
                 let groups_names = vec![group_id];
                 DeleteGroupsRequest { groups_names }.encode(writer, version)
+            }
+            GroupChange::RemoveMembers(ids) => {
+                // Without its instance id, a static member's successor is neither removed nor reported as an error.
+                let member = |id: &String| MemberIdentity {
+                    member_id: id.clone(),
+                    ..MemberIdentity::default()
+                };
+                let request = LeaveGroupRequest {
+                    group_id,
+                    members: ids.iter().map(member).collect(),
+                    ..LeaveGroupRequest::default()
+                };
+                request.encode(writer, version)
             }
         }
     }

@@ -1,5 +1,5 @@
 //! The admin client: creates, changes, empties and deletes topics, reads their configuration, requests reassignments
-//! and leader elections, and changes consumer groups.
+//! and leader elections, and changes consumer groups, ACLs, SCRAM credentials and quotas.
 //!
 //! Every request yields exactly one result. The client retries temporary errors until its timeout. It also resends a
 //! request whose response was lost, so a topic that the first attempt created is reported as existing, as in Kafka's
@@ -9,6 +9,7 @@ mod groups;
 mod placement;
 mod raw_client;
 mod requests;
+mod security;
 mod transactions;
 
 use std::collections::{BTreeMap, VecDeque};
@@ -17,6 +18,7 @@ pub use groups::GroupChange;
 use klar_base::ids::{Offset, PartitionIndex, Time};
 pub use placement::{PartitionPlacement, PlacementRequest};
 pub use raw_client::{RawClient, RawRequest};
+pub use security::SecurityRequest;
 pub use transactions::{AbortRequest, AbortResponse, TransactionAdmin};
 
 use self::groups::{GroupStep, GroupTask};
@@ -107,12 +109,13 @@ pub struct AdminClient {
     last_step: Time,
 }
 
-/// What an operation does. Group changes are not variants of [`AdminRequest`], because that enum is released and
-/// exhaustive.
+/// What an operation does. Group and security changes are not variants of [`AdminRequest`], because that enum is
+/// released and exhaustive.
 #[derive(Clone)]
 enum AdminTask {
     Request(AdminRequest),
     Group(GroupTask),
+    Security(SecurityRequest),
 }
 
 struct AdminOperation {
@@ -163,6 +166,13 @@ impl AdminClient {
     #[doc(hidden)]
     pub fn change_group(&mut self, now: Time, group: String, change: GroupChange) -> OperationId {
         self.start(now, AdminTask::Group(GroupTask { group, change }), None)
+    }
+
+    /// Changes ACLs, a credential or a quota, after all earlier such changes. The result comes with
+    /// [`poll_answer`](Self::poll_answer).
+    #[doc(hidden)]
+    pub fn change_security(&mut self, now: Time, request: SecurityRequest) -> OperationId {
+        self.start(now, AdminTask::Security(request), None)
     }
 
     /// Replaces the addresses that new connections fall back on.

@@ -49,6 +49,13 @@ impl AdminClient {
         }
         match task {
             AdminTask::Group(task) => self.send_group_change(now, id, &task),
+            AdminTask::Security(request) => {
+                if let Some(link) = self.links.any_link(now) {
+                    let api = (request.api(), i16::MAX);
+                    let write = |writer: &mut WireWriter, version| request.encode(writer, version);
+                    self.submit(now, id, link, api, write);
+                }
+            }
             AdminTask::Request(request) => {
                 if let Some(link) = self.links.any_link(now) {
                     let write =
@@ -141,13 +148,16 @@ impl AdminClient {
         if operation.task.leaders_topic().is_some() {
             return self.on_records_deleted(now, id, answer);
         }
-        let request = match &operation.task {
-            AdminTask::Request(request) => request,
+        let decoded = match &operation.task {
+            AdminTask::Request(request) => decode(request, answer),
+            AdminTask::Security(request) => request
+                .decode(answer)
+                .map(|status| (status.unwrap_or_else(empty_status), AdminResponse::Done)),
             AdminTask::Group(task) => {
                 return self.on_group_response(now, id, &task.clone(), answer);
             }
         };
-        let (status, done) = match decode(request, answer) {
+        let (status, done) = match decoded {
             Ok(read) => read,
             Err(error) => {
                 self.finish(id, Err(ClientError::Malformed(error.to_string())));
@@ -306,16 +316,19 @@ fn alter_configs_request(
     }
 }
 
+/// A response without any entry counts as an unknown server error.
+fn empty_status() -> ResponseStatus {
+    (ErrorCode::UnknownServerError.code(), None)
+}
+
 /// Decodes the status and the result to report on success.
 fn decode(
     request: &AdminRequest,
     answer: ClientResponse,
 ) -> Result<(ResponseStatus, AdminResponse), DecodeError> {
-    // A response without any entry counts as an unknown server error.
-    let empty_status = (ErrorCode::UnknownServerError.code(), None);
     if let AdminRequest::Placement(placement) = request {
         let (status, done) = placement.decode(answer)?;
-        return Ok((status.unwrap_or(empty_status), done));
+        return Ok((status.unwrap_or_else(empty_status), done));
     }
     let version = answer.version;
     let reader = &mut { answer.reader };
@@ -339,7 +352,7 @@ fn decode(
         AdminRequest::DescribeConfigs { .. } => {
             let mut results = DescribeConfigsResponse::decode(reader, version)?.results;
             let Some(result) = results.pop() else {
-                return Ok((empty_status, AdminResponse::Done));
+                return Ok((empty_status(), AdminResponse::Done));
             };
             let entry =
                 |config: klar_wire::messages::describe_configs::DescribeConfigsResourceResult| {
@@ -357,5 +370,5 @@ fn decode(
         | AdminRequest::EmptyTopic { .. }
         | AdminRequest::Placement(_) => None,
     };
-    Ok((status.unwrap_or(empty_status), AdminResponse::Done))
+    Ok((status.unwrap_or_else(empty_status), AdminResponse::Done))
 }

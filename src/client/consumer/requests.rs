@@ -361,6 +361,8 @@ impl Consumer {
         if let Ok(response) = &decoded {
             self.throttles
                 .record(now, leader, response.throttle_time_ms);
+            self.links
+                .on_throttled(now, leader, response.throttle_time_ms);
         }
         let Some(response) = decoded.ok().filter(|response| response.error_code == 0) else {
             for (key, seek) in keys {

@@ -260,6 +260,8 @@ impl Producer {
         };
         self.throttles
             .record(now, leader, response.throttle_time_ms);
+        self.links
+            .on_throttled(now, leader, response.throttle_time_ms);
         let mut results = BTreeMap::new();
         for topic in response.responses {
             let name = if answer.version > LAST_VERSION_WITH_NAMES {

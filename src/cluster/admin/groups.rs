@@ -189,6 +189,10 @@ fn success_message(group: &str, change: &GroupChange) -> String {
             format!("Deleted any offsets that group {group} had committed for {partitions}.")
         }
         GroupChange::DeleteGroup => format!("Deleted group {group}."),
+        GroupChange::RemoveMembers(ids) => {
+            let members = pluralize(ids.len() as u64, "member");
+            format!("Removed {members} from group {group}.")
+        }
     }
 }
 

@@ -1,8 +1,10 @@
-//! Executes commands about topics, replicas, groups and transactions by sending Kafka requests from klar's own clients.
+//! Executes commands about topics, replicas, groups, transactions, users, ACLs and quotas by sending Kafka requests from
+//! klar's own clients.
 
 mod batches;
 pub mod connection;
 pub mod groups;
 pub mod placement;
+mod security;
 pub mod topics;
 pub mod transactions;

@@ -1,5 +1,5 @@
 //! Commands about topics and replica placement, executed by klar's own admin client, including delayed deletions that
-//! can be undone.
+//! can be undone. Changes of users, ACLs and quotas share that client.
 //!
 //! Each command has exactly one result. A delayed deletion succeeds when it is scheduled; if the deletion fails later,
 //! a second result with the same id reports that.
@@ -8,10 +8,11 @@ use std::collections::BTreeMap;
 
 use klar_base::ids::{BrokerId, PartitionIndex, Time};
 use klar_client::{AdminClient, AdminRequest, AdminResponse, ClientConfig, OperationId};
-use klar_inspect::{CommandId, Failure, UNDO_DELETE_MS};
+use klar_inspect::{CommandId, Failure, SecurityCommand, UNDO_DELETE_MS};
 
 use super::batches::PartitionBatch;
 use super::placement::{PlacementProgress, PlacementStep};
+use super::security::SecurityChanges;
 use crate::command_result::CommandResult;
 
 #[derive(Clone)]
@@ -23,6 +24,7 @@ pub enum TopicCommand {
     ReassignAll(Vec<(String, PartitionIndex, Vec<BrokerId>)>),
     ScheduleDelete(String),
     UndoDelete(String),
+    Security(SecurityCommand),
 }
 
 /// The admin client and its commands in progress.
@@ -30,6 +32,7 @@ pub struct TopicCommands {
     pub admin: AdminClient,
     pending: BTreeMap<OperationId, PendingTopicCommand>,
     scheduled_deletions: BTreeMap<String, (Time, CommandId)>,
+    security: SecurityChanges,
     /// A request was queued since the admin client was last polled.
     has_unsent_request: bool,
 }
@@ -49,6 +52,7 @@ impl TopicCommands {
             admin: AdminClient::new(links),
             pending: BTreeMap::new(),
             scheduled_deletions: BTreeMap::new(),
+            security: SecurityChanges::default(),
             has_unsent_request: false,
         }
     }
@@ -66,6 +70,10 @@ impl TopicCommands {
             TopicCommand::Place(placement) => self.submit_placement(now, id, placement),
             TopicCommand::ReassignAll(assignments) => {
                 return self.advance(now, id, PartitionBatch::reassign(assignments).into());
+            }
+            TopicCommand::Security(command) => {
+                let refused = self.security.run(now, id, command, &mut self.admin).err();
+                return refused.map(|failure| CommandResult::failed(id, failure));
             }
             TopicCommand::Request(request) => {
                 if let AdminRequest::DeleteTopic { name } = &request {
@@ -102,7 +110,7 @@ impl TopicCommands {
 
     /// Whether a response to the admin client is outstanding.
     pub fn is_busy(&self) -> bool {
-        !self.pending.is_empty()
+        !self.pending.is_empty() || self.security.is_busy()
     }
 
     pub fn next_due(&self) -> Option<Time> {
@@ -123,7 +131,10 @@ impl TopicCommands {
         loop {
             let (operation, response) = self.admin.poll_answer()?;
             let Some(pending) = self.pending.remove(&operation) else {
-                continue;
+                match self.security.on_result(operation, response.map(drop)) {
+                    None => continue,
+                    result => return result,
+                }
             };
             if let Some(placement) = pending.placement {
                 match self.advance(now, pending.id, placement.on_response(response)) {

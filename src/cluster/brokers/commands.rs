@@ -10,6 +10,7 @@ use klar_system::retry_if_busy;
 use super::ports::open_another;
 use super::{BrokerSupervisor, CommandResult, ManagedBroker};
 use crate::MAX_BROKERS;
+use crate::injections::removal_sentence;
 
 /// A command that finishes when its broker reaches a given state.
 pub(super) struct PendingBrokerCommand {
@@ -67,7 +68,10 @@ pub enum BrokerCommand {
         a: BrokerId,
         b: BrokerId,
     },
-    HealAll,
+    /// Heals all links. The result also mentions the injection rules that the event loop has removed.
+    HealAll {
+        removed_injections: usize,
+    },
     Isolate(BrokerId),
     Reconnect(BrokerId),
     Add,
@@ -96,7 +100,7 @@ impl BrokerSupervisor {
             } => self.cut(from, to, both_ways),
             BrokerCommand::Slow { a, b, delay_ms } => self.slow(a, b, delay_ms),
             BrokerCommand::HealOne { a, b } => self.heal_one(a, b),
-            BrokerCommand::HealAll => Ok(self.heal_all()),
+            BrokerCommand::HealAll { removed_injections } => Ok(self.heal_all(removed_injections)),
             BrokerCommand::Isolate(broker) => self.isolate(broker),
             BrokerCommand::Reconnect(broker) => self.reconnect(broker),
             BrokerCommand::Add => self.add_one(),
@@ -277,7 +281,7 @@ impl BrokerSupervisor {
         )))
     }
 
-    fn heal_all(&mut self) -> BrokerCommandProgress {
+    fn heal_all(&mut self, removed_injections: usize) -> BrokerCommandProgress {
         for link in self.faulty_links() {
             let (to, cause) = (link.to, USER_REQUEST.to_owned());
             self.events
@@ -285,7 +289,10 @@ impl BrokerSupervisor {
         }
         self.links.heal();
         self.publish_peers();
-        BrokerCommandProgress::Done("Healed all links.".to_owned())
+        BrokerCommandProgress::Done(match removed_injections {
+            0 => "Healed all links.".to_owned(),
+            rules => format!("Healed all links. {}", removal_sentence(rules)),
+        })
     }
 
     fn isolate(&mut self, id: BrokerId) -> Result<BrokerCommandProgress, Failure> {
@@ -512,10 +519,26 @@ fn not_running_failure(id: BrokerId, state: &BrokerState) -> Failure {
     }
 }
 
-fn busy_failure(id: BrokerId) -> Failure {
+pub(super) fn busy_failure(id: BrokerId) -> Failure {
     Failure {
         name: "BROKER_BUSY".into(),
         what: format!("broker {id} is not accepting commands right now"),
         what_to_do: "Try again. If that fails too, kill the broker.".into(),
+    }
+}
+
+pub(super) fn broker_running_failure(id: BrokerId) -> Failure {
+    Failure {
+        name: "BROKER_RUNS".into(),
+        what: format!("broker {id} is running, so its files may change while they are read"),
+        what_to_do: format!("Stop or kill it first: `klar ctl kill {id}`."),
+    }
+}
+
+pub(super) fn no_files_failure(id: BrokerId) -> Failure {
+    Failure {
+        name: "NO_FILES".into(),
+        what: format!("this cluster keeps its records in memory, so broker {id} left no files"),
+        what_to_do: "Start klar with --durability os to keep them in files.".into(),
     }
 }

@@ -99,6 +99,7 @@ pub fn has_visible_change(
         && visible_in_flight(before, &is_watched).eq(visible_in_flight(after, &is_watched))
         && same_quorum(&before.quorum, &after.quorum)
         && before.registrations == after.registrations
+        && (Arc::ptr_eq(&before.security, &after.security) || before.security == after.security)
         && same_topics(&before.topics, &after.topics)
         && same_contents(before, after);
     !same

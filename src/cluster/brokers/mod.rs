@@ -3,6 +3,7 @@
 //! It gives each broker the addresses of the others and the state of the links between them; the brokers make their own
 //! decisions. `commands` executes the requests of the window and `klar ctl`.
 
+mod authorizer;
 mod broadcast;
 mod commands;
 mod compact_now;
@@ -14,65 +15,45 @@ pub mod offline_logs;
 pub mod ports;
 mod power_loss;
 mod retention_now;
+mod shared_config;
 pub mod time_control;
 
 use std::collections::BTreeMap;
-use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
 
 pub use commands::BrokerCommand;
-use commands::{BrokerMilestone, PendingBrokerCommand, USER_REQUEST, killed_event, start_failure};
+use commands::{
+    BrokerMilestone, PendingBrokerCommand, USER_REQUEST, broker_running_failure, killed_event,
+    no_files_failure, start_failure,
+};
 pub use compact_now::CompactionResults;
 use klar_base::ids::{BrokerId, Time};
 use klar_base::links::{LinkEndpoint, LinkTable};
 use klar_broker::BrokerConfig;
 use klar_client::BrokerAddress;
 use klar_inspect::{
-    BrokerFiles, BrokerState, CommandId, Durability, EventKind, Failure, LinkSnapshot,
-    ListenerSnapshot, PaceSnapshot, SnapshotFocus,
+    AuthorizerSettings, BrokerFiles, BrokerState, CommandId, Durability, EventKind, Failure,
+    LinkSnapshot, ListenerSnapshot, PaceSnapshot, SnapshotFocus,
 };
 use klar_runtime::{
     BrokerExit, BrokerReport, BrokerThread, BrokerThreadCommand, BrokerThreadConfig,
-    BrokerThreadEvent, ListenSockets, PeerDirectory, ReservedPort, StallBoard, StorageMode,
-    TimeScale,
+    BrokerThreadEvent, ListenSockets, PeerDirectory, ReservedPort, StallBoard, TimeScale,
 };
-use klar_storage::{BrokerRoster, MemoryFiles, RealDisk, SavedPorts, StorageError, UnsyncedFiles};
+use klar_storage::{RealDisk, SavedPorts, StorageError};
 use member::{BrokerView, ManagedBroker, bootstrap, connect_address};
 use offline_logs::{BackgroundResult, spawn_file_listing, spawn_log_scan};
 use power_loss::PendingPowerLoss;
 pub use retention_now::RetentionResults;
+pub use shared_config::SharedBrokerConfig;
 use time_control::{TimeChange, TimeCommand, TimeControl};
 use tokio::sync::{mpsc, oneshot, watch};
 
 use super::command_result::CommandResult;
 use super::entropy;
+use super::link::ConnectInfo;
 use super::listeners::ListenerPlan;
 use crate::MAX_BROKERS;
-
-/// The configuration that all brokers of the cluster share.
-#[derive(Debug, Clone)]
-pub struct SharedBrokerConfig {
-    pub cluster_id: String,
-    pub dir: PathBuf,
-    pub durability: Durability,
-    pub settings: Vec<(String, String)>,
-    /// The cluster's brokers and voters.
-    pub roster: BrokerRoster,
-    pub listeners: ListenerPlan,
-    /// The maximum number of concurrent connections per broker.
-    pub max_connections: usize,
-}
-
-impl SharedBrokerConfig {
-    /// Returns the initial storage state for a broker.
-    fn new_storage(&self) -> StorageMode {
-        match self.durability {
-            Durability::Memory => StorageMode::Memory(MemoryFiles::default()),
-            Durability::Os | Durability::Batch => StorageMode::Files(UnsyncedFiles::default()),
-        }
-    }
-}
 
 /// The cluster's brokers, running or not.
 pub struct BrokerSupervisor {
@@ -90,10 +71,10 @@ pub struct BrokerSupervisor {
     /// Receives the results of background work, such as reading a dead broker's logs.
     background_results: mpsc::Sender<BackgroundResult>,
     events: Vec<(Option<BrokerId>, EventKind)>,
-    /// Brokers whose threads have started since the last [`BrokerSupervisor::take_launched`].
-    launched: Vec<BrokerId>,
     /// Set while a simulated power loss is in progress.
     power_loss: Option<PendingPowerLoss>,
+    /// Replaces the authorizer of the settings, once a command has set one or turned it off.
+    authorizer_override: Option<Option<AuthorizerSettings>>,
 }
 
 /// What a broker's report changed.
@@ -135,8 +116,8 @@ impl BrokerSupervisor {
             results: Vec::new(),
             background_results: background,
             events: Vec::new(),
-            launched: Vec::new(),
             power_loss: None,
+            authorizer_override: None,
         }
     }
 
@@ -178,6 +159,7 @@ impl BrokerSupervisor {
         self.last_run += 1;
         self.time_control.reset_broker(id);
         let config = &self.config;
+        config.restrict_broker_dir(id);
         let start = BrokerThreadConfig {
             config: BrokerConfig {
                 id,
@@ -194,15 +176,23 @@ impl BrokerSupervisor {
             peer_directory: self.neighbours.subscribe(),
             time_scales: self.time_control.subscribe(),
             stalls: Arc::clone(&self.stalls),
+            interceptor: config.interceptor.clone(),
             listeners,
+            opened_at: member
+                .ports
+                .iter()
+                .map(ReservedPort::opened_at)
+                .min()
+                .unwrap_or_default(),
+            tls_servers: config.listeners.tls_servers(),
             storage: std::mem::replace(&mut member.storage, config.new_storage()),
+            authorizer_override: self.authorizer_override.clone(),
             seed: entropy::random_u64(),
             connections_allowed: config.max_connections,
             expected_brokers,
         };
         let thread = BrokerThread::start(start, self.reports.clone())?;
         member.on_started(self.last_run, thread);
-        self.launched.push(id);
         Ok(())
     }
 
@@ -271,6 +261,10 @@ impl BrokerSupervisor {
             }
             BackgroundResult::Retention(retained) => {
                 self.on_retention_results(retained);
+                return true;
+            }
+            BackgroundResult::Finished(result) => {
+                self.results.push(*result);
                 return true;
             }
             BackgroundResult::Compaction(compacted) => {
@@ -354,11 +348,6 @@ impl BrokerSupervisor {
     /// Returns the results of the commands that finished since the last call.
     pub fn take_results(&mut self) -> Vec<CommandResult> {
         std::mem::take(&mut self.results)
-    }
-
-    /// The brokers that were started since the last call. Their ports accept connections before they are ready.
-    pub fn take_launched(&mut self) -> Vec<BrokerId> {
-        std::mem::take(&mut self.launched)
     }
 
     /// Returns the events since the last call that the brokers do not report themselves. An event without a broker id
@@ -449,6 +438,10 @@ impl BrokerSupervisor {
             .snapshots(&members.collect::<Vec<_>>())
     }
 
+    pub fn listener_plan(&self) -> &ListenerPlan {
+        &self.config.listeners
+    }
+
     /// Where clients on this machine reach each broker.
     pub fn addresses(&self) -> Vec<BrokerAddress> {
         let members = self.members.values();
@@ -457,14 +450,18 @@ impl BrokerSupervisor {
             .collect()
     }
 
-    /// Returns a broker's port, and the channel that informs it which connections belong to klar's own clients.
-    pub fn own_connection_sender(&self, id: BrokerId) -> Option<(u16, mpsc::Sender<SocketAddr>)> {
-        let member = self.members.get(&id)?;
-        let thread = member.thread.as_ref()?;
-        Some((
-            member.inter_broker_address().port(),
-            thread.own_clients.clone(),
-        ))
+    pub fn connect_info(&self) -> ConnectInfo {
+        // Running brokers come first, because a client would wait for a paused one until its request timeout.
+        let mut members: Vec<_> = self.members.iter().collect();
+        members.sort_by_key(|(id, _)| self.running().all(|running| running != **id));
+        let addresses = members
+            .iter()
+            .map(|(_, member)| connect_address(member.inter_broker_address()).into());
+        ConnectInfo {
+            addresses: addresses.collect(),
+            time_scale: self.subscribe_time_scale(),
+            access: None,
+        }
     }
 
     fn on_stopped(&mut self, id: BrokerId, ended: &BrokerExit) {
@@ -555,22 +552,6 @@ impl BrokerSupervisor {
                 roster.save(&mut RealDisk::default(), &self.config.dir)
             }
         }
-    }
-}
-
-fn broker_running_failure(id: BrokerId) -> Failure {
-    Failure {
-        name: "BROKER_RUNS".into(),
-        what: format!("broker {id} is running, so its files may change while they are read"),
-        what_to_do: format!("Stop or kill it first: `klar ctl kill {id}`."),
-    }
-}
-
-fn no_files_failure(id: BrokerId) -> Failure {
-    Failure {
-        name: "NO_FILES".into(),
-        what: format!("this cluster keeps its records in memory, so broker {id} left no files"),
-        what_to_do: "Start klar with --durability os to keep them in files.".into(),
     }
 }
 

@@ -15,6 +15,7 @@ use tokio::sync::{mpsc, oneshot};
 use super::data_loss::DataLoss;
 use super::files::list_broker_files;
 use super::{CompactionResults, RetentionResults};
+use crate::command_result::CommandResult;
 
 /// The capacity of the channel for background results.
 pub const BACKGROUND_QUEUE_CAPACITY: usize = 16;
@@ -44,6 +45,8 @@ pub enum BackgroundResult {
         run: u64,
         logs: Arc<OfflineLogs>,
     },
+    /// Every running broker has executed a command.
+    Finished(Box<CommandResult>),
     /// The data that a power loss destroyed.
     PowerLoss(DataLoss),
     /// What the brokers deleted when retention was triggered.

@@ -7,7 +7,11 @@ use klar_base::ids::BrokerId;
 use klar_runtime::{BindError, BoundPortRange, ListenSockets, ReservedPort, bind_port_range};
 use klar_storage::SavedPorts;
 
+use crate::MAX_BROKERS;
 use crate::listeners::{ListenerPlan, PlannedListener, PortPreference};
+
+/// How far a listener of `--secure` lies above its counterpart: 9192 for 9092.
+const SECURE_PORT_DISTANCE: u16 = 100;
 
 /// The ports of one broker, one per listener, and all their sockets.
 pub type BrokerPorts = (Vec<ReservedPort>, ListenSockets);
@@ -34,13 +38,19 @@ pub fn open(
     let mut taken = Vec::new();
     // Listeners with fixed ports bind first, so that the others avoid those ports.
     for fixed in [true, false] {
-        for (row, listener) in rows.iter_mut().zip(&plan.listeners) {
+        for (at, listener) in plan.listeners.iter().enumerate() {
             if matches!(listener.port, PortPreference::Exactly(_)) != fixed {
                 continue;
             }
-            *row = Some(match listener.port {
+            rows[at] = Some(match listener.port {
                 PortPreference::Exactly(first) => bind_fixed(listener, first, brokers)?,
                 PortPreference::Any => bind(listener.ip, brokers, &SavedPorts::default(), 0)?.ports,
+                PortPreference::Above(other) => {
+                    let below = rows[other].iter().flatten().next();
+                    let below = below.map_or(0, |(port, _)| port.address().port());
+                    let from = |first| bind(listener.ip, brokers, &SavedPorts::default(), first);
+                    from(port_above(plan, below)).or_else(|_| from(0))?.ports
+                }
                 PortPreference::LastOr(first) => {
                     let row = bind(listener.ip, brokers, previous, first)?;
                     taken.extend(row.taken);
@@ -59,6 +69,16 @@ pub fn open(
     Ok(ClusterPorts { brokers, taken })
 }
 
+/// The first port for a secured counterpart, clear of the fixed ports that added brokers would need; 0 if none is left.
+fn port_above(plan: &ListenerPlan, below: u16) -> u16 {
+    let is_near = |port: u16, listener: &PlannedListener| matches!(listener.port, PortPreference::Exactly(first) if u32::from(first.abs_diff(port)) < MAX_BROKERS);
+    let mut ports = (below..=u16::MAX)
+        .step_by(SECURE_PORT_DISTANCE.into())
+        .skip(1);
+    let clear = ports.find(|port| !plan.listeners.iter().any(|one| is_near(*port, one)));
+    clear.unwrap_or(0)
+}
+
 /// Binds every listener of one additional broker. A listener without a fixed port gets the next free port after its
 /// entry in `last`, which is in listener order.
 ///
@@ -73,7 +93,7 @@ pub fn open_another(
     for (listener, last) in plan.listeners.iter().zip(last) {
         let ports = match listener.port {
             PortPreference::Exactly(first) => bind_fixed(listener, first, &[broker])?,
-            PortPreference::Any | PortPreference::LastOr(_) => {
+            PortPreference::Any | PortPreference::LastOr(_) | PortPreference::Above(_) => {
                 bind_port_range(listener.ip, last.saturating_add(1), 1)?.ports
             }
         };

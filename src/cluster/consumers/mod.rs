@@ -16,6 +16,7 @@ use klar_inspect::{
 };
 use worker::ConsumerWorker;
 
+use super::as_user::ActingUser;
 use super::command_result::CommandResult;
 use super::connections::OwnClientId;
 use super::connections::client_config;
@@ -54,12 +55,13 @@ impl RunningConsumers {
         id: CommandId,
         plan: ConsumerPlan,
         members: u32,
+        user: &ActingUser,
     ) -> Vec<OwnClientId> {
         let plan = IsolatedPlan {
             consumer: plan,
             isolation: Isolation::default(),
         };
-        self.start_isolated(now, id, &plan, members)
+        self.start_isolated(now, id, &plan, members, user)
     }
 
     /// Like `start`, with an isolation level.
@@ -69,9 +71,13 @@ impl RunningConsumers {
         id: CommandId,
         plan: &IsolatedPlan,
         members: u32,
+        user: &ActingUser,
     ) -> Vec<OwnClientId> {
         match self.create_workers(now, plan, members) {
-            Ok(workers) => {
+            Ok(mut workers) => {
+                workers
+                    .values_mut()
+                    .for_each(|worker| worker.user.clone_from(user));
                 let consumers: Vec<u64> = workers.keys().copied().collect();
                 self.running.extend(workers);
                 let done = CommandSuccess {
@@ -182,6 +188,10 @@ impl RunningConsumers {
         self.retire(&worker, consumer);
         self.succeed(id, format!("Consumer {consumer} crashed."));
         Some(OwnClientId::Consumer(consumer))
+    }
+
+    pub fn user(&self, consumer: u64) -> Option<&str> {
+        self.running.get(&consumer)?.user.as_deref()
     }
 
     pub fn machine(&mut self, consumer: u64) -> Option<&mut dyn ClientMachine> {
@@ -337,7 +347,7 @@ mod tests {
     #[test]
     fn static_members_get_distinct_instance_ids() {
         let mut consuming = consuming();
-        let clients = consuming.start(Time(0), CommandId(1), plan(Some("shop")), 2);
+        let clients = consuming.start(Time(0), CommandId(1), plan(Some("shop")), 2, &None);
         assert_eq!(
             clients,
             [OwnClientId::Consumer(1), OwnClientId::Consumer(2)]
@@ -353,7 +363,7 @@ mod tests {
             });
         assert_eq!(names.collect::<Vec<_>>(), ["shop-1", "shop-2"]);
         // A single member keeps its instance id unchanged, so that it rejoins as the same member.
-        consuming.start(Time(0), CommandId(2), plan(Some("shop-1")), 1);
+        consuming.start(Time(0), CommandId(2), plan(Some("shop-1")), 1, &None);
         let ConsumerMode::Group(member) = &consuming.snapshots()[2].plan.reads else {
             panic!("a member");
         };
@@ -366,13 +376,13 @@ mod tests {
         let all = MAX_RUNNING_CONSUMERS as u32;
         assert_eq!(
             consuming
-                .start(Time(0), CommandId(1), plan(None), all)
+                .start(Time(0), CommandId(1), plan(None), all, &None)
                 .len(),
             64
         );
         assert!(
             consuming
-                .start(Time(0), CommandId(2), plan(None), 1)
+                .start(Time(0), CommandId(2), plan(None), 1, &None)
                 .is_empty()
         );
         let refused = last(&consuming).as_ref().unwrap_err();
@@ -394,7 +404,7 @@ mod tests {
     #[test]
     fn a_group_that_was_never_reached_is_left_at_once() {
         let mut consuming = consuming();
-        consuming.start(Time(0), CommandId(1), plan(None), 1);
+        consuming.start(Time(0), CommandId(1), plan(None), 1, &None);
         assert!(consuming.stop(Time(1), CommandId(2), 1).is_some());
         let machine = consuming.machine(1).unwrap();
         while machine.poll_action(Time(1)).is_some() {}

@@ -17,6 +17,7 @@ use klar_inspect::{
 use klar_wire::records::{MAX_DECOMPRESSED_BYTES, murmur2};
 
 use super::input::{ConsumerInput, ConsumerNotice};
+use crate::as_user::{ActingUser, explain_denial};
 
 /// The minimum interval between processing steps.
 const STEP_MS: i64 = 5;
@@ -31,6 +32,7 @@ const MIN_RATE: f64 = 0.1;
 
 pub struct ConsumerWorker {
     pub input: ConsumerInput,
+    pub user: ActingUser,
     number: u64,
     client_id: String,
     isolation: Isolation,
@@ -85,6 +87,7 @@ impl ConsumerWorker {
         let client_id = links.client_id.clone();
         Ok(ConsumerWorker {
             input: ConsumerInput::new(now, &plan.reads, isolation, links)?,
+            user: None,
             isolation,
             number,
             client_id,
@@ -187,7 +190,10 @@ impl ConsumerWorker {
             records: self.records,
             bytes: self.bytes,
             newest: Arc::new(self.newest.iter().rev().cloned().collect()),
-            last_error: self.last_error.clone(),
+            last_error: self
+                .last_error
+                .clone()
+                .map(|failure| explain_denial(&self.user, "read", failure)),
         }
     }
 

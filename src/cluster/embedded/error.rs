@@ -3,7 +3,8 @@
 use std::fmt::{self, Write as _};
 use std::time::Duration;
 
-use klar_inspect::{BrokerState, ClusterSnapshot, Failure, PartitionSnapshot};
+use klar_inspect::amounts::pluralize;
+use klar_inspect::{BrokerState, ClusterSnapshot, Failure, InjectionSnapshot, PartitionSnapshot};
 
 use crate::StartError;
 
@@ -92,6 +93,11 @@ fn describe_cluster(snapshot: &ClusterSnapshot) -> String {
         });
         lines.push(format!("links: {}", join_commas(links)));
     }
+    for injection in snapshot.injections.iter().filter(|one| one.is_armed) {
+        let (id, rule, counts) = (injection.id, &injection.rule, hit_counts(injection));
+        let (what, when) = (rule.description(), rule.schedule.description());
+        lines.push(format!("rule {id} ({what}; {when}): {counts}"));
+    }
     if snapshot.pace.paused {
         lines.push("time is paused".into());
     }
@@ -112,6 +118,15 @@ fn describe_cluster(snapshot: &ClusterSnapshot) -> String {
         }
     }));
     lines.iter().map(|line| format!("  {line}\n")).collect()
+}
+
+/// `1 hit of 3 matching requests`.
+pub(super) fn hit_counts(injection: &InjectionSnapshot) -> String {
+    let hits = pluralize(injection.hits, "hit");
+    format!(
+        "{hits} of {}",
+        pluralize(injection.matches, "matching request")
+    )
 }
 
 fn join_commas(items: impl Iterator<Item = String>) -> String {

@@ -2,9 +2,11 @@
 //! describe what went wrong.
 //!
 //! They issue the same commands and read the same snapshots as the window. `error` formats failures; `records` produces
-//! and reads records.
+//! and reads records; `groups` removes members; `injections` makes requests fail.
 
 mod error;
+mod groups;
+mod injections;
 mod records;
 
 use std::path::Path;
@@ -12,6 +14,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 pub use error::ClusterError;
+pub use injections::InjectionHandle;
 use klar_base::ids::{BrokerId, PartitionIndex};
 use klar_client::failure_name;
 use klar_inspect::{
@@ -20,8 +23,10 @@ use klar_inspect::{
 };
 use klar_wire::ErrorCode;
 pub use records::TopicRecord;
+use tokio::time::timeout_at;
 
 use super::blocking::wait_until;
+use super::job::JobContext;
 use super::link::{ClusterRequest, stopping_failure};
 use super::{Cluster, ClusterConfig, MAX_BROKERS};
 
@@ -255,7 +260,7 @@ impl Cluster {
         .map(drop)
     }
 
-    /// Removes all cuts and delays between brokers.
+    /// Removes all cuts and delays between brokers, and all injection rules.
     ///
     /// # Errors
     /// The cluster has stopped.
@@ -277,7 +282,7 @@ impl Cluster {
         Ok(snapshot.registry.iter().map(|on| on.url.as_str()).collect())
     }
 
-    /// Creates the topics, schemas, records and groups that a start file describes and the cluster lacks. [`Cluster::reset`]
+    /// Creates the topics, schemas, records, groups and injection rules that a start file describes and the cluster lacks. [`Cluster::reset`]
     /// returns to this state.
     ///
     /// # Errors
@@ -319,7 +324,13 @@ impl Cluster {
     /// # Errors
     /// The command failed.
     pub fn run(&self, command: Command) -> Result<CommandSuccess, ClusterError> {
-        self.run_described(&format!("run {command:?}"), command)
+        let action = match &command {
+            // The text of a start file may have passwords.
+            Command::ApplyStart { from } => format!("apply {}", from.name()),
+            Command::ResetToStart { from: Some(from) } => format!("reset to {}", from.name()),
+            other => format!("run {other:?}"),
+        };
+        self.run_described(&action, command)
     }
 
     /// Returns a fresh snapshot of the cluster.
@@ -338,9 +349,17 @@ impl Cluster {
     pub fn wait_until(
         &self,
         what: &str,
+        holds: impl FnMut(&ClusterSnapshot) -> bool,
+    ) -> Result<Arc<ClusterSnapshot>, ClusterError> {
+        self.wait_with_deadline(self.deadline(), what, holds)
+    }
+
+    fn wait_with_deadline(
+        &self,
+        deadline: Option<Instant>,
+        what: &str,
         mut holds: impl FnMut(&ClusterSnapshot) -> bool,
     ) -> Result<Arc<ClusterSnapshot>, ClusterError> {
-        let deadline = self.deadline();
         loop {
             let snapshot = match wait_until(deadline, self.link.call(ClusterRequest::Snapshot)) {
                 Some(Some(snapshot)) => snapshot,
@@ -405,6 +424,36 @@ impl Cluster {
             Some(Some(result)) => result.map_err(|failure| ClusterError::new(action, failure)),
             Some(None) => Err(ClusterError::new(action, stopping_failure())),
             None => Err(self.timeout_error(&format!("cannot {action}"))),
+        }
+    }
+
+    /// Runs a job that drives its own clients; `action` describes it for error messages.
+    fn run_job<T: Send>(
+        &self,
+        deadline: Option<Instant>,
+        action: &str,
+        job: impl AsyncFnOnce(&JobContext) -> Result<T, Failure> + Send,
+    ) -> Result<T, ClusterError> {
+        let requests = self.link.requests();
+        let run = move || {
+            JobContext { requests }.block_on(async move |context: &JobContext| match deadline {
+                Some(deadline) => timeout_at(deadline.into(), job(context)).await.ok(),
+                None => Some(job(context).await),
+            })
+        };
+        // The job needs its own runtime, and this thread may already belong to one.
+        let ended = std::thread::scope(|scope| scope.spawn(run).join());
+        match ended.unwrap_or_else(|panic| std::panic::resume_unwind(panic)) {
+            Ok(Some(result)) => result.map_err(|failure| ClusterError::new(action, failure)),
+            Ok(None) => Err(self.timeout_error(&format!("cannot {action}"))),
+            Err(error) => {
+                let failure = Failure {
+                    name: "NOT_DONE".into(),
+                    what: error.to_string(),
+                    what_to_do: "Try again".into(),
+                };
+                Err(ClusterError::new(action, failure))
+            }
         }
     }
 

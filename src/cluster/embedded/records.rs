@@ -1,12 +1,25 @@
-//! Produces records to an embedded cluster and reads them back.
+//! Produces records to an embedded cluster, reads them back, and evaluates expressions over them.
 
 use std::fmt;
+use std::sync::Arc;
+use std::time::Instant;
 
 use klar_base::ids::{Offset, PartitionIndex};
-use klar_inspect::{Acks, Command, ProduceOne, ProducerSettings};
+use klar_client::failure_name;
+use klar_decode::{InputHeaders, RecordExpression, RecordInput};
+use klar_inspect::{
+    Acks, BrokerSnapshot, ClusterSnapshot, Command, Failure, Isolation, NamedPartition,
+    PartitionSnapshot, ProduceOne, ProducerSettings, TransactionSnapshot, TransactionState,
+};
+use klar_state::txn::TRANSACTION_STATE_TOPIC;
+use klar_wire::ErrorCode;
+use tokio::task::coop::consume_budget;
 
 use super::ClusterError;
-use crate::{Cluster, start_file};
+use crate::Cluster;
+use crate::job::JobContext;
+use crate::start_file::{OffsetSpan, read_spans, readable_spans};
+use crate::transfers::decoding::{SchemaFinder, TopicDecoder};
 
 /// A record as stored in its topic.
 #[derive(Clone, PartialEq, Eq)]
@@ -33,6 +46,17 @@ impl TopicRecord {
     pub fn value_text(&self) -> String {
         text(self.value.as_deref())
     }
+
+    fn as_input(&self) -> RecordInput<'_> {
+        RecordInput {
+            partition: self.partition,
+            offset: self.offset,
+            timestamp_ms: self.timestamp_ms,
+            key: self.key.as_deref(),
+            value: self.value.as_deref(),
+            headers: InputHeaders::Listed(&self.headers),
+        }
+    }
 }
 
 /// Prints text instead of bytes, for assertion messages.
@@ -54,6 +78,27 @@ impl fmt::Debug for TopicRecord {
 
 fn text(bytes: Option<&[u8]>) -> String {
     String::from_utf8_lossy(bytes.unwrap_or_default()).into_owned()
+}
+
+/// Whether the topic has all its leaders, or does not exist. While all brokers restart, a snapshot may lack any topic.
+fn has_leaders(snapshot: &ClusterSnapshot, topic: &str) -> bool {
+    match snapshot.topic(topic) {
+        Some(topic) => topic
+            .partitions
+            .iter()
+            .all(PartitionSnapshot::has_live_leader),
+        None => snapshot.brokers.iter().any(BrokerSnapshot::is_in_use),
+    }
+}
+
+/// Whether a transaction has ended for its producer, but its markers may not have reached the topic yet.
+fn awaits_markers(transaction: &TransactionSnapshot, topic: &str) -> bool {
+    let (state, listed) = (transaction.state, &transaction.partitions);
+    let is_list_cut = listed.len() < transaction.partition_count as usize;
+    matches!(
+        state,
+        TransactionState::PrepareCommit | TransactionState::PrepareAbort
+    ) && (is_list_cut || listed.iter().any(|(name, _)| name == topic))
 }
 
 impl Cluster {
@@ -88,15 +133,135 @@ impl Cluster {
     /// # Errors
     /// The topic does not exist or is too large, or a partition has no leader within the time limit.
     pub fn records(&self, topic: &str) -> Result<Vec<TopicRecord>, ClusterError> {
-        let (requests, limit) = (self.link.requests(), self.time_limit);
-        // The consumer needs its own runtime, and this thread may already belong to one.
-        let read = std::thread::scope(|scope| {
-            let reader = scope.spawn(|| start_file::read_topic(requests, topic, limit));
-            reader.join()
-        });
-        let read = read.unwrap_or_else(|panic| std::panic::resume_unwind(panic));
-        let read =
-            read.map_err(|failure| ClusterError::new(&format!("read topic {topic}"), failure))?;
+        let (deadline, isolation) = (self.deadline(), Isolation::ReadUncommitted);
+        let spans = self.find_spans(deadline, topic, isolation)?;
+        self.read_spans(deadline, topic, spans, isolation)
+    }
+
+    /// Like [`Cluster::records`] with `read_committed`: it leaves out aborted records, and a partition ends where its
+    /// first open transaction begins.
+    ///
+    /// # Errors
+    /// As [`Cluster::records`].
+    #[doc(hidden)]
+    pub fn committed_records(&self, topic: &str) -> Result<Vec<TopicRecord>, ClusterError> {
+        let (deadline, isolation) = (self.deadline(), Isolation::ReadCommitted);
+        // This lookup comes first, because only its success shows that restarted brokers have replayed the metadata.
+        let mut spans = self.find_spans(deadline, topic, isolation)?;
+        let snapshot = self.wait_for_leaders(deadline, topic)?;
+        let is_whole = |((_, index), (_, end)): &(NamedPartition, OffsetSpan)| {
+            let partition = snapshot.partition(topic, *index);
+            partition.is_some_and(|partition| partition.high_watermark == *end)
+        };
+        if !spans.iter().all(is_whole) {
+            self.wait_for_markers(deadline, topic)?;
+            spans = self.find_spans(deadline, topic, isolation)?;
+        }
+        self.read_spans(deadline, topic, spans, isolation)
+    }
+
+    /// Decodes records as a search of `topic` would, and returns the expression's value for each, or why it has none.
+    /// Neither the records nor the topic need to exist in the cluster.
+    ///
+    /// # Errors
+    /// The schema registry is on, but does not respond.
+    #[doc(hidden)]
+    pub fn evaluate_records(
+        &self,
+        topic: &str,
+        expression: &RecordExpression,
+        records: &[TopicRecord],
+    ) -> Result<Vec<Result<String, String>>, ClusterError> {
+        let evaluate = async |context: &JobContext| {
+            let formats = context.snapshot().await?.topic_formats.get(topic).cloned();
+            let finder = SchemaFinder::Cluster(context.requests.clone());
+            let mut decoder = TopicDecoder::new(topic, formats.unwrap_or_default(), finder);
+            let mut values = Vec::with_capacity(records.len());
+            for record in records.iter().map(TopicRecord::as_input) {
+                values.push(
+                    decoder
+                        .call(|one| one.evaluate(expression, &record))
+                        .await?,
+                );
+                // The time limit can only end a job that yields.
+                consume_budget().await;
+            }
+            Ok(values)
+        };
+        let action = format!("decode the records of topic {topic}");
+        self.run_job(self.deadline(), &action, evaluate)
+    }
+
+    /// A coordinator acknowledges a commit before it writes the markers that make the records readable. This waits for
+    /// the transactions that have ended by now, and not for later ones, of which there may always be some.
+    fn wait_for_markers(&self, deadline: Option<Instant>, topic: &str) -> Result<(), ClusterError> {
+        let are_loaded = |snapshot: &ClusterSnapshot| {
+            let mut loading = snapshot.loading.iter();
+            has_leaders(snapshot, TRANSACTION_STATE_TOPIC)
+                && !loading.any(|load| load.topic == TRANSACTION_STATE_TOPIC)
+        };
+        let what =
+            format!("the coordinators have written their transaction markers to topic {topic}");
+        let mut awaited: Option<Vec<_>> = None;
+        let are_written = |snapshot: &ClusterSnapshot| {
+            if !are_loaded(snapshot) {
+                return false;
+            }
+            let ending = snapshot
+                .transactions
+                .iter()
+                .filter(|one| awaits_markers(one, topic));
+            let ending: Vec<_> = ending.map(|one| (one.id.clone(), one.began)).collect();
+            let awaited = awaited.get_or_insert_with(|| ending.clone());
+            !awaited.iter().any(|one| ending.contains(one))
+        };
+        self.wait_with_deadline(deadline, &what, are_written)
+            .map(drop)
+    }
+
+    fn wait_for_leaders(
+        &self,
+        deadline: Option<Instant>,
+        topic: &str,
+    ) -> Result<Arc<ClusterSnapshot>, ClusterError> {
+        let what = format!("topic {topic} has its leaders");
+        self.wait_with_deadline(deadline, &what, |snapshot| has_leaders(snapshot, topic))
+    }
+
+    fn find_spans(
+        &self,
+        deadline: Option<Instant>,
+        topic: &str,
+        isolation: Isolation,
+    ) -> Result<Vec<(NamedPartition, OffsetSpan)>, ClusterError> {
+        let action = format!("read topic {topic}");
+        if self
+            .wait_for_leaders(deadline, topic)?
+            .topic(topic)
+            .is_none()
+        {
+            let failure = Failure {
+                name: failure_name(ErrorCode::UnknownTopicOrPartition),
+                what: "there is no such topic".into(),
+                what_to_do: "Create it first".into(),
+            };
+            return Err(ClusterError::new(&action, failure));
+        }
+        let find = async |context: &JobContext| readable_spans(context, topic, isolation).await;
+        self.run_job(deadline, &action, find)
+    }
+
+    fn read_spans(
+        &self,
+        deadline: Option<Instant>,
+        topic: &str,
+        spans: Vec<(NamedPartition, OffsetSpan)>,
+        isolation: Isolation,
+    ) -> Result<Vec<TopicRecord>, ClusterError> {
+        let read = async |context: &JobContext| {
+            read_spans(context.driver().await?, spans, isolation).await
+        };
+        let read = self.run_job(deadline, &format!("read topic {topic}"), read)?;
         let records = read.into_iter().flat_map(|((_, partition), records)| {
             records
                 .into_iter()

@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
+use klar_inspect::SecurityProtocol;
+
 /// The hint in syntax errors.
 const SYNTAX: &str = "write it as NAME://HOST:PORT, such as PLAINTEXT://127.0.0.1:9092";
-/// Kafka's security protocols. Without a protocol map, a listener named after one of them uses it.
-const PROTOCOLS: &[&str] = &["PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"];
 
 /// One element of `listeners` or `advertised.listeners`.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -85,10 +85,10 @@ fn parse_endpoint(text: &str) -> Result<ListenerEndpoint, String> {
 ///
 /// # Errors
 /// The map is malformed, or names a protocol that Kafka does not have.
-pub fn parse_protocol_map(map: Option<&str>) -> Result<BTreeMap<String, String>, String> {
+pub fn parse_protocol_map(map: Option<&str>) -> Result<BTreeMap<String, SecurityProtocol>, String> {
     let Some(map) = map else {
-        let same = |name: &&str| ((*name).to_owned(), (*name).to_owned());
-        return Ok(PROTOCOLS.iter().map(same).collect());
+        let named = |protocol: SecurityProtocol| (protocol.name().to_owned(), protocol);
+        return Ok(SecurityProtocol::VALUES.map(named).into());
     };
     let mut protocols = BTreeMap::new();
     for element in split_list(map)? {
@@ -98,11 +98,11 @@ pub fn parse_protocol_map(map: Option<&str>) -> Result<BTreeMap<String, String>,
             ));
         };
         let protocol = protocol.trim().to_uppercase();
-        if !PROTOCOLS.contains(&protocol.as_str()) {
+        let Some(protocol) = SecurityProtocol::from_name(&protocol) else {
             return Err(format!(
-                "Kafka has no security protocol {protocol}; klar speaks PLAINTEXT"
+                "Kafka has no security protocol {protocol}; use PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL"
             ));
-        }
+        };
         protocols.insert(name.trim().to_uppercase(), protocol);
     }
     Ok(protocols)

@@ -1,21 +1,28 @@
 //! Derives every broker's listeners from Kafka's listener settings and klar's own options.
 //!
 //! Syntax and validation follow Apache Kafka, with three differences. All brokers share one configuration, so broker n
-//! uses the configured port plus n − 1. Only PLAINTEXT is supported. A controller listener binds no port, because
+//! uses the configured port plus n − 1. Brokers use neither TLS nor SASL among themselves. A controller listener binds no port, because
 //! controllers use the inter-broker listener.
 
 mod endpoints;
+mod protection;
+pub mod secure;
 #[cfg(test)]
 mod tests;
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs as _};
+use std::sync::Arc;
 
 use endpoints::{ListenerEndpoint, parse_endpoints, parse_protocol_map, split_list};
+use klar_access::TlsServer;
 use klar_base::ids::BrokerId;
 use klar_broker::{AdvertisedListener, BrokerListener};
 use klar_inspect::{ListenerPort, ListenerSnapshot};
 use klar_runtime::ReservedPort;
+use klar_security::{ListenerSettingLookup, SecuritySettingError};
+pub use protection::why_unused;
+use protection::{ListenerProtection, refuse_unsupported};
 
 use super::{ClusterConfig, ExternalListener};
 
@@ -46,10 +53,21 @@ const EXTERNAL: &str = "EXTERNAL";
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{setting}{}: {why}", value_suffix(value))]
 pub struct ListenerConfigError {
-    pub setting: &'static str,
-    /// Empty if the setting was not set.
+    pub setting: String,
+    /// Empty if the setting was not set, or may be a secret.
     value: String,
     why: String,
+}
+
+impl From<SecuritySettingError> for ListenerConfigError {
+    fn from(SecuritySettingError { setting, why }: SecuritySettingError) -> ListenerConfigError {
+        let value = String::new();
+        ListenerConfigError {
+            setting,
+            value,
+            why,
+        }
+    }
 }
 
 fn value_suffix(value: &str) -> String {
@@ -60,7 +78,7 @@ fn value_suffix(value: &str) -> String {
 }
 
 /// The listeners of every broker.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone)]
 pub struct ListenerPlan {
     /// There is at least one, and exactly one is the inter-broker listener.
     pub listeners: Vec<PlannedListener>,
@@ -69,13 +87,14 @@ pub struct ListenerPlan {
 }
 
 /// A listener whose ports are not bound yet.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone)]
 pub struct PlannedListener {
     pub name: String,
     pub ip: IpAddr,
     pub port: PortPreference,
     pub advertised: Option<AdvertisedListener>,
     pub is_inter_broker: bool,
+    pub protection: ListenerProtection,
 }
 
 /// Which ports a listener gets.
@@ -85,6 +104,8 @@ pub enum PortPreference {
     Exactly(u16),
     /// The ports used last, or else consecutive free ports from this one on; 0 means anywhere.
     LastOr(u16),
+    /// Free ports at a fixed distance above those of the listener with this index, which comes earlier in the plan.
+    Above(usize),
     /// Any free ones.
     Any,
 }
@@ -116,7 +137,7 @@ impl ListenerSettings<'_> {
 
     fn error(&self, setting: &'static str, why: String) -> ListenerConfigError {
         ListenerConfigError {
-            setting,
+            setting: setting.to_owned(),
             value: self.get(setting).unwrap_or_default().to_owned(),
             why,
         }
@@ -127,7 +148,7 @@ impl ListenerPlan {
     /// Builds the plan from the settings.
     ///
     /// # Errors
-    /// Apache Kafka would reject the settings too, or they name a protocol that klar does not support.
+    /// Apache Kafka would reject the settings too, or they ask for protection that klar does not provide.
     pub fn new(
         config: &ClusterConfig,
         advertise: Option<&ExternalListener>,
@@ -153,7 +174,8 @@ impl ListenerPlan {
         if let Some(advertised) = advertised {
             apply_advertised(&configured_value, &mut listeners, advertised)?;
         }
-        check_protocols(&configured_value, &listeners)?;
+        refuse_unsupported(&config.settings)?;
+        protect_listeners(&configured_value, &config.settings, &mut listeners)?;
         choose_inter_broker_listener(&configured_value, &mut listeners)?;
         if let Some(advertise) = advertise {
             listeners.push(PlannedListener::external(advertise));
@@ -196,14 +218,14 @@ impl ListenerPlan {
         });
         check_port_ranges(max_broker_id, opened.collect(), false).map_err(|why| {
             ListenerConfigError {
-                setting: LISTENERS,
+                setting: LISTENERS.to_owned(),
                 value: self.configured_value.clone(),
                 why,
             }
         })?;
         check_port_ranges(max_broker_id, announced.collect(), true).map_err(|why| {
             ListenerConfigError {
-                setting: ADVERTISED,
+                setting: ADVERTISED.to_owned(),
                 value: self.advertised_value(),
                 why,
             }
@@ -262,6 +284,7 @@ impl ListenerPlan {
                 })
             };
             ListenerSnapshot {
+                security: listener.protection.requirements.clone(),
                 name: listener.name.clone(),
                 host: listener.ip.to_string(),
                 beyond_loopback: !listener.ip.is_loopback(),
@@ -271,6 +294,18 @@ impl ListenerPlan {
             }
         });
         shown.collect()
+    }
+
+    /// The TLS configuration of each listener that has one, by name.
+    pub fn tls_servers(&self) -> BTreeMap<String, Arc<TlsServer>> {
+        let named = |one: &PlannedListener| Some((one.name.clone(), one.protection.tls.clone()?));
+        self.listeners.iter().filter_map(named).collect()
+    }
+
+    /// How each listener authenticates its clients, by its name.
+    pub fn logins(&self) -> BTreeMap<String, Arc<klar_security::ListenerSecurity>> {
+        let named = |one: &PlannedListener| (one.name.clone(), Arc::clone(&one.protection.login));
+        self.listeners.iter().map(named).collect()
     }
 
     /// Returns the listeners of a broker that has bound these addresses.
@@ -284,6 +319,7 @@ impl ListenerPlan {
             address,
             advertised: planned.advertised.clone(),
             is_inter_broker: planned.is_inter_broker,
+            security: Arc::clone(&planned.protection.login),
         });
         opened.collect()
     }
@@ -298,6 +334,7 @@ impl PlannedListener {
             port: PortPreference::LastOr(config.port),
             advertised: None,
             is_inter_broker: false,
+            protection: ListenerProtection::default(),
         }
     }
 
@@ -316,6 +353,7 @@ impl PlannedListener {
                 first_port: None,
             }),
             is_inter_broker: false,
+            protection: ListenerProtection::default(),
         }
     }
 }
@@ -345,6 +383,7 @@ fn plan_listeners(
             port: fixed_or_any(endpoint.port),
             advertised: None,
             is_inter_broker: false,
+            protection: ListenerProtection::default(),
         })
     });
     planned.collect()
@@ -408,28 +447,24 @@ fn apply_advertised(
     Ok(())
 }
 
-fn check_protocols(
+/// Gives each listener the TLS and login that its security protocol requires.
+fn protect_listeners(
     given: &ListenerSettings<'_>,
-    listeners: &[PlannedListener],
+    settings: &[(String, String)],
+    listeners: &mut [PlannedListener],
 ) -> Result<(), ListenerConfigError> {
     let protocols = parse_protocol_map(given.get(PROTOCOL_MAP));
     let protocols = protocols.map_err(|why| given.error(PROTOCOL_MAP, why))?;
-    for PlannedListener { name, .. } in listeners {
-        match protocols.get(name).map(String::as_str) {
-            Some("PLAINTEXT") => {}
-            Some(protocol) => {
-                let why = format!(
-                    "klar has neither TLS nor authentication, so {name} cannot speak {protocol}; map it with {PROTOCOL_MAP}={name}:PLAINTEXT"
-                );
-                return Err(given.error(LISTENERS, why));
-            }
-            None => {
-                let why = format!(
-                    "{name} has no security protocol; add {name}:PLAINTEXT to {PROTOCOL_MAP}"
-                );
-                return Err(given.error(LISTENERS, why));
-            }
-        }
+    for planned in listeners {
+        let listener = planned.name.as_str();
+        let Some(protocol) = protocols.get(listener) else {
+            let why = format!(
+                "{listener} has no security protocol; add {listener}:PLAINTEXT to {PROTOCOL_MAP}"
+            );
+            return Err(given.error(LISTENERS, why));
+        };
+        let lookup = ListenerSettingLookup { listener, settings };
+        planned.protection = ListenerProtection::from_settings(*protocol, lookup)?;
     }
     Ok(())
 }

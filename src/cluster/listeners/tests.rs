@@ -27,6 +27,7 @@ fn describe(plan: &ListenerPlan) -> String {
         let port = match listener.port {
             PortPreference::Exactly(port) => port.to_string(),
             PortPreference::LastOr(port) => format!("{port}+"),
+            PortPreference::Above(at) => format!("above {at}"),
             PortPreference::Any => "any".to_owned(),
         };
         let told = listener.advertised.as_ref().map(|advertised| {
@@ -125,7 +126,7 @@ const REFUSED: &[(&[(&str, &str)], &str)] = &[
         ],
         "A and B both have port 1",
     ),
-    (&[(LISTENERS, "SSL://:1")], "neither TLS nor authentication"),
+    (&[(LISTENERS, "SSL://:1")], "so it needs a keystore"),
     (
         &[(LISTENERS, "A://:1")],
         "add A:PLAINTEXT to listener.security.protocol.map",

@@ -21,6 +21,7 @@ use klar_inspect::{
 };
 use worker::ProducerWorker;
 
+use super::as_user::{ActingUser, explain_denial};
 use super::command_result::CommandResult;
 use super::connections::OwnClientId;
 use super::connections::client_config;
@@ -32,6 +33,14 @@ const MAX_SINGLE_CLIENTS: usize = 8;
 const MAX_RUNNING_PRODUCERS: usize = 32;
 /// How many finished producers remain in snapshots.
 const MAX_FINISHED_SHOWN: usize = 16;
+/// What a producer does to a topic, in the explanation of a denial.
+const WRITE_TO: &str = "write to";
+
+/// The records of a command, and who sends them.
+pub struct RecordsToSend {
+    pub source: RecordSource,
+    pub user: ActingUser,
+}
 
 /// The records that a command asks for.
 pub enum RecordSource {
@@ -57,6 +66,7 @@ pub struct RunningProducers {
 struct SingleRecordProducer {
     number: u64,
     settings: ProducerSettings,
+    user: ActingUser,
     machine: Producer,
     waiting: BTreeMap<SendId, CommandId>,
 }
@@ -84,11 +94,11 @@ impl RunningProducers {
         &mut self,
         now: Time,
         id: CommandId,
-        source: RecordSource,
+        RecordsToSend { source, user }: RecordsToSend,
         encoders: RecordEncoders,
     ) -> Option<OwnClientId> {
-        match source {
-            RecordSource::Single(one) => self.produce(now, id, one, &encoders),
+        let client = match source {
+            RecordSource::Single(one) => return self.produce(now, id, one, user, &encoders),
             RecordSource::Transaction(one) => {
                 let create = |number, links| {
                     ProducerWorker::single_transaction(now, number, id, *one, links)
@@ -99,7 +109,13 @@ impl RunningProducers {
             RecordSource::TransactionalPlan(plan) => {
                 self.start_transactions(now, id, *plan, encoders)
             }
+        };
+        if let Some(OwnClientId::Producer(number)) = client
+            && let Some(worker) = self.workers.get_mut(&number)
+        {
+            worker.user = user;
         }
+        client
     }
 
     fn produce(
@@ -107,10 +123,11 @@ impl RunningProducers {
         now: Time,
         id: CommandId,
         mut one: ProduceOne,
+        user: ActingUser,
         encoders: &RecordEncoders,
     ) -> Option<OwnClientId> {
         let encoded = encoders.encode(&mut one.key, &mut one.value, &mut one.headers);
-        let index = match encoded.and_then(|()| self.single_for(&one.settings)) {
+        let index = match encoded.and_then(|()| self.single_for(&one.settings, user)) {
             Ok(index) => index,
             Err(failure) => {
                 self.results.push(CommandResult::failed(id, failure));
@@ -270,6 +287,19 @@ impl RunningProducers {
         !self.workers.is_empty()
     }
 
+    pub fn user(&self, client: OwnClientId) -> Option<&str> {
+        match client {
+            OwnClientId::Single(number) => self
+                .singles
+                .iter()
+                .find(|single| single.number == number)?
+                .user
+                .as_deref(),
+            OwnClientId::Producer(number) => self.workers.get(&number)?.user.as_deref(),
+            _ => None,
+        }
+    }
+
     pub fn machine(&mut self, client: OwnClientId) -> Option<&mut dyn ClientMachine> {
         match client {
             OwnClientId::Single(number) => self
@@ -333,14 +363,22 @@ impl RunningProducers {
         self.last_id
     }
 
-    /// Returns the index of the client for these settings, creating it if necessary.
-    fn single_for(&mut self, settings: &ProducerSettings) -> Result<usize, Failure> {
+    /// Returns the index of the client for these settings and this user, creating it if necessary.
+    fn single_for(
+        &mut self,
+        settings: &ProducerSettings,
+        user: ActingUser,
+    ) -> Result<usize, Failure> {
         // The partition is chosen per record, so it does not distinguish clients.
         let settings = ProducerSettings {
             partition: PartitionBy::Automatic,
             ..settings.clone()
         };
-        if let Some(index) = self.singles.iter().position(|s| s.settings == settings) {
+        if let Some(index) = self
+            .singles
+            .iter()
+            .position(|s| s.settings == settings && s.user == user)
+        {
             return Ok(index);
         }
         if self.singles.len() >= MAX_SINGLE_CLIENTS
@@ -359,6 +397,7 @@ impl RunningProducers {
         self.singles.push_back(SingleRecordProducer {
             number,
             settings,
+            user,
             machine: Producer::new(ProducerConfig {
                 linger_ms: 0,
                 seed: number,
@@ -378,7 +417,8 @@ impl RunningProducers {
             any = true;
             for (at, sent) in delivery.records.iter().enumerate() {
                 if let Some(id) = single.waiting.remove(sent) {
-                    self.results.push(delivery_result(id, &delivery, at));
+                    self.results
+                        .push(explained(&single.user, delivery_result(id, &delivery, at)));
                 }
             }
             // The client lives on, and would create the topic again with its next metadata request after a deletion.
@@ -393,7 +433,9 @@ impl RunningProducers {
         };
         let changed = plan.step(now);
         if let Some(transactions) = &mut plan.transactions {
-            self.results.append(&mut transactions.results);
+            let results = transactions.results.drain(..);
+            self.results
+                .extend(results.map(|result| explained(&plan.user, result)));
         }
         if plan.is_finished() {
             if self.finished.len() == MAX_FINISHED_SHOWN {
@@ -432,6 +474,11 @@ pub fn not_sent_failure(why: &str) -> Failure {
         what: why.to_owned(),
         what_to_do: "Send a smaller record, or wait until earlier ones are acknowledged.".into(),
     }
+}
+
+fn explained(user: &ActingUser, CommandResult { id, result }: CommandResult) -> CommandResult {
+    let result = result.map_err(|failure| explain_denial(user, WRITE_TO, failure));
+    CommandResult { id, result }
 }
 
 fn delivery_result(id: CommandId, delivery: &DeliveryReport, at: usize) -> CommandResult {

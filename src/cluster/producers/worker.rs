@@ -16,7 +16,8 @@ use rand::SeedableRng as _;
 use rand::rngs::SmallRng;
 
 use super::transactions::ProducerTransactions;
-use super::{MAX_BACKLOG_MS, fixed_partition, not_sent_failure, to_producer_record};
+use super::{MAX_BACKLOG_MS, WRITE_TO, fixed_partition, not_sent_failure, to_producer_record};
+use crate::as_user::{ActingUser, explain_denial};
 
 /// The minimum interval between steps that generate records.
 const STEP_MS: i64 = 5;
@@ -32,6 +33,7 @@ pub struct ProducerWorker {
     pub machine: Producer,
     /// Set if the producer is transactional.
     pub transactions: Option<ProducerTransactions>,
+    pub user: ActingUser,
     number: u64,
     plan: ProducerPlan,
     templates: RecordTemplates,
@@ -87,6 +89,7 @@ impl ProducerWorker {
         Ok(ProducerWorker {
             machine: Producer::new(ProducerConfig { seed, ..config }),
             transactions: None,
+            user: None,
             number,
             plan,
             templates,
@@ -287,7 +290,10 @@ impl ProducerWorker {
             sent: self.sent,
             acked: self.acked,
             failed: self.failed,
-            last_error: self.last_error.clone(),
+            last_error: self
+                .last_error
+                .clone()
+                .map(|failure| explain_denial(&self.user, WRITE_TO, failure)),
             producer_id: self.machine.producer_id(),
             latency_ms: self.latency_ms,
         }

@@ -1,24 +1,29 @@
 //! Hosts klar's own schema registry: starts and stops it, and keeps its contents for the snapshot.
 //!
 //! The registry runs as a job on its own thread (`service`), and is an ordinary client of the brokers (`schema_log`).
-//! It listens on the brokers' addresses (`ports`).
+//! It listens on the brokers' addresses (`ports`), and is secured if they are (`login`).
 
+mod client_file;
+mod login;
 mod ports;
 mod schema_log;
 mod service;
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::JoinHandle;
 
+use klar_access::TlsServer;
 use klar_inspect::{CommandId, Failure, ListenerSnapshot, RegistrySnapshot, RegistryStatus};
+use klar_security::ListenerSecurity;
 use tokio::sync::mpsc;
 
+use self::login::RegistryProtection;
 use self::service::{RegistryService, ReloadRequest};
 use super::command_result::CommandResult;
 use super::job::{JobContext, spawn_job};
 use super::link::{ClusterRequest, RegistryMessage};
+use super::listeners::ListenerPlan;
 
 /// How many commands may wait while the registry starts or stops.
 const MAX_QUEUED_COMMANDS: usize = 16;
@@ -33,6 +38,9 @@ pub enum RegistrySwitch {
 /// Runs the commands that start and stop the registry, one after the other.
 pub struct RegistryHost {
     requests: mpsc::Sender<ClusterRequest>,
+    /// The certificates of the brokers' listeners, by name.
+    tls_servers: BTreeMap<String, Arc<TlsServer>>,
+    logins: BTreeMap<String, Arc<ListenerSecurity>>,
     running: Option<RunningRegistry>,
     /// The first command completes when the registry has started or stopped.
     commands: VecDeque<(CommandId, RegistrySwitch)>,
@@ -42,7 +50,6 @@ struct RunningRegistry {
     snapshot: Arc<RegistrySnapshot>,
     /// Dropping it ends the thread.
     reloads: Option<mpsc::Sender<ReloadRequest>>,
-    must_reconnect: Arc<AtomicBool>,
     thread: Option<JoinHandle<()>>,
 }
 
@@ -58,9 +65,11 @@ impl Drop for RunningRegistry {
 }
 
 impl RegistryHost {
-    pub fn new(requests: mpsc::Sender<ClusterRequest>) -> RegistryHost {
+    pub fn new(requests: mpsc::Sender<ClusterRequest>, listeners: &ListenerPlan) -> RegistryHost {
         RegistryHost {
             requests,
+            tls_servers: listeners.tls_servers(),
+            logins: listeners.logins(),
             running: None,
             commands: VecDeque::new(),
         }
@@ -70,13 +79,6 @@ impl RegistryHost {
     /// waits there until the schemas are loaded.
     pub fn snapshot(&self) -> Option<&Arc<RegistrySnapshot>> {
         Some(&self.running.as_ref()?.snapshot)
-    }
-
-    /// Reconnects, so that a new broker recognises the registry as klar's own client and its polls cause no repaint.
-    pub fn on_broker_launched(&self) {
-        if let Some(running) = &self.running {
-            running.must_reconnect.store(true, Ordering::Relaxed);
-        }
     }
 
     /// Queues a command, and returns the results of those that are complete.
@@ -158,18 +160,27 @@ impl RegistryHost {
     }
 
     fn spawn(&mut self, port: Option<u16>, listeners: &[ListenerSnapshot]) -> Result<(), Failure> {
-        let ports = ports::bind(listeners, port)?;
+        let protection = RegistryProtection::of(listeners, &self.tls_servers, &self.logins)?;
+        let tls = protection
+            .as_ref()
+            .map(|protection| protection.tls.as_ref());
+        // A password must not open the registry on an address whose listener requires a certificate.
+        let by_password = protection
+            .as_ref()
+            .is_some_and(|protection| protection.needs_password);
+        let mut listeners = listeners.to_vec();
+        listeners.retain(|one| !(by_password && one.security.needs_client_certificate));
+        let ports = ports::bind(&listeners, port, tls)?;
         let snapshot = Arc::new(RegistrySnapshot {
             url: ports.url.clone(),
             ..RegistrySnapshot::default()
         });
         let (reloads, queued_reloads) = mpsc::channel(1);
-        let must_reconnect = Arc::new(AtomicBool::new(false));
         let service = RegistryService {
             ports,
+            protection,
             snapshot: Arc::clone(&snapshot),
             reloads: queued_reloads,
-            must_reconnect: Arc::clone(&must_reconnect),
         };
         let job = async move |context: &JobContext| service.run(context).await;
         let report = |ended: Result<Result<(), Failure>, String>| {
@@ -180,7 +191,6 @@ impl RegistryHost {
         self.running = Some(RunningRegistry {
             snapshot,
             reloads: Some(reloads),
-            must_reconnect,
             thread: Some(thread.map_err(internal_failure)?),
         });
         Ok(())

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
+use klar_access::TlsServer;
 use klar_inspect::{DEFAULT_REGISTRY_PORT, Failure, ListenerSnapshot};
 use klar_registry::AllowedHosts;
 use klar_runtime::{ListenSockets, ReservedPort, bind_port_range};
@@ -18,7 +19,11 @@ pub struct RegistryPorts {
 }
 
 /// With `None`, the port is the default or the next free one after it. 0 is any free port.
-pub fn bind(listeners: &[ListenerSnapshot], port: Option<u16>) -> Result<RegistryPorts, Failure> {
+pub fn bind(
+    listeners: &[ListenerSnapshot],
+    port: Option<u16>,
+    tls: Option<&TlsServer>,
+) -> Result<RegistryPorts, Failure> {
     let mut sockets = ListenSockets::new();
     let mut first: Option<SocketAddr> = None;
     for ip in addresses(listeners) {
@@ -48,11 +53,24 @@ pub fn bind(listeners: &[ListenerSnapshot], port: Option<u16>) -> Result<Registr
             advertised: advertised.collect(),
             beyond_loopback: listeners.iter().any(|listener| listener.beyond_loopback),
         },
-        url: format!(
-            "http://{}",
-            connect_address(first.expect("brokers have a listener"))
+        url: url(
+            connect_address(first.expect("brokers have a listener")),
+            tls,
         ),
     })
+}
+
+fn url(address: SocketAddr, tls: Option<&TlsServer>) -> String {
+    let Some(tls) = tls else {
+        return format!("http://{address}");
+    };
+    // Many certificates for tests name only `localhost`.
+    let names = |host: &str| tls.certificate_names.iter().any(|name| name == host);
+    if address.ip() == Ipv4Addr::LOCALHOST && names("localhost") && !names("127.0.0.1") {
+        format!("https://localhost:{}", address.port())
+    } else {
+        format!("https://{address}")
+    }
 }
 
 /// The listeners' addresses, without those that binding another one covers.

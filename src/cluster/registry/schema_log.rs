@@ -10,7 +10,6 @@ use std::cell::RefCell;
 use std::collections::VecDeque;
 use std::ops::Range;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use klar_base::ids::{LeaderEpoch, Offset, PartitionIndex, TopicId};
@@ -30,7 +29,7 @@ use crate::job::{ClientDriver, JobContext};
 use crate::link::{ClusterRequest, RegistryMessage};
 use crate::range_reader::{RangeEvent, RangeReader};
 
-const CLIENT_ID: &str = "klar-schema-registry";
+const CLIENT_ID: &str = klar_runtime::administration_client_ids::SCHEMA_REGISTRY;
 const MAX_REPLICAS: usize = 3;
 /// A paused broker holds the registry up for this long.
 const REQUEST_TIMEOUT_MS: i64 = 3_000;
@@ -61,7 +60,6 @@ pub struct SchemaLog<'a> {
     is_unpublished: bool,
     reader: Option<SchemaLogReader>,
     producer: Option<(ClientDriver, Producer)>,
-    must_reconnect: Arc<AtomicBool>,
     /// How many clients were created. Each begins with another broker, because one may have stale metadata.
     clients: usize,
     /// The log that the registry's state comes from, and the next offset to apply.
@@ -117,7 +115,6 @@ impl<'a> SchemaLog<'a> {
         context: &'a JobContext,
         registry: &'a RefCell<SchemaRegistry>,
         published: Arc<RegistrySnapshot>,
-        must_reconnect: Arc<AtomicBool>,
     ) -> SchemaLog<'a> {
         SchemaLog {
             context,
@@ -126,7 +123,6 @@ impl<'a> SchemaLog<'a> {
             is_unpublished: false,
             reader: None,
             producer: None,
-            must_reconnect,
             clients: 0,
             loaded: None,
             position: Offset::ZERO,
@@ -173,9 +169,6 @@ impl<'a> SchemaLog<'a> {
 
     /// Applies the log up to its end, and publishes the result. If the topic is missing, it is created.
     pub async fn catch_up(&mut self) -> Result<(), Failure> {
-        if self.must_reconnect.swap(false, Ordering::Relaxed) {
-            (self.reader, self.producer) = (None, None);
-        }
         let mut reader = match self.reader.take() {
             Some(reader) => reader,
             None => {

@@ -8,7 +8,6 @@ use std::cell::RefCell;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::rc::Rc;
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use klar_base::ids::TopicId;
@@ -20,7 +19,9 @@ use tokio::net::TcpListener;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::timeout;
 
+use super::client_file::RegistryClientSettings;
 use super::internal_failure;
+use super::login::RegistryProtection;
 use super::ports::RegistryPorts;
 use super::schema_log::{SchemaLog, check_existing_topic};
 use crate::job::JobContext;
@@ -34,10 +35,10 @@ const MAX_QUEUED_WRITES: usize = 128;
 
 pub struct RegistryService {
     pub ports: RegistryPorts,
+    pub protection: Option<RegistryProtection>,
     pub snapshot: Arc<RegistrySnapshot>,
     /// The service ends when this closes.
     pub reloads: mpsc::Receiver<ReloadRequest>,
-    pub must_reconnect: Arc<AtomicBool>,
 }
 
 pub struct ReloadRequest {
@@ -52,8 +53,18 @@ impl RegistryService {
     /// Runs until the registry is stopped. It fails only while it starts.
     pub async fn run(mut self, context: &JobContext) -> Result<(), Failure> {
         let registry = Rc::new(RefCell::new(SchemaRegistry::default()));
-        let mut log = SchemaLog::new(context, &registry, self.snapshot, self.must_reconnect);
-        check_existing_topic(&*context.snapshot().await?)?;
+        let mut log = SchemaLog::new(context, &registry, self.snapshot);
+        let cluster = context.snapshot().await?;
+        check_existing_topic(&cluster)?;
+        let files = cluster
+            .listeners
+            .iter()
+            .find_map(|one| one.security.client_files.as_ref());
+        let settings = files.map(|files| RegistryClientSettings::add(files, &self.ports.url));
+        if let Some(Err(error)) = &settings {
+            tracing::warn!("cannot add the schema registry to the file for Java clients: {error}");
+        }
+        drop(cluster);
         let listeners = self.ports.sockets.into_iter().map(TcpListener::from_std);
         let listeners: Result<_, _> = listeners.collect();
         let listeners = listeners.map_err(internal_failure)?;
@@ -69,7 +80,16 @@ impl RegistryService {
         let (writes, mut queued_writes) = mpsc::channel(MAX_QUEUED_WRITES);
         let served = Rc::clone(&registry);
         let handler = async move |request| handle(&served, &writes, request).await;
-        let server = serve_http(listeners, self.ports.hosts, HttpLimits::default(), handler);
+        let https = self
+            .protection
+            .map(|protection| protection.into_policy(context));
+        let server = serve_http(
+            listeners,
+            self.ports.hosts,
+            HttpLimits::default(),
+            https,
+            handler,
+        );
         let follower = async {
             let mut reloaded = None;
             loop {

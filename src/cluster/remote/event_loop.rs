@@ -264,6 +264,8 @@ impl RemoteLoop {
             ClusterRequest::Read(.., reply) => drop(reply.send(Err(local_only_failure()))),
             ClusterRequest::StartFileJobFinished(..)
             | ClusterRequest::Registry(_)
+            | ClusterRequest::Traffic(_)
+            | ClusterRequest::Check(_)
             | ClusterRequest::HandleSignals { .. } => {}
         }
     }

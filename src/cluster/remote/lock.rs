@@ -1,7 +1,7 @@
 //! The write lock of a remote cluster. Every command that writes is rejected until the user unlocks the cluster.
 
 use klar_base::ids::Time;
-use klar_inspect::{Command, Failure, MAX_UNLOCKED_MIN, RegistryCommand};
+use klar_inspect::{Command, Failure, MAX_UNLOCKED_MIN, RegistryCommand, SecurityCommand};
 
 /// What a command does to a cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -82,6 +82,8 @@ pub fn command_effect(command: &Command) -> CommandEffect {
     use Command::*;
     match command {
         Registry(command) => registry_effect(command),
+        Security(change) if matches!(**change, SecurityCommand::SetAuthorizer { .. }) => {
+ CommandEffect::LocalOnly }
         Browse(_)
         | SearchRecords(_)
         | SetTopicFormats { .. }
@@ -122,6 +124,7 @@ pub fn command_effect(command: &Command) -> CommandEffect {
         | StartTransactions(_)
         | EndTransaction { .. }
         | StartIsolated { .. }
+        | Security(_)
         | AbortTransaction { .. }
         | AbortHanging { .. } => CommandEffect::Writes,
         UndoDelete { .. }
@@ -154,6 +157,10 @@ pub fn command_effect(command: &Command) -> CommandEffect {
         | ExportStart { .. }
         | RemoveMade { .. }
         | CompactNow { .. }
+        | Inject(_)
+        | RemoveInjection { .. }
+        | Traffic(_)
+        | AsUser { .. }
         | Stop => CommandEffect::LocalOnly,
     }
 }

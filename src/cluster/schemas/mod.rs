@@ -9,14 +9,18 @@ mod remote_registry;
 mod tasks;
 
 use std::collections::BTreeMap;
+use std::net::SocketAddr;
 use std::sync::Arc;
 
 use klar_access::RegistryAccess;
+use klar_broker::ConnectionIdentity;
 use klar_inspect::{
     ClusterSnapshot, CommandId, Failure, RegistryCommand, RegistrySnapshot, SchemaQuery,
     TopicFormats,
 };
 use klar_registry::{RegistryClient, describe_query};
+use klar_runtime::connect_internally;
+use tokio::net::TcpStream;
 use tokio::sync::mpsc;
 
 use self::focused::FocusedRecordDecoder;
@@ -242,6 +246,10 @@ impl SchemaService {
     }
 }
 
+async fn connect_as_klar(registry: SocketAddr) -> std::io::Result<TcpStream> {
+    connect_internally(registry, &ConnectionIdentity::OwnClient { user: None }).await
+}
+
 impl RegistrySource {
     /// `needed_by` names what the registry is needed for, as the subject of the failure's sentence.
     fn client(&self, needed_by: &str) -> Result<RegistryClient, Failure> {
@@ -251,9 +259,11 @@ impl RegistrySource {
             what_to_do: what_to_do.into(),
         };
         match self {
-            RegistrySource::Own(Some(own)) => RegistryAccess::from_url(&own.url)
-                .map(RegistryClient::new)
-                .map_err(|_| none("the schema registry, which is still starting", "Try again.")),
+            RegistrySource::Own(Some(own)) => {
+                RegistryAccess::internal(&own.url, |address| Box::pin(connect_as_klar(address)))
+                    .map(RegistryClient::new)
+                    .map_err(|_| none("the schema registry, which is still starting", "Try again."))
+            }
             RegistrySource::Own(None) => Err(none(
                 "the schema registry, which is off",
                 "Turn it on in the Schemas view, or with `klar ctl registry on`.",

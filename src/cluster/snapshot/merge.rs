@@ -8,11 +8,12 @@ use std::sync::Arc;
 
 use klar_base::ids::{BrokerId, PartitionIndex, Time};
 use klar_inspect::{
-    BrokerFiles, BrokerSnapshot, BrokerState, BrowseSnapshot, ClusterEvent, ClusterSnapshot,
-    ClusterTotals, CommandOutcome, ConnectionSnapshot, ConsumerSnapshot, CoordinatorLoad,
-    CreatedResources, EVENTS_KEPT, EventKind, GroupSnapshot, IdleRequestCount, InFlightRequest,
-    LinkSnapshot, ListenerSnapshot, OUTCOMES_KEPT, PaceSnapshot, ProducerSnapshot, QuorumSnapshot,
-    SnapshotFocus, TopicSnapshot, TransactionSnapshot, TransferSnapshot,
+    BrokerFiles, BrokerSnapshot, BrokerState, BrowseSnapshot, CheckStatus, ClusterEvent,
+    ClusterSnapshot, ClusterTotals, CommandOutcome, ConnectionSnapshot, ConsumerSnapshot,
+    CoordinatorLoad, CreatedResources, EVENTS_KEPT, EventKind, GroupSnapshot, IdleRequestCount,
+    InFlightRequest, InjectionSnapshot, LinkSnapshot, ListenerSnapshot, OUTCOMES_KEPT,
+    PaceSnapshot, ProducerSnapshot, QuorumSnapshot, SecuritySnapshot, SnapshotFocus, TopicSnapshot,
+    TrafficSnapshot, TransactionSnapshot, TransferSnapshot,
 };
 
 use super::merge_topics::{MergedTopics, leader_of, merge_lanes, most_advanced, pick_from_leader};
@@ -40,6 +41,10 @@ pub struct SnapshotExtras {
     pub links: Vec<LinkSnapshot>,
     pub pace: PaceSnapshot,
     pub listeners: Vec<ListenerSnapshot>,
+    pub injections: Vec<InjectionSnapshot>,
+    pub traffic: Option<Arc<TrafficSnapshot>>,
+    pub check: Option<Arc<CheckStatus>>,
+    pub security: Arc<SecuritySnapshot>,
 }
 
 impl EventLog {
@@ -118,6 +123,10 @@ pub fn merge_snapshots(
         made: extras.created,
         transfers: extras.transfers,
         listeners: extras.listeners,
+        injections: extras.injections,
+        traffic: extras.traffic,
+        check: extras.check,
+        security: extras.security,
         transactions,
         loading: loading(views).cloned().collect(),
         ..ClusterSnapshot::default()

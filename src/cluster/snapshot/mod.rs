@@ -1,6 +1,7 @@
 //! The snapshot of the whole cluster: merged from the brokers' snapshots, and published when it changes.
 
 pub mod merge;
+pub mod merge_security;
 pub mod merge_topics;
 pub mod publisher;
 pub mod waiters;

@@ -10,9 +10,11 @@ use klar_inspect::{
 use klar_wire::ErrorCode;
 
 use super::format::StartFile;
+use super::injections::missing_rules;
 use super::plan::{self, ApplyStep};
 use super::report::StartFileReport;
 use super::schemas::apply::apply_registry;
+use super::security::SecuritySteps;
 use super::write_records::{MissingRecords, encode_records, produce_records};
 use crate::job::JobContext;
 use crate::transfers::{TopicLimits, skipped_note};
@@ -43,6 +45,13 @@ pub async fn apply(
     if add_brokers(context, file, &snapshot, report).await {
         snapshot = context.snapshot().await?;
     }
+    // This comes first, so that no record of the file is ever unprotected.
+    SecuritySteps { context, report }
+        .apply(&file.security, &snapshot.security)
+        .await;
+    if file.security.authorizer.is_some() && report.has_failed() {
+        return Ok(());
+    }
     let mut snapshot = apply_topics(context, file, snapshot, report).await?;
     if let Some(registry) = &file.registry
         && !apply_registry(context, registry, &snapshot, report).await?
@@ -61,6 +70,7 @@ pub async fn apply(
     };
     write_records(context, missing, report).await?;
     commit_group_offsets(context, file, report).await?;
+    add_injections(context, file, report).await?;
     start_clients(context, file, report).await
 }
 
@@ -288,6 +298,29 @@ async fn commit_group_offsets(
         .wait_until("the groups' offsets", all_there)
         .await
         .map(drop)
+}
+
+/// Arms the rules in the file's order, which decides the one that hits a request that several of them select.
+async fn add_injections(
+    context: &JobContext,
+    file: &StartFile,
+    report: &mut StartFileReport,
+) -> Result<(), Failure> {
+    if file.injections.is_empty() {
+        return Ok(());
+    }
+    let snapshot = context.snapshot().await?;
+    for rule in missing_rules(&file.injections, &snapshot) {
+        let added = context.run(Command::Inject(Box::new(rule.clone()))).await;
+        let subject = match added.as_ref().ok().and_then(|done| done.injection) {
+            Some(id) => format!("rule {id}"),
+            None => format!("injection of {}", rule.description()),
+        };
+        if let Some(done) = report.record(&subject, "armed", added) {
+            report.injections.extend(done.injection);
+        }
+    }
+    Ok(())
 }
 
 async fn start_clients(

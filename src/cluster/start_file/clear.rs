@@ -5,29 +5,40 @@ use std::sync::Arc;
 
 use klar_base::ids::TopicId;
 use klar_inspect::{
-    BrokerState, ClusterSnapshot, Command, ConsumerSnapshot, CreatedResources, Failure,
-    ProducerSnapshot, SCHEMAS_TOPIC, TopicSnapshot,
+    AuthorizerSettings, BrokerState, ClusterSnapshot, Command, ConsumerSnapshot, CreatedResources,
+    Failure, ProducerSnapshot, SCHEMAS_TOPIC, TopicSnapshot, TrafficCommand,
 };
 
 use super::format::StartFile;
 use super::plan;
 use super::report::StartFileReport;
 use super::schemas::apply::{await_fresh_registry, remove_subjects};
+use super::security::{self, SecuritySteps};
 use crate::job::JobContext;
+use crate::link::CreatedSecurity;
 
 /// The errors that mean that a group or topic is already deleted.
 const ALREADY_DELETED_ERRORS: [&str; 2] = ["GROUP_ID_NOT_FOUND", "UNKNOWN_TOPIC_OR_PARTITION"];
 
-/// Prepares a cluster for applying the file: clears all faults, stops klar's own clients, and deletes groups and
-/// topics. Topics that match the file and were never written to are kept. Returns a snapshot without the deleted
-/// topics.
+/// Prepares a cluster for applying the file: clears all faults, stops klar's own clients, deletes groups, topics,
+/// users, ACLs and quotas, and forgets the traffic. Topics that match the file and were never written to are kept.
+/// Returns a snapshot without what was deleted.
 pub async fn clear(
     context: &JobContext,
     file: &StartFile,
+    authorizer_before: Option<Option<AuthorizerSettings>>,
     report: &mut StartFileReport,
 ) -> Result<Arc<ClusterSnapshot>, Failure> {
     let snapshot = clear_faults(context, report).await?;
     let snapshot = stop_clients(context, snapshot, |_| true, |_| true).await?;
+    let others = security::not_described(&file.security, &snapshot, authorizer_before.as_ref());
+    SecuritySteps { context, report }
+        .remove(&others, &snapshot.security)
+        .await;
+    report.security = CreatedSecurity {
+        authorizer_before: authorizer_before.filter(|_| file.security.authorizer.is_some()),
+        ..security::described(&file.security, &snapshot)
+    };
     let deleted: BTreeSet<&str> = snapshot.deleting.iter().map(|(n, _)| n.as_str()).collect();
     let is_kept = |existing: &&Arc<TopicSnapshot>| {
         let wanted = file.topics.iter().find(|topic| topic.name == existing.name);
@@ -62,6 +73,9 @@ pub async fn clear(
         .await?;
     let schemas = snapshot.topic(SCHEMAS_TOPIC).map(|topic| topic.id);
     await_fresh_registry(context, schemas.filter(|id| gone.contains(id))).await;
+    if let Err(failure) = context.run(Command::Traffic(TrafficCommand::Clear)).await {
+        report.fail("the traffic", failure);
+    }
     Ok(cleared)
 }
 
@@ -70,11 +84,20 @@ pub async fn remove(
     context: &JobContext,
     created: &CreatedResources,
     subjects: &[String],
+    injections: &[u64],
+    security: &CreatedSecurity,
     report: &mut StartFileReport,
 ) -> Result<(), Failure> {
+    let snapshot = context.snapshot().await?;
+    // The rules go first, because they could keep a client from stopping.
+    let existing = snapshot.injections.iter().map(|injection| injection.id);
+    for id in existing.filter(|id| injections.contains(id)) {
+        let removed = context.run(Command::RemoveInjection { id: Some(id) }).await;
+        report.record(&format!("rule {id}"), "removed", removed);
+    }
     stop_clients(
         context,
-        context.snapshot().await?,
+        snapshot,
         |producer| created.producers.contains(&producer.id),
         |consumer| created.consumers.contains(&consumer.id),
     )
@@ -91,6 +114,9 @@ pub async fn remove(
     let groups = groups.filter(|name| snapshot.group(name).is_some());
     delete(context, &snapshot, topics, groups.collect(), report).await;
     remove_subjects(context, subjects, &snapshot, report).await;
+    SecuritySteps { context, report }
+        .remove(security, &snapshot.security)
+        .await;
     Ok(())
 }
 
@@ -113,6 +139,12 @@ async fn clear_faults(
             "replication",
             "resumed",
             Command::ThawReplication,
+        ),
+        (
+            !snapshot.injections.is_empty(),
+            "injections",
+            "removed",
+            Command::RemoveInjection { id: None },
         ),
         (
             !snapshot.links.is_empty(),

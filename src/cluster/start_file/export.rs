@@ -5,10 +5,11 @@ use std::io::Write as _;
 use std::path::{Path, PathBuf};
 
 use klar_broker::ignored_with_reasons;
+use klar_broker::security_configs::is_security_config;
 use klar_formats::{FileRecord, RecordWriter};
 use klar_inspect::amounts::pluralize;
 use klar_inspect::{
-    ClusterSnapshot, CommandSuccess, Failure, FileFormat, GroupSnapshot, SCHEMAS_TOPIC,
+    ClusterSnapshot, CommandSuccess, Failure, FileFormat, GroupSnapshot, Isolation, SCHEMAS_TOPIC,
     TopicSnapshot,
 };
 use klar_system::AtomicFile;
@@ -17,13 +18,22 @@ use super::clients::StartProducer;
 use super::format::{
     GroupStartPosition, RecordsOrigin, StartConsumers, StartFile, StartGroup, StartTopic,
 };
+use super::injections::armed_rules;
 use super::plan;
 use super::read_records::{RecordsByPartition, read_spans, spans};
 use super::schemas::export::{describe_registry, keeps_ids, move_to_files};
+use super::security;
 use crate::job::JobContext;
 use crate::listeners::SETTINGS;
 
 const CHANGED_IDS_WARNING: &str = "Some schemas will get other ids, because ids were deleted or imported; records with the old ids will not decode.";
+
+/// An export has these as its `[authorizer]` table, which a running cluster accepts, too.
+const AUTHORIZER_SETTINGS: [&str; 3] = [
+    "authorizer.class.name",
+    "super.users",
+    "allow.everyone.if.no.acl.found",
+];
 
 /// What to write, and where.
 pub struct StartFileExport {
@@ -54,7 +64,12 @@ pub async fn export(
     if with_records {
         let max_records = u64::from(request.records);
         let all = topics.clone().flat_map(|topic| spans(topic, max_records));
-        exported = read_spans(context.driver().await?, all.collect()).await?;
+        exported = read_spans(
+            context.driver().await?,
+            all.collect(),
+            Isolation::ReadUncommitted,
+        )
+        .await?;
     }
     let mut file = describe(&snapshot, &exported);
     let changes_ids = snapshot
@@ -62,12 +77,13 @@ pub async fn export(
         .as_deref()
         .is_some_and(|on| !keeps_ids(on));
     let warning = changes_ids.then_some(CHANGED_IDS_WARNING);
+    let comments = security::export_comments(&snapshot);
     let Some(path) = request.file else {
         // Only the text is printed, so the warning is a comment in it.
         let comment = warning.map(|warning| format!("# {warning}\n"));
         return Ok(CommandSuccess {
             sentence: "The cluster as a start file.".into(),
-            text: Some(comment.unwrap_or_default() + &file.to_toml(&BTreeMap::new())),
+            text: Some(comment.unwrap_or_default() + &comments + &file.to_toml(&BTreeMap::new())),
             ..CommandSuccess::default()
         });
     };
@@ -88,7 +104,10 @@ pub async fn export(
         }
     }
     // The file that names the others is written last: once it is there, the others are.
-    files.push((path.clone(), file.to_toml(&records).into_bytes()));
+    files.push((
+        path.clone(),
+        (comments + &file.to_toml(&records)).into_bytes(),
+    ));
     write_files(&files, request.replace)?;
     let count: usize = exported.values().map(Vec::len).sum();
     let mut sentence = format!("{} written to {}.", summarize(&file, count), path.display());
@@ -107,6 +126,13 @@ fn summarize(file: &StartFile, records: usize) -> String {
         parts.push(pluralize(schemas.count() as u64, "schema"));
     }
     parts.push(pluralize(file.groups.len() as u64, "group"));
+    let optional = [
+        (file.security.acls.len(), "ACL"),
+        (file.security.quotas.len(), "quota"),
+        (file.injections.len(), "injection"),
+    ];
+    let present = optional.into_iter().filter(|(count, _)| *count > 0);
+    parts.extend(present.map(|(count, noun)| pluralize(count as u64, noun)));
     format!(
         "{} and {}",
         parts.join(", "),
@@ -172,8 +198,10 @@ fn describe(snapshot: &ClusterSnapshot, exported: &RecordsByPartition) -> StartF
         brokers: u32::try_from(snapshot.brokers.len()).ok(),
         settings: settings(snapshot),
         registry: snapshot.registry.as_deref().map(describe_registry),
+        security: security::exported(&snapshot.security),
         topics: topics.map(|topic| described_topic(topic)).collect(),
         groups: groups.filter(|group| !group.at.is_empty()).collect(),
+        injections: armed_rules(snapshot),
         producers: producers(snapshot),
         consumers: consumers(snapshot),
         notes: Vec::new(),
@@ -192,7 +220,10 @@ fn settings(snapshot: &ClusterSnapshot) -> BTreeMap<String, String> {
         others.all(|broker| broker.settings.contains(setting))
     });
     let effective = on_all.filter(|(name, ..)| {
-        ignored_with_reasons([name.as_str()]).is_empty() && !SETTINGS.contains(&name.as_str())
+        let is_about_listeners = SETTINGS.contains(&name.as_str()) || is_security_config(name);
+        ignored_with_reasons([name.as_str()]).is_empty()
+            && !is_about_listeners
+            && !AUTHORIZER_SETTINGS.contains(&name.as_str())
     });
     effective
         .map(|(name, value, _)| (name.clone(), value.clone()))

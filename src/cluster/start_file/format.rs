@@ -1,5 +1,5 @@
 //! The contents of a start file: read from TOML and checked before anything is changed. Pure, except that it reads the
-//! records and schema files that it names.
+//! records, schema and password files that it names.
 //!
 //! An error names the file, the line, and what is wrong there.
 
@@ -9,7 +9,8 @@ use std::path::Path;
 
 use klar_formats::{FileRecord, parse_subject};
 use klar_inspect::{
-    Compression, ConsumerPlan, FileReadSettings, Isolation, MAX_RUNNING_CONSUMERS, RecordSubjects,
+    Compression, ConsumerPlan, FileReadSettings, InjectionRule, Isolation, MAX_INJECTIONS,
+    MAX_RUNNING_CONSUMERS, RecordSubjects,
 };
 use serde::de::{Deserializer, SeqAccess, Visitor};
 use serde::{Deserialize, de};
@@ -17,8 +18,10 @@ use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
 use super::clients::{RawConsumer, RawProducer, StartProducer};
+use super::injections::{self, RawInjection};
 use super::records::{self, RecordsLoader};
 use super::schemas::{self, RawRegistry, RawSchema, StartRegistry};
+use super::security_tables::{self, RawAcl, RawQuota, RawUser, StartAuthorizer, StartSecurity};
 use super::values::SettingValue;
 use super::{MAX_ENTRIES, reword_serde_error};
 use crate::MAX_BROKERS;
@@ -34,8 +37,10 @@ pub struct StartFile {
     /// Broker configurations by Kafka's names.
     pub settings: BTreeMap<String, String>,
     pub registry: Option<StartRegistry>,
+    pub security: StartSecurity,
     pub topics: Vec<StartTopic>,
     pub groups: Vec<StartGroup>,
+    pub injections: Vec<InjectionRule>,
     pub producers: Vec<StartProducer>,
     pub consumers: Vec<StartConsumers>,
     /// Notes for the user about how the records files were read.
@@ -115,6 +120,11 @@ struct RawStartFile {
     group: Vec<RawGroup>,
     producer: Vec<RawProducer>,
     consumer: Vec<RawConsumer>,
+    injection: Vec<Spanned<RawInjection>>,
+    authorizer: Option<StartAuthorizer>,
+    user: Vec<RawUser>,
+    acl: Vec<Spanned<RawAcl>>,
+    quota: Vec<Spanned<RawQuota>>,
 }
 
 #[derive(Deserialize)]
@@ -158,12 +168,20 @@ pub(super) fn parse(text: &str, dir: Option<&Path>) -> Result<StartFile, String>
 fn parse_document(text: &str, dir: Option<&Path>) -> Result<StartFile, StartFileError> {
     let wrong = |error| toml_error(&error, text.len()..text.len());
     let mut document = DeTable::parse(text).map_err(wrong)?;
+    security_tables::check_user_types(document.get_ref())?;
     let records = take_records(document.get_mut());
     let mut raw = RawStartFile::deserialize(toml::Deserializer::from(document)).map_err(wrong)?;
     raw.check_counts()?;
     let entries = std::mem::take(&mut raw.schema);
     Ok(StartFile {
         registry: schemas::validate(raw.registry.take(), entries, text, dir)?,
+        security: security_tables::validate(
+            raw.authorizer.take(),
+            std::mem::take(&mut raw.user),
+            std::mem::take(&mut raw.acl),
+            std::mem::take(&mut raw.quota),
+            dir,
+        )?,
         ..raw.validate(records, RecordsLoader::new(text, dir))?
     })
 }
@@ -224,6 +242,7 @@ impl RawStartFile {
         let producers = self.producer.into_iter().map(RawProducer::validate);
         let producers: Vec<_> = producers.collect::<Result<_, StartFileError>>()?;
         let consumers = self.consumer.into_iter().map(RawConsumer::validate);
+        let injections = self.injection.into_iter().map(injections::validate);
         let groups = self.group.into_iter().map(|group| {
             (
                 group.name.span(),
@@ -237,10 +256,12 @@ impl RawStartFile {
             brokers,
             settings: to_string_map(self.settings),
             registry: None,
+            security: StartSecurity::default(),
             topics: collect_unique("topic", topics.into_iter(), |topic| &topic.name)?,
             groups: collect_unique("group", groups, |group| &group.name)?,
             producers: collect_unique("producer", producers.into_iter(), |one| &one.plan.name)?,
             consumers: consumers.collect::<Result<_, StartFileError>>()?,
+            injections: injections.collect::<Result<_, StartFileError>>()?,
             notes: loader.notes,
         })
     }
@@ -252,12 +273,21 @@ impl RawStartFile {
             ("schemas", self.schema.len()),
             ("groups", self.group.len()),
             ("producers", self.producer.len()),
+            ("users", self.user.len()),
+            ("quotas", self.quota.len()),
         ];
         if let Some((kind, count)) = counts.iter().find(|(_, count)| *count > MAX_ENTRIES) {
             let message = format!("{count} {kind}: a start file has at most {MAX_ENTRIES}");
             return Err(StartFileError {
                 span: 0..0,
                 message,
+            });
+        }
+        if let Some(excess) = self.injection.get(MAX_INJECTIONS) {
+            let count = self.injection.len();
+            return Err(StartFileError {
+                span: excess.span(),
+                message: format!("{count} injections: a cluster has at most {MAX_INJECTIONS}"),
             });
         }
         let mut consumers = 0;
@@ -292,7 +322,7 @@ fn to_string_map(settings: BTreeMap<String, SettingValue>) -> BTreeMap<String, S
 }
 
 /// Collects the entries and rejects duplicate names.
-fn collect_unique<T>(
+pub(super) fn collect_unique<T>(
     kind: &str,
     entries: impl Iterator<Item = (Range<usize>, T)>,
     name: impl Fn(&T) -> &str,

@@ -9,11 +9,14 @@ mod clear;
 mod clients;
 mod export;
 mod format;
+mod injections;
 mod plan;
 mod read_records;
 mod records;
 mod report;
 mod schemas;
+mod security;
+mod security_tables;
 mod text;
 mod values;
 mod write_records;
@@ -21,28 +24,32 @@ mod write_records;
 use std::collections::VecDeque;
 use std::io::Read as _;
 use std::path::{Path, PathBuf};
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 pub use format::StartFile;
+pub use injections::{parse_delay_ms, parse_duration_ms};
 use klar_inspect::{
-    CommandId, CommandSuccess, CreatedResources, Failure, MAX_APPLIED_START_FILES, StartFrom,
+    AuthorizerSettings, CommandId, CommandSuccess, CreatedResources, Failure,
+    MAX_APPLIED_START_FILES, MAX_INJECTIONS, StartFrom,
 };
 use klar_system::open_regular;
+pub use read_records::{OffsetSpan, read_spans, readable_spans};
+pub use security_tables::{acl_resource_key, parse_acl_operation, read_password};
+pub use text::acls_to_toml;
 use tokio::sync::mpsc;
 
-use self::read_records::RecordsByPartition;
 use self::report::StartFileReport;
 use super::command_result::CommandResult;
 use super::job::{JobContext, spawn_job};
-use super::link::{ClusterRequest, StartFileJobResult};
+use super::link::{ClusterRequest, CreatedSecurity, StartFileJobResult};
 
 /// The maximum size of a start file, not counting records in separate files.
 const MAX_FILE_BYTES: u64 = 1024 * 1024;
-/// The maximum number of topics in a start file, and likewise of schemas, of groups and of producers.
+/// The maximum number of topics in a start file, and likewise of schemas, groups, producers, users and quotas.
 const MAX_ENTRIES: usize = 1_000;
 
 /// The client id for reading and writing a start file's records.
-const CLIENT_ID: &str = "klar-start-file";
+const CLIENT_ID: &str = klar_runtime::administration_client_ids::START_FILE;
 
 /// How many jobs may wait behind the running one.
 const MAX_QUEUED_JOBS: usize = 16;
@@ -63,7 +70,8 @@ pub enum StartFileCommand {
 
 enum StartFileJob {
     Apply(StartFrom),
-    Reset(StartFrom),
+    /// With the authorizer as it was before start files changed it, if they did.
+    Reset(StartFrom, Option<Option<AuthorizerSettings>>),
     Export(export::StartFileExport),
     Remove(AppliedStartFile),
 }
@@ -73,6 +81,8 @@ enum StartFileJob {
 struct AppliedStartFile {
     resources: CreatedResources,
     subjects: Vec<String>,
+    injections: Vec<u64>,
+    security: CreatedSecurity,
 }
 
 /// Queues start-file jobs and tracks what they have created.
@@ -136,7 +146,7 @@ impl StartFileRunner {
         let report = move |finished: Result<StartFileJobResult, String>| {
             let finished =
                 finished.unwrap_or_else(|why| StartFileJobResult::failed(internal_failure(&why)));
-            ClusterRequest::StartFileJobFinished(id, finished)
+            ClusterRequest::StartFileJobFinished(id, Box::new(finished))
         };
         let job = async move |context: &JobContext| run_job(job, context).await;
         spawn_job("start file", self.requests.clone(), job, report)
@@ -150,11 +160,14 @@ impl StartFileRunner {
             StartFileCommand::Apply(from) => StartFileJob::Apply(from),
             StartFileCommand::Reset(from) => {
                 let from = from.or_else(|| self.last_applied.clone());
-                StartFileJob::Reset(from.ok_or_else(|| Failure {
+                let from = from.ok_or_else(|| Failure {
                     name: "NO_START_FILE".into(),
                     what: "no start file has been applied since klar started".into(),
                     what_to_do: "Name the file to reset to".into(),
-                })?)
+                })?;
+                let mut files = self.created.iter();
+                let before = files.find_map(|file| file.security.authorizer_before.clone());
+                StartFileJob::Reset(from, before)
             }
             StartFileCommand::Export {
                 file,
@@ -192,7 +205,12 @@ impl StartFileRunner {
             self.last_applied = finished.applied;
         }
         let (resources, subjects) = (finished.created, finished.created_subjects);
-        if !resources.is_empty() || !subjects.is_empty() {
+        let (injections, security) = (finished.created_injections, finished.created_security);
+        if !resources.is_empty()
+            || !subjects.is_empty()
+            || !injections.is_empty()
+            || security != CreatedSecurity::default()
+        {
             match self
                 .created
                 .iter_mut()
@@ -202,10 +220,17 @@ impl StartFileRunner {
                     file.resources.extend(resources);
                     file.subjects.retain(|name| !subjects.contains(name));
                     file.subjects.extend(subjects);
+                    file.security.extend(security);
+                    file.injections.extend(injections);
+                    // The cluster has dropped all older ones.
+                    let older = file.injections.len().saturating_sub(MAX_INJECTIONS);
+                    file.injections.drain(..older);
                 }
                 None => self.created.push_back(AppliedStartFile {
                     resources,
                     subjects,
+                    injections,
+                    security,
                 }),
             }
             if self.created.len() > MAX_APPLIED_START_FILES {
@@ -229,6 +254,8 @@ impl StartFileJobResult {
             result,
             created: CreatedResources::default(),
             created_subjects: Vec::new(),
+            created_injections: Vec::new(),
+            created_security: CreatedSecurity::default(),
             applied: None,
             cleared: false,
             removed: None,
@@ -244,31 +271,12 @@ fn internal_failure(why: &str) -> Failure {
     }
 }
 
-/// Reads every record of a topic that consumers can read now. It blocks, so it must not be called on a runtime's
-/// thread.
-pub fn read_topic(
-    requests: mpsc::Sender<ClusterRequest>,
-    topic: &str,
-    limit: Duration,
-) -> Result<RecordsByPartition, Failure> {
-    let read = async |context: &JobContext| {
-        tokio::time::timeout(limit, read_records::read_whole_topic(context, topic)).await
-    };
-    let read = JobContext { requests }.block_on(read);
-    let read = read.map_err(|error| internal_failure(&error.to_string()))?;
-    read.unwrap_or_else(|_| {
-        Err(Failure {
-            name: "TIMED_OUT".into(),
-            what: format!("timed out after {limit:?}"),
-            what_to_do: "Check that its partitions have leaders".into(),
-        })
-    })
-}
-
 async fn run_job(job: StartFileJob, context: &JobContext) -> StartFileJobResult {
     match job {
         StartFileJob::Apply(from) => apply(context, from).await,
-        StartFileJob::Reset(from) => reset(context, from).await,
+        StartFileJob::Reset(from, authorizer_before) => {
+            reset(context, from, authorizer_before).await
+        }
         StartFileJob::Export(request) => {
             StartFileJobResult::from_result(export::export(context, request).await)
         }
@@ -305,20 +313,26 @@ async fn apply(context: &JobContext, from: StartFrom) -> StartFileJobResult {
             ..report.created
         },
         created_subjects: report.subjects,
+        created_injections: report.injections,
+        created_security: report.security,
         // A demo scene is not a file that a reset should return to.
         applied: matches!(from, StartFrom::File(_)).then_some(from),
         ..StartFileJobResult::from_result(result)
     }
 }
 
-async fn reset(context: &JobContext, from: StartFrom) -> StartFileJobResult {
+async fn reset(
+    context: &JobContext,
+    from: StartFrom,
+    authorizer_before: Option<Option<AuthorizerSettings>>,
+) -> StartFileJobResult {
     let begun = Instant::now();
     let file = match StartFile::read(&from) {
         Ok(file) => file,
         Err(failure) => return StartFileJobResult::failed(failure),
     };
     let mut report = StartFileReport::default();
-    let cleared = clear::clear(context, &file, &mut report).await;
+    let cleared = clear::clear(context, &file, authorizer_before, &mut report).await;
     report.cleared = cleared.is_ok();
     let applied = match cleared {
         Ok(snapshot) => apply::apply(context, &file, snapshot, &mut report).await,
@@ -345,6 +359,8 @@ async fn reset(context: &JobContext, from: StartFrom) -> StartFileJobResult {
             ..report.created
         },
         created_subjects: report.subjects,
+        created_injections: report.injections,
+        created_security: report.security,
         applied: Some(from),
         cleared: is_cleared,
         ..StartFileJobResult::from_result(result)
@@ -361,7 +377,15 @@ fn with_notes(mut done: CommandSuccess, file: &StartFile) -> CommandSuccess {
 async fn remove(context: &JobContext, file: AppliedStartFile) -> StartFileJobResult {
     let created = file.resources;
     let mut report = StartFileReport::default();
-    if let Err(failure) = clear::remove(context, &created, &file.subjects, &mut report).await {
+    let removed = clear::remove(
+        context,
+        &created,
+        &file.subjects,
+        &file.injections,
+        &file.security,
+        &mut report,
+    );
+    if let Err(failure) = removed.await {
         report.fail("the rest", failure);
     }
     let result = if report.is_empty() {

@@ -1,21 +1,19 @@
-//! Reads records for an exported start file, with klar's own consumer over the Kafka protocol.
+//! Reads records for an exported start file or an embedded cluster, with klar's own consumer over the Kafka protocol.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use klar_base::ids::Offset;
-use klar_client::{Consumer, ConsumerConfig, FetchedRecords, failure_name};
+use klar_client::{Consumer, ConsumerConfig, FetchedRecords};
 use klar_formats::FileRecord;
-use klar_inspect::{ClusterSnapshot, Failure, NamedPartition, TopicSnapshot};
-use klar_wire::ErrorCode;
+use klar_inspect::{ExportPlan, Failure, Isolation, NamedPartition, TopicSnapshot};
 use klar_wire::records::MAX_DECOMPRESSED_BYTES;
 
 use super::CLIENT_ID;
-use super::plan::has_all_leaders;
 use super::records::MAX_RECORDS_BYTES;
 use crate::job::{ClientDriver, JobContext};
 use crate::range_reader::{RangeEvent, RangeReader};
-use crate::transfers::reading::file_record;
+use crate::transfers::reading::{file_record, find_spans};
 
 /// Without a timeout, a consumer would wait forever for a leaderless partition and block the other jobs.
 const READ_TIMEOUT: Duration = Duration::from_secs(60);
@@ -62,31 +60,31 @@ fn shares(lengths: &[u64], limit: u64) -> Vec<u64> {
     lengths.iter().map(share).collect()
 }
 
-/// Reads everything in a topic that consumers can read now.
-pub async fn read_whole_topic(
+/// Finds the offsets of a topic that a consumer with this isolation level can read now.
+pub async fn readable_spans(
     context: &JobContext,
     topic: &str,
-) -> Result<RecordsByPartition, Failure> {
-    let is_served =
-        |snapshot: &ClusterSnapshot| snapshot.topic(topic).is_none_or(|t| has_all_leaders(t));
-    let snapshot = context.wait_for_leaders(is_served).await?;
-    let Some(topic) = snapshot.topic(topic) else {
-        return Err(Failure {
-            name: failure_name(ErrorCode::UnknownTopicOrPartition),
-            what: "there is no such topic".into(),
-            what_to_do: "Create it first".into(),
-        });
+    isolation: Isolation,
+) -> Result<Vec<(NamedPartition, OffsetSpan)>, Failure> {
+    let plan = ExportPlan {
+        topic: topic.to_owned(),
+        ..ExportPlan::default()
     };
-    read_spans(context.driver().await?, spans(topic, u64::MAX)).await
+    // A new leader's high watermark may lag. A snapshot would show it, but ListOffsets waits for it (KIP-207).
+    let spans = find_spans(&mut context.driver().await?, CLIENT_ID, &plan, isolation).await?;
+    let spans = spans
+        .into_iter()
+        .map(|(partition, span)| ((topic.to_owned(), partition), span));
+    Ok(spans.collect())
 }
 
 pub async fn read_spans(
     mut driver: ClientDriver,
     spans: Vec<(NamedPartition, OffsetSpan)>,
+    isolation: Isolation,
 ) -> Result<RecordsByPartition, Failure> {
-    let mut reader = RangeReader::new(Consumer::new(ConsumerConfig::new(
-        driver.client_config(CLIENT_ID),
-    )));
+    let consumer = Consumer::new(ConsumerConfig::new(driver.client_config(CLIENT_ID)));
+    let mut reader = RangeReader::new(consumer.with_isolation(isolation));
     for (topic_partition, (start, end)) in spans {
         reader.read(driver.now(), topic_partition, start..end);
     }

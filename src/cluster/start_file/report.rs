@@ -2,6 +2,8 @@
 
 use klar_inspect::{CommandSuccess, CreatedResources, Failure};
 
+use crate::link::CreatedSecurity;
+
 /// How many items a result lists by name; the rest are counted.
 const MAX_LISTED: usize = 8;
 
@@ -12,6 +14,9 @@ pub struct StartFileReport {
     pub created: CreatedResources,
     /// The subjects that were created. [`CreatedResources`] is released and cannot list them.
     pub subjects: Vec<String>,
+    /// The ids of the injection rules that were added, which [`CreatedResources`] cannot list either.
+    pub injections: Vec<u64>,
+    pub security: CreatedSecurity,
     /// Sentences that follow a successful outcome.
     pub notes: Vec<String>,
     /// All previously created resources were removed.

@@ -506,6 +506,8 @@ fn file() -> impl Strategy<Value = StartFile> {
                 producers,
                 notes: Vec::new(),
                 registry: None,
+                security: Default::default(),
+                injections: Vec::new(),
                 consumers: consumers
                     .into_iter()
                     .map(|(reads, rate, members, isolation)| StartConsumers {

@@ -1,13 +1,15 @@
-//! Serializes a start file as TOML that `format` parses back to the same value.
+//! Serializes a start file as TOML that `format` parses back to the same value. Users are left out, because they
+//! have passwords.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
 use klar_base::ids::Time;
 use klar_inspect::{
-    Acks, AutoOffsetReset, ClassicAssignor, CommitWhen, Compression, ConsumerMode, Isolation,
-    MemberPlan, MemberProtocol, PartitionBy, ReadFrom, SchemaReference, TRANSACTION_TIMEOUT_MS,
-    TopicSubscription, is_hidden,
+    ACL_WILDCARD, Acks, AclBinding, AclOperation, AclPatternType, AclPermission, AclResourceType,
+    AutoOffsetReset, ClassicAssignor, CommitWhen, Compression, ConsumerMode, InjectedFault,
+    InjectionRule, Isolation, MemberPlan, MemberProtocol, PartitionBy, ReadFrom, SchemaReference,
+    TRANSACTION_TIMEOUT_MS, TopicSubscription, is_hidden,
 };
 
 use super::clients::{
@@ -15,6 +17,10 @@ use super::clients::{
 };
 use super::format::{GroupStartPosition, StartConsumers, StartFile, StartGroup, StartTopic};
 use super::schemas::{LATEST_VERSION, StartRegistry, StartSchema, type_names};
+use super::security_tables::{StartSecurity, acl_resource_key};
+
+/// From here on, a quota is written with an exponent, because TOML's integers have only 64 bits.
+const MAX_PLAIN_QUOTA: f64 = 1e15;
 
 /// Accumulates the TOML text. Values that equal their defaults are omitted.
 struct TomlWriter(String);
@@ -30,11 +36,15 @@ impl StartFile {
         if let Some(registry) = &self.registry {
             text.registry(registry);
         }
+        text.security(&self.security);
         for topic in &self.topics {
             text.topic(topic, records.get(&topic.name));
         }
         for group in &self.groups {
             text.group(group);
+        }
+        for rule in &self.injections {
+            text.injection(rule);
         }
         for producer in &self.producers {
             text.producer(producer);
@@ -44,6 +54,13 @@ impl StartFile {
         }
         text.0
     }
+}
+
+/// These ACLs as `[[acl]]` tables.
+pub fn acls_to_toml<'a>(acls: impl IntoIterator<Item = &'a AclBinding>) -> String {
+    let mut text = TomlWriter(String::new());
+    text.acls(acls);
+    text.0
 }
 
 /// Quotes a TOML string. It prefers a literal string, since keys and values are often JSON.
@@ -89,6 +106,12 @@ impl TomlWriter {
     fn put_text(&mut self, name: &str, text: Option<&str>) {
         if let Some(text) = text {
             self.put(name, quoted(text));
+        }
+    }
+
+    fn put_number(&mut self, name: &str, number: Option<impl std::fmt::Display>) {
+        if let Some(number) = number {
+            self.put(name, number);
         }
     }
 
@@ -147,6 +170,66 @@ impl TomlWriter {
         }
     }
 
+    fn security(&mut self, security: &StartSecurity) {
+        if let Some(authorizer) = &security.authorizer {
+            self.0 += "\n[authorizer]\n";
+            if let Some(users) = &authorizer.super_users {
+                self.put("super_users", list(users, |user| quoted(user)));
+            }
+            if let Some(allows) = authorizer.allow_everyone_if_no_acl {
+                self.put("allow_everyone_if_no_acl", allows);
+            }
+        }
+        self.acls(&security.acls);
+        for quotas in security.quotas.chunk_by(|a, b| a.entity == b.entity) {
+            self.begin_table("quota");
+            for (kind, name) in quotas[0].entity.iter().rev() {
+                let key = kind.replace('-', "_");
+                match name {
+                    Some(name) => self.put_text(&key, Some(name)),
+                    None => self.put(&format!("default_{key}"), true),
+                }
+            }
+            for quota in quotas {
+                if quota.value < MAX_PLAIN_QUOTA {
+                    self.put(&quota.key, quota.value);
+                } else {
+                    self.put(&quota.key, format!("{:e}", quota.value));
+                }
+            }
+        }
+    }
+
+    /// Writes one table for all ACLs that differ only in their operation.
+    fn acls<'a>(&mut self, acls: impl IntoIterator<Item = &'a AclBinding>) {
+        let mut tables: BTreeMap<AclBinding, Vec<AclOperation>> = BTreeMap::new();
+        for acl in acls {
+            let table = AclBinding {
+                operation: AclOperation::All,
+                ..acl.clone()
+            };
+            tables.entry(table).or_default().push(acl.operation);
+        }
+        for (acl, operations) in tables {
+            self.begin_table("acl");
+            self.put_text("principal", Some(&acl.principal));
+            self.put("operations", list(&operations, |one| quoted(one.name())));
+            match acl.resource_type {
+                AclResourceType::Cluster => self.put("cluster", true),
+                other => self.put_text(acl_resource_key(other), Some(&acl.resource_name)),
+            }
+            if acl.pattern_type == AclPatternType::Prefixed {
+                self.put("prefixed", true);
+            }
+            if acl.permission == AclPermission::Deny {
+                self.put("deny", true);
+            }
+            if acl.host != ACL_WILDCARD {
+                self.put_text("host", Some(&acl.host));
+            }
+        }
+    }
+
     fn topic(&mut self, topic: &StartTopic, records: Option<&String>) {
         self.begin_table("topic");
         self.put_text("name", Some(&topic.name));
@@ -174,6 +257,38 @@ impl TomlWriter {
         if !all.is_empty() {
             self.put("at", format!("{{ {} }}", all.join(", ")));
         }
+    }
+
+    fn injection(&mut self, rule: &InjectionRule) {
+        self.begin_table("injection");
+        match &rule.fault {
+            InjectedFault::Error(name) => self.put_text("error", Some(name)),
+            InjectedFault::DelayMs(delay_ms) => self.put("delay", delay_ms),
+            InjectedFault::Disconnect => self.put("disconnect", true),
+            InjectedFault::DropResponse => self.put("drop_response", true),
+            InjectedFault::NoResponse => self.put("no_response", true),
+            InjectedFault::Preset(name) => self.put_text("preset", Some(name)),
+        }
+        let (selector, schedule) = (&rule.selector, &rule.schedule);
+        match selector.apis.as_slice() {
+            [] => {}
+            [api] => self.put_text("api", Some(api)),
+            apis => self.put("api", list(apis, |api| quoted(api))),
+        }
+        self.put_text("client", selector.client.as_deref());
+        self.put_text("topic", selector.topic.as_deref());
+        self.put_number("partition", selector.partition);
+        self.put_text("group", selector.group.as_deref());
+        self.put_text("transactional_id", selector.transactional_id.as_deref());
+        self.put_number("broker", selector.broker);
+        self.put_number("times", schedule.times);
+        self.put_number("nth", schedule.nth);
+        self.put_number("probability", schedule.probability);
+        let duration = schedule.duration_ms.map(|ms| match ms % 1_000 {
+            0 => format!("{}s", ms / 1_000),
+            _ => format!("{ms}ms"),
+        });
+        self.put_text("for", duration.as_deref());
     }
 
     fn producer(&mut self, producer: &StartProducer) {

@@ -52,7 +52,7 @@ impl<'de> Deserialize<'de> for SettingValue {
 
 /// A name, or a list of names.
 #[derive(serde::Deserialize)]
-#[serde(untagged, expecting = "write the name of a column, or a list of names")]
+#[serde(untagged, expecting = "write a name, or a list of names")]
 pub enum OneOrMany {
     One(String),
     Many(Vec<String>),

@@ -209,6 +209,16 @@ pub fn growing(step: &CompletedStep<'_>) {
     assert!(partition.replicas.len() == 3 || step.index() == 1 && partition.adding == [new]);
 }
 
+pub fn idempotence(step: &CompletedStep<'_>) {
+    // The log begins with one record. Anna's and Cleo's bookings are stored twice, and the other two once.
+    assert_eq!(step.written("tickets"), [[3, 4, 6, 7][step.index()]]);
+    let producer = *step.run.producers(step.now).last().unwrap();
+    let sent = [1, 1, 2, 1][step.index()];
+    assert_eq!((producer.sent, producer.acked), (sent, sent));
+    assert_eq!(producer.plan.settings.idempotence, step.index() > 0);
+    assert_eq!(step.now.injections.len(), [1, 2, 2, 4][step.index()]);
+}
+
 pub fn transactions(step: &CompletedStep<'_>) {
     let expected = [vec![], vec![2, 3], vec![2, 3, 5, 6]];
     assert_eq!(step.received("bank"), [expected[step.index()].clone()]);
@@ -255,5 +265,30 @@ pub fn schemas(step: &CompletedStep<'_>) {
     );
     if step.index() == 3 {
         assert_eq!(field_counts("kitchen", 3), [Some(2); 3]);
+    }
+}
+
+pub fn acls(step: &CompletedStep<'_>) {
+    let allows_everyone = step
+        .now
+        .security
+        .authorizer
+        .as_ref()
+        .unwrap()
+        .allows_everyone_if_no_acl;
+    let verdicts = ["ana", "ben"].map(|user| Some(step.run.access_attempt(user)?.is_allowed));
+    let expected = [
+        [None, Some(allows_everyone)],
+        [Some(true), Some(false)],
+        [Some(false), None],
+        [Some(true), Some(false)],
+        [None, Some(true)],
+    ];
+    assert_eq!(verdicts, expected[step.index()]);
+    assert_eq!(step.run.text("{everyone}"), allows_everyone.to_string());
+    // The first step ends with ben's response, which may be ahead of the snapshot.
+    if step.index() > 0 {
+        let written = [2, 2, 3, 4][step.index() - 1] + i64::from(allows_everyone);
+        assert_eq!(step.written("menu"), [written]);
     }
 }

@@ -9,7 +9,10 @@ use std::time::{Duration, Instant};
 
 use klar_cluster::sources::LiveSource;
 use klar_cluster::{Cluster, ClusterConfig};
-use klar_inspect::{BrokerState, ClusterSnapshot, Command, ConsumerState, PaceSnapshot};
+use klar_inspect::{
+    AclBinding, AuthorizerSettings, BrokerState, ClusterSnapshot, Command, ConsumerState,
+    InjectionRule, PaceSnapshot,
+};
 use klar_source::SnapshotSource;
 use klar_source::lessons::{ButtonPlace, Lesson, LessonPhase, LessonRecord, LessonRun};
 
@@ -66,6 +69,8 @@ lessons! {
     compaction: "16-compaction", [Send("car-2"), Press(0)];
     records: "17-records", [Send("my-car")];
     schemas: "18-schemas", [Press(0)];
+    idempotence: "19-idempotence", [Press(0), Press(0), Press(1)];
+    acls: "20-acls", [Press(0), Press(2), Press(1), Press(2)];
 }
 
 #[test]
@@ -110,6 +115,95 @@ fn group_of_a_crashed_consumer_is_removed_on_leaving() {
     leave(&source, &mut run, &first);
     source.send(Command::Stop);
     cluster.wait();
+}
+
+#[test]
+fn leaving_removes_the_lessons_injection_rules_and_no_others() {
+    let cluster = Cluster::start(ClusterConfig::default()).unwrap();
+    let source = LiveSource::new(cluster.link.clone());
+    let mut run = LessonRun::begin(Arc::new(read("19-idempotence")), &source.latest());
+    let mut expected = ClusterSnapshot::clone(&source.latest());
+    until(&source, &mut run, |run, _| {
+        run.phase() == LessonPhase::Asking
+    });
+    // The user's rule is added during the lesson, and even selects its topic.
+    let rule = InjectionRule::disconnect().api("Fetch").topic("tickets");
+    source.send(Command::Inject(Box::new(rule))).unwrap();
+    let now = until(&source, &mut run, |_, now| now.injections.len() == 1);
+    expected.injections.clone_from(&now.injections);
+    run.guess(0);
+    until(&source, &mut run, |_, now| now.injections.len() == 2);
+    leave(&source, &mut run, &expected);
+    source.send(Command::Stop);
+    cluster.wait();
+}
+
+#[test]
+fn a_lesson_injects_only_valid_faults_into_its_own_requests() {
+    let text = std::fs::read_to_string(dir().join("19-idempotence.toml")).unwrap();
+    let selector = r#"apis = ["Produce"], topic = "tickets""#;
+    for (wrong, cause) in [
+        (r#"apis = ["Produce"]"#, "must have a `topic` or a `group`"),
+        (r#"topic = "payroll""#, "`payroll` is not a topic or group"),
+        (r#"apis = ["Prodcue"], topic = "tickets""#, "Prodcue"),
+    ] {
+        let text = text.replacen(selector, wrong, 1);
+        let error = Lesson::parse(&text).unwrap_err();
+        assert!(error.cause.contains(cause), "{error}");
+        let line = text.lines().nth(error.line - 1).unwrap();
+        assert!(line.contains(wrong), "{error} points at {line:?}");
+    }
+}
+
+#[test]
+fn acls_on_a_cluster_that_denies_by_default() {
+    let class = "org.apache.kafka.metadata.authorizer.StandardAuthorizer";
+    let config = ClusterConfig {
+        settings: vec![("authorizer.class.name".into(), class.into())],
+        ..ClusterConfig::default()
+    };
+    run_lesson_on(config, "20-acls", &[Press(1), Press(2)], |step| {
+        assert!(
+            !step
+                .now
+                .security
+                .authorizer
+                .as_ref()
+                .unwrap()
+                .allows_everyone_if_no_acl
+        );
+        answers::acls(step);
+    });
+}
+
+#[test]
+fn a_lesson_changes_only_the_acls_of_its_topic() {
+    let text = std::fs::read_to_string(dir().join("20-acls.toml")).unwrap();
+    let read = r#"{ read = { user = "ana" } }"#;
+    for (right, wrong, cause) in [
+        (read, r#"{ read = { user = "User:ana" } }"#, "a name alone"),
+        (
+            "records = [{ key = \"soup\", value = \"5 €\" }]",
+            "[[acl]]",
+            "cannot have `acl`",
+        ),
+        (
+            read,
+            r#"{ run = { command = "security", change = "set_authorizer" } }"#,
+            "use `create_acl`",
+        ),
+        (
+            r#"user = "*""#,
+            r#"user = "*", topic = "payroll""#,
+            "unknown key `topic`",
+        ),
+    ] {
+        let text = text.replacen(right, wrong, 1);
+        let error = Lesson::parse(&text).unwrap_err();
+        assert!(error.cause.contains(cause), "{error}");
+        let line = text.lines().nth(error.line - 1).unwrap();
+        assert!(line.contains(wrong), "{error} points at {line:?}");
+    }
 }
 
 fn dir() -> std::path::PathBuf {
@@ -159,7 +253,10 @@ struct BaselineState {
     groups: Vec<String>,
     own_clients: usize,
     links: usize,
+    injections: Vec<u64>,
     pace: PaceSnapshot,
+    authorizer: Option<AuthorizerSettings>,
+    acls: Vec<AclBinding>,
 }
 
 fn baseline(snapshot: &ClusterSnapshot) -> BaselineState {
@@ -176,7 +273,10 @@ fn baseline(snapshot: &ClusterSnapshot) -> BaselineState {
             .map(|one| one.group.clone())
             .collect(),
         own_clients: producers.count() + consumers.count(),
+        authorizer: snapshot.security.authorizer.clone(),
+        acls: snapshot.security.acls.to_vec(),
         links: snapshot.links.len(),
+        injections: snapshot.injections.iter().map(|one| one.id).collect(),
         pace: PaceSnapshot {
             behind_ms: 0,
             held: Vec::new(),
@@ -233,15 +333,23 @@ fn perform(source: &LiveSource, run: &mut LessonRun, action: LearnerAction) {
 }
 
 fn run_lesson(file: &str, task: &[LearnerAction], check: AnswerCheck) {
-    let cluster = Cluster::start(ClusterConfig::default()).unwrap();
+    run_lesson_on(ClusterConfig::default(), file, task, check);
+}
+
+fn run_lesson_on(config: ClusterConfig, file: &str, task: &[LearnerAction], check: AnswerCheck) {
+    let cluster = Cluster::start(config).unwrap();
+    let authorizer = cluster.snapshot().unwrap().security.authorizer.clone();
     let source = LiveSource::new(cluster.link.clone());
     let lesson = Arc::new(read(file));
-    let first = source.latest();
+    // The first published snapshot may be older than the brokers' reports. A lesson must cope with that.
+    let published = source.latest();
+    let mut first = ClusterSnapshot::clone(&published);
+    Arc::make_mut(&mut first.security).authorizer = authorizer;
     println!("\n# {}", lesson.title);
     let is_asking = |run: &LessonRun, _: &ClusterSnapshot| run.phase() == LessonPhase::Asking;
 
     // Leaves while the first action is in progress.
-    let mut run = LessonRun::begin(Arc::clone(&lesson), &first);
+    let mut run = LessonRun::begin(Arc::clone(&lesson), &published);
     until(&source, &mut run, is_asking);
     run.guess(0);
     run.advance(&source.latest(), &mut |command| source.send(command));

@@ -2,11 +2,17 @@
 
 #![allow(clippy::unwrap_used)]
 
+mod as_user;
+mod check_support;
 mod embedded;
 #[path = "../../registry/tests/http_call.rs"]
 mod http_call;
+mod injection_rules;
 mod lesson_answers;
 mod lessons;
 mod lessons_abandoned;
+mod recorded_traffic;
 mod registry;
+mod secured_registry;
 mod start_file_schemas;
+mod start_file_security;

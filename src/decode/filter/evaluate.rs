@@ -2,6 +2,8 @@
 //!
 //! As in CEL, `&&`, `||`, `exists` and `all` ignore an error in one operand if another decides the result.
 
+use base64::Engine as _;
+use base64::prelude::BASE64_STANDARD;
 use klar_inspect::PathStep;
 
 use super::FilterVerdict;
@@ -11,6 +13,8 @@ use super::value::{
     ArithmeticOperator, EvaluationError, EvaluationResult, FilterValue, operand_type_error,
 };
 use crate::arena::ArenaNode;
+use crate::json::JsonWriter;
+use crate::sink::{ContainerKind, FieldError, FieldScalar, FieldSink};
 use crate::{RecordInput, time};
 
 /// A step is an operator, a visited element, or [`BYTES_PER_STEP`] bytes of a value.
@@ -20,29 +24,42 @@ const BYTES_PER_STEP: usize = 64;
 const STEPS_PER_CALL: usize = 10;
 /// A quotient of decimals is calculated to a hundred digits.
 const STEPS_PER_DIVISION: usize = 200;
+const OUT_OF_STEPS: &str = "the expression takes too many steps";
 
 pub struct RecordVariables<'a> {
     pub record: &'a RecordInput<'a>,
-    /// The key and the value; `None` if one cannot be decoded.
-    pub parts: [Option<ArenaNode<'a>>; 2],
+    /// The key and the value, or why they cannot be decoded.
+    pub parts: [Result<ArenaNode<'a>, FieldError>; 2],
     pub headers: ArenaNode<'a>,
 }
 
 pub fn verdict(root: &ExpressionNode, variables: &RecordVariables<'_>) -> FilterVerdict {
-    let mut evaluator = ExpressionEvaluator {
-        variables,
-        locals: Vec::new(),
-        steps_left: MAX_STEPS,
-    };
-    match evaluator.test(root) {
+    match ExpressionEvaluator::new(variables).test(root) {
         Ok(true) => FilterVerdict::Match,
         Ok(false) | Err(EvaluationError::Missing) => FilterVerdict::NoMatch,
-        Err(EvaluationError::Undecodable) => FilterVerdict::Undecodable,
-        Err(EvaluationError::OutOfSteps) => {
-            FilterVerdict::Failed("the expression takes too many steps".into())
-        }
+        Err(EvaluationError::Undecodable(_)) => FilterVerdict::Undecodable,
+        Err(EvaluationError::OutOfSteps) => FilterVerdict::Failed(OUT_OF_STEPS.into()),
         Err(EvaluationError::Failed(reason)) => FilterVerdict::Failed(reason),
     }
+}
+
+/// The value as text, or why there is none.
+pub fn text(root: &ExpressionNode, variables: &RecordVariables<'_>) -> Result<String, String> {
+    let mut evaluator = ExpressionEvaluator::new(variables);
+    let text = match evaluator.value(root) {
+        Ok(FilterValue::Null) => return Err("the expression's value is null".into()),
+        value => value.and_then(|value| evaluator.format(&value)),
+    };
+    text.map_err(|error| match error {
+        EvaluationError::Missing => "a field that the expression reads is missing or null".into(),
+        EvaluationError::Undecodable(part) => {
+            let error = variables.parts[part as usize].as_ref().err();
+            let reason = error.map(ToString::to_string).unwrap_or_default();
+            format!("the {} cannot be decoded: {reason}", part.name())
+        }
+        EvaluationError::OutOfSteps => OUT_OF_STEPS.into(),
+        EvaluationError::Failed(reason) => reason,
+    })
 }
 
 struct ExpressionEvaluator<'a> {
@@ -54,6 +71,14 @@ struct ExpressionEvaluator<'a> {
 type ValueResult<'a> = EvaluationResult<FilterValue<'a>>;
 
 impl<'a> ExpressionEvaluator<'a> {
+    fn new(variables: &'a RecordVariables<'a>) -> ExpressionEvaluator<'a> {
+        ExpressionEvaluator {
+            variables,
+            locals: Vec::new(),
+            steps_left: MAX_STEPS,
+        }
+    }
+
     fn spend(&mut self, steps: usize) -> EvaluationResult<()> {
         self.steps_left = self.steps_left.saturating_sub(steps);
         match self.steps_left {
@@ -119,8 +144,8 @@ impl<'a> ExpressionEvaluator<'a> {
         let record = self.variables.record;
         Ok(match variable {
             RecordVariable::Part(part) => {
-                let root = self.variables.parts[part as usize];
-                FilterValue::from_node(root.ok_or(EvaluationError::Undecodable)?)
+                let root = self.variables.parts[part as usize].as_ref();
+                FilterValue::from_node(*root.map_err(|_| EvaluationError::Undecodable(part))?)
             }
             RecordVariable::Headers => FilterValue::Stored(self.variables.headers),
             RecordVariable::Partition => FilterValue::number(record.partition.0),
@@ -330,5 +355,69 @@ impl<'a> ExpressionEvaluator<'a> {
             LoopKind::ExistsOne => FilterValue::Bool(kept.len() == 1),
             _ => FilterValue::List(kept.into()),
         })
+    }
+
+    /// A value as in JSON, except that a string has no quotes or escapes.
+    fn format(&mut self, value: &FilterValue<'a>) -> EvaluationResult<String> {
+        Ok(match value {
+            FilterValue::Number(text) | FilterValue::Text(text) => text.to_string(),
+            FilterValue::Bytes(bytes) => BASE64_STANDARD.encode(bytes),
+            FilterValue::Timestamp(nanos) => time::format_instant(*nanos),
+            FilterValue::Duration(nanos) => time::format_duration(*nanos),
+            _ => {
+                let mut json = Vec::new();
+                self.write_json(value, &mut JsonWriter::new(&mut json, false))?;
+                String::from_utf8_lossy(&json).into_owned()
+            }
+        })
+    }
+
+    /// Writing takes steps too, because a short expression can repeat a large object many times.
+    fn write_json(
+        &mut self,
+        value: &FilterValue<'a>,
+        json: &mut JsonWriter<'_>,
+    ) -> EvaluationResult<()> {
+        self.spend(1)?;
+        self.spend_on(value)?;
+        match value {
+            FilterValue::Null => json.scalar("", FieldScalar::Null),
+            FilterValue::Bool(value) => json.scalar("", FieldScalar::Bool(*value)),
+            FilterValue::Number(digits) => json.scalar("", FieldScalar::Number(digits)),
+            FilterValue::Text(_)
+            | FilterValue::Bytes(_)
+            | FilterValue::Timestamp(_)
+            | FilterValue::Duration(_) => json.scalar("", FieldScalar::Text(&self.format(value)?)),
+            FilterValue::Stored(node) if node.is_object() => {
+                json.open("", ContainerKind::Object);
+                for child in node.children() {
+                    self.spend(child.name().len() / BYTES_PER_STEP)?;
+                    json.field(child.name());
+                    self.write_json(&FilterValue::from_node(child), json)?;
+                }
+                json.close();
+            }
+            FilterValue::Map(entries) => {
+                json.open("", ContainerKind::Object);
+                for [key, value] in entries.iter() {
+                    // A key that is an object could double its escapes with each level of nesting.
+                    if key.items().is_some() {
+                        return Err(key.mismatch("a string as the key of a map"));
+                    }
+                    self.spend_on(key)?;
+                    json.field(&self.format(key)?);
+                    self.write_json(value, json)?;
+                }
+                json.close();
+            }
+            FilterValue::Stored(_) | FilterValue::List(_) => {
+                json.open("", ContainerKind::List);
+                for item in value.items().into_iter().flatten() {
+                    self.write_json(&item, json)?;
+                }
+                json.close();
+            }
+        }
+        Ok(())
     }
 }

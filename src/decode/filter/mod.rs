@@ -1,4 +1,4 @@
-//! Filters: plain text, a `/regex/` or a CEL expression.
+//! Filters: plain text, a `/regex/` or a CEL expression. An expression may also compute any other value of a record.
 //!
 //! The `cel` crate parses expressions and supplies their conversions and date functions. The operators are evaluated
 //! here, because its interpreter has no exact decimals and no limit on work, and allocates for every comparison.
@@ -89,8 +89,12 @@ enum RecordTest {
         scope: SearchScope,
         decodes: bool,
     },
-    Expression(Arc<CompiledExpression>),
+    Expression(RecordExpression),
 }
+
+/// A CEL expression over a record, prepared once for many records. Unlike a filter's, its value may have any type.
+#[derive(Debug, Clone)]
+pub struct RecordExpression(Arc<CompiledExpression>);
 
 /// The fields that an expression reads of the current record.
 #[derive(Debug, Default)]
@@ -131,7 +135,7 @@ impl RecordFilter {
         };
         let test = match (kind, split_regex(text)) {
             (FilterKind::Everything, _) => RecordTest::Always,
-            (FilterKind::Expression, _) => RecordTest::Expression(compile::compile(text)?.into()),
+            (FilterKind::Expression, _) => RecordTest::Expression(RecordExpression::parse(text)?),
             (_, Some((pattern, ignores_case))) => {
                 let start = text.len() - text.trim_start().len() + 1;
                 let regex = search::build_regex(pattern, ignores_case);
@@ -166,7 +170,7 @@ impl RecordFilter {
     /// The fields that an expression reads.
     pub fn fields(&self) -> &[FieldPath] {
         match &self.test {
-            RecordTest::Expression(expression) => &expression.fields,
+            RecordTest::Expression(expression) => &expression.0.fields,
             _ => &[],
         }
     }
@@ -195,11 +199,29 @@ impl RecordFilter {
                 let recognizer = decodes.then_some(recognizer);
                 pattern.search_record(record, *scope, recognizer, self.kind)
             }
-            RecordTest::Expression(expression) => {
+            RecordTest::Expression(RecordExpression(expression)) => {
                 let variables = buffers.load(expression, record, recognizer)?;
                 Ok(evaluate::verdict(&expression.root, &variables))
             }
         }
+    }
+}
+
+impl RecordExpression {
+    /// # Errors
+    /// The expression is invalid.
+    pub fn parse(text: &str) -> Result<RecordExpression, FilterError> {
+        Ok(RecordExpression(compile::compile(text)?.into()))
+    }
+
+    pub(crate) fn evaluate(
+        &self,
+        record: &RecordInput<'_>,
+        recognizer: &FormatRecognizer,
+        buffers: &mut FilterBuffers,
+    ) -> Result<Result<String, String>, SchemaNeeded> {
+        let variables = buffers.load(&self.0, record, recognizer)?;
+        Ok(evaluate::text(&self.0.root, &variables))
     }
 }
 
@@ -210,7 +232,7 @@ impl FilterBuffers {
         record: &'a RecordInput<'a>,
         recognizer: &FormatRecognizer,
     ) -> Result<RecordVariables<'a>, SchemaNeeded> {
-        let mut is_decoded = [true; 2];
+        let mut errors = [None, None];
         for part in [RecordPart::Key, RecordPart::Value] {
             let selection = &expression.selections[part as usize];
             if selection.is_empty() {
@@ -218,7 +240,7 @@ impl FilterBuffers {
             }
             let sink = &mut self.parts[part as usize].refill(selection);
             if let Some(recognized) = recognizer.recognize(record, part)? {
-                is_decoded[part as usize] = recognized.read(sink).1.is_ok();
+                errors[part as usize] = recognized.read(sink).1.err();
             }
         }
         if !expression.headers.is_empty() {
@@ -236,7 +258,7 @@ impl FilterBuffers {
         }
         Ok(RecordVariables {
             record,
-            parts: [0, 1].map(|part| is_decoded[part].then(|| self.parts[part].root())),
+            parts: [0, 1].map(|part| errors[part].take().map_or(Ok(self.parts[part].root()), Err)),
             headers: self.headers.root(),
         })
     }

@@ -4,6 +4,8 @@ use std::borrow::Cow;
 use std::cmp::Ordering;
 use std::sync::Arc;
 
+use klar_inspect::RecordPart;
+
 use crate::arena::ArenaNode;
 use crate::number::{compare_numbers, to_big_decimal};
 use crate::sink::FieldScalar;
@@ -31,7 +33,7 @@ pub enum FilterValue<'a> {
 pub enum EvaluationError {
     /// The record lacks a field, or has null where a value is needed.
     Missing,
-    Undecodable,
+    Undecodable(RecordPart),
     OutOfSteps,
     Failed(String),
 }

@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used)]
 
 mod avro;
+mod expressions;
 mod filters;
 mod fixture;
 mod json_schema;

@@ -17,6 +17,7 @@ use tokio::sync::mpsc;
 use tokio::time::timeout;
 
 use super::*;
+use crate::identity_proof::{MAX_PROOF_BYTES, ProofTime, verify_proof};
 use crate::{
     BrokerExit, BrokerReport, BrokerThread, BrokerThreadConfig, BrokerThreadEvent, ReservedPort,
     StorageMode, TimeScale,
@@ -150,7 +151,7 @@ fn requests_and_responses_stay_in_order_on_one_connection_per_channel() {
         let mut rig = PeerFixture::with_address(Some(address));
         rig.send(PeerChannel::Replica, b"one");
         rig.send(PeerChannel::Replica, b"two");
-        let (mut replica, _) = listener.accept().await.unwrap();
+        let mut replica = accept_broker(&listener).await;
         assert_eq!(read(&mut replica).await, b"one");
         assert_eq!(read(&mut replica).await, b"two");
         let long = vec![7; 3_000_000];
@@ -161,7 +162,7 @@ fn requests_and_responses_stay_in_order_on_one_connection_per_channel() {
             PeerEvent::Frame(PEER, PeerChannel::Replica, long.into())
         );
         rig.send(PeerChannel::Control, b"beat");
-        let (mut control, _) = listener.accept().await.unwrap();
+        let mut control = accept_broker(&listener).await;
         assert_eq!(read(&mut control).await, b"beat");
         rig.send(PeerChannel::Replica, b"three");
         assert_eq!(read(&mut replica).await, b"three");
@@ -174,11 +175,11 @@ fn a_lost_connection_is_reported_once_and_the_next_request_makes_another() {
         let (listener, address) = listener().await;
         let mut rig = PeerFixture::with_address(Some(address));
         rig.send(PeerChannel::Quorum, b"vote");
-        let (stream, _) = listener.accept().await.unwrap();
+        let stream = accept_broker(&listener).await;
         drop(stream);
         rig.lost().await;
         rig.send(PeerChannel::Quorum, b"again");
-        let (mut stream, _) = listener.accept().await.unwrap();
+        let mut stream = accept_broker(&listener).await;
         assert_eq!(read(&mut stream).await, b"again");
         assert!(rig.events.try_recv().is_err());
         drop((stream, listener));
@@ -194,12 +195,12 @@ fn a_dropped_connection_reports_nothing() {
         let (listener, address) = listener().await;
         let mut rig = PeerFixture::with_address(Some(address));
         rig.send(PeerChannel::Metadata, b"slow");
-        let (mut first, _) = listener.accept().await.unwrap();
+        let mut first = accept_broker(&listener).await;
         assert_eq!(read(&mut first).await, b"slow");
         rig.peers.disconnect(PEER, PeerChannel::Metadata);
         rig.peers.disconnect(PEER, PeerChannel::Metadata);
         rig.send(PeerChannel::Metadata, b"fresh");
-        let (mut second, _) = listener.accept().await.unwrap();
+        let mut second = accept_broker(&listener).await;
         assert_eq!(read(&mut second).await, b"fresh");
         assert_eq!(first.read(&mut [0; 1]).await.unwrap(), 0, "it is closed");
         second.write_all(&framed(b"yes").concat()).await.unwrap();
@@ -223,7 +224,7 @@ fn a_cut_link_drops_messages_and_resets_its_connection_when_it_heals() {
         let (listener, address) = listener().await;
         let mut rig = PeerFixture::with_address(Some(address));
         rig.send(PeerChannel::Replica, b"one");
-        let (mut stream, _) = listener.accept().await.unwrap();
+        let mut stream = accept_broker(&listener).await;
         assert_eq!(read(&mut stream).await, b"one");
         // Only the way back is cut: the request arrives, its response does not.
         rig.change_link(PEER, ME, |link| link.cut = true);
@@ -252,7 +253,7 @@ fn a_slow_link_delays_each_way_and_a_held_one_releases_in_order() {
         let knock = timeout(Duration::from_millis(100), listener.accept()).await;
         assert!(knock.is_err(), "nothing arrives");
         rig.change_link(ME, PEER, |link| link.held = false);
-        let (mut stream, _) = listener.accept().await.unwrap();
+        let mut stream = accept_broker(&listener).await;
         assert_eq!(read(&mut stream).await, b"one");
         assert_eq!(read(&mut stream).await, b"two");
         rig.change_link(PEER, ME, |link| link.delay_us = 150_000);
@@ -271,7 +272,7 @@ fn a_held_message_is_reported_and_released_by_its_ticket() {
         rig.change_hold_policy(|policy| policy.hold_all = true);
         rig.peers.send(PEER, PeerChannel::Control, api_versions());
         // Connecting does not count as a message.
-        let (mut stream, _) = listener.accept().await.unwrap();
+        let mut stream = accept_broker(&listener).await;
         let (ticket, request) = rig.held().await;
         assert_eq!(
             (ticket, request.describe().as_str()),
@@ -300,7 +301,7 @@ fn a_held_message_is_lost_when_its_link_is_cut() {
         let mut rig = PeerFixture::with_address(Some(address));
         rig.change_hold_policy(|policy| policy.hold_all = true);
         rig.peers.send(PEER, PeerChannel::Control, api_versions());
-        let (_stream, _) = listener.accept().await.unwrap();
+        let _stream = accept_broker(&listener).await;
         assert_eq!(rig.held().await.0, 1);
         rig.change_link(ME, PEER, |link| link.cut = true);
         assert_eq!(rig.released().await, 1);
@@ -319,15 +320,28 @@ fn frozen_replication_holds_followers_and_nobody_else() {
         let mut rig = PeerFixture::with_address(Some(address));
         rig.change_hold_policy(|policy| policy.hold_replication = true);
         rig.peers.send(PEER, PeerChannel::Replica, api_versions());
-        let (_replica, _) = listener.accept().await.unwrap();
+        let _replica = accept_broker(&listener).await;
         assert_eq!(rig.held().await.0, 1);
         rig.send(PeerChannel::Control, b"beat");
-        let (mut control, _) = listener.accept().await.unwrap();
+        let mut control = accept_broker(&listener).await;
         assert_eq!(read(&mut control).await, b"beat");
         // A dropped connection has no held message any more.
         rig.peers.disconnect(PEER, PeerChannel::Replica);
         assert_eq!(rig.released().await, 1);
     });
+}
+
+/// Accepts a peer connection, and consumes its proof.
+async fn accept_broker(listener: &TcpListener) -> TcpStream {
+    let (mut stream, peer) = listener.accept().await.unwrap();
+    let mut bytes = [0; MAX_PROOF_BYTES];
+    let length = stream.peek(&mut bytes).await.unwrap();
+    let addresses = [peer, stream.local_addr().unwrap()];
+    let (identity, length) =
+        verify_proof(&bytes[..length], addresses, ProofTime::default()).unwrap();
+    assert_eq!(identity, klar_broker::ConnectionIdentity::Broker);
+    stream.read_exact(&mut bytes[..length]).await.unwrap();
+    stream
 }
 
 /// A broker on its own thread, with in-memory storage.
@@ -349,8 +363,12 @@ fn real_broker() -> (BrokerThread, mpsc::Receiver<BrokerReport>, ReservedPort) {
         peer_directory: watch::channel(Arc::default()).1,
         time_scales: watch::channel(TimeScale::real_time()).1,
         stalls: crate::StallBoard::new(1),
+        interceptor: crate::InterceptorLink::default(),
         listeners,
+        opened_at: port.opened_at(),
+        tls_servers: BTreeMap::new(),
         storage: StorageMode::Memory(MemoryFiles::default()),
+        authorizer_override: None,
         seed: 1,
         expected_brokers: 1,
         connections_allowed: 10,

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 
-use klar_inspect::{ClusterSnapshot, CompatibilityLevel, Durability};
+use klar_inspect::{AclOperation, AclPermission, ClusterSnapshot, CompatibilityLevel, Durability};
 use serde::Deserialize;
 
 use super::metric::{LessonMetric, LessonProbe};
@@ -111,6 +111,12 @@ pub enum LessonAction {
     Register(String),
     /// Sets the compatibility level of the lesson's subject.
     Compatibility(CompatibilityLevel),
+    /// Tries to read the stage's topic as a user, until a record arrives or the broker denies it.
+    Read {
+        user: String,
+    },
+    CreateAcl(LessonAcl),
+    DeleteAcl(LessonAcl),
     /// Waits until all conditions hold.
     Until(Vec<LessonProbe>),
     /// Runs a command again and again until all conditions hold. It is for a command that has its effect only once a
@@ -130,7 +136,19 @@ impl LessonAction {
             | LessonAction::Send(_)
             | LessonAction::Until(_)
             | LessonAction::Register(_)
+            | LessonAction::Read { .. }
+            | LessonAction::CreateAcl(_)
+            | LessonAction::DeleteAcl(_)
             | LessonAction::Compatibility(_) => None,
+        }
+    }
+
+    /// The user as whom it sends or reads.
+    pub fn user(&self) -> Option<&str> {
+        match self {
+            LessonAction::Send(record) => record.user.as_deref(),
+            LessonAction::Read { user } => Some(user),
+            _ => None,
         }
     }
 
@@ -152,6 +170,9 @@ impl LessonAction {
             | LessonAction::Make(_)
             | LessonAction::Send(_)
             | LessonAction::Register(_)
+            | LessonAction::Read { .. }
+            | LessonAction::CreateAcl(_)
+            | LessonAction::DeleteAcl(_)
             | LessonAction::Compatibility(_) => &[],
         }
     }
@@ -167,6 +188,18 @@ pub struct LessonRecord {
     pub days_ago: u16,
     /// The version of the lesson's subject with which the value, which is then JSON, is encoded.
     pub version: Option<i32>,
+    /// The user who sends it, and to whom ACLs apply.
+    pub user: Option<String>,
+}
+
+/// An ACL on the stage's topic, for any host.
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct LessonAcl {
+    pub permission: AclPermission,
+    /// `*` is everybody.
+    pub user: String,
+    pub operation: AclOperation,
 }
 
 /// A button that the learner can press during a task.

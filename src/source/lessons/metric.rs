@@ -95,4 +95,13 @@ pub enum LessonMetric {
 
     /// New schemas that the registry has refused as incompatible.
     RefusedSchemas,
+    /// New hits of the injection rules that select a topic or a group.
+    InjectionHits,
+
+    /// New requests on a topic that the authorizer has denied.
+    Denials,
+    /// How many ACLs that deny apply to a topic.
+    DenyAcls,
+    /// `allow.everyone.if.no.acl.found`, as text.
+    AllowEveryone,
 }

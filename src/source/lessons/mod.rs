@@ -6,6 +6,7 @@
 //! commands, so the window and headless tests run the same file. It waits for conditions, never for a fixed time, and
 //! undoes its changes when the user leaves.
 
+mod acls;
 mod disruption;
 mod facts;
 mod file;
@@ -20,8 +21,10 @@ mod schemas;
 mod stage;
 mod validate;
 
+pub use acls::AccessAttempt;
 pub use file::{
-    ButtonPlace, Lesson, LessonAction, LessonButton, LessonCode, LessonRecord, LessonStep,
+    ButtonPlace, Lesson, LessonAcl, LessonAction, LessonButton, LessonCode, LessonRecord,
+    LessonStep,
 };
 pub use groups::is_same_record;
 pub use metric::{LessonMetric, LessonProbe};
@@ -46,10 +49,12 @@ const TEXTS: &[&str] = &[
     include_str!("files/07-min-insync-replicas.toml"),
     include_str!("files/08-power-cut.toml"),
     include_str!("files/13-growing.toml"),
+    include_str!("files/19-idempotence.toml"),
     include_str!("files/15-transactions.toml"),
     include_str!("files/18-schemas.toml"),
     include_str!("files/11-retention.toml"),
     include_str!("files/16-compaction.toml"),
+    include_str!("files/20-acls.toml"),
 ];
 
 /// The built-in lessons, in the order of the course.

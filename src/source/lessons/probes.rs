@@ -2,7 +2,9 @@
 
 use klar_base::ids::{BrokerId, PartitionIndex, Time};
 use klar_inspect::faults::list;
-use klar_inspect::{BrokerState, ClusterSnapshot, EventKind, PartitionSnapshot};
+use klar_inspect::{
+    AclPermission, AclResourceType, BrokerState, ClusterSnapshot, EventKind, PartitionSnapshot,
+};
 
 use super::facts::LessonFact;
 use super::metric::{LessonMetric, LessonProbe};
@@ -91,7 +93,38 @@ impl<'a> SnapshotPair<'a> {
             LessonMetric::WriteOutageMs => number(self.write_outage_ms(subject)?),
             LessonMetric::FencingDelayMs => number(self.fencing_delay_ms()?),
             LessonMetric::RefusedSchemas => number(self.refused_schemas()),
+            LessonMetric::InjectionHits => number(self.injection_hits(subject)),
+            LessonMetric::Denials => number(self.denials(subject)),
+            LessonMetric::DenyAcls => {
+                let acls = self
+                    .now
+                    .security
+                    .acls_of_resource(AclResourceType::Topic, subject);
+                number(
+                    acls.iter()
+                        .filter(|acl| acl.permission == AclPermission::Deny)
+                        .count(),
+                )
+            }
+            LessonMetric::AllowEveryone => {
+                let authorizer = self.now.security.authorizer.as_ref()?;
+                Some(LessonFact::Text(
+                    authorizer.allows_everyone_if_no_acl.to_string(),
+                ))
+            }
         }
+    }
+
+    fn injection_hits(&self, subject: &str) -> u64 {
+        let rules = self.now.injections.iter().filter(|now| {
+            let selector = &now.rule.selector;
+            [selector.topic.as_deref(), selector.group.as_deref()].contains(&Some(subject))
+        });
+        let new_hits = rules.map(|now| {
+            let before = self.before.injections.iter().find(|one| one.id == now.id);
+            now.hits.saturating_sub(before.map_or(0, |one| one.hits))
+        });
+        new_hits.sum()
     }
 
     /// The replica count, once all replicas are in sync and no reassignment is in progress.

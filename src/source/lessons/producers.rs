@@ -1,8 +1,39 @@
-//! Measurements of klar's own producers, which are identified by name.
+//! The records that a lesson sends, and measurements of klar's own producers, which are identified by name.
 
-use klar_inspect::{ClusterSnapshot, ProducerSnapshot};
+use klar_base::ids::Time;
+use klar_inspect::{
+    ClusterSnapshot, Command, ProduceOne, ProducerSnapshot, RecordSubjects, SubjectChoice,
+};
 
+use super::file::{Lesson, LessonRecord};
 use super::probes::SnapshotPair;
+
+const DAY_MS: i64 = 24 * 60 * 60 * 1_000;
+
+/// The command that sends a record to the stage's topic.
+pub(super) fn produce_command(lesson: &Lesson, record: LessonRecord, now: Time) -> Command {
+    let bytes = |text: String| (!text.is_empty()).then(|| text.into_bytes());
+    let age_ms = i64::from(record.days_ago) * DAY_MS;
+    let produce = Command::Produce(ProduceOne {
+        topic: lesson.stage.topic.clone(),
+        key: bytes(record.key),
+        value: bytes(record.value),
+        timestamp_ms: (age_ms > 0).then(|| now.as_ms() - age_ms),
+        ..ProduceOne::default()
+    });
+    if record.version.is_none() {
+        return produce;
+    }
+    let value = Some(SubjectChoice {
+        subject: lesson.subject(),
+        version: record.version,
+        message: None,
+    });
+    Command::Encode {
+        subjects: RecordSubjects { key: None, value },
+        records: Box::new(produce),
+    }
+}
 
 impl SnapshotPair<'_> {
     /// The newest of this name.

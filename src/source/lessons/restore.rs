@@ -1,15 +1,15 @@
-//! Undoes a lesson's changes to brokers, links and time. Things that it created are removed by name.
+//! Undoes a lesson's changes to brokers, links and time, and removes its injection rules. Things that it created are removed by name.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use klar_base::ids::BrokerId;
-use klar_inspect::{BrokerState, ClusterSnapshot, Command};
+use klar_inspect::{BrokerState, ClusterSnapshot, Command, CommandOutcome};
 
 /// A group that remains after the lesson's resources were removed.
 pub enum LeftoverGroup {
     /// It still waits for a consumer that has ended, until that session expires.
     HasCrashedMember,
-    Empty(Command),
+    Empty(Box<Command>),
 }
 
 /// Finds a group with one of these names that did not exist in `first`. A group that other clients use is left alone.
@@ -29,7 +29,9 @@ pub fn leftover(
         // A group without members may still be in a rebalance, waiting for one that asked for an id and never joined.
         if group.members.is_empty() && group.state == super::groups::EMPTY {
             let group = group.group.clone();
-            return Some(LeftoverGroup::Empty(Command::DeleteGroup { group }));
+            return Some(LeftoverGroup::Empty(Box::new(Command::DeleteGroup {
+                group,
+            })));
         }
         // Sessions do not expire while time is paused.
         let all_dead = group
@@ -52,6 +54,8 @@ pub struct LessonChanges {
     /// The lesson has paused time and not resumed it yet.
     wants_pause: bool,
     replication: bool,
+    /// The ids of the injection rules that the lesson added.
+    injections: BTreeSet<u64>,
 }
 
 impl LessonChanges {
@@ -91,6 +95,8 @@ impl LessonChanges {
             PauseTime => (self.time, self.wants_pause) = (true, true),
             ResumeTime => (self.time, self.wants_pause) = (true, false),
             FreezeReplication | ThawReplication => self.replication = true,
+            // The rule is recorded once the outcome has its id.
+            Inject(_) => {}
             Encode { records, .. } => return self.record(records),
             // These affect only the lesson's own topics, groups and clients, which are removed anyway.
             Produce(_)
@@ -116,6 +122,19 @@ impl LessonChanges {
         Ok(())
     }
 
+    /// Records the rule that a command has added, if any, and forgets those that no longer exist.
+    pub fn record_outcome(&mut self, outcome: &CommandOutcome, now: &ClusterSnapshot) {
+        if let Some(added) = outcome.result.as_ref().ok().and_then(|done| done.injection) {
+            self.injections
+                .retain(|id| now.injections.iter().any(|rule| rule.id == *id));
+            self.injections.insert(added);
+        }
+    }
+
+    pub fn injection_count(&self) -> usize {
+        self.injections.len()
+    }
+
     /// Whether this broker is down because the lesson wants it so.
     pub fn wants_down(&self, broker: BrokerId) -> bool {
         self.wanted_down.get(&broker) == Some(&true)
@@ -137,6 +156,11 @@ impl LessonChanges {
         first: &ClusterSnapshot,
         now: &ClusterSnapshot,
     ) -> Option<Command> {
+        // The rules go first, because they could make the other commands fail.
+        let mut rules = now.injections.iter().map(|rule| rule.id);
+        if let Some(id) = rules.find(|id| self.injections.contains(id)) {
+            return Some(Command::RemoveInjection { id: Some(id) });
+        }
         let (was, is) = (&first.pace, &now.pace);
         if self.replication && is.replication_frozen && !was.replication_frozen {
             return Some(Command::ThawReplication);

@@ -6,19 +6,20 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use klar_base::ids::BrokerId;
+use klar_base::ids::{BrokerId, Time};
 use klar_inspect::faults::TrackedFault;
 use klar_inspect::{
     BrokerSnapshot, BrokerState, ClusterSnapshot, Command, CommandId, ConsumerSnapshot, Failure,
-    OUTCOMES_KEPT, ProduceOne, ProducerSnapshot, RecordSubjects, RegistryCommand, SchemaSource,
-    StartFrom, SubjectChoice,
+    OUTCOMES_KEPT, ProducerSnapshot, RegistryCommand, SchemaSource, StartFrom,
 };
 use serde::Deserialize as _;
 
+use super::acls::{AccessAttempt, LessonAcls};
 use super::facts::{LessonFact, LessonFacts};
 use super::file::{CLICKED, Lesson, LessonAction, LessonRecord, LessonStep};
 use super::metric::LessonProbe;
 use super::probes::SnapshotPair;
+use super::producers::produce_command;
 use super::restore::{LeftoverGroup, LessonChanges, leftover};
 use super::schemas::LessonSchemas;
 use super::stage::StageLayout;
@@ -52,6 +53,7 @@ pub struct LessonRun {
     failure: Option<Failure>,
     changes: LessonChanges,
     schemas: LessonSchemas,
+    acls: LessonAcls,
     /// The command in flight only prepares the first pending action.
     is_preparing_action: bool,
     /// The cluster before the lesson. `before` is from before this step's actions, and `latest` is the newest.
@@ -63,13 +65,13 @@ pub struct LessonRun {
     /// How many times removing the lesson's resources was attempted.
     removals: u32,
     /// The number of undo commands sent. It is limited, so that a change that cannot be undone does not block the user.
-    undo_commands: u32,
+    undo_commands: usize,
 }
 
 /// The most actions that the learner's clicks can queue.
 const MAX_QUEUED_ACTIONS: usize = 16;
-const DAY_MS: i64 = 24 * 60 * 60 * 1_000;
-const MAX_UNDO_COMMANDS: u32 = 40;
+/// Each injection rule of the lesson allows one more.
+const MAX_UNDO_COMMANDS: usize = 40;
 /// Removal is attempted several times, because brokers may have only just restarted.
 const MAX_REMOVAL_ATTEMPTS: u32 = 3;
 
@@ -102,6 +104,7 @@ impl LessonRun {
             failure: None,
             changes,
             schemas: LessonSchemas::default(),
+            acls: LessonAcls::default(),
             is_preparing_action: false,
             first: Arc::new(first),
             before: Arc::clone(snapshot),
@@ -114,6 +117,11 @@ impl LessonRun {
 
     pub fn lesson(&self) -> &Arc<Lesson> {
         &self.lesson
+    }
+
+    /// The time of the last snapshot before the lesson.
+    pub fn began_at(&self) -> Time {
+        self.first.time
     }
 
     pub fn phase(&self) -> LessonPhase {
@@ -142,6 +150,11 @@ impl LessonRun {
     /// The schema that the lesson tried to register last, if the registry refused it.
     pub fn refused_schema(&self) -> Option<&SchemaSource> {
         self.schemas.refused()
+    }
+
+    /// What the broker decided about a user's last request in this step, unless the ACLs have changed since.
+    pub fn access_attempt(&self, user: &str) -> Option<&AccessAttempt> {
+        self.acls.attempts.get(user)
     }
 
     /// A text of the lesson with the measured values filled in.
@@ -275,6 +288,7 @@ impl LessonRun {
         }
         self.step_index += 1;
         self.guess = None;
+        self.acls.attempts.clear();
         self.before = Arc::clone(&self.latest);
         self.failure = None;
         // Of a skipped task's actions, only the one in flight is left.
@@ -403,7 +417,12 @@ impl LessonRun {
         let outcomes = &self.latest.outcomes;
         let is_missed = outcomes.len() == OUTCOMES_KEPT && outcomes.iter().all(|one| one.id > id);
         let outcome = self.latest.outcome(id);
-        let is_refusal = outcome.is_some_and(|outcome| self.schemas.take_refusal(outcome));
+        if let Some(outcome) = outcome {
+            self.changes.record_outcome(outcome, &self.latest);
+        }
+        let is_refusal = outcome.is_some_and(|outcome| {
+            self.schemas.take_refusal(outcome) | self.acls.take_denial(outcome)
+        });
         match outcome.map(|outcome| outcome.result.clone()) {
             None if !is_missed => return false,
             // Failures do not stop the undoing.
@@ -427,58 +446,67 @@ impl LessonRun {
         let Some(action) = self.pending_actions.front().cloned() else {
             return;
         };
+        if LessonAcls::must_wait(&self.lesson, &action, &self.latest) {
+            return;
+        }
+        let mut prerequisite = self.acls.prerequisite(&self.lesson, &action, &self.latest);
+        if prerequisite.is_none() && action.uses_registry() {
+            prerequisite = self.schemas.prerequisite(&self.lesson, &self.latest);
+        }
+        if let Some(command) = prerequisite {
+            self.sent = send(command);
+            self.is_preparing_action = self.sent.is_some();
+            return;
+        }
         let is_waiting = matches!(action, LessonAction::Until(_) | LessonAction::Repeat { .. });
         if is_waiting && self.evaluate_probes(action.conditions()) {
             self.pending_actions.pop_front();
             return;
         }
-        if action.uses_registry()
-            && let Some(command) = self.schemas.prerequisite(&self.lesson, &self.latest)
-        {
-            self.sent = send(command);
-            self.is_preparing_action = self.sent.is_some();
-            return;
+        match self.command_for(action) {
+            Ok(command) => self.sent = command.and_then(send),
+            Err(what) => self.failure = Some(invalid_lesson(&self.lesson.title, what)),
         }
+    }
+
+    /// The command that performs an action, noted for undoing; `None` while the action has to wait.
+    fn command_for(&mut self, action: LessonAction) -> Result<Option<Command>, String> {
         let command = match action {
-            LessonAction::Until(_) => return,
-            LessonAction::Register(avro) => {
-                self.sent = send(self.schemas.register(&self.lesson, &avro));
-                return;
-            }
+            LessonAction::Until(_) => return Ok(None),
+            LessonAction::Register(avro) => self.schemas.register(&self.lesson, &avro),
+            LessonAction::Read { user } => return Ok(self.acls.finish_read(&user, &self.latest)),
+            LessonAction::CreateAcl(acl) => self.acls.create(&self.lesson, &acl),
+            LessonAction::DeleteAcl(acl) => self.acls.delete(&self.lesson, &acl),
             LessonAction::Compatibility(level) => {
                 let (subject, level) = (Some(self.lesson.subject()), Some(level));
-                self.sent = send(Command::Registry(RegistryCommand::SetCompatibility {
-                    subject,
-                    level,
-                }));
-                return;
+                Command::Registry(RegistryCommand::SetCompatibility { subject, level })
             }
             LessonAction::Make(_) | LessonAction::Send(_) if self.wants_time_paused() => {
-                Err("`make` and `send` need time to run; use `resume_time` first".to_owned())
+                return Err(
+                    "`make` and `send` need time to run; use `resume_time` first".to_owned(),
+                );
             }
             // Nothing can be created while time is paused.
-            LessonAction::Make(_) if self.latest.pace.paused => return,
-            LessonAction::Make(start) => Ok(Command::ApplyStart {
+            LessonAction::Make(_) if self.latest.pace.paused => return Ok(None),
+            LessonAction::Make(start) => Command::ApplyStart {
                 from: StartFrom::Text {
                     name: self.lesson.start_file_name(),
                     text: self.facts.fill(&start),
                 },
-            }),
-            LessonAction::Send(record) => Ok(self.produce_command(record)),
+            },
+            LessonAction::Send(record) => {
+                let produce = produce_command(&self.lesson, record.clone(), self.latest.time);
+                self.acls.send(record, produce)
+            }
             LessonAction::Run(command) | LessonAction::Repeat { run: command, .. } => {
                 let command = self.facts.fill_value(&toml::Value::Table(command));
-                Command::deserialize(command).map_err(|error| error.to_string())
+                let command = Command::deserialize(command).map_err(|error| error.to_string())?;
+                self.check_own_client(&command)?;
+                self.changes.record(&command)?;
+                command
             }
         };
-        let command = command.and_then(|command| {
-            self.check_own_client(&command)?;
-            self.changes.record(&command)?;
-            Ok(command)
-        });
-        match command {
-            Ok(command) => self.sent = send(command),
-            Err(what) => self.failure = Some(invalid_lesson(&self.lesson.title, what)),
-        }
+        Ok(Some(command))
     }
 
     /// Rejects a command for a producer or consumer that existed before the lesson.
@@ -500,33 +528,9 @@ impl LessonRun {
         Ok(())
     }
 
-    fn produce_command(&self, record: LessonRecord) -> Command {
-        let bytes = |text: String| (!text.is_empty()).then(|| text.into_bytes());
-        let age_ms = i64::from(record.days_ago) * DAY_MS;
-        let produce = Command::Produce(ProduceOne {
-            topic: self.lesson.stage.topic.clone(),
-            key: bytes(record.key),
-            value: bytes(record.value),
-            timestamp_ms: (age_ms > 0).then(|| self.latest.time.as_ms() - age_ms),
-            ..ProduceOne::default()
-        });
-        if record.version.is_none() {
-            return produce;
-        }
-        let value = Some(SubjectChoice {
-            subject: self.lesson.subject(),
-            version: record.version,
-            message: None,
-        });
-        Command::Encode {
-            subjects: RecordSubjects { key: None, value },
-            records: Box::new(produce),
-        }
-    }
-
     /// Sends the next undo command.
     fn undo_next(&mut self, send: SendCommand<'_>) {
-        let next = if self.undo_commands == MAX_UNDO_COMMANDS {
+        let next = if self.undo_commands >= MAX_UNDO_COMMANDS + self.changes.injection_count() {
             None
         } else if let Some(command) = self.changes.next_restore_command(&self.first, &self.latest) {
             Some(command)
@@ -535,6 +539,11 @@ impl LessonRun {
         } else if self.latest.pace.paused && self.has_resources() {
             // Nothing can be removed while time is paused.
             return;
+        } else if let Some(command) =
+            self.acls
+                .next_restore_command(&self.lesson, &self.first, &self.latest)
+        {
+            Some(command)
         } else if self.removals < MAX_REMOVAL_ATTEMPTS && self.has_resources() {
             Some(Command::RemoveMade {
                 name: self.lesson.start_file_name(),
@@ -552,7 +561,7 @@ impl LessonRun {
         } else {
             match leftover(&self.lesson.names, &self.first, &self.latest) {
                 Some(LeftoverGroup::HasCrashedMember) => return,
-                Some(LeftoverGroup::Empty(command)) => Some(command),
+                Some(LeftoverGroup::Empty(command)) => Some(*command),
                 None => None,
             }
         };

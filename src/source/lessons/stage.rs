@@ -41,6 +41,8 @@ pub enum StageLayout {
     Replicas,
     /// The versions of a schema, the records' fields, and the fields that each group reads from them.
     Schemas,
+    /// The users, the topic's ACLs, and the first partition's records.
+    Acls,
     /// The cluster diagram with the stages of a failover.
     Cluster,
 }
@@ -50,6 +52,8 @@ pub enum StageLayout {
 #[serde(rename_all = "snake_case")]
 pub enum StageDetail {
     Producers,
+    /// The newest Produce requests to the first partition, with their responses and retries.
+    ProduceRequests,
     /// How the newest record's key chose its partition.
     Partitioner,
     /// The newest record's key, value, timestamp and offset.

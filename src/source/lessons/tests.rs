@@ -66,7 +66,8 @@ fn chapters_are_contiguous_and_numbers_are_unique() {
             "Consumers",
             "Replication",
             "Guarantees",
-            "Storage"
+            "Storage",
+            "Security"
         ]
     );
     let mut numbers: Vec<u32> = lessons.iter().filter_map(|one| one.number).collect();

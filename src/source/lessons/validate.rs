@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use klar_inspect::Command;
+use klar_inspect::{Command, InjectionRule};
 use serde::Deserialize as _;
 
 use super::facts::{LessonFact, LessonFacts, placeholders};
@@ -157,6 +157,14 @@ fn add_names(
             );
         }
     }
+    for key in ["authorizer", "user", "acl", "quota"] {
+        if start.contains_key(key) {
+            let cause = format!(
+                "a lesson's start file cannot have `{key}`; its steps can use `create_acl`"
+            );
+            return mistake(key, cause);
+        }
+    }
     let entries = |kind: &str| {
         let entries = start.get(kind).and_then(toml::Value::as_array);
         entries.into_iter().flatten()
@@ -265,7 +273,9 @@ impl StepChecker<'_> {
         use LessonMetric::*;
         let (of, names) = (probe.of.as_str(), &self.lesson.names);
         let quote = format!("\"{of}\"");
-        if matches!(probe.metric, WrittenTo | Error) && probe.at_least.or(probe.at_most).is_some() {
+        if matches!(probe.metric, WrittenTo | Error | AllowEveryone)
+            && probe.at_least.or(probe.at_most).is_some()
+        {
             return mistake(
                 &quote,
                 "this metric is text, so it cannot have `at_least` or `at_most`",
@@ -275,8 +285,16 @@ impl StepChecker<'_> {
             |name| parse_partition(name).is_some_and(|(topic, _)| names.contains(topic));
         let is_known = match probe.metric {
             Brokers | NewBroker | FencingDelayMs | RefusedSchemas => true,
+            Denials | DenyAcls | AllowEveryone if !self.lesson.needs_authorizer() => {
+                return mistake(
+                    "metric",
+                    "this metric needs an action with a `user`, or a `create_acl`",
+                );
+            }
+            AllowEveryone => true,
             _ if of.contains('{') => true,
             Producer | Acked | Error => self.lesson.producer_names.contains(of),
+            InjectionHits | Denials | DenyAcls => names.contains(of),
             Owner | NewOwner => of
                 .rsplit_once(' ')
                 .is_some_and(|(group, partition)| names.contains(group) && is_partition(partition)),
@@ -296,6 +314,18 @@ impl StepChecker<'_> {
         for action in actions {
             if let Some(command) = action.command() {
                 self.check_command(command)?;
+            }
+            let user = match action {
+                LessonAction::CreateAcl(acl) | LessonAction::DeleteAcl(acl) => {
+                    Some(acl.user.as_str())
+                }
+                other => other.user(),
+            };
+            if let Some(user) = user.filter(|user| user.is_empty() || user.contains(':')) {
+                return mistake(
+                    &format!("user = \"{user}\""),
+                    "`user` is a name alone, such as \"ben\" for User:ben",
+                );
             }
             self.check_probes(action.conditions())?;
         }
@@ -322,14 +352,40 @@ impl StepChecker<'_> {
         if matches!(command, Command::Encode { .. }) {
             return mistake(name, "use `send` with a `version` to encode a record");
         }
+        if matches!(command, Command::Security(_) | Command::AsUser { .. }) {
+            return mistake(
+                name,
+                "use `create_acl` and `delete_acl`, and `send` or `read` with a `user`",
+            );
+        }
         if LessonChanges::default().record(&command).is_err() {
             return mistake(
                 name,
                 format!("a lesson cannot run `{name}`, because klar could not undo it"),
             );
         }
+        if let Command::Inject(rule) = &command {
+            return self.check_injection(rule);
+        }
         let mut subjects = ["topic", "name", "group"].into_iter().filter_map(text);
         subjects.try_for_each(|subject| check_own(&self.lesson.names, subject))
+    }
+
+    /// Checks that a rule is valid, and that it spares the requests that do not concern the lesson.
+    fn check_injection(&self, rule: &InjectionRule) -> Result<(), LessonMistake> {
+        let (selector, quote) = (&rule.selector, "\"inject\"");
+        if selector.topic.is_none() && selector.group.is_none() {
+            return mistake(
+                quote,
+                "the `selector` must have a `topic` or a `group` of this lesson",
+            );
+        }
+        let mut subjects = selector.topic.iter().chain(&selector.group);
+        subjects.try_for_each(|subject| check_own(&self.lesson.names, subject))?;
+        match klar_inject::resolve_rule(rule) {
+            Ok(_) => Ok(()),
+            Err(failure) => mistake(quote, failure.sentence()),
+        }
     }
 }
 

@@ -17,10 +17,12 @@ use std::sync::Arc;
 use klar_base::ids::Time;
 use klar_inspect::{
     BrokerFiles, ClusterEvent, ClusterSnapshot, GroupSnapshot, RecordLane, RecordLookup,
-    SegmentDetail, TopicSnapshot, one_line,
+    SecuritySnapshot, SegmentDetail, TopicSnapshot, one_line,
 };
 use serde::{Deserialize, Serialize};
 
+use super::security::RepeatedSecurityLists;
+use super::traffic::only_findings;
 use super::{BrokerSettingList, KEPT_BYTES, RecordedFrame, SnapshotRecording, memory_size};
 
 /// What a recording begins with.
@@ -111,6 +113,8 @@ struct StoredSnapshot {
     record: Option<usize>,
     segment: Option<usize>,
     files: Option<usize>,
+    #[serde(default)]
+    repeated_security: RepeatedSecurityLists,
     rest: ClusterSnapshot,
 }
 
@@ -203,6 +207,7 @@ struct PartIndex {
     numbers: HashMap<usize, usize>,
     /// How many there are of each kind.
     counts: HashMap<&'static str, usize>,
+    security_before: Arc<SecuritySnapshot>,
 }
 
 impl PartIndex {
@@ -252,7 +257,10 @@ impl PartIndex {
         lines: &mut RecordingLineWriter<W>,
     ) -> io::Result<StoredSnapshot> {
         let snapshot = &frame.snapshot;
+        let before = std::mem::replace(&mut self.security_before, Arc::clone(&snapshot.security));
+        let repeated_security = RepeatedSecurityLists::between(&snapshot.security, &before);
         Ok(StoredSnapshot {
+            repeated_security,
             at: frame.at,
             seen: frame.seen,
             unseen_before: frame.unseen_before,
@@ -273,6 +281,8 @@ impl PartIndex {
                 // The format has no shared parts for these two, and they are too large to repeat in every snapshot.
                 registry: None,
                 record_fields: None,
+                traffic: only_findings(snapshot.traffic.as_deref(), None),
+                security: repeated_security.leave_out(&snapshot.security),
                 ..snapshot.clone()
             },
         })
@@ -403,7 +413,14 @@ impl RecordingLoader {
         if snapshot.at <= after || !times.into_iter().all(is_valid_time) {
             return Err("a snapshot has an invalid time".to_owned());
         }
+        let traffic_before = last.and_then(|last| last.snapshot.traffic.as_deref());
+        let security_before = last.map(|last| Arc::clone(&last.snapshot.security));
+        let security = snapshot.repeated_security.take_from(
+            &security_before.unwrap_or_default(),
+            &snapshot.rest.security,
+        );
         let rest = ClusterSnapshot {
+            security,
             topics: resolve_all(&self.topics, &snapshot.topics, MAX_TOPICS, "topic")?,
             groups: resolve_all(&self.groups, &snapshot.groups, MAX_GROUPS, "group")?,
             lanes: resolve_all(&self.lanes, &snapshot.lanes, MAX_LANES, "lane")?,
@@ -415,6 +432,7 @@ impl RecordingLoader {
             browse: None,
             registry: None,
             record_fields: None,
+            traffic: only_findings(snapshot.rest.traffic.as_deref(), traffic_before),
             ..snapshot.rest
         };
         let own_bytes = memory_size::of_own(&rest);

@@ -7,9 +7,11 @@ use std::collections::BTreeSet;
 use std::fmt::Error;
 use std::sync::Arc;
 
-use klar_inspect::{ClusterSnapshot, ConfigValue, TopicSnapshot};
+use klar_inspect::{ClusterSnapshot, ConfigValue, SecuritySnapshot, TopicSnapshot, TracedRequest};
 use serde::Serialize;
 use serde::ser::{self, Serializer};
+
+use super::security::RepeatedSecurityLists;
 
 /// The allocator's overhead per allocation.
 const ALLOCATION_OVERHEAD: usize = 16;
@@ -36,7 +38,9 @@ fn walk(value: &(impl Serialize + ?Sized)) -> SizeCounter {
 /// The size of a snapshot without the parts that other snapshots may share.
 pub fn of_own(snapshot: &ClusterSnapshot) -> usize {
     let lists = snapshot.topics.len() + snapshot.groups.len() + snapshot.lanes.len();
-    let lists = lists + snapshot.transactions.len();
+    let lists = lists + snapshot.transactions.len() + traced_requests(snapshot).len();
+    let query = snapshot.traffic.iter().flat_map(|traffic| &traffic.view);
+    let queries: usize = query.map(|(query, _)| of(query)).sum();
     let own = of(&(
         &snapshot.cluster_id,
         &snapshot.bootstrap,
@@ -53,9 +57,15 @@ pub fn of_own(snapshot: &ClusterSnapshot) -> usize {
         &snapshot.producers,
         &snapshot.consumers,
         &snapshot.deleting,
-        (&snapshot.made, &snapshot.transfers, &snapshot.remote),
+        (
+            &snapshot.made,
+            &snapshot.transfers,
+            &snapshot.remote,
+            &snapshot.injections,
+            &snapshot.check,
+        ),
     ));
-    size_of::<ClusterSnapshot>() + own + lists * size_of::<usize>()
+    size_of::<ClusterSnapshot>() + own + queries + lists * size_of::<usize>()
 }
 
 /// The size of the shareable parts of a snapshot that its neighbour does not share.
@@ -89,11 +99,30 @@ pub fn of_shared(snapshot: &ClusterSnapshot, neighbour: &ClusterSnapshot) -> usi
             bytes += of(lane);
         }
     }
+    for_each_unshared(
+        traced_requests(snapshot),
+        traced_requests(neighbour),
+        |a, b| a.id.cmp(&b.id),
+        |request, _| bytes += of(request),
+    );
+    let findings = |of: &ClusterSnapshot| Some(Arc::clone(&of.traffic.as_ref()?.findings));
+    bytes += of_one(&findings(snapshot), &findings(neighbour));
+    if !Arc::ptr_eq(&snapshot.security, &neighbour.security) {
+        let repeated = RepeatedSecurityLists::between(&snapshot.security, &neighbour.security);
+        // What an empty one takes is too little to count, and would differ between a recording and its file.
+        let empty = of(&SecuritySnapshot::default());
+        bytes += of(&*repeated.leave_out(&snapshot.security)).saturating_sub(empty);
+    }
     bytes += of_one(&snapshot.record, &neighbour.record);
     bytes += of_one(&snapshot.record_fields, &neighbour.record_fields);
     bytes += of_one(&snapshot.registry, &neighbour.registry);
     bytes += of_one(&snapshot.segment, &neighbour.segment);
     bytes + of_one(&snapshot.files, &neighbour.files)
+}
+
+fn traced_requests(snapshot: &ClusterSnapshot) -> &[Arc<TracedRequest>] {
+    let view = snapshot.traffic.as_ref().and_then(|one| one.view.as_ref());
+    view.map_or(&[], |(_, page)| &page.requests)
 }
 
 /// The size of a topic. Its configurations are not counted if it shares them with `before`.

@@ -1,12 +1,14 @@
 //! The history of snapshots that a window has seen in the last minutes.
 //!
 //! A [`SnapshotRecorder`] keeps them within limits of time and memory. A [`SnapshotRecording`] returns each one
-//! unchanged, except that search results are left out.
+//! unchanged, except that search results and most traced requests are left out.
 
 mod discard;
 mod file;
 mod memory_size;
 mod recorder;
+mod security;
+mod traffic;
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -16,6 +18,7 @@ use klar_inspect::{ClusterEvent, ClusterSnapshot, EVENTS_KEPT, EventCategory, Ev
 
 pub use self::file::RecordingError;
 pub use self::recorder::{KEPT_BYTES, KEPT_US, SnapshotRecorder};
+pub use self::traffic::MAX_RECORDED_REQUESTS;
 
 /// One broker's settings: name, value and whether it is the default.
 type BrokerSettingList = Vec<(String, String, bool)>;
@@ -141,6 +144,7 @@ impl SnapshotRecording {
         let mut snapshot = Arc::unwrap_or_clone(snapshot);
         snapshot.events = Vec::new();
         snapshot.browse = None;
+        traffic::keep_newest_requests(&mut snapshot);
         let settings = snapshot.brokers.iter_mut();
         let settings: Vec<BrokerSettingList> = settings
             .map(|broker| std::mem::take(&mut broker.settings))

@@ -7,6 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use klar_base::ids::{Time, TopicId};
+use klar_inspect::{AclOperation, AclResourceType};
 
 use super::assignor::{AssignorMember, ServerAssignor};
 use super::consumer::{ConsumerGroup, ConsumerMember};
@@ -85,7 +86,7 @@ impl GroupShard {
             if before.is_some() && !all {
                 continue;
             }
-            let topics = matching_topics(pattern, caller.topics);
+            let topics = matching_topics(pattern, caller);
             if before.is_none_or(|before| before.topics != topics) {
                 changes.push((pattern.to_owned(), topics));
             }
@@ -241,15 +242,20 @@ impl ConsumerGroup {
     }
 }
 
-/// The names of the topics that match an expression.
-fn matching_topics(pattern: &str, image: &MetadataImage) -> Vec<String> {
+/// The names of the topics that match an expression and that the caller may describe.
+fn matching_topics(pattern: &str, caller: &GroupCaller) -> Vec<String> {
     let Ok(compiled) = TopicPattern::new(pattern) else {
         // A coordinator of a newer klar accepted this expression.
         return Vec::new();
     };
-    let topics = image.topics_by_name();
+    let is_visible = |name: &str| {
+        caller.access.is_none_or(|access| {
+            access.allows(AclOperation::Describe, AclResourceType::Topic, name)
+        })
+    };
+    let topics = caller.topics.topics_by_name();
     topics
-        .filter(|topic| compiled.matches(&topic.name))
+        .filter(|topic| compiled.matches(&topic.name) && is_visible(&topic.name))
         .map(|topic| topic.name.clone())
         .collect()
 }

@@ -6,7 +6,7 @@ use super::classic_join::JoinGroupResult;
 use super::classic_sync::SyncGroupResult;
 use super::consumer_heartbeat::ConsumerHeartbeatResult;
 use super::{GroupError, GroupRecord};
-use crate::metadata::MetadataImage;
+use crate::metadata::{ClientAccess, MetadataImage};
 
 /// The sender and circumstances of a request.
 #[derive(Debug, Clone, Copy)]
@@ -20,6 +20,8 @@ pub struct GroupCaller<'a> {
     /// A unique number, from which new member ids are made.
     pub unique_id: u128,
     pub topics: &'a MetadataImage,
+    /// Regular expressions match only the topics that the sender may describe. `None` if ACLs do not apply to it.
+    pub access: Option<&'a ClientAccess>,
 }
 
 impl GroupCaller<'_> {

@@ -29,6 +29,8 @@ pub struct RegisteredEndpoint {
     pub name: String,
     pub host: String,
     pub port: u16,
+    /// Kafka's number for it, from 0 for PLAINTEXT to 3 for SASL_SSL.
+    pub security_protocol: i16,
 }
 
 impl BrokerImage {

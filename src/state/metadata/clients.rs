@@ -1,14 +1,11 @@
 //! Client quotas and SCRAM users.
-//!
-//! Both are only stored and described. klar enforces no quota and asks for no password, so it stores no credential
-//! secrets.
 
 use std::collections::BTreeMap;
 
-use super::record::MetadataRecord;
+use klar_inspect::QuotaEntity;
 
-/// The entity of a quota: a name for `user`, `client-id` or `ip`, where `None` is the default entity.
-pub type QuotaEntity = BTreeMap<String, Option<String>>;
+use super::record::MetadataRecord;
+use super::scram_credential::StoredScramCredential;
 
 /// A quota's value. Bits, so that records can be compared.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -18,8 +15,8 @@ pub struct QuotaValue(u64);
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ClientMetadata {
     quotas: BTreeMap<QuotaEntity, BTreeMap<String, QuotaValue>>,
-    /// Iterations by user and mechanism.
-    scram: BTreeMap<(String, i8), i32>,
+    /// By user and mechanism.
+    scram: BTreeMap<(String, i8), StoredScramCredential>,
 }
 
 impl ClientMetadata {
@@ -34,12 +31,26 @@ impl ClientMetadata {
         }
     }
 
-    pub(super) fn put_scram(&mut self, user: &str, mechanism: i8, iterations: Option<i32>) {
+    pub(super) fn put_scram(
+        &mut self,
+        user: &str,
+        mechanism: i8,
+        credential: Option<StoredScramCredential>,
+    ) {
         let key = (user.to_owned(), mechanism);
-        match iterations {
-            Some(iterations) => self.scram.insert(key, iterations),
+        match credential {
+            Some(credential) => self.scram.insert(key, credential),
             None => self.scram.remove(&key),
         };
+    }
+
+    pub fn has_quotas(&self) -> bool {
+        !self.quotas.is_empty()
+    }
+
+    /// The value of a quota for exactly this entity.
+    pub fn quota(&self, entity: &QuotaEntity, key: &str) -> Option<f64> {
+        Some((*self.quotas.get(entity)?.get(key)?).into())
     }
 
     /// Every quota, by whom it is for.
@@ -50,7 +61,11 @@ impl ClientMetadata {
     /// Every SCRAM credential: user, mechanism, iterations.
     pub fn scram(&self) -> impl Iterator<Item = (&str, i8, i32)> {
         let all = self.scram.iter();
-        all.map(|((user, mechanism), iterations)| (user.as_str(), *mechanism, *iterations))
+        all.map(|((user, mechanism), stored)| (user.as_str(), *mechanism, stored.iterations))
+    }
+
+    pub fn scram_credential(&self, user: &str, mechanism: i8) -> Option<&StoredScramCredential> {
+        self.scram.get(&(user.to_owned(), mechanism))
     }
 
     /// The records that build this again.
@@ -64,12 +79,12 @@ impl ClientMetadata {
                     value: Some(*value),
                 })
         });
-        let scram = self.scram();
+        let scram = self.scram.iter();
         let scram = scram.map(
-            |(user, mechanism, iterations)| MetadataRecord::ScramCredential {
-                user: user.to_owned(),
-                mechanism,
-                iterations: Some(iterations),
+            |((user, mechanism), credential)| MetadataRecord::ScramCredential {
+                user: user.clone(),
+                mechanism: *mechanism,
+                credential: Some(credential.clone()),
             },
         );
         quotas.chain(scram)

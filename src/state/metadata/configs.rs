@@ -140,6 +140,20 @@ pub(super) const fn dynamic(
     }
 }
 
+pub(super) const fn per_broker(
+    name: &'static str,
+    kind: ConfigType,
+    allowed: ConfigConstraint,
+    default: Option<&'static str>,
+    doc: &'static str,
+) -> BrokerConfigDef {
+    let row = dynamic(name, kind, allowed, default, doc);
+    BrokerConfigDef {
+        update_mode: ConfigUpdateMode::PerBroker,
+        ..row
+    }
+}
+
 pub(super) const fn read_only(
     name: &'static str,
     kind: ConfigType,
@@ -245,13 +259,14 @@ pub const TOPIC_CONFIGS: &[TopicConfigDef] = &[
 #[rustfmt::skip]
 pub const BROKER_CONFIGS: &[BrokerConfigDef] = &[
     read_only("advertised.listeners", List, Any, None, "The address that each listener advertises to clients. The port is broker 1's; the other brokers use the following ports. If unset, a client gets the address that it connected to."),
+    read_only("authorizer.class.name", Text, Any, Some(""), "Set it to org.apache.kafka.metadata.authorizer.StandardAuthorizer to check every request against the ACLs."),
     read_only("auto.create.topics.enable", Boolean, Any, Some("true"),
         "Whether a metadata request for an unknown topic creates it."),
     read_only("auto.leader.rebalance.enable", Boolean, Any, Some("true"),
         "Whether the controller automatically moves leadership back to preferred leaders, every leader.imbalance.check.interval.seconds."),
     // Kafka's default is 2000. Brokers in one process can heartbeat more often, which makes failover faster.
     read_only("broker.heartbeat.interval.ms", Int, AtLeast(1), Some("200"), "Time between a broker's heartbeats to the controller."),
-    read_only("broker.rack", Text, Any, None, "The broker's rack. A partition's replicas are spread across racks where possible."),
+    read_only("broker.rack", Text, Any, None, "The broker's rack; --racks gives each broker its own. A partition's replicas are spread across racks where possible."),
     // Kafka's default is 9000, to allow for network pauses. Within one process, 700 ms of silence means that the broker
     // is down.
     read_only("broker.session.timeout.ms", Int, AtLeast(1), Some("700"), "How long the controller waits for a heartbeat before it fences a broker and elects new leaders; a third of this if the connection is lost."),
@@ -259,8 +274,10 @@ pub const BROKER_CONFIGS: &[BrokerConfigDef] = &[
     dynamic("compression.lz4.level", Int, Between(1, 17), Some("9"), "Default for the topic configuration of the same name."),
     dynamic("compression.type", Text, OneOf(COMPRESSION_TYPES), Some("producer"), "Default for the topic configuration of the same name."),
     dynamic("compression.zstd.level", Int, Between(-131_072, 22), Some("3"), "Default for the topic configuration of the same name."),
+    read_only("connection.failed.authentication.delay.ms", Int, AtLeast(0), Some("100"), "How long a client waits for the error of a failed SASL login."),
     read_only("connections.max.idle.ms", Long, Any, Some("600000"),
         "How long a connection can be idle before it is closed; negative means never."),
+    read_only("connections.max.reauth.ms", Long, Any, Some("0"), "If positive, the longest time after which a SASL client must log in again on its connection."),
     read_only("controller.listener.names", List, Any, None, "The controller listeners. klar opens no ports for them: controllers use the inter-broker listener."),
     // Kafka's default is 1000; on one machine an election takes a millisecond, not a round trip across racks.
     read_only("controller.quorum.election.backoff.max.ms", Int, AtLeast(0), Some("100"), "Maximum random backoff before a candidate retries a lost election."),
@@ -289,7 +306,7 @@ pub const BROKER_CONFIGS: &[BrokerConfigDef] = &[
     read_only("inter.broker.listener.name", Text, Any, None, "The listener for traffic between brokers. If unset, the one named PLAINTEXT."),
     read_only("leader.imbalance.check.interval.seconds", Long, AtLeast(1), Some("300"), "How often to check for partitions that are not led by their preferred leader."),
     read_only("leader.imbalance.per.broker.percentage", Int, Between(0, 100), Some("10"), "The percentage of a broker's preferred partitions that others may lead before leadership is moved back."),
-    read_only("listener.security.protocol.map", Text, Any, Some("SASL_SSL:SASL_SSL,PLAINTEXT:PLAINTEXT,SSL:SSL,SASL_PLAINTEXT:SASL_PLAINTEXT"), "The security protocol of each listener. klar supports only PLAINTEXT."),
+    read_only("listener.security.protocol.map", Text, Any, Some("SASL_SSL:SASL_SSL,PLAINTEXT:PLAINTEXT,SSL:SSL,SASL_PLAINTEXT:SASL_PLAINTEXT"), "The security protocol of each listener."),
     read_only("listeners", List, Any, Some("PLAINTEXT://:9092"), "Where brokers listen, as NAME://HOST:PORT. The port is broker 1's; the other brokers use the following ports. If unset, --listen and --port apply."),
     dynamic("log.cleaner.backoff.ms", Long, AtLeast(0), Some("15000"), "How long the cleaner sleeps when there is no log to compact."),
     dynamic("log.cleaner.dedupe.buffer.size", Long, Any, Some("134217728"), "Memory for the keys of the log being compacted, at 24 bytes per key. Keys that do not fit wait for the next run."),
@@ -342,14 +359,41 @@ pub const BROKER_CONFIGS: &[BrokerConfigDef] = &[
     read_only("offsets.topic.replication.factor", Short, Between(1, 32_767), Some("3"), "Replication factor that __consumer_offsets is created with, capped at the number of brokers."),
     read_only("offsets.topic.segment.bytes", Int, AtLeast(1_048_576), Some("104857600"), "Segment size that __consumer_offsets is created with."),
     dynamic("producer.id.expiration.ms", Int, AtLeast(1), Some("86400000"), "How long the state of an idle idempotent producer is kept."),
+    read_only("quota.window.num", Int, AtLeast(1), Some("11"), "Number of samples over which a client's rate is measured for quotas."),
+    read_only("quota.window.size.seconds", Int, AtLeast(1), Some("1"), "Length of each sample of a client's rate."),
     read_only("replica.fetch.max.bytes", Int, AtLeast(0), Some("1048576"), "Maximum bytes that a follower fetches per partition. A larger first batch is still sent in full."),
     read_only("replica.fetch.min.bytes", Int, AtLeast(1), Some("1"), "Minimum bytes that a leader collects for a follower's fetch, waiting up to replica.fetch.wait.max.ms."),
     read_only("replica.fetch.response.max.bytes", Int, AtLeast(0), Some("10485760"), "Maximum size of a response to a follower's fetch."),
     // Kafka has no upper bound; here a leader that has not responded for 1.5 s is considered lost.
     read_only("replica.fetch.wait.max.ms", Int, Between(0, 1_000), Some("500"), "How long a follower's fetch waits for new records."),
     read_only("replica.lag.time.max.ms", Long, AtLeast(1), Some("30000"), "How long a follower can lag before the leader removes it from the ISR."),
+    read_only("replica.selector.class", Text, Any, None, "With Kafka's RackAwareReplicaSelector, a consumer with client.rack fetches from a replica in its rack."),
+    per_broker("sasl.enabled.mechanisms", List, Any, Some("GSSAPI"), "The mechanisms of SASL listeners: PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER. klar has no GSSAPI."),
+    per_broker("sasl.jaas.config", Password, Any, None, "A mechanism's login module, with the users of PLAIN. It counts only with the prefix listener.name.NAME.MECHANISM."),
+    read_only("sasl.oauthbearer.allow.unverified.audience", Boolean, Any, Some("false"), "Whether signed tokens may be accepted without an expected audience."),
+    read_only("sasl.oauthbearer.allow.unverified.issuer", Boolean, Any, Some("false"), "Whether signed tokens may be accepted without an expected issuer."),
+    read_only("sasl.oauthbearer.clock.skew.seconds", Int, Any, Some("30"), "How far the times in a signed token may differ from the broker's clock."),
+    read_only("sasl.oauthbearer.expected.audience", List, Any, Some(""), "The audiences of which a signed token must name one."),
+    read_only("sasl.oauthbearer.expected.issuer", Text, Any, None, "The issuer that a signed token must name."),
+    read_only("sasl.oauthbearer.jwks.endpoint.url", Text, Any, None, "The file: URL of the keys that sign tokens. klar reads it when it starts."),
+    read_only("sasl.oauthbearer.sub.claim.name", Text, Any, Some("sub"), "The claim of a signed token that names the user."),
+    read_only("sasl.server.callback.handler.class", Class, Any, None, "One of Kafka's own handlers. OAuthBearerValidatorCallbackHandler makes OAUTHBEARER require signed tokens."),
     read_only("security.inter.broker.protocol", Text, OneOf(&["PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"]), Some("PLAINTEXT"), "Selects the inter-broker listener if inter.broker.listener.name is unset."),
     read_only("socket.request.max.bytes", Int, Between(1024, INT_MAX), Some("104857600"), "Maximum size of a request. A larger one closes the connection."),
+    per_broker("ssl.cipher.suites", List, Any, Some(""), "The cipher suites that TLS listeners offer; empty means all that klar has."),
+    per_broker("ssl.client.auth", Text, OneOf(&["required", "requested", "none"]), Some("none"), "Whether clients must show a certificate. On SASL_SSL it counts only with the prefix listener.name.NAME."),
+    per_broker("ssl.enabled.protocols", List, Any, Some("TLSv1.2,TLSv1.3"), "The TLS versions that listeners accept."),
+    per_broker("ssl.key.password", Password, Any, None, "The password of the private key, if it differs from that of the keystore."),
+    per_broker("ssl.keystore.certificate.chain", Password, Any, None, "The broker's certificates as PEM text."),
+    per_broker("ssl.keystore.key", Password, Any, None, "The broker's private key as PEM text."),
+    per_broker("ssl.keystore.location", Text, Any, None, "The file with the broker's private key and certificates."),
+    per_broker("ssl.keystore.password", Password, Any, None, "The password of the keystore."),
+    per_broker("ssl.keystore.type", Text, Any, Some("JKS"), "JKS, PKCS12 or PEM. klar recognizes the format by the content."),
+    read_only("ssl.principal.mapping.rules", Text, Any, Some("DEFAULT"), "Rules that turn the subject of a client's certificate into a user name."),
+    per_broker("ssl.truststore.certificates", Password, Any, None, "The CAs of client certificates as PEM text."),
+    per_broker("ssl.truststore.location", Text, Any, None, "The file with the CAs of client certificates."),
+    per_broker("ssl.truststore.password", Password, Any, None, "The password of the truststore."),
+    per_broker("ssl.truststore.type", Text, Any, Some("JKS"), "JKS, PKCS12 or PEM. klar recognizes the format by the content."),
     read_only("transaction.max.timeout.ms", Int, AtLeast(1), Some("900000"), "Maximum transaction.timeout.ms that a producer can request."),
     dynamic("transaction.partition.verification.enable", Boolean, Any, Some("true"), "Whether a leader checks with the coordinator before a transaction's first write to a partition. With transaction version 2 it always does."),
     read_only("transaction.remove.expired.transaction.cleanup.interval.ms", Int, AtLeast(1), Some("3600000"), "How often to check for expired transactional ids."),

@@ -1,13 +1,15 @@
-//! The metadata image: brokers, topics, partitions, configuration overrides and producer id blocks.
+//! The metadata image: brokers, topics, partitions, configuration overrides, ACLs and producer id blocks.
 //!
 //! The image is rebuilt by applying the metadata log's records in order. `apply` never fails: a record that is invalid
 //! for the image (such as a partition of an unknown topic) comes from a newer klar or a damaged log, and is counted and
 //! ignored.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
 
 use klar_base::ids::{BrokerEpoch, BrokerId, IncarnationId, PartitionIndex, ProducerId, TopicId};
 
+use super::acls::AclIndex;
 use super::broker_image::{BrokerImage, RetiredIncarnations};
 use super::clients::ClientMetadata;
 use super::partition_image::{PartitionChange, PartitionImage};
@@ -32,6 +34,8 @@ pub struct MetadataImage {
     /// Configurations of groups and client metrics subscriptions, which need not exist.
     other_configs: BTreeMap<ConfigResourceId, BTreeMap<String, String>>,
     clients: ClientMetadata,
+    /// Shared with the requests that were checked against it and have not got their response yet.
+    acls: Arc<AclIndex>,
     features: BTreeMap<String, i16>,
     next_producer_id: ProducerId,
     partitions: usize,
@@ -84,14 +88,22 @@ impl MetadataImage {
             MetadataRecord::FeatureLevel { name, level } => {
                 self.features.insert(name.clone(), *level);
             }
+            MetadataRecord::Acl { id, acl } => {
+                let acls = Arc::make_mut(&mut self.acls);
+                let is_valid = match acl {
+                    Some(acl) => acls.insert(*id, acl),
+                    None => acls.remove(*id),
+                };
+                self.ignored_records += u64::from(!is_valid);
+            }
             MetadataRecord::ClientQuota { entity, key, value } => {
                 self.clients.put_quota(entity, key, *value);
             }
             MetadataRecord::ScramCredential {
                 user,
                 mechanism,
-                iterations,
-            } => self.clients.put_scram(user, *mechanism, *iterations),
+                credential,
+            } => self.clients.put_scram(user, *mechanism, credential.clone()),
         }
     }
 
@@ -303,6 +315,10 @@ impl MetadataImage {
     /// Quotas and SCRAM credentials.
     pub fn clients(&self) -> &ClientMetadata {
         &self.clients
+    }
+
+    pub fn acls(&self) -> &Arc<AclIndex> {
+        &self.acls
     }
 
     /// What is set for a resource, whichever it is.

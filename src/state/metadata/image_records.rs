@@ -54,6 +54,7 @@ impl MetadataImage {
             .chain(configs)
             .chain(others)
             .chain(self.clients().records())
+            .chain(self.acls().records())
             .chain(given)
     }
 }
@@ -190,7 +191,7 @@ mod tests {
             10 => MetadataRecord::ScramCredential {
                 user: name,
                 mechanism: random.random_range(1..3),
-                iterations: random.random::<bool>().then_some(4_096),
+                credential: random.random::<bool>().then(Default::default),
             },
             _ => MetadataRecord::FeatureLevel {
                 name,

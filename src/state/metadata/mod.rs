@@ -4,6 +4,8 @@
 //! records are written to the metadata log; [`MetadataImage::apply`] is the only thing that writes the image. Replaying
 //! the log therefore rebuilds it. Nothing here deals with files, clients or protocol error codes.
 
+mod acls;
+mod authorizer;
 mod broker_image;
 mod clients;
 pub mod configs;
@@ -13,17 +15,24 @@ pub mod ignored_configs;
 mod image;
 mod image_records;
 mod partition_image;
+mod racks;
 mod record;
 mod record_bytes;
 mod record_messages;
+mod scram_credential;
+pub mod security_configs;
 mod settings;
 
+pub use acls::{AclBindingFilter, AclIndex, StoredAcl};
+pub use authorizer::ClientAccess;
 pub use broker_image::{BrokerImage, RegisteredEndpoint};
-pub use clients::{ClientMetadata, QuotaEntity, QuotaValue};
+pub use clients::{ClientMetadata, QuotaValue};
 pub use image::{MetadataImage, TopicImage};
 pub use partition_image::{LeaderRecovery, PartitionChange, PartitionImage};
+pub use racks::{RACKS_SETTING, parse_racks};
 pub use record::{ConfigResourceId, MetadataRecord};
 pub use record_bytes::MetadataRecordError;
+pub use scram_credential::StoredScramCredential;
 pub use settings::{
     BrokerSettings, ConfigSource, ConfigSynonym, EffectiveConfig, TopicSettings,
     ignored_with_reasons, is_broker_config,

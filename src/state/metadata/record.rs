@@ -3,10 +3,12 @@
 //! `record_bytes` defines their format in the metadata log.
 
 use klar_base::ids::{BrokerEpoch, BrokerId, PartitionIndex, ProducerId, TopicId};
+use klar_inspect::{AclBinding, QuotaEntity};
 
 use super::broker_image::BrokerImage;
-use super::clients::{QuotaEntity, QuotaValue};
+use super::clients::QuotaValue;
 use super::partition_image::{PartitionChange, PartitionImage};
+use super::scram_credential::StoredScramCredential;
 
 /// One change to the cluster's metadata.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -58,6 +60,11 @@ pub enum MetadataRecord {
         name: String,
         level: i16,
     },
+    /// `None` deletes the ACL with this id.
+    Acl {
+        id: TopicId,
+        acl: Option<AclBinding>,
+    },
     /// `None` takes the quota away.
     ClientQuota {
         entity: QuotaEntity,
@@ -68,7 +75,7 @@ pub enum MetadataRecord {
     ScramCredential {
         user: String,
         mechanism: i8,
-        iterations: Option<i32>,
+        credential: Option<StoredScramCredential>,
     },
 }
 

@@ -6,6 +6,7 @@
 
 use bytes::Bytes;
 use klar_base::ids::{BrokerEpoch, BrokerId, PartitionIndex, ProducerId};
+use klar_wire::messages::access_control_entry_record::AccessControlEntryRecord;
 use klar_wire::messages::broker_registration_change_record::BrokerRegistrationChangeRecord;
 use klar_wire::messages::client_quota_record::ClientQuotaRecord;
 use klar_wire::messages::config_record::ConfigRecord;
@@ -14,6 +15,7 @@ use klar_wire::messages::partition_change_record::PartitionChangeRecord;
 use klar_wire::messages::partition_record::PartitionRecord;
 use klar_wire::messages::producer_ids_record::ProducerIdsRecord;
 use klar_wire::messages::register_broker_record::RegisterBrokerRecord;
+use klar_wire::messages::remove_access_control_entry_record::RemoveAccessControlEntryRecord;
 use klar_wire::messages::remove_topic_record::RemoveTopicRecord;
 use klar_wire::messages::remove_user_scram_credential_record::RemoveUserScramCredentialRecord;
 use klar_wire::messages::topic_record::TopicRecord;
@@ -21,12 +23,14 @@ use klar_wire::messages::unregister_broker_record::UnregisterBrokerRecord;
 use klar_wire::messages::user_scram_credential_record::UserScramCredentialRecord;
 use klar_wire::{DecodeError, EncodeError, WireReader, WireWriter};
 
+use super::acls::{acl_from_record, encode_acl_record};
 use super::record::{ConfigResourceId, MetadataRecord};
 use super::record_messages::{
     broker_change_record, broker_from_record, change_from_record, change_record,
     fencing_from_record, partition_from_record, partition_record, quota_from_record, quota_record,
     register_record,
 };
+use super::scram_credential::StoredScramCredential;
 
 /// Why bytes are not a metadata record.
 #[derive(Debug, thiserror::Error)]
@@ -41,6 +45,8 @@ pub enum MetadataRecordError {
     Resource(i8, String),
     #[error("leader recovery state {0} is not known")]
     Recovery(i8),
+    #[error("an ACL has a resource type, pattern type, operation or permission that is not known")]
+    Acl,
     #[error(transparent)]
     Decode(#[from] DecodeError),
     #[error(transparent)]
@@ -59,6 +65,8 @@ const FEATURE_LEVEL: u32 = 12;
 const CLIENT_QUOTA: u32 = 14;
 const PRODUCER_IDS: u32 = 15;
 const BROKER_CHANGE: u32 = 17;
+const ACL: u32 = 18;
+const REMOVE_ACL: u32 = 19;
 const REMOVE_SCRAM_CREDENTIAL: u32 = 22;
 const REGISTER_BROKER: u32 = 27;
 
@@ -105,8 +113,10 @@ impl MetadataRecord {
             MetadataRecord::Config { .. } => CONFIG,
             MetadataRecord::ProducerIds { .. } => PRODUCER_IDS,
             MetadataRecord::FeatureLevel { .. } => FEATURE_LEVEL,
+            MetadataRecord::Acl { acl: Some(_), .. } => ACL,
+            MetadataRecord::Acl { acl: None, .. } => REMOVE_ACL,
             MetadataRecord::ClientQuota { .. } => CLIENT_QUOTA,
-            MetadataRecord::ScramCredential { iterations, .. } => match iterations {
+            MetadataRecord::ScramCredential { credential, .. } => match credential {
                 Some(_) => SCRAM_CREDENTIAL,
                 None => REMOVE_SCRAM_CREDENTIAL,
             },
@@ -168,14 +178,15 @@ impl MetadataRecord {
                 feature_level: *level,
             }
             .encode(writer, version),
+            MetadataRecord::Acl { id, acl } => encode_acl_record(writer, version, *id, acl),
             MetadataRecord::ClientQuota { entity, key, value } => {
                 quota_record(entity, key, *value).encode(writer, version)
             }
             MetadataRecord::ScramCredential {
                 user,
                 mechanism,
-                iterations,
-            } => encode_scram(writer, version, user, *mechanism, *iterations),
+                credential,
+            } => encode_scram(writer, version, user, *mechanism, credential.as_ref()),
         }
     }
 
@@ -214,15 +225,17 @@ fn encode_scram(
     version: i16,
     user: &str,
     mechanism: i8,
-    iterations: Option<i32>,
+    credential: Option<&StoredScramCredential>,
 ) -> Result<(), EncodeError> {
     let name = user.to_owned();
-    match iterations {
-        Some(iterations) => UserScramCredentialRecord {
+    match credential {
+        Some(credential) => UserScramCredentialRecord {
             name,
             mechanism,
-            iterations,
-            ..UserScramCredentialRecord::default()
+            salt: credential.salt.clone().into(),
+            stored_key: credential.stored_key.clone().into(),
+            server_key: credential.server_key.clone().into(),
+            iterations: credential.iterations,
         }
         .encode(writer, version),
         None => RemoveUserScramCredentialRecord { name, mechanism }.encode(writer, version),
@@ -241,7 +254,12 @@ fn decode_client(
             MetadataRecord::ScramCredential {
                 user: message.name,
                 mechanism: message.mechanism,
-                iterations: Some(message.iterations),
+                credential: Some(StoredScramCredential {
+                    salt: message.salt.to_vec(),
+                    stored_key: message.stored_key.to_vec(),
+                    server_key: message.server_key.to_vec(),
+                    iterations: message.iterations,
+                }),
             }
         }
         _ => {
@@ -249,7 +267,7 @@ fn decode_client(
             MetadataRecord::ScramCredential {
                 user: message.name,
                 mechanism: message.mechanism,
-                iterations: None,
+                credential: None,
             }
         }
     })
@@ -346,6 +364,12 @@ fn decode_other(
                 level: message.feature_level,
             }
         }
+        ACL => acl_from_record(AccessControlEntryRecord::decode(reader, version)?)
+            .ok_or(MetadataRecordError::Acl)?,
+        REMOVE_ACL => MetadataRecord::Acl {
+            id: RemoveAccessControlEntryRecord::decode(reader, version)?.id,
+            acl: None,
+        },
         unknown => {
             let version = u32::try_from(version).unwrap_or(0);
             return Err(MetadataRecordError::Unknown(unknown, version));
@@ -486,6 +510,7 @@ mod tests {
                     name: "PLAINTEXT".into(),
                     host: "127.0.0.1".into(),
                     port: 40_092,
+                    security_protocol: 3,
                 }],
                 rack: Some("a".into()),
                 fenced: false,
@@ -564,12 +589,17 @@ mod tests {
             MetadataRecord::ScramCredential {
                 user: "a".into(),
                 mechanism: 1,
-                iterations: Some(4_096),
+                credential: Some(StoredScramCredential {
+                    salt: vec![1],
+                    stored_key: vec![2],
+                    server_key: vec![3],
+                    iterations: 4_096,
+                }),
             },
             MetadataRecord::ScramCredential {
                 user: "a".into(),
                 mechanism: 1,
-                iterations: None,
+                credential: None,
             },
         ]
     }

@@ -3,6 +3,7 @@
 //! Log directories are left out: each broker has one.
 
 use klar_base::ids::{BrokerEpoch, BrokerId, IncarnationId, LeaderEpoch, PartitionIndex, TopicId};
+use klar_inspect::QuotaEntity;
 use klar_wire::messages::broker_registration_change_record::BrokerRegistrationChangeRecord;
 use klar_wire::messages::client_quota_record::{ClientQuotaRecord, EntityData};
 use klar_wire::messages::partition_change_record::PartitionChangeRecord;
@@ -10,7 +11,7 @@ use klar_wire::messages::partition_record::PartitionRecord;
 use klar_wire::messages::register_broker_record::{BrokerEndpoint, RegisterBrokerRecord};
 
 use super::broker_image::{BrokerImage, RegisteredEndpoint};
-use super::clients::{QuotaEntity, QuotaValue};
+use super::clients::QuotaValue;
 use super::partition_image::{LeaderRecovery, PartitionChange, PartitionImage};
 use super::record::MetadataRecord;
 use super::record_bytes::MetadataRecordError;
@@ -24,8 +25,6 @@ const SAME_RECOVERY: i8 = -1;
 /// How a change record writes "became fenced" and "is no longer fenced".
 const FENCED: i8 = 1;
 const UNFENCED: i8 = -1;
-/// The security protocol's number: klar's listeners are plain.
-const PLAINTEXT: i16 = 0;
 
 pub(super) fn quota_record(
     entity: &QuotaEntity,
@@ -161,7 +160,7 @@ pub(super) fn register_record(broker: &BrokerImage) -> RegisterBrokerRecord {
         name: endpoint.name.clone(),
         host: endpoint.host.clone(),
         port: endpoint.port,
-        security_protocol: PLAINTEXT,
+        security_protocol: endpoint.security_protocol,
     };
     RegisterBrokerRecord {
         broker_id: broker.id.0,
@@ -180,6 +179,7 @@ pub(super) fn broker_from_record(message: RegisterBrokerRecord) -> BrokerImage {
         name: endpoint.name,
         host: endpoint.host,
         port: endpoint.port,
+        security_protocol: endpoint.security_protocol,
     };
     BrokerImage {
         id: BrokerId(message.broker_id),

@@ -7,16 +7,20 @@
 use std::collections::BTreeMap;
 
 use klar_base::ids::BrokerId;
+use klar_inspect::AuthorizerSettings;
 use klar_wire::records::{CompressionCodec, TargetCompression};
 
+use super::authorizer::{AUTHORIZER_CONFIGS, parse_authorizer_settings};
 use super::configs::{
-    BROKER_CONFIGS, BrokerConfigDef, InvalidConfigValue, TOPIC_CONFIGS, TopicConfigDef,
+    BROKER_CONFIGS, BrokerConfigDef, ConfigType, InvalidConfigValue, TOPIC_CONFIGS, TopicConfigDef,
     broker_config_def, check_value, list_elements, topic_config_def,
 };
 use super::group_configs::{GroupConfigDef, GroupConfigFallback, group_config_def};
 use super::ignored_configs::{is_internal, why_ignored};
 use super::image::{MetadataImage, TopicImage};
+use super::racks::{RACKS_SETTING, resolve_racks};
 use super::record::ConfigResourceId;
+use super::security_configs::{JAAS_FILE_CONFIG, is_security_config, prefixed_config_def};
 
 /// Where a value comes from, with the numbers DescribeConfigs uses.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -62,6 +66,8 @@ struct ConfigCandidate<'a> {
 pub struct BrokerSettings {
     broker: BrokerId,
     statics: BTreeMap<String, String>,
+    /// The authorizer that the broker starts with.
+    pub authorizer: Option<AuthorizerSettings>,
 }
 
 /// One topic's configurations as the numbers the broker works with.
@@ -102,7 +108,7 @@ impl BrokerSettings {
     ) -> Result<BrokerSettings, InvalidConfigValue> {
         let mut statics = BTreeMap::new();
         for (name, value) in set {
-            let value = match broker_config_def(name) {
+            let value = match prefixed_config_def(name) {
                 Some(row) => {
                     check_value(name, row.kind, row.allowed, value)?;
                     row.kind.normalize(value)
@@ -111,7 +117,13 @@ impl BrokerSettings {
             };
             statics.insert(name.to_owned(), value);
         }
-        Ok(BrokerSettings { broker, statics })
+        resolve_racks(broker, &mut statics)?;
+        let authorizer = parse_authorizer_settings(&statics)?;
+        Ok(BrokerSettings {
+            broker,
+            statics,
+            authorizer,
+        })
     }
 
     /// Records the values that klar's own options determine, under Kafka's names, overriding `--set`.
@@ -287,10 +299,11 @@ impl BrokerSettings {
         value.eq_ignore_ascii_case("true")
     }
 
-    /// Every broker configuration: name, value, whether it is the default.
+    /// Every broker configuration except passwords: name, value, whether it is the default.
     pub fn all(&self, image: &MetadataImage) -> Vec<(String, String, bool)> {
         BROKER_CONFIGS
             .iter()
+            .filter(|row| row.kind != ConfigType::Password)
             .map(|row| {
                 let config = self.broker_config(image, row);
                 let default = config.source == ConfigSource::Default;
@@ -386,15 +399,18 @@ impl EffectiveConfig {
 
 /// Whether Apache Kafka has a broker configuration of this name.
 pub fn is_broker_config(name: &str) -> bool {
-    broker_config_def(name).is_some()
+    prefixed_config_def(name).is_some() || AUTHORIZER_CONFIGS.contains(&name)
 }
 
 /// The names among these that klar accepts but ignores, each with the reason.
 pub fn ignored_with_reasons<'a>(
     names: impl IntoIterator<Item = &'a str>,
 ) -> Vec<(&'a str, &'static str)> {
-    let why = |name| match broker_config_def(name) {
-        Some(_) => why_ignored(name),
+    let why = |name: &str| match prefixed_config_def(name) {
+        Some(row) if row.name == name || is_security_config(name) => why_ignored(row.name),
+        Some(_) => Some("klar has only security settings per listener."),
+        None if name == JAAS_FILE_CONFIG || name == RACKS_SETTING => None,
+        None if AUTHORIZER_CONFIGS.contains(&name) => None,
         None => Some("neither Apache Kafka nor klar has a broker configuration of that name."),
     };
     let names = names.into_iter().collect::<std::collections::BTreeSet<_>>();

@@ -7,6 +7,7 @@ mod log_dirs;
 mod members;
 pub mod offsets;
 pub mod records;
+mod security;
 mod settings;
 mod topics;
 mod transactions;
@@ -25,8 +26,8 @@ const MAX_PLAUSIBLE_VALUE: i64 = 1 << 50;
 
 pub struct SurveyProbe {
     pub subject: ProbeSubject,
-    /// What the snapshot lacks if the cluster rejects this request.
-    pub fact: FactKind,
+    /// What the snapshot lacks if the cluster rejects this request. `None` if the snapshot has a field for the error.
+    pub fact: Option<FactKind>,
     pub key: ApiKey,
     /// The lowest and the highest version that `encode` and `handle` support.
     pub versions: (i16, i16),
@@ -59,6 +60,9 @@ pub enum ProbeSubject {
     Reassignments,
     Transactions,
     TransactionDetails,
+    Acls,
+    Users,
+    Quotas,
 }
 
 #[derive(Clone, Copy)]
@@ -72,7 +76,7 @@ pub enum ProbeTarget {
 pub const PROBES: &[SurveyProbe] = &[
     SurveyProbe {
         subject: ProbeSubject::Topics,
-        fact: FactKind::Topics,
+        fact: Some(FactKind::Topics),
         key: ApiKey::Metadata,
         versions: (MIN_METADATA_VERSION, 13),
         target: ProbeTarget::AnyBroker,
@@ -82,7 +86,7 @@ pub const PROBES: &[SurveyProbe] = &[
     },
     SurveyProbe {
         subject: ProbeSubject::Placement,
-        fact: FactKind::Topics,
+        fact: Some(FactKind::Topics),
         key: ApiKey::Metadata,
         versions: (MIN_METADATA_VERSION, 13),
         target: ProbeTarget::AnyBroker,
@@ -92,7 +96,7 @@ pub const PROBES: &[SurveyProbe] = &[
     },
     SurveyProbe {
         subject: ProbeSubject::LogStarts,
-        fact: FactKind::Offsets,
+        fact: Some(FactKind::Offsets),
         key: ApiKey::ListOffsets,
         versions: (2, 9),
         target: ProbeTarget::EveryBroker,
@@ -102,7 +106,7 @@ pub const PROBES: &[SurveyProbe] = &[
     },
     SurveyProbe {
         subject: ProbeSubject::HighWatermarks,
-        fact: FactKind::Offsets,
+        fact: Some(FactKind::Offsets),
         key: ApiKey::ListOffsets,
         versions: (2, 9),
         target: ProbeTarget::EveryBroker,
@@ -112,7 +116,7 @@ pub const PROBES: &[SurveyProbe] = &[
     },
     SurveyProbe {
         subject: ProbeSubject::LastStableOffsets,
-        fact: FactKind::Offsets,
+        fact: Some(FactKind::Offsets),
         key: ApiKey::ListOffsets,
         versions: (2, 9),
         target: ProbeTarget::EveryBroker,
@@ -122,7 +126,7 @@ pub const PROBES: &[SurveyProbe] = &[
     },
     SurveyProbe {
         subject: ProbeSubject::Records,
-        fact: FactKind::Records,
+        fact: Some(FactKind::Records),
         key: ApiKey::Fetch,
         versions: (4, 12),
         target: ProbeTarget::EveryBroker,
@@ -132,7 +136,7 @@ pub const PROBES: &[SurveyProbe] = &[
     },
     SurveyProbe {
         subject: ProbeSubject::Records,
-        fact: FactKind::Records,
+        fact: Some(FactKind::Records),
         key: ApiKey::Fetch,
         versions: (4, 12),
         target: ProbeTarget::EveryBroker,
@@ -142,7 +146,7 @@ pub const PROBES: &[SurveyProbe] = &[
     },
     SurveyProbe {
         subject: ProbeSubject::Records,
-        fact: FactKind::Records,
+        fact: Some(FactKind::Records),
         key: ApiKey::Fetch,
         versions: (4, 12),
         target: ProbeTarget::EveryBroker,
@@ -152,7 +156,7 @@ pub const PROBES: &[SurveyProbe] = &[
     },
     SurveyProbe {
         subject: ProbeSubject::Groups,
-        fact: FactKind::Groups,
+        fact: Some(FactKind::Groups),
         key: ApiKey::ListGroups,
         versions: (0, 5),
         target: ProbeTarget::EveryBroker,
@@ -162,7 +166,7 @@ pub const PROBES: &[SurveyProbe] = &[
     },
     SurveyProbe {
         subject: ProbeSubject::GroupDetails,
-        fact: FactKind::Groups,
+        fact: Some(FactKind::Groups),
         key: ApiKey::DescribeGroups,
         versions: (0, 5),
         target: ProbeTarget::EveryBroker,
@@ -172,7 +176,7 @@ pub const PROBES: &[SurveyProbe] = &[
     },
     SurveyProbe {
         subject: ProbeSubject::GroupDetails,
-        fact: FactKind::Groups,
+        fact: Some(FactKind::Groups),
         key: ApiKey::ConsumerGroupDescribe,
         versions: (0, 1),
         target: ProbeTarget::EveryBroker,
@@ -182,7 +186,7 @@ pub const PROBES: &[SurveyProbe] = &[
     },
     SurveyProbe {
         subject: ProbeSubject::GroupDetails,
-        fact: FactKind::Groups,
+        fact: Some(FactKind::Groups),
         key: ApiKey::OffsetFetch,
         versions: (2, 9),
         target: ProbeTarget::EveryBroker,
@@ -192,7 +196,7 @@ pub const PROBES: &[SurveyProbe] = &[
     },
     SurveyProbe {
         subject: ProbeSubject::TopicDetails,
-        fact: FactKind::TopicSettings,
+        fact: Some(FactKind::TopicSettings),
         key: ApiKey::DescribeConfigs,
         versions: (1, 4),
         target: ProbeTarget::AnyBroker,
@@ -202,7 +206,7 @@ pub const PROBES: &[SurveyProbe] = &[
     },
     SurveyProbe {
         subject: ProbeSubject::BrokerSettings,
-        fact: FactKind::BrokerSettings,
+        fact: Some(FactKind::BrokerSettings),
         key: ApiKey::DescribeConfigs,
         versions: (1, 4),
         target: ProbeTarget::EveryBroker,
@@ -212,7 +216,7 @@ pub const PROBES: &[SurveyProbe] = &[
     },
     SurveyProbe {
         subject: ProbeSubject::TopicDetails,
-        fact: FactKind::LogSizes,
+        fact: Some(FactKind::LogSizes),
         key: ApiKey::DescribeLogDirs,
         versions: (1, 4),
         target: ProbeTarget::EveryBroker,
@@ -222,7 +226,7 @@ pub const PROBES: &[SurveyProbe] = &[
     },
     SurveyProbe {
         subject: ProbeSubject::LogDirs,
-        fact: FactKind::LogSizes,
+        fact: Some(FactKind::LogSizes),
         key: ApiKey::DescribeLogDirs,
         versions: (1, 4),
         target: ProbeTarget::EveryBroker,
@@ -232,7 +236,7 @@ pub const PROBES: &[SurveyProbe] = &[
     },
     SurveyProbe {
         subject: ProbeSubject::Quorum,
-        fact: FactKind::Quorum,
+        fact: Some(FactKind::Quorum),
         key: ApiKey::DescribeQuorum,
         versions: (0, 1),
         target: ProbeTarget::AnyBroker,
@@ -242,7 +246,7 @@ pub const PROBES: &[SurveyProbe] = &[
     },
     SurveyProbe {
         subject: ProbeSubject::Reassignments,
-        fact: FactKind::Reassignments,
+        fact: Some(FactKind::Reassignments),
         key: ApiKey::ListPartitionReassignments,
         versions: (0, 0),
         target: ProbeTarget::Controller,
@@ -252,7 +256,7 @@ pub const PROBES: &[SurveyProbe] = &[
     },
     SurveyProbe {
         subject: ProbeSubject::Transactions,
-        fact: FactKind::Producers,
+        fact: Some(FactKind::Producers),
         key: ApiKey::DescribeProducers,
         versions: (0, 0),
         target: ProbeTarget::EveryBroker,
@@ -262,7 +266,7 @@ pub const PROBES: &[SurveyProbe] = &[
     },
     SurveyProbe {
         subject: ProbeSubject::Transactions,
-        fact: FactKind::Transactions,
+        fact: Some(FactKind::Transactions),
         key: ApiKey::ListTransactions,
         versions: (0, 0),
         target: ProbeTarget::EveryBroker,
@@ -272,13 +276,43 @@ pub const PROBES: &[SurveyProbe] = &[
     },
     SurveyProbe {
         subject: ProbeSubject::TransactionDetails,
-        fact: FactKind::Transactions,
+        fact: Some(FactKind::Transactions),
         key: ApiKey::DescribeTransactions,
         versions: (0, 0),
         target: ProbeTarget::EveryBroker,
         interval_ms: |_| 3_000,
         encode: transactions::request_details,
         handle: transactions::handle_details,
+    },
+    SurveyProbe {
+        subject: ProbeSubject::Acls,
+        fact: None,
+        key: ApiKey::DescribeAcls,
+        versions: (1, 3),
+        target: ProbeTarget::AnyBroker,
+        interval_ms: |_| 30_000,
+        encode: security::request_acls,
+        handle: security::handle_acls,
+    },
+    SurveyProbe {
+        subject: ProbeSubject::Users,
+        fact: None,
+        key: ApiKey::DescribeUserScramCredentials,
+        versions: (0, 0),
+        target: ProbeTarget::AnyBroker,
+        interval_ms: |_| 30_000,
+        encode: security::request_users,
+        handle: security::handle_users,
+    },
+    SurveyProbe {
+        subject: ProbeSubject::Quotas,
+        fact: None,
+        key: ApiKey::DescribeClientQuotas,
+        versions: (0, 1),
+        target: ProbeTarget::AnyBroker,
+        interval_ms: |_| 30_000,
+        encode: security::request_quotas,
+        handle: security::handle_quotas,
     },
 ];
 

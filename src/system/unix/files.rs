@@ -1,9 +1,9 @@
 //! Files and directories.
 
 use std::borrow::Cow;
-use std::fs::{DirBuilder, File, Metadata};
+use std::fs::{self, DirBuilder, File, Metadata, Permissions};
 use std::io;
-use std::os::unix::fs::{DirBuilderExt as _, FileExt as _, MetadataExt as _};
+use std::os::unix::fs::{DirBuilderExt as _, FileExt as _, MetadataExt as _, PermissionsExt as _};
 use std::path::{Path, PathBuf};
 
 use crate::VolumeCapacity;
@@ -53,6 +53,12 @@ pub fn volume(path: &Path) -> io::Result<VolumeCapacity> {
 /// Creates a directory, with its parents, that only its owner may enter. An existing one keeps its permissions.
 pub fn make_private_dir(dir: &Path) -> io::Result<()> {
     DirBuilder::new().recursive(true).mode(0o700).create(dir)
+}
+
+/// Lets only its owner use a file or directory.
+pub fn restrict_to_owner(path: &Path) -> io::Result<()> {
+    let mode = if path.is_dir() { 0o700 } else { 0o600 };
+    fs::set_permissions(path, Permissions::from_mode(mode))
 }
 
 /// Returns the file's owner as a number for comparison.

@@ -5,3 +5,4 @@ pub mod local;
 #[cfg(feature = "window")]
 pub mod pointer;
 pub mod process;
+pub mod process_tree;

@@ -140,6 +140,11 @@ pub fn make_private_dir(dir: &Path) -> io::Result<()> {
     Ok(())
 }
 
+/// A file inherits its permissions from a directory that [`make_private_dir`] has created.
+pub fn restrict_to_owner(_: &Path) -> io::Result<()> {
+    Ok(())
+}
+
 /// klar compares only files in temporary directories, and on Windows each user has their own.
 pub fn owner(_: &Metadata) -> u32 {
     0

@@ -5,6 +5,7 @@ pub mod local;
 #[cfg(feature = "window")]
 pub mod pointer;
 pub mod process;
+pub mod process_tree;
 mod this_user;
 
 /// Converts text to the null-terminated UTF-16 that Windows calls take.

@@ -10,6 +10,8 @@ use crate::load;
 use crate::raw::RawConnection;
 use crate::replicated;
 use crate::server::{BenchServer, ServerKind, ServerSpec};
+use crate::tls;
+use crate::tracing;
 use crate::transactions;
 
 pub const TOPIC: &str = "bench";
@@ -101,6 +103,8 @@ const BENCHMARKS: &[(&str, fn(&BenchConfig) -> BenchResult)] = &[
     ("compaction", compaction::updates),
     ("compaction under kills", compaction::under_kills),
     ("filter", filter::records),
+    ("tracing", tracing::throughput),
+    ("TLS", tls::throughput),
 ];
 
 /// Runs each benchmark whose name contains one of `only` (all if it is empty). Returns how many failed.

@@ -101,13 +101,23 @@ pub struct LoadTarget<'a> {
 /// Sends `count` uncompressed records of `size` bytes without keys to all partitions in turn. Returns how long it took
 /// until all were acknowledged.
 pub fn produce(target: &LoadTarget, count: u64, size: usize) -> Result<Duration, String> {
+    produce_with(target, count, size, &[])
+}
+
+/// Like [`produce`], with further settings of the producer.
+pub fn produce_with(
+    target: &LoadTarget,
+    count: u64,
+    size: usize,
+    further: &[(&str, &str)],
+) -> Result<Duration, String> {
     let settings = [
         ("bootstrap.servers", target.bootstrap),
         ("acks", target.acks),
         ("queue.buffering.max.messages", "500000"),
         ("message.timeout.ms", "60000"),
     ];
-    let client = RdKafkaClient::producer(&settings)?;
+    let client = RdKafkaClient::producer(&[&settings, further].concat())?;
     let topic = client.topic(target.topic);
     let payload = payload(size);
     // The clock starts after the first acknowledgement, so that connecting is not measured.

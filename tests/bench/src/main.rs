@@ -19,6 +19,8 @@ mod raw;
 mod replicated;
 mod server;
 mod sink;
+mod tls;
+mod tracing;
 mod transactions;
 
 use std::path::PathBuf;

@@ -26,6 +26,24 @@ pub fn resident(pid: u32) -> io::Result<u64> {
     status(pid, "RssAnon:")
 }
 
+/// The processor time that a process has used, user and system.
+pub fn cpu_time(pid: u32) -> io::Result<Duration> {
+    let stat = fs::read_to_string(format!("/proc/{pid}/stat"))?;
+    // The second field is the name in parentheses and may hold spaces.
+    let after_name = stat.rsplit(") ").next().unwrap_or_default();
+    let fields: Vec<&str> = after_name.split(' ').collect();
+    let ticks = |at: usize| {
+        fields
+            .get(at)
+            .and_then(|f| f.parse::<u64>().ok())
+            .unwrap_or(0)
+    };
+    let per_second = unsafe { libc::sysconf(libc::_SC_CLK_TCK) } as u64;
+    Ok(Duration::from_millis(
+        (ticks(11) + ticks(12)) * 1000 / per_second,
+    ))
+}
+
 fn status(pid: u32, field: &str) -> io::Result<u64> {
     let status = fs::read_to_string(format!("/proc/{pid}/status"))?;
     let line = status
@@ -156,20 +174,7 @@ impl BenchServer {
 
     /// Processor time it has used, user and system.
     pub fn cpu(&self) -> io::Result<Duration> {
-        let stat = fs::read_to_string(format!("/proc/{}/stat", self.child.id()))?;
-        // The second field is the name in parentheses and may hold spaces.
-        let after_name = stat.rsplit(") ").next().unwrap_or_default();
-        let fields: Vec<&str> = after_name.split(' ').collect();
-        let ticks = |at: usize| {
-            fields
-                .get(at)
-                .and_then(|f| f.parse::<u64>().ok())
-                .unwrap_or(0)
-        };
-        let per_second = unsafe { libc::sysconf(libc::_SC_CLK_TCK) } as u64;
-        Ok(Duration::from_millis(
-            (ticks(11) + ticks(12)) * 1000 / per_second,
-        ))
+        cpu_time(self.pid())
     }
 
     /// Resident memory that belongs to it alone (not maps of files), bytes.

@@ -5,4 +5,5 @@ mod failures;
 mod harness;
 pub mod mock;
 mod outside;
+mod security;
 pub mod watcher;

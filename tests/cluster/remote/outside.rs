@@ -13,7 +13,7 @@ use super::watcher::Watcher;
 
 const FIRST: PartitionIndex = PartitionIndex(0);
 
-fn open(bootstrap: &str) -> Watcher {
+pub fn open(bootstrap: &str) -> Watcher {
     let servers = bootstrap
         .split(',')
         .map(|address| address.parse::<SocketAddr>().unwrap().into());

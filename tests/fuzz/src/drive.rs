@@ -62,7 +62,6 @@ impl Drive {
         let facts = ConnectionInfo {
             peer: ([127, 0, 0, 1], 50_000).into(),
             local: ([127, 0, 0, 1], 9092).into(),
-            own: false,
         };
         self.broker.on_connected(self.now, id, facts);
         self.settle();

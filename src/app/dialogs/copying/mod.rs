@@ -260,6 +260,11 @@ fn build_copy_order(
         cluster.ok_or_else(|| format!("Open {name} first."))
     });
     let (from, to) = (from?, to?);
+    if from.access.servers.is_empty() || to.access.servers.is_empty() {
+        let why = "A copy connects like any client, and the local cluster has no PLAINTEXT listener. Add one, or open \
+                   the cluster with its client settings through “Open a cluster…”.";
+        return Err(why.to_owned());
+    }
     let end = |cluster: &OpenCluster| CopyEndpoint {
         name: cluster.name.clone(),
         access: cluster.access.clone(),

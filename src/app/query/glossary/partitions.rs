@@ -8,7 +8,7 @@ use klar_inspect::{ClusterEvent, EventKind, PartitionSnapshot};
 use super::{ExampleContext, GlossaryEntry};
 use crate::format;
 use crate::query::reassignment;
-use crate::query::replicas::{brokers_text, is_under_replicated, min_isr, replication_factor};
+use crate::query::replicas::{brokers_text, is_under_replicated, replication_factor};
 
 pub const ENTRIES: &[GlossaryEntry] = &[
     GlossaryEntry {
@@ -213,7 +213,7 @@ pub const ENTRIES: &[GlossaryEntry] = &[
         ],
         example: |context| {
             let (topic, (name, partition)) = (context.topic()?, context.named_partition()?);
-            let (least, now) = (min_isr(topic), partition.isr.len());
+            let (least, now) = (topic.min_insync_replicas(), partition.isr.len());
             Some(format!(
                 "{} requires {least}, and {name} has {now} in sync",
                 topic.name

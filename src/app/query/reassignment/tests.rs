@@ -73,7 +73,7 @@ fn a_drop_elects_moves_or_says_why_not() {
     let picture = snapshot(partition(&[(1, 100), (2, 100), (3, 40)], &[1, 2]));
     let led = |to| {
         let offer = faults::elect("orders", PartitionIndex(0), id(to), false);
-        Ok(ReplicaDropEffect::ElectLeader(offer))
+        Ok(ReplicaDropEffect::ElectLeader(Box::new(offer)))
     };
     let moved = |then: &[i32]| Ok(ReplicaDropEffect::Reassign(ids(then)));
     let not = |why: &str| Err(why.to_owned());

@@ -14,13 +14,11 @@ pub mod printed_snapshot;
 mod rules;
 mod tables;
 
-use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::net::Ipv4Addr;
 use std::os::unix::net::UnixStream;
 use std::path::Path;
-use std::rc::Rc;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -32,48 +30,19 @@ use klar_cluster::control::{ControlRequest, socket_path};
 use klar_cluster::sources::LiveSource;
 use klar_cluster::{Cluster, ClusterConfig, ClusterEnd};
 use klar_inspect::*;
-use klar_source::{SnapshotSource, SourceCapabilities};
+use klar_source::SnapshotSource;
 use printed_snapshot::PrintedSnapshot;
 pub use rules::{TOPIC, TestScreen};
 use rules::{compare_frame, legend};
 
 use crate::failover_story::FixedSnapshotSource;
 use crate::fixture::fake_topic;
-use crate::harness::{SIZES, Window, window_on};
+use crate::harness::{SIZES, Window, step_until, window_on};
+use crate::pinned_source::PinnedSource;
 
 const TIMEOUT: Duration = Duration::from_secs(90);
 /// The number of frames drawn at each stage of the faulty run after its condition holds.
 const EXTRA_FRAMES: usize = SCREENS.len();
-
-/// The live source, which also remembers the snapshot that was read last: the one the frame is drawn from.
-struct SnapshotSpySource {
-    live: LiveSource,
-    drawn: Rc<RefCell<Arc<ClusterSnapshot>>>,
-}
-
-impl SnapshotSource for SnapshotSpySource {
-    fn latest(&self) -> Arc<ClusterSnapshot> {
-        let snapshot = self.live.latest();
-        *self.drawn.borrow_mut() = Arc::clone(&snapshot);
-        snapshot
-    }
-
-    fn set_focus(&self, focus: SnapshotFocus) {
-        self.live.set_focus(focus);
-    }
-
-    fn send(&self, command: Command) -> Option<CommandId> {
-        self.live.send(command)
-    }
-
-    fn abilities(&self) -> SourceCapabilities {
-        self.live.abilities()
-    }
-
-    fn on_news(&self, wake: Box<dyn Fn() + Send + Sync>) {
-        self.live.on_news(wake);
-    }
-}
 
 /// Makes the window show a screen.
 fn show(state: &mut UiState, screen: TestScreen) {
@@ -133,7 +102,7 @@ pub struct CheckedWindow {
     cluster: Cluster,
     pub source: LiveSource,
     pub window: Window,
-    drawn: Rc<RefCell<Arc<ClusterSnapshot>>>,
+    pinned: PinnedSource,
     frames: usize,
     /// The event numbers and times of the snapshots that were checked.
     moments: BTreeSet<(u64, i64)>,
@@ -153,18 +122,14 @@ impl CheckedWindow {
         })
         .unwrap();
         let source = LiveSource::new(cluster.link.clone());
-        let drawn = Rc::new(RefCell::new(source.latest()));
-        let noted = SnapshotSpySource {
-            live: source.clone(),
-            drawn: Rc::clone(&drawn),
-        };
+        let pinned = PinnedSource::on_cluster(&cluster);
         // Values that depend only on the time use the snapshot's time, so that they can be compared too.
-        let app = App::new(Box::new(noted), None).with_frozen_clock();
+        let app = pinned.app().with_frozen_clock();
         CheckedWindow {
             cluster,
             source,
-            window: window_on(app, SIZES[0], true),
-            drawn,
+            window: pinned.open_window(app, SIZES[0]),
+            pinned,
             frames: 0,
             moments: BTreeSet::new(),
             compared: BTreeMap::new(),
@@ -189,7 +154,7 @@ impl CheckedWindow {
     /// Draws a frame and compares it with the JSON of its snapshot.
     pub fn check_frame(&mut self) -> Arc<ClusterSnapshot> {
         let (screen, frame) = self.draw();
-        let snapshot = Arc::clone(&self.drawn.borrow());
+        let snapshot = self.pinned.drawn();
         let json = PrintedSnapshot::from_snapshot(&snapshot);
         let mut verdict = compare_frame(&frame, &json, screen);
         legend(&mut verdict, &frame, &json);
@@ -226,7 +191,7 @@ impl CheckedWindow {
         while same.len() < SCREENS.len() {
             let json = self.ctl_snapshot();
             let (screen, frame) = self.draw();
-            let number = self.drawn.borrow().event_number;
+            let number = self.pinned.drawn().event_number;
             let verdict = compare_frame(&frame, &json, screen);
             if verdict.mismatches.is_empty() && json.number("event_number") == number as i64 {
                 same.insert((self.frames - 1) % SCREENS.len());
@@ -237,16 +202,13 @@ impl CheckedWindow {
     }
 
     /// Draws the current screen until it shows this text.
+    #[track_caller]
     pub fn wait_for_text(&mut self, words: &str) {
-        let begun = Instant::now();
-        loop {
-            self.window.step();
-            let frame = FrameContent::read(&self.window);
-            if frame.names.iter().any(|said| said.text.contains(words)) {
-                return;
-            }
-            assert!(begun.elapsed() < TIMEOUT, "{words:?} was never said");
-        }
+        self.window.step();
+        step_until(&mut self.window, words, |window| {
+            let frame = FrameContent::read(window);
+            frame.names.iter().any(|said| said.text.contains(words))
+        });
     }
 
     /// The response to `klar ctl snapshot`.

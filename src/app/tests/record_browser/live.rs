@@ -1,14 +1,12 @@
 //! The record browser on a running cluster with a schema registry.
 
-use klar_app::App;
 use klar_cluster::Cluster;
-use klar_cluster::sources::LiveSource;
 use klar_decode::RecordEncoder;
 use klar_inspect::RegistryCommand;
 
 use super::shop::{order_id, order_json, order_schema};
 use super::*;
-use crate::harness::window_on;
+use crate::pinned_source::PinnedSource;
 use crate::remote::live::wait_for;
 
 #[test]
@@ -33,10 +31,10 @@ fn a_user_filters_avro_records_and_follows_one_through_all_topics() {
     let payment = format!(r#"{{"order":"{}"}}"#, order_id(2));
     cluster.produce("payments", "pay-1", payment).unwrap();
 
-    let source = LiveSource::new(cluster.link.clone());
-    let mut app = App::new(Box::new(source), None).with_frozen_clock();
+    let source = PinnedSource::on_cluster(&cluster);
+    let mut app = source.app().with_frozen_clock();
     app.state_mut().go_to(klar_app::state::ViewKey::Topics);
-    let mut window = window_on(app, SIZES[0], true);
+    let mut window = source.open_window(app, SIZES[0]);
     wait_for(&mut window, "payments, 2, 1,");
     state(&mut window).open_tab("orders", TopicTab::Records);
     wait_for(&mut window, "7 records · all 7 scanned");

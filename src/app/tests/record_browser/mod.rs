@@ -6,6 +6,7 @@ mod filter;
 mod live;
 pub mod shop;
 mod table;
+mod writer;
 
 use egui::{Key, Role, Vec2};
 use egui_kittest::kittest::{NodeT as _, Queryable};

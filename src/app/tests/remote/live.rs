@@ -1,39 +1,21 @@
 //! The window over Kafka's protocol, on a running cluster.
 
-use std::time::{Duration, Instant};
-
 use egui_kittest::kittest::Queryable;
 use klar_access::ClusterAccess;
-use klar_app::App;
 use klar_app::state::ViewKey;
 use klar_cluster::Cluster;
 use klar_cluster::sources::{RemoteClusterConfig, RemoteSource};
 
-use super::painted;
-use crate::harness::{SIZES, Window, a_second_later, window_on};
+use crate::harness::{SIZES, Window, a_second_later, step_until_text};
+use crate::pinned_source::PinnedSource;
 
-/// Only a broken window waits this long.
-const TIMEOUT: Duration = Duration::from_secs(120);
-
-#[allow(
-    clippy::disallowed_types,
-    clippy::disallowed_methods,
-    reason = "the cluster runs in real time"
-)]
+#[track_caller]
 pub fn wait_for(window: &mut Window, label: &str) {
-    let began = Instant::now();
-    while window.query_all_by_label_contains(label).next().is_none() {
-        assert!(
-            began.elapsed() < TIMEOUT,
-            "no {label:?} in:\n{}",
-            painted(window)
-        );
-        std::thread::sleep(Duration::from_millis(50));
-        window.step();
-    }
+    step_until_text(window, label);
     a_second_later(window);
 }
 
+#[track_caller]
 fn click(window: &mut Window, label: &str) {
     wait_for(window, label);
     window.get_by_label_contains(label).click_accesskit();
@@ -54,9 +36,10 @@ fn a_user_reads_unlocks_and_deletes_a_topic() {
         access,
     })
     .unwrap();
-    let mut app = App::new(Box::new(source), None).with_frozen_clock();
+    let source = PinnedSource::new(source);
+    let mut app = source.app().with_frozen_clock();
     app.state_mut().go_to(ViewKey::Topics);
-    let mut window = window_on(app, SIZES[0], true);
+    let mut window = source.open_window(app, SIZES[0]);
     for label in ["orders, 2, ≈ 3,", "Read-only Unlock", "Unlock for 60 min"] {
         click(&mut window, label);
     }

@@ -24,7 +24,7 @@ use crate::harness::{SIZES, Window, save_screenshot, screenshots_are_wanted, win
 type Show = fn(&mut UiState);
 
 /// Every page, with something selected for the inspector.
-pub const PAGES: [(&str, Show); 24] = [
+pub const PAGES: [(&str, Show); 26] = [
     ("connection", |state| state.go_to(ViewKey::Start)),
     ("map", |state| cluster(state, ClusterTab::Map)),
     ("brokers", |state| cluster(state, ClusterTab::Brokers)),
@@ -55,6 +55,8 @@ pub const PAGES: [(&str, Show); 24] = [
     ("storage", |state| state.go_to(ViewKey::Storage)),
     ("timeline", |state| state.go_to(ViewKey::Timeline)),
     ("schemas", |state| state.go_to(ViewKey::Schemas)),
+    ("traffic", |state| state.go_to(ViewKey::Traffic)),
+    ("security", |state| state.go_to(ViewKey::Security)),
 ];
 
 fn cluster(state: &mut UiState, tab: ClusterTab) {

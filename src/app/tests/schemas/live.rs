@@ -1,21 +1,12 @@
 //! The whole path on a real cluster: turning the registry on, registering schemas, and producing with one.
 
-use std::time::{Duration, Instant};
-
 use super::*;
 use crate::failover_story::LiveWindow;
-
-/// Only a broken window waits this long.
-const TIMEOUT: Duration = Duration::from_secs(120);
+use crate::harness::step_until;
 
 #[track_caller]
 pub fn wait_until(window: &mut Window, what: &str, holds: impl Fn(&Window) -> bool) {
-    let began = Instant::now();
-    while !holds(window) {
-        assert!(began.elapsed() < TIMEOUT, "no {what:?} in {window:#?}");
-        std::thread::sleep(Duration::from_millis(10));
-        window.step();
-    }
+    step_until(window, what, |window| holds(window));
     a_second_later(window);
 }
 

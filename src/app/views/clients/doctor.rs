@@ -107,6 +107,13 @@ fn add_diagnosis_facts(facts: &mut PropertyList<'_>, now: Time, checkup: &Client
         "First contact",
         &format!("{address}{through}, broker {broker}, {ago}"),
     );
+    if checkup.asked.is_empty() && checkup.finding == ClientFinding::Refused {
+        // The explanation says all that is known about a client that failed before its first request.
+        return facts.text(
+            "Connections",
+            &format::count((checkup.open + checkup.gone) as u64),
+        );
+    }
     let asked: Vec<String> = checkup.asked.iter().map(format_api_usage).collect();
     if asked.is_empty() {
         facts.text("Requests", "none")

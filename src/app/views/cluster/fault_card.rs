@@ -19,7 +19,7 @@ use crate::actions::cluster::copy_fault;
 use crate::actions::faults::perform;
 use crate::actions::replay::{can_replay_from, replay_from};
 use crate::query::replicas::{brokers_text, is_up};
-use crate::query::{fault_text, faults};
+use crate::query::{fault_text, faults, injections};
 use crate::state::SelectedItem;
 use crate::theme::{self, ColorTheme, cluster as measure, radius, size, space};
 use crate::view_context::ViewContext;
@@ -85,7 +85,10 @@ fn idle_sentence(view: &ViewContext<'_>) -> String {
     }
     let sentence = match brokers.len() {
         0 | 1 => "With one broker there is no failover: while it is down, clients must wait.",
-        _ if view.abilities.break_things && !view.state.shows_stage() => {
+        _ if view.abilities.break_things
+            && !view.state.shows_stage()
+            && view.snapshot.check.is_none() =>
+        {
             "All brokers are up. Kill one to watch a failover."
         }
         _ => "All brokers are up.",
@@ -158,9 +161,12 @@ fn draw_buttons(
             replay_button(ui, view, fault);
         }
     }
-    let heal = faults::heal_all_links(view.snapshot).filter(|_| view.abilities.break_things);
-    if let Some(heal) = heal
-        && button(ui, "Heal links", &format!("Undo: {}", heal.label))
+    // Rules alone are removed through their own chip.
+    let can_heal = view.abilities.break_things && !view.snapshot.links.is_empty();
+    let has_rules = injections::armed(view.snapshot).next().is_some();
+    let text = if has_rules { "Heal all" } else { "Heal links" };
+    if let Some(heal) = faults::heal_all(view.snapshot).filter(|_| can_heal)
+        && button(ui, text, &format!("Undo: {}", heal.label))
     {
         perform(view, &heal);
     }

@@ -6,7 +6,7 @@ use egui::{Align, Layout, Ui, UiBuilder, vec2};
 use klar_inspect::Command;
 
 use super::ClusterOverview;
-use crate::actions::{images, reassignment};
+use crate::actions::{images, injections, reassignment};
 use crate::state::DialogKind;
 use crate::theme::{self, ColorTheme, cluster as measure, size, space};
 use crate::view_context::ViewContext;
@@ -42,6 +42,11 @@ fn header_buttons(view: &ViewContext<'_>) -> Vec<HeaderButton> {
             label: "Power cut",
             tooltip: "Simulate a power cut on all brokers",
             run: |view| view.state.dialog = Some(DialogKind::PowerLoss),
+        });
+        buttons.push(HeaderButton {
+            label: injections::MAKE_REQUESTS_FAIL,
+            tooltip: "Answer chosen requests with an error, late or not at all",
+            run: injections::open_dialog,
         });
     }
     if reassignment::can_balance(view) {

@@ -4,14 +4,15 @@
 //! screen. The level of detail depends on the available space (lanes of records, then bars, then a heatmap) and is the
 //! same on every card. Everything above and below the diagram has a fixed height, so that a fault moves nothing.
 
-use egui::{Sense, Ui, UiBuilder};
+use egui::{Align, Layout, Rect, Sense, Ui, UiBuilder};
 use klar_inspect::BrokerSnapshot;
 
 pub(crate) use self::clients::waiting_records;
 use super::MainView;
 use crate::query::empty_state::no_filter_match;
-use crate::query::reported;
+use crate::query::{reported, time_control};
 use crate::state::{DialogKind, ViewKey};
+use crate::theme::injections::CHIP_SHARE;
 use crate::theme::size;
 use crate::view_context::ViewContext;
 use crate::{format, widgets};
@@ -103,6 +104,17 @@ pub fn draw_presentation(ui: &mut Ui, view: &mut ViewContext<'_>, topic: Option<
     ui.allocate_rect(whole, Sense::hover());
 }
 
+/// Draws the armed rules and the state of time in the legend's place. Returns false if there is neither.
+fn draw_status_line(ui: &mut Ui, view: &mut ViewContext<'_>, line: Rect) -> bool {
+    let is_time_real = time_control::status_text(view.snapshot).is_none();
+    let share = if is_time_real { 1.0 } else { CHIP_SHARE };
+    let layout = Layout::left_to_right(Align::Center);
+    let ui = &mut ui.new_child(UiBuilder::new().max_rect(line).layout(layout));
+    let has_rules = super::armed_rules::draw_chip(ui, view, line.width() * share);
+    let rest = line.with_min_x(ui.cursor().left());
+    time_status::draw(ui, view, rest) || has_rules
+}
+
 impl ClusterOverview {
     /// Draws the overview of all brokers. Presenter mode leaves out the header, the metrics and the legend.
     fn draw_overview(&mut self, ui: &mut Ui, view: &mut ViewContext<'_>) {
@@ -140,7 +152,7 @@ impl ClusterOverview {
             let below = &mut ui.new_child(UiBuilder::new().max_rect(below));
             self.draw_empty_state(below, view);
         }
-        if !is_presenting && !time_status::draw(ui, view, legend) {
+        if !is_presenting && !draw_status_line(ui, view, legend) {
             diagram.legend(&layout).draw(ui, legend);
         }
         if is_local {

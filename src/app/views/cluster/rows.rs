@@ -9,7 +9,7 @@ use klar_inspect::{PartitionSnapshot, ReplicaSnapshot, TopicSnapshot};
 use crate::format::{duration_ms, signed};
 use crate::query::reassignment::ReplicaCatchUp;
 use crate::query::replicas::{
-    ReplicaDisplayRole, is_under_replicated, min_isr, replica_lag, replication_factor,
+    ReplicaDisplayRole, is_under_replicated, replica_lag, replication_factor,
 };
 use crate::query::reported;
 
@@ -41,7 +41,7 @@ pub fn rows_by_broker<'a>(
             && (filter.is_empty() || topic.name.to_lowercase().contains(filter))
     });
     for topic in shown {
-        let least = min_isr(topic);
+        let least = topic.min_insync_replicas();
         for partition in &topic.partitions {
             for replica in &partition.replicas {
                 rows.entry(replica.broker).or_default().push(ReplicaRow {

@@ -210,8 +210,7 @@ fn draw_rows(ui: &mut Ui, view: &mut ViewContext<'_>, shown: &[Arc<ClusterEvent>
         view.state.select(SelectedItem::Event(shown[index].number));
     }
     if let (true, Some(index)) = (keyed.opened, current) {
-        view.state
-            .select(SelectedItem::for_event(view.snapshot, &shown[index]));
+        view.state.follow_event(view.snapshot, &shown[index]);
     }
 }
 
@@ -307,8 +306,7 @@ fn draw_row(
         view.state.select(SelectedItem::Event(event.number));
     }
     if response.double_clicked() {
-        view.state
-            .select(SelectedItem::for_event(view.snapshot, event));
+        view.state.follow_event(view.snapshot, event);
     }
     if is_truncated {
         response.on_hover_text(line.sentence);

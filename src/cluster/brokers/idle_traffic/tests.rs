@@ -75,6 +75,7 @@ fn example_snapshot() -> BrokerStateSnapshot {
         groups: Arc::default(),
         transactions: Arc::default(),
         loading: Vec::new(),
+        security: Arc::default(),
         closed_connections: Arc::default(),
         connections: Arc::new(vec![
             connection(1, "broker-2", 30),

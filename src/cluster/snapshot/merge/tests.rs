@@ -68,6 +68,7 @@ fn snapshot_of(id: i32, applied: i64, leader: Option<i32>, log_end: i64) -> Brok
         groups: Arc::new(Vec::new()),
         transactions: Arc::default(),
         loading: Vec::new(),
+        security: Arc::default(),
         connections: Arc::new(Vec::new()),
         closed_connections: Arc::default(),
         lanes: Vec::new(),

@@ -206,6 +206,7 @@ impl ConsumerFixture {
             client_host: "/127.0.0.1",
             unique_id: u128::from(self.connections),
             topics: &self.topics,
+            access: None,
         };
         let output = operation(&mut self.shard, &caller);
         self.record_output(output);

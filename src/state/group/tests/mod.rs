@@ -159,6 +159,7 @@ impl ClassicFixture {
             client_host: "/127.0.0.1",
             unique_id: u128::from(connection.0),
             topics: &NO_TOPICS,
+            access: None,
         }
     }
 

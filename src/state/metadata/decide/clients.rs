@@ -1,12 +1,16 @@
 //! Changing client quotas and SCRAM credentials.
 
+use klar_inspect::QuotaEntity;
+
 use super::{ControllerError, DecisionContext};
-use crate::metadata::{MetadataRecord, QuotaEntity};
+use crate::metadata::{MetadataRecord, StoredScramCredential};
 
 /// The limit on entities with quotas, and on SCRAM credentials.
 const MAX_ENTRIES: usize = 20_000;
 /// Iterations a SCRAM credential may have (RFC 5802 asks for at least 4096).
 const ITERATIONS: std::ops::RangeInclusive<i32> = 4_096..=16_384;
+/// The longest salt of a SCRAM credential. Every login sends it to a client that has not authenticated yet.
+const MAX_SALT_BYTES: usize = 1_024;
 
 const USER: &str = "user";
 const CLIENT_ID: &str = "client-id";
@@ -106,7 +110,7 @@ fn check_quota(key: &str, value: f64, fraction: bool) -> Result<(), ControllerEr
     }
 }
 
-/// Decides on one SCRAM credential; without iterations it is deleted.
+/// Decides on one SCRAM credential; `None` deletes it.
 ///
 /// # Errors
 /// UNACCEPTABLE_CREDENTIAL, RESOURCE_NOT_FOUND, UNSUPPORTED_SASL_MECHANISM.
@@ -114,7 +118,7 @@ pub fn alter_scram(
     context: DecisionContext,
     user: &str,
     mechanism: i8,
-    iterations: Option<i32>,
+    credential: Option<StoredScramCredential>,
 ) -> Result<MetadataRecord, ControllerError> {
     let bad = |why: &str| Err(ControllerError::UnacceptableCredential(why.to_owned()));
     let kept = context.image.clients();
@@ -124,14 +128,16 @@ pub fn alter_scram(
     if !matches!(mechanism, 1 | 2) {
         return Err(ControllerError::UnsupportedMechanism);
     }
-    match iterations {
-        Some(few) if few < *ITERATIONS.start() => return bad("Too few iterations"),
-        Some(many) if many > *ITERATIONS.end() => return bad("Too many iterations"),
-        Some(_) if kept.scram().count() >= MAX_ENTRIES => {
+    let exists = kept.scram_credential(user, mechanism).is_some();
+    match &credential {
+        Some(few) if few.iterations < *ITERATIONS.start() => return bad("Too few iterations"),
+        Some(many) if many.iterations > *ITERATIONS.end() => return bad("Too many iterations"),
+        Some(long) if long.salt.len() > MAX_SALT_BYTES => return bad("Salt is too long"),
+        Some(_) if !exists && kept.scram().count() >= MAX_ENTRIES => {
             let why = format!("{MAX_ENTRIES} users already have credentials.");
             return Err(ControllerError::PolicyViolation(why));
         }
-        None if !kept.scram().any(|(u, m, _)| (u, m) == (user, mechanism)) => {
+        None if !exists => {
             return Err(ControllerError::NoCredential("delete a user credential"));
         }
         _ => {}
@@ -139,7 +145,7 @@ pub fn alter_scram(
     Ok(MetadataRecord::ScramCredential {
         user: user.to_owned(),
         mechanism,
-        iterations,
+        credential,
     })
 }
 
@@ -229,8 +235,12 @@ mod tests {
     #[test]
     fn scram_credentials_have_kafkas_limits() {
         let rig = ControllerFixture::with_brokers(1);
-        let refused = |user: &str, mechanism, iterations| {
-            let refused = alter_scram(rig.context(), user, mechanism, iterations);
+        let credential = |iterations| StoredScramCredential {
+            iterations,
+            ..StoredScramCredential::default()
+        };
+        let refused = |user: &str, mechanism, iterations: Option<i32>| {
+            let refused = alter_scram(rig.context(), user, mechanism, iterations.map(credential));
             refused.expect_err("refused").to_string()
         };
         assert_eq!(refused("a", 1, Some(4_095)), "Too few iterations");
@@ -240,6 +250,6 @@ mod tests {
             refused("a", 1, None),
             "Attempt to delete a user credential that does not exist"
         );
-        assert!(alter_scram(rig.context(), "a", 2, Some(4_096)).is_ok());
+        assert!(alter_scram(rig.context(), "a", 2, Some(credential(4_096))).is_ok());
     }
 }

@@ -13,6 +13,7 @@ use crate::metadata::configs::{
 use crate::metadata::group_configs::{
     CLIENT_METRICS_CONFIGS, GROUP_CONFIGS, GroupConfigDef, GroupConfigFallback, group_config_def,
 };
+use crate::metadata::security_configs::is_security_config;
 
 /// How many configurations one resource may have. A broker accepts any name, as Kafka's does.
 const MAX_NAMES: usize = 1_000;
@@ -91,6 +92,10 @@ fn broker_value_rules(broker: Option<BrokerId>, name: &str) -> Result<ValueRules
                 "Cannot update these configs at default cluster level, broker id must be specified: [{name}]"
             )))
         }
+        // Kafka reloads these. Accepting them would promise a protection that does not begin.
+        _ if is_security_config(name) => Err(ControllerError::InvalidRequest(format!(
+            "Cannot update these configs dynamically: [{name}]. klar reads them only when it starts."
+        ))),
         // One broker's own value would let leaders and controller disagree (KIP-966).
         Some(_) if broker.is_some() && ELECTION_CONFIGS.contains(&name) => {
             Err(ControllerError::InvalidConfig(format!(

@@ -22,6 +22,7 @@
 //!
 //! Changes to existing partitions all go through `change_builder`, which has the election rules.
 
+mod acls;
 mod alter_partition;
 mod brokers;
 mod change_builder;
@@ -41,6 +42,7 @@ mod rig;
 mod tests;
 mod topics;
 
+pub use acls::{MAX_ACL_FIELD_BYTES, MAX_ACLS, check_new_acl};
 pub use alter_partition::{AlterPartitionResult, ProposedIsr, alter_partition};
 pub use brokers::{
     BrokerHeartbeatInput, BrokerHeartbeatResult, RegistrationInput, RegistrationResult,

@@ -90,6 +90,7 @@ impl ControllerFixture {
                 name: "PLAINTEXT".to_owned(),
                 host: "127.0.0.1".to_owned(),
                 port: 40_092,
+                security_protocol: 0,
             }],
             rack: rack.map(str::to_owned),
             previous_epoch: BrokerEpoch::NONE,

@@ -41,7 +41,9 @@ func kafkaGoProduce(ctx context.Context, bootstrap, topic, codec string, records
 
 // kafkaGoRead reads one partition with the calls that kafka.Reader makes, because only the connection shows its position.
 func kafkaGoRead(ctx context.Context, bootstrap, topic string, partition int32, start string, take func(*kgo.Record) bool) error {
-	conn, err := kafka.DialLeader(ctx, "tcp", strings.Split(bootstrap, ",")[0], topic, int(partition))
+	dialer := *kafka.DefaultDialer
+	dialer.TLS, dialer.SASLMechanism = tlsConfig, kafkaGoMechanism()
+	conn, err := dialer.DialLeader(ctx, "tcp", strings.Split(bootstrap, ",")[0], topic, int(partition))
 	if err != nil {
 		return err
 	}

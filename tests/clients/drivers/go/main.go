@@ -45,7 +45,7 @@ func toHex(value []byte) string {
 }
 
 func create(ctx context.Context, bootstrap, topic string, partitions int, replicas int16) error {
-	client, err := kgo.NewClient(kgo.SeedBrokers(strings.Split(bootstrap, ",")...))
+	client, err := newFranzClient(kgo.SeedBrokers(strings.Split(bootstrap, ",")...))
 	if err != nil {
 		return err
 	}
@@ -68,7 +68,7 @@ func produce(ctx context.Context, bootstrap, topic, codec string, idempotent boo
 	if !idempotent {
 		options = append(options, kgo.DisableIdempotentWrite(), kgo.RequiredAcks(kgo.LeaderAck()))
 	}
-	client, err := kgo.NewClient(options...)
+	client, err := newFranzClient(options...)
 	if err != nil {
 		return err
 	}
@@ -169,7 +169,7 @@ func places(ctx context.Context, client *kgo.Client, topic string, partitions []
 
 // each hands on the committed records of partitions in the order they come, to the end or to limit records (0: no limit).
 func each(ctx context.Context, bootstrap, topic string, partitions []int32, start string, limit int, take func(*kgo.Record)) error {
-	client, err := kgo.NewClient(
+	client, err := newFranzClient(
 		kgo.SeedBrokers(strings.Split(bootstrap, ",")...),
 		kgo.FetchMaxWait(10*time.Millisecond),
 		kgo.FetchIsolationLevel(kgo.ReadCommitted()),
@@ -311,6 +311,12 @@ func answer(client string, words []string) error {
 			return kafkaGoProduce(ctx, words[1], words[2], words[3], records)
 		}
 		return produce(ctx, words[1], words[2], words[3], words[4] == "1", records)
+	case "open":
+		var err error
+		openSender, err = openers[client](strings.Split(words[1], ","), words[2], words[3])
+		return err
+	case "send":
+		return openSender([]byte(words[1]))
 	case "read":
 		limit, _ := strconv.Atoi(words[5])
 		return toFile(words[6], func(out *bufio.Writer) error {
@@ -322,7 +328,7 @@ func answer(client string, words []string) error {
 			})
 		})
 	case "admin":
-		client, err := kgo.NewClient(kgo.SeedBrokers(strings.Split(words[1], ",")...))
+		client, err := newFranzClient(kgo.SeedBrokers(strings.Split(words[1], ",")...))
 		if err != nil {
 			return err
 		}

@@ -14,7 +14,7 @@ import (
 
 // saramaRead reads one partition. sarama does not show its position: if the log does not end in a record, take must end it.
 func saramaRead(ctx context.Context, bootstrap, topic string, partition int32, start string, take func(*kgo.Record) bool) error {
-	config := sarama.NewConfig()
+	config := newSaramaConfig()
 	config.Version = sarama.V2_8_0_0
 	config.Consumer.IsolationLevel = sarama.ReadCommitted
 	config.Consumer.MaxWaitTime = 50 * time.Millisecond

@@ -2,7 +2,9 @@
 
 import java.io.BufferedReader;
 import java.io.BufferedWriter;
+import java.io.IOException;
 import java.io.InputStreamReader;
+import java.io.UncheckedIOException;
 import java.io.Writer;
 import java.nio.charset.StandardCharsets;
 import java.nio.file.Files;
@@ -31,12 +33,30 @@ import org.apache.kafka.common.serialization.ByteArraySerializer;
 public class Driver {
     static final HexFormat HEX = HexFormat.of();
 
+    static KafkaProducer<byte[], byte[]> openProducer;
+    static String openTopic;
+    static boolean isTransactional;
+
     static byte[] unhex(String text) {
         return text.equals("-") ? null : HEX.parseHex(text);
     }
 
     static String toHex(byte[] value) {
         return value == null ? "-" : HEX.formatHex(value);
+    }
+
+    /** TLS and SASL from the directory that KLAR_TEST_LOGIN names. */
+    static Properties login() {
+        Properties settings = new Properties();
+        String dir = System.getenv("KLAR_TEST_LOGIN");
+        if (dir != null) {
+            try (var file = Files.newInputStream(Path.of(dir, "client.properties"))) {
+                settings.load(file);
+            } catch (IOException error) {
+                throw new UncheckedIOException(error);
+            }
+        }
+        return settings;
     }
 
     static void create(String bootstrap, String topic, int partitions, short replicas) throws Exception {
@@ -47,7 +67,7 @@ public class Driver {
 
     static void produce(String bootstrap, String topic, String codec, boolean idempotent, String path)
             throws Exception {
-        Properties settings = new Properties();
+        Properties settings = login();
         settings.put("bootstrap.servers", bootstrap);
         settings.put("compression.type", codec);
         settings.put("enable.idempotence", String.valueOf(idempotent));
@@ -78,6 +98,32 @@ public class Driver {
         }
     }
 
+    static void open(String bootstrap, String topic, String mode) {
+        Properties settings = login();
+        settings.put("bootstrap.servers", bootstrap);
+        settings.put("client.id", topic);
+        isTransactional = mode.equals("transactional");
+        if (isTransactional) {
+            settings.put("transactional.id", topic);
+        }
+        openTopic = topic;
+        // Idempotence is the default.
+        openProducer = new KafkaProducer<>(settings, new ByteArraySerializer(), new ByteArraySerializer());
+        if (isTransactional) {
+            openProducer.initTransactions();
+        }
+    }
+
+    static void send(String value) throws Exception {
+        if (isTransactional) {
+            openProducer.beginTransaction();
+        }
+        openProducer.send(new ProducerRecord<>(openTopic, value.getBytes(StandardCharsets.UTF_8))).get();
+        if (isTransactional) {
+            openProducer.commitTransaction();
+        }
+    }
+
     static long startOf(KafkaConsumer<byte[], byte[]> consumer, TopicPartition place, String start, long end) {
         if (start.equals("earliest")) {
             return consumer.beginningOffsets(List.of(place)).get(place);
@@ -91,7 +137,7 @@ public class Driver {
 
     static void read(String bootstrap, String topic, int[] partitions, String start, int limit, Writer out)
             throws Exception {
-        Properties settings = new Properties();
+        Properties settings = login();
         settings.put("bootstrap.servers", bootstrap);
         settings.put("fetch.max.wait.ms", "10");
         settings.put("max.poll.records", "5000");
@@ -143,6 +189,8 @@ public class Driver {
         switch (words[0]) {
             case "create" -> create(words[1], words[2], Integer.parseInt(words[3]), Short.parseShort(words[4]));
             case "produce" -> produce(words[1], words[2], words[3], words[4].equals("1"), words[5]);
+            case "open" -> open(words[1], words[2], words[3]);
+            case "send" -> send(words[1]);
             case "read" -> {
                 int[] partitions = Arrays.stream(words[3].split(",")).mapToInt(Integer::parseInt).toArray();
                 try (BufferedWriter out = Files.newBufferedWriter(Path.of(words[6]))) {

@@ -9,9 +9,19 @@ CompressionCodecs[CompressionTypes.Snappy] = require('kafkajs-snappy')
 
 const codecs = { none: CompressionTypes.None, gzip: CompressionTypes.GZIP, snappy: CompressionTypes.Snappy }
 const unhex = (text) => (text === '-' ? null : Buffer.from(text, 'hex'))
-const connect = (bootstrap) => new Kafka({ brokers: bootstrap.split(','), logLevel: logLevel.NOTHING })
+const connect = (bootstrap, more) => new Kafka({ brokers: bootstrap.split(','), logLevel: logLevel.NOTHING, ...login(), ...more })
 // One connection's round of records: below max.message.bytes whatever the codec.
 const RECORDS_PER_SEND = 1000
+
+// TLS and SASL from the directory that KLAR_TEST_LOGIN names.
+function login() {
+  const dir = process.env.KLAR_TEST_LOGIN
+  if (!dir) return {}
+  const text = (name) => fs.readFileSync(`${dir}/${name}`, 'utf8')
+  const ca = [text('ca.pem')]
+  if (!fs.existsSync(`${dir}/password`)) return { ssl: { ca, cert: text('client.pem'), key: text('client.key') } }
+  return { ssl: { ca }, sasl: { mechanism: 'scram-sha-512', username: 'app', password: text('password') } }
+}
 
 async function create(bootstrap, topic, partitions, replicas) {
   const admin = connect(bootstrap).admin()
@@ -54,6 +64,27 @@ async function produce(bootstrap, topic, codec, idempotent, path) {
   }
 }
 
+let opened
+
+async function open(bootstrap, topic, mode) {
+  const settings = {
+    default: {},
+    idempotent: { idempotent: true, maxInFlightRequests: 1 },
+    transactional: { idempotent: true, maxInFlightRequests: 1, transactionalId: topic },
+  }
+  const kafka = connect(bootstrap, { clientId: topic })
+  const producer = kafka.producer(settings[mode])
+  await producer.connect()
+  opened = { producer, topic, isTransactional: mode === 'transactional' }
+}
+
+async function send(value) {
+  const { producer, topic, isTransactional } = opened
+  const sender = isTransactional ? await producer.transaction() : producer
+  await sender.send({ topic, messages: [{ value }] })
+  if (isTransactional) await sender.commit()
+}
+
 async function read(bootstrap, topic, _partitions, _start, _limit, path) {
   const kafka = connect(bootstrap)
   const admin = kafka.admin()
@@ -84,7 +115,7 @@ async function read(bootstrap, topic, _partitions, _start, _limit, path) {
   fs.writeFileSync(path, lines.join(''))
 }
 
-const verbs = { create, produce, read }
+const verbs = { create, produce, open, send, read }
 
 async function main() {
   for await (const line of readline.createInterface({ input: process.stdin })) {
@@ -97,6 +128,8 @@ async function main() {
       console.log(`error ${error}`.replaceAll('\n', ' '))
     }
   }
+  // The connections of an open producer would keep the process alive.
+  process.exit(0)
 }
 
 main()

@@ -6,6 +6,7 @@ from confluent_kafka import Consumer, ElectionType, KafkaError, Producer, TopicC
 from confluent_kafka.admin import AdminClient, AlterConfigOpType, ConfigEntry, ConfigResource, NewTopic, ResourceType
 
 import lines
+import login
 
 
 def create(bootstrap, topic, partitions, replicas):
@@ -38,8 +39,30 @@ def produce(bootstrap, topic, codec, idempotent, path):
         raise RuntimeError(f"{len(failures)} failed ({failures[:1]}), {left} not delivered")
 
 
+def open_producer(bootstrap: str, topic: str, mode: str) -> lines.Sender:
+    settings = {"default": {}, "idempotent": {"enable.idempotence": True}, "transactional": {"transactional.id": topic}}
+    producer = Producer({**login.for_librdkafka(), "bootstrap.servers": bootstrap, "client.id": topic, **settings[mode]})
+    is_transactional = mode == "transactional"
+    if is_transactional:
+        producer.init_transactions()
+
+    def send(value: str) -> None:
+        reports: list[KafkaError | None] = []
+        if is_transactional:
+            producer.begin_transaction()
+        producer.produce(topic, value, on_delivery=lambda error, _message: reports.append(error))
+        producer.flush()
+        if reports != [None]:
+            raise RuntimeError(f"delivery reports: {reports}")
+        if is_transactional:
+            producer.commit_transaction()
+
+    return send
+
+
 def read(bootstrap, topic, partitions, start, limit, out):
     consumer = Consumer({
+        **login.for_librdkafka(),
         "bootstrap.servers": bootstrap,
         "group.id": "not-used",
         "enable.auto.commit": False,
@@ -102,4 +125,4 @@ def admin(bootstrap, topic, case):
         raise ValueError(f"unknown case {case}")
 
 
-lines.serve(create, produce, read, admin)
+lines.serve(create, produce, read, open_producer, admin)

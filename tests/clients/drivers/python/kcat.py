@@ -12,7 +12,8 @@ import lines
 def kcat(arguments, given=b""):
     run = subprocess.run(["kcat", *arguments], input=given, capture_output=True, timeout=60)
     errors = run.stderr.decode(errors="replace")
-    if run.returncode != 0 or "Delivery failed" in errors:
+    # After a fatal error of librdkafka, kcat sometimes exits with 0.
+    if run.returncode != 0 or "Delivery failed" in errors or "FATAL" in errors:
         raise RuntimeError(f"kcat ended with {run.returncode}: {errors[-400:]}")
     return run.stdout
 
@@ -38,6 +39,20 @@ def produce(bootstrap, topic, codec, idempotent, path):
     for name, value in shared:
         arguments += ["-H", f"{name}={value.decode()}"]
     kcat(arguments, b"".join(given))
+
+
+def open_producer(bootstrap: str, topic: str, mode: str) -> lines.Sender:
+    """Every record has a process of its own, because kcat shows that it has delivered only by exiting."""
+    settings = {
+        "default": [],
+        "idempotent": ["-X", "enable.idempotence=true"],
+        "transactional": ["-X", f"transactional.id={topic}"],
+    }
+
+    def send(value: str) -> None:
+        kcat(["-b", bootstrap, "-P", "-t", topic, "-X", f"client.id={topic}", *settings[mode]], f"{value}\n".encode())
+
+    return send
 
 
 def parse(printed, out, limit):
@@ -67,4 +82,4 @@ def read(bootstrap, topic, partitions, start, limit, out):
         parse(kcat(arguments), out, limit)
 
 
-lines.serve(create, produce, read)
+lines.serve(create, produce, read, open_producer)

@@ -3,9 +3,13 @@
 import os
 import sys
 import time
+from collections.abc import Callable
 
 # Ids of the cluster's brokers, each of which holds a replica of every partition.
 BROKERS = set(range(1, int(os.environ.get("KLAR_TEST_BROKERS", "3")) + 1))
+
+# Sends one record with this value, and raises what the client reports.
+Sender = Callable[[str], None]
 
 
 def unhex(text):
@@ -53,8 +57,9 @@ def until(what, probe):
         time.sleep(0.02)
 
 
-def serve(create, produce, read, admin=None):
+def serve(create, produce, read, open_producer: Callable[[str, str, str], Sender], admin=None) -> None:
     """Answers commands from stdin until it closes: `ok`, or `error` and one line of why."""
+    send: Sender | None = None
     for line in sys.stdin:
         verb, *words = line.rstrip("\n").split("\t")
         try:
@@ -68,6 +73,10 @@ def serve(create, produce, read, admin=None):
                 bootstrap, topic, partitions, start, limit, path = words
                 with open(path, "w") as out:
                     read(bootstrap, topic, [int(p) for p in partitions.split(",")], start, int(limit), out)
+            elif verb == "open":
+                send = open_producer(*words)
+            elif verb == "send" and send:
+                send(*words)
             elif verb == "admin" and admin:
                 admin(*words)
             else:

@@ -6,6 +6,7 @@ from kafka import KafkaConsumer, KafkaProducer, TopicPartition
 from kafka.admin import KafkaAdminClient, NewTopic
 
 import lines
+import login
 
 
 def create(bootstrap, topic, partitions, replicas):
@@ -35,6 +36,25 @@ def produce(bootstrap, topic, codec, idempotent, path):
     producer.close(5)
 
 
+def open_producer(bootstrap: str, topic: str, mode: str) -> lines.Sender:
+    settings = {"default": {}, "idempotent": {"enable_idempotence": True}, "transactional": {"transactional_id": topic}}
+    producer = KafkaProducer(
+        bootstrap_servers=bootstrap.split(","), client_id=topic, **settings[mode], **login.for_kafka_python()
+    )
+    is_transactional = mode == "transactional"
+    if is_transactional:
+        producer.init_transactions()
+
+    def send(value: str) -> None:
+        if is_transactional:
+            producer.begin_transaction()
+        producer.send(topic, value.encode()).get()
+        if is_transactional:
+            producer.commit_transaction()
+
+    return send
+
+
 def read(bootstrap, topic, partitions, start, limit, out):
     consumer = KafkaConsumer(
         bootstrap_servers=bootstrap.split(","),
@@ -43,6 +63,7 @@ def read(bootstrap, topic, partitions, start, limit, out):
         fetch_max_wait_ms=10,
         check_crcs=True,
         isolation_level="read_committed",
+        **login.for_kafka_python(),
     )
     try:
         places = [TopicPartition(topic, partition) for partition in partitions]
@@ -89,4 +110,4 @@ def admin(bootstrap, topic, _only_case):
         asking.close()
 
 
-lines.serve(create, produce, read, admin)
+lines.serve(create, produce, read, open_producer, admin)

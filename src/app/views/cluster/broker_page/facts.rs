@@ -97,6 +97,9 @@ fn draw_local_facts(ui: &mut Ui, view: &mut ViewContext<'_>, broker: &BrokerSnap
                 facts.mono(&listener.name, &address);
             }
         }
+        if let Some(rack) = crate::query::reported::rack(view.snapshot, broker) {
+            facts.one_line("Rack", rack);
+        }
         let dir = view.snapshot.log_dir(broker.id);
         match dir {
             Some(dir) => facts.path("Log directory", &dir),

@@ -156,6 +156,7 @@ fn a_coordinator_that_cannot_write_still_renews_sessions() {
             client_host: "",
             unique_id: 0,
             topics: &fixture.topics,
+            access: None,
         };
         let turn = fixture.shard.keep_session_alive(&caller, "g", "a");
         assert!(turn.records.is_empty() && turn.replies.is_empty());

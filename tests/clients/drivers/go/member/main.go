@@ -1,4 +1,4 @@
-// A member of a consumer group by franz-go or sarama. See ../../README.md.
+// A member of a consumer group by franz-go, sarama or kafka-go. See ../../README.md.
 package main
 
 import (
@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/IBM/sarama"
+	"github.com/segmentio/kafka-go"
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
@@ -195,11 +196,40 @@ func byIBM(ctx context.Context, bootstrap, topic, group, name, protocol, instanc
 	return consumer.Close()
 }
 
+// kafkaGo does not print what it owns, because a Reader does not show that. It ends at its first error.
+func kafkaGo(ctx context.Context, bootstrap, topic, group, name, _, _ string) error {
+	reader := kafka.NewReader(kafka.ReaderConfig{
+		Brokers: strings.Split(bootstrap, ","),
+		Topic:   topic,
+		GroupID: group,
+		Dialer:  &kafka.Dialer{ClientID: name},
+		MaxWait: time.Second,
+	})
+	defer reader.Close()
+	for {
+		message, err := reader.FetchMessage(ctx)
+		if ctx.Err() != nil {
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+		say("got", message.Partition, message.Offset)
+		if err := reader.CommitMessages(ctx, message); err != nil {
+			return err
+		}
+		say("done", message.Partition, message.Offset+1)
+	}
+}
+
 func main() {
 	library, words := os.Args[1], os.Args[2:]
 	run := franz
-	if library == "sarama" {
+	switch library {
+	case "sarama":
 		run = byIBM
+	case "kafka_go":
+		run = kafkaGo
 	}
 	if err := run(closing(), words[0], words[1], words[2], words[3], words[4], words[5]); err != nil {
 		say("error", err)

@@ -1,0 +1,18 @@
+// Writes an invoice for each order, at least once.
+import { Kafka } from "kafkajs";
+
+const kafka = new Kafka({ brokers: process.env.KAFKA_BOOTSTRAP_SERVERS.split(",") });
+const producer = kafka.producer();
+const consumer = kafka.consumer({ groupId: "billing", maxWaitTimeInMs: 500 });
+consumer.on(consumer.events.CRASH, () => process.exit(1));
+
+await producer.connect();
+await consumer.connect();
+await consumer.subscribe({ topic: "orders", fromBeginning: true });
+await consumer.run({
+  // KafkaJS commits an order's offset only after this function has returned for it.
+  eachMessage: async ({ message: order }) => {
+    const messages = [{ key: order.key, value: order.value }];
+    await producer.send({ topic: "invoices", messages });
+  },
+});

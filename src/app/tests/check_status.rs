@@ -1,0 +1,53 @@
+//! Tests of what the window shows during `klar check` and in its recordings.
+
+use std::sync::Arc;
+
+use egui_kittest::kittest::Queryable as _;
+use klar_inspect::{CheckPhase, CheckStatus, ClusterSnapshot};
+use klar_source::SnapshotSource as _;
+
+use crate::cluster::{healthy, orders, show};
+use crate::fixture::Fixture;
+use crate::harness::{SIZES, check_every_theme_and_size, open};
+
+const EXPLANATION: &str = "o11 is at invoices-2 offsets 4 and 5. The response to the first write was lost, and the \
+                           producer sent it again without idempotence. Set enable.idempotence=true.";
+
+fn with_status(phase: CheckPhase, headline: &str) -> Fixture {
+    let base = healthy(orders(), 3, 3).latest();
+    let status = Arc::new(CheckStatus {
+        phase,
+        headline: headline.into(),
+        details: EXPLANATION.into(),
+    });
+    let fixture = Fixture::new(orders());
+    fixture.edit(move |snapshot| {
+        *snapshot = ClusterSnapshot {
+            lanes: std::mem::take(&mut snapshot.lanes),
+            check: Some(Arc::clone(&status)),
+            ..(*base).clone()
+        };
+    });
+    fixture
+}
+
+#[test]
+fn a_verdict_is_legible_in_every_theme_and_size() {
+    let fixture = with_status(CheckPhase::Failed, "Check failed: Produce response lost");
+    check_every_theme_and_size("check-failed", &fixture, |window| {
+        show(window);
+        window.get_by_label("Check failed: Produce response lost");
+        window.get_by_label(EXPLANATION);
+    });
+}
+
+#[test]
+fn a_running_check_does_not_invite_the_user_to_kill_a_broker() {
+    let checking = with_status(CheckPhase::Running, "Checking: no fault");
+    for (fixture, is_invited) in [(healthy(orders(), 3, 3), true), (checking, false)] {
+        let mut window = open(&fixture, SIZES[2], true, |_| {});
+        show(&mut window);
+        let invitation = window.query_by_label_contains("Kill one to watch");
+        assert_eq!(invitation.is_some(), is_invited);
+    }
+}

@@ -1,0 +1,114 @@
+//! Opens windows on running clusters, so that a test cannot race with the snapshots.
+//!
+//! A test finds a widget in one frame, and its input arrives in the next ones. If a new snapshot came between them, the
+//! widget could have moved or got another id, and the input would be lost. So a frame with input is drawn from the
+//! snapshot of the frame before it.
+
+use std::cell::{Cell, RefCell};
+use std::rc::Rc;
+use std::sync::Arc;
+
+use egui::Vec2;
+use klar_app::App;
+use klar_cluster::Cluster;
+use klar_cluster::sources::LiveSource;
+use klar_inspect::{ClusterSnapshot, Command, CommandId, SnapshotFocus, VisibleRows};
+use klar_source::{SnapshotSource, SourceCapabilities};
+
+use crate::fixture::{Fixture, NOW_MS};
+use crate::harness::{self, SIZES, Window};
+
+#[derive(Clone)]
+pub struct PinnedSource {
+    source: Rc<dyn SnapshotSource>,
+    drawn: Rc<RefCell<Arc<ClusterSnapshot>>>,
+    /// Outside a frame nothing is pinned, because a window that closes waits for new snapshots.
+    is_drawing: Rc<Cell<bool>>,
+}
+
+impl PinnedSource {
+    pub fn new(source: impl SnapshotSource + 'static) -> PinnedSource {
+        PinnedSource {
+            drawn: Rc::new(RefCell::new(source.latest())),
+            source: Rc::new(source),
+            is_drawing: Rc::default(),
+        }
+    }
+
+    /// Waits until the published snapshot has everything that was done to the cluster so far. A cluster publishes only
+    /// after a read, so a window would otherwise begin with the snapshot of the cluster's start.
+    pub fn on_cluster(cluster: &Cluster) -> PinnedSource {
+        let source = LiveSource::new(cluster.link.clone());
+        let now = cluster.snapshot().unwrap().time;
+        let published = cluster.wait_until("a current snapshot is published", |_| {
+            source.latest().time >= now
+        });
+        published.unwrap();
+        PinnedSource::new(source)
+    }
+
+    /// A new app on this source, for [`PinnedSource::open_window`].
+    pub fn app(&self) -> App {
+        App::new(Box::new(self.clone()), None)
+    }
+
+    pub fn open_window(&self, app: App, size: Vec2) -> Window {
+        let pinned = self.clone();
+        harness::window_drawn_by(app, size, true, move |ui, app| {
+            if ui.ctx().current_pass_index() == 0 && ui.input(|input| input.raw.events.is_empty()) {
+                pinned.drawn.replace(pinned.source.latest());
+            }
+            pinned.is_drawing.set(true);
+            harness::draw(ui, app);
+            pinned.is_drawing.set(false);
+        })
+    }
+
+    /// The snapshot that the last frame was drawn from.
+    pub fn drawn(&self) -> Arc<ClusterSnapshot> {
+        Arc::clone(&self.drawn.borrow())
+    }
+}
+
+impl SnapshotSource for PinnedSource {
+    fn latest(&self) -> Arc<ClusterSnapshot> {
+        if self.is_drawing.get() {
+            self.drawn()
+        } else {
+            self.source.latest()
+        }
+    }
+
+    fn set_focus(&self, focus: SnapshotFocus) {
+        self.source.set_focus(focus);
+    }
+
+    fn set_sight(&self, visible_rows: VisibleRows) {
+        self.source.set_sight(visible_rows);
+    }
+
+    fn send(&self, command: Command) -> Option<CommandId> {
+        self.source.send(command)
+    }
+
+    fn abilities(&self) -> SourceCapabilities {
+        self.source.abilities()
+    }
+
+    fn on_news(&self, wake: Box<dyn Fn() + Send + Sync>) {
+        self.source.on_news(wake);
+    }
+}
+
+#[test]
+fn a_new_snapshot_is_drawn_only_after_the_queued_input() {
+    let fixture = Fixture::shop();
+    let source = PinnedSource::new(fixture.clone());
+    let mut window = source.open_window(source.app(), SIZES[0]);
+    fixture.set_now_ms(NOW_MS + 1_000);
+    window.hover_at(egui::Pos2::ZERO);
+    window.step();
+    assert_eq!(source.drawn().time.as_ms(), NOW_MS);
+    window.step();
+    assert_eq!(source.drawn().time.as_ms(), NOW_MS + 1_000);
+}

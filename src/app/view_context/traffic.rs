@@ -1,0 +1,51 @@
+//! What views need to show traced requests.
+
+use std::sync::Arc;
+
+use klar_inspect::{RequestDetail, RequestSelection, TrafficPage, TrafficQuery};
+
+use super::ViewContext;
+
+impl<'a> ViewContext<'a> {
+    /// The requests that the shown snapshot has. For a moment after the query has changed, they are still those of the
+    /// previous one.
+    pub fn traffic_page(&self) -> Option<&'a Arc<TrafficPage>> {
+        let (_, page) = self.snapshot.traffic.as_ref()?.view.as_ref()?;
+        Some(page)
+    }
+
+    /// The query to which [`Self::traffic_page`] is the result.
+    pub fn traffic_query(&self) -> Option<&'a TrafficQuery> {
+        let (query, _) = self.snapshot.traffic.as_ref()?.view.as_ref()?;
+        Some(query)
+    }
+
+    /// Whether the shown cluster traces requests right now. A remote cluster and the past do not.
+    pub fn is_tracing(&self) -> bool {
+        !self.is_remote() && self.present.is_none()
+    }
+
+    /// The details of the selected request, or a sentence that says why there are none.
+    pub fn request_detail(&self) -> Result<&'a RequestDetail, &'static str> {
+        let selected = self.state.selected_request();
+        let selected = selected.ok_or("Select a request to see its fields and bytes.")?;
+        let traffic = self.snapshot.traffic.as_ref();
+        let watched = traffic.and_then(|traffic| traffic.view.as_ref());
+        let watched = watched.filter(|(query, _)| query.selected.as_ref() == Some(selected));
+        let detail = watched.map(|(_, page)| page.selected.as_deref());
+        match (detail, selected) {
+            (Some(Some(detail)), _) => Ok(detail),
+            _ if !self.is_tracing() => {
+                Err("The fields and bytes of this request were not recorded.")
+            }
+            (None, _) => Err("Loading…"),
+            (Some(None), RequestSelection::Id(_)) => Err(
+                "This request is no longer in the buffer, which keeps only the newest requests.",
+            ),
+            (Some(None), RequestSelection::WriterOf { .. }) => Err(
+                "The request that wrote this record is not in the buffer. klar keeps only the newest requests since \
+                 it started, and under load it traces all of them only while the Traffic view is open.",
+            ),
+        }
+    }
+}

@@ -1,0 +1,87 @@
+//! The Traffic view: the requests that the brokers receive, as a list or a sequence diagram, the findings about their
+//! clients, and the rules that make them fail.
+
+mod controls;
+mod findings;
+mod frame_fields;
+mod injections;
+mod requests;
+mod sequence;
+mod sequence_paint;
+
+use egui::Ui;
+
+use super::MainView;
+use crate::state::{TrafficTab, ViewKey};
+use crate::theme::space;
+use crate::view_context::ViewContext;
+use crate::{format, widgets};
+
+#[derive(Default)]
+pub struct TrafficView {
+    requests: requests::RequestTable,
+}
+
+impl MainView for TrafficView {
+    fn key(&self) -> ViewKey {
+        ViewKey::Traffic
+    }
+
+    fn name(&self) -> &'static str {
+        "Traffic"
+    }
+
+    fn nav_count(&self, view: &ViewContext<'_>) -> String {
+        if view.is_remote() {
+            return String::new();
+        }
+        format::rate(view.rates().requests)
+    }
+
+    fn draw(&mut self, ui: &mut Ui, view: &mut ViewContext<'_>) {
+        if view.is_remote() {
+            widgets::title(ui, "Traffic");
+            let why = "Only klar's own brokers trace requests. Kafka has no API that reports those of other clients.";
+            widgets::placeholder(ui, why, None);
+            return;
+        }
+        view.state.traffic.is_drawn_this_frame = true;
+        draw_title_and_tabs(ui, view);
+        if view.state.traffic.tab.shows_requests() {
+            controls::draw(ui, view);
+        }
+        match view.state.traffic.tab {
+            TrafficTab::Requests => self.requests.draw(ui, view),
+            TrafficTab::Sequence => sequence::draw(ui, view),
+            TrafficTab::Findings => findings::draw(ui, view),
+            TrafficTab::Injections => injections::draw(ui, view),
+        }
+    }
+
+    fn on_hidden(&mut self, _view: &mut ViewContext<'_>) {
+        self.requests.on_hidden();
+    }
+}
+
+fn draw_title_and_tabs(ui: &mut Ui, view: &mut ViewContext<'_>) {
+    let traffic = view.snapshot.traffic.as_ref();
+    let findings = traffic.map_or(0, |traffic| traffic.findings.len());
+    let rules = view.snapshot.injections.iter();
+    let armed = rules.filter(|rule| rule.is_armed).count();
+    let counted = |name: &str, count: usize| match count {
+        0 => name.to_owned(),
+        _ => format!("{name} {count}"),
+    };
+    let tabs = [
+        (TrafficTab::Requests, "Requests".to_owned()),
+        (TrafficTab::Sequence, "Sequence".to_owned()),
+        (TrafficTab::Findings, counted("Findings", findings)),
+        (TrafficTab::Injections, counted("Injections", armed)),
+    ];
+    ui.horizontal(|ui| {
+        widgets::title(ui, "Traffic");
+        ui.add_space(space::L);
+        widgets::tabs(ui, &mut view.state.traffic.tab, &tabs);
+    });
+    ui.add_space(space::XS);
+}

@@ -1,0 +1,275 @@
+//! Each known pattern in a history gives its cause, and a history without one gives none.
+
+use std::time::Duration;
+
+use klar_base::ids::{BrokerId, PartitionIndex, ProducerEpoch, ProducerId};
+use klar_wire::ErrorCode;
+
+use super::*;
+use crate::history::InputCommit;
+use crate::verdict::tests::records;
+
+/// Builds a history from steps such as `write acks=1 at=0, kill-broker`. Every step concerns one record, whose input is at
+/// offset 0.
+fn history(steps: &str) -> RunHistory {
+    let mut process = 1;
+    let entry = |step: &str| {
+        let words: Vec<&str> = step.split_whitespace().collect();
+        let number = |name: &str| {
+            let mut values = words.iter().filter_map(|word| word.strip_prefix(name));
+            values.next().map(|value| value.parse::<i16>().unwrap())
+        };
+        let transactional_id = words.contains(&"txn").then(|| "billing".to_owned());
+        let (topic, partition) = ("topic".to_owned(), PartitionIndex(0));
+        let event = match words[0] {
+            "write" => HistoryEvent::Write(OutputWrite {
+                broker: BrokerId(1),
+                topic,
+                partition,
+                acks: number("acks=").unwrap_or(ACKS_ALL),
+                sequence: number("seq=").map(|seq| (ProducerId(7), ProducerEpoch(0), seq.into())),
+                transactional_id,
+                records: Vec::new(),
+                base_offset: number("at=").map(|at| Offset(at.into())),
+            }),
+            "read" => HistoryEvent::Read {
+                topic,
+                partition,
+                offsets: Offset(0)..Offset(1),
+            },
+            "commit" => HistoryEvent::Commit(InputCommit {
+                group: format!("group {:?}", number("group=")),
+                topic,
+                offsets: [(partition, Offset(1))].into(),
+                transactional_id,
+            }),
+            "end" | "abort" => HistoryEvent::EndTransaction {
+                transactional_id: "billing".into(),
+                is_commit: words[0] == "end",
+            },
+            "kill" => HistoryEvent::ProgramKilled,
+            "init" => HistoryEvent::InitTransactions("billing".into()),
+            "exit" | "finish" => HistoryEvent::ProgramExited {
+                how: format!("with status {}", u8::from(words[0] == "exit")),
+                is_success: words[0] == "finish",
+            },
+            "evict" => HistoryEvent::MemberEvicted,
+            "kill-broker" => HistoryEvent::BrokerKilled(BrokerId(1)),
+            other => panic!("unknown step {other}"),
+        };
+        let outcome = match *words.last().unwrap() {
+            "lost" => RequestOutcome::ResponseLost,
+            "failed" => RequestOutcome::Failed(ErrorCode::NotLeaderOrFollower),
+            "unanswered" => RequestOutcome::NoResponse,
+            "discarded" => RequestOutcome::Discarded,
+            _ => RequestOutcome::Succeeded,
+        };
+        let entry = HistoryEntry {
+            at: Duration::ZERO,
+            process,
+            event,
+            outcome,
+            rule: None,
+        };
+        process += u32::from(entry.is_program_end());
+        entry
+    };
+    RunHistory {
+        entries: steps.split(',').map(entry).collect(),
+    }
+}
+
+fn attempts(history: &RunHistory) -> Vec<WriteAttempt<'_>> {
+    let attempts = history.from(0).filter_map(|(index, entry)| {
+        let write = entry.write()?;
+        Some(WriteAttempt {
+            index,
+            write,
+            offset: write.base_offset,
+        })
+    });
+    attempts.collect()
+}
+
+/// Checks that the cause and the fix contain the expected words, or that there is no diagnosis if none are expected.
+fn assert_diagnoses(
+    cases: &[(&str, &str)],
+    diagnose: impl Fn(&RecordHistory<'_>) -> Option<RecordDiagnosis>,
+) {
+    let input = &records("o1")[0];
+    for (steps, expected) in cases {
+        let history = history(steps.trim_start_matches("observed:"));
+        let found = diagnose(&RecordHistory {
+            history: &history,
+            name: "o1",
+            input: steps.contains("read").then_some(input),
+            attempts: &attempts(&history),
+            is_observed: steps.starts_with("observed:"),
+        });
+        let text = found.map(|found| format!("{} {}", found.cause, found.fix.unwrap_or("")));
+        assert_eq!(text.is_some(), !expected.is_empty(), "{steps}: {text:?}");
+        assert!(
+            text.as_deref().unwrap_or("").contains(expected),
+            "{steps}: {text:?}"
+        );
+    }
+}
+
+#[test]
+fn losses() {
+    let cases = [
+        ("write acks=0", "sent with acks=0"),
+        (
+            "write acks=1 at=0, kill-broker",
+            "acks=1, and was killed before a follower had it. Set acks=all.",
+        ),
+        ("write at=0, kill-broker", "min.insync.replicas"),
+        ("write acks=1 at=0", ""),
+        (
+            "read, write failed, commit",
+            "committed all the same. Check the result",
+        ),
+        (
+            "read, commit, write failed",
+            "committed all the same. Commit offsets only after",
+        ),
+        (
+            "write unanswered, exit",
+            "got no response, and the program did not send it again",
+        ),
+        (
+            "read, write discarded, commit, kill",
+            "committed before its output was written, and then the program was killed",
+        ),
+        (
+            "observed: read, commit, kill",
+            "committed before it was stored",
+        ),
+        ("read, commit txn, kill", "did not read it again"),
+        ("read, commit failed, kill, read", ""),
+        ("read, commit group=1, commit group=2, kill", ""),
+        ("read, commit, finish", "never sent its output"),
+        (
+            "read, write txn at=0, commit, init, end, kill",
+            "committed before its output was written",
+        ),
+        (
+            "read, write txn at=0, abort, commit txn, end",
+            "aborted, and the program did not send it again, but committed",
+        ),
+        (
+            "read, abort, commit",
+            "never sent its output. After an abort",
+        ),
+        ("read, write txn at=0, commit txn, end", ""),
+    ];
+    assert_diagnoses(&cases, |record| record.diagnose_loss());
+}
+
+#[test]
+fn duplicates() {
+    let cases = [
+        (
+            "write at=0 lost, write at=1",
+            "was lost, and the producer sent it again without idempotence",
+        ),
+        (
+            "write unanswered, write failed, write at=1",
+            "got no response but was stored",
+        ),
+        ("write unanswered, write unanswered, write at=1", ""),
+        (
+            "write seq=0 at=0 lost, write seq=1 at=1",
+            "new sequence number",
+        ),
+        ("write seq=0 at=0 lost, write seq=0 at=0", ""),
+        ("write at=0, write at=1", "was acknowledged"),
+        (
+            "write at=0, exit, write at=1",
+            "exited with status 1 after the first write",
+        ),
+        (
+            "read, write at=0, commit discarded, kill, read, write at=1",
+            "in one transaction",
+        ),
+        (
+            "read, write at=0, evict, commit failed, read, write at=1",
+            "lost its partitions",
+        ),
+        (
+            "read, write at=0, commit, kill, read, write at=1",
+            "although it had committed",
+        ),
+        (
+            "read, write txn at=0, end, commit discarded, kill, read, write txn at=1, end",
+            "outside the transaction",
+        ),
+        (
+            "write txn at=0, end lost, write txn at=1, end",
+            "call commit again",
+        ),
+        (
+            "observed: read, commit discarded, kill, read",
+            "Store each id only once",
+        ),
+        ("observed: read, commit", ""),
+    ];
+    let copies = records("o1 o1");
+    assert_diagnoses(&cases, |trail| {
+        trail.diagnose_duplicate(&[&copies[0], &copies[1]])
+    });
+}
+
+#[test]
+fn reordering() {
+    for (steps, expected) in [
+        (
+            "write failed, write at=0, write at=1",
+            Some(FIX_IDEMPOTENCE),
+        ),
+        (
+            "write seq=0 failed, write seq=0 at=0, write seq=1 at=1",
+            Some(FIX_OWN_RETRY),
+        ),
+        ("write at=5, write at=0, write at=1", None),
+    ] {
+        let history = history(steps);
+        let all = attempts(&history);
+        let (earlier, later) = ([all[0], all[2]], [all[1]]);
+        let trail = |attempts| RecordHistory {
+            history: &history,
+            name: "o1",
+            input: None,
+            attempts,
+            is_observed: false,
+        };
+        let found = trail(&earlier).diagnose_reordering(&trail(&later));
+        assert_eq!(found.and_then(|found| found.fix), expected, "{steps}");
+    }
+}
+
+#[test]
+fn a_first_batch_that_is_overtaken_is_recognised() {
+    for (steps, expected) in [
+        ("write seq=0 failed, write seq=4 at=0", true),
+        (
+            "write seq=0 unanswered, write seq=0 failed, write seq=4 at=0",
+            true,
+        ),
+        (
+            "write seq=0 failed, write seq=4 failed, write seq=0 at=0, write seq=4 at=4",
+            false,
+        ),
+        (
+            "write seq=0 at=0 lost, write seq=0 failed, write seq=4 at=4",
+            false,
+        ),
+        ("write failed, write at=0", false),
+    ] {
+        assert_eq!(
+            history(steps).has_skipped_first_batch(),
+            expected,
+            "{steps}"
+        );
+    }
+}

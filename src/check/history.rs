@@ -1,0 +1,322 @@
+//! What happened in one run, in the order in which klar learned of it: the program's writes, reads and commits, and the
+//! faults.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::ops::Range;
+use std::time::Duration;
+
+use klar_base::ids::{BrokerId, Offset, PartitionIndex, ProducerEpoch, ProducerId};
+use klar_cluster::TopicRecord;
+use klar_wire::ErrorCode;
+
+use crate::report::count_of;
+
+/// The value of `acks` that waits for all in-sync replicas.
+pub const ACKS_ALL: i16 = -1;
+const PROMPT_COMMIT: Duration = Duration::from_millis(500);
+
+pub type PartitionOffsets = BTreeMap<PartitionIndex, Offset>;
+
+#[derive(Debug, Clone, Default)]
+pub struct RunHistory {
+    pub entries: Vec<HistoryEntry>,
+}
+
+#[derive(Debug, Clone)]
+pub struct HistoryEntry {
+    /// The time since the run began.
+    pub at: Duration,
+    /// Counts the starts of the program from 1.
+    pub process: u32,
+    pub event: HistoryEvent,
+    /// What became of a request. Other events have succeeded.
+    pub outcome: RequestOutcome,
+    /// The id of the injection rule that hit the request.
+    pub rule: Option<u64>,
+}
+
+#[derive(Debug, Clone)]
+pub enum HistoryEvent {
+    /// One partition's batch in a Produce request for the output topic.
+    Write(OutputWrite),
+    /// A Fetch response with records of the input topic.
+    Read {
+        topic: String,
+        partition: PartitionIndex,
+        offsets: Range<Offset>,
+    },
+    /// An OffsetCommit or TxnOffsetCommit request for the input topic.
+    Commit(InputCommit),
+    EndTransaction {
+        transactional_id: String,
+        is_commit: bool,
+    },
+    /// An InitProducerId request for this transactional id, which aborts its open transaction.
+    InitTransactions(String),
+    ProgramKilled,
+    ProgramExited {
+        /// Such as `with status 1`.
+        how: String,
+        is_success: bool,
+    },
+    MemberEvicted,
+    BrokerKilled(BrokerId),
+}
+
+#[derive(Debug, Clone)]
+pub struct OutputWrite {
+    pub broker: BrokerId,
+    pub topic: String,
+    pub partition: PartitionIndex,
+    pub acks: i16,
+    /// What the broker recognises a retry by. `None` without idempotence.
+    pub sequence: Option<(ProducerId, ProducerEpoch, i32)>,
+    pub transactional_id: Option<String>,
+    pub records: Vec<TopicRecord>,
+    /// Where the broker's response puts the first record.
+    pub base_offset: Option<Offset>,
+}
+
+#[derive(Debug, Clone)]
+pub struct InputCommit {
+    pub group: String,
+    pub topic: String,
+    pub offsets: PartitionOffsets,
+    pub transactional_id: Option<String>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum RequestOutcome {
+    /// The broker has not finished the request yet.
+    Pending,
+    Succeeded,
+    Failed(ErrorCode),
+    /// The broker did the work, but the client never learned of it.
+    ResponseLost,
+    /// The connection closed without a response, so the work may or may not be done.
+    NoResponse,
+    /// The broker never saw the request, because the program was killed.
+    Discarded,
+}
+
+impl RequestOutcome {
+    pub fn is_work_done(self) -> bool {
+        matches!(self, Self::Succeeded | Self::ResponseLost)
+    }
+}
+
+/// How a transaction ended.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum TransactionEnd {
+    /// The index is that of the EndTxn request.
+    Committed(usize),
+    Aborted(usize),
+    /// Its commit has no response.
+    Unknown(usize),
+    /// The program did not end it, so it was aborted later.
+    Abandoned,
+}
+
+impl HistoryEntry {
+    pub fn write(&self) -> Option<&OutputWrite> {
+        match &self.event {
+            HistoryEvent::Write(write) => Some(write),
+            _ => None,
+        }
+    }
+
+    pub fn commit(&self) -> Option<&InputCommit> {
+        match &self.event {
+            HistoryEvent::Commit(commit) => Some(commit),
+            _ => None,
+        }
+    }
+
+    pub fn is_transaction_commit(&self) -> bool {
+        matches!(self.event, HistoryEvent::EndTransaction { is_commit, .. } if is_commit)
+    }
+
+    pub fn is_program_end(&self) -> bool {
+        matches!(
+            self.event,
+            HistoryEvent::ProgramKilled | HistoryEvent::ProgramExited { .. }
+        )
+    }
+}
+
+impl RunHistory {
+    /// The entries from this index on, with their indexes.
+    pub fn from(&self, first: usize) -> impl Iterator<Item = (usize, &HistoryEntry)> {
+        let entries = self.entries.get(first..).unwrap_or_default();
+        (first..).zip(entries)
+    }
+
+    /// How the transaction of the write or commit at this index ended. `None` if it is in no transaction.
+    pub fn transaction_end(&self, index: usize) -> Option<TransactionEnd> {
+        let entry = &self.entries[index];
+        let id = match &entry.event {
+            HistoryEvent::Write(write) => write.transactional_id.as_ref()?,
+            HistoryEvent::Commit(commit) => commit.transactional_id.as_ref()?,
+            _ => return None,
+        };
+        let mut end = TransactionEnd::Abandoned;
+        for (index, later) in self.from(index) {
+            if matches!(&later.event, HistoryEvent::InitTransactions(other) if other == id) {
+                break;
+            }
+            let HistoryEvent::EndTransaction {
+                transactional_id,
+                is_commit,
+            } = &later.event
+            else {
+                continue;
+            };
+            if later.process != entry.process || transactional_id != id {
+                continue;
+            }
+            match (later.outcome, is_commit) {
+                (outcome, true) if outcome.is_work_done() => {
+                    return Some(TransactionEnd::Committed(index));
+                }
+                (outcome, false) if outcome.is_work_done() => {
+                    return Some(TransactionEnd::Aborted(index));
+                }
+                (RequestOutcome::Pending | RequestOutcome::NoResponse, true) => {
+                    end = TransactionEnd::Unknown(index);
+                }
+                _ => {}
+            }
+        }
+        Some(end)
+    }
+
+    /// Whether a broker rejected an idempotent producer's first batch for a partition, and accepted a later one. The first can
+    /// then never be written, whatever the program does. Kafka has this defect too (KAFKA-15591).
+    pub fn has_skipped_first_batch(&self) -> bool {
+        let mut is_first_missing = BTreeMap::new();
+        self.entries.iter().any(|entry| {
+            let Some((write, (id, epoch, sequence))) =
+                entry.write().and_then(|one| Some((one, one.sequence?)))
+            else {
+                return false;
+            };
+            let is_missing = is_first_missing
+                .entry((write.partition, id, epoch))
+                .or_insert(None);
+            match entry.outcome {
+                RequestOutcome::Failed(_) if sequence == 0 => _ = is_missing.get_or_insert(true),
+                outcome if sequence == 0 && outcome.is_work_done() => *is_missing = Some(false),
+                outcome => return outcome.is_work_done() && *is_missing == Some(true),
+            }
+            false
+        })
+    }
+
+    /// Whether the input was committed more than once, and each time right after the writes before it.
+    pub fn has_prompt_commits(&self) -> bool {
+        let (mut commits, mut waiting_since) = (0, None);
+        for entry in &self.entries {
+            match (&entry.event, waiting_since) {
+                (HistoryEvent::Write(_), None) => waiting_since = Some(entry.at),
+                (HistoryEvent::Commit(_), Some(since)) if entry.at - since > PROMPT_COMMIT => {
+                    return false;
+                }
+                (HistoryEvent::Commit(_), Some(_)) => {
+                    (commits, waiting_since) = (commits + 1, None)
+                }
+                _ => {}
+            }
+        }
+        commits > 1
+    }
+
+    /// The longest time before a write in which nothing else was written or read.
+    pub fn longest_pause(&self) -> Duration {
+        let (mut longest, mut previous) = (Duration::ZERO, None);
+        for entry in &self.entries {
+            match entry.event {
+                HistoryEvent::Write(_) => {
+                    longest = longest.max(entry.at - previous.unwrap_or(entry.at));
+                }
+                HistoryEvent::Read { .. } => {}
+                _ => continue,
+            }
+            previous = Some(entry.at);
+        }
+        longest
+    }
+}
+
+/// `offset 4` or `offsets 4 to 7`.
+fn offsets_text(first: Offset, count: i64) -> String {
+    match count {
+        ..=1 => format!("offset {first}"),
+        _ => format!("offsets {first} to {}", first.0 + count - 1),
+    }
+}
+
+pub fn acks_text(acks: i16) -> String {
+    match acks {
+        ACKS_ALL => "acks=all".to_owned(),
+        _ => format!("acks={acks}"),
+    }
+}
+
+impl fmt::Display for HistoryEntry {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{:6.3} s  ", self.at.as_secs_f64())?;
+        let mut success = "ok".to_owned();
+        match &self.event {
+            HistoryEvent::Write(write) => {
+                let (topic, partition, broker) = (&write.topic, write.partition, write.broker);
+                let records = count_of(write.records.len(), "record");
+                let acks = acks_text(write.acks);
+                write!(
+                    f,
+                    "Produce {topic}-{partition} to broker {broker}, {records}, {acks}"
+                )?;
+                if let Some(offset) = write.base_offset {
+                    success = offsets_text(offset, write.records.len() as i64);
+                } else if write.acks == 0 {
+                    success = "sent".to_owned();
+                }
+            }
+            HistoryEvent::Commit(commit) => {
+                let in_transaction = commit.transactional_id.as_ref().map_or("", |_| "Txn");
+                let offsets = commit.offsets.iter();
+                let offsets: Vec<String> = offsets
+                    .map(|(partition, offset)| format!("{}-{partition} at {offset}", commit.topic))
+                    .collect();
+                write!(f, "{in_transaction}OffsetCommit {}", offsets.join(", "))?;
+            }
+            HistoryEvent::EndTransaction { is_commit, .. } => {
+                write!(f, "EndTxn {}", if *is_commit { "commit" } else { "abort" })?;
+            }
+            HistoryEvent::Read {
+                topic,
+                partition,
+                offsets,
+            } => {
+                let offsets = offsets_text(offsets.start, offsets.end - offsets.start);
+                return write!(f, "Fetch {topic}-{partition}: {offsets}");
+            }
+            HistoryEvent::ProgramKilled => return write!(f, "klar killed the program"),
+            HistoryEvent::InitTransactions(id) => return write!(f, "InitProducerId {id}"),
+            HistoryEvent::ProgramExited { how, .. } => {
+                return write!(f, "the program exited {how}");
+            }
+            HistoryEvent::MemberEvicted => {
+                return write!(f, "klar removed the program from its group");
+            }
+            HistoryEvent::BrokerKilled(broker) => return write!(f, "klar killed broker {broker}"),
+        }
+        match self.outcome {
+            RequestOutcome::Succeeded => write!(f, ": {success}"),
+            RequestOutcome::ResponseLost => write!(f, ": {success}, response lost"),
+            RequestOutcome::Failed(error) => write!(f, ": {}", error.name()),
+            RequestOutcome::Pending | RequestOutcome::NoResponse => write!(f, ": no response"),
+            RequestOutcome::Discarded => write!(f, ": never reached the broker"),
+        }
+    }
+}

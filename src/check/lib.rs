@@ -1,0 +1,34 @@
+//! `klar check`: runs an unchanged program through Kafka's failures, and finds the records that it loses or duplicates.
+//!
+//! A run without faults gives the expected output. Each scenario then resets the cluster, starts the program, holds one of
+//! its requests at a dangerous point, causes a real failure, and compares the output. Every request of the program passes
+//! through this crate's thread, so the history of a run is complete and in causal order.
+//!
+//! Faults are the cluster's ordinary commands. `history`, `verdict` and `diagnosis` do no I/O.
+//!
+//! Reading order: `check`, `execution`, `scenarios`, `run`, `ending`, then `history`, `verdict` and `diagnosis`.
+
+mod baseline;
+mod check;
+mod diagnosis;
+mod ending;
+mod evidence;
+mod execution;
+mod expectation;
+mod history;
+mod identity;
+mod output;
+mod plan;
+mod program;
+mod report;
+mod requests;
+mod run;
+mod scenarios;
+mod supervisor;
+mod verdict;
+mod violations;
+
+pub use check::run_check;
+pub use plan::{CheckError, CheckPlan, CheckProgress, DeliveryGuarantee, OutputSource};
+pub use report::{CheckReport, GuaranteeViolation, ScenarioReport, ScenarioStatus, ViolationKind};
+pub use scenarios::{CheckScenario, NO_FAULT, SCENARIOS};

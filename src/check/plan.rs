@@ -1,0 +1,105 @@
+//! What to check, and what a check reports while it runs.
+
+use std::ffi::OsString;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use klar_cluster::ClusterError;
+use klar_decode::RecordExpression;
+use klar_inspect::StartFrom;
+use serde::Serialize;
+
+use crate::report::ScenarioReport;
+
+#[derive(Debug, Clone)]
+pub struct CheckPlan {
+    /// The program and its arguments, with their placeholders.
+    pub command: Vec<OsString>,
+    /// The state from which every run starts.
+    pub start: StartFrom,
+    /// The topic that the program reads. `None` for a producer.
+    pub input: Option<String>,
+    pub output: OutputSource,
+    /// A shell command that clears the program's own storage before each run.
+    pub reset_command: Option<OsString>,
+    pub guarantee: DeliveryGuarantee,
+    pub is_ordered: bool,
+    /// Identifies a record, instead of its key.
+    pub match_expression: Option<RecordExpression>,
+    /// How long a run may take up to its fault, and again after it.
+    pub timeout: Duration,
+    /// The names of the scenarios to run. If it is empty, all run.
+    pub only: Vec<String>,
+    /// Where a failure leaves its recording and the program's output.
+    pub report_dir: PathBuf,
+    /// Whether a window shows the cluster, and so chooses the records that snapshots contain.
+    pub has_window: bool,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum OutputSource {
+    Topic(String),
+    /// A shell command that prints the stored ids, one per line.
+    Observer(OsString),
+}
+
+impl CheckPlan {
+    pub(crate) fn output_topic(&self) -> Option<&str> {
+        match &self.output {
+            OutputSource::Topic(topic) => Some(topic),
+            OutputSource::Observer(_) => None,
+        }
+    }
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum DeliveryGuarantee {
+    AtLeastOnce,
+    ExactlyOnce,
+}
+
+#[derive(Debug, Clone, Copy)]
+pub enum CheckProgress<'a> {
+    /// Reported a few times a second.
+    Running {
+        title: &'a str,
+        elapsed: Duration,
+        /// How many requests the program has sent in this run.
+        requests: u64,
+    },
+    Finished(&'a ScenarioReport),
+}
+
+/// Why a check has no verdict.
+#[derive(Debug, thiserror::Error)]
+pub enum CheckError {
+    #[error("The check was interrupted.")]
+    Interrupted,
+    /// `details` are lines that support the message, such as the end of the program's output.
+    #[error("{message}")]
+    CannotRun {
+        message: String,
+        details: Vec<String>,
+    },
+}
+
+impl CheckError {
+    pub fn new(message: impl Into<String>) -> CheckError {
+        CheckError::CannotRun {
+            message: message.into(),
+            details: Vec::new(),
+        }
+    }
+}
+
+impl From<ClusterError> for CheckError {
+    fn from(error: ClusterError) -> CheckError {
+        let text = error.to_string();
+        let mut lines = text.lines().map(str::to_owned);
+        CheckError::CannotRun {
+            message: lines.next().unwrap_or_default(),
+            details: lines.collect(),
+        }
+    }
+}

@@ -1,0 +1,294 @@
+//! The processes that a check starts: the program, and the user's commands that observe and reset its storage.
+
+use std::collections::VecDeque;
+use std::ffi::{OsStr, OsString};
+use std::io::{self, PipeWriter, Read as _};
+use std::path::PathBuf;
+use std::process::{Command, ExitStatus, Stdio};
+use std::sync::mpsc::{Receiver, sync_channel};
+use std::time::{Duration, Instant};
+
+use klar_system::{ProcessTree, shell_command};
+
+use crate::plan::CheckError;
+
+/// The variables that get the brokers' addresses: the common one, which Quarkus also reads, then those of Spring and
+/// Quarkus that would take precedence over it or over a configuration file.
+const BOOTSTRAP_VARIABLES: &[&str] = &[
+    "KAFKA_BOOTSTRAP_SERVERS",
+    "SPRING_KAFKA_BOOTSTRAP_SERVERS",
+    "SPRING_KAFKA_CONSUMER_BOOTSTRAP_SERVERS",
+    "SPRING_KAFKA_PRODUCER_BOOTSTRAP_SERVERS",
+    "SPRING_KAFKA_STREAMS_BOOTSTRAP_SERVERS",
+    "SPRING_CLOUD_STREAM_KAFKA_BINDER_BROKERS",
+    "MP_MESSAGING_CONNECTOR_SMALLRYE_KAFKA_BOOTSTRAP_SERVERS",
+    "QUARKUS_KAFKA_STREAMS_BOOTSTRAP_SERVERS",
+];
+const REGISTRY_VARIABLES: &[&str] = &[
+    "SCHEMA_REGISTRY_URL",
+    "SPRING_KAFKA_PROPERTIES_SCHEMA_REGISTRY_URL",
+    "MP_MESSAGING_CONNECTOR_SMALLRYE_KAFKA_SCHEMA_REGISTRY_URL",
+];
+const DIRECTORY_VARIABLE: &str = "KLAR_CHECK_DIR";
+
+/// How much of the end of a process's output is kept.
+pub const MAX_OUTPUT_BYTES: usize = 16 * 1024 * 1024;
+const CHUNK_BYTES: usize = 16 * 1024;
+const MAX_QUEUED_CHUNKS: usize = 256;
+/// How long to wait for the last output of a process that has ended. A descendant that survived may keep the pipe open.
+const LAST_OUTPUT_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// The values that the processes of one run get as variables and placeholders.
+#[derive(Debug, Clone)]
+pub struct RunEnvironment {
+    pub bootstrap: String,
+    pub registry_url: Option<String>,
+    /// A directory that is empty when the run begins.
+    pub directory: PathBuf,
+}
+
+impl RunEnvironment {
+    /// The command that runs the program, with its placeholders replaced.
+    pub fn program(&self, words: &[OsString]) -> Result<Command, CheckError> {
+        let words: Result<Vec<_>, _> = words.iter().map(|word| self.expand(word)).collect();
+        let mut words = words?.into_iter();
+        let mut command = Command::new(words.next().unwrap_or_default());
+        command.args(words);
+        Ok(self.with_variables(command))
+    }
+
+    /// The command that runs a line in the shell. Values reach it only as variables, so it cannot misread them.
+    pub fn shell(&self, line: &OsStr) -> Command {
+        self.with_variables(shell_command(line))
+    }
+
+    fn expand(&self, word: &OsStr) -> Result<OsString, CheckError> {
+        let Some(text) = word.to_str() else {
+            return Ok(word.to_owned());
+        };
+        if text.contains("{registry}") && self.registry_url.is_none() {
+            return Err(CheckError::new(
+                "The command contains {registry}, but no schema registry is running. Add --registry.",
+            ));
+        }
+        let text = text.replace("{bootstrap}", &self.bootstrap);
+        let text = text.replace("{registry}", self.registry_url.as_deref().unwrap_or(""));
+        Ok(text
+            .replace("{dir}", &self.directory.to_string_lossy())
+            .into())
+    }
+
+    fn with_variables(&self, mut command: Command) -> Command {
+        command.envs(
+            BOOTSTRAP_VARIABLES
+                .iter()
+                .map(|name| (name, &self.bootstrap)),
+        );
+        if let Some(url) = &self.registry_url {
+            command.envs(REGISTRY_VARIABLES.iter().map(|name| (name, url)));
+        }
+        command.env(DIRECTORY_VARIABLE, &self.directory);
+        command.stdin(Stdio::null());
+        command
+    }
+}
+
+/// The end of what processes have printed.
+#[derive(Debug, Default)]
+pub struct CapturedOutput {
+    bytes: VecDeque<u8>,
+    pub is_truncated: bool,
+    chunks: Option<Receiver<Vec<u8>>>,
+}
+
+impl CapturedOutput {
+    /// Starts the command, with its stdout appended here, and its stderr too unless `stderr` takes it.
+    pub fn spawn(
+        &mut self,
+        mut command: Command,
+        stderr: Option<&mut CapturedOutput>,
+    ) -> Result<ProcessTree, CheckError> {
+        let program = command.get_program().display().to_string();
+        let spawn = || {
+            let stdout = self.open_pipe()?;
+            command.stderr(stderr.map_or_else(|| stdout.try_clone(), Self::open_pipe)?);
+            command.stdout(stdout);
+            ProcessTree::spawn(command)
+        };
+        spawn().map_err(|error| CheckError::new(format!("Cannot run {program}: {error}.")))
+    }
+
+    fn open_pipe(&mut self) -> io::Result<PipeWriter> {
+        let (mut reader, writer) = io::pipe()?;
+        let (sender, chunks) = sync_channel(MAX_QUEUED_CHUNKS);
+        let thread = std::thread::Builder::new().name("program output".into());
+        thread.spawn(move || {
+            let mut chunk = [0; CHUNK_BYTES];
+            while let Ok(length @ 1..) = reader.read(&mut chunk)
+                && sender.send(chunk[..length].to_vec()).is_ok()
+            {}
+        })?;
+        self.chunks = Some(chunks);
+        Ok(writer)
+    }
+
+    /// Takes what has been printed so far. Call it often, because a process blocks on a full queue.
+    pub fn collect(&mut self) {
+        let chunks = self.chunks.iter().flat_map(Receiver::try_iter);
+        for chunk in chunks.take(MAX_QUEUED_CHUNKS).collect::<Vec<_>>() {
+            self.append(&chunk);
+        }
+    }
+
+    /// Takes the rest, after the process has ended.
+    pub fn collect_rest(&mut self) {
+        let (chunks, deadline) = (self.chunks.take(), Instant::now() + LAST_OUTPUT_TIMEOUT);
+        while let Some(left) = deadline.checked_duration_since(Instant::now())
+            && let Some(Ok(chunk)) = chunks.as_ref().map(|chunks| chunks.recv_timeout(left))
+        {
+            self.append(&chunk);
+        }
+    }
+
+    /// Adds a line of klar's own.
+    pub fn add_note(&mut self, at: Duration, note: &str) {
+        self.collect();
+        if self.bytes.back().is_some_and(|last| *last != b'\n') {
+            self.append(b"\n");
+        }
+        self.append(format!("--- klar, {:.3} s: {note}\n", at.as_secs_f64()).as_bytes());
+    }
+
+    fn append(&mut self, chunk: &[u8]) {
+        let excess = (self.bytes.len() + chunk.len()).saturating_sub(MAX_OUTPUT_BYTES);
+        self.is_truncated |= excess > 0;
+        self.bytes.drain(..excess.min(self.bytes.len()));
+        self.bytes.extend(chunk);
+    }
+
+    pub fn to_vec(&self) -> Vec<u8> {
+        self.bytes.iter().copied().collect()
+    }
+
+    pub fn text(&self) -> String {
+        String::from_utf8_lossy(&self.to_vec()).into_owned()
+    }
+
+    /// The last lines that the processes printed.
+    pub fn last_lines(&self, count: usize) -> Vec<String> {
+        let text = self.text();
+        let lines = text.lines().rev();
+        let lines = lines.filter(|line| !line.starts_with("--- klar, ") && !line.trim().is_empty());
+        let mut lines: Vec<String> = lines.take(count).map(|l| l.replace('\t', "    ")).collect();
+        lines.reverse();
+        lines
+    }
+}
+
+/// The program's current process, and what all its processes have printed.
+#[derive(Debug, Default)]
+pub struct SupervisedProgram {
+    pub output: CapturedOutput,
+    pub state: ProgramState,
+    /// Counts its starts.
+    pub process: u32,
+    /// The processes up to this one were killed, so their remaining requests are discarded.
+    last_killed: u32,
+}
+
+#[derive(Debug, Default)]
+pub enum ProgramState {
+    Running(ProcessTree),
+    /// It has exited by itself at this time of the run.
+    Exited(ExitStatus, Duration),
+    /// It is not running and is not started again.
+    #[default]
+    Stopped,
+}
+
+impl SupervisedProgram {
+    pub fn start(&mut self, command: Command) -> Result<(), CheckError> {
+        self.state = ProgramState::Running(self.output.spawn(command, None)?);
+        self.process += 1;
+        Ok(())
+    }
+
+    /// Collects the output. Returns the exit status, if the process has just exited.
+    pub fn poll_exit(&mut self, now: Duration) -> Result<Option<ExitStatus>, CheckError> {
+        self.output.collect();
+        let ProgramState::Running(tree) = &mut self.state else {
+            return Ok(None);
+        };
+        let Some(status) = exit_status(tree)? else {
+            return Ok(None);
+        };
+        self.state = ProgramState::Exited(status, now);
+        self.output.collect_rest();
+        Ok(Some(status))
+    }
+
+    pub fn kill(&mut self) {
+        (self.state, self.last_killed) = (ProgramState::Stopped, self.process);
+        self.output.collect_rest();
+    }
+
+    pub fn was_killed(&self, process: u32) -> bool {
+        (1..=self.last_killed).contains(&process)
+    }
+}
+
+pub fn exit_status(tree: &mut ProcessTree) -> Result<Option<ExitStatus>, CheckError> {
+    let status = tree.try_wait();
+    status.map_err(|error| CheckError::new(format!("Cannot wait for a process: {error}.")))
+}
+
+/// How a process ended, such as `with status 1`.
+pub fn exit_text(status: ExitStatus) -> String {
+    match status.code() {
+        Some(code) => format!("with status {code}"),
+        None => format!("by {status}"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn environment() -> RunEnvironment {
+        RunEnvironment {
+            bootstrap: "127.0.0.1:1".into(),
+            registry_url: None,
+            directory: "/a {bootstrap} b".into(),
+        }
+    }
+
+    #[test]
+    fn placeholders_are_replaced_within_one_argument_and_only_once() {
+        let words = ["run", "--to={bootstrap}", "{dir}/x", "{other}"].map(OsString::from);
+        let command = environment().program(&words).unwrap();
+        let arguments: Vec<_> = command.get_args().collect();
+        assert_eq!(
+            arguments,
+            ["--to=127.0.0.1:1", "/a {bootstrap} b/x", "{other}"]
+        );
+    }
+
+    #[test]
+    fn the_registry_placeholder_needs_a_registry() {
+        let error = environment().program(&["{registry}".into()]).unwrap_err();
+        assert!(error.to_string().contains("--registry"), "{error}");
+    }
+
+    #[test]
+    fn only_the_end_of_long_output_is_kept() {
+        let mut output = CapturedOutput::default();
+        output.append(&vec![b'\n'; MAX_OUTPUT_BYTES]);
+        assert!(!output.is_truncated);
+        output.append(b"last");
+        assert_eq!(
+            (output.bytes.len(), output.is_truncated),
+            (MAX_OUTPUT_BYTES, true)
+        );
+        assert!(output.to_vec().ends_with(b"\nlast"));
+    }
+}

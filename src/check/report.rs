@@ -1,0 +1,113 @@
+//! The result of a check. Its JSON form is what `klar check --json` prints.
+
+use std::path::PathBuf;
+
+use serde::Serialize;
+
+use crate::plan::DeliveryGuarantee;
+use crate::scenarios::CheckScenario;
+
+#[derive(Debug, Clone, Serialize)]
+pub struct CheckReport {
+    /// Whether no scenario failed.
+    pub passed: bool,
+    pub guarantee: DeliveryGuarantee,
+    pub ordered: bool,
+    pub scenarios: Vec<ScenarioReport>,
+}
+
+#[derive(Debug, Clone, Serialize)]
+pub struct ScenarioReport {
+    pub name: &'static str,
+    pub title: &'static str,
+    pub status: ScenarioStatus,
+    /// `None` for a producer, and for a scenario that did not run.
+    pub input_records: Option<usize>,
+    pub output_records: Option<usize>,
+    pub duration_ms: u64,
+    /// Why the scenario did not apply or was not exercised, or what limits its result.
+    pub note: Option<String>,
+    pub violations: Vec<GuaranteeViolation>,
+    pub recording: Option<PathBuf>,
+    /// The file with the program's output.
+    pub log: Option<PathBuf>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub enum ScenarioStatus {
+    Passed,
+    Failed,
+    /// The run ended before the fault struck.
+    NotExercised,
+    /// The program makes none of the requests that the scenario needs.
+    NotApplicable,
+}
+
+/// All records of one run that went wrong in the same way. The texts describe the first of them.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+pub struct GuaranteeViolation {
+    pub kind: ViolationKind,
+    pub count: usize,
+    /// The ids of the first hundred records.
+    pub ids: Vec<String>,
+    pub summary: String,
+    /// `None` if the requests do not show one.
+    pub cause: Option<String>,
+    pub fix: Option<String>,
+    /// The requests and faults that show the cause, one line each.
+    pub requests: Vec<String>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub enum ViolationKind {
+    Lost,
+    Duplicated,
+    Reordered,
+    /// The run without faults did not produce this record.
+    Unexpected,
+    /// The run did not end within its timeout.
+    Stalled,
+}
+
+impl ScenarioReport {
+    /// All its violations as one paragraph.
+    pub fn explanation(&self) -> String {
+        let texts: Vec<String> = self
+            .violations
+            .iter()
+            .map(GuaranteeViolation::text)
+            .collect();
+        texts.join(" ")
+    }
+
+    pub(crate) fn new(scenario: &CheckScenario, status: ScenarioStatus) -> ScenarioReport {
+        ScenarioReport {
+            name: scenario.name,
+            title: scenario.title,
+            status,
+            input_records: None,
+            output_records: None,
+            duration_ms: 0,
+            note: None,
+            violations: Vec::new(),
+            recording: None,
+            log: None,
+        }
+    }
+}
+
+impl GuaranteeViolation {
+    /// The summary, the cause and the fix as one paragraph.
+    pub fn text(&self) -> String {
+        let parts = [Some(&self.summary), self.cause.as_ref(), self.fix.as_ref()];
+        let parts: Vec<&str> = parts.into_iter().flatten().map(String::as_str).collect();
+        parts.join(" ")
+    }
+}
+
+/// `1 record` or `2 records`.
+pub(crate) fn count_of(count: usize, noun: &str) -> String {
+    klar_inspect::amounts::pluralize(count as u64, noun)
+}

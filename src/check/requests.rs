@@ -1,0 +1,548 @@
+//! Reads the program's requests and their responses into the history of a run, and keeps track of how far it has come.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
+use std::ops::Range;
+use std::time::Duration;
+
+use klar_base::ids::{BrokerId, Offset, PartitionIndex, TopicId};
+use klar_cluster::TopicRecord;
+use klar_inject::{RequestResources, TopicNameLookup};
+use klar_inspect::RequestEnding;
+use klar_traffic::{CapturedRequest, MessageFormat, join_response};
+use klar_wire::messages::consumer_group_heartbeat::ConsumerGroupHeartbeatRequest;
+use klar_wire::messages::end_txn::{EndTxnRequest, EndTxnResponse};
+use klar_wire::messages::fetch::{FetchRequest, FetchResponse};
+use klar_wire::messages::init_producer_id::InitProducerIdRequest;
+use klar_wire::messages::offset_commit::{OffsetCommitRequest, OffsetCommitResponse};
+use klar_wire::messages::produce::{ProduceRequest, ProduceResponse};
+use klar_wire::messages::txn_offset_commit::{TxnOffsetCommitRequest, TxnOffsetCommitResponse};
+use klar_wire::records::{BatchView, MAX_DECOMPRESSED_BYTES, batches};
+use klar_wire::request::decode_header;
+use klar_wire::{ApiKey, ErrorCode, Item, WireReader};
+
+use crate::history::{
+    HistoryEntry, HistoryEvent, InputCommit, OutputWrite, PartitionOffsets, RequestOutcome,
+    RunHistory,
+};
+
+/// The most memory that the history of one run may take.
+pub const MAX_HISTORY_BYTES: usize = 256 * 1024 * 1024;
+
+type ConnectionKey = (BrokerId, SocketAddr);
+
+/// The program's requests in one run.
+#[derive(Debug, Default)]
+pub struct RequestTracker {
+    input: Option<String>,
+    output: Option<String>,
+    pub history: RunHistory,
+    /// About how much memory the tracker takes.
+    pub bytes: usize,
+    pub request_count: u64,
+    /// How many output records the program has sent, retries included.
+    pub sent_records: usize,
+    /// The highest offsets of the input that the program has tried to commit.
+    pub requested_offsets: PartitionOffsets,
+    /// The groups that the program has named, and its client ids.
+    pub groups: BTreeSet<String>,
+    pub client_ids: BTreeSet<String>,
+    pub has_joined_group: bool,
+    pub has_transactional_offsets: bool,
+    pub transactional_ids: BTreeSet<String>,
+    /// The other topics that it has written to, for the message about an empty output.
+    pub other_topics: BTreeSet<String>,
+    /// When it last wrote or read records, or committed something new.
+    pub last_activity: Duration,
+    /// When it last wrote or read records of other topics, which may be a stage of its work.
+    pub last_other_activity: Duration,
+    pub process: ProcessProgress,
+    /// The process that each connection belongs to.
+    connections: BTreeMap<ConnectionKey, u32>,
+    /// The entries of the request that is in flight on each connection.
+    in_flight: BTreeMap<ConnectionKey, Range<usize>>,
+}
+
+/// How far the current process has come.
+#[derive(Debug, Default)]
+pub struct ProcessProgress {
+    /// Counts the starts of the program from 1.
+    pub number: u32,
+    pub groups: BTreeSet<String>,
+    pub committing_groups: BTreeSet<String>,
+    /// The next offset that it fetches in each input partition, since it last joined its group.
+    pub positions: PartitionOffsets,
+    /// Whether it has not noticed yet that klar removed it from its group.
+    pub is_evicted: bool,
+    /// Whether it has received any input.
+    pub has_read: bool,
+    /// Whether it has read or written since its last commit. EndTxn counts as one.
+    pub has_worked_since_commit: bool,
+    /// Whether its last write to each partition was acknowledged, and under `None` its last EndTxn request.
+    acknowledged: BTreeMap<Option<PartitionIndex>, bool>,
+}
+
+impl ProcessProgress {
+    pub fn has_written(&self) -> bool {
+        !self.acknowledged.is_empty()
+    }
+
+    /// Whether the process has a reason to repeat a write or a transaction.
+    pub fn may_retry(&self) -> bool {
+        self.acknowledged
+            .values()
+            .any(|is_acknowledged| !is_acknowledged)
+    }
+
+    fn note_outcome(&mut self, entry: &HistoryEntry) {
+        let partition = entry.write().map(|write| write.partition);
+        let is_acknowledged = entry.outcome == RequestOutcome::Succeeded;
+        self.acknowledged.insert(partition, is_acknowledged);
+    }
+}
+
+/// A request whose header is decoded.
+pub struct ProgramRequest<'a> {
+    pub captured: &'a CapturedRequest,
+    pub topic_names: TopicNameLookup<'a>,
+    format: MessageFormat,
+    client_id: String,
+}
+
+impl<'a> ProgramRequest<'a> {
+    /// `None` if the header is malformed.
+    pub fn new(captured: &'a CapturedRequest, topic_names: TopicNameLookup<'a>) -> Option<Self> {
+        let header = decode_header(&mut WireReader::new(captured.request.clone())).ok()?;
+        Some(ProgramRequest {
+            captured,
+            topic_names,
+            format: MessageFormat {
+                api: header.api_key,
+                version: header.api_version,
+            },
+            client_id: header.client_id.unwrap_or_default(),
+        })
+    }
+
+    /// The groups that a consumer joins or reads the offsets of with this request.
+    pub fn consumer_groups(&self) -> Vec<String> {
+        match self.format.api {
+            ApiKey::JoinGroup | ApiKey::ConsumerGroupHeartbeat | ApiKey::OffsetFetch => {
+                RequestResources::of_request(&self.captured.request, self.topic_names).groups
+            }
+            _ => Vec::new(),
+        }
+    }
+
+    fn body<T: Item>(&self) -> Option<T> {
+        self.format.decode_request(&self.captured.request)
+    }
+
+    fn response<T: Item>(&self) -> Option<T> {
+        let is_fetch = self.format.api == ApiKey::Fetch;
+        let frame = join_response(self.captured.response.as_ref()?, is_fetch);
+        self.format.decode_response(&frame)
+    }
+
+    /// The name of a topic that a message gives by name or, in newer versions, by id.
+    fn topic(&self, name: &str, id: TopicId) -> Option<String> {
+        match id {
+            TopicId::ZERO => Some(name.to_owned()),
+            id => (self.topic_names)(id),
+        }
+    }
+
+    fn is_topic(&self, wanted: &Option<String>, name: &str, id: TopicId) -> bool {
+        wanted.is_some() && self.topic(name, id) == *wanted
+    }
+}
+
+impl RequestTracker {
+    pub fn new(input: Option<&str>, output: Option<&str>) -> RequestTracker {
+        RequestTracker {
+            input: input.map(str::to_owned),
+            output: output.map(str::to_owned),
+            ..RequestTracker::default()
+        }
+    }
+
+    pub fn on_program_start(&mut self, at: Duration) {
+        self.process = ProcessProgress {
+            number: self.process.number + 1,
+            ..ProcessProgress::default()
+        };
+        self.last_activity = at;
+    }
+
+    /// Adds an event that is not a request.
+    pub fn on_event(&mut self, at: Duration, event: HistoryEvent) {
+        self.push(at, self.process.number, event, RequestOutcome::Succeeded);
+        self.last_activity = at;
+    }
+
+    /// The process that opened the request's connection. `None` if that was before this run.
+    pub fn process_of(&mut self, captured: &CapturedRequest) -> Option<u32> {
+        let key = (captured.broker, captured.address);
+        if captured.position == 1 {
+            self.connections.insert(key, self.process.number);
+            self.bytes += size_of::<(ConnectionKey, u32)>();
+        }
+        self.connections.get(&key).copied()
+    }
+
+    /// Whether a write or a commit is in flight.
+    pub fn is_busy(&self) -> bool {
+        !self.in_flight.is_empty()
+    }
+
+    /// Records a request that the broker has not seen yet, and returns its entries.
+    pub fn on_arrival(&mut self, at: Duration, request: &ProgramRequest<'_>) -> Range<usize> {
+        let first = self.history.entries.len();
+        let process = self.process_of(request.captured).unwrap_or(0);
+        self.request_count += 1;
+        self.bytes += insert_name(&mut self.client_ids, &request.client_id);
+        for group in request.consumer_groups() {
+            self.bytes += insert_name(&mut self.groups, &group);
+            self.process.groups.insert(group);
+        }
+        let events = match request.format.api {
+            ApiKey::Produce => self.writes(at, request),
+            ApiKey::OffsetCommit | ApiKey::TxnOffsetCommit => self.commits(at, request),
+            ApiKey::EndTxn => request.body().map(|end: EndTxnRequest| {
+                vec![HistoryEvent::EndTransaction {
+                    transactional_id: end.transactional_id,
+                    is_commit: end.committed,
+                }]
+            }),
+            ApiKey::InitProducerId => {
+                let id = request
+                    .body()
+                    .and_then(|init: InitProducerIdRequest| init.transactional_id);
+                if let Some(id) = id {
+                    let event = HistoryEvent::InitTransactions(id);
+                    self.push(at, process, event, RequestOutcome::Succeeded);
+                    return first..first;
+                }
+                None
+            }
+            _ if process == self.process.number => {
+                self.follow_consumer(at, request);
+                None
+            }
+            _ => None,
+        };
+        for event in events.into_iter().flatten() {
+            if !matches!(event, HistoryEvent::Commit(_)) {
+                self.last_activity = at;
+            }
+            self.process.has_worked_since_commit = matches!(event, HistoryEvent::Write(_));
+            self.push(at, process, event, RequestOutcome::Pending);
+        }
+        let entries = first..self.history.entries.len();
+        if !entries.is_empty() {
+            let key = (request.captured.broker, request.captured.address);
+            self.in_flight.insert(key, entries.clone());
+        }
+        entries
+    }
+
+    /// Records the outcome of a request, and returns its entries.
+    pub fn on_outcome(&mut self, at: Duration, request: &ProgramRequest<'_>) -> Range<usize> {
+        let captured = request.captured;
+        if request.format.api == ApiKey::Fetch {
+            let first = self.history.entries.len();
+            self.add_reads(at, request);
+            return first..self.history.entries.len();
+        }
+        let entries = self.in_flight.remove(&(captured.broker, captured.address));
+        let entries = entries.unwrap_or_default();
+        let produced: Option<ProduceResponse> = match request.format.api {
+            ApiKey::Produce => request.response(),
+            _ => None,
+        };
+        for entry in &mut self.history.entries[entries.clone()] {
+            entry.rule = captured.injection.as_ref().map(|hit| hit.rule);
+            let error_code = match &mut entry.event {
+                HistoryEvent::Write(write) => finish_write(write, request, produced.as_ref()),
+                _ => error_code(request),
+            };
+            entry.outcome = match (error_code, &captured.ending) {
+                (_, RequestEnding::NoResponseExpected) => RequestOutcome::Succeeded,
+                (Some(0), RequestEnding::Responded) => RequestOutcome::Succeeded,
+                (Some(0), _) => RequestOutcome::ResponseLost,
+                (Some(code), _) => RequestOutcome::Failed(ErrorCode::from_code_or_unknown(code)),
+                (None, _) => RequestOutcome::NoResponse,
+            };
+            if entry.process == self.process.number && entry.commit().is_none() {
+                self.process.note_outcome(entry);
+                self.last_activity = at;
+            }
+        }
+        entries
+    }
+
+    /// Ends a held request whose connection is closed.
+    pub fn on_discarded(&mut self, captured: &CapturedRequest) {
+        let entries = self.in_flight.remove(&(captured.broker, captured.address));
+        for entry in &mut self.history.entries[entries.unwrap_or_default()] {
+            entry.outcome = RequestOutcome::Discarded;
+        }
+    }
+
+    /// Ends the requests that were in flight on a broker that is down now.
+    pub fn on_broker_down(&mut self, broker: BrokerId) {
+        for (_, entries) in self.in_flight.extract_if(.., |(of, _), _| *of == broker) {
+            for entry in &mut self.history.entries[entries] {
+                entry.outcome = RequestOutcome::NoResponse;
+                if entry.process == self.process.number && entry.commit().is_none() {
+                    self.process.note_outcome(entry);
+                }
+            }
+        }
+    }
+
+    fn push(&mut self, at: Duration, process: u32, event: HistoryEvent, outcome: RequestOutcome) {
+        self.bytes += size_of::<HistoryEntry>();
+        self.history.entries.push(HistoryEntry {
+            at,
+            process,
+            event,
+            outcome,
+            rule: None,
+        });
+    }
+
+    fn writes(&mut self, at: Duration, request: &ProgramRequest<'_>) -> Option<Vec<HistoryEvent>> {
+        let produce: ProduceRequest = request.body()?;
+        if let Some(id) = &produce.transactional_id {
+            self.bytes += insert_name(&mut self.transactional_ids, id);
+        }
+        let mut writes = Vec::new();
+        for data in &produce.topic_data {
+            let Some(topic) = request.topic(&data.name, data.topic_id) else {
+                continue;
+            };
+            if self.output.as_ref() != Some(&topic) {
+                self.bytes += insert_name(&mut self.other_topics, &topic);
+                self.last_other_activity = at;
+                continue;
+            }
+            for data in &data.partition_data {
+                let Ok(batch) = BatchView::first(data.records.as_deref().unwrap_or_default())
+                else {
+                    continue;
+                };
+                let (header, partition) = (batch.header(), PartitionIndex(data.index));
+                let sequence = (
+                    header.producer_id,
+                    header.producer_epoch,
+                    header.base_sequence,
+                );
+                let records = self.records_of(&batch, partition);
+                self.sent_records += records.len();
+                writes.push(HistoryEvent::Write(OutputWrite {
+                    broker: request.captured.broker,
+                    topic: topic.clone(),
+                    partition,
+                    acks: produce.acks,
+                    sequence: header.has_producer().then_some(sequence),
+                    transactional_id: produce.transactional_id.clone(),
+                    records,
+                    base_offset: None,
+                }));
+            }
+        }
+        Some(writes)
+    }
+
+    /// The records of a batch, up to the first damage, which the broker reports.
+    fn records_of(&mut self, batch: &BatchView<'_>, partition: PartitionIndex) -> Vec<TopicRecord> {
+        let mut records = Vec::new();
+        let Ok(mut reader) = batch.records(MAX_DECOMPRESSED_BYTES) else {
+            return records;
+        };
+        while let Ok(Some(record)) = reader.next_record() {
+            self.bytes += size_of::<TopicRecord>() + record.bytes;
+            if self.bytes > MAX_HISTORY_BYTES {
+                break;
+            }
+            let record = record.to_owned();
+            records.push(TopicRecord {
+                partition,
+                offset: Offset(-1),
+                timestamp_ms: record.timestamp_ms,
+                key: record.key,
+                value: record.value,
+                headers: record.headers,
+            });
+        }
+        records
+    }
+
+    fn commits(&mut self, at: Duration, request: &ProgramRequest<'_>) -> Option<Vec<HistoryEvent>> {
+        let is_input = |name: &str, id| request.is_topic(&self.input, name, id);
+        let (group, transactional_id, offsets): (_, _, Vec<(i32, i64)>);
+        if request.format.api == ApiKey::OffsetCommit {
+            let commit: OffsetCommitRequest = request.body()?;
+            let topic =
+                (commit.topics.iter()).find(|topic| is_input(&topic.name, topic.topic_id))?;
+            let partitions = topic.partitions.iter();
+            offsets = partitions
+                .map(|p| (p.partition_index, p.committed_offset))
+                .collect();
+            (group, transactional_id) = (commit.group_id, None);
+        } else {
+            let commit: TxnOffsetCommitRequest = request.body()?;
+            let topic =
+                (commit.topics.iter()).find(|topic| is_input(&topic.name, topic.topic_id))?;
+            let partitions = topic.partitions.iter();
+            offsets = partitions
+                .map(|p| (p.partition_index, p.committed_offset))
+                .collect();
+            (group, transactional_id) = (commit.group_id, Some(commit.transactional_id));
+        }
+        let offsets = offsets.into_iter();
+        let offsets: PartitionOffsets = offsets
+            .map(|(partition, offset)| (PartitionIndex(partition), Offset(offset)))
+            .collect();
+        for (partition, offset) in &offsets {
+            let highest = self
+                .requested_offsets
+                .entry(*partition)
+                .or_insert(Offset(0));
+            if *offset > *highest {
+                (*highest, self.last_activity) = (*offset, at);
+            }
+        }
+        self.bytes += request.captured.request.len();
+        self.has_transactional_offsets |= transactional_id.is_some();
+        self.transactional_ids.extend(transactional_id.clone());
+        self.groups.insert(group.clone());
+        self.process.committing_groups.insert(group.clone());
+        Some(vec![HistoryEvent::Commit(InputCommit {
+            group,
+            topic: self.input.clone()?,
+            offsets,
+            transactional_id,
+        })])
+    }
+
+    /// Follows the current process through its joins and fetches.
+    fn follow_consumer(&mut self, at: Duration, request: &ProgramRequest<'_>) {
+        let is_join = match request.format.api {
+            ApiKey::JoinGroup => true,
+            ApiKey::ConsumerGroupHeartbeat => (request.body())
+                .is_some_and(|beat: ConsumerGroupHeartbeatRequest| beat.member_epoch == 0),
+            _ => false,
+        };
+        if is_join {
+            self.has_joined_group = true;
+            self.last_activity = at;
+            if std::mem::take(&mut self.process.is_evicted) {
+                self.process.positions.clear();
+            }
+        }
+        if request.format.api == ApiKey::Fetch
+            && let Some(fetch) = request.body::<FetchRequest>()
+        {
+            let topics = fetch.topics.iter();
+            let topics =
+                topics.filter(|one| request.is_topic(&self.input, &one.topic, one.topic_id));
+            for data in topics.flat_map(|topic| &topic.partitions) {
+                let (partition, offset) = (PartitionIndex(data.partition), data.fetch_offset);
+                if self
+                    .process
+                    .positions
+                    .insert(partition, Offset(offset))
+                    .is_none()
+                {
+                    self.last_activity = at;
+                }
+            }
+        }
+    }
+
+    fn add_reads(&mut self, at: Duration, request: &ProgramRequest<'_>) -> Option<()> {
+        let is_delivered = request.captured.ending == RequestEnding::Responded;
+        let response: FetchResponse = request.response().filter(|_| is_delivered)?;
+        let partitions = response
+            .responses
+            .iter()
+            .flat_map(|topic| &topic.partitions);
+        let mut pieces = partitions
+            .flat_map(|data| &data.records)
+            .flat_map(|records| records.pieces());
+        if pieces.any(|piece| !piece.is_empty()) {
+            self.last_other_activity = at;
+        }
+        let mut topics = response.responses.iter();
+        let topic = topics.find(|one| request.is_topic(&self.input, &one.topic, one.topic_id))?;
+        let process = self.process_of(request.captured);
+        let process = process.filter(|process| *process == self.process.number)?;
+        for data in &topic.partitions {
+            let pieces = data.records.iter().flat_map(|records| records.pieces());
+            let batches = pieces.flat_map(|piece| batches(piece).map_while(Result::ok));
+            let offsets = batches
+                .map(|batch| batch.header().base_offset..batch.header().next_offset())
+                .reduce(|first, last| first.start..last.end);
+            let Some(offsets) = offsets else { continue };
+            let partition = PartitionIndex(data.partition_index);
+            // A response holds whole batches, and the consumer skips the records before its position.
+            let position = self.process.positions.get(&partition).copied();
+            let position = position.filter(|position| offsets.contains(position));
+            let read = HistoryEvent::Read {
+                topic: self.input.clone()?,
+                partition,
+                offsets: position.unwrap_or(offsets.start)..offsets.end,
+            };
+            self.push(at, process, read, RequestOutcome::Succeeded);
+            (self.process.has_read, self.process.has_worked_since_commit) = (true, true);
+            self.last_activity = at;
+        }
+        Some(())
+    }
+}
+
+/// Returns the bytes that the set has grown by.
+fn insert_name(names: &mut BTreeSet<String>, name: &str) -> usize {
+    if names.contains(name) {
+        return 0;
+    }
+    names.insert(name.to_owned());
+    size_of::<String>() + name.len()
+}
+
+/// Notes where the batch was appended, and returns its error code.
+fn finish_write(
+    write: &mut OutputWrite,
+    request: &ProgramRequest<'_>,
+    response: Option<&ProduceResponse>,
+) -> Option<i16> {
+    let mut topics = response?.responses.iter();
+    let is_output = |name: &str, id| request.topic(name, id).as_ref() == Some(&write.topic);
+    let topic = topics.find(|topic| is_output(&topic.name, topic.topic_id))?;
+    let mut results = topic.partition_responses.iter();
+    let result = results.find(|result| result.index == write.partition.0)?;
+    let is_appended = result.error_code == 0 && result.base_offset >= 0;
+    write.base_offset = is_appended.then_some(Offset(result.base_offset));
+    Some(result.error_code)
+}
+
+/// The first error in the response to a commit or an EndTxn request, or 0. `None` if there is no response.
+fn error_code(request: &ProgramRequest<'_>) -> Option<i16> {
+    let codes: Vec<i16> = match request.format.api {
+        ApiKey::OffsetCommit => {
+            let topics = request.response::<OffsetCommitResponse>()?.topics;
+            let partitions = topics.iter().flat_map(|topic| &topic.partitions);
+            partitions.map(|result| result.error_code).collect()
+        }
+        ApiKey::TxnOffsetCommit => {
+            let topics = request.response::<TxnOffsetCommitResponse>()?.topics;
+            let partitions = topics.iter().flat_map(|topic| &topic.partitions);
+            partitions.map(|result| result.error_code).collect()
+        }
+        ApiKey::EndTxn => vec![request.response::<EndTxnResponse>()?.error_code],
+        _ => return None,
+    };
+    Some(codes.into_iter().find(|code| *code != 0).unwrap_or(0))
+}

@@ -1,0 +1,214 @@
+//! Prepares a run, and starts, kills and restarts the program as a supervisor would.
+//!
+//! When a process has ended, its group members are removed and its open transactions are aborted at once. Their timeouts
+//! would do the same, up to a minute later.
+
+use std::time::Duration;
+
+use klar_base::ids::{Offset, PartitionIndex};
+use klar_cluster::Cluster;
+use klar_inspect::{
+    ClusterSnapshot, Command, LaneFocus, ProducerSnapshot, SnapshotFocus, TransactionState,
+};
+
+use crate::history::HistoryEvent;
+use crate::output::{observe, run_shell};
+use crate::plan::{CheckError, OutputSource};
+use crate::program::{ProgramState, exit_text};
+use crate::report::count_of;
+use crate::run::ScenarioRun;
+use crate::violations::list_text;
+
+/// How long after its first exit a program is started again. The delay doubles with each further exit.
+const FIRST_RESTART_DELAY: Duration = Duration::from_millis(100);
+const MAX_RESTART_DELAY: Duration = Duration::from_secs(2);
+/// How many lines of the program's output an error shows.
+pub const SHOWN_OUTPUT_LINES: usize = 12;
+/// A recording has the records at the start of this many partitions of the input and of the output.
+const RECORDED_PARTITIONS: i32 = 16;
+const RECORDED_OFFSETS: u32 = 256;
+
+/// Brings the cluster and the program's storage into their initial state, and starts the program.
+pub fn start_run(run: &mut ScenarioRun<'_>) -> Result<(), CheckError> {
+    let plan = run.context.plan;
+    let from = Some(plan.start.clone());
+    run.command(Command::ResetToStart { from })?;
+    run.call(Cluster::wait_until_in_sync)?;
+    run.refresh_snapshot()?;
+    let registry = run.snapshot.registry.as_ref();
+    run.environment.registry_url = registry.map(|registry| registry.url.clone());
+    if let Some(topic) = &plan.input {
+        read_input(run, topic)?;
+    }
+    if let Some(line) = &plan.reset_command {
+        run_shell(run, "--reset", line)??;
+    }
+    if let OutputSource::Observer(line) = &plan.output {
+        // The command may fail as long as the program has not created its storage.
+        let stored = observe(run, line)?.unwrap_or_default();
+        if let count @ 1.. = stored.lines().filter(|id| !id.trim().is_empty()).count() {
+            return Err(CheckError::new(format!(
+                "--observe prints {} before the program has started. Every run needs empty storage: keep it in \
+                 $KLAR_CHECK_DIR, or clear it with --reset COMMAND.",
+                count_of(count, "id")
+            )));
+        }
+    }
+    if !plan.has_window {
+        let topics = plan.input.as_deref().into_iter().chain(plan.output_topic());
+        run.context.cluster.link.set_focus(SnapshotFocus {
+            lanes: topics.map(first_records).collect(),
+            ..SnapshotFocus::default()
+        });
+    }
+    run.begin()?;
+    start_program(run)
+}
+
+fn first_records(topic: &str) -> LaneFocus {
+    let partitions = (0..RECORDED_PARTITIONS).map(PartitionIndex);
+    LaneFocus {
+        topic: topic.to_owned(),
+        ranges: (partitions.map(|index| (index, Offset(0), RECORDED_OFFSETS))).collect(),
+    }
+}
+
+fn read_input(run: &mut ScenarioRun<'_>, topic: &str) -> Result<(), CheckError> {
+    let is_writing = |producer: &ProducerSnapshot| producer.running && producer.plan.topic == topic;
+    let mut producers = run.snapshot.producers.iter();
+    if producers.any(|producer| is_writing(producer) && producer.plan.count.is_none()) {
+        return Err(CheckError::new(format!(
+            "A producer of the start file never stops writing to {topic}. Give it a count."
+        )));
+    }
+    let is_written = |snapshot: &ClusterSnapshot| !snapshot.producers.iter().any(is_writing);
+    run.call(|cluster| cluster.wait_until("the start file has written the input", is_written))?;
+    if run.snapshot.topic(topic).is_none() {
+        let topics = run.snapshot.topics.iter().filter(|one| !one.internal);
+        let names: Vec<String> = topics.map(|one| one.name.clone()).collect();
+        let advice = match names.len() {
+            0 => "Describe it and its records in a start file, and give that with --start."
+                .to_owned(),
+            count => format!(
+                "The start file has {}.",
+                list_text(names.into_iter(), count)
+            ),
+        };
+        return Err(CheckError::new(format!(
+            "The input topic {topic} does not exist. {advice}"
+        )));
+    }
+    run.input.records = run.call(|cluster| cluster.committed_records(topic))?;
+    if run.input.records.is_empty() {
+        return Err(CheckError::new(format!(
+            "The input topic {topic} has no records. Give it some in the start file, with `records`."
+        )));
+    }
+    let records = run.input.records.iter();
+    run.input.ends = (records.map(|one| (one.partition, Offset(one.offset.0 + 1)))).collect();
+    Ok(())
+}
+
+fn start_program(run: &mut ScenarioRun<'_>) -> Result<(), CheckError> {
+    let command = run.environment.program(&run.context.plan.command)?;
+    run.log_step("Started the program.", false);
+    run.tracker.on_program_start(run.elapsed());
+    run.program.start(command)
+}
+
+/// Kills the program with its held requests, and starts it again.
+pub fn crash_program(run: &mut ScenarioRun<'_>) -> Result<(), CheckError> {
+    run.program.kill();
+    run.discard_held();
+    run.log_step("Killed the program.", true);
+    run.tracker
+        .on_event(run.elapsed(), HistoryEvent::ProgramKilled);
+    clean_up(run)?;
+    start_program(run)
+}
+
+/// Kills the program at the end of a run.
+pub fn stop_program(run: &mut ScenarioRun<'_>) -> Result<(), CheckError> {
+    run.program.kill();
+    run.discard_held();
+    clean_up(run)
+}
+
+/// Starts a program again that has exited before its work was done. All brokers must be running.
+pub fn supervise(run: &mut ScenarioRun<'_>) -> Result<(), CheckError> {
+    let ProgramState::Exited(status, at) = run.program.state else {
+        return Ok(());
+    };
+    if run.baseline.is_none() && !status.success() {
+        return Err(CheckError::CannotRun {
+            message: format!(
+                "The program exited {} without any fault.",
+                exit_text(status)
+            ),
+            details: run.program.output.last_lines(SHOWN_OUTPUT_LINES),
+        });
+    }
+    // The delay also lets the last requests of the process arrive.
+    let doublings = (run.program.process - 1).min(u16::BITS);
+    if run.elapsed() < at + (FIRST_RESTART_DELAY * (1 << doublings)).min(MAX_RESTART_DELAY) {
+        return Ok(());
+    }
+    run.program.state = ProgramState::Stopped;
+    clean_up(run)?;
+    let must_commit = run
+        .baseline
+        .is_some_and(|baseline| baseline.commits_all_input);
+    if status.success() && (!must_commit || is_input_committed(run)) {
+        return Ok(());
+    }
+    start_program(run)
+}
+
+/// Whether the groups of the current process have committed all input.
+pub fn is_input_committed(run: &ScenarioRun<'_>) -> bool {
+    let is_at_end = |group: &String| {
+        let mut ends = run.input.ends.iter();
+        ends.all(|(partition, end)| committed_offset(run, group, *partition) >= Some(*end))
+    };
+    let process = &run.tracker.process;
+    let mut groups = process.groups.iter().chain(&process.committing_groups);
+    groups.any(is_at_end) && process.committing_groups.iter().all(is_at_end)
+}
+
+pub fn committed_offset(
+    run: &ScenarioRun<'_>,
+    group: &str,
+    partition: PartitionIndex,
+) -> Option<Offset> {
+    let (group, topic) = (run.snapshot.group(group)?, run.context.plan.input.as_ref()?);
+    Some(group.offset(topic, partition)?.committed)
+}
+
+/// Removes the program's members from their groups.
+pub fn evict_members(run: &mut ScenarioRun<'_>) -> Result<(), CheckError> {
+    run.refresh_snapshot()?;
+    for group in run.snapshot.groups.clone() {
+        let mut members = group.members.clone();
+        members.retain(|member| run.tracker.client_ids.contains(&member.client_id));
+        if !members.is_empty() {
+            run.call(|cluster| cluster.remove_group_members(&group.group, &members))?;
+        }
+    }
+    Ok(())
+}
+
+fn clean_up(run: &mut ScenarioRun<'_>) -> Result<(), CheckError> {
+    evict_members(run)?;
+    for transaction in run.snapshot.transactions.clone() {
+        let transactional_id = transaction.id.clone();
+        let tracker = &run.tracker;
+        let is_own = tracker.transactional_ids.contains(&transactional_id)
+            || tracker.client_ids.contains(&transaction.client_id);
+        if is_own && transaction.state == TransactionState::Ongoing {
+            let abort = Command::AbortTransaction { transactional_id };
+            // This fails if the last request of the process has ended the transaction meanwhile.
+            run.call(|cluster| Ok(cluster.link.run(abort).is_ok()))?;
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,336 @@
+//! `klar check`: its options, the temporary cluster that it runs on, and its exit status.
+
+mod junit;
+mod status;
+mod text;
+
+use std::cell::RefCell;
+use std::ffi::OsString;
+use std::path::PathBuf;
+use std::process::ExitCode;
+use std::sync::atomic::AtomicBool;
+use std::time::Duration;
+
+use clap::builder::PossibleValuesParser;
+use clap::{ArgGroup, Args, ValueEnum};
+use klar_check::{
+    CheckError, CheckPlan, CheckProgress, CheckReport, DeliveryGuarantee, NO_FAULT, OutputSource,
+    SCENARIOS, ScenarioReport, ScenarioStatus, run_check,
+};
+use klar_cluster::{Cluster, ClusterConfig, LISTENER_SETTINGS, StartFile, parse_duration_ms};
+use klar_decode::RecordExpression;
+use klar_inspect::{Command, Durability, RegistryCommand, StartFrom, one_line};
+use serde_json::json;
+
+use self::text::ProgressPrinter;
+use super::decoding::mark_mistake;
+use super::interrupt;
+use super::options::GlobalOptions;
+use super::print::{print_as_json, print_line};
+
+const EXIT_VIOLATED: u8 = 1;
+const EXIT_CANNOT_RUN: u8 = 2;
+const EXIT_INTERRUPTED: u8 = 130;
+/// A failover needs a majority of voters to remain.
+const MIN_BROKERS: u32 = 3;
+const MAX_TIMEOUT: Duration = Duration::from_secs(24 * 60 * 60);
+
+const EXAMPLES: &str = "\
+The program finds the brokers in KAFKA_BOOTSTRAP_SERVERS, in the variables of Spring and Quarkus, or in place of {bootstrap} \
+in its arguments.
+
+Exit status: 0 if the guarantee held, 1 if it did not, 2 if the check could not run.
+
+Examples:
+  klar check --start orders.toml --input orders --output invoices -- python billing.py
+  klar check --output orders --guarantee exactly-once -- ./shop --brokers {bootstrap}
+  klar check --start orders.toml --input orders --observe 'cat $KLAR_CHECK_DIR/ids' -- node store.js";
+
+#[derive(Debug, Args)]
+#[command(after_help = EXAMPLES, group = ArgGroup::new("results").args(["output", "observe", "list"]).required(true))]
+pub struct CheckArguments {
+    /// The topic that the program reads; the start file fills it. Without it, the program is checked as a producer
+    #[arg(long, value_name = "TOPIC")]
+    input: Option<String>,
+    /// The topic that the program writes
+    #[arg(long, value_name = "TOPIC")]
+    output: Option<String>,
+    /// Instead of --output: a shell command that prints the ids which the program has stored, one per line
+    #[arg(long, value_name = "COMMAND", requires = "input")]
+    observe: Option<OsString>,
+    /// A shell command that clears the program's own storage before each run
+    #[arg(long, value_name = "COMMAND")]
+    reset: Option<OsString>,
+    /// The guarantee to check
+    #[arg(long, value_enum, default_value = "at-least-once")]
+    guarantee: GuaranteeChoice,
+    /// Also check the order of the records within each key
+    #[arg(long)]
+    ordered: bool,
+    /// Identify records by this expression instead of their key, such as value.order_id
+    #[arg(long = "match", value_name = "EXPR", value_parser = parse_expression)]
+    match_expression: Option<RecordExpression>,
+    /// How long a run may take up to its fault, and again after it, such as 90s or 5m
+    #[arg(long, value_name = "DURATION", default_value = "60s", value_parser = parse_timeout)]
+    timeout: Duration,
+    /// Run only this scenario after the run without faults; may be repeated
+    #[arg(long, value_name = "NAME", value_parser = scenario_names(), value_delimiter = ',', hide_possible_values = true)]
+    only: Vec<String>,
+    /// List the scenarios, and run nothing
+    #[arg(long, exclusive = true)]
+    list: bool,
+    /// Print the result as JSON; the usual lines then go to stderr
+    #[arg(long)]
+    json: bool,
+    /// Also write the result to this file as JUnit XML
+    #[arg(long, value_name = "FILE")]
+    junit: Option<PathBuf>,
+    /// Where a failure leaves its recording and the program's output
+    #[arg(long, value_name = "DIR", default_value = "klar-check")]
+    report_dir: PathBuf,
+    /// Show the cluster in a window while the check runs; closing it ends the check
+    #[arg(long)]
+    window: bool,
+    /// A program that is not after `--`, which gets a clearer error than clap's.
+    #[arg(hide = true)]
+    misplaced: Vec<OsString>,
+    /// The program and its arguments
+    #[arg(last = true, value_name = "PROGRAM", required_unless_present_any = ["list", "misplaced"])]
+    command: Vec<OsString>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+enum GuaranteeChoice {
+    /// no record is lost
+    AtLeastOnce,
+    /// no record is lost or duplicated
+    ExactlyOnce,
+}
+
+fn scenario_names() -> PossibleValuesParser {
+    PossibleValuesParser::new([&NO_FAULT].into_iter().chain(SCENARIOS).map(|one| one.name))
+}
+
+fn parse_expression(text: &str) -> Result<RecordExpression, String> {
+    RecordExpression::parse(text).map_err(|error| mark_mistake(text, &error))
+}
+
+/// A number without a unit is seconds.
+fn parse_timeout(text: &str) -> Result<Duration, &'static str> {
+    let timeout = match text.parse() {
+        Ok(seconds @ 1..) => Duration::from_secs(seconds),
+        _ => Duration::from_millis(parse_duration_ms(text)?),
+    };
+    (timeout <= MAX_TIMEOUT)
+        .then_some(timeout)
+        .ok_or("the limit is 24 hours")
+}
+
+pub fn run(options: &GlobalOptions, arguments: &CheckArguments) -> ExitCode {
+    if arguments.list {
+        let mut lines = [&NO_FAULT].into_iter().chain(SCENARIOS);
+        let printed = lines.try_for_each(|one| print_line(&text::list_line(one)));
+        return printed.map_or(ExitCode::from(EXIT_CANNOT_RUN), |()| ExitCode::SUCCESS);
+    }
+    let prepare = || {
+        let interrupted =
+            interrupt::listen().map_err(|error| CheckError::new(error.to_string()))?;
+        let plan = arguments.plan(options)?;
+        let cluster = start_cluster(options, &plan.start)?;
+        Ok((interrupted, plan, cluster))
+    };
+    let (interrupted, plan, cluster) = match prepare() {
+        Ok(prepared) => prepared,
+        Err(error) => return ExitCode::from(arguments.report(Err(error), &[])),
+    };
+    let check = |cluster: &Cluster, interrupted: &AtomicBool| {
+        let printer = ProgressPrinter::new(arguments.json);
+        let finished = RefCell::new(Vec::new());
+        let on_progress = |progress: CheckProgress<'_>| {
+            printer.print(progress);
+            match progress {
+                CheckProgress::Finished(report) => finished.borrow_mut().push(report.clone()),
+                CheckProgress::Running { title, .. } if plan.has_window => {
+                    cluster
+                        .link
+                        .set_check_status(status::running(title, &finished.borrow()));
+                }
+                CheckProgress::Running { .. } => {}
+            }
+        };
+        let result = run_check(cluster, &plan, interrupted, &on_progress);
+        printer.clear_status_line();
+        let result = result.and_then(require_a_fault(&plan));
+        cluster.link.set_check_status(status::ended(&result));
+        arguments.report(result, &finished.borrow())
+    };
+    #[cfg(feature = "window")]
+    if arguments.window {
+        return ExitCode::from(super::window::watch_check(cluster, &interrupted, check));
+    }
+    ExitCode::from(check(&cluster, &interrupted))
+}
+
+/// A check in which no fault struck has shown nothing, so it must not pass.
+fn require_a_fault(plan: &CheckPlan) -> impl Fn(CheckReport) -> Result<CheckReport, CheckError> {
+    move |report| {
+        let mut faults = report.scenarios.iter().skip(1);
+        let is_wanted = plan.only.is_empty() || plan.only.iter().any(|name| name != NO_FAULT.name);
+        if report.passed && is_wanted && !faults.any(|one| one.status == ScenarioStatus::Passed) {
+            return Err(CheckError::new("No fault struck, so nothing was checked."));
+        }
+        Ok(report)
+    }
+}
+
+impl CheckArguments {
+    fn plan(&self, options: &GlobalOptions) -> Result<CheckPlan, CheckError> {
+        if let Some(word) = self.misplaced.first() {
+            let word = word.display();
+            return Err(CheckError::new(format!(
+                "Put -- before the program, as in: klar check … -- {word} …"
+            )));
+        }
+        for line in self.observe.iter().chain(&self.reset) {
+            // `${dir}` is a variable of the shell.
+            let text = line.to_string_lossy().replace("${", "");
+            if ["{dir}", "{bootstrap}"]
+                .iter()
+                .any(|name| text.contains(name))
+            {
+                return Err(CheckError::new(
+                    "--observe and --reset run in a shell, without placeholders. Use $KLAR_CHECK_DIR or \
+                     $KAFKA_BOOTSTRAP_SERVERS.",
+                ));
+            }
+        }
+        if self.window && !has_display() {
+            return Err(CheckError::new(
+                "--window needs a display, and a build of klar with a window.",
+            ));
+        }
+        if self.input.is_some() && self.input == self.output {
+            return Err(CheckError::new(
+                "--input and --output must be different topics.",
+            ));
+        }
+        let start = match options.apply_start().map_err(CheckError::new)? {
+            Some(Command::ApplyStart { from }) => from,
+            _ => StartFrom::Text {
+                name: "an empty cluster".into(),
+                text: String::new(),
+            },
+        };
+        Ok(CheckPlan {
+            command: self.command.clone(),
+            start,
+            input: self.input.clone(),
+            output: match &self.output {
+                Some(topic) => OutputSource::Topic(topic.clone()),
+                None => OutputSource::Observer(self.observe.clone().unwrap_or_default()),
+            },
+            reset_command: self.reset.clone(),
+            guarantee: match self.guarantee {
+                GuaranteeChoice::AtLeastOnce => DeliveryGuarantee::AtLeastOnce,
+                GuaranteeChoice::ExactlyOnce => DeliveryGuarantee::ExactlyOnce,
+            },
+            is_ordered: self.ordered,
+            match_expression: self.match_expression.clone(),
+            timeout: self.timeout,
+            only: self.only.clone(),
+            report_dir: self.report_dir.clone(),
+            has_window: self.window,
+        })
+    }
+
+    /// Prints the end of the check, writes the JUnit file, and returns the exit status.
+    fn report(&self, result: Result<CheckReport, CheckError>, finished: &[ScenarioReport]) -> u8 {
+        let (mut status, printed) = match &result {
+            Ok(report) => {
+                ProgressPrinter::new(self.json).print_summary(report);
+                let status = if report.passed { 0 } else { EXIT_VIOLATED };
+                (status, self.json.then(|| print_as_json(report)))
+            }
+            Err(error) => {
+                let (status, details) = match error {
+                    CheckError::Interrupted => (EXIT_INTERRUPTED, &[][..]),
+                    CheckError::CannotRun { details, .. } => (EXIT_CANNOT_RUN, &details[..]),
+                };
+                eprintln!("klar: {}", one_line(&error.to_string()));
+                for line in details {
+                    eprintln!("  {}", one_line(line));
+                }
+                let json = json!({ "passed": false, "error": error.to_string(), "details": details, "scenarios": finished });
+                (status, self.json.then(|| print_as_json(&json)))
+            }
+        };
+        if let Some(Err(error)) = printed {
+            eprintln!("klar: {error}");
+            status = EXIT_CANNOT_RUN;
+        }
+        if let Some(path) = &self.junit
+            && let Err(error) = junit::write(path, finished, result.as_ref().err())
+        {
+            eprintln!(
+                "klar: cannot write {}: {error}",
+                one_line(&path.to_string_lossy())
+            );
+            status = EXIT_CANNOT_RUN;
+        }
+        status
+    }
+}
+
+fn has_display() -> bool {
+    #[cfg(feature = "window")]
+    return klar_app::desktop::run::has_display();
+    #[cfg(not(feature = "window"))]
+    false
+}
+
+/// Starts brokers that keep everything in memory and listen only on loopback, whatever the environment and the start file
+/// say about listeners.
+fn start_cluster(options: &GlobalOptions, start: &StartFrom) -> Result<Cluster, CheckError> {
+    let file = StartFile::read(start).map_err(|failure| CheckError::new(failure.sentence()))?;
+    let mut settings = file.settings;
+    settings.retain(|name, _| !LISTENER_SETTINGS.contains(&name.as_str()));
+    // A topic that the program creates should be replicated as it is in production.
+    let replication = settings.entry("default.replication.factor".into());
+    replication.or_insert_with(|| MIN_BROKERS.to_string());
+    let port = options.port.unwrap_or(0);
+    let cluster = Cluster::start(ClusterConfig {
+        port,
+        brokers: file.brokers.max(Some(MIN_BROKERS)),
+        durability: Durability::Memory,
+        settings: settings.into_iter().collect(),
+        ..ClusterConfig::default()
+    });
+    let cluster = cluster.map_err(|error| CheckError::new(error.to_string()))?;
+    // On any other port, the program would be talking to whatever holds this one.
+    if port != 0 && cluster.facts.listen.port() != port {
+        return Err(CheckError::new(format!(
+            "Port {port}, or one of the ports after it that the other brokers need, is in use. Stop what is listening there."
+        )));
+    }
+    if let Some(port) = options.registry {
+        let started = cluster
+            .link
+            .run(Command::Registry(RegistryCommand::Start { port }));
+        started.map_err(|failure| CheckError::new(failure.sentence()))?;
+    }
+    Ok(cluster)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_timeout_is_seconds_or_has_a_unit() {
+        assert_eq!(parse_timeout("90"), Ok(Duration::from_secs(90)));
+        assert_eq!(parse_timeout("2m"), Ok(Duration::from_secs(120)));
+        for wrong in ["0", "-1", "soon", "25h", "18446744073709551615"] {
+            assert!(parse_timeout(wrong).is_err(), "{wrong}");
+        }
+    }
+}

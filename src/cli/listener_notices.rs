@@ -1,0 +1,75 @@
+//! What klar prints about its listeners when it starts: who else can connect, and how to use the one of `--secure`.
+
+use std::path::Path;
+
+use klar_inspect::{ClusterSnapshot, ListenerSnapshot, one_line, open_to_others, shell_word};
+use klar_system::shows_colours;
+
+pub fn print(snapshot: &ClusterSnapshot) {
+    let open_where = |has_login: bool, has_tls: &[bool]| {
+        let fits = |listener: &&ListenerSnapshot| {
+            let security = &listener.security;
+            has_login == (security.protocol.has_sasl() || security.needs_client_certificate)
+                && has_tls.contains(&security.protocol.has_tls())
+        };
+        let fitting: Vec<_> = snapshot.listeners.iter().filter(fits).cloned().collect();
+        open_to_others(&fitting).map(|open| format!("klar: open to other machines: {open}."))
+    };
+    if let Some(open) = open_where(false, &[false, true]) {
+        let limit = if snapshot.security.authorizer.is_some() {
+            " that ACLs do not protect"
+        } else {
+            ""
+        };
+        warn_in_red(&format!(
+            "{open} There is no authentication: anyone who can connect can read, write and delete everything{limit}."
+        ));
+    }
+    if let Some(open) = open_where(true, &[false]) {
+        warn_in_red(&format!(
+            "{open} Clients must log in, but nothing is encrypted."
+        ));
+    }
+    if let Some(open) = open_where(true, &[true]) {
+        eprintln!("{} Clients must authenticate, over TLS.", one_line(&open));
+    }
+    let mut listeners = snapshot.listeners.iter();
+    if let Some((listener, files)) =
+        listeners.find_map(|one| Some((one, one.security.client_files.as_ref()?)))
+    {
+        let (name, ports, user) = (&listener.name, listener.describe_ports(), &files.user);
+        let dir = Path::new(&files.kcat_config)
+            .parent()
+            .map(Path::to_string_lossy);
+        eprintln!("klar: {name} serves SASL_SSL on {ports}, for the user {user}.");
+        eprintln!(
+            "klar: the CA, the password and files for Java, librdkafka and kcat are in {}",
+            one_line(&dir.unwrap_or_default())
+        );
+        eprintln!(
+            "klar: try it: kcat -F {} -L",
+            shell_word(&files.kcat_config)
+        );
+    }
+}
+
+/// ACLs are stored, but the settings that enforce them are not.
+pub fn warn_of_unenforced_acls(snapshot: &ClusterSnapshot) {
+    if snapshot.security.authorizer.is_none() && !snapshot.security.acls.is_empty() {
+        warn_in_red(
+            "klar: this cluster has ACLs, but its authorizer is off, so they protect nothing. Start it with --secure, or run klar ctl acls on.",
+        );
+    }
+}
+
+/// Prints a warning on stderr, in red on a terminal.
+fn warn_in_red(sentence: &str) {
+    // Listener names come from a start file, so they must be escaped.
+    let sentence = one_line(sentence);
+    let plain = std::env::var_os("NO_COLOR").is_some_and(|value| !value.is_empty());
+    if shows_colours() && !plain {
+        eprintln!("\x1b[31m{sentence}\x1b[0m")
+    } else {
+        eprintln!("{sentence}")
+    }
+}

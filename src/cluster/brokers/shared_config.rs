@@ -1,0 +1,46 @@
+//! What every broker of a cluster is started with.
+
+use std::path::PathBuf;
+
+use klar_base::ids::BrokerId;
+use klar_inspect::Durability;
+use klar_runtime::{InterceptorLink, StorageMode};
+use klar_storage::{BrokerRoster, MemoryFiles, UnsyncedFiles};
+use klar_system::{make_private_dir, restrict_to_owner};
+
+use crate::listeners::ListenerPlan;
+
+/// The configuration that all brokers of the cluster share.
+#[derive(Clone)]
+pub struct SharedBrokerConfig {
+    pub cluster_id: String,
+    pub dir: PathBuf,
+    pub durability: Durability,
+    pub settings: Vec<(String, String)>,
+    /// The cluster's brokers and voters.
+    pub roster: BrokerRoster,
+    pub listeners: ListenerPlan,
+    /// The maximum number of concurrent connections per broker.
+    pub max_connections: usize,
+    pub interceptor: InterceptorLink,
+}
+
+impl SharedBrokerConfig {
+    /// The metadata log holds SCRAM keys, and the data directory may be one that other users can read.
+    pub(super) fn restrict_broker_dir(&self, id: BrokerId) {
+        let dir = self.dir.join(format!("broker-{id}"));
+        if self.durability != Durability::Memory
+            && let Err(error) = make_private_dir(&dir).and_then(|()| restrict_to_owner(&dir))
+        {
+            tracing::warn!("cannot close {} to other users: {error}", dir.display());
+        }
+    }
+
+    /// Returns the initial storage state for a broker.
+    pub(super) fn new_storage(&self) -> StorageMode {
+        match self.durability {
+            Durability::Memory => StorageMode::Memory(MemoryFiles::default()),
+            Durability::Os | Durability::Batch => StorageMode::Files(UnsyncedFiles::default()),
+        }
+    }
+}

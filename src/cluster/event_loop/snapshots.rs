@@ -1,0 +1,68 @@
+//! Builds the cluster's snapshot from the state of the event loop, and hands it to the window and to callers that wait.
+
+use std::sync::Arc;
+
+use klar_base::ids::BrokerId;
+use klar_inspect::ClusterSnapshot;
+use tokio::time::Instant;
+
+use super::ClusterLoop;
+use crate::snapshot::merge::{SnapshotExtras, merge_snapshots};
+use crate::snapshot::waiters::SnapshotReply;
+
+impl ClusterLoop {
+    pub(super) fn on_broker_snapshot(&mut self, broker: BrokerId, sequence: u64) {
+        self.publisher.on_broker_responded(broker);
+        self.snapshot_waiters.on_broker_snapshot(broker, sequence);
+    }
+
+    pub(super) fn request_fresh_snapshot(&mut self, reply: SnapshotReply) {
+        let sequence = self.snapshot_waiters.add(reply, self.brokers.running());
+        self.brokers.request_snapshots(None, Some(sequence));
+    }
+
+    pub(super) fn reply_to_snapshot_waiters(&mut self) {
+        let mut snapshot = None;
+        for reply in self.snapshot_waiters.take_due() {
+            let snapshot = snapshot.get_or_insert_with(|| Arc::new(self.build_snapshot()));
+            // The caller may have hung up.
+            let _ = reply.send(Arc::clone(snapshot));
+        }
+    }
+
+    pub(super) fn publish_if_due(&mut self) {
+        if self
+            .publisher
+            .due()
+            .is_some_and(|due| due <= Instant::now())
+        {
+            let snapshot = Arc::new(self.build_snapshot());
+            self.publisher.publish(snapshot);
+        }
+    }
+
+    pub(super) fn build_snapshot(&mut self) -> ClusterSnapshot {
+        let views = self.brokers.views();
+        let merged = merge_snapshots(
+            &self.facts,
+            self.clock.now(),
+            &views,
+            &self.focus,
+            &mut self.merged_topics,
+            &self.event_log,
+            SnapshotExtras {
+                links: self.brokers.faulty_links(),
+                listeners: self.brokers.listeners(),
+                pace: self.brokers.pace_snapshot(),
+                created: self.start_files.created(),
+                transfers: self.transfers.snapshots(),
+                injections: self.injections.snapshots(),
+                check: self.check_status.clone(),
+                security: self.merged_security.merge(&views),
+                traffic: Some(self.traffic.snapshot()),
+                ..self.commands.snapshot_extras()
+            },
+        );
+        self.schemas.complete_snapshot(merged)
+    }
+}

@@ -1,0 +1,273 @@
+//! The doctor's explanations of failed logins and denied requests, with the client settings that mend them.
+//!
+//! A client rarely says why it rejected a certificate, so the text names every cause that the evidence leaves open.
+
+use super::{
+    AccessDenial, AclBinding, ClusterSnapshot, ConnectionSnapshot, DenialCause,
+    ListenerRequirements, ListenerSnapshot, LoginFailure, SECOND_DIAL_TIMEOUT_MS, one_line,
+};
+
+/// Connections that end within this many milliseconds of each other are taken to have ended with their program.
+const SAME_EXIT_MS: u64 = 1_000;
+
+/// How many of a client's newest denials are checked against the present ACLs.
+const MAX_CHECKED_DENIALS: usize = 8;
+
+/// The listener that a connection came in through, by its port.
+pub(super) fn listener_of<'a>(
+    connection: &ConnectionSnapshot,
+    listeners: &'a [ListenerSnapshot],
+) -> Option<&'a ListenerSnapshot> {
+    let (_, port) = connection
+        .contact
+        .dialed
+        .rsplit_once(':')
+        .unwrap_or_default();
+    let port = port.parse().unwrap_or(0);
+    let is_it = |listener: &&ListenerSnapshot| {
+        let mut ports = listener.ports.iter();
+        ports.any(|one| one.broker == connection.broker && one.opened == port)
+    };
+    listeners.iter().find(is_it)
+}
+
+/// Whether this is a failed login of a client that has got in since, or a handshake that a working client left unfinished
+/// when it exited. A TLS failure has no client id, so any client from the same host on the same listener counts.
+pub(super) fn is_past_failure(snapshot: &ClusterSnapshot, failed: &ConnectionSnapshot) -> bool {
+    let Some(failure) = failed.contact.login_failure.as_deref() else {
+        return false;
+    };
+    let listener = |c: &ConnectionSnapshot| Some(&listener_of(c, &snapshot.listeners)?.name);
+    let is_same_client = |other: &ConnectionSnapshot| match failed.client_id.as_str() {
+        "" => listener(other) == listener(failed),
+        id => other.client_id == id,
+    };
+    let may_have_exited = matches!(
+        failure,
+        LoginFailure::CertificateRejected { alert: None, .. } | LoginFailure::TlsFailed { .. }
+    );
+    let ended_ms = |c: &ConnectionSnapshot| Some(c.contact.ended.as_ref()?.at.as_ms());
+    let mut others = snapshot.gone.iter().chain(&snapshot.connections);
+    others.any(|other| {
+        let ends = ended_ms(other).zip(ended_ms(failed));
+        let ended_together = ends.is_some_and(|(a, b)| a.abs_diff(b) <= SAME_EXIT_MS);
+        (other.since > failed.since || may_have_exited && ended_together)
+            && got_in(other)
+            && other.host() == failed.host()
+            && is_same_client(other)
+    })
+}
+
+/// Whether an external client got past TLS and SASL.
+fn got_in(connection: &ConnectionSnapshot) -> bool {
+    let history = &connection.contact;
+    !connection.own
+        && history.login_failure.is_none()
+        && (history.principal.is_some() || history.told.is_some())
+}
+
+/// The explanation and the remedy for the client's newest failed login, or else for a denial that still holds.
+pub(super) fn explain_refusal(
+    connections: &[&ConnectionSnapshot],
+    snapshot: &ClusterSnapshot,
+) -> Option<(String, String)> {
+    for connection in connections.iter().rev() {
+        if let Some(failure) = &connection.contact.login_failure {
+            let listener = listener_of(connection, &snapshot.listeners);
+            return Some(explain_login_failure(failure, connection, listener));
+        }
+    }
+    // Denials of an earlier run of the program say nothing about this one.
+    let newest = connections.last()?;
+    let oldest_open = connections.iter().find(|c| c.contact.ended.is_none());
+    let started = oldest_open.unwrap_or(newest).since;
+    let is_own_denial = |denial: &&AccessDenial| {
+        denial.client_id == newest.client_id
+            && denial.host == newest.host().trim_matches(['[', ']'])
+            && denial.time >= started.plus_ms(-SECOND_DIAL_TIMEOUT_MS)
+    };
+    let security = &snapshot.security;
+    let denials = security.denials.iter().filter(is_own_denial);
+    denials.take(MAX_CHECKED_DENIALS).find_map(|denial| {
+        Some(explain_denial(
+            denial,
+            &security.present_cause(denial, &[])?,
+        ))
+    })
+}
+
+/// What happened to a connection that failed to log in, and what to do. `listener` is the one that it came in through.
+fn explain_login_failure(
+    failure: &LoginFailure,
+    connection: &ConnectionSnapshot,
+    listener: Option<&ListenerSnapshot>,
+) -> (String, String) {
+    use LoginFailure::*;
+    let unknown = ListenerRequirements::default();
+    let needs = listener.map_or(&unknown, |listener| &listener.security);
+    let (broker, dialed) = (connection.broker, &connection.contact.dialed);
+    let mut means =
+        format!("It connected to broker {broker} at {dialed} and did not get in: {failure}.");
+    let remedy = match failure {
+        PlaintextOnTlsPort | NoLogin { .. } | SaslNotEnabled => required_settings(needs),
+        CertificateRejected { alert, server_name } => {
+            let (cause, remedy) = explain_rejected_certificate(alert.as_deref(), server_name.as_deref(), dialed, needs);
+            means = format!("{means} {cause}");
+            remedy
+        }
+        ClientCertificateMissing => format!(
+            "This listener requires a certificate from a CA in its truststore: set {CLIENT_CERTIFICATE_SETTINGS}."
+        ),
+        ClientCertificateRejected { .. } => {
+            "Use a client certificate that is valid now and is signed by a CA in the listener's \
+             ssl.truststore.location, or add its CA to that truststore."
+                .to_owned()
+        }
+        TlsFailed { .. } => format!("Let the client use TLS 1.2 or 1.3. {}", required_settings(needs)),
+        WrongMechanism { enabled, .. } => format!("Set sasl.mechanism={}.", enabled.join(" or ")),
+        UnknownUser { mechanism, .. } => {
+            let create = match mechanism.as_str() {
+                "PLAIN" => "add the user to the listener's sasl.jaas.config",
+                _ => "create the user in the Security view",
+            };
+            format!("Correct the user name (sasl.username, or username in sasl.jaas.config), or {create}.")
+        }
+        WrongPassword { user, .. } => {
+            let files = needs.client_files.as_ref().filter(|files| files.user == *user);
+            let place = files.map(|files| format!(" It is in {}.", files.password_file));
+            let place = place.unwrap_or_default();
+            format!("Correct the password (sasl.password, or password in sasl.jaas.config).{place}")
+        }
+        TokenExpired { .. } => {
+            "Let the client fetch a new token before the old one expires, and check its clock.".to_owned()
+        }
+        InvalidToken { .. } => {
+            "Send a JWT with the claims sub and exp. If the listener has sasl.oauthbearer settings, the token's \
+             signature, issuer and audience must match them."
+                .to_owned()
+        }
+        SessionExpired => {
+            "Use a client that authenticates again in time (KIP-368), or raise connections.max.reauth.ms. A \
+             session also ends when its token expires."
+                .to_owned()
+        }
+        SaslFailed { .. } | TimedOut => {
+            format!("If it is a Kafka client, check its settings. {}", required_settings(needs))
+        }
+    };
+    // User names, host names and mechanisms come from the client.
+    (
+        one_line(&means).into_owned(),
+        one_line(&remedy).into_owned(),
+    )
+}
+
+const CLIENT_CERTIFICATE_SETTINGS: &str =
+    "ssl.keystore.location (Java), or ssl.certificate.location and ssl.key.location (librdkafka)";
+
+/// The settings with which a client gets into a listener.
+pub(super) fn required_settings(needs: &ListenerRequirements) -> String {
+    let mut text = format!("Set security.protocol={}", needs.protocol.name());
+    if needs.protocol.has_sasl() {
+        let mechanisms = needs.mechanisms.join(" or ");
+        text = format!("{text} and sasl.mechanism={mechanisms}, with the client's credentials");
+    }
+    match &needs.client_files {
+        Some(files) => format!(
+            "{text}. All settings are in {} (Java) and {} (librdkafka).",
+            files.java_properties, files.librdkafka_properties
+        ),
+        None if needs.needs_client_certificate => {
+            format!("{text}, and {CLIENT_CERTIFICATE_SETTINGS}.")
+        }
+        None => format!("{text}."),
+    }
+}
+
+/// The probable cause and the remedy. Clients send no server name if they dial an IP address.
+pub(super) fn explain_rejected_certificate(
+    alert: Option<&str>,
+    server_name: Option<&str>,
+    dialed: &str,
+    needs: &ListenerRequirements,
+) -> (String, String) {
+    let address = dialed.rsplit_once(':').map_or(dialed, |(host, _)| host);
+    let host = server_name.unwrap_or(address.trim_matches(['[', ']']));
+    let names = &needs.certificate_names;
+    let is_covered = names.iter().any(|name| covers_host(name, host));
+    let ca = needs.client_files.as_ref();
+    let ca = ca.map_or("the CA's PEM file", |files| &files.ca_certificate);
+    let trust = format!(
+        "Set ssl.ca.location (librdkafka), or ssl.truststore.location with ssl.truststore.type=PEM (Java), to {ca}."
+    );
+    let (mismatch, rename) = match names.join(", ").as_str() {
+        "" => (
+            format!("the certificate does not list {host}"),
+            format!("Give the broker a certificate for {host}."),
+        ),
+        names => (
+            format!("the certificate is for {names}, not for {host}"),
+            format!(
+                "Connect to and advertise one of these names, or give the broker a certificate for {host}."
+            ),
+        ),
+    };
+    let untrusted = "does not trust the CA that signed the certificate";
+    match alert {
+        Some("CertificateExpired") => (
+            "By the client's clock, the certificate has expired or is not valid yet.".to_owned(),
+            "Renew the broker's certificate, or correct the client's clock.".to_owned(),
+        ),
+        Some("UnknownCA") if is_covered => (format!("It {untrusted}."), trust),
+        Some("UnknownCA") => (
+            format!("It {untrusted}. Besides, {mismatch}."),
+            format!("{trust} {rename}"),
+        ),
+        _ if is_covered && server_name.is_some() => (format!("It probably {untrusted}."), trust),
+        // Java sends no server name without a dot, and a port forward hides the address that was dialed.
+        _ if is_covered => (
+            format!(
+                "It probably {untrusted}, or it dialed a name other than {}.",
+                names.join(", ")
+            ),
+            format!("{trust} If that is set already, connect to one of these names."),
+        ),
+        _ => (
+            format!(
+                "The host name is probably wrong: {mismatch}. It may also be that the client {untrusted}."
+            ),
+            format!("{rename} If it still fails: {trust}"),
+        ),
+    }
+}
+
+/// Whether a name in a certificate is valid for a host. A wildcard stands for one label.
+fn covers_host(name: &str, host: &str) -> bool {
+    match (name.strip_prefix("*."), host.split_once('.')) {
+        (Some(domain), Some((_, rest))) => domain.eq_ignore_ascii_case(rest),
+        _ => name.eq_ignore_ascii_case(host),
+    }
+}
+
+/// What was denied and why, and the change of ACLs that allows it.
+fn explain_denial(denial: &AccessDenial, cause: &DenialCause) -> (String, String) {
+    let (principal, action) = (&denial.principal, &denial.action);
+    let means = format!(
+        "Its {} request was denied: {principal} may not {action}, because {cause}.",
+        denial.api
+    );
+    let change = match cause {
+        DenialCause::DenyAcl(_) => {
+            "Delete that ACL, because a deny wins over every allow".to_owned()
+        }
+        _ => format!(
+            "Add the ACL \"{}\"",
+            AclBinding::allowing(principal, action)
+        ),
+    };
+    let remedy = format!("{change}. In the Security view, that is one click.");
+    (
+        one_line(&means).into_owned(),
+        one_line(&remedy).into_owned(),
+    )
+}

@@ -1,0 +1,310 @@
+//! A lesson's use of ACLs. It turns the authorizer on if it is off, has ACLs only on the stage's topic, and undoes both.
+//!
+//! The authorizer that it turns on allows everybody to use a resource without ACLs, so other clients notice nothing. The
+//! settings of an authorizer that is already on are never changed.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use klar_inspect::{
+    AclAction, AclBinding, AclOperation, AclPatternType, AclResourceType, AuthorizerSettings,
+    ClusterSnapshot, Command, CommandOutcome, ConsumerMode, ConsumerPlan, Failure, ReadFrom,
+    SecurityCommand,
+};
+
+use super::file::{Lesson, LessonAcl, LessonAction, LessonRecord, LessonStep};
+use super::probes::SnapshotPair;
+
+impl Lesson {
+    fn actions(&self) -> impl Iterator<Item = &LessonAction> {
+        self.steps.iter().flat_map(LessonStep::all_actions)
+    }
+
+    /// The users as whom it sends or reads.
+    pub fn users(&self) -> BTreeSet<&str> {
+        self.actions().filter_map(LessonAction::user).collect()
+    }
+
+    /// Every ACL that it may create.
+    pub fn acls(&self) -> BTreeSet<AclBinding> {
+        let created = self.actions().filter_map(|action| match action {
+            LessonAction::CreateAcl(acl) => Some(self.binding(acl)),
+            _ => None,
+        });
+        created.collect()
+    }
+
+    pub fn needs_authorizer(&self) -> bool {
+        self.actions()
+            .any(|action| action.user().is_some() || matches!(action, LessonAction::CreateAcl(_)))
+    }
+
+    /// The ACLs that name exactly the stage's topic, whoever created them. A lesson that needs the authorizer does not
+    /// start if there are any, so they are all its own or the learner's.
+    pub fn existing_acls<'a>(&self, snapshot: &'a ClusterSnapshot) -> Vec<&'a AclBinding> {
+        let topic = &self.stage.topic;
+        let mut acls = snapshot
+            .security
+            .acls_of_resource(AclResourceType::Topic, topic);
+        acls.retain(|acl| {
+            acl.pattern_type == AclPatternType::Literal && acl.resource_name == *topic
+        });
+        acls
+    }
+
+    fn binding(&self, acl: &LessonAcl) -> AclBinding {
+        let action = AclAction {
+            resource_type: AclResourceType::Topic,
+            resource_name: self.stage.topic.clone(),
+            operation: acl.operation,
+        };
+        AclBinding {
+            permission: acl.permission,
+            ..AclBinding::allowing(&format!("User:{}", acl.user), &action)
+        }
+    }
+}
+
+/// A user's write or read, and what the broker decided.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct AccessAttempt {
+    /// `None` for a read.
+    pub record: Option<LessonRecord>,
+    pub is_allowed: bool,
+}
+
+impl AccessAttempt {
+    pub fn operation(&self) -> AclOperation {
+        match self.record {
+            Some(_) => AclOperation::Write,
+            None => AclOperation::Read,
+        }
+    }
+}
+
+/// A command whose outcome changes [`LessonAcls`]. If it could not be sent, it is simply returned again.
+#[derive(Debug, Clone)]
+enum AclStep {
+    Send(LessonRecord),
+    EnableAuthorizer,
+    StartReader,
+    StopReader,
+    DeleteAll,
+    DisableAuthorizer,
+}
+
+#[derive(Debug, Clone, Default)]
+pub struct LessonAcls {
+    /// It has asked to turn the authorizer on, and the cluster has confirmed that. Snapshots may show it later.
+    has_enabled_authorizer: bool,
+    is_authorizer_confirmed: bool,
+    /// The ACLs that it has asked for and not deleted. Snapshots may not show them yet.
+    created: BTreeSet<AclBinding>,
+    has_deleted_all: bool,
+    in_flight: Option<AclStep>,
+    /// The id of the consumer with which a user tries to read.
+    reader: Option<u64>,
+    /// Each user's last attempt in this step, since the last change of an ACL.
+    pub attempts: BTreeMap<String, AccessAttempt>,
+}
+
+impl LessonAcls {
+    /// Whether the action has to wait for the lesson's topic. A snapshot without it may be so old that it lacks the
+    /// cluster's authorizer, too, which the lesson would then replace.
+    pub fn must_wait(lesson: &Lesson, action: &LessonAction, now: &ClusterSnapshot) -> bool {
+        lesson.needs_authorizer()
+            && !matches!(action, LessonAction::Make(_))
+            && now.topic(&lesson.stage.topic).is_none()
+    }
+
+    /// The command that must succeed before this action.
+    pub fn prerequisite(
+        &mut self,
+        lesson: &Lesson,
+        action: &LessonAction,
+        now: &ClusterSnapshot,
+    ) -> Option<Command> {
+        now.topic(&lesson.stage.topic)?;
+        if now.security.authorizer.is_none()
+            && !self.is_authorizer_confirmed
+            && lesson.needs_authorizer()
+        {
+            self.in_flight = Some(AclStep::EnableAuthorizer);
+            self.has_enabled_authorizer = true;
+            return Some(set_authorizer(Some(permissive_authorizer())));
+        }
+        match (action, self.reader) {
+            (LessonAction::Read { user }, None) => {
+                self.in_flight = Some(AclStep::StartReader);
+                Some(as_user(user, start_reader(lesson)))
+            }
+            (LessonAction::Read { .. }, Some(_)) => None,
+            // The learner has skipped a task in the middle of a read.
+            _ => self.stop_reader(),
+        }
+    }
+
+    pub fn create(&mut self, lesson: &Lesson, acl: &LessonAcl) -> Command {
+        self.attempts.clear();
+        self.created.insert(lesson.binding(acl));
+        let acls = vec![lesson.binding(acl)];
+        Command::Security(Box::new(SecurityCommand::CreateAcls { acls }))
+    }
+
+    pub fn delete(&mut self, lesson: &Lesson, acl: &LessonAcl) -> Command {
+        self.attempts.clear();
+        self.created.remove(&lesson.binding(acl));
+        delete_acls(vec![lesson.binding(acl)])
+    }
+
+    /// Makes the command that sends a record run as the record's user, if it has one.
+    pub fn send(&mut self, record: LessonRecord, produce: Command) -> Command {
+        let Some(user) = &record.user else {
+            return produce;
+        };
+        let command = as_user(user, produce);
+        self.attempts.remove(user);
+        self.in_flight = Some(AclStep::Send(record));
+        command
+    }
+
+    /// The command that ends a read, once the consumer has a record or was denied.
+    pub fn finish_read(&mut self, user: &str, now: &ClusterSnapshot) -> Option<Command> {
+        let consumer = now.consumer(self.reader?)?;
+        let is_allowed = consumer.records > 0;
+        if !is_allowed && !consumer.last_error.as_ref().is_some_and(is_denial) {
+            return None;
+        }
+        self.attempts.insert(
+            user.to_owned(),
+            AccessAttempt {
+                record: None,
+                is_allowed,
+            },
+        );
+        self.stop_reader()
+    }
+
+    fn stop_reader(&mut self) -> Option<Command> {
+        let id = self.reader?;
+        self.in_flight = Some(AclStep::StopReader);
+        Some(Command::StopConsumer { id })
+    }
+
+    /// Returns true if the outcome is the denial of a user's record, which is a result and not a failure.
+    pub fn take_denial(&mut self, outcome: &CommandOutcome) -> bool {
+        let (is_allowed, is_denied) = (
+            outcome.result.is_ok(),
+            outcome.result.as_ref().is_err_and(is_denial),
+        );
+        match self.in_flight.take() {
+            Some(AclStep::Send(record)) if is_allowed || is_denied => {
+                let user = record.user.clone().unwrap_or_default();
+                self.attempts.insert(
+                    user,
+                    AccessAttempt {
+                        record: Some(record),
+                        is_allowed,
+                    },
+                );
+                return is_denied;
+            }
+            Some(AclStep::StartReader) => {
+                self.reader = outcome
+                    .result
+                    .as_ref()
+                    .ok()
+                    .and_then(|done| done.consumers.first().copied());
+            }
+            Some(AclStep::EnableAuthorizer) => self.is_authorizer_confirmed = is_allowed,
+            Some(AclStep::StopReader) => self.reader = None,
+            Some(AclStep::DeleteAll) => self.has_deleted_all = true,
+            Some(AclStep::DisableAuthorizer) => self.has_enabled_authorizer = false,
+            Some(AclStep::Send(_)) | None => {}
+        }
+        false
+    }
+
+    /// The next command that restores the ACLs and the authorizer of `first`.
+    pub fn next_restore_command(
+        &mut self,
+        lesson: &Lesson,
+        first: &ClusterSnapshot,
+        now: &ClusterSnapshot,
+    ) -> Option<Command> {
+        if let Some(stop) = self.stop_reader() {
+            return Some(stop);
+        }
+        if lesson.needs_authorizer() && !self.has_deleted_all {
+            let mut acls = self.created.clone();
+            acls.extend(lesson.existing_acls(now).into_iter().cloned());
+            acls.retain(|acl| !first.security.acls.contains(acl));
+            if !acls.is_empty() {
+                self.in_flight = Some(AclStep::DeleteAll);
+                return Some(delete_acls(acls.into_iter().collect()));
+            }
+        }
+        // The learner may have given the authorizer other settings meanwhile.
+        let is_unchanged = now
+            .security
+            .authorizer
+            .as_ref()
+            .is_none_or(|now| *now == permissive_authorizer());
+        (self.has_enabled_authorizer && is_unchanged).then(|| {
+            self.in_flight = Some(AclStep::DisableAuthorizer);
+            set_authorizer(None)
+        })
+    }
+}
+
+fn permissive_authorizer() -> AuthorizerSettings {
+    AuthorizerSettings {
+        super_users: Vec::new(),
+        allows_everyone_if_no_acl: true,
+    }
+}
+
+fn set_authorizer(settings: Option<AuthorizerSettings>) -> Command {
+    Command::Security(Box::new(SecurityCommand::SetAuthorizer { settings }))
+}
+
+fn delete_acls(acls: Vec<AclBinding>) -> Command {
+    Command::Security(Box::new(SecurityCommand::DeleteAcls { acls }))
+}
+
+fn as_user(user: &str, run: Command) -> Command {
+    Command::AsUser {
+        user: user.to_owned(),
+        run: Box::new(run),
+    }
+}
+
+/// The consumer has no group, so that only the topic's ACLs decide.
+fn start_reader(lesson: &Lesson) -> Command {
+    let reads = ConsumerMode::Standalone {
+        topic: lesson.stage.topic.clone(),
+        partition: None,
+        from: ReadFrom::Earliest,
+    };
+    Command::StartConsumer {
+        plan: ConsumerPlan { reads, rate: 0.0 },
+        members: 1,
+    }
+}
+
+fn is_denial(failure: &Failure) -> bool {
+    failure.name.starts_with("TOPIC_AUTHORIZATION_FAILED")
+}
+
+impl SnapshotPair<'_> {
+    pub(super) fn denials(&self, topic: &str) -> u64 {
+        let count = |snapshot: &ClusterSnapshot| -> u64 {
+            let denials = snapshot.security.denials.iter();
+            let own = denials.filter(|one| {
+                one.action.resource_type == AclResourceType::Topic
+                    && one.action.resource_name == topic
+            });
+            own.map(|one| one.count).sum()
+        };
+        count(self.now).saturating_sub(count(self.before))
+    }
+}

@@ -1,0 +1,34 @@
+//! The finding about a client that a quota has throttled. One response with a throttle time is proof.
+
+use klar_inject::throttle_time_ms;
+use klar_wire::ApiKey;
+
+use super::kinds::THROTTLED_CLIENT;
+use super::list::{FindingList, FindingReport};
+use super::observed::ObservedRequest;
+use crate::frame::join_response;
+use crate::text::duration_text;
+
+pub(super) fn report_throttle(request: &ObservedRequest<'_>, list: &mut FindingList) -> Option<()> {
+    // A throttled fetch is empty, so a response with records need not be copied.
+    let is_fetch = request.api == ApiKey::Fetch;
+    if is_fetch && request.summary.records > 0 {
+        return None;
+    }
+    let frame = join_response(request.captured.response.as_ref()?, is_fetch);
+    let throttle_ms = throttle_time_ms(request.api, request.format.version, &frame)?;
+    let throttle_ms = u64::try_from(throttle_ms).ok().filter(|ms| *ms > 0)?;
+    let evidence = format!(
+        "Broker {} throttled it for {} after its {} request, and handles no further request of that connection meanwhile.",
+        request.captured.broker,
+        duration_text(throttle_ms * 1_000),
+        request.api.name()
+    );
+    let report = FindingReport {
+        subject: request.client,
+        group: None,
+        ..request.finding(&THROTTLED_CLIENT, evidence, vec![request.summary.id])
+    };
+    list.report(request, report);
+    Some(())
+}
