@@ -76,6 +76,16 @@ impl ReservedPort {
     /// Another program has the port, on the address itself or on the other loopback address; or the address is not this
     /// machine's.
     pub fn bind(requested: SocketAddr) -> io::Result<(ReservedPort, ListenSockets)> {
+        // The system chooses a port that is free on the requested address, but it may be taken on the other one.
+        let retries = if requested.port() == 0 {
+            PORTS_TRIED
+        } else {
+            0
+        };
+        retry_while_taken(retries, || ReservedPort::bind_once(requested))
+    }
+
+    fn bind_once(requested: SocketAddr) -> io::Result<(ReservedPort, ListenSockets)> {
         let mut port = ReservedPort {
             address: requested,
             other: None,
@@ -149,6 +159,16 @@ impl ReservedPort {
     fn addresses(&self) -> impl Iterator<Item = SocketAddr> + use<> {
         [Some(self.address), self.other].into_iter().flatten()
     }
+}
+
+fn retry_while_taken<T>(retries: u16, mut bind: impl FnMut() -> io::Result<T>) -> io::Result<T> {
+    for _ in 0..retries {
+        match bind() {
+            Err(error) if error.kind() == io::ErrorKind::AddrInUse => {}
+            result => return result,
+        }
+    }
+    bind()
 }
 
 /// The other address at which clients may look for `localhost`.
@@ -384,6 +404,19 @@ mod tests {
         let taken = other.local_addr().unwrap().port();
         let error = ReservedPort::bind((v4, taken).into()).unwrap_err();
         assert_eq!(error.kind(), io::ErrorKind::AddrInUse);
+    }
+
+    #[test]
+    fn binding_is_retried_only_while_the_port_is_taken() {
+        use io::ErrorKind::{AddrInUse, AddrNotAvailable};
+        let attempts = |retries, errors: &[io::ErrorKind]| {
+            let mut errors = errors.iter();
+            let bind = || errors.next().map_or(Ok(()), |kind| Err((*kind).into()));
+            retry_while_taken(retries, bind).map_err(|error| error.kind())
+        };
+        assert_eq!(attempts(2, &[AddrInUse, AddrInUse]), Ok(()));
+        assert_eq!(attempts(1, &[AddrInUse, AddrInUse]), Err(AddrInUse));
+        assert_eq!(attempts(2, &[AddrNotAvailable]), Err(AddrNotAvailable));
     }
 
     #[test]
