@@ -87,6 +87,20 @@ pub enum PlantedBug {
     /// Offsets committed in a transaction are in force before it commits (T3).
     CommitsPendingOffsets,
 
+    // Share groups.
+    /// A record that is locked to one member is acquired for another (S1).
+    AcquiresLockedRecords,
+    /// A member acknowledges a record whose lock has expired or belongs to another member (S1).
+    AcceptsForeignAcknowledgements,
+    /// An acknowledgement is confirmed before the share coordinator has stored it (S2).
+    ConfirmsUnstoredAcknowledgements,
+    /// A share coordinator that loads its partition applies snapshots, but not the updates after them (S2).
+    ForgetsShareUpdates,
+    /// The start offset moves past records that were released (S3).
+    SkipsReleasedRecords,
+    /// A record whose lock expires becomes available again, whatever its delivery count (S4).
+    IgnoresDeliveryLimit,
+
     // Transactions: partition leaders.
     /// `read_committed` consumers get everything below the high watermark (T1).
     ReadsUnstable,

@@ -186,6 +186,7 @@ pub fn route(command: Command) -> RoutedCommand {
             command => topics(TopicCommand::Security(command)),
         },
 
+        C::Share(_) => RoutedCommand::Invalid(cannot_act_as_user_failure()),
         C::Stop => Local(LocalCommand::Stop),
         C::Unlock { minutes } => Unlock { minutes },
     }

@@ -9,7 +9,8 @@ use serde::{Deserialize, Serialize};
 use super::{
     ConsumerPlan, EndTransaction, ExportDecoding, ExportPlan, ImportPlan, InjectionRule,
     IsolatedPlan, Isolation, OneTransaction, RecordSubjects, RegistryCommand, ResolvedSchema,
-    SecurityCommand, StartFrom, TopicFormats, TrafficCommand, TrafficPage, TransactionalPlan,
+    SecurityCommand, ShareCommand, StartFrom, TopicFormats, TrafficCommand, TrafficPage,
+    TransactionalPlan,
 };
 
 /// Identifies a command so that its outcome can be found in a later snapshot.
@@ -318,6 +319,8 @@ pub enum Command {
     Traffic(TrafficCommand),
     #[doc(hidden)]
     Security(Box<SecurityCommand>),
+    #[doc(hidden)]
+    Share(Box<ShareCommand>),
     /// Runs a command that produces records or starts consumers as `User:NAME`, to whom ACLs and quotas apply. It needs
     /// no password, because klar's own clients may do everything anyway.
     #[doc(hidden)]

@@ -322,6 +322,35 @@ pub enum EventKind {
         members: u32,
         cause: String,
     },
+    /// A member of a share group did not acknowledge records in time. They are available again, unless they have
+    /// reached the delivery limit.
+    #[doc(hidden)]
+    ShareLocksExpired {
+        group: String,
+        topic: String,
+        partition: PartitionIndex,
+        first: Offset,
+        count: u64,
+        /// The client id of the member that held them.
+        client_id: String,
+    },
+    /// A share group will not deliver these records again, although nobody accepted them.
+    #[doc(hidden)]
+    ShareRecordsArchived {
+        group: String,
+        topic: String,
+        partition: PartitionIndex,
+        first: Offset,
+        count: u64,
+        cause: super::ArchiveCause,
+    },
+    /// Archived records could not be written to their group's dead-letter topic.
+    #[doc(hidden)]
+    DeadLetterFailed {
+        group: String,
+        dead_letter_topic: String,
+        cause: String,
+    },
     /// Another producer took over a transactional id, so the previous one can no longer write.
     ProducerFenced {
         transactional_id: String,
@@ -427,6 +456,7 @@ impl EventKind {
             | RecordsLost { .. }
             | LinkCut { .. }
             | StorageFailed { .. }
+            | DeadLetterFailed { .. }
             | SnapshotDamaged { .. }
             | LogDamaged { .. } => EventSeverity::Bad,
             BrokerStarted { clean: true, .. } | StorageHealed { .. } => EventSeverity::Good,
@@ -441,6 +471,8 @@ impl EventKind {
             BrokerUnheard { .. }
             | BrokerFenced { .. }
             | ProducerFenced { .. }
+            | ShareLocksExpired { .. }
+            | ShareRecordsArchived { .. }
             | TransactionAborted { .. }
             | LogTruncated { .. }
             | ReplicaRenewed { .. } => EventSeverity::Warning,
@@ -505,6 +537,12 @@ impl EventKind {
                 topic, partition, ..
             }
             | HangingAborted {
+                topic, partition, ..
+            }
+            | ShareLocksExpired {
+                topic, partition, ..
+            }
+            | ShareRecordsArchived {
                 topic, partition, ..
             }
             | ReplicaRenewed {

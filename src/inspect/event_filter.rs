@@ -130,7 +130,10 @@ impl EventKind {
             | SnapshotWritten { .. }
             | SnapshotFetched { .. }
             | SnapshotDamaged { .. } => EventCategory::Logs,
-            GroupChanged { .. } => EventCategory::Groups,
+            GroupChanged { .. }
+            | ShareLocksExpired { .. }
+            | ShareRecordsArchived { .. }
+            | DeadLetterFailed { .. } => EventCategory::Groups,
             ProducerFenced { .. } | TransactionAborted { .. } | HangingAborted { .. } => {
                 EventCategory::Transactions
             }
@@ -151,7 +154,10 @@ impl EventKind {
     /// The consumer group it is about.
     pub fn group_id(&self) -> Option<&str> {
         match self {
-            EventKind::GroupChanged { group, .. } => Some(group),
+            EventKind::GroupChanged { group, .. }
+            | EventKind::ShareLocksExpired { group, .. }
+            | EventKind::ShareRecordsArchived { group, .. }
+            | EventKind::DeadLetterFailed { group, .. } => Some(group),
             _ => None,
         }
     }

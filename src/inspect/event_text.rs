@@ -3,6 +3,7 @@
 use klar_base::ids::{BrokerId, Offset, ProducerEpoch};
 
 use super::amounts::{count, pluralize};
+use super::share_groups::{describe_archiving, describe_expired_locks, offsets_of};
 use super::{Durability, EventKind, one_line};
 
 impl EventKind {
@@ -422,6 +423,37 @@ impl EventKind {
                 action,
                 cause,
             } => format!("Denied {principal} {action}, because {cause}."),
+            ShareLocksExpired {
+                group,
+                topic,
+                partition,
+                first,
+                count,
+                client_id,
+            } => describe_expired_locks(
+                group,
+                client_id,
+                &offsets_of(topic, *partition, *first, *count),
+            ),
+            ShareRecordsArchived {
+                group,
+                topic,
+                partition,
+                first,
+                count,
+                cause,
+            } => describe_archiving(
+                group,
+                &offsets_of(topic, *partition, *first, *count),
+                *cause,
+            ),
+            DeadLetterFailed {
+                group,
+                dead_letter_topic,
+                cause,
+            } => format!(
+                "Share group {group} cannot write to its dead-letter topic {dead_letter_topic}: {cause}."
+            ),
             SecurityChanged { change } => change.clone(),
             LimitReached { what, limit } => format!("Reached the limit of {limit} {what}."),
         }

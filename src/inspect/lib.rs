@@ -43,6 +43,8 @@ mod reset;
 mod schemas;
 mod second_dial;
 mod security;
+mod share_consumers;
+mod share_groups;
 mod snapshot;
 mod start_files;
 mod static_str;
@@ -85,6 +87,10 @@ pub use reset::*;
 pub use schemas::*;
 #[doc(hidden)]
 pub use security::*;
+#[doc(hidden)]
+pub use share_consumers::*;
+#[doc(hidden)]
+pub use share_groups::*;
 pub use snapshot::*;
 pub use start_files::*;
 pub use static_str::StaticStr;

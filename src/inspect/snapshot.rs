@@ -116,6 +116,14 @@ pub struct ClusterSnapshot {
     #[serde(default)]
     #[doc(hidden)]
     pub security: Arc<super::SecuritySnapshot>,
+    /// By name. They are not in `groups`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[doc(hidden)]
+    pub share_groups: Vec<Arc<super::ShareGroupSnapshot>>,
+    /// klar's own share consumers. They are not in `consumers`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[doc(hidden)]
+    pub share_consumers: Vec<super::ShareConsumerSnapshot>,
 }
 
 impl ClusterSnapshot {

@@ -96,6 +96,9 @@ pub fn short_label(event: &ClusterEvent) -> String {
             generation,
             ..
         } => format!("group {group} {to} · gen {generation}"),
+        ShareLocksExpired { .. } => format!("{place} lock expired"),
+        ShareRecordsArchived { cause, .. } => format!("{place} {}", cause.description()),
+        DeadLetterFailed { group, .. } => format!("group {group} dead letter failed"),
         ProducerFenced {
             transactional_id, ..
         } => format!("{transactional_id} fenced"),

@@ -50,6 +50,12 @@ pub struct BrokerStateSnapshot {
     pub topics: Arc<Vec<Arc<TopicSnapshot>>>,
     /// The groups that it coordinates, by name; the same `Arc` when none changed.
     pub groups: Arc<Vec<Arc<GroupSnapshot>>>,
+    /// The share groups that it coordinates, by name, without their partitions; the same `Arc` when none changed.
+    pub share_groups: Arc<Vec<Arc<klar_inspect::ShareGroupSnapshot>>>,
+    /// What it has in memory as a partition's leader, by group, topic and partition; the same `Arc` when none changed.
+    pub share_partitions: Arc<Vec<Arc<klar_inspect::SharePartitionSnapshot>>>,
+    /// What it has stored as a share coordinator, in the same order; the same `Arc` when none changed.
+    pub stored_share_partitions: Arc<Vec<Arc<klar_inspect::SharePartitionSnapshot>>>,
     /// The transactional ids it coordinates, by name; the same `Arc` when none changed.
     pub transactions: Arc<Vec<CoordinatedTransaction>>,
     /// The partitions of internal topics that it is still loading.

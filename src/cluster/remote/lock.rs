@@ -125,6 +125,7 @@ pub fn command_effect(command: &Command) -> CommandEffect {
         | EndTransaction { .. }
         | StartIsolated { .. }
         | Security(_)
+        | Share(_)
         | AbortTransaction { .. }
         | AbortHanging { .. } => CommandEffect::Writes,
         UndoDelete { .. }

@@ -75,6 +75,9 @@ fn example_snapshot() -> BrokerStateSnapshot {
         groups: Arc::default(),
         transactions: Arc::default(),
         loading: Vec::new(),
+        share_groups: Arc::default(),
+        share_partitions: Arc::default(),
+        stored_share_partitions: Arc::default(),
         security: Arc::default(),
         closed_connections: Arc::default(),
         connections: Arc::new(vec![
