@@ -85,6 +85,8 @@ const CLOCK_FRAME_MS: u64 = 1_000;
 const ANIMATION_FRAME_MS: u64 = 33;
 /// Repaint interval while a lesson is executing a step.
 const LESSON_FRAME_MS: u64 = 100;
+/// Repaint interval while the lock of a record runs down at full speed.
+const LOCK_FRAME_MS: u64 = 100;
 /// How long a closing window waits for a lesson's changes to be rolled back. The next window removes what is left.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
 /// How often the cluster is polled during that wait.
@@ -307,6 +309,7 @@ impl App {
         self.send_traffic_query();
         self.settings.update(&self.state.preferences);
         self.schedule_repaint(&ctx, wall);
+        self.schedule_lock_repaint(&ctx, &snapshot);
     }
 
     /// Ends the tracing of requests for this window. Call when it is hidden or shows another cluster.
@@ -538,6 +541,21 @@ impl App {
         if (has_pointer || snapshot.remote.is_some()) && time_advances {
             ctx.request_repaint_after(Duration::from_millis(CLOCK_FRAME_MS));
         }
+    }
+
+    /// Requests another frame if this one showed a share group's lock running down. Playback has its own frames.
+    fn schedule_lock_repaint(&self, ctx: &egui::Context, snapshot: &ClusterSnapshot) {
+        let is_shown = widgets::share_diagram::take_countdown(ctx);
+        let is_running = matches!(self.clock, WindowClock::Running { .. });
+        if !is_shown || !is_running || self.state.playback.is_some() || snapshot.pace.paused {
+            return;
+        }
+        let pause = if self.state.preferences.reduce_motion {
+            CLOCK_FRAME_MS
+        } else {
+            (LOCK_FRAME_MS * u64::from(snapshot.pace.slowdown.max(1))).min(CLOCK_FRAME_MS)
+        };
+        ctx.request_repaint_after(Duration::from_millis(pause));
     }
 }
 

@@ -8,6 +8,7 @@ pub mod injections;
 pub mod records;
 pub mod requests;
 pub mod sequence;
+pub mod share;
 pub mod stage;
 
 use std::sync::Arc;

@@ -125,23 +125,32 @@ pub fn partitions<'a>(
 
 /// The members' display names: the instance id or client id, followed by the end of the member id where names collide.
 pub fn member_names(group: &GroupSnapshot) -> Vec<String> {
-    let plain = |member: &GroupMember| match &member.instance {
-        Some(instance) => instance.clone(),
-        None if member.client_id.is_empty() => "no client id".to_owned(),
-        None => member.client_id.clone(),
-    };
-    let mut times: BTreeMap<String, usize> = BTreeMap::new();
-    for member in &group.members {
-        *times.entry(plain(member)).or_default() += 1;
+    distinct_member_names(group.members.iter().map(|member| {
+        let name = member.instance.as_ref().unwrap_or(&member.client_id);
+        (name.as_str(), member.id.as_str())
+    }))
+}
+
+/// Display names for members that are given by name and member id.
+pub fn distinct_member_names<'a>(
+    members: impl Iterator<Item = (&'a str, &'a str)> + Clone,
+) -> Vec<String> {
+    let mut times: BTreeMap<&str, usize> = BTreeMap::new();
+    for (name, _) in members.clone() {
+        *times.entry(name).or_default() += 1;
     }
-    let name = |member: &GroupMember| {
-        let name = plain(member);
-        match times.get(&name) {
-            Some(1) | None => name,
-            Some(_) => format!("{name} …{}", member_id_suffix(&member.id)),
+    let display_name = |(name, id): (&str, &str)| {
+        let plain = if name.is_empty() {
+            "no client id"
+        } else {
+            name
+        };
+        match times.get(name) {
+            Some(1) | None => plain.to_owned(),
+            Some(_) => format!("{plain} …{}", member_id_suffix(id)),
         }
     };
-    group.members.iter().map(name).collect()
+    members.map(display_name).collect()
 }
 
 /// The end of a member id, which tells members with the same client id apart.

@@ -30,6 +30,7 @@ pub mod scenes;
 pub mod schema_stage;
 pub mod schemas;
 pub mod security;
+pub mod share_groups;
 pub mod snippets;
 pub mod time;
 pub mod time_control;

@@ -55,6 +55,7 @@ mod replay;
 mod schemas;
 mod screenshots;
 mod security;
+mod share_groups;
 mod shell;
 mod speed;
 mod stage;

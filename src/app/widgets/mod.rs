@@ -28,6 +28,7 @@ mod properties;
 pub mod record_card;
 pub mod record_grid;
 mod scrolling_rows;
+pub mod share_diagram;
 pub mod stage_bar;
 mod table;
 mod text;
