@@ -53,6 +53,11 @@ pub enum ErrorLevel {
     AtomicEntry,
     /// The partitions that the broker lists for the selected topics.
     ListedPartitions,
+    /// The acknowledgements of the selected partitions of a ShareFetch, which still acquires their records.
+    /// [`ErrorLevel::Entry`] fails both.
+    Acknowledgements,
+    /// The acquisition from the selected partitions of a ShareFetch, whose acknowledgements still apply.
+    Acquisition,
 }
 
 /// What a request or its entry must be like for an error to be possible.
@@ -71,6 +76,9 @@ pub enum RequestCondition {
     ClusterResource,
     LeaderEpoch,
     FetchSession,
+    ShareSession,
+    NewShareSession,
+    Acknowledgements,
     MemberId,
     InstanceId,
     RequireStable,
@@ -176,6 +184,9 @@ impl RequestCondition {
             RequestCondition::ClusterResource => "no topic, group or transactional id",
             RequestCondition::LeaderEpoch => "a current leader epoch",
             RequestCondition::FetchSession => "an established fetch session",
+            RequestCondition::ShareSession => "an established share session",
+            RequestCondition::NewShareSession => "share session epoch 0",
+            RequestCondition::Acknowledgements => "acknowledgements",
             RequestCondition::MemberId => "a member id",
             RequestCondition::InstanceId => "a group instance id",
             RequestCondition::RequireStable => "require_stable",
@@ -214,6 +225,11 @@ impl RequestCondition {
             }
             RequestCondition::LeaderEpoch => number("current_leader_epoch") >= Some(0),
             RequestCondition::FetchSession => number("session_epoch") > Some(0),
+            RequestCondition::ShareSession => number("share_session_epoch") != Some(0),
+            RequestCondition::NewShareSession => number("share_session_epoch") == Some(0),
+            RequestCondition::Acknowledgements => {
+                matches!(field("acknowledgement_batches"), Some(MessageValue::Array(all)) if !all.is_empty())
+            }
             RequestCondition::MemberId => has_text("member_id"),
             RequestCondition::InstanceId => {
                 has_text("group_instance_id") || has_text("instance_id")

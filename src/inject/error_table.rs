@@ -60,6 +60,25 @@ const ALTER_CONFIGS_ERRORS: &[ErrorGroup] = &[
     entry(&[GroupAuthorizationFailed]).needs(Needs::Group),
     entry(&[ClusterAuthorizationFailed]).needs(Needs::ClusterResource),
 ];
+/// The share coordinator reports everything for each partition.
+#[rustfmt::skip]
+const SHARE_STATE_ERRORS: &[ErrorCode] = &[
+    NotCoordinator, CoordinatorNotAvailable, CoordinatorLoadInProgress, UnknownTopicOrPartition, UnknownServerError,
+];
+const SHARE_STATE_PARTITIONS: &[(&str, &str)] = &[("topics.partitions", "results.partitions")];
+const SHARE_SESSION_ERRORS: ErrorGroup =
+    top(&[ShareSessionNotFound, InvalidShareSessionEpoch]).needs(Needs::ShareSession);
+/// A partition's leader reports the share coordinator's fencing as NOT_LEADER_OR_FOLLOWER, and its absence as
+/// COORDINATOR_NOT_AVAILABLE.
+#[rustfmt::skip]
+const SHARE_PARTITION_ERRORS: &[ErrorCode] = &[
+    NotLeaderOrFollower, UnknownTopicOrPartition, UnknownTopicId, CoordinatorNotAvailable, TopicAuthorizationFailed,
+    UnknownServerError,
+];
+#[rustfmt::skip]
+const SHARE_OFFSETS_ERRORS: &[ErrorCode] = &[
+    NonEmptyGroup, GroupIdNotFound, InvalidGroupId, GroupAuthorizationFailed, UnsupportedVersion, UnknownServerError,
+];
 
 /// Every API that a rule can select. The most common APIs and errors come first.
 #[rustfmt::skip]
@@ -163,6 +182,27 @@ pub static API_ERRORS: &[ApiErrors] = &[
         ]),
         top(&[UnreleasedInstanceId, FencedInstanceId]).needs(Needs::InstanceId),
         top(&[InvalidRegularExpression]).since(1).needs(Needs::RegexSubscription),
+    ]),
+    row(ApiKey::ShareGroupHeartbeat, &[], &[
+        top(COORDINATOR_ERRORS),
+        top(&[
+            FencedMemberEpoch, UnknownMemberId, GroupMaxSizeReached, GroupIdNotFound, InvalidRequest, GroupAuthorizationFailed,
+            TopicAuthorizationFailed, UnsupportedVersion, UnknownServerError,
+        ]),
+    ]),
+    row(ApiKey::ShareFetch, &[("topics.partitions", "responses.partitions")], &[
+        entry(SHARE_PARTITION_ERRORS),
+        ErrorGroup::new(ErrorLevel::Acknowledgements, &[InvalidRecordState]).needs(Needs::Acknowledgements),
+        ErrorGroup::new(ErrorLevel::Acquisition, &[KafkaStorageError, CorruptMessage]),
+        SHARE_SESSION_ERRORS,
+        top(&[ShareSessionLimitReached]).needs(Needs::NewShareSession),
+        top(&[GroupAuthorizationFailed, UnsupportedVersion]),
+    ]),
+    row(ApiKey::ShareAcknowledge, &[("topics.partitions", "responses.partitions")], &[
+        entry(&[InvalidRecordState]).needs(Needs::Acknowledgements),
+        entry(SHARE_PARTITION_ERRORS),
+        SHARE_SESSION_ERRORS,
+        top(&[GroupAuthorizationFailed, UnsupportedVersion]),
     ]),
     row(ApiKey::InitProducerId, &[], &[
         // A broker that waits for a block of producer ids also responds with COORDINATOR_LOAD_IN_PROGRESS.
@@ -268,6 +308,26 @@ pub static API_ERRORS: &[ApiErrors] = &[
         entry(&[GroupIdNotFound, InvalidGroupId, GroupAuthorizationFailed, TopicAuthorizationFailed, UnknownServerError]),
         every_entry(&[UnsupportedVersion]),
     ]),
+    row(ApiKey::ShareGroupDescribe, &[("group_ids", "groups")], &[
+        entry(COORDINATOR_ERRORS),
+        entry(&[GroupIdNotFound, InvalidGroupId, GroupAuthorizationFailed, TopicAuthorizationFailed, UnknownServerError]),
+        every_entry(&[UnsupportedVersion]),
+    ]),
+    row(ApiKey::DescribeShareGroupOffsets, &[("groups.topics.partitions", "groups.topics.partitions")], &[
+        group(COORDINATOR_ERRORS),
+        group(&[GroupAuthorizationFailed, UnsupportedVersion, UnknownServerError]),
+        entry(&[TopicAuthorizationFailed]),
+    ]),
+    row(ApiKey::AlterShareGroupOffsets, &[("topics.partitions", "responses.partitions")], &[
+        top(COORDINATOR_ERRORS),
+        top(SHARE_OFFSETS_ERRORS),
+        entry(&[UnknownTopicOrPartition, TopicAuthorizationFailed]),
+    ]),
+    row(ApiKey::DeleteShareGroupOffsets, &[("topics", "responses")], &[
+        top(COORDINATOR_ERRORS),
+        top(SHARE_OFFSETS_ERRORS),
+        entry(&[UnknownTopicOrPartition, TopicAuthorizationFailed]),
+    ]),
     row(ApiKey::ListGroups, &[], &[top(&[CoordinatorLoadInProgress, CoordinatorNotAvailable, UnknownServerError])]),
     row(ApiKey::DeleteGroups, &[("groups_names", "results")], &[
         entry(COORDINATOR_ERRORS),
@@ -336,6 +396,29 @@ pub static API_ERRORS: &[ApiErrors] = &[
         ]),
         entry(&[RequestTimedOut, NotEnoughReplicasAfterAppend]).after_work(),
         every_entry(CLUSTER_ERRORS),
+    ]),
+    row(ApiKey::InitializeShareGroupState, SHARE_STATE_PARTITIONS, &[
+        entry(SHARE_STATE_ERRORS),
+        entry(&[FencedStateEpoch]),
+        every_entry(&[ClusterAuthorizationFailed]),
+    ]),
+    row(ApiKey::ReadShareGroupState, SHARE_STATE_PARTITIONS, &[
+        entry(SHARE_STATE_ERRORS),
+        entry(&[FencedLeaderEpoch, InvalidRequest]),
+        every_entry(&[ClusterAuthorizationFailed]),
+    ]),
+    row(ApiKey::WriteShareGroupState, SHARE_STATE_PARTITIONS, &[
+        entry(SHARE_STATE_ERRORS),
+        entry(&[FencedLeaderEpoch, FencedStateEpoch]),
+        every_entry(&[ClusterAuthorizationFailed]),
+    ]),
+    row(ApiKey::DeleteShareGroupState, SHARE_STATE_PARTITIONS, &[
+        entry(SHARE_STATE_ERRORS),
+        every_entry(&[ClusterAuthorizationFailed]),
+    ]),
+    row(ApiKey::ReadShareGroupStateSummary, SHARE_STATE_PARTITIONS, &[
+        entry(SHARE_STATE_ERRORS),
+        every_entry(&[ClusterAuthorizationFailed]),
     ]),
     row(ApiKey::UnregisterBroker, &[], &[top(&[BrokerIdNotRegistered]), top(CONTROLLER_ERRORS)]),
     row(ApiKey::UpdateFeatures, &[], &[top(&[InvalidUpdateVersion]), top(CONTROLLER_ERRORS)]),

@@ -6,7 +6,8 @@
 //!
 //! No API has its own response builder. A row of `error_table` names the arrays of a request and its response, and
 //! `split` moves entries from one to the other by the field tables of `klar-wire`. `message`, `resources` and `split`
-//! know nothing of rules, and `partial` offers them to the broker's authorizer.
+//! know nothing of rules, and `partial` offers them to the broker's authorizer. Only a ShareFetch keeps its failed
+//! entries, because of its session (`share_fetch`).
 
 #![deny(clippy::disallowed_methods, clippy::disallowed_types)]
 
@@ -20,6 +21,7 @@ mod partial;
 mod presets;
 mod resolve;
 mod resources;
+mod share_fetch;
 mod split;
 mod throttle_time;
 

@@ -8,6 +8,7 @@ use klar_wire::{ApiKey, ErrorCode};
 use crate::error_spec::{ApiErrors, ErrorLevel};
 use crate::message::{MessageStruct, RequestFrame};
 use crate::resources::{EntryScope, TopicNameLookup, TopicResolver};
+use crate::share_fetch::fail_share_partitions;
 use crate::split::{EntryPath, SplitRequest, message_entries, overwrite_results, reject_entries};
 
 /// The part of a selector that concerns the body of a request.
@@ -89,9 +90,11 @@ impl ErrorMatch {
             let is_selected = match group.level {
                 _ if path.request.is_empty() => true,
                 ErrorLevel::Top | ErrorLevel::Group | ErrorLevel::EveryEntry => has_selected_owner,
-                ErrorLevel::Entry | ErrorLevel::AtomicEntry | ErrorLevel::ListedPartitions => {
-                    matcher.selects(&entry.scope)
-                }
+                ErrorLevel::Entry
+                | ErrorLevel::AtomicEntry
+                | ErrorLevel::ListedPartitions
+                | ErrorLevel::Acknowledgements
+                | ErrorLevel::Acquisition => matcher.selects(&entry.scope),
             };
             if is_selected && group.condition.holds(body, entry) {
                 return Some(error);
@@ -110,6 +113,10 @@ impl ErrorMatch {
     }
 
     pub fn split(&self, request: &RequestFrame<'_>, body: &MessageStruct) -> Option<SplitRequest> {
+        if request.header.api_key == ApiKey::ShareFetch && self.level != ErrorLevel::Top {
+            let errors = &self.entry_errors;
+            return fail_share_partitions(request, body.clone(), &self.path, self.level, errors);
+        }
         if !self.is_work_done && self.level != ErrorLevel::ListedPartitions {
             return reject_entries(request, body.clone(), &self.path, &self.entry_errors);
         }

@@ -67,7 +67,7 @@ impl MessageStruct {
         field.map(|(_, value)| value)
     }
 
-    fn get_mut(&mut self, name: &str) -> Option<&mut MessageValue> {
+    pub(crate) fn get_mut(&mut self, name: &str) -> Option<&mut MessageValue> {
         let field = self.fields.iter_mut().find(|(row, _)| row.name == name);
         field.map(|(_, value)| value)
     }

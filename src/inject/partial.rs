@@ -142,12 +142,16 @@ fn set_error_messages(api: ApiKey, result: &mut MessageStruct) {
         .and_then(|code| i16::try_from(code).ok());
     let message = match (api, code.and_then(ErrorCode::from_code)) {
         (_, None | Some(ErrorCode::None | ErrorCode::OperationNotAttempted))
-        | (ApiKey::ConsumerGroupDescribe, Some(ErrorCode::GroupAuthorizationFailed))
+        | (
+            ApiKey::ConsumerGroupDescribe | ApiKey::ShareGroupDescribe,
+            Some(ErrorCode::GroupAuthorizationFailed),
+        )
         | (
             ApiKey::Produce
             | ApiKey::CreatePartitions
             | ApiKey::DescribeGroups
-            | ApiKey::ConsumerGroupHeartbeat,
+            | ApiKey::ConsumerGroupHeartbeat
+            | ApiKey::ShareGroupHeartbeat,
             _,
         ) => None,
         (ApiKey::CreateTopics, _) => Some("Authorization failed."),

@@ -144,8 +144,11 @@ pub(crate) fn reject_entries(
         // partitions, and the client would not name them again.
         end_fetch_session(&mut body, true);
     }
+    // The client counts this request in its share session, so the broker must count it too.
+    let advances_session = header.api_key == ApiKey::ShareAcknowledge && !arrays.is_empty();
     // A Metadata response lists the brokers even if all its topics fail.
-    let needs_broker = has_rest || is_partial_fetch || header.api_key == ApiKey::Metadata;
+    let needs_broker =
+        has_rest || is_partial_fetch || advances_session || header.api_key == ApiKey::Metadata;
     let remaining_request = if needs_broker {
         Some(request.with_body(&body)?)
     } else {
@@ -247,6 +250,22 @@ fn valid_topic_name(scope: &EntryScope<'_>) -> Option<String> {
 }
 
 impl ErrorResponseBuilder {
+    /// Adds the results in `failed` to the broker's response.
+    pub(crate) fn merging(
+        request: &RequestFrame<'_>,
+        path: &EntryPath,
+        failed: MessageStruct,
+    ) -> ErrorResponseBuilder {
+        ErrorResponseBuilder {
+            header: request.header.clone(),
+            arrays: path.response_arrays(),
+            source: ResponseSource::Merge {
+                failed,
+                keeps_broker_entries: true,
+            },
+        }
+    }
+
     /// Takes the broker's response to the remaining request, and returns the client's. Both are whole frames with their
     /// length prefix. `None` means that the connection must be closed, which is how Kafka fails a request with `acks=0`.
     pub fn build(self, broker_response: Option<Vec<Bytes>>) -> Option<Vec<Bytes>> {
@@ -381,10 +400,15 @@ impl EntrySplitter<'_> {
         if row.may_be_null_in(self.version) && !EMPTY_NOT_NULL.contains(&row.name) {
             return MessageValue::Null;
         }
-        // These two responses declare no defaults, so Kafka sends zeros.
+        // These responses declare no defaults, so Kafka sends zeros.
         let has_defaults = !matches!(
             self.api,
-            ApiKey::DescribeTransactions | ApiKey::DescribeQuorum
+            ApiKey::DescribeTransactions
+                | ApiKey::DescribeQuorum
+                | ApiKey::ShareFetch
+                | ApiKey::ShareAcknowledge
+                | ApiKey::DescribeShareGroupOffsets
+                | ApiKey::ReadShareGroupStateSummary
         );
         match (row.kind, row.name) {
             _ if row.array => MessageValue::Array(Vec::new()),
@@ -397,6 +421,10 @@ impl EntrySplitter<'_> {
             }
             (_, name) if name.ends_with("authorized_operations") => {
                 MessageValue::Int(i32::MIN.into())
+            }
+            (_, "lag" | "delivery_complete_count") => MessageValue::Int(-1),
+            (_, "start_offset") if self.api == ApiKey::DescribeShareGroupOffsets => {
+                MessageValue::Int(-1)
             }
             (_, name) if has_defaults && UNKNOWN_NUMBERS.contains(&name) => MessageValue::Int(-1),
             _ => MessageValue::Int(0),
@@ -425,6 +453,13 @@ pub(crate) fn set_error(api: ApiKey, result: &mut MessageStruct, error: ErrorCod
         (ApiKey::DescribeGroups, ErrorCode::GroupIdNotFound) => {
             result.set("group_state", text("Dead"));
         }
+        // A client would take the zeros for broker 0.
+        (ApiKey::ShareFetch | ApiKey::ShareAcknowledge, ErrorCode::NotLeaderOrFollower) => {
+            if let Some(MessageValue::Struct(leader)) = result.get_mut("current_leader") {
+                leader.set("leader_id", MessageValue::Int(-1));
+                leader.set("leader_epoch", MessageValue::Int(-1));
+            }
+        }
         _ => {}
     }
 }
@@ -444,7 +479,8 @@ pub(crate) fn merge_entries(
     let (Some(existing), Some(added)) = (target.array_mut(array), failed.array_mut(array)) else {
         return;
     };
-    if inner_arrays.is_empty() {
+    // The broker has seen the failed partitions of a ShareFetch, and may have results for them.
+    if inner_arrays.is_empty() && api != ApiKey::ShareFetch {
         existing.append(added);
         return;
     }
@@ -454,6 +490,20 @@ pub(crate) fn merge_entries(
     let positions: Vec<Option<usize>> = added.iter().map(position_of).collect();
     for (element, position) in added.drain(..).zip(positions) {
         match (position.and_then(|at| existing.get_mut(at)), element) {
+            (Some(MessageValue::Struct(result)), MessageValue::Struct(failure))
+                if inner_arrays.is_empty() =>
+            {
+                for name in ["error_code", "acknowledge_error_code"] {
+                    if let Some(code) = failure.int(name).filter(|code| *code != 0) {
+                        result.set(name, MessageValue::Int(code));
+                    }
+                }
+                if let Some(leader) = failure.get("current_leader")
+                    && failure.int("error_code") != Some(0)
+                {
+                    result.set("current_leader", leader.clone());
+                }
+            }
             (Some(MessageValue::Struct(outer)), MessageValue::Struct(inner)) => {
                 merge_entries(api, outer, *inner, inner_arrays);
             }
@@ -467,7 +517,9 @@ fn merge_key(api: ApiKey, element: &MessageValue) -> Option<(EntryScope<'_>, Opt
     let MessageValue::Struct(result) = element else {
         return None;
     };
-    let scope = EntryScope::new(api).within_struct(result);
+    let mut scope = EntryScope::new(api).within_struct(result);
+    // A failure repeats only the name if that is all that the request has, while the broker adds the id.
+    scope.topic_id = scope.topic_id.filter(|_| scope.topic_name.is_none());
     Some((scope, result.int("producer_id")))
 }
 

@@ -3,7 +3,9 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
-use klar_inject::{API_ERRORS, ApiErrors, ErrorGroup, RequestResources, possible_errors};
+use klar_inject::{
+    API_ERRORS, ApiErrors, ErrorGroup, ErrorLevel, RequestResources, possible_errors,
+};
 use klar_inspect::{InjectedFault, InjectionRule};
 use klar_wire::apis::{APIS, api};
 use klar_wire::fields::{DecodedField, DecodedValue, FrameDirection, describe};
@@ -110,7 +112,8 @@ fn every_error_is_injected_in_the_versions_that_have_it() {
             row.api,
             ApiKey::AlterReplicaLogDirs | ApiKey::AlterUserScramCredentials
         );
-        let count = 1 << (location.len() + usize::from(has_more_entries));
+        let has_two_fields = row.api == ApiKey::ShareFetch && group.level == ErrorLevel::Entry;
+        let count = 1 << (location.len() + usize::from(has_more_entries || has_two_fields));
         assert_eq!(
             errors,
             vec![(location.join("."), expected); count],
@@ -136,7 +139,11 @@ fn every_kind_of_error_can_be_narrowed_to_a_topic() {
         inject(rule, row.api, version, PLAIN).expect(&case);
         if let Some(rest) = remaining.filter(|rest| *rest != PLAIN.request(row.api, version)) {
             let rest = RequestResources::of_request(&rest, &topic_name);
-            assert_eq!(rest.topics, ["t0"], "{case}");
+            let expected: &[&str] = match row.api {
+                ApiKey::ShareFetch => &["t0", "t1"],
+                _ => &["t0"],
+            };
+            assert_eq!(rest.topics, expected, "{case}");
             narrowed += 1;
         }
     }
@@ -172,6 +179,10 @@ fn the_level_and_the_error_change_with_the_version_as_in_kafka() {
         (Metadata, 13, UnknownTopicOrPartition, "topics", UnknownTopicOrPartition),
         (Metadata, 13, LeaderNotAvailable, "topics.partitions", LeaderNotAvailable),
         (OffsetCommit, 9, NotCoordinator, "topics.partitions", NotCoordinator),
+        (ShareFetch, 2, ShareSessionNotFound, "", ShareSessionNotFound),
+        (ShareAcknowledge, 1, InvalidRecordState, "responses.partitions", InvalidRecordState),
+        (DescribeShareGroupOffsets, 1, NotCoordinator, "groups", NotCoordinator),
+        (WriteShareGroupState, 1, FencedStateEpoch, "results.partitions", FencedStateEpoch),
         (ElectLeaders, 0, RequestTimedOut, "replica_election_results.partition_result", RequestTimedOut),
         (ElectLeaders, 1, RequestTimedOut, "", RequestTimedOut),
     ];

@@ -27,6 +27,7 @@ mod partial_failure;
 mod refusals;
 mod samples;
 mod selection;
+mod share_sessions;
 
 use std::sync::Arc;
 

@@ -62,7 +62,7 @@ proptest! {
     }
 
     #[test]
-    fn arbitrary_bodies_cause_no_panic(key in 0..76_u8, version in 0..14_u8, body in prop::collection::vec(0..4_u8, 0..80)) {
+    fn arbitrary_bodies_cause_no_panic(key in 0..93_u8, version in 0..14_u8, body in prop::collection::vec(0..4_u8, 0..80)) {
         let frame = Bytes::from([&[0, key, 0, version, 0, 0, 0, 1, 0, 0][..], &body].concat());
         if let Some(parts) = exercise(InjectionRule::error("UNKNOWN_SERVER_ERROR"), &frame, body.into()) {
             prop_assert_eq!(&response_frame(Some(parts))[..4], [0, 0, 0, 1]);

@@ -5,6 +5,7 @@ use std::ops::RangeInclusive;
 use std::path::PathBuf;
 
 use klar_inject::{API_ERRORS, ApiErrors, ErrorGroup, ErrorLevel};
+use klar_wire::ApiKey;
 use klar_wire::apis::api;
 
 /// Set by `make manual`: the tables are written instead of compared.
@@ -30,6 +31,13 @@ fn location_text(row: &ApiErrors, group: &ErrorGroup, versions: RangeInclusive<i
             ErrorLevel::Group if arrays.len() == 1 => format!("selected `{array}`"),
             ErrorLevel::Top | ErrorLevel::Group | ErrorLevel::EveryEntry => {
                 format!("all `{array}`")
+            }
+            ErrorLevel::Entry if row.api == ApiKey::ShareFetch => {
+                format!("selected `{array}`, and their acknowledgements")
+            }
+            ErrorLevel::Acknowledgements => format!("acknowledgements of the selected `{array}`"),
+            ErrorLevel::Acquisition => {
+                format!("selected `{array}`, but not their acknowledgements")
             }
             ErrorLevel::Entry => format!("selected `{array}`"),
             ErrorLevel::AtomicEntry => {

@@ -26,7 +26,7 @@ fn a_refusal_says_what_is_wrong_and_what_fits() {
         (any().api("commit"), "Did you mean OffsetCommit or TxnOffsetCommit?"),
         (any().api("\u{1b}[2J"), "\"\\u{1b}[2J\". Use Kafka's name"),
         (any().api(&long), "xx…\""),
-        (any().api("ShareFetch"), "do not handle ShareFetch"),
+        (any().api("PushTelemetry"), "do not handle PushTelemetry"),
         (any().api("Vote"), "Only brokers send Vote"),
         (error("NOT_LEADER"), "Did you mean NOT_LEADER_OR_FOLLOWER"),
         (error("999").api("Heartbeat"), "no error \"999\". Heartbeat can fail with REBALANCE_IN_PROGRESS, "),

@@ -57,6 +57,7 @@ pub struct SampleShape {
     pub resource_type: i8,
     pub acks: i16,
     pub producer_id: i64,
+    pub share_session_epoch: i32,
 }
 
 pub const PLAIN: SampleShape = SampleShape {
@@ -65,6 +66,7 @@ pub const PLAIN: SampleShape = SampleShape {
     resource_type: 2,
     acks: -1,
     producer_id: 1,
+    share_session_epoch: 1,
 };
 
 /// Each error fits one of these.
@@ -78,6 +80,7 @@ pub const SHAPES: [SampleShape; 3] = [
     },
     SampleShape {
         resource_type: 4,
+        share_session_epoch: 0,
         ..PLAIN
     },
 ];
@@ -151,6 +154,7 @@ impl SampleWriter {
     fn element(&mut self, row: &FieldSchema, index: u8) {
         let number = match row.name {
             "acks" => self.shape.acks.into(),
+            "share_session_epoch" => self.shape.share_session_epoch.into(),
             "key_type" => self.shape.is_transactional.into(),
             "resource_type" => self.shape.resource_type.into(),
             name if name.ends_with("error_code") => 0,

@@ -39,6 +39,9 @@ fn a_request_names_each_of_its_resources_once() {
         (ApiKey::DescribeConfigs, 4, PLAIN, "t0 t1|||"),
         (ApiKey::DescribeConfigs, 4, other, "||g0 g1|"),
         (ApiKey::ConsumerGroupHeartbeat, 1, PLAIN, "t0 t1|t0-0 t0-1 t1-0 t1-1|g0|"),
+        (ApiKey::ShareGroupHeartbeat, 1, PLAIN, "t0 t1||g0|"),
+        (ApiKey::ShareFetch, 2, PLAIN, "t0 t1|t0-0 t0-1 t1-0 t1-1|g0|"),
+        (ApiKey::ReadShareGroupState, 0, PLAIN, "t0 t1|t0-0 t0-1 t1-0 t1-1|g0|"),
         (ApiKey::AlterClientQuotas, 1, PLAIN, "|||"),
     ];
     for (key, version, shape, expected) in cases {
