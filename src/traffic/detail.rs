@@ -171,8 +171,9 @@ impl DetailBuilder<'_> {
             DecodedValue::Int(number) => (number.to_string(), self.meaning(node.name, *number)),
             DecodedValue::Uuid(id) => (id.to_string(), self.content.topic_name(*id)),
             DecodedValue::Array(length) => {
+                let meaning = inline.as_ref().and_then(|_| self.inline_meaning(node));
                 let text = inline.unwrap_or_else(|| pluralize(*length as u64, "element"));
-                (text, None)
+                (text, meaning)
             }
             DecodedValue::Struct => (String::new(), self.element_label(node)),
         };
@@ -185,6 +186,16 @@ impl DetailBuilder<'_> {
     fn meaning(&self, name: &str, number: i64) -> Option<String> {
         let api = self.content.format.map(|format| format.api);
         number_meaning(api, self.direction == FrameDirection::Request, name, number)
+    }
+
+    /// The meanings of the numbers in an array that is shown on one line, if each has one.
+    fn inline_meaning(&self, node: &DecodedField) -> Option<String> {
+        let meanings = node.children.iter().map(|child| match child.value {
+            DecodedValue::Int(number) => self.meaning(node.name, number),
+            _ => None,
+        });
+        let meanings: Vec<String> = meanings.collect::<Option<_>>()?;
+        (!meanings.is_empty()).then(|| meanings.join(", "))
     }
 
     /// What an element of an array is about, so that it can be told from its neighbours without opening it.

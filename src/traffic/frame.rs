@@ -57,6 +57,11 @@ impl MessageFormat {
         apis::api(self.api).is_flexible(self.version)
     }
 
+    /// Whether the response has record batches.
+    pub fn is_fetch(self) -> bool {
+        matches!(self.api, ApiKey::Fetch | ApiKey::ShareFetch)
+    }
+
     /// The format of the response to a request in this format.
     pub fn of_response(mut self) -> MessageFormat {
         if self.api == ApiKey::ApiVersions {
@@ -88,7 +93,7 @@ impl MessageFormat {
 
 /// Joins the parts of a response, without the length prefix.
 ///
-/// The large parts of a Fetch response are record batches, often in a mapped file. Only their headers and the start of
+/// The large parts of a fetch response are record batches, often in a mapped file. Only their headers and the start of
 /// the frame are copied, and the rest reads as zeros.
 pub fn join_response(parts: &[Bytes], is_fetch: bool) -> Bytes {
     let without_prefix = |frame: &Bytes| frame.slice(LENGTH_PREFIX_BYTES.min(frame.len())..);

@@ -22,6 +22,7 @@ mod ring;
 mod row;
 mod rule;
 mod secrets;
+mod share_requests;
 mod stored;
 mod summary;
 mod text;

@@ -69,6 +69,37 @@ const VALUE_NAMES: &[(&str, ValueNames)] = &[
         "member_epoch",
         &[(0, "joins"), (-1, "leaves"), (-2, "leaves for a while")],
     ),
+    (
+        "share_session_epoch",
+        &[
+            (-1, "closes the share session"),
+            (0, "opens a share session"),
+        ],
+    ),
+    (
+        "share_acquire_mode",
+        &[(0, "batch_optimized"), (1, "record_limit")],
+    ),
+    (
+        "acknowledge_types",
+        &[
+            (0, "gap"),
+            (1, "accept"),
+            (2, "release"),
+            (3, "reject"),
+            (4, "renew"),
+        ],
+    ),
+    (
+        "delivery_state",
+        &[
+            (0, "available"),
+            (1, "acquired"),
+            (2, "acknowledged"),
+            (3, "archiving"),
+            (4, "archived"),
+        ],
+    ),
     ("producer_id", &[(-1, "none")]),
     ("leader_id", &[(-1, "no leader")]),
     ("committed_offset", &[(-1, "nothing committed")]),

@@ -162,7 +162,7 @@ pub(crate) fn summarize_fetch(
 
 impl RecordContent {
     /// Returns the number of records, without transaction markers, and the offsets that the batches cover.
-    fn add_field(&mut self, frame: &Bytes, records: &[u8]) -> (u64, Option<Range<Offset>>) {
+    pub fn add_field(&mut self, frame: &Bytes, records: &[u8]) -> (u64, Option<Range<Offset>>) {
         if records.is_empty() {
             return (0, None);
         }

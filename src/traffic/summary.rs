@@ -1,7 +1,7 @@
 //! Turns a captured request into its row and the copies of its frames.
 //!
-//! Produce, Fetch and Metadata, which are frequent or large, are decoded as typed messages. All other APIs are read by the
-//! names of their fields. A malformed frame gives a row with what its header says.
+//! Produce, Metadata, the fetches and ShareAcknowledge, which are frequent or large, are decoded as typed messages. All other
+//! APIs are read by the names of their fields. A malformed frame gives a row with what its header says.
 
 use std::cell::RefCell;
 use std::hash::{DefaultHasher, Hasher as _};
@@ -21,6 +21,7 @@ use crate::frame::{MessageFormat, RequestStart, join_response};
 use crate::records::{TracedBatch, summarize_fetch, summarize_produce};
 use crate::row::RowBuilder;
 use crate::secrets::{ExchangeSecrets, FrameSecrets, find_secrets};
+use crate::share_requests::{summarize_share_acknowledge, summarize_share_fetch};
 use crate::stored::{RecordsField, StoredFrame};
 use crate::text::shown_name;
 use crate::tree::{self, FrameTree};
@@ -55,7 +56,7 @@ pub(crate) fn summarize(
 ) -> SummarizedRequest {
     let start = RequestStart::read(&captured.request);
     let format = start.as_ref().and_then(RequestStart::format);
-    let is_fetch = format.is_some_and(|format| format.api == ApiKey::Fetch);
+    let is_fetch = format.is_some_and(MessageFormat::is_fetch);
     let response = (captured.response.as_deref()).map(|parts| join_response(parts, is_fetch));
     let mut row = bare_row(captured, start.as_ref());
     row.response_bytes = response.as_ref().map_or(0, |frame| frame.len() as u64);
@@ -146,6 +147,22 @@ impl ScannedFrames {
         let response = self.response.as_ref();
         if format.api == ApiKey::Fetch {
             return self.fill_fetch_row(format, row, topic_names);
+        }
+        if format.api == ApiKey::ShareFetch
+            && let Some(request) = format.decode_request(&self.request)
+        {
+            let decoded = response.and_then(|frame| format.decode_response(frame));
+            let response = decoded.as_ref().zip(response);
+            let (content, is_quiet) = summarize_share_fetch(row, &request, response, topic_names);
+            self.response_records = content.fields;
+            return is_quiet;
+        }
+        if format.api == ApiKey::ShareAcknowledge
+            && let Some(request) = format.decode_request(&self.request)
+        {
+            let response = response.and_then(|frame| format.decode_response(frame));
+            summarize_share_acknowledge(row, &request, response.as_ref(), topic_names);
+            return false;
         }
         if format.api == ApiKey::Produce
             && let Some(request) = format.decode_request(&self.request)

@@ -93,7 +93,22 @@ pub fn result_text(request: &TracedRequest) -> String {
         (Some(error), _) => error.name.clone(),
         (None, Some(folded)) if folded.count > 1 => format!("idle × {}", count(folded.count)),
         (None, Some(_)) => "idle".to_owned(),
+        _ if request.records > 0 && request.api == ApiKey::ShareFetch.name() => {
+            format!("{status} · {}", acquisition_text(request))
+        }
         _ if request.records > 0 => format!("{status} · {}", pluralize(request.records, "record")),
         _ => status.to_owned(),
+    }
+}
+
+/// `acquired 10–15` for one range of offsets, and otherwise `acquired 6 records`.
+fn acquisition_text(request: &TracedRequest) -> String {
+    let mut spans = (request.partitions.iter()).filter_map(|one| one.offsets.as_ref());
+    match (spans.next(), spans.next()) {
+        (Some(span), None) if request.records == 1 => format!("acquired offset {}", span.start),
+        (Some(span), None) if span.end.0.abs_diff(span.start.0) == request.records => {
+            format!("acquired {}–{}", span.start, span.end.0 - 1)
+        }
+        _ => format!("acquired {}", pluralize(request.records, "record")),
     }
 }

@@ -8,6 +8,7 @@ use klar_inspect::{ClusterEvent, EventKind, RequestEnding, TracedError};
 use klar_wire::fields::{DecodedField, FrameDirection};
 use klar_wire::{ApiKey, ErrorCode};
 
+use super::share_errors::{FailedAcknowledgement, share_advice};
 use super::{ending, offsets_text};
 use crate::entry::LogEntry;
 use crate::expected::why_expected;
@@ -67,10 +68,15 @@ impl<'a> ErrorFacts<'a> {
         let response = entry.content.tree(FrameDirection::Response);
         let mut found = None;
         response.for_each_struct(&|id| entry.content.topic_name(id), &mut |scope, node| {
-            let mut codes = node.children.iter().filter_map(tree::error_code);
-            if found.is_none() && codes.any(|code| code == error.code) {
+            let mut fields = node.children.iter();
+            if found.is_none()
+                && let Some(field) = fields.find(|one| tree::error_code(one) == Some(error.code))
+            {
+                let message = match field.name {
+                    "acknowledge_error_code" => tree::text(node, "acknowledge_error_message"),
+                    _ => tree::text(node, "error_message"),
+                };
                 // A hidden message consists of asterisks.
-                let message = tree::text(node, "error_message");
                 let message = message.filter(|text| !text.trim_matches('*').is_empty());
                 found = Some((
                     scope.topic.map(shown_name),
@@ -123,6 +129,7 @@ impl<'a> ErrorFacts<'a> {
         let message = message.filter(|message| *message != code.message());
         sentences.extend(message.map(|message| format!("The broker's message is “{message}”.")));
         sentences.extend(self.circumstances(code, ring).into_iter().flatten());
+        sentences.extend(share_advice(api, code).map(str::to_owned));
         sentences
     }
 
@@ -151,8 +158,26 @@ impl<'a> ErrorFacts<'a> {
             }
             OutOfOrderSequenceNumber | UnknownProducerId => vec![self.producer_identity()],
             MessageTooLarge | RecordListTooLarge => vec![self.batch_size()],
+            InvalidRecordState => self.lost_lock(ring).unwrap_or_default(),
+            ShareSessionNotFound | InvalidShareSessionEpoch => vec![self.share_session_epoch()],
             _ => Vec::new(),
         }
+    }
+
+    fn lost_lock(&self, ring: &RequestRing) -> Option<Vec<Option<String>>> {
+        let (topic, partition) = (self.topic.as_deref()?, self.partition?);
+        let fields = self.field_of_partition(self.entry, &self.request, "acknowledgement_batches");
+        let failed = FailedAcknowledgement::new(self.entry, topic, partition, fields?)?;
+        Some(vec![
+            Some(failed.offsets_sentence()),
+            failed.acquisition_sentence(ring),
+            self.causing_event(|kind| failed.is_expiry(kind)),
+        ])
+    }
+
+    fn share_session_epoch(&self) -> Option<String> {
+        let epoch = tree::int(self.request.body()?, "share_session_epoch")?;
+        Some(format!("The request has share session epoch {epoch}."))
     }
 
     /// The event for which `is_wanted` holds that most likely caused the error, with its distance from the request: the first

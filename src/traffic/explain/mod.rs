@@ -7,6 +7,7 @@ mod cause;
 mod ending;
 mod reactions;
 mod retry;
+mod share_errors;
 
 use std::ops::Range;
 use std::sync::Arc;

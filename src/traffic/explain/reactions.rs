@@ -10,6 +10,7 @@ use klar_wire::{ApiKey, ErrorCode};
 
 use super::retry::BatchAttempt;
 use crate::entry::LogEntry;
+use crate::frame::MessageFormat;
 use crate::ring::RequestRing;
 use crate::text::{duration_text, error_name, result_text};
 
@@ -205,9 +206,21 @@ impl<'a> ReactionTracker<'a> {
         }
         let is_metadata = entry.api() == Some(ApiKey::Metadata);
         let is_again = match self.partition {
+            // An acknowledgement of other records is no retry.
+            _ if entry.api() == Some(ApiKey::ShareAcknowledge) => {
+                row.partitions.iter().any(|listed| {
+                    let mut earlier = failed.partitions.iter();
+                    earlier.any(|one| {
+                        (&one.topic, one.partition, &one.offsets)
+                            == (&listed.topic, listed.partition, &listed.offsets)
+                    })
+                })
+            }
             Some(_) if !is_metadata => self.names_partition(row),
             // A consumer fetches from each leader on its own.
-            _ if entry.api() == Some(ApiKey::Fetch) => row.broker == failed.broker,
+            _ if entry.content.format.is_some_and(MessageFormat::is_fetch) => {
+                row.broker == failed.broker
+            }
             _ => has_shared_topic(failed, row),
         };
         if !is_again || row.group != failed.group || row.transactional_id != failed.transactional_id

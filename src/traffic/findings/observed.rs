@@ -60,7 +60,7 @@ impl<'a> ObservedRequest<'a> {
     }
 
     pub fn response<T: Item>(&self) -> Option<T> {
-        let frame = join_response(self.captured.response.as_ref()?, self.api == ApiKey::Fetch);
+        let frame = join_response(self.captured.response.as_ref()?, self.format.is_fetch());
         self.format.decode_response(&frame)
     }
 

@@ -10,12 +10,14 @@ use crate::frame::join_response;
 use crate::text::duration_text;
 
 pub(super) fn report_throttle(request: &ObservedRequest<'_>, list: &mut FindingList) -> Option<()> {
-    // A throttled fetch is empty, so a response with records need not be copied.
-    let is_fetch = request.api == ApiKey::Fetch;
-    if is_fetch && request.summary.records > 0 {
+    // A throttled Fetch is empty, so a response with records need not be copied. A ShareFetch keeps its records.
+    if request.api == ApiKey::Fetch && request.summary.records > 0 {
         return None;
     }
-    let frame = join_response(request.captured.response.as_ref()?, is_fetch);
+    let frame = join_response(
+        request.captured.response.as_ref()?,
+        request.format.is_fetch(),
+    );
     let throttle_ms = throttle_time_ms(request.api, request.format.version, &frame)?;
     let throttle_ms = u64::try_from(throttle_ms).ok().filter(|ms| *ms > 0)?;
     let evidence = format!(

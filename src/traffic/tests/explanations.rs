@@ -32,7 +32,7 @@ fn at(client: &mut TestConnection, now_ms: u64) -> &mut TestConnection {
     client
 }
 
-fn log_of(requests: &[CapturedRequest]) -> TrafficLog {
+pub fn log_of(requests: &[CapturedRequest]) -> TrafficLog {
     let mut log = TrafficLog::default();
     for captured in requests {
         push(&mut log, captured);
@@ -41,7 +41,7 @@ fn log_of(requests: &[CapturedRequest]) -> TrafficLog {
 }
 
 /// The cause, and then each reaction after the id of its request. The events are given with their time in ms.
-fn story(log: &mut TrafficLog, id: u64, events: &[(i64, EventKind)]) -> Vec<String> {
+pub fn story(log: &mut TrafficLog, id: u64, events: &[(i64, EventKind)]) -> Vec<String> {
     let event = |(time_ms, kind): &(i64, EventKind)| ClusterEvent {
         number: 1,
         time: Time::from_ms(*time_ms),

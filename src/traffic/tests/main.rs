@@ -10,4 +10,5 @@ mod findings;
 mod pages;
 mod properties;
 mod secrets;
+mod share_groups;
 mod summaries;

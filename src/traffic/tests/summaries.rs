@@ -15,11 +15,11 @@ use crate::captures::{
     ORDERS_ID, TestConnection, record_batch, request_frame, response_parts, topic_names,
 };
 
-fn row(captured: &CapturedRequest) -> TracedRequest {
+pub fn row(captured: &CapturedRequest) -> TracedRequest {
     (*TrafficLog::default().push(captured, &topic_names)).clone()
 }
 
-fn line(captured: &CapturedRequest) -> String {
+pub fn line(captured: &CapturedRequest) -> String {
     let row = row(captured);
     format!(
         "{} | {} | {}",
