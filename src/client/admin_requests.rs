@@ -15,6 +15,8 @@ use klar_wire::messages::metadata::{MetadataRequest, MetadataRequestTopic};
 pub const TOPIC_RESOURCE: i8 = 2;
 /// Kafka's resource type for the configuration of a broker.
 pub const BROKER_RESOURCE: i8 = 4;
+/// Kafka's resource type for the configuration of a group.
+pub const GROUP_RESOURCE: i8 = 32;
 /// Kafka's config source for a value that is set on the topic itself.
 pub const SOURCE_TOPIC: i8 = 1;
 /// Kafka's config source for a value that nobody has set.

@@ -435,6 +435,11 @@ impl ConnectionPool {
         }
     }
 
+    /// Whether a link has neither failed nor been closed.
+    pub fn is_open(&self, id: LinkId) -> bool {
+        self.links.contains_key(&id)
+    }
+
     /// Whether there is no such link and the address is in backoff after a failure.
     pub fn is_unreachable(&self, now: Time, address: &BrokerAddress, channel: LinkChannel) -> bool {
         let fits = |link: &PooledConnection| link.to == *address && link.channel == channel;

@@ -59,6 +59,24 @@ impl ClientError {
         ClientError::TimedOut { waited_ms, last }
     }
 
+    /// The error of a cluster that is too old for share groups, or has them switched off.
+    pub(super) fn no_share_groups() -> ClientError {
+        let message = "This cluster has no share groups. They need Apache Kafka 4.2 or later, with the feature \
+                       share.version enabled.";
+        ClientError::broker(
+            ErrorCode::UnsupportedVersion.code(),
+            Some(message.to_owned()),
+        )
+    }
+
+    /// Kafka's error, if a broker responded with one.
+    pub(super) fn code(&self) -> Option<ErrorCode> {
+        match self {
+            ClientError::Broker { code, .. } => ErrorCode::from_code(*code),
+            _ => None,
+        }
+    }
+
     /// Short name: Kafka's error name with its code, or klar's own.
     pub fn name(&self) -> String {
         match self {
@@ -129,6 +147,11 @@ impl ClientError {
             Some(E::TopicAuthorizationFailed | E::GroupAuthorizationFailed | E::ClusterAuthorizationFailed) => {
                 "Ask the cluster's administrator for this permission."
             }
+            Some(E::InvalidRecordState) => {
+                "The record's lock has probably expired. Acknowledge sooner, renew the lock, or raise the group's \
+                 share.record.lock.duration.ms."
+            }
+            Some(E::UnsupportedVersion) => "Use a cluster that supports this, or upgrade this one.",
             Some(E::KafkaStorageError) => "Free up disk space; the broker resumes automatically.",
             Some(code) if code.retriable() => "Try again in a moment.",
             _ => "See the broker's log for the cause.",

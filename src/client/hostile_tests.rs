@@ -3,11 +3,11 @@
 
 use bytes::Bytes;
 use klar_base::ids::{Offset, PartitionIndex, Time, TopicId};
-use klar_inspect::{Isolation, ProducerSettings};
+use klar_inspect::{AcknowledgeType, Isolation, ProducerSettings};
 use klar_wire::ApiKey;
 use proptest::prelude::*;
 
-use super::tests::{ClientRig, MockCluster, START_MS, client_config, record};
+use super::tests::{ClientRig, MockCluster, START_MS, client_config, fill, record};
 use super::*;
 
 /// What a hostile broker does with one request.
@@ -67,9 +67,18 @@ const HEADER_BYTES: usize = 5;
 fn play<M: ClientMachine>(
     machine: &mut M,
     behaviors: &[BrokerBehavior],
+    use_it: impl FnMut(&mut M, Time),
+) {
+    play_on(MockCluster::new(2, "t", 3), machine, behaviors, use_it);
+}
+
+fn play_on<M: ClientMachine>(
+    cluster: MockCluster,
+    machine: &mut M,
+    behaviors: &[BrokerBehavior],
     mut use_it: impl FnMut(&mut M, Time),
 ) {
-    let mut rig = ClientRig::new(MockCluster::new(2, "t", 3));
+    let mut rig = ClientRig::new(cluster);
     rig.cluster.group.lone = true;
     let mut behaviors = behaviors.iter();
     let mut steps = 0;
@@ -212,6 +221,49 @@ fn metadata_that_is_answered_out_of_order_is_asked_for_again() {
     assert!(is_known, "the topic is known");
 }
 
+/// Runs a share consumer that acknowledges every record in some way, and then closes.
+fn every_acknowledgement_ends_once(behaviors: &[BrokerBehavior], acquire_mode: ShareAcquireMode) {
+    use AcknowledgeType::{Accept, Reject, Release, Renew};
+    let mut cluster = MockCluster::new(2, "t", 3);
+    fill(&mut cluster, "t", 3, 8);
+    let config = ShareConsumerConfig {
+        acquire_mode,
+        max_poll_records: 3,
+        ..ShareConsumerConfig::new(client_config(), "g", "m", &["t"])
+    };
+    let mut consumer = ShareConsumer::new(config).unwrap();
+    let mut open = std::collections::BTreeSet::new();
+    play_on(cluster, &mut consumer, behaviors, |consumer, now| {
+        while let Some(event) = consumer.poll_event() {
+            match event {
+                ShareEvent::Records(records) => {
+                    for ShareRecord { delivery, .. } in records {
+                        let last = [Accept, Release, Reject][delivery.id as usize % 3];
+                        for how in [Renew, last].into_iter().skip(delivery.id as usize % 2) {
+                            if consumer.acknowledge(&delivery, how) {
+                                assert!(open.insert((delivery.id, how)));
+                            }
+                        }
+                    }
+                }
+                ShareEvent::Acknowledged { delivery, how, .. } => {
+                    assert!(open.remove(&(delivery.id, how)))
+                }
+                _ => {}
+            }
+        }
+        consumer.fetch();
+        if now >= Time::from_ms(START_MS + 40_000) {
+            consumer.close(now);
+        }
+    });
+    assert!(open.is_empty(), "{open:?} have no outcome");
+    assert!(matches!(
+        consumer.state(),
+        MemberState::Closed | MemberState::Failed
+    ));
+}
+
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(60))]
 
@@ -324,6 +376,17 @@ proptest! {
     }
 
     #[test]
+    fn a_share_consumer_ends_every_acknowledgement_once(
+        behaviors in proptest::collection::vec(any_behavior(), 0..30),
+        honest_first in 0..12_usize,
+        is_strict: bool,
+    ) {
+        let behaviors = [vec![BrokerBehavior::Honest; honest_first], behaviors].concat();
+        let mode = if is_strict { ShareAcquireMode::RecordLimit } else { ShareAcquireMode::BatchOptimized };
+        every_acknowledgement_ends_once(&behaviors, mode);
+    }
+
+    #[test]
     fn an_admin_of_transactions_answers_every_request(
         behaviors in proptest::collection::vec(any_behavior(), 0..30),
     ) {
@@ -361,6 +424,13 @@ proptest! {
                     replication_factor: 1,
                     configs: vec![],
                 }));
+                for change in [
+                    GroupChange::AlterShareOffsets(vec![("t".to_owned(), PartitionIndex(0), Offset(0))]),
+                    GroupChange::DeleteShareOffsets(vec!["t".to_owned()]),
+                    GroupChange::AlterConfigs(vec![("share.isolation.level".to_owned(), None)]),
+                ] {
+                    open.insert(admin.change_group(now, "g".to_owned(), change));
+                }
             }
             while let Some((id, _)) = admin.poll_answer() {
                 assert!(open.remove(&id), "{id:?} answered twice");

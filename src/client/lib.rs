@@ -1,4 +1,5 @@
-//! A small Kafka client made of state machines: a producer, a consumer, a group member and an admin client. *Pure.*
+//! A small Kafka client made of state machines: a producer, a consumer, a group member, a share consumer and an admin
+//! client. *Pure.*
 //!
 //! Each is a [`ClientMachine`]: frames and the current time go in, and [`ClientAction`]s come out. A driver with
 //! sockets and a clock executes them, or the simulator does on virtual time. The clients speak the Kafka protocol to
@@ -26,6 +27,7 @@ mod group;
 mod machine;
 mod partitioner;
 mod producer;
+mod share;
 mod template;
 mod throttle;
 
@@ -64,6 +66,11 @@ pub use producer::{
 };
 #[doc(hidden)]
 pub use producer::{SequenceStamp, codec_of, record_bytes};
+#[doc(hidden)]
+pub use share::{
+    AcknowledgeOutcome, ShareAcquireMode, ShareConsumer, ShareConsumerConfig, ShareDelivery,
+    ShareEvent, ShareRecord,
+};
 pub use template::{RecordTemplate, TemplateError};
 
 #[cfg(test)]

@@ -13,6 +13,7 @@ use klar_wire::request::decode_header;
 use klar_wire::{ApiKey, ErrorCode, WireReader, WireWriter, apis, response};
 
 use super::group::tests::coordinator::{MockGroup, MockRequest};
+use super::share::tests::broker::MockShareGroup;
 use super::transaction_tests::MockTxnCoordinator;
 use super::*;
 
@@ -42,6 +43,11 @@ pub struct MockCluster {
     pub group: MockGroup,
     /// The coordinator of every transactional id, also on broker 1.
     pub coordinator: MockTxnCoordinator,
+    pub share: MockShareGroup,
+    /// The APIs that the brokers do not advertise.
+    pub missing_apis: BTreeSet<ApiKey>,
+    /// The broker that has taken over all partitions.
+    pub only_leader: Option<i32>,
 }
 
 impl MockCluster {
@@ -62,10 +68,13 @@ impl MockCluster {
             seen: Vec::new(),
             group,
             coordinator: MockTxnCoordinator::default(),
+            share: MockShareGroup::default(),
+            missing_apis: BTreeSet::new(),
+            only_leader: None,
         }
     }
 
-    fn id_of(name: &str) -> TopicId {
+    pub fn id_of(name: &str) -> TopicId {
         let mut id = [1; 16];
         id[..name.len().min(16)].copy_from_slice(&name.as_bytes()[..name.len().min(16)]);
         TopicId(id)
@@ -76,11 +85,12 @@ impl MockCluster {
         known.cloned().unwrap_or(name)
     }
 
-    fn leader(&self, partition: i32) -> i32 {
-        partition % i32::from(self.brokers) + 1
+    pub fn leader(&self, partition: i32) -> i32 {
+        self.only_leader
+            .unwrap_or(partition % i32::from(self.brokers) + 1)
     }
 
-    fn knows(&self, topic: &str, partition: i32) -> bool {
+    pub fn knows(&self, topic: &str, partition: i32) -> bool {
         let known = self.topics.get(topic);
         known.is_some_and(|known| (0..known.len() as i32).contains(&partition))
     }
@@ -143,6 +153,8 @@ impl MockCluster {
         match key {
             ApiKey::ApiVersions => {
                 let mut answer = apis::api_versions(version, |_| true, 1);
+                let is_missing = |key| self.missing_apis.iter().any(|api| *api as i16 == key);
+                answer.api_keys.retain(|api| !is_missing(api.api_key));
                 for api in &mut answer.api_keys {
                     if api.api_key == ApiKey::Produce as i16 {
                         api.max_version = self.highest_produce;
@@ -178,7 +190,7 @@ impl MockCluster {
             ApiKey::CreateTopics => self.create_topics(r, w, version),
             ApiKey::DeleteRecords => self.delete_records(me, r, w, version),
             ApiKey::OffsetDelete => self.delete_offsets(r, w, version),
-            other => panic!("{other:?} is not scripted"),
+            _ => self.handle_share(me, (key, version), r, w),
         }
         if self.drop_responses.front() == Some(&key) {
             self.drop_responses.pop_front();

@@ -1,5 +1,5 @@
-//! The admin client's changes to consumer groups: OffsetCommit without membership, OffsetDelete, DeleteGroups and
-//! LeaveGroup on behalf of members.
+//! The admin client's changes to groups: OffsetCommit without membership, OffsetDelete, DeleteGroups, LeaveGroup on
+//! behalf of members, the offsets of share groups, and configurations.
 //!
 //! Each attempt sends FindCoordinator to the next bootstrap broker, and then the change to the coordinator. Changes run
 //! one at a time, in the order of their requests, so a retry never overwrites a later change.
@@ -19,10 +19,16 @@ use klar_wire::messages::offset_delete::{
 };
 use klar_wire::{ApiKey, DecodeError, EncodeError, ErrorCode, WireWriter};
 
-use super::{AdminClient, AdminOperation, AdminResponse, AdminTask, OperationId};
+use super::requests::alter_configs_request;
+use super::{
+    AdminClient, AdminOperation, AdminResponse, AdminTask, OperationId, ResponseStatus,
+    share_groups,
+};
+use crate::admin_requests::GROUP_RESOURCE;
 use crate::connections::{ClientResponse, LinkChannel};
 use crate::find_coordinator::{self, CoordinatorKeyType};
 use crate::{BrokerAddress, ClientError};
+use klar_wire::messages::incremental_alter_configs::IncrementalAlterConfigsResponse;
 
 /// The generation of a commit that does not come from a member.
 const NO_GENERATION: i32 = -1;
@@ -34,6 +40,12 @@ pub enum GroupChange {
     DeleteGroup,
     /// Removes the members with these ids from a group of either protocol. A member that is gone is no error.
     RemoveMembers(Vec<String>),
+    /// Sets the start offsets of a share group that has no members.
+    AlterShareOffsets(Vec<(String, PartitionIndex, Offset)>),
+    /// Deletes what a share group without members has stored for these topics.
+    DeleteShareOffsets(Vec<String>),
+    /// Changes configurations of a group of any kind, also before it exists; `None` resets one to its default.
+    AlterConfigs(Vec<(String, Option<String>)>),
 }
 
 #[derive(Clone)]
@@ -55,10 +67,12 @@ impl AdminClient {
             return;
         };
         if operation.group_step.is_none() {
-            operation.group_step = self
-                .links
-                .next_bootstrap_address()
-                .map(GroupStep::FindCoordinator);
+            let first_step = match task.change {
+                // Configurations are metadata, which any broker passes on to the controller.
+                GroupChange::AlterConfigs(_) => GroupStep::SendChange,
+                _ => GroupStep::FindCoordinator,
+            };
+            operation.group_step = self.links.next_bootstrap_address().map(first_step);
         }
         let Some(step) = operation.group_step.clone() else {
             return;
@@ -119,7 +133,7 @@ impl AdminClient {
         } else {
             match task.change.first_error(answer) {
                 Ok(None) => return self.finish(id, Ok(AdminResponse::Done)),
-                Ok(Some(code)) => (code, None),
+                Ok(Some(status)) => status,
                 Err(error) => {
                     return self.finish(id, Err(ClientError::Malformed(error.to_string())));
                 }
@@ -133,23 +147,27 @@ impl AdminClient {
 }
 
 impl GroupChange {
-    /// The API and its highest version to use. Every broker since Kafka 2.4 has these, and they name topics by name.
+    /// The API and its highest version to use. They name topics by name, and every broker since Kafka 2.4 has those of
+    /// consumer groups.
     fn api(&self) -> (ApiKey, i16) {
         match self {
             GroupChange::CommitOffsets(_) => (ApiKey::OffsetCommit, 8),
             GroupChange::DeleteOffsets(_) => (ApiKey::OffsetDelete, 0),
             GroupChange::DeleteGroup => (ApiKey::DeleteGroups, 2),
             GroupChange::RemoveMembers(_) => (ApiKey::LeaveGroup, 4),
+            GroupChange::AlterShareOffsets(_) => (ApiKey::AlterShareGroupOffsets, 0),
+            GroupChange::DeleteShareOffsets(_) => (ApiKey::DeleteShareGroupOffsets, 0),
+            GroupChange::AlterConfigs(_) => (ApiKey::IncrementalAlterConfigs, 1),
         }
     }
 
-    /// A commit may name a topic that was just created, and waits for it. A deletion names partitions that existed.
+    /// A commit may name a topic that was just created, and waits for it. Other changes name partitions that existed.
     fn retries(&self, error: ErrorCode) -> bool {
-        let is_deletion = matches!(self, GroupChange::DeleteOffsets(_));
-        error.retriable() && !(is_deletion && error == ErrorCode::UnknownTopicOrPartition)
+        let waits_for_topic = matches!(self, GroupChange::CommitOffsets(_));
+        error.retriable() && (waits_for_topic || error != ErrorCode::UnknownTopicOrPartition)
     }
 
-    fn first_error(&self, answer: ClientResponse) -> Result<Option<i16>, DecodeError> {
+    fn first_error(&self, answer: ClientResponse) -> Result<Option<ResponseStatus>, DecodeError> {
         let (reader, version) = (&mut { answer.reader }, answer.version);
         let codes: Vec<i16> = match self {
             GroupChange::CommitOffsets(_) => {
@@ -175,8 +193,20 @@ impl GroupChange {
                     .filter(|code| *code != ErrorCode::UnknownMemberId.code())
                     .collect()
             }
+            GroupChange::AlterShareOffsets(_) => {
+                return share_groups::alter_offsets_error(reader, version);
+            }
+            GroupChange::DeleteShareOffsets(_) => {
+                return share_groups::delete_offsets_error(reader, version);
+            }
+            GroupChange::AlterConfigs(_) => {
+                let results = IncrementalAlterConfigsResponse::decode(reader, version)?.responses;
+                let failed = results.into_iter().find(|one| one.error_code != 0);
+                return Ok(failed.map(|one| (one.error_code, one.error_message)));
+            }
         };
-        Ok(codes.into_iter().find(|code| *code != 0))
+        let failed = codes.into_iter().find(|code| *code != 0);
+        Ok(failed.map(|code| (code, None)))
     }
 }
 
@@ -235,11 +265,20 @@ impl GroupTask {
                 };
                 request.encode(writer, version)
             }
+            GroupChange::AlterShareOffsets(offsets) => {
+                share_groups::alter_offsets_request(group_id, offsets).encode(writer, version)
+            }
+            GroupChange::DeleteShareOffsets(topics) => {
+                share_groups::delete_offsets_request(group_id, topics).encode(writer, version)
+            }
+            GroupChange::AlterConfigs(configs) => {
+                alter_configs_request((GROUP_RESOURCE, &group_id), configs).encode(writer, version)
+            }
         }
     }
 }
 
-fn group_by_topic<'a, P, T>(
+pub(super) fn group_by_topic<'a, P, T>(
     partitions: impl Iterator<Item = (&'a String, P)>,
     topic: impl Fn(String, Vec<P>) -> T,
 ) -> Vec<T> {

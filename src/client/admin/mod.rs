@@ -1,5 +1,5 @@
 //! The admin client: creates, changes, empties and deletes topics, reads their configuration, requests reassignments
-//! and leader elections, and changes consumer groups, ACLs, SCRAM credentials and quotas.
+//! and leader elections, and changes groups, ACLs, SCRAM credentials and quotas.
 //!
 //! Every request yields exactly one result. The client retries temporary errors until its timeout. It also resends a
 //! request whose response was lost, so a topic that the first attempt created is reported as existing, as in Kafka's
@@ -10,6 +10,7 @@ mod placement;
 mod raw_client;
 mod requests;
 mod security;
+mod share_groups;
 mod transactions;
 
 use std::collections::{BTreeMap, VecDeque};

@@ -75,7 +75,13 @@ impl AdminClient {
         write: impl FnOnce(&mut WireWriter, i16) -> Result<(), EncodeError>,
     ) {
         let Some(version) = self.links.version(link, key, max_version) else {
-            self.finish(id, Err(ClientError::Unsupported { api: key.name() }));
+            let error = match key {
+                ApiKey::AlterShareGroupOffsets | ApiKey::DeleteShareGroupOffsets => {
+                    ClientError::no_share_groups()
+                }
+                _ => ClientError::Unsupported { api: key.name() },
+            };
+            self.finish(id, Err(error));
             return;
         };
         let ticket = ClientRequestId(self.next_id());
@@ -297,7 +303,7 @@ fn encode(
     }
 }
 
-fn alter_configs_request(
+pub(super) fn alter_configs_request(
     (resource_type, name): (i8, &str),
     configs: &[(String, Option<String>)],
 ) -> IncrementalAlterConfigsRequest {

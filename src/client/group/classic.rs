@@ -14,7 +14,7 @@ use klar_wire::messages::sync_group::{
 use klar_wire::{ApiKey, ErrorCode, WireWriter};
 
 use super::assignors::{MemberSubscription, PartitionAssignor};
-use super::coordinator::{CoordinatorRequestOptions, GroupRequest, backoff_ms};
+use super::coordinator::{CoordinatorRequestOptions, GroupRequest};
 use super::events::GroupEvent;
 use super::kip848::Kip848State;
 use super::subscription::{
@@ -23,6 +23,7 @@ use super::subscription::{
 use super::{GroupConsumer, GroupProtocol, MemberState, NO_GENERATION};
 use crate::connections::{ClientResponse, LinkChannel};
 use crate::consumer::PartitionKey;
+use crate::find_coordinator::backoff_ms;
 use crate::{ClientError, ClusterView};
 
 /// The protocol type of groups of consumers.

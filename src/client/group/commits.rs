@@ -10,7 +10,7 @@ use klar_wire::messages::offset_commit::{
 };
 use klar_wire::{ApiKey, ErrorCode, WireWriter};
 
-use super::coordinator::{CoordinatorRequestOptions, GroupRequest, backoff_ms};
+use super::coordinator::{CoordinatorRequestOptions, GroupRequest};
 use super::events::{GroupEvent, offsets_of};
 use super::owned::{OwnedPartition, OwnedPartitions};
 use super::subscription::by_topic;
@@ -18,6 +18,7 @@ use super::{CommitPolicy, GroupConsumer};
 use crate::ClientError;
 use crate::connections::ClientResponse;
 use crate::consumer::{FetchedRecords, PartitionKey};
+use crate::find_coordinator::backoff_ms;
 
 /// Last version that names topics by name.
 const LAST_WITH_NAMES: i16 = 9;

@@ -1,27 +1,14 @@
 //! Finds the group coordinator, sends requests to it and handles losing it.
 
-use klar_base::ids::{BrokerId, Offset, Time};
+use klar_base::ids::{Offset, Time};
 use klar_wire::{ApiKey, EncodeError, ErrorCode, WireWriter};
 
 use super::events::GroupEvent;
 use super::{GroupConsumer, MemberState};
+use crate::ClientError;
 use crate::connections::{ClientRequestId, ClientResponse, ConnectionPool, LinkChannel};
 use crate::consumer::PartitionKey;
-use crate::find_coordinator::{self, CoordinatorKeyType};
-use crate::{BrokerAddress, ClientError};
-
-/// The first wait before a retry, in milliseconds (`retry.backoff.ms`).
-const INITIAL_BACKOFF_MS: i64 = 100;
-/// The longest wait before a retry, in milliseconds (`retry.backoff.max.ms`).
-const MAX_BACKOFF_MS: i64 = 1_000;
-
-#[derive(Default)]
-pub(super) struct CoordinatorDiscovery {
-    pub known: Option<(BrokerId, BrokerAddress)>,
-    pub not_before: Option<Time>,
-    in_flight: bool,
-    failures: u32,
-}
+use crate::machine::PooledClient;
 
 /// An in-flight request of a group member.
 pub(super) enum GroupRequest {
@@ -59,14 +46,6 @@ impl CoordinatorRequestOptions {
     }
 }
 
-impl CoordinatorDiscovery {
-    fn retry_discovery(&mut self, now: Time) {
-        self.in_flight = false;
-        self.not_before = Some(now.plus_ms(backoff_ms(self.failures)));
-        self.failures = self.failures.saturating_add(1);
-    }
-}
-
 impl GroupConsumer {
     /// Sends FindCoordinator if the coordinator is unknown.
     pub(super) fn find_coordinator(&mut self, now: Time) {
@@ -74,59 +53,41 @@ impl GroupConsumer {
             self.member.state,
             MemberState::Closed | MemberState::Failed | MemberState::Away
         );
-        let known = self.coordinator.known.is_some() || self.coordinator.in_flight;
-        let backing_off = self.coordinator.not_before.is_some_and(|at| at > now);
-        if over || known || backing_off {
+        if over || self.coordinator.known.is_some() {
             return;
         }
-        let Some(link) = self.links_mut().bootstrap_link(now) else {
-            return;
-        };
-        let key = ApiKey::FindCoordinator;
-        let Some(version) = self.links_mut().version(link, key, i16::MAX) else {
-            self.fail(ClientError::Unsupported { api: key.name() });
-            return;
-        };
-        let group = &self.config.group_id;
-        let request = find_coordinator::build_request(CoordinatorKeyType::Group, group, version);
         let request_id = self.partitions.fetcher.next_request_id();
-        let write = |writer: &mut WireWriter, version| request.encode(writer, version);
-        let api = (key, version);
+        let links = PooledClient::links(&mut self.partitions.fetcher);
         match self
-            .links_mut()
-            .send(now, link, api, Some(request_id), write)
+            .coordinator
+            .look_up(now, links, &self.config.group_id, request_id)
         {
-            Ok(()) => {
-                self.coordinator.in_flight = true;
+            Ok(true) => {
                 self.sent.insert(request_id, GroupRequest::FindCoordinator);
             }
-            Err(error) => self.fail(ClientError::Malformed(error.to_string())),
+            Ok(false) => {}
+            Err(error) => self.fail(error),
         }
     }
 
-    fn on_coordinator(&mut self, now: Time, mut response: ClientResponse) {
-        self.coordinator.in_flight = false;
-        match find_coordinator::parse_response(&mut response, &self.config.group_id) {
-            Some(Ok((broker, address))) => {
-                self.coordinator.known = Some((broker, address));
-                self.events.add(GroupEvent::Coordinator { broker });
-            }
-            None => self.coordinator.retry_discovery(now),
-            Some(Err((code, message))) => match ErrorCode::from_code(code) {
-                Some(error) if error.retriable() => self.coordinator.retry_discovery(now),
-                _ => self.fail(ClientError::broker(code, message)),
-            },
+    fn on_coordinator(&mut self, now: Time, response: ClientResponse) {
+        match self
+            .coordinator
+            .on_response(now, &self.config.group_id, response)
+        {
+            Ok(Some(broker)) => self.events.add(GroupEvent::Coordinator { broker }),
+            Ok(None) => {}
+            Err(error) => self.fail(error),
         }
     }
 
     /// Marks the coordinator as unknown, so that it is looked up again.
     pub(super) fn lose_coordinator(&mut self, now: Time, why: &str) {
-        if self.coordinator.known.take().is_some() {
+        if self.coordinator.forget(now) {
             // The next coordinator may know less about the member, so send it the full state.
             self.kip848.reported = None;
             let why = why.to_owned();
             self.events.add(GroupEvent::CoordinatorLost { why });
-            self.coordinator.retry_discovery(now);
         }
     }
 
@@ -250,9 +211,4 @@ impl GroupConsumer {
             )
         });
     }
-}
-
-/// The exponential backoff after this many consecutive failures.
-pub(super) fn backoff_ms(failures: u32) -> i64 {
-    (INITIAL_BACKOFF_MS << failures.min(10)).min(MAX_BACKOFF_MS)
 }

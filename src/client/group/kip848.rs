@@ -12,7 +12,7 @@ use klar_wire::messages::consumer_group_heartbeat::{
 };
 use klar_wire::{ApiKey, ErrorCode, WireWriter};
 
-use super::coordinator::{CoordinatorRequestOptions, GroupRequest, backoff_ms};
+use super::coordinator::{CoordinatorRequestOptions, GroupRequest};
 use super::events::GroupEvent;
 use super::owned::OwnedPartitions;
 use super::subscription::by_topic;
@@ -23,6 +23,7 @@ use super::{
 use crate::ClientError;
 use crate::connections::{ClientResponse, LinkChannel};
 use crate::consumer::PartitionKey;
+use crate::find_coordinator::backoff_ms;
 
 /// The epoch of a member that joins.
 const JOINING: i32 = 0;
@@ -33,9 +34,9 @@ const LEAVING_STATIC: i32 = -2;
 /// The rebalance timeout value that means "unchanged".
 const UNCHANGED_MS: i32 = -1;
 /// The shortest heartbeat interval accepted from a coordinator, in milliseconds.
-const MIN_INTERVAL_MS: i32 = 50;
+pub const MIN_INTERVAL_MS: i32 = 50;
 /// The longest heartbeat interval accepted from a coordinator, in milliseconds.
-const MAX_INTERVAL_MS: i32 = 60_000;
+pub const MAX_INTERVAL_MS: i32 = 60_000;
 /// The minimum time before a heartbeat that reports a change, in milliseconds. It keeps a coordinator that always
 /// changes the assignment from causing a busy loop.
 const MIN_REPORT_GAP_MS: i64 = 10;

@@ -31,19 +31,22 @@ use klar_inspect::Isolation;
 pub use self::assignors::PartitionAssignor;
 use self::classic::ClassicProtocolState;
 use self::commits::CommitState;
+pub(super) use self::config::MAX_TOPICS;
 pub use self::config::{
     CommitPolicy, GroupConsumerConfig, GroupProtocol, GroupSubscription, OffsetReset,
 };
-use self::coordinator::{CoordinatorDiscovery, GroupRequest};
+use self::coordinator::GroupRequest;
 use self::events::GroupEventQueue;
 pub use self::events::{GroupEvent, PartitionOffset};
 use self::kip848::Kip848State;
+pub(super) use self::kip848::{MAX_INTERVAL_MS, MIN_INTERVAL_MS};
 use self::leaving::LeaveState;
 use self::owned::{OwnedPartition, OwnedPartitions};
 use self::topics::ResolvedSubscription;
 pub use self::view::{MemberState, OwnedPartitionView};
 use super::connections::{ClientRequestId, ClientResponse, ConnectionPool};
 use super::consumer::{FetchedRecords, OffsetSpec, PartitionKey};
+use super::find_coordinator::CoordinatorDiscovery;
 use super::machine::PooledClient;
 use super::{ClientError, ClusterView, Consumer, ConsumerConfig};
 

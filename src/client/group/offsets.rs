@@ -9,12 +9,13 @@ use klar_wire::messages::offset_fetch::{
 };
 use klar_wire::{ApiKey, ErrorCode, WireWriter};
 
-use super::coordinator::{CoordinatorRequestOptions, GroupRequest, backoff_ms};
+use super::coordinator::{CoordinatorRequestOptions, GroupRequest};
 use super::owned::ReadPhase;
 use super::subscription::by_topic;
 use super::{GroupConsumer, OffsetReset};
 use crate::connections::ClientResponse;
 use crate::consumer::{OffsetSpec, PartitionKey};
+use crate::find_coordinator::backoff_ms;
 use crate::{ClientError, ClusterView};
 
 /// First version that asks for several groups.

@@ -193,6 +193,9 @@ fn success_message(group: &str, change: &GroupChange) -> String {
             let members = pluralize(ids.len() as u64, "member");
             format!("Removed {members} from group {group}.")
         }
+        GroupChange::AlterShareOffsets(_) => format!("Reset offsets of share group {group}."),
+        GroupChange::DeleteShareOffsets(_) => format!("Deleted offsets of share group {group}."),
+        GroupChange::AlterConfigs(_) => format!("Changed the configuration of group {group}."),
     }
 }
 
