@@ -26,6 +26,12 @@ pub enum PeerChannel {
     Markers,
     /// A partition's leader asks a transaction coordinator to add or verify the partition (AddPartitionsToTxn).
     TxnVerification,
+    /// A partition's leader or a group coordinator reads or changes the stored state of share groups (APIs 83 to 87).
+    ShareState,
+    /// A group coordinator asks a partition's leader for its end offset, to compute a share group's lag (ListOffsets).
+    EndOffsets,
+    /// A partition's leader writes to a share group's dead-letter topic (Produce).
+    DeadLetters,
 }
 
 /// One action for the driver. Effects must be executed in the order in which they are drained.

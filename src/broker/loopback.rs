@@ -11,7 +11,7 @@ use klar_base::ids::ConnectionId;
 
 use crate::effect::PeerChannel;
 
-const CHANNELS: [PeerChannel; 7] = [
+const CHANNELS: [PeerChannel; 10] = [
     PeerChannel::Quorum,
     PeerChannel::Metadata,
     PeerChannel::Control,
@@ -19,6 +19,9 @@ const CHANNELS: [PeerChannel; 7] = [
     PeerChannel::Forward,
     PeerChannel::Markers,
     PeerChannel::TxnVerification,
+    PeerChannel::ShareState,
+    PeerChannel::EndOffsets,
+    PeerChannel::DeadLetters,
 ];
 
 /// The queued requests of this broker to itself, and their queued responses.
@@ -187,6 +190,6 @@ mod tests {
             );
         }
         assert_eq!(loopback_channel(ConnectionId(1)), None);
-        assert_eq!(loopback_channel(ConnectionId(u64::MAX - 7)), None);
+        assert_eq!(loopback_channel(ConnectionId(u64::MAX - 10)), None);
     }
 }

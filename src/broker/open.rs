@@ -30,6 +30,9 @@ use crate::control_steps::apply::{
 use crate::control_steps::quorum_log::with_quorum;
 use crate::coordinators::epoch_recovery::EpochRecovery;
 use crate::coordinators::groups::GroupCoordinator;
+use crate::coordinators::share_operations::ShareOperations;
+use crate::coordinators::share_persister::SharePersister;
+use crate::coordinators::share_state::ShareCoordinator;
 use crate::coordinators::transactions::TxnCoordinator;
 use crate::coordinators::waits::CoordinatorWaits;
 use crate::fetch_sessions::FetchSessionCache;
@@ -159,6 +162,9 @@ impl Broker {
             sessions: FetchSessionCache::new(usize::try_from(slots).unwrap_or(0)),
             groups: GroupCoordinator::default(),
             transactions: TxnCoordinator::default(),
+            share_coordinator: ShareCoordinator::default(),
+            share_persister: SharePersister::default(),
+            share_operations: ShareOperations::default(),
             coordinator_waits: CoordinatorWaits::default(),
             txn_verifications: TxnVerifications::default(),
             timers,

@@ -3,9 +3,11 @@
 use std::sync::Arc;
 
 use klar_base::ids::{BrokerId, ConnectionId, Offset, Time, TopicId};
-use klar_inspect::{SecuritySnapshot, SnapshotFocus, WaitReason};
+use klar_inspect::{
+    CoordinatorLoad, SecuritySnapshot, ShareGroupSnapshot, SharePartitionSnapshot, SnapshotFocus,
+    WaitReason,
+};
 
-use crate::coordinators::coordinator_loads;
 use crate::effect::BrokerEffect;
 use crate::parked::ParkedRequest;
 use crate::settle::check_cheap_invariants;
@@ -14,6 +16,8 @@ use crate::snapshot::quorum::{
     snapshot_in_flight, snapshot_quorum, snapshot_registrations, wait_reason,
 };
 use crate::state::Broker;
+
+type SharedList<T> = Arc<Vec<Arc<T>>>;
 
 impl Broker {
     /// Whether a connection has yet to log in with SASL. Until then, the driver limits its bytes and its time.
@@ -154,6 +158,7 @@ impl Broker {
             now,
             focus.segment.as_ref(),
         );
+        let (share_groups, stored_share_partitions) = self.snapshot_share_coordinators();
         BrokerStateSnapshot {
             time: now,
             cluster_id: self.node.config.cluster_id.clone(),
@@ -168,15 +173,10 @@ impl Broker {
             transactions: self
                 .snapshot_cache
                 .snapshot_transactions(&self.node, &mut self.transactions),
-            loading: coordinator_loads(
-                &self.node,
-                &self.replicas,
-                &self.groups,
-                &self.transactions,
-            ),
-            share_groups: Arc::default(),
+            loading: self.coordinator_loads(),
+            share_groups,
             share_partitions: Arc::default(),
-            stored_share_partitions: Arc::default(),
+            stored_share_partitions,
             security: self.snapshot_security(),
             totals: self.totals,
             quorum: snapshot_quorum(&self.node, &self.control, now),
@@ -199,6 +199,28 @@ impl Broker {
         }
     }
 
+    /// The partitions of internal topics that this broker leads and is still loading.
+    fn coordinator_loads(&self) -> Vec<CoordinatorLoad> {
+        let (node, replicas) = (&self.node, &self.replicas);
+        let groups = self.groups.shards.load_progress(node, replicas);
+        let transactions = self.transactions.shards.load_progress(node, replicas);
+        let share_state = self.share_coordinator.shards.load_progress(node, replicas);
+        groups.chain(transactions).chain(share_state).collect()
+    }
+
+    fn snapshot_share_coordinators(
+        &mut self,
+    ) -> (
+        SharedList<ShareGroupSnapshot>,
+        SharedList<SharePartitionSnapshot>,
+    ) {
+        let cache = &mut self.snapshot_cache.share_coordinators;
+        (
+            cache.snapshot_share_groups(&self.node, &self.groups, self.control.applied),
+            cache.snapshot_stored_partitions(&self.node, &mut self.share_coordinator),
+        )
+    }
+
     fn snapshot_security(&mut self) -> Arc<SecuritySnapshot> {
         let users = &mut self.snapshot_cache.users;
         let (reports, clients) = (&mut self.quotas.reports, self.node.image.clients());
@@ -219,6 +241,9 @@ impl Broker {
         self.parked.check_parked_invariants();
         self.sessions.check_session_invariants();
         for (_, shard) in self.groups.group_shards() {
+            shard.check_invariants();
+        }
+        for (_, shard) in self.share_coordinator.shards.active() {
             shard.check_invariants();
         }
         self.transactions.check_txn_invariants();

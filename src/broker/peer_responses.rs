@@ -105,6 +105,14 @@ fn route_peer_response(broker: &mut Broker, now: Time, from: BrokerId, response:
                 response.body,
             );
         }
+        PeerRequestPurpose::ShareState(api, keys) => {
+            let persister = &mut broker.share_persister;
+            persister.on_share_state_response(now, (api, response.version), &keys, response.body);
+        }
+        PeerRequestPurpose::EndOffsets(lookups) => {
+            let end_offsets = &mut broker.share_operations.end_offsets;
+            end_offsets.on_end_offsets_response(&broker.node, &lookups, Some(response.body));
+        }
         PeerRequestPurpose::Forward(forward) => {
             on_forward_response(broker, now, *forward, response.version, response.body)
         }
@@ -141,6 +149,13 @@ pub(crate) fn route_peer_failure(
         PeerRequestPurpose::TxnVerification(connections) => broker
             .txn_verifications
             .on_verification_request_failed(now, &connections),
+        PeerRequestPurpose::ShareState(_, keys) => broker
+            .share_persister
+            .on_share_state_request_failed(now, &keys),
+        PeerRequestPurpose::EndOffsets(lookups) => {
+            let end_offsets = &mut broker.share_operations.end_offsets;
+            end_offsets.on_end_offsets_response(&broker.node, &lookups, None);
+        }
         PeerRequestPurpose::Forward(forward) => on_forward_failed(broker, now, *forward),
     }
 }

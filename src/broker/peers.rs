@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use klar_base::ids::{BrokerId, ConnectionId, Time};
 use klar_replica::IsrProposalId;
+use klar_state::share_state::SharePartitionKey;
 use klar_state::txn::TxnMarker;
 use klar_wire::messages::envelope::EnvelopeRequest;
 use klar_wire::{ApiKey, WireReader, response};
@@ -26,6 +27,10 @@ const FORWARD_REQUEST_TIMEOUT_MS: i64 = 10_000;
 
 /// The timeout of a request about a transaction, whose receiver may wait for its replicas.
 const TXN_REQUEST_TIMEOUT_MS: i64 = 2_000;
+/// The timeout of a request to a share coordinator, which may wait a second for its shard and five for its replicas.
+const SHARE_STATE_TIMEOUT_MS: i64 = 7_000;
+const END_OFFSETS_TIMEOUT_MS: i64 = 5_000;
+const DEAD_LETTERS_TIMEOUT_MS: i64 = 10_000;
 
 /// What a request to another broker is for.
 #[derive(Debug)]
@@ -49,6 +54,10 @@ pub(super) enum PeerRequestPurpose {
     DescribeProducers,
     /// Verification of transactional writes, for the connections that wait for it.
     TxnVerification(Vec<ConnectionId>),
+    /// A request of this API to a share coordinator, about these share partitions.
+    ShareState(ApiKey, Vec<SharePartitionKey>),
+    /// The numbered lookups of end offsets.
+    EndOffsets(Vec<(u64, PartitionKey)>),
     /// A forwarded client request.
     Forward(Box<ForwardedRequest>),
 }
@@ -87,6 +96,8 @@ impl PeerRequestPurpose {
                 PeerChannel::Markers
             }
             PeerRequestPurpose::TxnVerification(_) => PeerChannel::TxnVerification,
+            PeerRequestPurpose::ShareState(..) => PeerChannel::ShareState,
+            PeerRequestPurpose::EndOffsets(_) => PeerChannel::EndOffsets,
             PeerRequestPurpose::Forward(..) => PeerChannel::Forward,
         }
     }
@@ -106,6 +117,8 @@ impl PeerRequestPurpose {
             PeerRequestPurpose::TxnMarkers(_) => ApiKey::WriteTxnMarkers,
             PeerRequestPurpose::DescribeProducers => ApiKey::DescribeProducers,
             PeerRequestPurpose::TxnVerification(_) => ApiKey::AddPartitionsToTxn,
+            PeerRequestPurpose::ShareState(api, _) => *api,
+            PeerRequestPurpose::EndOffsets(_) => ApiKey::ListOffsets,
             PeerRequestPurpose::Forward(_) => ApiKey::Envelope,
         }
     }
@@ -118,6 +131,9 @@ impl PeerRequestPurpose {
             PeerChannel::Replica => Some(REPLICA_FETCH_TIMEOUT_MS),
             PeerChannel::Forward => Some(FORWARD_REQUEST_TIMEOUT_MS),
             PeerChannel::Markers | PeerChannel::TxnVerification => Some(TXN_REQUEST_TIMEOUT_MS),
+            PeerChannel::ShareState => Some(SHARE_STATE_TIMEOUT_MS),
+            PeerChannel::EndOffsets => Some(END_OFFSETS_TIMEOUT_MS),
+            PeerChannel::DeadLetters => Some(DEAD_LETTERS_TIMEOUT_MS),
         }
     }
 }

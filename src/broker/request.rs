@@ -56,7 +56,7 @@ pub(crate) enum ApiRoute {
     CaughtUpBroker,
     /// Like `CaughtUpBroker`, and the request may also wait for a coordinator to exist.
     CoordinatorLookup,
-    /// A group or transaction coordinator. The request may wait while one is elected or loads its state.
+    /// A group, transaction or share coordinator. The request may wait while one is elected or loads its state.
     Coordinator,
     /// The controller, to which other brokers forward the request. The response waits for the metadata log's commit.
     Controller,

@@ -12,6 +12,10 @@ use crate::control_steps::quorum_log::check_delayed_metadata_fetches;
 use crate::control_steps::registration::{resign_quorum_if_stopping, send_controller_requests};
 use crate::control_steps::snapshots::write_metadata_snapshot_if_due;
 use crate::coordinator_steps::groups::drive_groups;
+use crate::coordinator_steps::share_groups::drive_share_operations;
+use crate::coordinator_steps::share_state::{
+    create_share_state_topic_if_needed, send_share_state_requests,
+};
 use crate::coordinator_steps::waits::send_committed_coordinator_responses;
 use crate::dispatch::{
     drive_forwards, drive_txn_verifications, retry_requests_awaiting_coordinator,
@@ -36,6 +40,7 @@ pub(crate) fn after_input(broker: &mut Broker, now: Time) {
 
 fn run_pending_work(broker: &mut Broker, now: Time) {
     drive_txn_verifications(broker, now);
+    create_share_state_topic_if_needed(broker, now);
     drive_cluster_work(broker, now);
     drive_coordinators(broker, now);
     write_metadata_snapshot_if_due(broker, now);
@@ -51,6 +56,7 @@ fn run_pending_work(broker: &mut Broker, now: Time) {
         complete_fetch(broker, now, id);
     }
     notify_coordinators_of_leadership(broker);
+    send_share_state_requests(broker, now);
 }
 
 /// Runs the pending work of the quorum, the controller and replication.
@@ -82,10 +88,17 @@ fn drive_coordinators(broker: &mut Broker, now: Time) {
             &mut broker.coordinator_waits,
             now,
         );
+        broker.share_coordinator.drive_share_state(
+            &mut broker.node,
+            &mut broker.replicas,
+            &mut broker.coordinator_waits,
+            now,
+        );
         if !retry_requests_awaiting_coordinator(broker, now) {
             break;
         }
     }
+    drive_share_operations(broker, now);
     send_committed_coordinator_responses(broker);
 }
 
@@ -94,6 +107,7 @@ fn notify_coordinators_of_leadership(broker: &mut Broker) {
     if std::mem::take(&mut broker.replicas.pending_wakeups.leadership_changed) {
         broker.groups.recheck_group_leaderships();
         broker.transactions.recheck_txn_leaderships();
+        broker.share_coordinator.shards.leaderships_stale = true;
     }
 }
 

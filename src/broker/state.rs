@@ -9,6 +9,9 @@ use crate::authorizer::BrokerAuthorizer;
 use crate::connections::ConnectionTable;
 use crate::control::ControlPlane;
 use crate::coordinators::groups::GroupCoordinator;
+use crate::coordinators::share_operations::ShareOperations;
+use crate::coordinators::share_persister::SharePersister;
+use crate::coordinators::share_state::ShareCoordinator;
 use crate::coordinators::transactions::TxnCoordinator;
 use crate::coordinators::waits::CoordinatorWaits;
 use crate::fetch_sessions::FetchSessionCache;
@@ -31,6 +34,9 @@ pub struct Broker {
     pub(crate) quotas: QuotaEnforcer,
     pub(crate) groups: GroupCoordinator,
     pub(crate) transactions: TxnCoordinator,
+    pub(crate) share_coordinator: ShareCoordinator,
+    pub(crate) share_persister: SharePersister,
+    pub(crate) share_operations: ShareOperations,
     pub(crate) coordinator_waits: CoordinatorWaits,
     pub(crate) txn_verifications: TxnVerifications,
     pub(crate) authorizer: BrokerAuthorizer,

@@ -72,6 +72,8 @@ impl Broker {
         self.groups.postpone_group_deadlines(stalled_us);
         self.txn_verifications
             .postpone_verification_deadlines(stalled_us);
+        self.share_persister
+            .postpone_persister_deadlines(stalled_us);
     }
 
     /// When to call [`Broker::on_tick`] next; `None` when only input changes anything.
@@ -86,6 +88,8 @@ impl Broker {
             self.groups.groups_wakeup(),
             self.transactions.transactions_wakeup(),
             self.txn_verifications.next_verification_wakeup(),
+            self.share_coordinator.shards.next_shard_wakeup(),
+            self.share_persister.next_persister_wakeup(),
             self.control.quorum.next_wakeup(),
             self.node.peers.next_peer_deadline(),
             self.control.controller_wakeup(),
@@ -207,6 +211,7 @@ fn expire_parked_requests(broker: &mut Broker, now: Time) {
             Some(
                 ParkedRequest::MetadataCommit(_)
                 | ParkedRequest::Forwarded
+                | ParkedRequest::ShareOperation
                 | ParkedRequest::TxnVerification(_),
             )
             | None => {}

@@ -10,6 +10,8 @@
 //! - `group`: consumer groups. A partition has one owner per generation, and a commit from any other generation is rejected. In
 //!   the consumer protocol (KIP-848), a member keeps a partition until it confirms the revocation, whatever the target
 //!   assignment says, and rebalances in progress are stored, too.
+//! - `share_state`: the share coordinator, which stores each share group's progress in a partition. Stored progress is never
+//!   undone, except by a higher state epoch. The members of share groups are in `group`.
 //! - `txn`: the transaction coordinator. A transaction has one outcome, and is aborted when it times out. A transactional id
 //!   expires only when it has no open transaction. The partitions' side of transactions is in `klar-storage`.
 //! - `contents`: turns record batches into what snapshots show. The same batches give the same result, whether a broker read
@@ -21,4 +23,5 @@ pub mod contents;
 pub mod group;
 pub mod metadata;
 pub mod quorum;
+pub mod share_state;
 pub mod txn;

@@ -27,7 +27,7 @@ pub(super) fn handle(
 ) -> HandlerResult {
     let request = AddOffsetsToTxnRequest::decode(reader, context.version)?;
     // A producer may be the first to need a group's coordinator.
-    ensure_internal_topic(broker, context, &GROUPS_INTERNAL_TOPIC);
+    ensure_internal_topic(broker, context.now, Some(context), &GROUPS_INTERNAL_TOPIC);
     let (id, group) = (&request.transactional_id, &request.group_id);
     let topic = broker.node.image.topic_by_name(GROUPS_INTERNAL_TOPIC.name);
     let added = match topic.map(|topic| topic.partitions.len()) {

@@ -4,7 +4,7 @@
 //! An unknown version gets a version 0 response with UNSUPPORTED_VERSION and the versions of ApiVersions itself.
 //!
 //! Differs from Apache Kafka: it advertises the feature levels that clients choose by, although klar does not answer
-//! requests for share groups and streams groups.
+//! requests for streams groups.
 
 use klar_wire::apis::{self, ApiSpec};
 use klar_wire::messages::api_versions::{ApiVersionsRequest, ApiVersionsResponse};

@@ -96,7 +96,7 @@ fn describe_consumer_group(
         };
         match shard.groups().get(name).map(|group| group.kind()) {
             Some(GroupKind::Consumer(group)) => to_described_group(shard, &node.image, group),
-            Some(GroupKind::Classic(_)) => {
+            Some(GroupKind::Classic(_) | GroupKind::Share(_)) => {
                 not_found(format!("Group {name} is not a consumer group."))
             }
             None => not_found(format!("Group {name} not found.")),

@@ -1,12 +1,12 @@
-//! FindCoordinator (10): the coordinator of a group or a transactional id.
+//! FindCoordinator (10): the coordinator of a group, a transactional id or a share partition's state.
 //!
-//! The first request creates `__consumer_offsets` or `__transaction_state`. The request waits up to a second for the
+//! The first request creates the coordinators' internal topic. The request waits up to a second for the
 //! topic to exist and have a leader, so that clients need not retry. Batched from version 4 on (KIP-699).
 //!
 //! Differs from Apache Kafka: these topics have as many replicas as there are brokers if those are fewer than
-//! `offsets.topic.replication.factor` or `transaction.state.log.replication.factor`; share groups have no coordinator.
-//! A share group's key, which only brokers ask for, gets INVALID_REQUEST.
+//! their configured replication factor.
 
+use klar_state::share_state::SharePartitionKey;
 use klar_wire::messages::find_coordinator::{
     Coordinator, FindCoordinatorRequest, FindCoordinatorResponse,
 };
@@ -14,7 +14,9 @@ use klar_wire::{ErrorCode, WireReader};
 
 use super::metadata::advertised_endpoints;
 use crate::coordinator_steps::internal_topics::ensure_internal_topic;
-use crate::coordinators::lookup::{GROUPS_INTERNAL_TOPIC, TXN_INTERNAL_TOPIC};
+use crate::coordinators::lookup::{
+    GROUPS_INTERNAL_TOPIC, SHARE_INTERNAL_TOPIC, TXN_INTERNAL_TOPIC,
+};
 use crate::request::{Disposition, HandlerResult, RequestContext, check_entry_count};
 use crate::state::Broker;
 
@@ -24,7 +26,9 @@ const FIRST_BATCHED_VERSION: i16 = 4;
 const KEY_TYPES: std::ops::RangeInclusive<i8> = 0..=2;
 const KEY_TYPE_GROUP: i8 = 0;
 const KEY_TYPE_TRANSACTION: i8 = 1;
-const NO_SHARE_GROUPS: &str = "This broker has no share groups.";
+const FIRST_VERSION_WITH_SHARE_KEYS: i16 = 6;
+const INVALID_SHARE_KEY: &str =
+    "The key of a share partition is group:topicId:partition, from version 6 on.";
 const NOT_AVAILABLE_MESSAGE: &str = "The coordinator is not available.";
 
 pub(super) fn handle(
@@ -80,13 +84,18 @@ fn find_coordinator_for_key(
     if !KEY_TYPES.contains(&key_type) {
         return Some(error_result(ErrorCode::InvalidRequest, "Unknown key type."));
     }
-    let topic = match key_type {
-        KEY_TYPE_GROUP => GROUPS_INTERNAL_TOPIC,
-        KEY_TYPE_TRANSACTION => TXN_INTERNAL_TOPIC,
-        _ => return Some(error_result(ErrorCode::InvalidRequest, NO_SHARE_GROUPS)),
+    let (topic, hashed) = match key_type {
+        KEY_TYPE_GROUP => (GROUPS_INTERNAL_TOPIC, key.clone()),
+        KEY_TYPE_TRANSACTION => (TXN_INTERNAL_TOPIC, key.clone()),
+        _ => match SharePartitionKey::parse(&key) {
+            Some(parsed) if context.version >= FIRST_VERSION_WITH_SHARE_KEYS => {
+                (SHARE_INTERNAL_TOPIC, parsed.coordinator_key())
+            }
+            _ => return Some(error_result(ErrorCode::InvalidRequest, INVALID_SHARE_KEY)),
+        },
     };
-    ensure_internal_topic(broker, context, &topic);
-    let leader = broker.node.coordinator_for_key(topic.name, &key);
+    ensure_internal_topic(broker, context.now, Some(context), &topic);
+    let leader = broker.node.coordinator_for_key(topic.name, &hashed);
     let mut brokers = advertised_endpoints(&broker.node, &broker.connections, context).into_iter();
     let endpoint = brokers.find(|broker| Some(broker.id) == leader && !broker.fenced);
     match endpoint {

@@ -7,6 +7,7 @@ mod add_offsets_to_txn;
 mod add_partitions_to_txn;
 mod alter_partition;
 mod alter_replica_log_dirs;
+mod alter_share_group_offsets;
 pub(crate) mod api_versions;
 mod assign_replicas_to_dirs;
 mod brokers;
@@ -18,6 +19,7 @@ mod create_partitions;
 mod create_topics;
 mod delete_groups;
 pub(crate) mod delete_records;
+mod delete_share_group_offsets;
 mod delete_topics;
 mod describe_cluster;
 mod describe_configs;
@@ -25,6 +27,7 @@ mod describe_groups;
 mod describe_log_dirs;
 mod describe_producers;
 mod describe_quorum;
+mod describe_share_group_offsets;
 mod describe_topic_partitions;
 mod describe_transactions;
 mod elect_leaders;
@@ -59,6 +62,9 @@ mod reassignments;
 mod replica_fetch;
 pub(crate) mod sasl;
 mod scram_credentials;
+mod share_group_describe;
+mod share_group_heartbeat;
+mod share_state;
 mod sync_group;
 mod txn_offset_commit;
 mod unregister_broker;
@@ -147,6 +153,16 @@ pub(super) const API_HANDLERS: &[ApiHandler] = &[
     handler(ApiKey::ListGroups, list_groups::handle, ApiRoute::Coordinator, coordinator_rules::LIST_GROUPS),
     handler(ApiKey::DeleteGroups, delete_groups::handle, ApiRoute::Coordinator, Needs(&[(Delete, Group)])),
     handler(ApiKey::OffsetDelete, offset_delete::handle, ApiRoute::Coordinator, Needs(&[(Delete, Group), (Read, Topic)])),
+    handler(ApiKey::ShareGroupHeartbeat, share_group_heartbeat::handle, ApiRoute::Coordinator, coordinator_rules::SHARE_GROUP_HEARTBEAT),
+    handler(ApiKey::ShareGroupDescribe, share_group_describe::handle, ApiRoute::Coordinator, coordinator_rules::SHARE_GROUP_DESCRIBE),
+    handler(ApiKey::DescribeShareGroupOffsets, describe_share_group_offsets::handle, ApiRoute::Coordinator, coordinator_rules::DESCRIBE_SHARE_GROUP_OFFSETS),
+    handler(ApiKey::AlterShareGroupOffsets, alter_share_group_offsets::handle, ApiRoute::Coordinator, Needs(&[(Read, Group), (Read, Topic)])),
+    handler(ApiKey::DeleteShareGroupOffsets, delete_share_group_offsets::handle, ApiRoute::Coordinator, Needs(&[(Delete, Group), (Read, Topic)])),
+    handler(ApiKey::WriteShareGroupState, share_state::handle, ApiRoute::Coordinator, Needs(&[(ClusterAction, Cluster)])),
+    handler(ApiKey::ReadShareGroupState, share_state::handle, ApiRoute::Coordinator, Needs(&[(ClusterAction, Cluster)])),
+    handler(ApiKey::ReadShareGroupStateSummary, share_state::handle, ApiRoute::Coordinator, Needs(&[(ClusterAction, Cluster)])),
+    handler(ApiKey::InitializeShareGroupState, share_state::handle, ApiRoute::Coordinator, Needs(&[(ClusterAction, Cluster)])),
+    handler(ApiKey::DeleteShareGroupState, share_state::handle, ApiRoute::Coordinator, Needs(&[(ClusterAction, Cluster)])),
     handler(ApiKey::DescribeTransactions, describe_transactions::handle, ApiRoute::Coordinator, coordinator_rules::DESCRIBE_TRANSACTIONS),
     handler(ApiKey::ListTransactions, list_transactions::handle, ApiRoute::Coordinator, coordinator_rules::LIST_TRANSACTIONS),
     handler(ApiKey::CreateTopics, create_topics::handle, ApiRoute::Controller, topic_rules::CREATE_TOPICS),

@@ -28,11 +28,20 @@ const FIRST_VERSION_WITH_TOPIC_IDS: i16 = 10;
 
 pub(crate) const FIND_COORDINATOR: AclRule = AclRule::Custom(
     check_find_coordinator,
-    "Describe on the group or the transactional id",
+    "Describe on the group or the transactional id; ClusterAction on the cluster for a share partition",
 );
 pub(crate) const CONSUMER_GROUP_HEARTBEAT: AclRule = AclRule::Custom(
     check_consumer_group_heartbeat,
     "Read on the group, Describe on every subscribed topic; a regular expression matches only such topics",
+);
+pub(crate) const SHARE_GROUP_HEARTBEAT: AclRule = AclRule::Custom(
+    check_consumer_group_heartbeat,
+    "Read on the group, Describe on every subscribed topic",
+);
+pub(crate) const SHARE_GROUP_DESCRIBE: AclRule = CONSUMER_GROUP_DESCRIBE;
+pub(crate) const DESCRIBE_SHARE_GROUP_OFFSETS: AclRule = AclRule::Custom(
+    check_describe_share_group_offsets,
+    "Describe on the group, Describe on the topic",
 );
 pub(crate) const OFFSET_FETCH: AclRule = AclRule::Custom(
     check_offset_fetch,
@@ -124,6 +133,21 @@ fn check_offset_fetch(check: &mut RequestCheck, reader: &mut WireReader) -> Chec
     Ok(Some(request))
 }
 
+fn check_describe_share_group_offsets(
+    check: &mut RequestCheck,
+    reader: &mut WireReader,
+) -> CheckResult {
+    // A request for all topics gets only those that the client may describe.
+    check.filter_response(|access, response| {
+        for group in response.structs_mut("groups") {
+            retain_describable(access, group, ("topics", "topic_name"), Topic);
+        }
+    });
+    check
+        .require_all(reader, &[(Describe, Group), (Describe, Topic)])
+        .map(Some)
+}
+
 fn check_describe_groups(check: &mut RequestCheck, reader: &mut WireReader) -> CheckResult {
     check.filter_response(mask_group_operations);
     check.require_all(reader, &[(Describe, Group)]).map(Some)
@@ -152,10 +176,17 @@ fn check_consumer_group_describe(check: &mut RequestCheck, reader: &mut WireRead
     Ok(Some(request))
 }
 
-/// The topics in the current and target assignments of a consumer group that this broker coordinates.
+/// The topics in the current and target assignments of a consumer or share group that this broker coordinates.
 fn assigned_topics(broker: &Broker, name: &str) -> BTreeSet<TopicId> {
     let mut topics = BTreeSet::new();
     for (_, shard) in broker.groups.group_shards() {
+        if let Ok(group) = shard.share_group(name) {
+            let assigned = group
+                .members
+                .values()
+                .flat_map(|m| m.current.partitions.topics());
+            topics.extend(assigned.map(|(topic, _)| topic));
+        }
         let Some(GroupKind::Consumer(group)) = shard.groups().get(name).map(|group| group.kind())
         else {
             continue;

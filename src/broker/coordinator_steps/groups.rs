@@ -27,7 +27,11 @@ pub(crate) fn group_shard_index(
     // Consumers without a group could always commit under the empty name, as in Kafka.
     let nameless = matches!(
         context.api,
-        ApiKey::OffsetCommit | ApiKey::OffsetFetch | ApiKey::DescribeGroups | ApiKey::DeleteGroups
+        ApiKey::DescribeShareGroupOffsets
+            | ApiKey::OffsetCommit
+            | ApiKey::OffsetFetch
+            | ApiKey::DescribeGroups
+            | ApiKey::DeleteGroups
     );
     if (group.is_empty() && !nameless) || group.len() > MAX_TEXT_BYTES {
         return Err(GroupError::InvalidGroupId.into());
@@ -74,7 +78,24 @@ pub(crate) fn update_group_shard(
     apply_group_output(broker, context.now, index, output, Some(context.connection))
 }
 
-fn apply_group_output(
+/// Deletes an empty group and its offsets.
+pub(crate) fn delete_group(
+    broker: &mut Broker,
+    context: &RequestContext,
+    index: i32,
+    group: &str,
+) -> Result<CommitBarrier, GroupError> {
+    let deleted = update_group_shard(broker, context, index, true, |shard, caller| {
+        shard.delete(caller, group)
+    });
+    match deleted? {
+        (Some(GroupReply::Deleted(Ok(()))), barrier) => Ok(barrier),
+        (Some(GroupReply::Deleted(Err(error))), _) => Err(error),
+        _ => Err(GroupError::NotAvailable),
+    }
+}
+
+pub(super) fn apply_group_output(
     broker: &mut Broker,
     now: Time,
     index: i32,

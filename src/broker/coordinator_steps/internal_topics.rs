@@ -1,5 +1,6 @@
-//! Creates `__consumer_offsets` and `__transaction_state` when a client first needs a coordinator.
+//! Creates `__consumer_offsets`, `__transaction_state` and `__share_group_state` when their coordinators are first needed.
 
+use klar_base::ids::Time;
 use klar_state::metadata::decide::create_topic;
 
 use crate::control_steps::controller::write_metadata_records;
@@ -7,10 +8,11 @@ use crate::coordinators::lookup::InternalTopic;
 use crate::request::RequestContext;
 use crate::state::Broker;
 
-/// Creates an internal topic unless it exists.
+/// Creates an internal topic unless it exists. Without a request, this broker itself needs it.
 pub(crate) fn ensure_internal_topic(
     broker: &mut Broker,
-    context: &RequestContext,
+    now: Time,
+    request: Option<&RequestContext>,
     topic: &InternalTopic,
 ) {
     if broker.node.image.topic_by_name(topic.name).is_some() {
@@ -29,7 +31,7 @@ pub(crate) fn ensure_internal_topic(
     if !broker.control.is_controller() {
         return broker
             .control
-            .request_topic_creation(&broker.node, context.now, &planned);
+            .request_topic_creation(&broker.node, now, &planned);
     }
     let facts = broker.control.decision_inputs(&broker.node);
     if facts.image.topic_by_name(topic.name).is_some() {
@@ -38,9 +40,10 @@ pub(crate) fn ensure_internal_topic(
     }
     let id = broker.node.new_topic_id();
     if let Ok(records) = create_topic(broker.control.decision_inputs(&broker.node), &planned, id) {
-        let who = broker.connections.describe_requester(context);
+        let who = request.map(|context| broker.connections.describe_requester(context));
+        let who = who.unwrap_or_else(|| "needed".to_owned());
         let cause = format!("a {} coordinator was {who}", topic.subject);
         // If the write fails, the next request tries again.
-        let _written = write_metadata_records(broker, context.now, &records, &cause);
+        let _written = write_metadata_records(broker, now, &records, &cause);
     }
 }

@@ -3,7 +3,10 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use klar_state::group::{GroupConfig, GroupTimeoutOverrides, MigrationPolicy, ServerAssignor};
+use klar_state::group::{
+    GroupConfig, GroupTimeoutOverrides, MigrationPolicy, ServerAssignor, ShareGroupTimeouts,
+    ShareMembershipConfig,
+};
 use klar_state::metadata::ConfigResourceId;
 
 use crate::node::BrokerNode;
@@ -31,19 +34,37 @@ pub(crate) fn group_config(node: &BrokerNode) -> Arc<GroupConfig> {
         assignors: group_assignors(node),
         migration: migration_policy(node),
         overrides: group_timeout_overrides(node),
+        share: ShareMembershipConfig {
+            max_size: size("group.share.max.size"),
+            // No group has the empty name, so these are the broker's values.
+            timeouts: share_timeouts(node, ""),
+            overrides: configured_groups(node)
+                .map(|group| (group.clone(), share_timeouts(node, group)))
+                .collect(),
+        },
+    })
+}
+
+fn share_timeouts(node: &BrokerNode, group: &str) -> ShareGroupTimeouts {
+    let settings = node.settings.share_group(&node.image, group);
+    ShareGroupTimeouts {
+        session_timeout_ms: settings.session_timeout_ms,
+        heartbeat_interval_ms: settings.heartbeat_interval_ms,
+    }
+}
+
+/// The groups that have configurations of their own.
+fn configured_groups(node: &BrokerNode) -> impl Iterator<Item = &String> {
+    let resources = node.image.other_configs();
+    resources.filter_map(|(resource, _)| match resource {
+        ConfigResourceId::Group(group) => Some(group),
+        _ => None,
     })
 }
 
 /// The timeouts that individual groups override.
 fn group_timeout_overrides(node: &BrokerNode) -> BTreeMap<String, GroupTimeoutOverrides> {
-    let groups = node
-        .image
-        .other_configs()
-        .filter_map(|(resource, _)| match resource {
-            ConfigResourceId::Group(group) => Some(group),
-            _ => None,
-        });
-    let times = groups.map(|group| {
+    let times = configured_groups(node).map(|group| {
         let own = |name| {
             let number = node.settings.group_number(&node.image, group, name)?;
             i32::try_from(number).ok()

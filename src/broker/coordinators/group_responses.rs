@@ -51,7 +51,7 @@ pub(crate) fn group_error_code(error: GroupError) -> ErrorCode {
         GroupError::FencedInstance => ErrorCode::FencedInstanceId,
         GroupError::RebalanceInProgress => ErrorCode::RebalanceInProgress,
         GroupError::NonEmptyGroup => ErrorCode::NonEmptyGroup,
-        GroupError::GroupNotFound => ErrorCode::GroupIdNotFound,
+        GroupError::GroupNotFound | GroupError::NotShareGroup => ErrorCode::GroupIdNotFound,
         GroupError::SubscribedToTopic => ErrorCode::GroupSubscribedToTopic,
         GroupError::OffsetMetadataTooLarge => ErrorCode::OffsetMetadataTooLarge,
         GroupError::UnknownPartition => ErrorCode::UnknownTopicOrPartition,

@@ -1,4 +1,4 @@
-//! Loads a partition of an internal topic into its coordinator's state, for both groups and transactions.
+//! Loads a partition of an internal topic into its coordinator's state, for groups, transactions and share partitions.
 //!
 //! When this broker becomes a partition's leader, it reads the partition from its start, one chunk per input, before it
 //! responds to anything ([`CoordinatorShards::start_loading`], [`CoordinatorShards::continue_loading`]). It then serves

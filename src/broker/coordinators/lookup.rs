@@ -12,6 +12,9 @@ use crate::node::BrokerNode;
 use crate::replicas::ReplicaManager;
 use crate::request::RequestContext;
 
+/// The lowest `segment.bytes` that a topic may have.
+const MIN_SEGMENT_BYTES: i64 = 1024 * 1024;
+
 /// The definition of an internal topic.
 #[derive(Debug)]
 pub(crate) struct InternalTopic {
@@ -52,6 +55,19 @@ pub(crate) const TXN_INTERNAL_TOPIC: InternalTopic = InternalTopic {
     ],
     subject: "transaction",
 };
+pub(crate) const SHARE_INTERNAL_TOPIC: InternalTopic = InternalTopic {
+    name: klar_inspect::SHARE_STATE_TOPIC,
+    partitions: "share.coordinator.state.topic.num.partitions",
+    replication_factor: "share.coordinator.state.topic.replication.factor",
+    segment_bytes: "share.coordinator.state.topic.segment.bytes",
+    min_isr: Some("share.coordinator.state.topic.min.isr"),
+    configs: &[
+        ("cleanup.policy", "compact"),
+        ("compression.type", "producer"),
+        ("retention.ms", "-1"),
+    ],
+    subject: "share",
+};
 
 impl InternalTopic {
     /// The topic to create, with the wanted replication factor or as much of it as is possible.
@@ -71,7 +87,9 @@ impl InternalTopic {
             let min_isr = node.config_number(min_isr).min(max_min_isr);
             configs.push(config("min.insync.replicas", min_isr.to_string()));
         }
-        let segment_bytes = node.config_number(self.segment_bytes);
+        let segment_bytes = node
+            .config_number(self.segment_bytes)
+            .max(MIN_SEGMENT_BYTES);
         configs.push(config("segment.bytes", segment_bytes.to_string()));
         NewTopic {
             name: self.name.to_owned(),

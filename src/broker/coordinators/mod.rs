@@ -1,4 +1,4 @@
-//! The group and transaction coordinators. Their state is stored in the partitions of an internal topic that this
+//! The group, transaction and share coordinators. Their state is stored in the partitions of an internal topic that this
 //! broker leads.
 //!
 //! Reading order: `lookup` (which broker coordinates what), `loading` (how a partition is loaded into a coordinator's
@@ -6,7 +6,12 @@
 //! `transactions`, `markers` and `epoch_recovery` (transactions, in `__transaction_state`), `waits`, `group_responses`
 //! and `txn_responses` (responses that wait until the state they reveal is committed). Steps that need connections,
 //! parked requests or the controller are in `coordinator_steps`.
+//!
+//! For share groups: `share_state` (the share coordinator, in `__share_group_state`), `share_persister` and `share_messages`
+//! (the requests to it), `share_operations` and `end_offsets` (the group coordinator's work that needs those requests) and
+//! `share_responses`.
 
+pub(crate) mod end_offsets;
 pub(crate) mod epoch_recovery;
 pub(crate) mod group_config;
 pub(crate) mod group_responses;
@@ -14,26 +19,12 @@ pub(crate) mod groups;
 mod loading;
 pub(crate) mod lookup;
 mod markers;
+pub(crate) mod share_messages;
+pub(crate) mod share_operations;
+pub(crate) mod share_persister;
+pub(crate) mod share_responses;
+pub(crate) mod share_state;
 pub(crate) mod transactions;
 pub(crate) mod txn_responses;
 pub(crate) mod waits;
 pub(crate) mod writing;
-
-use groups::GroupCoordinator;
-use klar_inspect::CoordinatorLoad;
-use transactions::TxnCoordinator;
-
-use crate::node::BrokerNode;
-use crate::replicas::ReplicaManager;
-
-/// The partitions of internal topics that this broker leads and is still loading.
-pub(crate) fn coordinator_loads(
-    node: &BrokerNode,
-    replicas: &ReplicaManager,
-    groups: &GroupCoordinator,
-    transactions: &TxnCoordinator,
-) -> Vec<CoordinatorLoad> {
-    let groups = groups.shards.load_progress(node, replicas);
-    let transactions = transactions.shards.load_progress(node, replicas);
-    groups.chain(transactions).collect()
-}

@@ -8,6 +8,7 @@ use klar_state::group::GroupError;
 
 use super::group_responses::GroupResponse;
 use super::loading::{CoordinatorPartition, leads_in_epoch};
+use super::share_responses::ShareCoordinatorResponse;
 use super::txn_responses::TxnResponse;
 use crate::partition_key::PartitionKey;
 use crate::replicas::ReplicaManager;
@@ -24,11 +25,12 @@ pub(crate) struct CoordinatorWaits {
     pub should_retry: bool,
 }
 
-/// A response of either coordinator that has not been sent yet.
+/// A response of a coordinator that has not been sent yet.
 #[derive(Debug)]
 pub(crate) enum CoordinatorResponse {
     Group(GroupResponse),
     Transaction(TxnResponse),
+    Share(ShareCoordinatorResponse),
 }
 
 /// An offset that must be committed before a response is sent.
@@ -82,6 +84,12 @@ impl From<TxnResponse> for CoordinatorResponse {
     }
 }
 
+impl From<ShareCoordinatorResponse> for CoordinatorResponse {
+    fn from(response: ShareCoordinatorResponse) -> CoordinatorResponse {
+        CoordinatorResponse::Share(response)
+    }
+}
+
 impl CoordinatorResponse {
     /// Turns one entry of the response into an error, because its change is not known to be committed.
     pub fn fail(&mut self, position: usize, error: GroupError) {
@@ -90,6 +98,7 @@ impl CoordinatorResponse {
                 response.fail_unbatched_response(position, error)
             }
             CoordinatorResponse::Transaction(response) => response.fail(position, error),
+            CoordinatorResponse::Share(response) => response.fail(position, error, ""),
         }
     }
 
@@ -97,6 +106,7 @@ impl CoordinatorResponse {
         match self {
             CoordinatorResponse::Group(response) => response.to_reply(context),
             CoordinatorResponse::Transaction(response) => response.to_reply(context),
+            CoordinatorResponse::Share(response) => response.to_reply(context),
         }
     }
 }

@@ -47,6 +47,8 @@ pub(super) enum ParkedRequest {
     ProducerId(Box<RequestContext>),
     /// Waits for a group's rebalance, or for a coordinator's records to be committed.
     Coordinator(Box<DelayedCoordinatorResponse>),
+    /// An admin request about share groups that waits for share coordinators. `ShareOperations` has its state.
+    ShareOperation,
     /// Waits for a coordinator to become available, or for this broker to join the cluster.
     RetryLater(Box<RequestContext>),
     /// A frame that is not handled yet, and waits for the end of its connection's throttle time.

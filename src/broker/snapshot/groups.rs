@@ -48,6 +48,7 @@ impl SnapshotCache {
                         let base = base_group_snapshot(node.config.id, index, name, group);
                         let built = match group.kind() {
                             GroupKind::Classic(classic) => snapshot_classic_group(base, classic),
+                            GroupKind::Share(_) => continue,
                             GroupKind::Consumer(consumer) => {
                                 snapshot_consumer_group(base, shard, &node.image, consumer)
                             }
@@ -174,7 +175,10 @@ fn snapshot_consumer_group(
 }
 
 /// Resolves topic ids to names, sorted by name. Deleted topics are omitted.
-fn with_topic_names(image: &MetadataImage, partitions: &PartitionSet) -> Vec<TopicPartitions> {
+pub(super) fn with_topic_names(
+    image: &MetadataImage,
+    partitions: &PartitionSet,
+) -> Vec<TopicPartitions> {
     let topics = partitions.topics().filter_map(|(topic, indexes)| {
         Some(TopicPartitions {
             topic: image.topic(topic)?.name.clone(),

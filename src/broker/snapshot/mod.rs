@@ -11,6 +11,7 @@ mod record;
 mod replicas;
 mod security;
 mod segment;
+mod share_coordinators;
 mod transactions;
 mod users;
 
@@ -102,6 +103,7 @@ pub(super) struct SnapshotCache {
     /// Cleared when transactions change.
     pub transactions: Option<Arc<Vec<CoordinatedTransaction>>>,
     transaction_cache: TxnSnapshotCache,
+    pub share_coordinators: share_coordinators::ShareCoordinatorSnapshotCache,
     lanes: LaneSnapshotCache,
     record: RecordSnapshotCache,
     segment: SegmentSnapshotCache,

@@ -132,7 +132,9 @@ pub(crate) fn wait_reason(control: &ControlPlane, waiting: &ParkedRequest) -> Wa
         ParkedRequest::Coordinator(wait) if wait.response.is_some() => WaitReason::Replicas,
         ParkedRequest::Coordinator(_) => WaitReason::Group,
         ParkedRequest::RetryLater(_) if !control.has_joined_cluster() => WaitReason::Joining,
-        ParkedRequest::RetryLater(_) | ParkedRequest::TxnVerification(_) => WaitReason::Coordinator,
+        ParkedRequest::RetryLater(_)
+        | ParkedRequest::TxnVerification(_)
+        | ParkedRequest::ShareOperation => WaitReason::Coordinator,
         ParkedRequest::Muted(_) => WaitReason::Answer,
     }
 }

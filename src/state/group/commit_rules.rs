@@ -43,6 +43,7 @@ impl GroupShard {
         let may_create = self.validate_group_creation(identity);
         match self.groups.get_mut(group).map(|group| &mut group.kind) {
             None => may_create,
+            Some(GroupKind::Share(_)) => Err(GroupError::GroupNotFound),
             Some(GroupKind::Classic(classic)) => classic.validate_commit(caller.now, identity),
             Some(GroupKind::Consumer(consumer)) => {
                 if !identity.supports_member_epochs && consumer.uses_consumer_protocol(identity) {
@@ -65,6 +66,11 @@ impl GroupShard {
         let max_metadata = self.config.offset_metadata_max_bytes;
         match self.groups.get(group).map(|group| &group.kind) {
             None => self.validate_group_creation(identity),
+            // Kafka reports GROUP_ID_NOT_FOUND only to the versions that know it.
+            Some(GroupKind::Share(_)) if identity.supports_member_epochs => {
+                Err(GroupError::GroupNotFound)
+            }
+            Some(GroupKind::Share(_)) => Err(GroupError::IllegalGeneration),
             Some(_) if identity.is_anonymous() => Ok(()),
             Some(GroupKind::Classic(classic)) => classic.validate_txn_commit(identity),
             Some(GroupKind::Consumer(consumer)) => {

@@ -80,6 +80,7 @@ impl GroupShard {
         id: &str,
     ) -> GroupOutput {
         self.renew_session(caller.now, group, id);
+        self.renew_share_session(caller.now, group, id);
         GroupOutput::default()
     }
 

@@ -27,6 +27,8 @@ pub enum GroupError {
     NonEmptyGroup,
     #[error("there is no such group")]
     GroupNotFound,
+    #[error("the group is not a share group")]
+    NotShareGroup,
     #[error("members of the group subscribe to the topic")]
     SubscribedToTopic,
     #[error("the metadata of the offset is longer than offset.metadata.max.bytes")]

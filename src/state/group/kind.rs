@@ -6,6 +6,8 @@ use super::consumer_record::ConsumerPart;
 use super::offsets::OffsetTable;
 use super::pending::PendingOffsets;
 use super::record::ClassicRecord;
+use super::share::ShareGroup;
+use super::share_record::ShareGroupPart;
 
 /// One group of a shard.
 #[derive(Debug, Default)]
@@ -23,6 +25,8 @@ pub enum GroupKind {
     Classic(ClassicGroup),
     /// The consumer protocol (ConsumerGroupHeartbeat, KIP-848).
     Consumer(ConsumerGroup),
+    /// A share group (ShareGroupHeartbeat, KIP-932). It commits no offsets here, and never expires.
+    Share(ShareGroup),
 }
 
 impl Default for GroupKind {
@@ -49,7 +53,7 @@ impl GroupEntry {
     pub(super) fn is_removable(&self) -> bool {
         match &self.kind {
             GroupKind::Classic(classic) => self.has_no_offsets() && classic.is_simple(),
-            GroupKind::Consumer(_) => false,
+            GroupKind::Consumer(_) | GroupKind::Share(_) => false,
         }
     }
 
@@ -58,6 +62,7 @@ impl GroupEntry {
         match &self.kind {
             GroupKind::Classic(classic) => classic.members.is_empty() && classic.pending.is_empty(),
             GroupKind::Consumer(consumer) => consumer.members().is_empty(),
+            GroupKind::Share(share) => share.members.is_empty(),
         }
     }
 
@@ -66,8 +71,8 @@ impl GroupEntry {
         match &mut self.kind {
             GroupKind::Classic(classic) => classic.apply(state),
             // The tombstone of the classic group that this one replaced.
-            GroupKind::Consumer(_) if state.is_none() => {}
-            GroupKind::Consumer(_) => {
+            GroupKind::Consumer(_) | GroupKind::Share(_) if state.is_none() => {}
+            GroupKind::Consumer(_) | GroupKind::Share(_) => {
                 let mut classic = ClassicGroup::default();
                 classic.apply(state);
                 self.kind = GroupKind::Classic(classic);
@@ -83,11 +88,27 @@ impl GroupEntry {
             }
             GroupKind::Consumer(consumer) => consumer.apply(part),
             // A tombstone of a deleted group. After compaction, a group's records may come in any order.
-            GroupKind::Classic(_) if part.is_tombstone() => {}
-            GroupKind::Classic(_) => {
+            GroupKind::Classic(_) | GroupKind::Share(_) if part.is_tombstone() => {}
+            GroupKind::Classic(_) | GroupKind::Share(_) => {
                 let mut consumer = ConsumerGroup::default();
                 consumer.apply(part);
                 self.kind = GroupKind::Consumer(consumer);
+            }
+        }
+    }
+
+    /// Applies a share group's record, which makes this a share group.
+    pub(super) fn apply_share(&mut self, part: &ShareGroupPart) {
+        match &mut self.kind {
+            GroupKind::Share(_) if *part == ShareGroupPart::Group(None) => {
+                self.kind = GroupKind::default();
+            }
+            GroupKind::Share(share) => share.apply(part),
+            _ if part.is_tombstone() => {}
+            _ => {
+                let mut share = ShareGroup::default();
+                share.apply(part);
+                self.kind = GroupKind::Share(share);
             }
         }
     }
@@ -96,6 +117,7 @@ impl GroupEntry {
         match &self.kind {
             GroupKind::Classic(classic) => classic.check_invariants(),
             GroupKind::Consumer(consumer) => consumer.check_invariants(),
+            GroupKind::Share(share) => share.check_invariants(),
         }
     }
 }

@@ -14,7 +14,7 @@ pub struct ListedGroup {
     pub group: String,
     pub protocol_type: String,
     pub state: &'static str,
-    /// `classic` or `consumer`.
+    /// `classic`, `consumer` or `share`.
     pub kind: &'static str,
 }
 
@@ -49,6 +49,7 @@ impl GroupShard {
                     (protocol_type, classic.state().name(), "classic")
                 }
                 GroupKind::Consumer(consumer) => (CONSUMER, consumer.state().name(), CONSUMER),
+                GroupKind::Share(share) => ("share", share.state_name(), "share"),
             };
             ListedGroup {
                 group: name.clone(),
@@ -64,7 +65,7 @@ impl GroupShard {
     pub fn describe(&self, group: &str) -> Option<DescribedGroup> {
         match &self.groups.get(group)?.kind {
             GroupKind::Classic(classic) => Some(classic.describe()),
-            GroupKind::Consumer(_) => None,
+            GroupKind::Consumer(_) | GroupKind::Share(_) => None,
         }
     }
 

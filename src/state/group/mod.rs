@@ -11,7 +11,7 @@
 //! Reading order: `record` (what is written), `shard`, `kind`, `offsets`, `pending`, `commit_rules`, `classic*`
 //! (JoinGroup, SyncGroup, Heartbeat, LeaveGroup), `consumer*` and `assignor` (ConsumerGroupHeartbeat: the consumer
 //! protocol, KIP-848; `consumer_classic` and `consumer_migration` handle both protocols in one group), `listing`
-//! (ListGroups, DescribeGroups).
+//! (ListGroups, DescribeGroups), `share*` (share groups, KIP-932).
 
 mod assignor;
 mod classic;
@@ -38,6 +38,10 @@ mod pattern_syntax;
 mod pending;
 mod record;
 mod shard;
+mod share;
+mod share_heartbeat;
+mod share_partitions;
+mod share_record;
 mod stall;
 mod timers;
 mod topic_pattern;
@@ -65,6 +69,11 @@ pub use partitions::PartitionSet;
 pub use pending::PendingOffsets;
 pub use record::{GroupRecord, GroupRecordError, MemberRecord};
 pub use shard::{GroupConfig, GroupShard, GroupTimeoutOverrides, MigrationPolicy};
+pub use share::{SHARE_ASSIGNOR, ShareGroup, ShareGroupMember};
+pub use share_heartbeat::{ShareGroupTimeouts, ShareMembershipConfig, validate_share_heartbeat};
+pub use share_record::{
+    ShareGroupPart, ShareMemberAssignment, ShareMemberInfo, ShareStatePartitions,
+};
 pub use topic_pattern::TopicPattern;
 
 #[cfg(test)]

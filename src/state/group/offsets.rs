@@ -259,6 +259,9 @@ impl GroupShard {
         named: &[(String, i32)],
     ) -> Result<Vec<Result<(), GroupError>>, GroupError> {
         let found = self.groups.get(group).ok_or(GroupError::GroupNotFound)?;
+        if matches!(found.kind, GroupKind::Share(_)) {
+            return Err(GroupError::GroupNotFound);
+        }
         let subscribed = found.subscribed_topics();
         if subscribed.is_none() && !found.has_consumers() {
             return Err(GroupError::NonEmptyGroup);
@@ -319,9 +322,11 @@ impl GroupShard {
         output
     }
 
-    /// Deletes groups that have neither members nor offsets.
+    /// Deletes groups that have neither members nor offsets. Share groups stay until they are deleted, as in Kafka.
     fn delete_empty_groups(&mut self, output: &mut GroupOutput) {
-        let empty = |group: &GroupEntry| group.is_empty() && group.has_no_offsets();
+        let empty = |group: &GroupEntry| {
+            group.is_empty() && group.has_no_offsets() && !matches!(group.kind, GroupKind::Share(_))
+        };
         let groups = self.groups.iter().filter(|(_, group)| empty(group));
         let names: Vec<String> = groups.map(|(name, _)| name.clone()).collect();
         for name in names {
@@ -397,6 +402,7 @@ impl GroupEntry {
         match &self.kind {
             GroupKind::Classic(classic) => classic.protocol_type() == Some(CONSUMER),
             GroupKind::Consumer(_) => true,
+            GroupKind::Share(_) => false,
         }
     }
 
@@ -405,6 +411,7 @@ impl GroupEntry {
         match &self.kind {
             GroupKind::Classic(classic) if classic.members.is_empty() => Some(BTreeSet::new()),
             GroupKind::Classic(classic) => classic.subscribed_topics(),
+            GroupKind::Share(_) => None,
             GroupKind::Consumer(consumer) => {
                 let topics = consumer.subscribed_topics().into_iter();
                 Some(topics.map(str::to_owned).collect())

@@ -14,6 +14,7 @@ use klar_wire::{DecodeError, EncodeError, WireReader, encode_versioned, split_ve
 
 use super::consumer_record::{self, ConsumerPart};
 use super::offsets::CommittedOffset;
+use super::share_record::{self, ShareGroupPart};
 
 /// A record in `__consumer_offsets`.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -32,6 +33,8 @@ pub enum GroupRecord {
     },
     /// A part of a group of the new protocol.
     Consumer { group: String, part: ConsumerPart },
+    /// A part of a share group.
+    Share { group: String, part: ShareGroupPart },
 }
 
 /// A classic group as its last rebalance left it.
@@ -126,6 +129,7 @@ impl GroupRecord {
                 Ok((key, value.transpose()?))
             }
             GroupRecord::Consumer { group, part } => part.encode(group),
+            GroupRecord::Share { group, part } => part.encode(group),
         }
     }
 
@@ -134,6 +138,7 @@ impl GroupRecord {
             GroupRecord::Offset { committed, .. } => committed.is_none(),
             GroupRecord::Classic { state, .. } => state.is_none(),
             GroupRecord::Consumer { part, .. } => part.is_tombstone(),
+            GroupRecord::Share { part, .. } => part.is_tombstone(),
         }
     }
 
@@ -143,6 +148,7 @@ impl GroupRecord {
             GroupRecord::Offset { .. } => false,
             GroupRecord::Classic { .. } => true,
             GroupRecord::Consumer { part, .. } => matches!(part, ConsumerPart::Group(_)),
+            GroupRecord::Share { part, .. } => matches!(part, ShareGroupPart::Group(_)),
         };
         of_group && self.is_tombstone()
     }
@@ -151,7 +157,8 @@ impl GroupRecord {
     pub fn group(&self) -> &str {
         let (GroupRecord::Offset { group, .. }
         | GroupRecord::Classic { group, .. }
-        | GroupRecord::Consumer { group, .. }) = self;
+        | GroupRecord::Consumer { group, .. }
+        | GroupRecord::Share { group, .. }) = self;
         group
     }
 
@@ -179,6 +186,9 @@ impl GroupRecord {
             let state = value.map(decode_classic).transpose()?;
             let group = key.group;
             return Ok(Some(GroupRecord::Classic { group, state }));
+        }
+        if share_record::is_share_kind(kind) {
+            return share_record::decode(kind, &mut key, value).map(Some);
         }
         consumer_record::decode(kind, &mut key, value)
     }

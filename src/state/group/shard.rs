@@ -17,6 +17,7 @@ use super::consumer::ConsumerMember;
 use super::kind::{GroupEntry, GroupKind};
 use super::output::{GroupCaller, GroupOutput, GroupReply};
 use super::record::GroupRecord;
+use super::share_heartbeat::ShareMembershipConfig;
 use super::timers::{GroupTimer, GroupTimers};
 use crate::metadata::MetadataImage;
 
@@ -42,6 +43,7 @@ pub struct GroupConfig {
     pub migration: MigrationPolicy,
     /// Per-group overrides.
     pub overrides: BTreeMap<String, GroupTimeoutOverrides>,
+    pub share: ShareMembershipConfig,
 }
 
 /// One consumer-protocol group's timeouts; `None` is the broker's value.
@@ -178,6 +180,7 @@ impl GroupShard {
             }
             GroupRecord::Classic { state, .. } => group.apply_classic(state.as_ref()),
             GroupRecord::Consumer { part, .. } => group.apply_consumer(part),
+            GroupRecord::Share { part, .. } => group.apply_share(part),
         }
         // A group without offsets stays until it is deleted or expires.
         if record.is_group_tombstone() && group.is_removable() {
@@ -189,12 +192,16 @@ impl GroupShard {
     pub fn activate(&mut self, now: Time) {
         self.revision += 1;
         let mut output = GroupOutput::default();
-        let mut consumers = Vec::new();
+        let (mut consumers, mut share_groups) = (Vec::new(), Vec::new());
         for (name, group) in &mut self.groups {
             let classic = match &mut group.kind {
                 GroupKind::Classic(classic) => classic,
                 GroupKind::Consumer(_) => {
                     consumers.push(name.clone());
+                    continue;
+                }
+                GroupKind::Share(_) => {
+                    share_groups.push(name.clone());
                     continue;
                 }
             };
@@ -209,6 +216,9 @@ impl GroupShard {
         }
         for name in consumers {
             self.resume_consumer(now, &name);
+        }
+        for name in share_groups {
+            self.resume_share_group(now, &name);
         }
         self.next_expiry_check = Some(now.plus_ms(self.config.offsets_retention_check_ms));
     }
@@ -233,6 +243,12 @@ impl GroupShard {
             output.end_decision();
             if self.consumer_group(&name).is_some() {
                 self.on_consumer_timer(&mut output, now, topics, &name, timer);
+                continue;
+            }
+            if self.share_group(&name).is_ok() {
+                if let GroupTimer::Session(id) = timer {
+                    self.on_share_session_timer(&mut output, now, topics, &name, id);
+                }
                 continue;
             }
             self.with_classic_group(now, &name, &mut output, |classic, context| match timer {
@@ -308,6 +324,9 @@ impl GroupShard {
         if !sessions.contains(&request.session_timeout_ms) {
             return refuse(GroupError::InvalidSessionTimeout);
         }
+        if self.share_group(name).is_ok() {
+            return Err((GroupError::InconsistentProtocol, String::new()));
+        }
         let attempt = JoinAttempt::new(caller, request, version);
         if let Some(consumer) = self.consumer_group(name) {
             if !consumer.members().is_empty() {
@@ -358,7 +377,7 @@ impl GroupShard {
         let result = match group.map(|group| &mut group.kind) {
             Some(GroupKind::Classic(classic)) => classic.heartbeat(caller.now, request),
             Some(GroupKind::Consumer(_)) => self.heartbeat_consumer(caller, request),
-            None => Err(GroupError::UnknownMember),
+            Some(GroupKind::Share(_)) | None => Err(GroupError::UnknownMember),
         };
         output.reply(caller.connection, GroupReply::Heartbeat(result));
         output
@@ -390,7 +409,7 @@ impl GroupShard {
         output
     }
 
-    /// DeleteGroups, for one of them.
+    /// DeleteGroups, for one of them. A share group's stored state must have been deleted before.
     pub fn delete(&mut self, caller: &GroupCaller, name: &str) -> GroupOutput {
         let mut output = GroupOutput::default();
         let deleted = self.try_delete(&mut output, name);
@@ -404,6 +423,7 @@ impl GroupShard {
         let is_empty = match &group.kind {
             GroupKind::Classic(classic) => classic.state() == ClassicState::Empty,
             GroupKind::Consumer(consumer) => consumer.members().is_empty(),
+            GroupKind::Share(_) => return self.delete_share_group(output, name),
         };
         if !is_empty {
             return Err(GroupError::NonEmptyGroup);

@@ -19,6 +19,11 @@ impl GroupShard {
                         self.timers.set(*until, name, GroupTimer::Rebalance);
                     }
                 }
+                GroupKind::Share(share) => {
+                    for deadline in share.session_deadlines.values_mut() {
+                        *deadline = deadline.plus_us(by_us);
+                    }
+                }
                 GroupKind::Consumer(consumer) => {
                     for deadlines in consumer.deadlines.values_mut() {
                         deadlines.session_deadline = deadlines.session_deadline.plus_us(by_us);

@@ -190,7 +190,7 @@ pub const TOPIC_CONFIGS: &[TopicConfigDef] = &[
     topic("delete.retention.ms", Long, AtLeast(0), &[("log.cleaner.delete.retention.ms", 1)],
         "How long a tombstone is kept after the cleaner first passes it, so that slow consumers still see it."),
     topic_only("errors.deadletterqueue.group.enable", Boolean, Any, Some("false"),
-        "Whether share groups may use this topic as a dead-letter queue. klar has no share groups."),
+        "Whether share groups may use this topic as a dead-letter topic."),
     topic("file.delete.delay.ms", Long, AtLeast(0), &[("log.segment.delete.delay.ms", 1)],
         "How long to wait before deleting the files of a removed segment. klar deletes them at once; reads in progress are not affected."),
     topic("flush.messages", Long, AtLeast(1), &[("log.flush.interval.messages", 1)],
@@ -287,6 +287,8 @@ pub const BROKER_CONFIGS: &[BrokerConfigDef] = &[
     read_only("controller.quorum.request.timeout.ms", Int, AtLeast(1), Some("1000"), "How long a request between voters may take before the connection is closed."),
     read_only("default.replication.factor", Int, Between(1, 32_767), Some("1"), "Replication factor for topics that do not specify one."),
     read_only("delete.topic.enable", Boolean, Any, Some("true"), "Whether topics can be deleted."),
+    dynamic("errors.deadletterqueue.auto.create.topics.enable", Boolean, Any, Some("false"), "Whether a share group's dead-letter topic is created when it is first needed."),
+    dynamic("errors.deadletterqueue.topic.name.prefix", Text, Any, Some("dlq."), "The prefix that the name of a share group's dead-letter topic must have; empty allows any name."),
     read_only("fetch.max.bytes", Int, AtLeast(1024), Some("57671680"), "Maximum size of a Fetch response."),
     dynamic("group.consumer.assignors", List, Subset(ASSIGNORS), Some("uniform,range"), "The assignors available to groups with the consumer protocol. The first is the default."),
     dynamic("group.consumer.heartbeat.interval.ms", Int, AtLeast(1), Some("5000"), "Heartbeat interval for members with the consumer protocol, clamped to its minimum and maximum."),
@@ -303,6 +305,23 @@ pub const BROKER_CONFIGS: &[BrokerConfigDef] = &[
     dynamic("group.max.session.timeout.ms", Int, AtLeast(0), Some("1800000"), "Maximum session timeout that a member of a classic group can request."),
     dynamic("group.max.size", Int, AtLeast(1), Some("2147483647"), "Maximum number of members in a classic group."),
     dynamic("group.min.session.timeout.ms", Int, AtLeast(0), Some("6000"), "Minimum session timeout that a member of a classic group can request."),
+    read_only("group.share.delivery.count.limit", Int, Between(2, 10), Some("5"), "How often a share group delivers a record before it archives it."),
+    read_only("group.share.heartbeat.interval.ms", Int, AtLeast(1), Some("5000"), "Heartbeat interval for members of share groups."),
+    read_only("group.share.max.delivery.count.limit", Int, Between(5, 25), Some("10"), "Maximum for group.share.delivery.count.limit and for a group's own value."),
+    read_only("group.share.max.heartbeat.interval.ms", Int, AtLeast(1), Some("15000"), "Maximum for group.share.heartbeat.interval.ms and for a group's own value."),
+    read_only("group.share.max.partition.max.record.locks", Int, Between(2_000, 10_000), Some("4000"), "Maximum for group.share.partition.max.record.locks and for a group's own value."),
+    read_only("group.share.max.record.lock.duration.ms", Int, Between(30_000, 3_600_000), Some("60000"), "Maximum for group.share.record.lock.duration.ms and for a group's own value."),
+    read_only("group.share.max.session.timeout.ms", Int, AtLeast(1), Some("60000"), "Maximum for group.share.session.timeout.ms and for a group's own value."),
+    read_only("group.share.max.share.sessions", Int, AtLeast(1), Some("2000"), "Maximum number of share sessions on a broker."),
+    read_only("group.share.max.size", Int, Between(1, 1_000), Some("200"), "Maximum number of members in a share group."),
+    read_only("group.share.min.delivery.count.limit", Int, Between(2, 5), Some("2"), "Minimum for group.share.delivery.count.limit and for a group's own value."),
+    read_only("group.share.min.heartbeat.interval.ms", Int, AtLeast(1), Some("5000"), "Minimum for group.share.heartbeat.interval.ms and for a group's own value."),
+    read_only("group.share.min.partition.max.record.locks", Int, Between(100, 2_000), Some("100"), "Minimum for group.share.partition.max.record.locks and for a group's own value."),
+    read_only("group.share.min.record.lock.duration.ms", Int, Between(1_000, 30_000), Some("15000"), "Minimum for group.share.record.lock.duration.ms and for a group's own value."),
+    read_only("group.share.min.session.timeout.ms", Int, AtLeast(1), Some("45000"), "Minimum for group.share.session.timeout.ms and for a group's own value."),
+    read_only("group.share.partition.max.record.locks", Int, Between(100, 10_000), Some("2000"), "Maximum number of records that a share group has in flight in one partition."),
+    read_only("group.share.record.lock.duration.ms", Int, Between(1_000, 3_600_000), Some("30000"), "How long a member of a share group has to acknowledge a record before it is available again."),
+    read_only("group.share.session.timeout.ms", Int, AtLeast(1), Some("45000"), "Session timeout for members of share groups."),
     read_only("inter.broker.listener.name", Text, Any, None, "The listener for traffic between brokers. If unset, the one named PLAINTEXT."),
     read_only("leader.imbalance.check.interval.seconds", Long, AtLeast(1), Some("300"), "How often to check for partitions that are not led by their preferred leader."),
     read_only("leader.imbalance.per.broker.percentage", Int, Between(0, 100), Some("10"), "The percentage of a broker's preferred partitions that others may lead before leadership is moved back."),
@@ -352,7 +371,7 @@ pub const BROKER_CONFIGS: &[BrokerConfigDef] = &[
     dynamic("min.insync.replicas", Int, AtLeast(1), Some("1"), "Default for the topic configuration of the same name."),
     read_only("num.partitions", Int, AtLeast(1), Some("1"), "Number of partitions for topics that do not specify one."),
     dynamic("offset.metadata.max.bytes", Int, AtLeast(0), Some("4096"), "Maximum size of the metadata stored with a committed offset."),
-    dynamic("offsets.commit.timeout.ms", Int, AtLeast(1), Some("5000"), "How long the group coordinator waits for its writes to be replicated."),
+    dynamic("offsets.commit.timeout.ms", Int, AtLeast(1), Some("5000"), "How long a coordinator waits for its writes to be replicated."),
     dynamic("offsets.retention.check.interval.ms", Long, AtLeast(1), Some("600000"), "How often to check for expired committed offsets."),
     dynamic("offsets.retention.minutes", Int, AtLeast(1), Some("10080"), "How long a committed offset is kept after its group becomes empty or unsubscribes from the topic."),
     read_only("offsets.topic.num.partitions", Int, Between(1, 1_000), Some("50"), "Number of partitions that __consumer_offsets is created with. Each has its own coordinator."),
@@ -379,6 +398,11 @@ pub const BROKER_CONFIGS: &[BrokerConfigDef] = &[
     read_only("sasl.oauthbearer.sub.claim.name", Text, Any, Some("sub"), "The claim of a signed token that names the user."),
     read_only("sasl.server.callback.handler.class", Class, Any, None, "One of Kafka's own handlers. OAuthBearerValidatorCallbackHandler makes OAUTHBEARER require signed tokens."),
     read_only("security.inter.broker.protocol", Text, OneOf(&["PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"]), Some("PLAINTEXT"), "Selects the inter-broker listener if inter.broker.listener.name is unset."),
+    read_only("share.coordinator.snapshot.update.records.per.snapshot", Int, Between(0, 500), Some("500"), "The most updates of a share partition's stored state between two snapshots of it."),
+    read_only("share.coordinator.state.topic.min.isr", Short, AtLeast(1), Some("2"), "The min.insync.replicas that __share_group_state is created with, capped at the number of brokers."),
+    read_only("share.coordinator.state.topic.num.partitions", Int, AtLeast(1), Some("50"), "Number of partitions that __share_group_state is created with. Each has its own coordinator."),
+    read_only("share.coordinator.state.topic.replication.factor", Short, AtLeast(1), Some("3"), "Replication factor that __share_group_state is created with, capped at the number of brokers."),
+    read_only("share.coordinator.state.topic.segment.bytes", Int, AtLeast(1), Some("104857600"), "Segment size that __share_group_state is created with."),
     read_only("socket.request.max.bytes", Int, Between(1024, INT_MAX), Some("104857600"), "Maximum size of a request. A larger one closes the connection."),
     per_broker("ssl.cipher.suites", List, Any, Some(""), "The cipher suites that TLS listeners offer; empty means all that klar has."),
     per_broker("ssl.client.auth", Text, OneOf(&["required", "requested", "none"]), Some("none"), "Whether clients must show a certificate. On SASL_SSL it counts only with the prefix listener.name.NAME."),
@@ -476,11 +500,39 @@ fn parse_integer(kind: ConfigType, text: &str) -> Option<i64> {
 
 /// `latest`, `earliest`, or how far back as an ISO 8601 duration: `by_duration:PT1H`.
 fn is_reset(text: &str) -> bool {
-    let Some(duration) = text.strip_prefix("by_duration:P") else {
-        return text == "latest" || text == "earliest";
+    text == "latest" || text == "earliest" || parse_reset_duration_ms(text).is_some()
+}
+
+/// The milliseconds of a `share.auto.offset.reset` of the form `by_duration:PnDTnHnMn.nS`; `None` for any other text.
+pub fn parse_reset_duration_ms(text: &str) -> Option<i64> {
+    let duration = text.strip_prefix("by_duration:")?.to_ascii_uppercase();
+    let duration = duration.strip_prefix('P')?;
+    let (mut days, mut time) = duration.split_once('T').unwrap_or((duration, ""));
+    if duration.is_empty() || duration.ends_with('T') {
+        return None;
+    }
+    let is_digits = |text: &str| text.bytes().all(|byte| byte.is_ascii_digit());
+    let take = |rest: &mut &str, unit: char, unit_ms: i64| {
+        let Some((number, after)) = rest.split_once(unit) else {
+            return Some(0);
+        };
+        *rest = after;
+        let split = number.split_once(['.', ',']).filter(|_| unit == 'S');
+        let (whole, fraction) = split.unwrap_or((number, ""));
+        if !is_digits(whole) || !is_digits(fraction) || fraction.len() > 9 {
+            return None;
+        }
+        let fraction_ms: i64 = format!("{fraction:0<3.3}").parse().ok()?;
+        let whole_ms = whole.parse::<i64>().ok()?.saturating_mul(unit_ms);
+        Some(whole_ms.saturating_add(fraction_ms))
     };
-    let is_part = |c: char| c.is_ascii_digit() || "DTHMS.".contains(c);
-    duration.chars().all(is_part) && duration.ends_with(['D', 'H', 'M', 'S'])
+    let parts = [
+        take(&mut days, 'D', 86_400_000)?,
+        take(&mut time, 'H', 3_600_000)?,
+        take(&mut time, 'M', 60_000)?,
+        take(&mut time, 'S', 1_000)?,
+    ];
+    (days.is_empty() && time.is_empty()).then(|| parts.into_iter().fold(0, i64::saturating_add))
 }
 
 /// Checks a list of throttled replicas.

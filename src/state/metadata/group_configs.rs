@@ -1,8 +1,8 @@
 //! The configurations of groups and of client metrics subscriptions, with the limits on their values.
 //!
-//! Of the group configurations, klar obeys `consumer.session.timeout.ms` and `consumer.heartbeat.interval.ms`. The
-//! others belong to share groups and streams groups, which klar does not have; they are checked, kept and described as
-//! Kafka does. Client metrics subscriptions have no effect in Kafka either, unless a plugin receives the metrics.
+//! Of the group configurations, klar obeys `consumer.session.timeout.ms` and `consumer.heartbeat.interval.ms`, and those
+//! of share groups (`share_settings`). Those about the delay of assignments and about streams groups are only checked, kept
+//! and described as Kafka does. Client metrics subscriptions have no effect in Kafka either, unless a plugin receives the metrics.
 
 use super::configs::ConfigConstraint::{self, Any, AtLeast, OneOf};
 use super::configs::ConfigType::{self, Boolean, Int, List, Long, String as Text};
@@ -107,8 +107,20 @@ impl GroupConfigDef {
 
     /// What it does here.
     pub fn doc(&self) -> &'static str {
-        let broker_doc = self.synonym().map(|row| row.doc);
-        broker_doc.unwrap_or("klar has no share groups.")
+        match self.name {
+            "errors.deadletterqueue.copy.record.enable" => {
+                "Whether a dead letter has the key and value of its record, and not only headers that name it."
+            }
+            "errors.deadletterqueue.topic.name" => {
+                "The topic to which a share group writes the records that were rejected or reached the delivery limit."
+            }
+            "share.auto.offset.reset" => {
+                "Where a share group starts in a partition: latest, earliest, or by_duration: and an ISO 8601 duration."
+            }
+            "share.isolation.level" => "Whether a share group gets only committed records.",
+            "share.renew.acknowledge.enable" => "Whether members may renew their locks on records.",
+            _ => self.synonym().map_or("", |row| row.doc),
+        }
     }
 
     /// The broker configurations that bound a group's value from below and from above.

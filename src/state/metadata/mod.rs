@@ -22,11 +22,13 @@ mod record_messages;
 mod scram_credential;
 pub mod security_configs;
 mod settings;
+mod share_settings;
 
 pub use acls::{AclBindingFilter, AclIndex, StoredAcl};
 pub use authorizer::ClientAccess;
 pub use broker_image::{BrokerImage, RegisteredEndpoint};
 pub use clients::{ClientMetadata, QuotaValue};
+pub use configs::parse_reset_duration_ms;
 pub use image::{MetadataImage, TopicImage};
 pub use partition_image::{LeaderRecovery, PartitionChange, PartitionImage};
 pub use racks::{RACKS_SETTING, parse_racks};

@@ -4,11 +4,13 @@
 //! assignment. It does not know the current owners: reconciliation moves the members to the target.
 
 mod range;
+mod simple;
 mod uniform;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use klar_base::ids::TopicId;
+pub(super) use simple::assign_shared;
 
 use super::partitions::PartitionSet;
 

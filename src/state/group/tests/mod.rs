@@ -103,6 +103,14 @@ pub(super) fn config() -> GroupConfig {
         assignors: vec![ServerAssignor::Uniform, ServerAssignor::Range],
         migration: MigrationPolicy::Bidirectional,
         overrides: BTreeMap::new(),
+        share: super::ShareMembershipConfig {
+            max_size: 10,
+            timeouts: super::ShareGroupTimeouts {
+                session_timeout_ms: 45_000,
+                heartbeat_interval_ms: 5_000,
+            },
+            overrides: BTreeMap::new(),
+        },
     }
 }
 

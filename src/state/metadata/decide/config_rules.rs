@@ -190,7 +190,27 @@ fn check_group(
             )));
         }
     }
-    Ok(())
+    let own = |name: &str| configs.get(name)?.trim().parse::<i64>().ok();
+    let (session, heartbeat) = ("share.session.timeout.ms", "share.heartbeat.interval.ms");
+    let effective = |name: &str| {
+        own(name).unwrap_or_else(|| {
+            context
+                .settings
+                .number(context.image, &format!("group.{name}"))
+        })
+    };
+    if own(session).or(own(heartbeat)).is_some() && effective(session) <= effective(heartbeat) {
+        return Err(ControllerError::InvalidConfig(format!(
+            "{session} must be greater than {heartbeat}"
+        )));
+    }
+    let name = "errors.deadletterqueue.topic.name";
+    match configs.get(name) {
+        Some(topic) if topic.trim().starts_with("__") => Err(ControllerError::InvalidConfig(
+            format!("{name}: DLQ topic name must not start with '__'"),
+        )),
+        _ => Ok(()),
+    }
 }
 
 fn out_of_bounds(context: DecisionContext, row: &GroupConfigDef, value: &str) -> Option<String> {

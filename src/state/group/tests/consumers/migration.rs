@@ -259,6 +259,7 @@ impl ConsumerFixture {
         let is_member = |id: &str| match group.kind() {
             GroupKind::Classic(classic) => classic.members().contains_key(id),
             GroupKind::Consumer(consumer) => consumer.members().contains_key(id),
+            GroupKind::Share(_) => false,
         };
         let all = consumers.iter().map(|c| (&c.id, &c.owned));
         for (id, owned) in all.chain(classics.iter().map(|c| (&c.id, &c.owned))) {
