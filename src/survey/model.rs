@@ -18,6 +18,7 @@ use super::probes::ProbeSubject;
 use super::probes::groups::SurveyedGroup;
 use super::probes::offsets::{PolledOffsets, forget_offsets};
 use super::probes::records::FetchedRecordCache;
+use super::probes::share_groups::SurveyedShareGroup;
 
 /// The maximum number of partitions whose offsets are kept up to date. The first visible topic is followed regardless
 /// of its size.
@@ -55,6 +56,7 @@ pub struct RemoteClusterModel {
     /// Partitions whose replicas are being reassigned.
     pub reassigning: BTreeSet<TopicPartitionKey>,
     pub groups: BTreeMap<String, SurveyedGroup>,
+    pub share_groups: BTreeMap<String, SurveyedShareGroup>,
     pub records: FetchedRecordCache,
     pub security: SecuritySnapshot,
     /// `security` as the last snapshot had it.
@@ -136,6 +138,8 @@ impl RemoteClusterModel {
     pub fn update_followed(&mut self, now: Time) {
         let focus = &self.focus;
         let group_topics = self.groups_in_view().flat_map(SurveyedGroup::topics);
+        let share_groups = self.share_groups_in_view();
+        let group_topics = group_topics.chain(share_groups.flat_map(SurveyedShareGroup::topics));
         let wanted = focus
             .record
             .iter()
@@ -203,6 +207,18 @@ impl RemoteClusterModel {
                 self.changes += 1;
             }
         }
+        for (name, group) in &mut self.share_groups {
+            let is_stale = |at: Time| at.plus_ms(DETAILS_TTL_MS) <= now;
+            if group.last_visible.is_some_and(is_stale) && !in_view.contains(name) {
+                group.forget_details();
+                self.changes += 1;
+            }
+        }
+    }
+
+    pub fn share_groups_in_view(&self) -> impl Iterator<Item = &SurveyedShareGroup> {
+        let names = self.visible_rows.groups.iter();
+        names.filter_map(|name| self.share_groups.get(name))
     }
 
     pub fn groups_in_view(&self) -> impl Iterator<Item = &SurveyedGroup> {
@@ -291,7 +307,16 @@ impl RemoteClusterModel {
 
     pub fn described_groups(&self) -> Vec<String> {
         let described = self.groups.iter().filter(|(_, group)| group.is_described());
-        described.map(|(name, _)| name.clone()).collect()
+        let share = self
+            .share_groups
+            .iter()
+            .filter(|(_, group)| group.is_described());
+        let names = described
+            .map(|(name, _)| name)
+            .chain(share.map(|(name, _)| name));
+        let mut names: Vec<String> = names.cloned().collect();
+        names.sort();
+        names
     }
 
     pub fn snapshot(&mut self, now: Time) -> ClusterSnapshot {
@@ -317,6 +342,11 @@ impl RemoteClusterModel {
             topics: self.topics.values().cloned().collect(),
             groups: self
                 .groups
+                .values()
+                .map(|group| Arc::clone(&group.snapshot))
+                .collect(),
+            share_groups: self
+                .share_groups
                 .values()
                 .map(|group| Arc::clone(&group.snapshot))
                 .collect(),

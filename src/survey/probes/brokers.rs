@@ -63,6 +63,10 @@ impl RemoteClusterModel {
         {
             Arc::make_mut(&mut group.snapshot).orphaned = true;
         }
+        let share_groups = self.share_groups.values_mut();
+        for group in share_groups.filter(|group| group.snapshot.coordinator == Some(id)) {
+            Arc::make_mut(&mut group.snapshot).orphaned = true;
+        }
         let cause = "the cluster no longer lists it".into();
         self.on_brokers_changed(EventKind::BrokerFenced { subject: id, cause });
     }

@@ -12,7 +12,8 @@ use klar_wire::messages::offset_fetch::{
 };
 
 use super::{
-    ProbeDecodeResult, ProbeDecoder, ProbeEncodeResult, ProbeEncoder, ProbeSubject, valid_offset,
+    ProbeDecodeResult, ProbeDecoder, ProbeEncodeResult, ProbeEncoder, ProbeSubject, share_groups,
+    valid_offset,
 };
 use crate::failures;
 use crate::model::{RemoteClusterModel, non_empty, update};
@@ -26,7 +27,7 @@ pub struct SurveyedGroup {
     pub snapshot: Arc<GroupSnapshot>,
     /// When its offsets were last requested.
     pub offsets_requested_at: Option<Time>,
-    /// Which request describes its members; `None` for share and streams groups.
+    /// Which request describes its members; `None` for streams groups.
     pub(super) protocol: Option<GroupType>,
     pub(super) has_members: bool,
     has_offsets: bool,
@@ -119,35 +120,59 @@ pub fn handle_list(
     if decoder.record_error(response.error_code) {
         return Ok(());
     }
-    let names: BTreeSet<&String> = response
+    let changes = model.changes;
+    let (share, others): (Vec<_>, Vec<_>) = response
         .groups
-        .iter()
-        .map(|group| &group.group_id)
-        .collect();
-    let (count, changes) = (model.groups.len(), model.changes);
-    model
-        .groups
-        .retain(|name, group| group.snapshot.coordinator != decoder.broker || names.contains(name));
-    if model.groups.len() < count {
-        // They may have moved to another coordinator.
-        model.urgent.insert(ProbeSubject::Groups);
-        model.changes += 1;
-    }
-    let added = names
-        .iter()
-        .filter(|name| !model.groups.contains_key(**name));
-    let count = model.groups.len() + added.count();
+        .into_iter()
+        .partition(share_groups::is_share_group);
+    let count = forget_unlisted(model, decoder.broker, &share, &others);
     if count > MAX_GROUPS {
         model.fatal_error = Some(failures::too_large("groups", count, MAX_GROUPS));
         return Ok(());
     }
-    for listed in &response.groups {
+    for listed in &others {
         update_listed_group(model, decoder, listed);
+    }
+    for listed in &share {
+        share_groups::update_listed(model, decoder.broker, listed);
     }
     if model.changes != changes {
         model.urgent.insert(ProbeSubject::GroupDetails);
     }
     Ok(())
+}
+
+/// Forgets the groups that a broker no longer lists, or lists with another type. Returns how many groups there will be
+/// once the listed ones are added.
+fn forget_unlisted(
+    model: &mut RemoteClusterModel,
+    broker: BrokerId,
+    share: &[ListedGroup],
+    others: &[ListedGroup],
+) -> usize {
+    let [share, others] = [share, others].map(|listed| {
+        listed
+            .iter()
+            .map(|one| &one.group_id)
+            .collect::<BTreeSet<_>>()
+    });
+    let before = model.groups.len() + model.share_groups.len();
+    model.groups.retain(|name, group| {
+        others.contains(name) || group.snapshot.coordinator != broker && !share.contains(name)
+    });
+    model.share_groups.retain(|name, group| {
+        share.contains(name) || group.snapshot.coordinator != Some(broker) && !others.contains(name)
+    });
+    let kept = model.groups.len() + model.share_groups.len();
+    if kept < before {
+        // They may have moved to another coordinator.
+        model.urgent.insert(ProbeSubject::Groups);
+        model.changes += 1;
+    }
+    let is_new = |name: &&&String| {
+        !model.groups.contains_key(**name) && !model.share_groups.contains_key(**name)
+    };
+    kept + share.iter().chain(&others).filter(is_new).count()
 }
 
 fn update_listed_group(

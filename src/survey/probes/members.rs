@@ -196,7 +196,9 @@ fn consumer_member(member: Member) -> GroupMember {
     }
 }
 
-fn sorted_assignment(topics: impl Iterator<Item = (String, Vec<i32>)>) -> Vec<TopicPartitions> {
+pub(super) fn sorted_assignment(
+    topics: impl Iterator<Item = (String, Vec<i32>)>,
+) -> Vec<TopicPartitions> {
     let one = |(topic, mut indexes): (String, Vec<i32>)| {
         indexes.sort_unstable();
         TopicPartitions {

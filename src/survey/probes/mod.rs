@@ -9,6 +9,7 @@ pub mod offsets;
 pub mod records;
 mod security;
 mod settings;
+pub mod share_groups;
 mod topics;
 mod transactions;
 
@@ -193,6 +194,36 @@ pub const PROBES: &[SurveyProbe] = &[
         interval_ms: |_| 1_000,
         encode: groups::request_offsets,
         handle: groups::handle_offsets,
+    },
+    SurveyProbe {
+        subject: ProbeSubject::GroupDetails,
+        fact: Some(FactKind::Groups),
+        key: ApiKey::ShareGroupDescribe,
+        versions: (1, 1),
+        target: ProbeTarget::EveryBroker,
+        interval_ms: |_| 2_000,
+        encode: share_groups::request_members,
+        handle: share_groups::handle_members,
+    },
+    SurveyProbe {
+        subject: ProbeSubject::GroupDetails,
+        fact: Some(FactKind::Groups),
+        key: ApiKey::DescribeShareGroupOffsets,
+        versions: (0, 1),
+        target: ProbeTarget::EveryBroker,
+        interval_ms: |_| 1_000,
+        encode: share_groups::request_offsets,
+        handle: share_groups::handle_offsets,
+    },
+    SurveyProbe {
+        subject: ProbeSubject::GroupDetails,
+        fact: None,
+        key: ApiKey::DescribeConfigs,
+        versions: (1, 4),
+        target: ProbeTarget::AnyBroker,
+        interval_ms: |_| 10_000,
+        encode: share_groups::request_settings,
+        handle: share_groups::handle_settings,
     },
     SurveyProbe {
         subject: ProbeSubject::TopicDetails,

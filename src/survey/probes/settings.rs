@@ -46,7 +46,7 @@ pub fn request_broker(
     request_configs(BROKER_RESOURCE, vec![name], encoder)
 }
 
-fn request_configs(
+pub(super) fn request_configs(
     resource_type: i8,
     names: Vec<String>,
     encoder: ProbeEncoder<'_>,
@@ -106,7 +106,9 @@ pub fn handle_broker(
 }
 
 /// Decodes the described resources, each with its configs sorted by name.
-fn decode_results(decoder: &mut ProbeDecoder) -> Result<Vec<DescribeConfigsResult>, DecodeError> {
+pub(super) fn decode_results(
+    decoder: &mut ProbeDecoder,
+) -> Result<Vec<DescribeConfigsResult>, DecodeError> {
     let mut response = DescribeConfigsResponse::decode(&mut decoder.reader, decoder.version)?;
     decoder.throttle_ms = response.throttle_time_ms;
     response
@@ -119,7 +121,7 @@ fn decode_results(decoder: &mut ProbeDecoder) -> Result<Vec<DescribeConfigsResul
 }
 
 /// A sensitive value stays out of snapshots even if the broker sends it.
-fn display_value(config: &DescribeConfigsResourceResult) -> String {
+pub(super) fn display_value(config: &DescribeConfigsResourceResult) -> String {
     if config.is_sensitive {
         return "[hidden]".to_owned();
     }
