@@ -17,7 +17,8 @@ use std::sync::Arc;
 use klar_base::ids::Time;
 use klar_inspect::{
     BrokerFiles, ClusterEvent, ClusterSnapshot, GroupSnapshot, RecordLane, RecordLookup,
-    SecuritySnapshot, SegmentDetail, TopicSnapshot, one_line,
+    SecuritySnapshot, SegmentDetail, ShareGroupSnapshot, SharePartitionSnapshot, TopicSnapshot,
+    one_line,
 };
 use serde::{Deserialize, Serialize};
 
@@ -44,6 +45,8 @@ const MAX_MAGNITUDE: u64 = i64::MAX.unsigned_abs() / 4;
 /// The most topics in one snapshot. A cluster cannot have more partitions than this.
 const MAX_TOPICS: usize = 100_000;
 const MAX_GROUPS: usize = 100_000;
+/// The most partitions of one share group.
+const MAX_SHARE_PARTITIONS: usize = 100_000;
 /// The most lanes in one snapshot. A window has room for a few dozen.
 const MAX_LANES: usize = 4_096;
 /// The most characters reported of a parse error, which may quote the whole line.
@@ -93,6 +96,9 @@ enum RecordingLine {
     Settings(Arc<Vec<BrokerSettingList>>),
     Topic(Arc<TopicSnapshot>),
     Group(Arc<GroupSnapshot>),
+    SharePartition(Arc<SharePartitionSnapshot>),
+    /// A share group without its partitions, and the indexes of those.
+    ShareGroup(Box<ShareGroupSnapshot>, Vec<usize>),
     Lane(Arc<RecordLane>),
     Record(Arc<RecordLookup>),
     Segment(Arc<SegmentDetail>),
@@ -109,6 +115,8 @@ struct StoredSnapshot {
     settings: usize,
     topics: Vec<usize>,
     groups: Vec<usize>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    share_groups: Vec<usize>,
     lanes: Vec<usize>,
     record: Option<usize>,
     segment: Option<usize>,
@@ -215,7 +223,7 @@ impl PartIndex {
     fn index_of<T, W: Write>(
         &mut self,
         part: &Arc<T>,
-        line: fn(Arc<T>) -> RecordingLine,
+        line: impl FnOnce(Arc<T>) -> RecordingLine,
         lines: &mut RecordingLineWriter<W>,
     ) -> io::Result<usize> {
         let address = Arc::as_ptr(part).addr();
@@ -251,6 +259,20 @@ impl PartIndex {
             .transpose()
     }
 
+    fn index_share_group<W: Write>(
+        &mut self,
+        group: &Arc<ShareGroupSnapshot>,
+        lines: &mut RecordingLineWriter<W>,
+    ) -> io::Result<usize> {
+        let partitions = self.index_all(&group.partitions, RecordingLine::SharePartition, lines)?;
+        let line = |group: Arc<ShareGroupSnapshot>| {
+            let mut alone = Box::new(ShareGroupSnapshot::clone(&group));
+            alone.partitions.clear();
+            RecordingLine::ShareGroup(alone, partitions)
+        };
+        self.index_of(group, line, lines)
+    }
+
     fn index_snapshot<W: Write>(
         &mut self,
         frame: &RecordedFrame,
@@ -259,7 +281,10 @@ impl PartIndex {
         let snapshot = &frame.snapshot;
         let before = std::mem::replace(&mut self.security_before, Arc::clone(&snapshot.security));
         let repeated_security = RepeatedSecurityLists::between(&snapshot.security, &before);
+        let share_groups = snapshot.share_groups.iter();
+        let share_groups = share_groups.map(|group| self.index_share_group(group, lines));
         Ok(StoredSnapshot {
+            share_groups: share_groups.collect::<io::Result<_>>()?,
             repeated_security,
             at: frame.at,
             seen: frame.seen,
@@ -274,6 +299,7 @@ impl PartIndex {
             rest: ClusterSnapshot {
                 topics: Vec::new(),
                 groups: Vec::new(),
+                share_groups: Vec::new(),
                 lanes: Vec::new(),
                 record: None,
                 segment: None,
@@ -298,6 +324,8 @@ struct RecordingLoader {
     /// The newest version of each topic, whose configurations the next version usually shares.
     newest: BTreeMap<String, Arc<TopicSnapshot>>,
     groups: Vec<Arc<GroupSnapshot>>,
+    share_partitions: Vec<Arc<SharePartitionSnapshot>>,
+    share_groups: Vec<Arc<ShareGroupSnapshot>>,
     lanes: Vec<Arc<RecordLane>>,
     records: Vec<Arc<RecordLookup>>,
     segments: Vec<Arc<SegmentDetail>>,
@@ -361,10 +389,13 @@ impl RecordingLoader {
         }
         self.bytes += match &line {
             // These are measured when they are added.
-            RecordingLine::Topic(_) | RecordingLine::Picture(_) => 0,
+            RecordingLine::Topic(_) | RecordingLine::ShareGroup(..) | RecordingLine::Picture(_) => {
+                0
+            }
             RecordingLine::Event(event) => memory_size::of(&**event),
             RecordingLine::Settings(settings) => memory_size::of(&**settings),
             RecordingLine::Group(group) => memory_size::of(&**group),
+            RecordingLine::SharePartition(partition) => memory_size::of(&**partition),
             RecordingLine::Lane(lane) => memory_size::of(&**lane),
             RecordingLine::Record(record) => memory_size::of(&**record),
             RecordingLine::Segment(segment) => memory_size::of(&**segment),
@@ -375,6 +406,10 @@ impl RecordingLoader {
             RecordingLine::Settings(settings) => self.settings.push(settings),
             RecordingLine::Topic(topic) => self.add_topic(topic),
             RecordingLine::Group(group) => self.groups.push(group),
+            RecordingLine::SharePartition(partition) => self.share_partitions.push(partition),
+            RecordingLine::ShareGroup(group, numbers) => {
+                return self.add_share_group(*group, &numbers);
+            }
             RecordingLine::Lane(lane) => self.lanes.push(lane),
             RecordingLine::Record(record) => self.records.push(record),
             RecordingLine::Segment(segment) => self.segments.push(segment),
@@ -406,6 +441,18 @@ impl RecordingLoader {
         self.topics.push(topic);
     }
 
+    fn add_share_group(
+        &mut self,
+        mut group: ShareGroupSnapshot,
+        numbers: &[usize],
+    ) -> Result<(), String> {
+        let known = &self.share_partitions;
+        group.partitions = resolve_all(known, numbers, MAX_SHARE_PARTITIONS, "share partition")?;
+        self.bytes += memory_size::of_share_group_alone(&group);
+        self.share_groups.push(Arc::new(group));
+        Ok(())
+    }
+
     fn add_snapshot(&mut self, snapshot: StoredSnapshot) -> Result<(), String> {
         let last = self.recording.frames().next_back();
         let after = last.map_or(Time(0), |last| last.at);
@@ -423,6 +470,12 @@ impl RecordingLoader {
             security,
             topics: resolve_all(&self.topics, &snapshot.topics, MAX_TOPICS, "topic")?,
             groups: resolve_all(&self.groups, &snapshot.groups, MAX_GROUPS, "group")?,
+            share_groups: resolve_all(
+                &self.share_groups,
+                &snapshot.share_groups,
+                MAX_GROUPS,
+                "share group",
+            )?,
             lanes: resolve_all(&self.lanes, &snapshot.lanes, MAX_LANES, "lane")?,
             record: resolve_optional(&self.records, snapshot.record, "record")?,
             segment: resolve_optional(&self.segments, snapshot.segment, "segment")?,

@@ -7,7 +7,10 @@ use std::collections::BTreeSet;
 use std::fmt::Error;
 use std::sync::Arc;
 
-use klar_inspect::{ClusterSnapshot, ConfigValue, SecuritySnapshot, TopicSnapshot, TracedRequest};
+use klar_inspect::{
+    ClusterSnapshot, ConfigValue, SecuritySnapshot, ShareGroupSnapshot, TopicSnapshot,
+    TracedRequest,
+};
 use serde::Serialize;
 use serde::ser::{self, Serializer};
 
@@ -39,6 +42,7 @@ fn walk(value: &(impl Serialize + ?Sized)) -> SizeCounter {
 pub fn of_own(snapshot: &ClusterSnapshot) -> usize {
     let lists = snapshot.topics.len() + snapshot.groups.len() + snapshot.lanes.len();
     let lists = lists + snapshot.transactions.len() + traced_requests(snapshot).len();
+    let lists = lists + snapshot.share_groups.len();
     let query = snapshot.traffic.iter().flat_map(|traffic| &traffic.view);
     let queries: usize = query.map(|(query, _)| of(query)).sum();
     let own = of(&(
@@ -63,6 +67,7 @@ pub fn of_own(snapshot: &ClusterSnapshot) -> usize {
             &snapshot.remote,
             &snapshot.injections,
             &snapshot.check,
+            &snapshot.share_consumers,
         ),
     ));
     size_of::<ClusterSnapshot>() + own + queries + lists * size_of::<usize>()
@@ -85,6 +90,12 @@ pub fn of_shared(snapshot: &ClusterSnapshot, neighbour: &ClusterSnapshot) -> usi
         &neighbour.groups,
         |a, b| a.group.cmp(&b.group),
         |group, _| bytes += of(group),
+    );
+    for_each_unshared(
+        &snapshot.share_groups,
+        &neighbour.share_groups,
+        |a, b| a.group.cmp(&b.group),
+        |group, counterpart| bytes += of_share_group(group, counterpart),
     );
     for_each_unshared(
         &snapshot.transactions,
@@ -135,6 +146,25 @@ pub fn of_topic(topic: &TopicSnapshot, before: Option<&TopicSnapshot>) -> usize 
     let one =
         |config: &ConfigValue| size_of::<ConfigValue>() + config.value.len() + ALLOCATION_OVERHEAD;
     bytes + configs.map(one).sum::<usize>()
+}
+
+/// The size of a share group, without the partitions that it shares with `other`.
+fn of_share_group(group: &ShareGroupSnapshot, other: Option<&ShareGroupSnapshot>) -> usize {
+    let mut bytes = of_share_group_alone(group);
+    for_each_unshared(
+        &group.partitions,
+        other.map_or(&[], |other| &other.partitions),
+        |a, b| (&a.topic, a.partition).cmp(&(&b.topic, b.partition)),
+        |partition, _| bytes += of(partition),
+    );
+    bytes
+}
+
+/// The size of a share group without any of its partitions.
+pub fn of_share_group_alone(group: &ShareGroupSnapshot) -> usize {
+    let names = (&group.group, &group.state, &group.assignor);
+    let own = of(&(names, &group.settings, &group.members));
+    size_of::<ShareGroupSnapshot>() + own + group.partitions.len() * size_of::<usize>()
 }
 
 fn of_one<T: Serialize>(part: &Option<Arc<T>>, neighbour: &Option<Arc<T>>) -> usize {
