@@ -24,6 +24,7 @@ use super::print::{print_json, print_line};
 use super::produce::{self, ProduceArguments};
 use super::registry::{self, RegistrySwitchCommand};
 use super::security::{self, AccessCommand};
+use super::share_groups::{self, ShareGroupsCommand};
 use super::start_files::{self, ExportArguments, ResetClusterArguments};
 use super::topics::{TopicsCommand, list_topics, topics_command};
 use super::traffic::{self, TrafficArguments};
@@ -55,6 +56,9 @@ pub enum CtlCommand {
     /// List, describe and delete consumer groups, and reset their offsets
     #[command(subcommand)]
     Groups(GroupsCommand),
+    /// List, describe, configure and delete share groups, and run share consumers
+    #[command(subcommand)]
+    ShareGroups(ShareGroupsCommand),
     /// List, describe and abort transactions, and run producers that write them
     #[command(subcommand)]
     Transactions(TransactionsCommand),
@@ -279,6 +283,7 @@ fn dispatch(dir: &Path, ctl: CtlCommand) -> Result<(), CtlError> {
         CtlCommand::Files(arguments) => list_files(dir, &arguments),
         CtlCommand::Topics(TopicsCommand::List) => list_topics(&fetch_snapshot(dir)?),
         CtlCommand::Groups(groups) => groups::run(dir, groups),
+        CtlCommand::ShareGroups(command) => share_groups::run(dir, command),
         CtlCommand::Transactions(transactions) => transactions::run(dir, transactions),
         CtlCommand::Access(command) => security::run(dir, command),
         CtlCommand::Registry { switch } => registry::run(dir, switch),
@@ -302,6 +307,7 @@ fn to_command(ctl: CtlCommand) -> Result<Command, CtlError> {
         | CtlCommand::Requests(_)
         | CtlCommand::Files(_)
         | CtlCommand::Groups(_)
+        | CtlCommand::ShareGroups(_)
         | CtlCommand::Transactions(_)
         | CtlCommand::Access(_)
         | CtlCommand::Registry { .. }

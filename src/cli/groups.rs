@@ -1,4 +1,5 @@
-//! `klar ctl groups`: shows the running klar's consumer groups and resets their offsets.
+//! `klar ctl groups`: shows the running klar's consumer groups and resets their offsets. Share groups plan their resets
+//! here, too.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -7,7 +8,7 @@ use clap::{Args, Subcommand};
 use klar_base::ids::{Offset, PartitionIndex};
 use klar_inspect::{
     ClusterSnapshot, Command, GroupOffset, GroupSnapshot, GroupType, NamedPartition,
-    PartitionSnapshot, ResetRow, ResetTo, TopicSnapshot, one_line,
+    PartitionSnapshot, ResetRow, ResetTo, ShareGroupSnapshot, TopicSnapshot, one_line,
 };
 
 use super::control::{CtlError, execute, fetch_snapshot, parse_topic_partition};
@@ -20,7 +21,13 @@ pub enum GroupsCommand {
     /// Print a group's members, and each partition with committed offset, log end, lag, owner and the records still to receive
     Describe { group: String },
     /// Reset a group's committed offsets, and print them before and after
-    Reset(ResetOffsetsArguments),
+    Reset {
+        #[command(flatten)]
+        arguments: ResetOffsetsArguments,
+        /// Print what would change without changing it
+        #[arg(long)]
+        dry_run: bool,
+    },
     /// Delete a group with its offsets; refused while it has members
     Delete {
         /// The group's id
@@ -44,7 +51,7 @@ pub enum GroupsCommand {
 #[derive(Debug, Args)]
 pub struct ResetOffsetsArguments {
     /// The group's id
-    group: String,
+    pub group: String,
     #[command(flatten)]
     to: ResetTargetArguments,
     /// Only this topic
@@ -53,9 +60,6 @@ pub struct ResetOffsetsArguments {
     /// Only this partition, such as orders-0; may be repeated
     #[arg(long = "partition", value_name = "TOPIC-P", value_parser = parse_topic_partition)]
     partitions: Vec<(String, PartitionIndex)>,
-    /// Print what would change without changing it
-    #[arg(long)]
-    dry_run: bool,
 }
 
 #[derive(Debug, Args)]
@@ -76,7 +80,7 @@ struct ResetTargetArguments {
     /// To this offset, or the nearest one in the log
     #[arg(long, value_name = "OFFSET", allow_negative_numbers = true)]
     to_offset: Option<i64>,
-    /// To the committed offsets of another group
+    /// To the committed offsets of a consumer group, or the start offsets of a share group
     #[arg(long, value_name = "GROUP")]
     from_group: Option<String>,
 }
@@ -89,8 +93,9 @@ pub fn run(dir: &Path, groups: GroupsCommand) -> Result<(), CtlError> {
             let snapshot = fetch_snapshot(dir)?;
             describe(&snapshot, find_group(&snapshot, &group)?)
         }
-        GroupsCommand::Reset(arguments) => reset(dir, &arguments),
+        GroupsCommand::Reset { arguments, dry_run } => reset(dir, &arguments, dry_run),
         GroupsCommand::Delete { group, yes: true } => {
+            refuse_share_group(&fetch_snapshot(dir)?, &group)?;
             execute_and_print_outcome(dir, Command::DeleteGroup { group })
         }
         GroupsCommand::DeleteOffsets {
@@ -98,6 +103,7 @@ pub fn run(dir: &Path, groups: GroupsCommand) -> Result<(), CtlError> {
             mut partitions,
             yes: true,
         } => {
+            refuse_share_group(&fetch_snapshot(dir)?, &group)?;
             partitions.sort();
             execute_and_print_outcome(dir, Command::DeleteOffsets { group, partitions })
         }
@@ -122,14 +128,26 @@ fn execute_and_print_outcome(dir: &Path, command: Command) -> Result<(), CtlErro
     print_line(&execute(dir, command)?.sentence)
 }
 
+fn refuse_share_group(snapshot: &ClusterSnapshot, name: &str) -> Result<(), CtlError> {
+    match snapshot.share_group(name) {
+        None => Ok(()),
+        Some(_) => Err(CtlError::Usage(format!(
+            "{name} is a share group; use `klar ctl share-groups`"
+        ))),
+    }
+}
+
 fn find_group<'a>(
     snapshot: &'a ClusterSnapshot,
     name: &str,
 ) -> Result<&'a GroupSnapshot, CtlError> {
-    match snapshot.group(name) {
-        Some(group) => Ok(group),
-        None => Err(CtlError::Usage(format!("group {name} does not exist"))),
-    }
+    refuse_share_group(snapshot, name)?;
+    let group = snapshot.group(name).ok_or_else(|| no_such_group(name))?;
+    Ok(group)
+}
+
+fn no_such_group(name: &str) -> CtlError {
+    CtlError::Usage(format!("group {name} does not exist"))
 }
 
 /// Every partition that the group has committed, owns or subscribes to.
@@ -237,14 +255,28 @@ fn to_receive_text(committed: Option<Offset>, partition: &PartitionSnapshot) -> 
     }
 }
 
-fn reset(dir: &Path, arguments: &ResetOffsetsArguments) -> Result<(), CtlError> {
+fn reset(dir: &Path, arguments: &ResetOffsetsArguments, dry_run: bool) -> Result<(), CtlError> {
     let snapshot = fetch_snapshot(dir)?;
-    let rows = rows(&snapshot, arguments)?;
-    let to = reset_target(dir, &snapshot, arguments, &rows)?;
-    let rows: Vec<ResetRow> = rows.into_iter().map(|row| row.to(&to)).collect();
+    refuse_share_group(&snapshot, &arguments.group)?;
+    let rows = plan_reset(dir, &snapshot, arguments)?;
     // A reset that is refused prints no table, which would read as if it had happened.
-    let outcome = commit(dir, arguments, &rows)?;
-    for row in &rows {
+    let outcome = commit(dir, &arguments.group, &rows, dry_run)?;
+    print_reset(&rows, &outcome)
+}
+
+/// Computes the new offsets of a consumer group or a share group.
+pub fn plan_reset(
+    dir: &Path,
+    snapshot: &ClusterSnapshot,
+    arguments: &ResetOffsetsArguments,
+) -> Result<Vec<ResetRow>, CtlError> {
+    let rows = rows(snapshot, arguments)?;
+    let to = reset_target(dir, snapshot, arguments, &rows)?;
+    Ok(rows.into_iter().map(|row| row.to(&to)).collect())
+}
+
+pub fn print_reset(rows: &[ResetRow], outcome: &str) -> Result<(), CtlError> {
+    for row in rows {
         let change = match row.skipped() {
             None | Some(0) => "-".to_owned(),
             Some(again) if again < 0 => format!("re-read {}", -again),
@@ -258,15 +290,11 @@ fn reset(dir: &Path, arguments: &ResetOffsetsArguments) -> Result<(), CtlError> 
             or_dash(row.becomes)
         ))?;
     }
-    print_line(&outcome)
+    print_line(outcome)
 }
 
 /// Commits the offsets that move, unless this is a dry run. Returns the sentence that says so.
-fn commit(
-    dir: &Path,
-    arguments: &ResetOffsetsArguments,
-    rows: &[ResetRow],
-) -> Result<String, CtlError> {
+fn commit(dir: &Path, group: &str, rows: &[ResetRow], dry_run: bool) -> Result<String, CtlError> {
     let moved = rows.iter().filter(|row| row.moves());
     let offsets: Vec<_> = moved
         .filter_map(|row| Some((row.topic.clone(), row.partition, row.becomes?)))
@@ -274,14 +302,14 @@ fn commit(
     if offsets.is_empty() {
         return Ok("Nothing changes.".to_owned());
     }
-    if arguments.dry_run {
+    if dry_run {
         return Ok("Nothing was changed: this was a dry run.".to_owned());
     }
-    let group = arguments.group.clone();
+    let group = group.to_owned();
     Ok(execute(dir, Command::CommitOffsets { group, offsets })?.sentence)
 }
 
-fn or_dash(number: Option<impl ToString>) -> String {
+pub fn or_dash(number: Option<impl ToString>) -> String {
     number.map_or("-".to_owned(), |number| number.to_string())
 }
 
@@ -291,13 +319,10 @@ fn rows(
     snapshot: &ClusterSnapshot,
     arguments: &ResetOffsetsArguments,
 ) -> Result<Vec<ResetRow>, CtlError> {
-    let group = snapshot.group(&arguments.group);
-    let mut places = match group {
-        Some(group) => group_partitions(snapshot, group),
-        None => BTreeSet::new(),
-    };
+    let group = GroupPositions::of(snapshot, &arguments.group).unwrap_or_default();
+    let mut places = group.partitions;
     if let Some(other) = &arguments.to.from_group {
-        places.extend(group_partitions(snapshot, find_group(snapshot, other)?));
+        places.extend(GroupPositions::of(snapshot, other)?.partitions);
     }
     if let Some(name) = &arguments.topic {
         let found = snapshot.topic(name);
@@ -325,8 +350,7 @@ fn rows(
     }
     let row = |place: NamedPartition| {
         let partition = snapshot.partition(&place.0, place.1)?;
-        let now = group.and_then(|group| group.offset(&place.0, place.1));
-        let now = now.map(|offset| offset.committed);
+        let now = group.offsets.get(&place).copied();
         let (start, end) = (partition.log_start, partition.high_watermark);
         Some(ResetRow::new(place, now, start, end))
     };
@@ -369,14 +393,42 @@ fn reset_target(
         ResetTargetArguments {
             from_group: Some(other),
             ..
-        } => ResetTo::As(committed(find_group(snapshot, other)?)),
+        } => ResetTo::As(GroupPositions::of(snapshot, other)?.offsets),
         _ => return Err(CtlError::Usage("no reset target was given".into())),
     })
 }
 
-fn committed(group: &GroupSnapshot) -> BTreeMap<NamedPartition, Offset> {
-    let one = |offset: &GroupOffset| ((offset.topic.clone(), offset.partition), offset.committed);
-    group.offsets.iter().map(one).collect()
+/// The partitions that a group reads, and its committed offsets or start offsets.
+#[derive(Default)]
+struct GroupPositions {
+    partitions: BTreeSet<NamedPartition>,
+    offsets: BTreeMap<NamedPartition, Offset>,
+}
+
+impl GroupPositions {
+    fn of(snapshot: &ClusterSnapshot, name: &str) -> Result<GroupPositions, CtlError> {
+        if let Some(group) = snapshot.share_group(name) {
+            return Ok(GroupPositions::of_share_group(group));
+        }
+        let group = find_group(snapshot, name)?;
+        let one =
+            |offset: &GroupOffset| ((offset.topic.clone(), offset.partition), offset.committed);
+        Ok(GroupPositions {
+            partitions: group_partitions(snapshot, group),
+            offsets: group.offsets.iter().map(one).collect(),
+        })
+    }
+
+    fn of_share_group(group: &ShareGroupSnapshot) -> GroupPositions {
+        let mut positions = GroupPositions::default();
+        for partition in &group.partitions {
+            let place = (partition.topic.clone(), partition.partition);
+            let start = partition.start_offset.map(|start| (place.clone(), start));
+            positions.offsets.extend(start);
+            positions.partitions.insert(place);
+        }
+        positions
+    }
 }
 
 #[cfg(test)]

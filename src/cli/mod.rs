@@ -25,6 +25,7 @@ mod produce;
 mod registry;
 mod security;
 mod serve;
+mod share_groups;
 mod sim;
 mod start_files;
 mod tools;

@@ -4,9 +4,12 @@
 //! from their connections, and executes the actions they request.
 
 use klar_base::ids::Time;
-use klar_client::{AbortRequest, BrokerAddress, ClientMachine};
+use klar_client::{AbortRequest, BrokerAddress, ClientMachine, GroupChange};
 use klar_formats::RecordEncoders;
-use klar_inspect::{CommandId, ConsumerPlan, EndTransaction, Failure, IsolatedPlan};
+use klar_inspect::{
+    AcknowledgeType, CommandId, ConsumerPlan, EndTransaction, Failure, IsolatedPlan,
+    ShareBehaviour, ShareConsumerPlan,
+};
 use klar_runtime::administration_client_ids as client_ids;
 
 use super::admin::groups::{GroupCommand, GroupCommands};
@@ -44,6 +47,9 @@ pub enum ProducerCommand {
 pub enum ConsumerCommand {
     Start(ConsumerPlan, u32, ActingUser),
     StartIsolated(Box<IsolatedPlan>, u32, ActingUser),
+    StartShare(ShareConsumerPlan, u32, ActingUser),
+    Acknowledge(u64, AcknowledgeType),
+    SetBehaviour(u64, ShareBehaviour),
     Pause(u64),
     Resume(u64),
     Crash(u64),
@@ -60,14 +66,23 @@ pub enum BrowseCommand {
 impl ClientCommand {
     /// Whether the command only changes the state of a client, so that it can run while every broker is down.
     pub fn works_without_brokers(&self) -> bool {
-        use ConsumerCommand::{Crash, Pause, Resume, Stop};
+        use ConsumerCommand::{Crash, Pause, Resume, SetBehaviour, Stop};
         matches!(
             self,
-            ClientCommand::Consumer(Pause(_) | Resume(_) | Crash(_) | Stop(_))
+            ClientCommand::Consumer(Pause(_) | Resume(_) | Crash(_) | Stop(_) | SetBehaviour(..))
                 | ClientCommand::Producer(ProducerCommand::EndTransaction(
                     _,
                     EndTransaction::Crash
                 ))
+        )
+    }
+
+    /// Whether the next client must find the change on whichever broker it reaches.
+    pub fn must_reach_every_broker(&self) -> bool {
+        matches!(
+            self,
+            ClientCommand::Topic(TopicCommand::Security(_))
+                | ClientCommand::Group(GroupCommand::GroupChange(_, GroupChange::AlterConfigs(_)))
         )
     }
 }
@@ -195,6 +210,15 @@ impl CommandRunner {
             C::StartIsolated(plan, members, user) => {
                 consumers.start_isolated(now, id, &plan, members, &user)
             }
+            C::StartShare(plan, members, user) => {
+                consumers.start_share(now, id, &plan, members, &user)
+            }
+            C::Acknowledge(consumer, how) => {
+                Vec::from_iter(consumers.acknowledge(now, id, consumer, how))
+            }
+            C::SetBehaviour(consumer, behaviour) => {
+                Vec::from_iter(consumers.set_behaviour(now, id, consumer, behaviour))
+            }
             C::Pause(consumer) => Vec::from_iter(consumers.pause(now, id, consumer)),
             C::Resume(consumer) => Vec::from_iter(consumers.resume(now, id, consumer)),
             C::Crash(consumer) => Vec::from_iter(consumers.crash(now, id, consumer)),
@@ -321,10 +345,12 @@ impl CommandRunner {
 
     /// Returns the clients' part of the snapshot.
     pub fn snapshot_extras(&self) -> SnapshotExtras {
+        let consumers = self.consumers.snapshots();
         SnapshotExtras {
             browse: self.browser.as_ref().map(RecordBrowser::snapshot),
             producers: self.producers.snapshots(),
-            consumers: self.consumers.snapshots(),
+            consumers: consumers.regular,
+            share_consumers: consumers.share,
             deleting: self
                 .topics
                 .as_ref()
@@ -451,7 +477,10 @@ impl CommandRunner {
                 self.changed |= self.producers.step(now, client);
                 self.results.append(&mut self.producers.results);
             }
-            OwnClientId::Consumer(number) => self.changed |= self.consumers.step(now, number),
+            OwnClientId::Consumer(number) => {
+                self.changed |= self.consumers.step(now, number);
+                self.results.append(&mut self.consumers.results);
+            }
             OwnClientId::Survey => {}
         }
     }

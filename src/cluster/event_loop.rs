@@ -39,6 +39,7 @@ use super::shutdown::ClusterShutdown;
 use super::signals;
 use super::snapshot::merge::EventLog;
 use super::snapshot::merge_security::MergedSecurity;
+use super::snapshot::merge_share_groups::MergedShareGroups;
 use super::snapshot::merge_topics::MergedTopics;
 use super::snapshot::publisher::SnapshotPublisher;
 use super::snapshot::waiters::SnapshotWaiters;
@@ -57,6 +58,7 @@ pub struct ClusterLoop {
     brokers: BrokerSupervisor,
     merged_topics: MergedTopics,
     merged_security: MergedSecurity,
+    merged_share_groups: MergedShareGroups,
     /// Selects the details that snapshots contain.
     focus: SnapshotFocus,
     event_log: EventLog,
@@ -110,6 +112,7 @@ impl ClusterLoop {
             brokers,
             merged_topics: MergedTopics::default(),
             merged_security: MergedSecurity::default(),
+            merged_share_groups: MergedShareGroups::default(),
             focus: SnapshotFocus::default(),
             event_log: EventLog::default(),
             publisher,
@@ -415,7 +418,7 @@ impl ClusterLoop {
 
     fn run_on_clients(&mut self, id: CommandId, command: ClientCommand) {
         if self.brokers.any_alive() || command.works_without_brokers() {
-            if matches!(command, ClientCommand::Topic(TopicCommand::Security(_))) {
+            if command.must_reach_every_broker() {
                 self.propagation.commands.insert(id);
             }
             self.commands.run(self.clock.now(), id, command);

@@ -8,7 +8,7 @@ use klar_client::{AbortRequest, AdminRequest, GroupChange};
 use klar_formats::RecordEncoders;
 use klar_inspect::{
     AuthorizerSettings, BrowseQuery, Command, ExportDecoding, Failure, Isolation, RecordSubjects,
-    RegistryCommand, SecurityCommand, TrafficCommand,
+    RegistryCommand, SecurityCommand, ShareCommand, TrafficCommand,
 };
 
 use super::admin::groups::GroupCommand;
@@ -185,15 +185,22 @@ pub fn route(command: Command) -> RoutedCommand {
             SecurityCommand::SetAuthorizer { settings } => Local(LocalCommand::SetAuthorizer(settings)),
             command => topics(TopicCommand::Security(command)),
         },
+        C::Share(command) => match *command {
+            ShareCommand::StartConsumers { plan, members } => consumers(ConsumerCommand::StartShare(plan, members, None)),
+            ShareCommand::Acknowledge { id, how } => consumers(ConsumerCommand::Acknowledge(id, how)),
+            ShareCommand::SetBehaviour { id, behaviour } => consumers(ConsumerCommand::SetBehaviour(id, behaviour)),
+            ShareCommand::ResetOffsets { group, offsets } => groups(GroupCommand::GroupChange(group, GroupChange::AlterShareOffsets(offsets))),
+            ShareCommand::DeleteOffsets { group, topics } => groups(GroupCommand::GroupChange(group, GroupChange::DeleteShareOffsets(topics))),
+            ShareCommand::AlterGroup { group, configs } => groups(GroupCommand::GroupChange(group, GroupChange::AlterConfigs(configs))),
+        },
 
-        C::Share(_) => RoutedCommand::Invalid(cannot_act_as_user_failure()),
         C::Stop => Local(LocalCommand::Stop),
         C::Unlock { minutes } => Unlock { minutes },
     }
 }
 
 fn as_user(name: String, mut command: RoutedCommand) -> RoutedCommand {
-    use ConsumerCommand::{Start, StartIsolated};
+    use ConsumerCommand::{Start, StartIsolated, StartShare};
     if let Err(failure) = check_user_name(&name) {
         return RoutedCommand::Invalid(failure);
     }
@@ -203,7 +210,7 @@ fn as_user(name: String, mut command: RoutedCommand) -> RoutedCommand {
         }
         RoutedCommand::Encode(encoded) => &mut encoded.1.user,
         RoutedCommand::Client(ClientCommand::Consumer(
-            Start(_, _, user) | StartIsolated(_, _, user),
+            Start(_, _, user) | StartIsolated(_, _, user) | StartShare(_, _, user),
         )) => user,
         _ => return RoutedCommand::Invalid(cannot_act_as_user_failure()),
     };

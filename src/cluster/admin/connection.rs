@@ -3,16 +3,23 @@
 use std::time::Duration;
 
 use klar_access::ClusterAccess;
-use klar_base::ids::Time;
+use klar_base::ids::{BrokerId, Time};
 use klar_client::{
     AdminClient, AdminRequest, AdminResponse, ClientError, GroupChange, RawClient, RawRequest,
     admin_requests,
 };
+use klar_inspect::Failure;
 use klar_wire::messages::metadata::MetadataResponse;
+use klar_wire::messages::share_group_heartbeat::{
+    ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse,
+};
 use klar_wire::{ApiKey, DecodeError, WireReader};
 use tokio::time::{Instant, timeout_at};
 
-use crate::job::ClientDriver;
+use crate::job::{ClientDriver, JobContext};
+
+/// The member epoch with which a member leaves its share group.
+const LEAVE_EPOCH: i32 = -1;
 
 /// The clients connect when they are first used, and run one request at a time. Use them inside a local runtime.
 pub struct AdminConnection {
@@ -32,7 +39,25 @@ pub struct CallTimeout {
 
 impl AdminConnection {
     pub fn new(access: &ClusterAccess, client_id: &str, timeout: CallTimeout) -> AdminConnection {
-        let [calls, changes] = [(); 2].map(|()| ClientDriver::for_access(access.clone()));
+        let drivers = [(); 2].map(|()| ClientDriver::for_access(access.clone()));
+        AdminConnection::with_drivers(drivers, client_id, timeout)
+    }
+
+    /// Connects to the cluster that runs a job.
+    pub(crate) async fn for_job(
+        context: &JobContext,
+        client_id: &str,
+        timeout: CallTimeout,
+    ) -> Result<AdminConnection, Failure> {
+        let drivers = [context.driver().await?, context.driver().await?];
+        Ok(AdminConnection::with_drivers(drivers, client_id, timeout))
+    }
+
+    fn with_drivers(
+        [calls, changes]: [ClientDriver; 2],
+        client_id: &str,
+        timeout: CallTimeout,
+    ) -> AdminConnection {
         let links = calls.client_config(client_id);
         AdminConnection {
             caller: (calls, RawClient::new(links.clone())),
@@ -70,6 +95,26 @@ impl AdminConnection {
         let request = admin_requests::metadata(topics);
         let call = RawRequest::new(ApiKey::Metadata, move |w, v| request.encode(w, v));
         self.call(call, MetadataResponse::decode).await
+    }
+
+    /// Leaves a share group on behalf of a dead member, and returns the error code. Kafka has no admin request for this.
+    pub(crate) async fn leave_share_group(
+        &mut self,
+        coordinator: BrokerId,
+        group: &str,
+        member: &str,
+    ) -> Result<i16, ClientError> {
+        let request = ShareGroupHeartbeatRequest {
+            group_id: group.to_owned(),
+            member_id: member.to_owned(),
+            member_epoch: LEAVE_EPOCH,
+            ..ShareGroupHeartbeatRequest::default()
+        };
+        let call = RawRequest::new(ApiKey::ShareGroupHeartbeat, move |w, v| {
+            request.encode(w, v)
+        });
+        let response = self.call(call.to(coordinator), ShareGroupHeartbeatResponse::decode);
+        Ok(response.await?.error_code)
     }
 
     pub async fn request(&mut self, request: AdminRequest) -> Result<AdminResponse, ClientError> {

@@ -1,4 +1,5 @@
-//! Commands about consumer groups: commit and delete offsets, delete groups, and look up offsets by timestamp.
+//! Commands about consumer groups and share groups: set and delete offsets, configure and delete groups, and look up
+//! offsets by timestamp.
 //!
 //! Each command has exactly one result. The admin client sends changes to the group's coordinator; klar's own consumer
 //! looks up offsets at the partition leaders.
@@ -193,15 +194,35 @@ fn success_message(group: &str, change: &GroupChange) -> String {
             let members = pluralize(ids.len() as u64, "member");
             format!("Removed {members} from group {group}.")
         }
-        GroupChange::AlterShareOffsets(_) => format!("Reset offsets of share group {group}."),
-        GroupChange::DeleteShareOffsets(_) => format!("Deleted offsets of share group {group}."),
-        GroupChange::AlterConfigs(_) => format!("Changed the configuration of group {group}."),
+        GroupChange::AlterShareOffsets(offsets) => {
+            let offsets = pluralize(offsets.len() as u64, "start offset");
+            format!("Reset {offsets} of share group {group}.")
+        }
+        GroupChange::DeleteShareOffsets(topics) => {
+            let topics = pluralize(topics.len() as u64, "topic");
+            format!("Deleted the start offsets of share group {group} for {topics}.")
+        }
+        GroupChange::AlterConfigs(configs) => {
+            let configs = pluralize(configs.len() as u64, "configuration");
+            format!("Changed {configs} of group {group}.")
+        }
     }
 }
 
 /// Says which offsets could not be deleted. OffsetDelete fails per partition, so some of several may have been deleted.
 fn change_failure(group: &str, change: &GroupChange, error: &ClientError) -> Failure {
     let mut failure = group_failure(error);
+    if matches!(error, ClientError::Broker { code, .. } if *code == ErrorCode::GroupIdNotFound.code())
+        && let Some((what, what_to_do)) = explain_missing_group(change)
+    {
+        (failure.what, failure.what_to_do) = (what.to_owned(), what_to_do.to_owned());
+    }
+    if let (GroupChange::DeleteShareOffsets(_), ClientError::Broker { code, .. }) = (change, error)
+        && *code == ErrorCode::UnknownTopicOrPartition.code()
+    {
+        failure.what = "one of the topics does not exist, or the group has no state for it".into();
+        failure.what_to_do = "`klar ctl share-groups describe` shows which offsets remain.".into();
+    }
     let GroupChange::DeleteOffsets(partitions) = change else {
         return failure;
     };
@@ -220,6 +241,32 @@ fn change_failure(group: &str, change: &GroupChange, error: &ClientError) -> Fai
     };
     failure.what = format!("cannot delete {offsets}: {}", failure.what);
     failure
+}
+
+/// A coordinator also reports GROUP_ID_NOT_FOUND for a group of the other kind. Setting offsets creates a group that
+/// does not exist, so there it can mean nothing else.
+fn explain_missing_group(change: &GroupChange) -> Option<(&'static str, &'static str)> {
+    Some(match change {
+        GroupChange::CommitOffsets(_) => (
+            "the group is not a consumer group",
+            "A share group has start offsets instead: `klar ctl share-groups reset`.",
+        ),
+        GroupChange::DeleteOffsets(_) => (
+            "there is no such consumer group",
+            "Check its name. For a share group, use `klar ctl share-groups delete-offsets`.",
+        ),
+        GroupChange::AlterShareOffsets(_) => (
+            "the group is not a share group",
+            "A consumer group has committed offsets instead: `klar ctl groups reset`.",
+        ),
+        GroupChange::DeleteShareOffsets(_) => (
+            "there is no such share group",
+            "Check its name. For a consumer group, use `klar ctl groups delete-offsets`.",
+        ),
+        GroupChange::DeleteGroup | GroupChange::RemoveMembers(_) | GroupChange::AlterConfigs(_) => {
+            return None;
+        }
+    })
 }
 
 /// Explains why a change of a group failed, and what helps.
@@ -276,8 +323,8 @@ mod tests {
         };
         assert_eq!(
             sentence(1, ErrorCode::GroupIdNotFound),
-            "cannot delete the offset of group billing for orders-0: the group does not exist. \
-             Check its name. It may already have been deleted."
+            "cannot delete the offset of group billing for orders-0: there is no such consumer group. \
+             Check its name. For a share group, use `klar ctl share-groups delete-offsets`."
         );
         assert_eq!(
             sentence(2, ErrorCode::GroupSubscribedToTopic),

@@ -101,6 +101,7 @@ pub fn has_visible_change(
         && before.registrations == after.registrations
         && (Arc::ptr_eq(&before.security, &after.security) || before.security == after.security)
         && same_topics(&before.topics, &after.topics)
+        && same_share_groups(before, after)
         && same_contents(before, after);
     !same
 }
@@ -111,6 +112,13 @@ fn without_request_counts(totals: ClusterTotals) -> ClusterTotals {
         between_brokers: 0,
         ..totals
     }
+}
+
+/// A lock can expire without any request. Heartbeats and empty fetches leave these lists as they are.
+fn same_share_groups(before: &BrokerStateSnapshot, after: &BrokerStateSnapshot) -> bool {
+    before.share_groups == after.share_groups
+        && before.share_partitions == after.share_partitions
+        && before.stored_share_partitions == after.stored_share_partitions
 }
 
 /// Compares the records and segments that the window has open. Unchanged contents are usually the same allocation.

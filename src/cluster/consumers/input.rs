@@ -256,7 +256,7 @@ fn group_config(plan: &MemberPlan, links: ClientConfig) -> GroupConsumerConfig {
 
 fn to_notice(event: GroupEvent) -> ConsumerNotice {
     match event {
-        GroupEvent::Failed { error } => ConsumerNotice::Failed(error.to_failure()),
+        GroupEvent::Failed { error } => ConsumerNotice::Failed(member_failure(&error)),
         GroupEvent::Closed => ConsumerNotice::Closed,
         GroupEvent::CommitFailed { error, .. } => ConsumerNotice::RecoverableError(error.to_failure()),
         GroupEvent::PartitionFailed {
@@ -278,6 +278,18 @@ fn to_notice(event: GroupEvent) -> ConsumerNotice {
         }),
         _ => ConsumerNotice::Changed,
     }
+}
+
+/// Explains why a member cannot stay. A share group with the same id gives one of two errors, depending on the protocol.
+fn member_failure(error: &ClientError) -> Failure {
+    let mut failure = error.to_failure();
+    if let ClientError::Broker { code, .. } = error
+        && let Some(ErrorCode::GroupIdNotFound | ErrorCode::InconsistentGroupProtocol) =
+            ErrorCode::from_code(*code)
+    {
+        failure.what_to_do = "Use the protocol and assignor of the group's other members. Only share consumers can join a share group.".into();
+    }
+    failure
 }
 
 fn partition_failure(topic: &str, partition: PartitionIndex, error: &ClientError) -> Failure {

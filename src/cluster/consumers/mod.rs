@@ -1,19 +1,25 @@
-//! Manages klar's own consumers: group members and standalone consumers.
+//! Manages klar's own consumers: group members, standalone consumers and share consumers.
 //!
 //! Each has a separate client, so brokers see exactly what the user set up. A crashed consumer is dropped together with
 //! its connections, and its group detects that as it would for any other client.
 
 mod input;
+mod own_consumer;
+mod share_worker;
 mod worker;
 
 use std::collections::{BTreeMap, VecDeque};
 
 use klar_base::ids::Time;
-use klar_client::{BrokerAddress, ClientMachine};
+use klar_client::{BrokerAddress, ClientConfig, ClientMachine};
 use klar_inspect::{
-    CommandId, CommandSuccess, ConsumerMode, ConsumerPlan, ConsumerSnapshot, ConsumerState,
-    Failure, IsolatedPlan, Isolation, MAX_ENDED_CONSUMERS, MAX_RUNNING_CONSUMERS, one_line,
+    AcknowledgeType, CommandId, CommandSuccess, ConsumerMode, ConsumerPlan, ConsumerState, Failure,
+    IsolatedPlan, Isolation, MAX_ENDED_CONSUMERS, MAX_RUNNING_CONSUMERS, ShareBehaviour,
+    ShareConsumerPlan, one_line,
 };
+use own_consumer::{OwnConsumer, OwnConsumerSnapshot, OwnConsumerSnapshots};
+use share_worker::ShareWorker;
+pub use share_worker::check_share_plan;
 use worker::ConsumerWorker;
 
 use super::as_user::ActingUser;
@@ -24,8 +30,8 @@ use super::connections::client_config;
 /// All of klar's own consumers.
 pub struct RunningConsumers {
     bootstrap: Vec<BrokerAddress>,
-    running: BTreeMap<u64, ConsumerWorker>,
-    finished: VecDeque<ConsumerSnapshot>,
+    running: BTreeMap<u64, OwnConsumer>,
+    finished: VecDeque<OwnConsumerSnapshot>,
     last_id: u64,
     pub results: Vec<CommandResult>,
     closed_clients: Vec<OwnClientId>,
@@ -73,15 +79,53 @@ impl RunningConsumers {
         members: u32,
         user: &ActingUser,
     ) -> Vec<OwnClientId> {
-        match self.create_workers(now, plan, members) {
-            Ok(mut workers) => {
-                workers
-                    .values_mut()
-                    .for_each(|worker| worker.user.clone_from(user));
+        let (isolation, plan) = (plan.isolation, &plan.consumer);
+        let activity = match plan.group() {
+            Some(group) => format!("joining group {}", one_line(group)),
+            None => format!("reading {}", plan.subject()),
+        };
+        self.start_members(id, members, &activity, |n, number, links| {
+            let plan = match members {
+                1 => plan.clone(),
+                _ => with_instance_suffix(plan, n),
+            };
+            let mut worker = ConsumerWorker::new(now, number, plan, isolation, links)?;
+            worker.user.clone_from(user);
+            Ok(OwnConsumer::Regular(Box::new(worker)))
+        })
+    }
+
+    /// Like `start`, for share consumers.
+    pub fn start_share(
+        &mut self,
+        now: Time,
+        id: CommandId,
+        plan: &ShareConsumerPlan,
+        members: u32,
+        user: &ActingUser,
+    ) -> Vec<OwnClientId> {
+        let activity = format!("joining share group {}", one_line(&plan.group));
+        self.start_members(id, members, &activity, |_, number, links| {
+            let mut worker = ShareWorker::new(now, number, plan.clone(), links)?;
+            worker.user.clone_from(user);
+            Ok(OwnConsumer::Share(Box::new(worker)))
+        })
+    }
+
+    /// `create` gets a consumer's position among the new ones, counted from 1, and its id.
+    fn start_members(
+        &mut self,
+        id: CommandId,
+        members: u32,
+        activity: &str,
+        create: impl Fn(u32, u64, ClientConfig) -> Result<OwnConsumer, Failure>,
+    ) -> Vec<OwnClientId> {
+        match self.create_workers(members, create) {
+            Ok(workers) => {
                 let consumers: Vec<u64> = workers.keys().copied().collect();
                 self.running.extend(workers);
                 let done = CommandSuccess {
-                    sentence: started_message(&plan.consumer, &consumers),
+                    sentence: started_message(activity, &consumers),
                     consumers: consumers.clone(),
                     ..CommandSuccess::default()
                 };
@@ -98,13 +142,9 @@ impl RunningConsumers {
 
     fn create_workers(
         &mut self,
-        now: Time,
-        IsolatedPlan {
-            consumer: plan,
-            isolation,
-        }: &IsolatedPlan,
         members: u32,
-    ) -> Result<BTreeMap<u64, ConsumerWorker>, Failure> {
+        create: impl Fn(u32, u64, ClientConfig) -> Result<OwnConsumer, Failure>,
+    ) -> Result<BTreeMap<u64, OwnConsumer>, Failure> {
         let free_slots = MAX_RUNNING_CONSUMERS.saturating_sub(self.running.len());
         if members == 0 || members as usize > free_slots {
             let running = self.running.len();
@@ -118,17 +158,47 @@ impl RunningConsumers {
         }
         let mut workers = BTreeMap::new();
         for n in 1..=members {
-            let plan = match members {
-                1 => plan.clone(),
-                _ => with_instance_suffix(plan, n),
-            };
             let number = self.last_id + u64::from(n);
             let links = client_config(&self.bootstrap, &format!("klar-consumer-{number}"));
-            let worker = ConsumerWorker::new(now, number, plan, *isolation, links)?;
-            workers.insert(number, worker);
+            workers.insert(number, create(n, number, links)?);
         }
         self.last_id += u64::from(members);
         Ok(workers)
+    }
+
+    /// Makes a share consumer acknowledge the first record that it holds. The command completes when the broker responds.
+    pub fn acknowledge(
+        &mut self,
+        now: Time,
+        id: CommandId,
+        consumer: u64,
+        how: AcknowledgeType,
+    ) -> Option<OwnClientId> {
+        let worker = self.require_share_consumer(id, consumer)?;
+        if let Err(failure) = worker.acknowledge(now, id, how) {
+            self.results.push(CommandResult::failed(id, failure));
+        }
+        Some(OwnClientId::Consumer(consumer))
+    }
+
+    pub fn set_behaviour(
+        &mut self,
+        now: Time,
+        id: CommandId,
+        consumer: u64,
+        behaviour: ShareBehaviour,
+    ) -> Option<OwnClientId> {
+        let worker = self.require_share_consumer(id, consumer)?;
+        worker.set_behaviour(now, behaviour);
+        let does = match behaviour {
+            ShareBehaviour::Accept => "accepts each record",
+            ShareBehaviour::Release => "releases each record",
+            ShareBehaviour::Reject => "rejects each record",
+            ShareBehaviour::Manual => "holds each record until it is told what to do",
+            ShareBehaviour::Hang => "hangs",
+        };
+        self.succeed(id, format!("Consumer {consumer} now {does}."));
+        Some(OwnClientId::Consumer(consumer))
     }
 
     pub fn pause(&mut self, now: Time, id: CommandId, consumer: u64) -> Option<OwnClientId> {
@@ -152,9 +222,7 @@ impl RunningConsumers {
                 .push(CommandResult::failed(id, no_such_consumer(consumer)));
             return None;
         };
-        if worker.state() != ConsumerState::Stopping {
-            worker.stop(now);
-        }
+        worker.stop(now);
         self.succeed(id, format!("Stopping consumer {consumer}."));
         Some(OwnClientId::Consumer(consumer))
     }
@@ -163,9 +231,7 @@ impl RunningConsumers {
     pub fn stop_all(&mut self, now: Time) -> Vec<OwnClientId> {
         let mut clients = Vec::new();
         for (number, worker) in &mut self.running {
-            if worker.state() != ConsumerState::Stopping {
-                worker.stop(now);
-            }
+            worker.stop(now);
             clients.push(OwnClientId::Consumer(*number));
         }
         clients
@@ -184,19 +250,19 @@ impl RunningConsumers {
                 .push(CommandResult::failed(id, no_such_consumer(consumer)));
             return None;
         };
-        worker.mark_crashed(now);
+        worker.mark_crashed(now, &mut self.results);
         self.retire(&worker, consumer);
         self.succeed(id, format!("Consumer {consumer} crashed."));
         Some(OwnClientId::Consumer(consumer))
     }
 
     pub fn user(&self, consumer: u64) -> Option<&str> {
-        self.running.get(&consumer)?.user.as_deref()
+        self.running.get(&consumer)?.user()
     }
 
     pub fn machine(&mut self, consumer: u64) -> Option<&mut dyn ClientMachine> {
         let worker = self.running.get_mut(&consumer)?;
-        Some(worker.input.machine())
+        Some(worker.machine())
     }
 
     /// Handles a consumer's events and processes the records that are due. Returns whether the snapshot has changed.
@@ -204,8 +270,8 @@ impl RunningConsumers {
         let Some(worker) = self.running.get_mut(&consumer) else {
             return false;
         };
-        let changed = worker.step(now);
-        if worker.is_finished()
+        let changed = worker.step(now, &mut self.results);
+        if !worker.state().is_alive()
             && let Some(worker) = self.running.remove(&consumer)
         {
             self.retire(&worker, consumer);
@@ -217,13 +283,13 @@ impl RunningConsumers {
     pub fn next_wakeup(&self) -> Option<Time> {
         self.running
             .values()
-            .filter_map(ConsumerWorker::next_wakeup)
+            .filter_map(OwnConsumer::next_wakeup)
             .min()
     }
 
     /// Returns the consumers that have work due.
     pub fn due(&self, now: Time) -> Vec<OwnClientId> {
-        let is_due = |worker: &ConsumerWorker| worker.next_wakeup().is_some_and(|at| at <= now);
+        let is_due = |worker: &OwnConsumer| worker.next_wakeup().is_some_and(|at| at <= now);
         let due = self.running.iter().filter(|(_, worker)| is_due(worker));
         due.map(|(number, _)| OwnClientId::Consumer(*number))
             .collect()
@@ -235,14 +301,12 @@ impl RunningConsumers {
     }
 
     /// Returns the running and the most recently finished consumers, ordered by id.
-    pub fn snapshots(&self) -> Vec<ConsumerSnapshot> {
-        let running = self.running.values().map(ConsumerWorker::snapshot);
-        let mut all: Vec<_> = self.finished.iter().cloned().chain(running).collect();
-        all.sort_by_key(|consumer| consumer.id);
-        all
+    pub fn snapshots(&self) -> OwnConsumerSnapshots {
+        let running = self.running.values().map(OwnConsumer::snapshot);
+        self.finished.iter().cloned().chain(running).collect()
     }
 
-    fn retire(&mut self, worker: &ConsumerWorker, consumer: u64) {
+    fn retire(&mut self, worker: &OwnConsumer, consumer: u64) {
         if self.finished.len() == MAX_ENDED_CONSUMERS {
             self.finished.pop_front();
         }
@@ -254,14 +318,29 @@ impl RunningConsumers {
         self.results.push(CommandResult::done(id, message));
     }
 
+    /// Returns the consumer if it is a share consumer; otherwise fails the command.
+    fn require_share_consumer(&mut self, id: CommandId, consumer: u64) -> Option<&mut ShareWorker> {
+        let failure = match self.running.get_mut(&consumer) {
+            None => no_such_consumer(consumer),
+            Some(OwnConsumer::Share(worker)) => return Some(worker),
+            Some(OwnConsumer::Regular(_)) => Failure {
+                name: "NOT_A_SHARE_CONSUMER".into(),
+                what: format!("consumer {consumer} is not a share consumer"),
+                what_to_do: "Only members of share groups acknowledge single records.".into(),
+            },
+        };
+        self.results.push(CommandResult::failed(id, failure));
+        None
+    }
+
     /// Returns the consumer if it is in `state`; otherwise fails the command.
     fn require_state(
         &mut self,
         id: CommandId,
         consumer: u64,
         state: ConsumerState,
-    ) -> Option<&mut ConsumerWorker> {
-        let failure = match self.running.get(&consumer).map(ConsumerWorker::state) {
+    ) -> Option<&mut OwnConsumer> {
+        let failure = match self.running.get(&consumer).map(OwnConsumer::state) {
             None => no_such_consumer(consumer),
             Some(actual) if actual == state => return self.running.get_mut(&consumer),
             Some(_) => Failure {
@@ -298,15 +377,12 @@ fn no_such_consumer(consumer: u64) -> Failure {
 }
 
 /// Returns a message such as `Consumers 1 to 3 are joining group billing.`
-fn started_message(plan: &ConsumerPlan, consumers: &[u64]) -> String {
+fn started_message(activity: &str, consumers: &[u64]) -> String {
     let who = match consumers {
         [first, .., last] => format!("Consumers {first} to {last} are"),
         one => format!("Consumer {} is", one.first().unwrap_or(&0)),
     };
-    match plan.group() {
-        Some(group) => format!("{who} joining group {}.", one_line(group)),
-        None => format!("{who} reading {}.", plan.subject()),
-    }
+    format!("{who} {activity}.")
 }
 
 #[cfg(test)]
@@ -356,6 +432,7 @@ mod tests {
         assert_eq!(done.sentence, "Consumers 1 to 2 are joining group g.");
         let names = consuming
             .snapshots()
+            .regular
             .into_iter()
             .map(|one| match one.plan.reads {
                 ConsumerMode::Group(member) => member.instance.unwrap(),
@@ -364,7 +441,7 @@ mod tests {
         assert_eq!(names.collect::<Vec<_>>(), ["shop-1", "shop-2"]);
         // A single member keeps its instance id unchanged, so that it rejoins as the same member.
         consuming.start(Time(0), CommandId(2), plan(Some("shop-1")), 1, &None);
-        let ConsumerMode::Group(member) = &consuming.snapshots()[2].plan.reads else {
+        let ConsumerMode::Group(member) = &consuming.snapshots().regular[2].plan.reads else {
             panic!("a member");
         };
         assert_eq!(member.instance.as_deref(), Some("shop-1"));
@@ -390,7 +467,7 @@ mod tests {
         for id in 1..=20 {
             consuming.crash(Time(5), CommandId(3), id);
         }
-        let shown = consuming.snapshots();
+        let shown = consuming.snapshots().regular;
         assert_eq!(shown.len(), 64 - 20 + MAX_ENDED_CONSUMERS);
         assert_eq!((shown[0].id, shown[0].state), (5, ConsumerState::Crashed));
         assert_eq!(consuming.take_closed_clients().len(), 20);
@@ -409,6 +486,9 @@ mod tests {
         let machine = consuming.machine(1).unwrap();
         while machine.poll_action(Time(1)).is_some() {}
         assert!(consuming.step(Time(1), 1));
-        assert_eq!(consuming.snapshots()[0].state, ConsumerState::Stopped);
+        assert_eq!(
+            consuming.snapshots().regular[0].state,
+            ConsumerState::Stopped
+        );
     }
 }

@@ -116,10 +116,6 @@ impl ConsumerWorker {
         self.state
     }
 
-    pub fn is_finished(&self) -> bool {
-        !self.state.is_alive()
-    }
-
     /// Stops polling and seeks back to the first unprocessed record.
     pub fn pause(&mut self, now: Time) {
         self.rewind_unprocessed(now);

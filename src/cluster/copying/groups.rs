@@ -26,6 +26,8 @@ type GroupOffsetList = Vec<(String, PartitionIndex, Offset)>;
 struct ListedGroupInfo {
     coordinator: BrokerId,
     has_members: bool,
+    /// Share groups commit no offsets (KIP-932), and a copy leaves them out.
+    is_share_group: bool,
 }
 
 async fn list_groups(
@@ -44,17 +46,15 @@ async fn list_groups(
             check_error_code(response.error_code).map(|()| response.groups)
         };
         let listed = session.with_retries("groups", send).await?;
-        // Share groups commit no offsets (KIP-932).
-        for group in listed
-            .into_iter()
-            .filter(|one| one.protocol_type != "share")
-        {
+        for group in listed {
+            let is_share_group = group.protocol_type == "share";
             let has_members = !["", "Empty", "Dead"].contains(&group.group_state.as_str());
             groups.insert(
                 group.group_id,
                 ListedGroupInfo {
                     coordinator,
                     has_members,
+                    is_share_group,
                 },
             );
         }
@@ -109,8 +109,8 @@ pub async fn read_commits(
     };
     let mut groups = list_groups(&mut job.source).await?;
     groups.retain(|group, _| named.is_none_or(|names| names.contains(group)));
-    for (group, listed) in groups {
-        for (name, partition, offset) in fetch_offsets(&mut job.source, &group, &listed).await? {
+    for (group, listed) in groups.iter().filter(|(_, one)| !one.is_share_group) {
+        for (name, partition, offset) in fetch_offsets(&mut job.source, group, listed).await? {
             let topics = journal
                 .topics
                 .iter_mut()
@@ -122,7 +122,11 @@ pub async fn read_commits(
     }
     let found = translated_offsets(journal);
     for group in named.into_iter().flatten() {
-        if !found.contains_key(group) {
+        if groups.get(group).is_some_and(|one| one.is_share_group) {
+            obstacles.push(format!(
+                "Group {group} is a share group, and klar does not copy those. Leave it out."
+            ));
+        } else if !found.contains_key(group) {
             obstacles.push(format!(
                 "Group {group} has no committed offset in these topics."
             ));
@@ -152,7 +156,8 @@ pub async fn forecast(
     obstacles: &mut Vec<String>,
 ) -> Result<Vec<GroupForecast>, Failure> {
     let (groups, mut forecasts) = (translated_offsets(journal), Vec::new());
-    if groups.is_empty() {
+    let copies_all = matches!(job.request.plan.groups, CopyGroups::All);
+    if groups.is_empty() && !copies_all {
         return Ok(forecasts);
     }
     // A copy that has already begun must be able to finish, so it skips conflicting groups instead.
@@ -171,9 +176,13 @@ pub async fn forecast(
         if on_source.get(&group).is_some_and(|one| one.has_members) {
             warnings.push("It is active on the source. Later commits will not be copied.".into());
         }
-        if let Some(listed) = on_target.get(&group) {
+        let target = &job.request.to.name;
+        if on_target.get(&group).is_some_and(|one| one.is_share_group) {
+            obstacles.push(format!(
+                "Group {group} is a share group on {target}. Delete it there, or leave the group out."
+            ));
+        } else if let Some(listed) = on_target.get(&group) {
             if listed.has_members {
-                let target = &job.request.to.name;
                 obstacles.push(format!(
                     "Group {group} has members on {target}. Stop them, or leave the group out."
                 ));
@@ -199,7 +208,21 @@ pub async fn forecast(
             warnings,
         });
     }
+    let left_out = on_source
+        .into_iter()
+        .filter(|(_, one)| copies_all && one.is_share_group);
+    forecasts.extend(left_out.map(|(group, _)| share_group_forecast(group)));
     Ok(forecasts)
+}
+
+fn share_group_forecast(group: String) -> GroupForecast {
+    let warning = "It is a share group. Its start offsets and record states are not copied.";
+    GroupForecast {
+        group,
+        offsets: 0,
+        replaced: 0,
+        warnings: vec![warning.to_owned()],
+    }
 }
 
 /// Commits the translated offsets of every group without a conflict, and reports the other groups.
@@ -239,7 +262,7 @@ async fn find_conflicts(
     }
     let mut committed = BTreeMap::new();
     for (group, listed) in list_groups(target).await? {
-        if groups.contains_key(&group) {
+        if groups.contains_key(&group) && !listed.is_share_group {
             for (topic, partition, offset) in fetch_offsets(target, &group, &listed).await? {
                 committed.insert((group.clone(), topic, partition), offset);
             }

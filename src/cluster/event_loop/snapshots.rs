@@ -43,7 +43,7 @@ impl ClusterLoop {
 
     pub(super) fn build_snapshot(&mut self) -> ClusterSnapshot {
         let views = self.brokers.views();
-        let merged = merge_snapshots(
+        let mut merged = merge_snapshots(
             &self.facts,
             self.clock.now(),
             &views,
@@ -63,6 +63,7 @@ impl ClusterLoop {
                 ..self.commands.snapshot_extras()
             },
         );
+        merged.share_groups = self.merged_share_groups.merge(&views, &merged.topics);
         self.schemas.complete_snapshot(merged)
     }
 }

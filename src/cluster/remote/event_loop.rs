@@ -361,6 +361,7 @@ impl RemoteLoop {
             browse: extras.browse,
             producers: extras.producers,
             consumers: extras.consumers,
+            share_consumers: extras.share_consumers,
             transfers: self.transfers.snapshots(),
             ..super::snapshot(
                 &self.remote,

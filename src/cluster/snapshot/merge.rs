@@ -1,7 +1,7 @@
 //! Merges the brokers' snapshots and the cluster's own state into one snapshot.
 //!
 //! It invents nothing. A stopped broker keeps its last snapshot, marked with how it stopped. `merge_topics` merges the
-//! topics.
+//! topics, and `merge_share_groups` adds the share groups afterwards.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -12,8 +12,8 @@ use klar_inspect::{
     ClusterSnapshot, ClusterTotals, CommandOutcome, ConnectionSnapshot, ConsumerSnapshot,
     CoordinatorLoad, CreatedResources, EVENTS_KEPT, EventKind, GroupSnapshot, IdleRequestCount,
     InFlightRequest, InjectionSnapshot, LinkSnapshot, ListenerSnapshot, OUTCOMES_KEPT,
-    PaceSnapshot, ProducerSnapshot, QuorumSnapshot, SecuritySnapshot, SnapshotFocus, TopicSnapshot,
-    TrafficSnapshot, TransactionSnapshot, TransferSnapshot,
+    PaceSnapshot, ProducerSnapshot, QuorumSnapshot, SecuritySnapshot, ShareConsumerSnapshot,
+    SnapshotFocus, TopicSnapshot, TrafficSnapshot, TransactionSnapshot, TransferSnapshot,
 };
 
 use super::merge_topics::{MergedTopics, leader_of, merge_lanes, most_advanced, pick_from_leader};
@@ -34,6 +34,7 @@ pub struct SnapshotExtras {
     pub browse: Option<Arc<BrowseSnapshot>>,
     pub producers: Vec<ProducerSnapshot>,
     pub consumers: Vec<ConsumerSnapshot>,
+    pub share_consumers: Vec<ShareConsumerSnapshot>,
     pub deleting: Vec<(String, Time)>,
     pub created: Vec<CreatedResources>,
     pub transfers: Vec<TransferSnapshot>,
@@ -119,6 +120,7 @@ pub fn merge_snapshots(
         browse: extras.browse,
         producers: extras.producers,
         consumers: extras.consumers,
+        share_consumers: extras.share_consumers,
         deleting: extras.deleting,
         made: extras.created,
         transfers: extras.transfers,
@@ -176,7 +178,7 @@ fn loading<'a>(views: &'a [BrokerView<'_>]) -> impl Iterator<Item = &'a Coordina
 }
 
 /// Whether a partition of an internal topic has a running leader that has finished loading it.
-fn is_served(
+pub(super) fn is_served(
     views: &[BrokerView<'_>],
     topics: &[Arc<TopicSnapshot>],
     topic: &str,

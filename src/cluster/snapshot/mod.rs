@@ -2,6 +2,7 @@
 
 pub mod merge;
 pub mod merge_security;
+pub mod merge_share_groups;
 pub mod merge_topics;
 pub mod publisher;
 pub mod waiters;

@@ -15,6 +15,7 @@ use super::plan::{self, ApplyStep};
 use super::report::StartFileReport;
 use super::schemas::apply::apply_registry;
 use super::security::SecuritySteps;
+use super::share_groups::{apply_share_groups, start_share_consumers};
 use super::write_records::{MissingRecords, encode_records, produce_records};
 use crate::job::JobContext;
 use crate::transfers::{TopicLimits, skipped_note};
@@ -70,6 +71,7 @@ pub async fn apply(
     };
     write_records(context, missing, report).await?;
     commit_group_offsets(context, file, report).await?;
+    apply_share_groups(context, file, report).await?;
     add_injections(context, file, report).await?;
     start_clients(context, file, report).await
 }
@@ -328,7 +330,7 @@ async fn start_clients(
     file: &StartFile,
     report: &mut StartFileReport,
 ) -> Result<(), Failure> {
-    if file.producers.is_empty() && file.consumers.is_empty() {
+    if file.producers.is_empty() && file.consumers.is_empty() && file.share_consumers.is_empty() {
         return Ok(());
     }
     let snapshot = context.snapshot().await?;
@@ -346,6 +348,7 @@ async fn start_clients(
             report.created.consumers.extend(done.consumers);
         }
     }
+    start_share_consumers(context, file, &snapshot, report).await;
     let created = if report.cleared {
         &[]
     } else {

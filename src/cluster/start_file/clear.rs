@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use klar_base::ids::TopicId;
 use klar_inspect::{
-    AuthorizerSettings, BrokerState, ClusterSnapshot, Command, ConsumerSnapshot, CreatedResources,
-    Failure, ProducerSnapshot, SCHEMAS_TOPIC, TopicSnapshot, TrafficCommand,
+    AuthorizerSettings, BrokerState, ClusterSnapshot, Command, CreatedResources, Failure,
+    ProducerSnapshot, SCHEMAS_TOPIC, TopicSnapshot, TrafficCommand,
 };
 
 use super::format::StartFile;
@@ -14,6 +14,7 @@ use super::plan;
 use super::report::StartFileReport;
 use super::schemas::apply::{await_fresh_registry, remove_subjects};
 use super::security::{self, SecuritySteps};
+use super::share_groups::remove_share_groups;
 use crate::job::JobContext;
 use crate::link::CreatedSecurity;
 
@@ -39,6 +40,7 @@ pub async fn clear(
         authorizer_before: authorizer_before.filter(|_| file.security.authorizer.is_some()),
         ..security::described(&file.security, &snapshot)
     };
+    remove_share_groups(context, &snapshot, |_| true, &file.share_groups, report).await?;
     let deleted: BTreeSet<&str> = snapshot.deleting.iter().map(|(n, _)| n.as_str()).collect();
     let is_kept = |existing: &&Arc<TopicSnapshot>| {
         let wanted = file.topics.iter().find(|topic| topic.name == existing.name);
@@ -99,11 +101,17 @@ pub async fn remove(
         context,
         snapshot,
         |producer| created.producers.contains(&producer.id),
-        |consumer| created.consumers.contains(&consumer.id),
+        |consumer| created.consumers.contains(&consumer),
     )
     .await?;
     let known = "the brokers to load their topics";
     let snapshot = context.wait_until(known, plan::knows_topics).await?;
+    let is_share_group = |name: &str| {
+        snapshot.group(name).is_none() && created.groups.iter().any(|made| made == name)
+    };
+    if created.groups.iter().any(|name| is_share_group(name)) {
+        remove_share_groups(context, &snapshot, is_share_group, &[], report).await?;
+    }
     let is_made = |name: &str| {
         let existing = snapshot.topic(name);
         existing.is_some_and(|existing| created.topics.iter().any(|(_, id)| *id == existing.id))
@@ -180,16 +188,15 @@ async fn stop_clients(
     context: &JobContext,
     snapshot: Arc<ClusterSnapshot>,
     producer: impl Fn(&ProducerSnapshot) -> bool,
-    consumer: impl Fn(&ConsumerSnapshot) -> bool,
+    consumer: impl Fn(u64) -> bool,
 ) -> Result<Arc<ClusterSnapshot>, Failure> {
     let producers = snapshot
         .producers
         .iter()
         .filter(|p| p.running && producer(p));
     let producers = producers.map(|p| Command::StopProducer { id: p.id });
-    let consumers = snapshot.consumers.iter();
-    let consumers = consumers.filter(|c| c.state.is_alive() && consumer(c));
-    let consumers = consumers.map(|c| Command::StopConsumer { id: c.id });
+    let consumers = running_consumers(&snapshot).filter(|id| consumer(*id));
+    let consumers = consumers.map(|id| Command::StopConsumer { id });
     let stops: Vec<Command> = producers.chain(consumers).collect();
     if stops.is_empty() {
         return Ok(snapshot);
@@ -198,14 +205,22 @@ async fn stop_clients(
     context.run_all(stops).await;
     let ended = |snapshot: &ClusterSnapshot| {
         !snapshot.producers.iter().any(|p| p.running && producer(p))
-            && !snapshot
-                .consumers
-                .iter()
-                .any(|c| c.state.is_alive() && consumer(c))
+            && !running_consumers(snapshot).any(&consumer)
     };
     context
         .wait_until("klar's own clients to stop", ended)
         .await
+}
+
+/// The ids of klar's own consumers of both kinds that have not ended.
+fn running_consumers(snapshot: &ClusterSnapshot) -> impl Iterator<Item = u64> {
+    let regular = snapshot.consumers.iter().map(|one| (one.id, one.state));
+    let share = snapshot
+        .share_consumers
+        .iter()
+        .map(|one| (one.id, one.state));
+    let all = regular.chain(share);
+    all.filter_map(|(id, state)| state.is_alive().then_some(id))
 }
 
 /// Deletes groups and topics, and returns the ids of the deleted topics.

@@ -4,13 +4,14 @@ use std::collections::BTreeMap;
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
 
+use klar_base::ids::{Offset, PartitionIndex};
 use klar_broker::ignored_with_reasons;
 use klar_broker::security_configs::is_security_config;
 use klar_formats::{FileRecord, RecordWriter};
 use klar_inspect::amounts::pluralize;
 use klar_inspect::{
     ClusterSnapshot, CommandSuccess, Failure, FileFormat, GroupSnapshot, Isolation, SCHEMAS_TOPIC,
-    TopicSnapshot,
+    ShareGroupSnapshot, TopicSnapshot,
 };
 use klar_system::AtomicFile;
 
@@ -23,6 +24,8 @@ use super::plan;
 use super::read_records::{RecordsByPartition, read_spans, spans};
 use super::schemas::export::{describe_registry, keeps_ids, move_to_files};
 use super::security;
+use super::share_groups::running_share_consumers;
+use super::share_tables::StartShareGroup;
 use crate::job::JobContext;
 use crate::listeners::SETTINGS;
 
@@ -127,6 +130,7 @@ fn summarize(file: &StartFile, records: usize) -> String {
     }
     parts.push(pluralize(file.groups.len() as u64, "group"));
     let optional = [
+        (file.share_groups.len(), "share group"),
         (file.security.acls.len(), "ACL"),
         (file.security.quotas.len(), "quota"),
         (file.injections.len(), "injection"),
@@ -194,6 +198,8 @@ fn describe(snapshot: &ClusterSnapshot, exported: &RecordsByPartition) -> StartF
         .filter(|topic| is_exported(topic, snapshot));
     let groups = snapshot.groups.iter();
     let groups = groups.map(|group| described_group(group, snapshot, exported));
+    let share_groups = snapshot.share_groups.iter();
+    let share_groups = share_groups.map(|group| described_share_group(group, snapshot, exported));
     StartFile {
         brokers: u32::try_from(snapshot.brokers.len()).ok(),
         settings: settings(snapshot),
@@ -204,6 +210,10 @@ fn describe(snapshot: &ClusterSnapshot, exported: &RecordsByPartition) -> StartF
         injections: armed_rules(snapshot),
         producers: producers(snapshot),
         consumers: consumers(snapshot),
+        share_groups: share_groups
+            .filter(|group| !group.at.is_empty() || !group.settings.is_empty())
+            .collect(),
+        share_consumers: running_share_consumers(snapshot),
         notes: Vec::new(),
     }
 }
@@ -247,6 +257,33 @@ fn described_group(
     snapshot: &ClusterSnapshot,
     exported: &RecordsByPartition,
 ) -> StartGroup {
+    let committed = |topic: &str, index| Some(group.offset(topic, index)?.committed);
+    StartGroup {
+        name: group.group.clone(),
+        at: start_positions(committed, snapshot, exported),
+    }
+}
+
+fn described_share_group(
+    group: &ShareGroupSnapshot,
+    snapshot: &ClusterSnapshot,
+    exported: &RecordsByPartition,
+) -> StartShareGroup {
+    let start_offset = |topic: &str, index| group.partition(topic, index)?.start_offset;
+    let overrides = group.settings.iter().flat_map(|all| &all.overrides);
+    StartShareGroup {
+        name: group.group.clone(),
+        settings: overrides.cloned().collect(),
+        at: start_positions(start_offset, snapshot, exported),
+    }
+}
+
+/// Where a group with these offsets begins in each exported topic.
+fn start_positions(
+    offset_of: impl Fn(&str, PartitionIndex) -> Option<Offset>,
+    snapshot: &ClusterSnapshot,
+    exported: &RecordsByPartition,
+) -> BTreeMap<String, GroupStartPosition> {
     let mut at = BTreeMap::new();
     for topic in snapshot
         .topics
@@ -254,7 +291,7 @@ fn described_group(
         .filter(|topic| is_exported(topic, snapshot))
     {
         let position = |partition: &klar_inspect::PartitionSnapshot| {
-            let committed = group.offset(&topic.name, partition.index)?.committed;
+            let committed = offset_of(&topic.name, partition.index)?;
             let records = exported.get(&(topic.name.clone(), partition.index));
             let before = |records: &Vec<(_, FileRecord)>| {
                 records.partition_point(|(offset, _)| *offset < committed)
@@ -281,10 +318,7 @@ fn described_group(
         };
         at.insert(topic.name.clone(), start_position);
     }
-    StartGroup {
-        name: group.group.clone(),
-        at,
-    }
+    at
 }
 
 /// Returns the running producers, with the unique names that a start file requires.

@@ -22,6 +22,9 @@ use super::injections::{self, RawInjection};
 use super::records::{self, RecordsLoader};
 use super::schemas::{self, RawRegistry, RawSchema, StartRegistry};
 use super::security_tables::{self, RawAcl, RawQuota, RawUser, StartAuthorizer, StartSecurity};
+use super::share_tables::{
+    RawShareConsumer, RawShareGroup, StartShareConsumers, StartShareGroup, add_share_tables,
+};
 use super::values::SettingValue;
 use super::{MAX_ENTRIES, reword_serde_error};
 use crate::MAX_BROKERS;
@@ -43,7 +46,9 @@ pub struct StartFile {
     pub injections: Vec<InjectionRule>,
     pub producers: Vec<StartProducer>,
     pub consumers: Vec<StartConsumers>,
-    /// Notes for the user about how the records files were read.
+    pub share_groups: Vec<StartShareGroup>,
+    pub share_consumers: Vec<StartShareConsumers>,
+    /// Notes for the user, such as how the records files were read.
     pub notes: Vec<String>,
 }
 
@@ -120,6 +125,8 @@ struct RawStartFile {
     group: Vec<RawGroup>,
     producer: Vec<RawProducer>,
     consumer: Vec<RawConsumer>,
+    share_group: Vec<RawShareGroup>,
+    share_consumer: Vec<RawShareConsumer>,
     injection: Vec<Spanned<RawInjection>>,
     authorizer: Option<StartAuthorizer>,
     user: Vec<RawUser>,
@@ -252,7 +259,7 @@ impl RawStartFile {
                 },
             )
         });
-        Ok(StartFile {
+        let mut file = StartFile {
             brokers,
             settings: to_string_map(self.settings),
             registry: None,
@@ -262,8 +269,12 @@ impl RawStartFile {
             producers: collect_unique("producer", producers.into_iter(), |one| &one.plan.name)?,
             consumers: consumers.collect::<Result<_, StartFileError>>()?,
             injections: injections.collect::<Result<_, StartFileError>>()?,
+            share_groups: Vec::new(),
+            share_consumers: Vec::new(),
             notes: loader.notes,
-        })
+        };
+        add_share_tables(&mut file, self.share_group, self.share_consumer)?;
+        Ok(file)
     }
 
     /// Checks the limits, before anything is read or allocated for the entries.
@@ -272,6 +283,7 @@ impl RawStartFile {
             ("topics", self.topic.len()),
             ("schemas", self.schema.len()),
             ("groups", self.group.len()),
+            ("share groups", self.share_group.len()),
             ("producers", self.producer.len()),
             ("users", self.user.len()),
             ("quotas", self.quota.len()),
@@ -291,7 +303,8 @@ impl RawStartFile {
             });
         }
         let mut consumers = 0;
-        for (members, span) in self.consumer.iter().map(RawConsumer::members) {
+        let share = self.share_consumer.iter().map(RawShareConsumer::members);
+        for (members, span) in self.consumer.iter().map(RawConsumer::members).chain(share) {
             consumers += u64::from(members);
             if consumers > MAX_RUNNING_CONSUMERS as u64 {
                 let message = format!(
@@ -314,7 +327,7 @@ fn validate_brokers(brokers: Spanned<u32>) -> Result<u32, StartFileError> {
     }
 }
 
-fn to_string_map(settings: BTreeMap<String, SettingValue>) -> BTreeMap<String, String> {
+pub(super) fn to_string_map(settings: BTreeMap<String, SettingValue>) -> BTreeMap<String, String> {
     let settings = settings.into_iter();
     settings
         .map(|(name, SettingValue(value))| (name, value))

@@ -17,6 +17,8 @@ mod report;
 mod schemas;
 mod security;
 mod security_tables;
+mod share_groups;
+mod share_tables;
 mod text;
 mod values;
 mod write_records;

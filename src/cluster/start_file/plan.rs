@@ -63,7 +63,8 @@ pub fn used_topics_have_leaders(file: &StartFile, snapshot: &ClusterSnapshot) ->
     let written = file.topics.iter().filter(|t| !t.records.is_empty());
     let written = written.map(|topic| &topic.name);
     let read = file.groups.iter().flat_map(|group| group.at.keys());
-    let mut names = written.chain(read);
+    let shared = file.share_groups.iter().flat_map(|group| group.at.keys());
+    let mut names = written.chain(read).chain(shared);
     names.all(|name| {
         snapshot
             .topic(name)
@@ -240,8 +241,19 @@ pub fn offsets(
     if group.is_some_and(|group| !group.members.is_empty()) {
         return Vec::new();
     }
+    missing_offsets(&wanted.at, snapshot, |topic, index| {
+        group.is_some_and(|group| group.offset(topic, index).is_some())
+    })
+}
+
+/// Resolves a group's starting positions in the partitions where it has no offset yet.
+pub fn missing_offsets(
+    positions: &BTreeMap<String, GroupStartPosition>,
+    snapshot: &ClusterSnapshot,
+    has_offset: impl Fn(&str, PartitionIndex) -> bool,
+) -> Vec<(String, PartitionIndex, Offset)> {
     let mut offsets = Vec::new();
-    for (name, at) in &wanted.at {
+    for (name, at) in positions {
         let partitions = snapshot
             .topic(name)
             .map(|topic| topic.partitions.as_slice());
@@ -254,8 +266,7 @@ pub fn offsets(
                     Offset(offsets.get(index).copied().unwrap_or(-1))
                 }
             };
-            let is_new = group.is_none_or(|group| group.offset(name, existing.index).is_none());
-            if is_new && offset != Offset::NONE {
+            if !has_offset(name, existing.index) && offset != Offset::NONE {
                 let end = existing.high_watermark.max(existing.log_start);
                 let offset = offset.clamp(existing.log_start, end);
                 offsets.push((name.clone(), existing.index, offset));
@@ -271,6 +282,10 @@ pub fn unknown_topics(file: &StartFile, snapshot: &ClusterSnapshot) -> Vec<Start
         let topics = group.at.keys();
         topics.map(move |topic| (format!("group {}", group.name), topic))
     });
+    let share_groups = file.share_groups.iter().flat_map(|group| {
+        let topics = group.at.keys();
+        topics.map(move |topic| (format!("share group {}", group.name), topic))
+    });
     let producers = file.producers.iter();
     let producers = producers.map(|one| &one.plan);
     let producers = producers.map(|plan| (format!("producer {}", plan.name), &plan.topic));
@@ -278,6 +293,7 @@ pub fn unknown_topics(file: &StartFile, snapshot: &ClusterSnapshot) -> Vec<Start
         snapshot.topic(name).is_some() || file.topics.iter().any(|topic| topic.name == name)
     };
     let unknown = groups
+        .chain(share_groups)
         .chain(producers)
         .filter(|(_, topic)| !is_known(topic));
     let conflict = |(subject, topic): (String, &String)| {
@@ -394,7 +410,8 @@ pub fn new_groups(file: &StartFile, snapshot: &ClusterSnapshot) -> Vec<String> {
     let named = named.map(|group| group.name.as_str());
     let joined = file.consumers.iter().filter_map(|c| c.plan.group());
     let names: BTreeMap<&str, ()> = named.chain(joined).map(|name| (name, ())).collect();
-    let is_new = |name: &&str| snapshot.group(name).is_none();
+    let is_new =
+        |name: &&str| snapshot.group(name).is_none() && snapshot.share_group(name).is_none();
     names
         .into_keys()
         .filter(is_new)

@@ -508,6 +508,8 @@ fn file() -> impl Strategy<Value = StartFile> {
                 registry: None,
                 security: Default::default(),
                 injections: Vec::new(),
+                share_groups: Vec::new(),
+                share_consumers: Vec::new(),
                 consumers: consumers
                     .into_iter()
                     .map(|(reads, rate, members, isolation)| StartConsumers {

@@ -9,15 +9,16 @@ use klar_inspect::{
     ACL_WILDCARD, Acks, AclBinding, AclOperation, AclPatternType, AclPermission, AclResourceType,
     AutoOffsetReset, ClassicAssignor, CommitWhen, Compression, ConsumerMode, InjectedFault,
     InjectionRule, Isolation, MemberPlan, MemberProtocol, PartitionBy, ReadFrom, SchemaReference,
-    TRANSACTION_TIMEOUT_MS, TopicSubscription, is_hidden,
+    ShareBehaviour, ShareConsumerPlan, TRANSACTION_TIMEOUT_MS, TopicSubscription, is_hidden,
 };
 
 use super::clients::{
     DEFAULT_MAX_POLL_RECORDS, SESSION_TIMEOUT_MS, StartProducer, StartTransactions,
 };
-use super::format::{GroupStartPosition, StartConsumers, StartFile, StartGroup, StartTopic};
+use super::format::{GroupStartPosition, StartConsumers, StartFile, StartTopic};
 use super::schemas::{LATEST_VERSION, StartRegistry, StartSchema, type_names};
 use super::security_tables::{StartSecurity, acl_resource_key};
+use super::share_tables::StartShareConsumers;
 
 /// From here on, a quota is written with an exponent, because TOML's integers have only 64 bits.
 const MAX_PLAIN_QUOTA: f64 = 1e15;
@@ -41,7 +42,15 @@ impl StartFile {
             text.topic(topic, records.get(&topic.name));
         }
         for group in &self.groups {
-            text.group(group);
+            text.begin_table("group");
+            text.put_text("name", Some(&group.name));
+            text.start_positions(&group.at);
+        }
+        for group in &self.share_groups {
+            text.begin_table("share_group");
+            text.put_text("name", Some(&group.name));
+            text.settings(&group.settings);
+            text.start_positions(&group.at);
         }
         for rule in &self.injections {
             text.injection(rule);
@@ -51,6 +60,9 @@ impl StartFile {
         }
         for consumers in &self.consumers {
             text.consumers(consumers);
+        }
+        for consumers in &self.share_consumers {
+            text.share_consumers(consumers);
         }
         text.0
     }
@@ -241,9 +253,7 @@ impl TomlWriter {
         self.put_text("records", records.map(String::as_str));
     }
 
-    fn group(&mut self, group: &StartGroup) {
-        self.begin_table("group");
-        self.put_text("name", Some(&group.name));
+    fn start_positions(&mut self, positions: &BTreeMap<String, GroupStartPosition>) {
         let one = |(topic, at): (&String, &GroupStartPosition)| {
             let at = match at {
                 GroupStartPosition::Earliest => "\"earliest\"".to_owned(),
@@ -253,7 +263,7 @@ impl TomlWriter {
             };
             format!("{} = {at}", quoted(topic))
         };
-        let all: Vec<String> = group.at.iter().map(one).collect();
+        let all: Vec<String> = positions.iter().map(one).collect();
         if !all.is_empty() {
             self.put("at", format!("{{ {} }}", all.join(", ")));
         }
@@ -396,6 +406,27 @@ impl TomlWriter {
         }
         if consumers.isolation != Isolation::default() {
             self.put_text("isolation_level", Some(consumers.isolation.name()));
+        }
+    }
+
+    fn share_consumers(&mut self, StartShareConsumers { plan, members }: &StartShareConsumers) {
+        self.begin_table("share_consumer");
+        self.put_text("group", Some(&plan.group));
+        self.put("topics", list(&plan.topics, |topic| quoted(topic)));
+        self.put_number("members", Some(*members).filter(|members| *members != 1));
+        let behaviour = match plan.behaviour {
+            ShareBehaviour::Accept => None,
+            ShareBehaviour::Release => Some("release"),
+            ShareBehaviour::Reject => Some("reject"),
+            ShareBehaviour::Manual => Some("manual"),
+            ShareBehaviour::Hang => Some("hang"),
+        };
+        self.put_text("behaviour", behaviour);
+        if plan.processing_ms != 0 {
+            self.put("processing_ms", plan.processing_ms);
+        }
+        if plan.max_poll_records != ShareConsumerPlan::default().max_poll_records {
+            self.put("max_poll_records", plan.max_poll_records);
         }
     }
 
