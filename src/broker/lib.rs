@@ -11,6 +11,7 @@
 //! 2. What every part may use: `node` (settings, the applied metadata, the disk) with `peers` and `loopback`.
 //! 3. The parts, which own their state and their methods: `control/` (quorum and controller), `replicas/` (partitions and their
 //!    logs), `coordinators/` (groups and transactions), `txn_verification`, `connections`, `fetch_sessions`, `authorizer`, `timers`,
+//!    `share_partitions/` and `share_sessions` (a leader's side of share groups),
 //!    `parked/` (requests that wait), `quotas/` and `snapshot/` (snapshots for the window).
 //! 4. `state`: the [`Broker`] that holds the parts.
 //! 5. Functions that coordinate several parts: `responses`, `control_steps/`, `coordinator_steps/`, the ACL checks in
@@ -60,6 +61,8 @@ mod replicas;
 mod request;
 mod responses;
 mod settle;
+mod share_partitions;
+mod share_sessions;
 mod snapshot;
 mod state;
 mod syncs;

@@ -40,6 +40,7 @@ use crate::node::BrokerNode;
 use crate::parked::ParkedRequests;
 use crate::quotas::QuotaEnforcer;
 use crate::replicas::ReplicaManager;
+use crate::share_partitions::SharePartitionManager;
 use crate::snapshot::SnapshotCache;
 use crate::state::Broker;
 use crate::timers::BrokerTimers;
@@ -112,8 +113,7 @@ impl Broker {
         seed: u64,
         now: Time,
     ) -> Result<Broker, BrokerOpenError> {
-        let set = config.settings.iter();
-        let set = set.map(|(name, value)| (name.as_str(), value.as_str()));
+        let set = config.settings.iter().map(|(n, v)| (&**n, &**v));
         let mut settings = BrokerSettings::new(config.id, set)?;
         let (mut dir, mut last_run) = BrokerDir::open(&mut *disk, &config.data_dir, config.id)?;
         settings.override_static(derived_configs(&config, dir.path()));
@@ -166,6 +166,7 @@ impl Broker {
             share_persister: SharePersister::default(),
             share_operations: ShareOperations::default(),
             coordinator_waits: CoordinatorWaits::default(),
+            shares: SharePartitionManager::default(),
             txn_verifications: TxnVerifications::default(),
             timers,
             quotas,

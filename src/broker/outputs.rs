@@ -175,7 +175,7 @@ impl Broker {
                 .snapshot_transactions(&self.node, &mut self.transactions),
             loading: self.coordinator_loads(),
             share_groups,
-            share_partitions: Arc::default(),
+            share_partitions: self.shares.snapshot_share_partitions(&self.node),
             stored_share_partitions,
             security: self.snapshot_security(),
             totals: self.totals,
@@ -240,6 +240,8 @@ impl Broker {
         self.node.image.check_invariants();
         self.parked.check_parked_invariants();
         self.sessions.check_session_invariants();
+        self.shares
+            .check_share_invariants(|id| self.parked.is_parked(id));
         for (_, shard) in self.groups.group_shards() {
             shard.check_invariants();
         }

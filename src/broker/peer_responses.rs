@@ -113,6 +113,10 @@ fn route_peer_response(broker: &mut Broker, now: Time, from: BrokerId, response:
             let end_offsets = &mut broker.share_operations.end_offsets;
             end_offsets.on_end_offsets_response(&broker.node, &lookups, Some(response.body));
         }
+        PeerRequestPurpose::DeadLetters(api) => {
+            let (shares, response) = (&mut broker.shares, Some((api, response.body)));
+            shares.on_dead_letter_response(&mut broker.node, now, from, response);
+        }
         PeerRequestPurpose::Forward(forward) => {
             on_forward_response(broker, now, *forward, response.version, response.body)
         }
@@ -155,6 +159,11 @@ pub(crate) fn route_peer_failure(
         PeerRequestPurpose::EndOffsets(lookups) => {
             let end_offsets = &mut broker.share_operations.end_offsets;
             end_offsets.on_end_offsets_response(&broker.node, &lookups, None);
+        }
+        PeerRequestPurpose::DeadLetters(_) => {
+            broker
+                .shares
+                .on_dead_letter_response(&mut broker.node, now, peer, None)
         }
         PeerRequestPurpose::Forward(forward) => on_forward_failed(broker, now, *forward),
     }

@@ -58,6 +58,8 @@ pub(super) enum PeerRequestPurpose {
     ShareState(ApiKey, Vec<SharePartitionKey>),
     /// The numbered lookups of end offsets.
     EndOffsets(Vec<(u64, PartitionKey)>),
+    /// A Produce to a dead-letter topic, or the CreateTopics for one.
+    DeadLetters(ApiKey),
     /// A forwarded client request.
     Forward(Box<ForwardedRequest>),
 }
@@ -98,6 +100,7 @@ impl PeerRequestPurpose {
             PeerRequestPurpose::TxnVerification(_) => PeerChannel::TxnVerification,
             PeerRequestPurpose::ShareState(..) => PeerChannel::ShareState,
             PeerRequestPurpose::EndOffsets(_) => PeerChannel::EndOffsets,
+            PeerRequestPurpose::DeadLetters(_) => PeerChannel::DeadLetters,
             PeerRequestPurpose::Forward(..) => PeerChannel::Forward,
         }
     }
@@ -119,6 +122,7 @@ impl PeerRequestPurpose {
             PeerRequestPurpose::TxnVerification(_) => ApiKey::AddPartitionsToTxn,
             PeerRequestPurpose::ShareState(api, _) => *api,
             PeerRequestPurpose::EndOffsets(_) => ApiKey::ListOffsets,
+            PeerRequestPurpose::DeadLetters(api) => *api,
             PeerRequestPurpose::Forward(_) => ApiKey::Envelope,
         }
     }

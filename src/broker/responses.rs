@@ -93,9 +93,14 @@ pub(crate) fn remove_connection(broker: &mut Broker, now: Time, id: ConnectionId
     broker.coordinator_waits.remove_coordinator_waiter(id);
     broker.txn_verifications.cancel_verification(id);
     broker.quotas.forget_connection(id);
+    broker.shares.close_sessions_on(now, id);
     match broker.parked.unpark(id) {
         Some(ParkedRequest::Fetch(wait)) => {
             broker.replicas.unwatch_fetch_partitions(id, &wait.watched)
+        }
+        Some(ParkedRequest::Share(mut wait)) => {
+            broker.shares.end_fetch(&mut broker.replicas, &mut wait);
+            broker.shares.stop_waiting_for_writes(&mut wait);
         }
         Some(ParkedRequest::Produce(wait)) => broker.replicas.unwatch_produce(id, &wait.watched),
         Some(ParkedRequest::TxnMarkers(wait)) => broker.replicas.unwatch_produce(id, &wait.watched),

@@ -5,6 +5,7 @@ use klar_base::ids::Time;
 use crate::api::delete_records::try_complete_delete_records;
 use crate::api::fetch_wakeups::{complete_fetch, wake_fetches};
 use crate::api::produce_acks::try_complete_produce;
+use crate::api::share_wakeups::drive_share_requests;
 use crate::api::write_txn_markers::try_complete_txn_markers;
 use crate::control::ControlPlane;
 use crate::control_steps::controller::drive_controller;
@@ -56,6 +57,7 @@ fn run_pending_work(broker: &mut Broker, now: Time) {
         complete_fetch(broker, now, id);
     }
     notify_coordinators_of_leadership(broker);
+    drive_share_requests(broker, now);
     send_share_state_requests(broker, now);
 }
 
@@ -106,6 +108,7 @@ fn drive_coordinators(broker: &mut Broker, now: Time) {
 fn notify_coordinators_of_leadership(broker: &mut Broker) {
     if std::mem::take(&mut broker.replicas.pending_wakeups.leadership_changed) {
         broker.groups.recheck_group_leaderships();
+        broker.shares.should_recheck = true;
         broker.transactions.recheck_txn_leaderships();
         broker.share_coordinator.shards.leaderships_stale = true;
     }

@@ -9,6 +9,7 @@ use klar_inspect::{Durability, EventKind};
 
 use crate::api::delete_records::expire_delete_records;
 use crate::api::produce_acks::expire_produce;
+use crate::api::share_wakeups::expire_share_request;
 use crate::api::write_txn_markers::expire_txn_markers;
 use crate::control::{ControlPlane, metadata_log};
 use crate::control_steps::quorum_log::{complete_metadata_fetch, with_quorum};
@@ -41,6 +42,7 @@ impl Broker {
             let may_delete = !self.control.metadata_may_be_lost(&self.node);
             self.replicas
                 .run_maintenance(&mut self.node, now, may_delete);
+            self.shares.should_recheck = true;
         }
         if self.timers.idle_check <= now {
             self.timers.idle_check = now.plus_ms(IDLE_CHECK_INTERVAL_MS);
@@ -70,6 +72,7 @@ impl Broker {
         self.node.peers.postpone_peer_deadlines(stalled_us);
         self.replicas.postpone_follower_deadlines(now, stalled_us);
         self.groups.postpone_group_deadlines(stalled_us);
+        self.shares.postpone_share_locks(stalled_us);
         self.txn_verifications
             .postpone_verification_deadlines(stalled_us);
         self.share_persister
@@ -86,6 +89,7 @@ impl Broker {
             self.replicas.flushes.next_sync_wakeup(),
             self.control.next_metadata_snapshot_at(),
             self.groups.groups_wakeup(),
+            self.shares.next_share_wakeup(),
             self.transactions.transactions_wakeup(),
             self.txn_verifications.next_verification_wakeup(),
             self.share_coordinator.shards.next_shard_wakeup(),
@@ -116,6 +120,7 @@ impl Broker {
         let bytes = self
             .replicas
             .run_retention_now(node, now, topic, may_delete);
+        self.shares.should_recheck = true;
         self.change_count += 1;
         after_input(self, now);
         bytes
@@ -192,6 +197,7 @@ fn expire_parked_requests(broker: &mut Broker, now: Time) {
             Some(ParkedRequest::Fetch(_)) => {
                 broker.replicas.pending_wakeups.fetches.insert(connection);
             }
+            Some(ParkedRequest::Share(_)) => expire_share_request(broker, now, connection),
             Some(ParkedRequest::MetadataFetch(_)) => complete_metadata_fetch(broker, connection),
             Some(ParkedRequest::Produce(_)) => expire_produce(broker, connection),
             Some(ParkedRequest::TxnMarkers(_)) => expire_txn_markers(broker, connection),

@@ -10,6 +10,7 @@
 //! - `group`: consumer groups. A partition has one owner per generation, and a commit from any other generation is rejected. In
 //!   the consumer protocol (KIP-848), a member keeps a partition until it confirms the revocation, whatever the target
 //!   assignment says, and rebalances in progress are stored, too.
+//! - `share_partition`: a share group's records in one partition, with their locks, as the partition's leader keeps them.
 //! - `share_state`: the share coordinator, which stores each share group's progress in a partition. Stored progress is never
 //!   undone, except by a higher state epoch. The members of share groups are in `group`.
 //! - `txn`: the transaction coordinator. A transaction has one outcome, and is aborted when it times out. A transactional id
@@ -23,5 +24,6 @@ pub mod contents;
 pub mod group;
 pub mod metadata;
 pub mod quorum;
+pub mod share_partition;
 pub mod share_state;
 pub mod txn;

@@ -36,6 +36,7 @@ pub(super) fn handle(
 ) -> HandlerResult {
     let request = DeleteRecordsRequest::decode(reader, context.version)?;
     check_nested_entry_count(request.topics.iter().map(|topic| topic.partitions.len()))?;
+    broker.shares.should_recheck = true;
     // For a duplicate partition the last entry counts.
     let mut wanted = BTreeMap::new();
     for topic in &request.topics {

@@ -49,6 +49,9 @@ pub(crate) fn wake_fetches(broker: &mut Broker, now: Time) {
         let Some(partition) = find_partition_mut(&mut broker.replicas.topics, growth.key) else {
             continue;
         };
+        if !growth.for_followers {
+            broker.shares.on_new_records(growth.key);
+        }
         let more_stable = !growth.for_followers && partition.take_last_stable_change();
         for connection in &partition.watchers {
             let Some(wait) = broker.parked.fetch_mut(*connection) else {

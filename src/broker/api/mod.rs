@@ -62,9 +62,13 @@ mod reassignments;
 mod replica_fetch;
 pub(crate) mod sasl;
 mod scram_credentials;
+mod share_acknowledge;
+mod share_fetch;
 mod share_group_describe;
 mod share_group_heartbeat;
+mod share_response;
 mod share_state;
+pub(crate) mod share_wakeups;
 mod sync_group;
 mod txn_offset_commit;
 mod unregister_broker;
@@ -129,6 +133,8 @@ const fn handler(
 pub(super) const API_HANDLERS: &[ApiHandler] = &[
     handler(ApiKey::Produce, produce::handle, ApiRoute::AnyBroker, topic_rules::PRODUCE),
     handler(ApiKey::Fetch, fetch::handle, ApiRoute::AnyBroker, topic_rules::FETCH),
+    handler(ApiKey::ShareFetch, share_fetch::handle, ApiRoute::AnyBroker, topic_rules::SHARE_RECORDS),
+    handler(ApiKey::ShareAcknowledge, share_acknowledge::handle, ApiRoute::AnyBroker, topic_rules::SHARE_RECORDS),
     handler(ApiKey::ListOffsets, list_offsets::handle, ApiRoute::AnyBroker, Needs(&[(Describe, Topic)])),
     handler(ApiKey::Metadata, metadata::handle, ApiRoute::CaughtUpBroker, topic_rules::METADATA),
     handler(ApiKey::ApiVersions, api_versions::handle, ApiRoute::AnyBroker, AclRule::Open),

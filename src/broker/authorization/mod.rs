@@ -4,8 +4,9 @@
 //! left in the request's context and applied when the response is encoded. A request that waits and is handled again is
 //! checked again, and a forwarded one is checked by the controller.
 //!
-//! Two things are decided later, because the request does not name them: the partitions in a fetch session
-//! ([`mark_denied_partitions`]), and the topics that match a regex subscription (`GroupCaller::access`).
+//! Two things are decided later, because the request does not name them: the partitions in a fetch session or a share
+//! session ([`mark_denied_partitions`], [`denied_share_topics`]), and the topics that match a regex subscription
+//! (`GroupCaller::access`).
 
 mod check;
 pub(crate) mod cluster_rules;
@@ -16,7 +17,7 @@ use check::RequestCheck;
 use klar_inject::PartialRequest;
 use klar_inspect::{AclOperation, AclResourceType};
 use klar_wire::{ErrorCode, WireReader};
-pub(crate) use topic_rules::mark_denied_partitions;
+pub(crate) use topic_rules::{denied_share_topics, mark_denied_partitions};
 
 use crate::request::{Disposition, HandlerResult, RequestContext, RequestError, ResponseEdits};
 use crate::state::Broker;

@@ -3,12 +3,15 @@
 //! A denied topic gets the same error whether or not it exists. Produce and Fetch are taken apart only if something in
 //! them is denied.
 
+use std::collections::BTreeSet;
+
 use bytes::Bytes;
+use klar_base::ids::TopicId;
 use klar_inject::{ErrorLevel, MessageStruct, MessageValue};
 use klar_inspect::AclOperation::{
     ClusterAction, Create, Delete, Describe, DescribeConfigs, Read, Write,
 };
-use klar_inspect::AclResourceType::{Cluster, Topic, TransactionalId};
+use klar_inspect::AclResourceType::{Cluster, Group, Topic, TransactionalId};
 use klar_inspect::{AclOperation, CLUSTER_RESOURCE_NAME};
 use klar_state::metadata::ClientAccess;
 use klar_state::quorum::QuorumFetchRequest;
@@ -25,6 +28,7 @@ use super::check::{RequestCheck, mask_operations, retain_describable, topic_name
 use super::cluster_rules::mask_cluster_operations;
 use super::{AclRule, CheckResult};
 use crate::fetch_sessions::{FetchTopicRef, RequestedPartition};
+use crate::partition_key::PartitionKey;
 use crate::request::{RequestContext, check_entry_count};
 use crate::state::Broker;
 
@@ -38,6 +42,11 @@ pub(crate) const PRODUCE: AclRule = AclRule::Custom(
 pub(crate) const FETCH: AclRule = AclRule::Custom(
     check_fetch,
     "Read on the topic; with a replica id, ClusterAction on the cluster instead",
+);
+/// The topics pass through [`denied_share_topics`].
+pub(crate) const SHARE_RECORDS: AclRule = AclRule::Custom(
+    |check, reader| check.require_all(reader, &[(Read, Group)]).map(Some),
+    "Read on the group, Read on the topic",
 );
 pub(crate) const METADATA: AclRule = AclRule::Custom(
     check_metadata,
@@ -126,6 +135,26 @@ pub(crate) fn mark_denied_partitions(
     }
     let (decisions, _) = check.finish();
     decisions.record(broker, context);
+}
+
+/// The topics whose records a member of a share group may neither fetch nor acknowledge. As with
+/// [`mark_denied_partitions`], call it before each use.
+pub(crate) fn denied_share_topics<'a>(
+    broker: &mut Broker,
+    context: &RequestContext,
+    partitions: impl IntoIterator<Item = &'a PartitionKey>,
+) -> BTreeSet<TopicId> {
+    let Some(access) = broker.authorizer.access_of(&broker.node.image, context) else {
+        return BTreeSet::new();
+    };
+    let mut check = RequestCheck::new(broker, context, access);
+    let image = check.image;
+    let topics = partitions.into_iter().filter_map(|key| image.topic(key.0));
+    let denied = topics.filter(|topic| !check.needs(Read, Topic, &topic.name));
+    let denied = denied.map(|topic| topic.id).collect();
+    let (decisions, _) = check.finish();
+    decisions.record(broker, context);
+    denied
 }
 
 fn check_metadata(check: &mut RequestCheck, reader: &mut WireReader) -> CheckResult {

@@ -40,7 +40,6 @@ pub(crate) struct ShareStateTicket(u64);
 /// The part of the broker that has submitted a request, and gets its completion.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum ShareStateOwner {
-    #[allow(dead_code)]
     PartitionLeader,
     GroupCoordinator,
 }

@@ -8,6 +8,7 @@ pub(crate) mod deletion;
 pub(crate) mod fetch;
 pub(crate) mod markers;
 pub(crate) mod produce;
+pub(crate) mod share;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -18,6 +19,7 @@ use klar_base::ids::{ConnectionId, Offset, Time};
 use klar_state::quorum::QuorumFetchRequest;
 use markers::DelayedTxnMarkers;
 use produce::{DelayedProduce, UnverifiedProduce};
+use share::DelayedShareRequest;
 
 use crate::coordinators::waits::{CommitBarrier, CoordinatorResponse};
 use crate::request::RequestContext;
@@ -27,6 +29,8 @@ use crate::request::RequestContext;
 pub(super) enum ParkedRequest {
     /// Waits for records or for its timeout.
     Fetch(Box<DelayedFetch>),
+    /// Waits for records of a share group, or for its acknowledgements to be stored.
+    Share(Box<DelayedShareRequest>),
     /// Waits for the sync that makes its records durable, or for their replication.
     Produce(Box<DelayedProduce>),
     /// Waits for the coordinator of the transaction that it writes in.
@@ -120,6 +124,17 @@ impl ParkedRequests {
     pub fn fetch_mut(&mut self, connection: ConnectionId) -> Option<&mut DelayedFetch> {
         match self.requests.get_mut(&connection) {
             Some((_, ParkedRequest::Fetch(wait))) => Some(wait),
+            _ => None,
+        }
+    }
+
+    /// The connection's parked request, if it is a ShareFetch or a ShareAcknowledge.
+    pub fn share_request_mut(
+        &mut self,
+        connection: ConnectionId,
+    ) -> Option<&mut DelayedShareRequest> {
+        match self.requests.get_mut(&connection) {
+            Some((_, ParkedRequest::Share(wait))) => Some(wait),
             _ => None,
         }
     }

@@ -2,8 +2,8 @@
 //!
 //! A request is charged when it is finished, whichever path its response took. If that exceeds a quota, the response leaves at
 //! once with `throttle_time_ms`, and the connection is muted: its next request is parked until that time has passed. Only
-//! Fetch needs its handler's help, because a throttled fetch returns no records. Each broker measures its own rates, and keeps
-//! no state for a connection while the cluster has no quota.
+//! Fetch and ShareFetch need their handlers' help: only records count, and a throttled Fetch returns none. Each broker measures
+//! its own rates, and keeps no state for a connection while the cluster has no quota.
 //!
 //! The broker has no clock inside a request, so the time of a request is modelled from its size.
 
@@ -156,15 +156,32 @@ impl QuotaEnforcer {
     /// Charges a fetch that has found `record_bytes`. Returns whether it is throttled: its records then do not count, and must
     /// not be sent.
     pub fn charge_fetch(&mut self, now: Time, id: ConnectionId, record_bytes: usize) -> bool {
+        let is_throttled = self.charge_delivered_records(now, id, record_bytes);
+        if is_throttled
+            && let Some(connection) = self.connections.get(&id)
+            && let Some(applied) = &connection.quotas[QuotaType::Fetch as usize]
+        {
+            self.rates.charge(now, applied, -(record_bytes as f64));
+        }
+        is_throttled
+    }
+
+    /// Charges a fetch whose records are sent in any case, as those that a share fetch has locked. Returns whether it is
+    /// throttled.
+    pub fn charge_delivered_records(
+        &mut self,
+        now: Time,
+        id: ConnectionId,
+        record_bytes: usize,
+    ) -> bool {
         let Some(connection) = self.connections.get_mut(&id) else {
             return false;
         };
         let Some(request) = connection.request else {
             return false;
         };
-        let bytes = record_bytes as f64;
         let charges = [
-            (QuotaType::Fetch, Some(bytes)),
+            (QuotaType::Fetch, Some(record_bytes as f64)),
             (QuotaType::Request, Some(request.percent(record_bytes))),
         ];
         let throttle_time_ms = connection.charge(now, charges, &mut self.rates, &mut self.reports);
@@ -172,11 +189,6 @@ impl QuotaEnforcer {
             throttle_time_ms: Some(throttle_time_ms),
             ..request
         });
-        if throttle_time_ms > 0
-            && let Some(applied) = &connection.quotas[QuotaType::Fetch as usize]
-        {
-            self.rates.charge(now, applied, -bytes);
-        }
         throttle_time_ms > 0
     }
 

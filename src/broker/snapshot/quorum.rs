@@ -105,6 +105,7 @@ fn snapshot_parked_request(
         ParkedRequest::MetadataFetch(_) | ParkedRequest::Muted(_) => return None,
         _ if !klar_wire::apis::api(api).on_broker => return None,
         ParkedRequest::Fetch(wait) => &wait.watched[..],
+        ParkedRequest::Share(wait) => &wait.watched[..],
         ParkedRequest::DeleteRecords(wait) => &wait.watched[..],
         ParkedRequest::TxnMarkers(wait) => &wait.watched[..],
         ParkedRequest::Produce(wait) => &wait.watched[..],
@@ -123,6 +124,9 @@ fn snapshot_parked_request(
 pub(crate) fn wait_reason(control: &ControlPlane, waiting: &ParkedRequest) -> WaitReason {
     match waiting {
         ParkedRequest::Fetch(_) | ParkedRequest::MetadataFetch(_) => WaitReason::Records,
+        ParkedRequest::Share(wait) if wait.fetch.is_some() => WaitReason::Records,
+        ParkedRequest::Share(wait) if wait.rejection.is_some() => WaitReason::Answer,
+        ParkedRequest::Share(_) => WaitReason::Durability,
         ParkedRequest::Produce(wait) if wait.watched.is_empty() => WaitReason::Durability,
         ParkedRequest::Produce(_)
         | ParkedRequest::DeleteRecords(_)

@@ -44,6 +44,7 @@ mod retention;
 mod sasl;
 mod security_settings;
 mod settings;
+mod share_fetch;
 mod share_groups;
 mod snapshots;
 mod stalls;
