@@ -44,6 +44,12 @@ fn record_type_name(format: RecordFormat, record_type: i16) -> Option<&'static s
         6 => "ConsumerGroupTargetAssignmentMetadata",
         7 => "ConsumerGroupTargetAssignmentMember",
         8 => "ConsumerGroupCurrentMemberAssignment",
+        10 => "ShareGroupMemberMetadata",
+        11 => "ShareGroupMetadata",
+        12 => "ShareGroupTargetAssignmentMetadata",
+        13 => "ShareGroupTargetAssignmentMember",
+        14 => "ShareGroupCurrentMemberAssignment",
+        15 => "ShareGroupStatePartitionMetadata",
         16 => "ConsumerGroupRegularExpression",
         _ => return None,
     })

@@ -46,6 +46,7 @@ mod security_settings;
 mod settings;
 mod share_fetch;
 mod share_groups;
+mod share_state;
 mod snapshots;
 mod stalls;
 mod standalone;

@@ -1,8 +1,14 @@
 //! Share groups at their group coordinator: membership, the initialization of partitions, and the admin APIs.
 
-use klar_base::ids::{BrokerId, TopicId};
+use std::sync::Arc;
+
+use klar_base::ids::{BrokerId, ConnectionId, TopicId};
+use klar_inject::MessageStruct;
+use klar_inspect::AclOperation::Read;
+use klar_inspect::AclResourceType::Group;
 use klar_inspect::{Durability, EventKind, SHARE_STATE_TOPIC, SnapshotFocus};
 use klar_wire::ErrorCode;
+use klar_wire::apis::{APIS, ApiSpec};
 use klar_wire::messages::alter_share_group_offsets::{
     AlterShareGroupOffsetsRequest, AlterShareGroupOffsetsRequestPartition,
     AlterShareGroupOffsetsRequestTopic, AlterShareGroupOffsetsResponse,
@@ -17,14 +23,22 @@ use klar_wire::messages::describe_share_group_offsets::{
     DescribeShareGroupOffsetsResponse,
 };
 use klar_wire::messages::find_coordinator::{FindCoordinatorRequest, FindCoordinatorResponse};
+use klar_wire::messages::join_group::{JoinGroupRequest, JoinGroupResponse};
+use klar_wire::messages::list_groups::{ListGroupsRequest, ListGroupsResponse};
+use klar_wire::messages::offset_commit::OffsetCommitResponse;
+use klar_wire::messages::share_group_describe::{
+    DescribedGroup, ShareGroupDescribeRequest, ShareGroupDescribeResponse,
+};
 use klar_wire::messages::share_group_heartbeat::{
     ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse,
 };
 
+use crate::acls::allow;
 use crate::cluster::TestCluster;
 use crate::rig::{TestBroker, ask};
+use crate::samples::SHAPES;
 
-const FEW_PARTITIONS: &[(&str, &str)] = &[
+pub const FEW_PARTITIONS: &[(&str, &str)] = &[
     ("offsets.topic.num.partitions", "2"),
     ("share.coordinator.state.topic.num.partitions", "3"),
 ];
@@ -36,8 +50,9 @@ macro_rules! request {
         ask!($rig, connection, $api, $version, $request, $response)
     }};
 }
+pub(crate) use request;
 
-fn find_request(key_type: i8, key: &str) -> FindCoordinatorRequest {
+pub fn find_request(key_type: i8, key: &str) -> FindCoordinatorRequest {
     FindCoordinatorRequest {
         key_type,
         coordinator_keys: vec![key.to_owned()],
@@ -46,7 +61,7 @@ fn find_request(key_type: i8, key: &str) -> FindCoordinatorRequest {
 }
 
 /// A broker with a group coordinator and the topic `jobs`, which has two partitions.
-fn share_broker(durability: Durability, settings: &[(&str, &str)]) -> (TestBroker, TopicId) {
+pub fn share_broker(durability: Durability, settings: &[(&str, &str)]) -> (TestBroker, TopicId) {
     let mut rig = TestBroker::with(durability, &[FEW_PARTITIONS, settings].concat());
     let topic = rig.create("jobs", 2, &[]);
     let find = find_request(0, "g");
@@ -76,7 +91,7 @@ fn heartbeat_outcome(response: ShareGroupHeartbeatResponse) -> HeartbeatOutcome 
     (response.error_code, response.member_epoch, partitions)
 }
 
-fn heartbeat(rig: &mut TestBroker, member: &str, epoch: i32) -> HeartbeatOutcome {
+pub fn heartbeat(rig: &mut TestBroker, member: &str, epoch: i32) -> HeartbeatOutcome {
     let request = heartbeat_request(member, epoch);
     let response = request!(
         rig,
@@ -177,7 +192,7 @@ fn delete_group(rig: &mut TestBroker) -> i16 {
     request!(rig, DeleteGroups, 2, request, DeleteGroupsResponse).results[0].error_code
 }
 
-fn snapshot(rig: &mut TestBroker) -> klar_broker::BrokerStateSnapshot {
+pub fn snapshot(rig: &mut TestBroker) -> klar_broker::BrokerStateSnapshot {
     rig.broker
         .build_snapshot(rig.now, &SnapshotFocus::default())
 }
@@ -291,7 +306,7 @@ fn offsets_are_reset_described_and_deleted_only_while_the_group_is_empty() {
 }
 
 /// Asks a running broker for a coordinator, until it names one that runs.
-fn coordinator(cluster: &mut TestCluster, key_type: i8, key: &str) -> BrokerId {
+pub fn coordinator(cluster: &mut TestCluster, key_type: i8, key: &str) -> BrokerId {
     let mut found = BrokerId(-1);
     cluster.wait_for("a coordinator", |cluster| {
         let at = (1..=3).map(BrokerId).find(|id| cluster.is_up(*id)).unwrap();
@@ -310,7 +325,7 @@ fn coordinator(cluster: &mut TestCluster, key_type: i8, key: &str) -> BrokerId {
     found
 }
 
-fn cluster_heartbeat(cluster: &mut TestCluster, epoch: i32) -> HeartbeatOutcome {
+pub fn cluster_heartbeat(cluster: &mut TestCluster, epoch: i32) -> HeartbeatOutcome {
     let mut outcome = (0, 0, None);
     cluster.wait_for("a heartbeat", |cluster| {
         let at = coordinator(cluster, 0, "g");
@@ -365,5 +380,218 @@ fn a_group_and_its_offsets_survive_the_death_of_any_broker() {
             DescribeShareGroupOffsetsResponse
         );
         assert_eq!(offsets_and_lags(&described), [(1, 2)], "{victim}");
+    }
+}
+
+#[test]
+fn a_reset_waits_for_a_share_coordinator_that_is_being_replaced() {
+    let mut cluster = TestCluster::with_settings(FEW_PARTITIONS);
+    cluster.wait_until_all_live();
+    let at = coordinator(&mut cluster, 0, "g");
+    // The id of a topic decides its share coordinator, which must be another broker than the group's.
+    let victim = loop {
+        cluster.create(at, "jobs", 3);
+        cluster.pass_ms(500);
+        let topic = cluster.metadata(at, "jobs").topics[0].topic_id;
+        match coordinator(&mut cluster, 2, &format!("g:{topic}:0")) {
+            same if same == at => cluster.delete(at, "jobs"),
+            other => break other,
+        }
+    };
+    cluster.pass_ms(500);
+    cluster.kill(victim);
+    let (client, request) = (cluster.connect(at), alter_request(&[(0, 7)]));
+    let altered = ask!(
+        cluster,
+        client,
+        AlterShareGroupOffsets,
+        0,
+        request,
+        AlterShareGroupOffsetsResponse
+    );
+    assert_eq!(alter_codes(&altered), [0, 0]);
+}
+
+fn describe(rig: &mut TestBroker, connection: ConnectionId) -> DescribedGroup {
+    let request = ShareGroupDescribeRequest {
+        group_ids: vec!["g".to_owned()],
+        include_authorized_operations: false,
+    };
+    let mut response = ask!(
+        rig,
+        connection,
+        ShareGroupDescribe,
+        1,
+        request,
+        ShareGroupDescribeResponse
+    );
+    response.groups.remove(0)
+}
+
+#[test]
+fn a_group_id_belongs_to_one_type_of_group_at_a_time() {
+    let (mut rig, _) = share_broker(Durability::Os, &[]);
+    rig.create("orders", 1, &[]);
+    let (connection, not_found) = (rig.connect(), ErrorCode::GroupIdNotFound.code());
+    let commit = |rig: &mut TestBroker| {
+        let request = crate::groups::commit_request(1, "", -1);
+        let response = request!(rig, OffsetCommit, 8, request, OffsetCommitResponse);
+        response.topics[0].partitions[0].error_code
+    };
+    assert_eq!(commit(&mut rig), 0);
+    assert_eq!(heartbeat(&mut rig, "a", 0).0, not_found);
+    assert_eq!(alter(&mut rig, &[(0, 0)]), [not_found]);
+    let message = describe(&mut rig, connection).error_message;
+    assert_eq!(message.unwrap(), "Group g is not a share group.");
+    assert_eq!(delete_group(&mut rig), 0);
+
+    heartbeat(&mut rig, "a", 0);
+    let mut rig = rig.restart(false);
+    rig.pass_ms(1);
+    heartbeat(&mut rig, "a", 2);
+    assert_eq!(commit(&mut rig), not_found);
+    let join = JoinGroupRequest {
+        group_id: "g".to_owned(),
+        session_timeout_ms: 10_000,
+        ..JoinGroupRequest::default()
+    };
+    let joined = request!(rig, JoinGroup, 9, join, JoinGroupResponse);
+    assert_eq!(
+        joined.error_code,
+        ErrorCode::InconsistentGroupProtocol.code()
+    );
+    let listed = request!(
+        rig,
+        ListGroups,
+        5,
+        ListGroupsRequest::default(),
+        ListGroupsResponse
+    );
+    let listed = &listed.groups[0];
+    assert_eq!(
+        [
+            &listed.protocol_type,
+            &listed.group_type,
+            &listed.group_state
+        ],
+        ["share", "share", "Stable"]
+    );
+    let connection = rig.connect();
+    let described = describe(&mut rig, connection);
+    assert_eq!(
+        (described.group_epoch, &*described.assignor_name),
+        (3, "simple")
+    );
+    let assigned = &described.members[0].assignment.topic_partitions[0];
+    assert_eq!(
+        (&*assigned.topic_name, &*assigned.partitions),
+        ("jobs", &[0, 1][..])
+    );
+}
+
+#[test]
+fn a_groups_own_settings_are_checked_and_obeyed() {
+    const GROUP: i8 = 32;
+    let (mut rig, _) = share_broker(Durability::Os, &[]);
+    heartbeat(&mut rig, "a", 0);
+    heartbeat(&mut rig, "a", 2);
+    let before = snapshot(&mut rig);
+    heartbeat(&mut rig, "a", 3);
+    assert!(Arc::ptr_eq(
+        &before.share_groups,
+        &snapshot(&mut rig).share_groups
+    ));
+    let invalid = ErrorCode::InvalidConfig.code();
+    for (name, value, code) in [
+        ("share.record.lock.duration.ms", "14999", invalid),
+        ("share.auto.offset.reset", "by_duration:P1H", invalid),
+        ("errors.deadletterqueue.topic.name", "__dlq", invalid),
+        ("errors.deadletterqueue.topic.name", "dlq.jobs", 0),
+        ("share.session.timeout.ms", "60000", 0),
+    ] {
+        let result = crate::settings::set(&mut rig, GROUP, "g", name, value);
+        assert_eq!(result, code, "{name}={value}");
+    }
+    let settings = snapshot(&mut rig).share_groups[0].settings.clone().unwrap();
+    assert_eq!(settings.dead_letter_topic.as_deref(), Some("dlq.jobs"));
+    assert_eq!(settings.overrides.len(), 2);
+    rig.pass_ms(1);
+    heartbeat(&mut rig, "a", 3);
+    rig.pass_ms(59_000);
+    assert_eq!(heartbeat(&mut rig, "a", 3), (0, 3, None));
+}
+
+#[test]
+fn a1_a_principal_sees_and_changes_only_the_topics_that_it_may() {
+    let (mut rig, _) = share_broker(Durability::Os, &[]);
+    heartbeat(&mut rig, "a", 0);
+    heartbeat(&mut rig, "a", 2);
+    rig.create_acls(&[allow(Read, Group, "g")]);
+    rig.enable_authorizer();
+    let (alice, root) = (rig.connect_as(Some("alice")), rig.connect_as(Some("root")));
+    let denied = ErrorCode::TopicAuthorizationFailed.code();
+    let join = heartbeat_request("b", 0);
+    let joined = ask!(
+        rig,
+        alice,
+        ShareGroupHeartbeat,
+        1,
+        join,
+        ShareGroupHeartbeatResponse
+    );
+    assert_eq!(
+        [joined.error_code, describe(&mut rig, alice).error_code],
+        [denied; 2]
+    );
+    let leave = heartbeat_request("a", -1);
+    ask!(
+        rig,
+        root,
+        ShareGroupHeartbeat,
+        1,
+        leave,
+        ShareGroupHeartbeatResponse
+    );
+    let request = alter_request(&[(0, 5)]);
+    let altered = ask!(
+        rig,
+        alice,
+        AlterShareGroupOffsets,
+        0,
+        request,
+        AlterShareGroupOffsetsResponse
+    );
+    assert_eq!(alter_codes(&altered), [0, denied]);
+    for (connection, expected) in [(alice, vec![]), (root, vec![(-1, -1); 2])] {
+        let request = describe_offsets_request();
+        let described = ask!(
+            rig,
+            connection,
+            DescribeShareGroupOffsets,
+            1,
+            request,
+            DescribeShareGroupOffsetsResponse
+        );
+        assert_eq!(offsets_and_lags(&described), expected);
+    }
+}
+
+#[test]
+fn every_version_and_shape_of_the_coordinators_apis_gets_a_response() {
+    let (mut rig, _) = share_broker(Durability::Memory, &[]);
+    rig.create("t0", 2, &[]);
+    heartbeat(&mut rig, "a", 0);
+    let is_tested = |api: &&ApiSpec| matches!(api.key as i16, 76 | 77 | 83..=87 | 90..=92);
+    for api in APIS.iter().filter(is_tested) {
+        for (version, shape) in api
+            .versions()
+            .flat_map(|v| SHAPES.iter().map(move |s| (v, s)))
+        {
+            let connection = rig.connect();
+            rig.send_frame(connection, shape.request(api.key, version));
+            let body = rig.body(connection, api.key, version);
+            let response = MessageStruct::decode(body, api.response, version);
+            assert!(response.is_some(), "{} v{version}", api.name);
+        }
     }
 }

@@ -117,8 +117,11 @@ impl GroupShard {
         }
         self.edit_state_partitions(&mut output, topics, name, |group, next| {
             // A topic's partitions move together, so that a slow one is not mistaken for one that was added later.
-            let initializing = group.partitions.initializing.iter();
-            let done = initializing.filter(|(id, _)| group.unconfirmed.for_topic(*id).is_none());
+            let initializing = &group.partitions.initializing;
+            let waiting = initializing.intersection(&group.unconfirmed);
+            let done = initializing
+                .iter()
+                .filter(|(id, _)| waiting.for_topic(*id).is_none());
             for (topic, index) in done {
                 next.initializing.remove(topic, index);
                 next.initialized.insert(topic, index);

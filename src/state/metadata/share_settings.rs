@@ -55,3 +55,20 @@ impl BrokerSettings {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn reset_durations_are_read_as_iso_8601() {
+        let parse = |text: &str| parse_reset_duration_ms(&format!("by_duration:{text}"));
+        assert_eq!(parse("P1DT2H3M4.5S"), Some(93_784_500));
+        assert_eq!(parse("pt0.0019s"), Some(1));
+        for invalid in [
+            "", "P", "PT", "P1H", "PT1D", "PT1S1M", "PT1.5M", "PT-1S", "PTS", "PT1",
+        ] {
+            assert_eq!(parse(invalid), None, "{invalid}");
+        }
+    }
+}

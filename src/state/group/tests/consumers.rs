@@ -4,6 +4,7 @@ mod fencing;
 mod joining;
 mod migration;
 mod random;
+mod share_groups;
 mod statics;
 mod stored_state;
 mod subscriptions;

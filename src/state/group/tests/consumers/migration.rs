@@ -277,7 +277,7 @@ impl ConsumerFixture {
         match self.shard.groups().get("g").map(GroupEntry::kind) {
             Some(GroupKind::Classic(classic)) => classic.state() == ClassicState::Stable,
             Some(GroupKind::Consumer(consumer)) => consumer.state() == ConsumerGroupState::Stable,
-            None => false,
+            Some(GroupKind::Share(_)) | None => false,
         }
     }
 
@@ -508,7 +508,7 @@ fn whatever_happens_in_both_protocols_no_partition_has_two_readers() {
             fixture.assert_single_ownership(&new, &old);
             let kind = fixture.shard.groups().get("g").map(GroupEntry::kind);
             seen.insert(match kind {
-                None => "nobody",
+                Some(GroupKind::Share(_)) | None => "nobody",
                 Some(GroupKind::Classic(_)) => "classic",
                 Some(GroupKind::Consumer(group)) => {
                     let classics = group.members().values().filter(|m| m.is_classic()).count();
