@@ -2,7 +2,7 @@
 
 use klar_inspect::{Isolation, ShareGroupSettings};
 
-use super::configs::parse_reset_duration_ms;
+use super::config_syntax::parse_reset_duration_ms;
 use super::image::MetadataImage;
 use super::record::ConfigResourceId;
 use super::settings::BrokerSettings;
