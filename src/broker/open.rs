@@ -40,7 +40,7 @@ use crate::node::BrokerNode;
 use crate::parked::ParkedRequests;
 use crate::quotas::QuotaEnforcer;
 use crate::replicas::ReplicaManager;
-use crate::share_partitions::SharePartitionManager;
+use crate::share_partitions::SharePartitionLeader;
 use crate::snapshot::SnapshotCache;
 use crate::state::Broker;
 use crate::timers::BrokerTimers;
@@ -166,7 +166,7 @@ impl Broker {
             share_persister: SharePersister::default(),
             share_operations: ShareOperations::default(),
             coordinator_waits: CoordinatorWaits::default(),
-            shares: SharePartitionManager::default(),
+            shares: SharePartitionLeader::default(),
             txn_verifications: TxnVerifications::default(),
             timers,
             quotas,

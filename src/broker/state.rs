@@ -19,7 +19,7 @@ use crate::node::BrokerNode;
 use crate::parked::ParkedRequests;
 use crate::quotas::QuotaEnforcer;
 use crate::replicas::ReplicaManager;
-use crate::share_partitions::SharePartitionManager;
+use crate::share_partitions::SharePartitionLeader;
 use crate::snapshot;
 use crate::timers::BrokerTimers;
 use crate::txn_verification::TxnVerifications;
@@ -32,7 +32,7 @@ pub struct Broker {
     pub(crate) connections: ConnectionTable,
     pub(crate) parked: ParkedRequests,
     pub(crate) sessions: FetchSessionCache,
-    pub(crate) shares: SharePartitionManager,
+    pub(crate) shares: SharePartitionLeader,
     pub(crate) quotas: QuotaEnforcer,
     pub(crate) groups: GroupCoordinator,
     pub(crate) transactions: TxnCoordinator,

@@ -8,7 +8,8 @@
 //! not divided among partitions. A throttled response keeps its records, where Kafka leaves them locked and undelivered.
 //! The leader archives batches that compaction has emptied, instead of having the consumer acknowledge them as gaps. A start
 //! offset from `share.auto.offset.reset` is stored before any record is delivered, and so is the end of an expired lock
-//! before its record is delivered again. If the log is shorter than the stored state, the group continues at the log's end.
+//! before its record is delivered again. If the log is shorter than the stored state when that is loaded, the group continues
+//! at the log's end with a new state epoch.
 
 use klar_state::share_partition::AcquireLimits;
 use klar_wire::messages::share_fetch::ShareFetchRequest;

@@ -19,7 +19,7 @@ use klar_wire::messages::produce::{
 };
 use klar_wire::{ApiKey, ErrorCode, WireReader};
 
-use super::SharePartitionManager;
+use super::SharePartitionLeader;
 use super::dead_letter_records::{MAX_DEAD_LETTERS_PER_BATCH, build_dead_letters};
 use super::partition::{GroupPartitionKey, LedSharePartition};
 use crate::connections::{sanitize_name, sanitize_reason};
@@ -246,7 +246,7 @@ fn parse_response(api: ApiKey, mut body: WireReader) -> Option<Result<Offset, De
     })
 }
 
-impl SharePartitionManager {
+impl SharePartitionLeader {
     /// Handles the response to a request on the channel for dead letters; `None` if it was lost.
     pub fn on_dead_letter_response(
         &mut self,

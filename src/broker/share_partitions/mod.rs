@@ -1,6 +1,6 @@
 //! The partition leader's side of share groups (KIP-932): each group's records in the partitions that this broker leads.
 //!
-//! [`SharePartitionManager`] loads a group's state from the share coordinator at the first fetch, stores its changes, and
+//! [`SharePartitionLeader`] loads a group's state from the share coordinator at the first fetch, stores its changes, and
 //! drops it when the leadership ends. What waiting requests need to know goes into `updates` and `woken`, which
 //! `api/share_wakeups` processes before the current input is finished.
 //!
@@ -38,7 +38,7 @@ const IDLE_RETENTION_MS: i64 = 600_000;
 
 /// The share sessions and share partitions of a broker.
 #[derive(Debug, Default)]
-pub(crate) struct SharePartitionManager {
+pub(crate) struct SharePartitionLeader {
     pub sessions: ShareSessionCache,
     partitions: BTreeMap<GroupPartitionKey, LedSharePartition>,
     /// The share partitions that have changed during this input.
@@ -66,7 +66,7 @@ pub(crate) enum ShareWaiterUpdate {
     FetchFailed(ConnectionId, PartitionKey, ErrorCode),
 }
 
-impl SharePartitionManager {
+impl SharePartitionLeader {
     /// Does the work that completed state requests, timers and changes have made due. Returns whether there was any.
     pub fn drive_share_partitions(
         &mut self,
@@ -212,7 +212,8 @@ impl SharePartitionManager {
             if epoch == LeaderEpoch(led.leader_epoch.0.saturating_add(1)) {
                 led.leader_epoch = epoch;
             }
-            let is_unused = led.is_idle() && led.last_used.plus_ms(IDLE_RETENTION_MS) <= now;
+            let is_kept = led.state.is_some() && now < led.last_used.plus_ms(IDLE_RETENTION_MS);
+            let is_unused = !is_kept && led.is_idle();
             if epoch != led.leader_epoch || is_unused {
                 dropped.push((key.clone(), ErrorCode::NotLeaderOrFollower));
             } else if let Some(state) = &mut led.state

@@ -42,7 +42,7 @@ pub(super) struct LedSharePartition {
     pub acknowledge_waiters: BTreeSet<(u64, ConnectionId)>,
     pub dead_letter_phase: DeadLetterPhase,
     pub dead_letter_failures: u32,
-    /// Its entry in the manager's timers.
+    /// Its entry in `SharePartitionLeader::timers`.
     pub timer: Option<Time>,
     pub last_used: Time,
     /// An estimate from the last batch, by which reads are sized.

@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use klar_base::ids::{ConnectionId, Time};
-use klar_state::share_partition::{AcknowledgedRange, SharePartition};
+use klar_state::share_partition::{AcknowledgementRun, SharePartition};
 use klar_wire::ErrorCode;
 
-use super::SharePartitionManager;
+use super::SharePartitionLeader;
 use super::partition::{GroupPartitionKey, LedSharePartition, check_leadership};
 use super::reading::ShareFetchBudget;
 use crate::node::BrokerNode;
@@ -23,7 +23,7 @@ fn group_key(member: &ShareMemberKey, partition: PartitionKey) -> GroupPartition
     (partition, Arc::clone(&member.group))
 }
 
-impl SharePartitionManager {
+impl SharePartitionLeader {
     /// The place of a new request in the order of arrival.
     pub fn next_arrival(&mut self) -> u64 {
         self.last_arrival += 1;
@@ -39,7 +39,7 @@ impl SharePartitionManager {
         replicas: &ReplicaManager,
         request: &mut DelayedShareRequest,
         partition: PartitionKey,
-        ranges: &[AcknowledgedRange],
+        ranges: &[AcknowledgementRun],
     ) -> Result<(), (ErrorCode, Option<String>)> {
         let (_, log) = check_leadership(replicas, partition).map_err(|error| (error, None))?;
         let (key, now) = (group_key(&request.member, partition), request.context.now);

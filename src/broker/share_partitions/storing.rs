@@ -14,7 +14,7 @@ use klar_wire::ErrorCode;
 
 use super::dead_letters::DeadLetterPhase;
 use super::partition::{GroupPartitionKey, LedSharePartition};
-use super::{SharePartitionManager, ShareWaiterUpdate};
+use super::{SharePartitionLeader, ShareWaiterUpdate};
 use crate::coordinators::share_persister::{
     SharePersister, ShareStateCompletion, ShareStateOwner, ShareStateRequest,
 };
@@ -132,7 +132,7 @@ fn initial_start_offset(
         .then_some(end)
 }
 
-impl SharePartitionManager {
+impl SharePartitionLeader {
     pub(super) fn on_state_completion(
         &mut self,
         node: &mut BrokerNode,

@@ -18,7 +18,7 @@ const MAX_ACKNOWLEDGED_RANGES: usize = 1_000_000;
 
 /// Consecutive offsets that a member acknowledges in the same way.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct AcknowledgedRange {
+pub struct AcknowledgementRun {
     offsets: Range<Offset>,
     /// `None` renews the lock (KIP-1222).
     ending: Option<DeliveryEnding>,
@@ -95,7 +95,7 @@ impl AcknowledgeError {
 pub fn parse_acknowledgements<'a>(
     batches: impl IntoIterator<Item = (i64, i64, &'a [i8])>,
     may_renew: bool,
-) -> Result<Vec<AcknowledgedRange>, AcknowledgeError> {
+) -> Result<Vec<AcknowledgementRun>, AcknowledgeError> {
     let (mut ranges, mut previous_last) = (Vec::new(), -1);
     for (first, last, types) in batches {
         if first > last || first < previous_last {
@@ -123,7 +123,7 @@ pub fn parse_acknowledgements<'a>(
                 1 => batch_end,
                 _ => Offset(start.0.saturating_add(run.len() as i64)),
             };
-            ranges.push(AcknowledgedRange {
+            ranges.push(AcknowledgementRun {
                 offsets: start..end,
                 ending,
                 batch_end,
@@ -144,7 +144,7 @@ impl SharePartition {
         &mut self,
         now: Time,
         member: &Arc<str>,
-        ranges: &[AcknowledgedRange],
+        ranges: &[AcknowledgementRun],
         settings: &ShareGroupSettings,
     ) -> Result<u64, AcknowledgeError> {
         self.expire_locks(now, settings);
@@ -223,7 +223,7 @@ impl SharePartition {
         &self,
         member: &Arc<str>,
         first: Offset,
-        acknowledged: &AcknowledgedRange,
+        acknowledged: &AcknowledgementRun,
         settings: &ShareGroupSettings,
     ) -> Result<(), AcknowledgeError> {
         if self.start == self.end {

@@ -20,7 +20,7 @@ use std::collections::VecDeque;
 use std::ops::Range;
 
 pub use acknowledge::{
-    AcknowledgeError, AcknowledgedRange, DeliveryEnding, EndedDelivery, parse_acknowledgements,
+    AcknowledgeError, AcknowledgementRun, DeliveryEnding, EndedDelivery, parse_acknowledgements,
 };
 pub use acquire::{AcquireLimits, AcquiredRange, RecordAcquisition};
 use klar_base::ids::{Offset, Time};

@@ -21,7 +21,7 @@ const RENEW: i8 = 4;
 const LOCK_MS: i64 = 1_000;
 
 /// First offset, last offset and delivery count.
-type Delivered = (i64, i64, i16);
+type AcquiredOffsets = (i64, i64, i16);
 
 /// A leader on a log of equal batches, and a coordinator that keeps one state per offset.
 struct QueueFixture {
@@ -57,7 +57,7 @@ impl QueueFixture {
         fixture
     }
 
-    fn fetch(&mut self, member: &str, max_records: i64) -> Vec<Delivered> {
+    fn fetch(&mut self, member: &str, max_records: i64) -> Vec<AcquiredOffsets> {
         self.fetch_with(member, max_records, 500, false)
     }
 
@@ -67,7 +67,7 @@ impl QueueFixture {
         max_records: i64,
         batch_size: i64,
         is_record_limit: bool,
-    ) -> Vec<Delivered> {
+    ) -> Vec<AcquiredOffsets> {
         let limits = AcquireLimits {
             max_records,
             batch_size,
@@ -170,7 +170,7 @@ impl QueueFixture {
 
 #[test]
 fn the_acquire_mode_and_the_batch_size_shape_what_is_acquired() {
-    let table: [(i64, i64, bool, &[Delivered]); 6] = [
+    let table: [(i64, i64, bool, &[AcquiredOffsets]); 6] = [
         (1, 500, false, &[(0, 9, 1)]),
         (25, 500, false, &[(0, 29, 1)]),
         (25, 10, false, &[(0, 9, 1), (10, 19, 1), (20, 29, 1)]),

@@ -6,14 +6,14 @@ use klar_wire::ErrorCode;
 use klar_wire::messages::fetch::FetchResponse;
 use klar_wire::records::{BatchBuilder, CompressionCodec, batches};
 
-use super::{ACCEPT, ONE, REJECT, RELEASE, ShareCluster, TestMember};
+use super::{ACCEPT, FetchingTestMember, ONE, REJECT, RELEASE, ShareCluster};
 use crate::rig::{ask, fetch_request, produce_request};
 
 const ENABLED: (&str, &str) = ("errors.deadletterqueue.group.enable", "true");
 const TOPIC_NAME: &str = "errors.deadletterqueue.topic.name";
 
 impl ShareCluster {
-    fn wait_for_start_offset(&mut self, member: &TestMember, offset: i64) {
+    fn wait_for_start_offset(&mut self, member: &FetchingTestMember, offset: i64) {
         self.cluster.wait_for("the start offset moves", |cluster| {
             let partitions = cluster.snapshot(member.client.0).share_partitions;
             partitions
@@ -191,8 +191,9 @@ fn a_topic_that_breaks_the_rules_gets_no_dead_letters_and_an_event_says_why() {
     }
 }
 
-#[test]
-fn a_new_leader_writes_the_dead_letters_that_its_predecessor_could_not() {
+/// A cluster in which a member has rejected offset 0 while the only replica of the dead-letter topic is down, and the
+/// broker of that replica.
+fn with_pending_dead_letter() -> (ShareCluster, FetchingTestMember, BrokerId) {
     let mut shares = ShareCluster::new(3, &[], &[]);
     shares.produce(0, 1);
     let mut a = shares.member("a");
@@ -217,6 +218,25 @@ fn a_new_leader_writes_the_dead_letters_that_its_predecessor_could_not() {
         topic: "dlq.t".to_owned(),
     };
     assert_eq!(shares.snapshot(&a).archived[0].dead_letter, pending);
+    (shares, a, third)
+}
+
+#[test]
+fn a_record_is_archived_without_a_dead_letter_if_the_topic_stays_unavailable() {
+    let (mut shares, a, _) = with_pending_dead_letter();
+    shares.cluster.pass_ms(20_000);
+    assert_eq!(shares.snapshot(&a).start_offset, Some(Offset(0)));
+    shares.wait_for_start_offset(&a, 1);
+    let failed = DeadLetterStatus::Failed {
+        topic: "dlq.t".to_owned(),
+        cause: "its partition 0 has no leader".to_owned(),
+    };
+    assert_eq!(shares.snapshot(&a).archived[0].dead_letter, failed);
+}
+
+#[test]
+fn a_new_leader_writes_the_dead_letters_that_its_predecessor_could_not() {
+    let (mut shares, a, third) = with_pending_dead_letter();
     shares.cluster.kill(a.client.0);
     shares.cluster.start(third);
     shares.cluster.pass_ms(10_000);

@@ -6,7 +6,9 @@ use klar_wire::messages::delete_share_group_state::{
     DeleteShareGroupStateRequest, DeleteShareGroupStateResponse, DeleteStateData, PartitionData,
 };
 
-use super::{ACCEPT, ONE, REJECT, RELEASE, ShareCluster, TestMember, delivered, error, partitions};
+use super::{
+    ACCEPT, FetchingTestMember, ONE, REJECT, RELEASE, ShareCluster, delivered, error, partitions,
+};
 use crate::rig::ask;
 
 impl ShareCluster {
@@ -146,7 +148,7 @@ fn a_broker_that_no_longer_leads_names_the_new_leader() {
     );
 }
 
-fn other_broker(member: &TestMember) -> BrokerId {
+fn other_broker(member: &FetchingTestMember) -> BrokerId {
     BrokerId(member.client.0.0 % 3 + 1)
 }
 

@@ -38,9 +38,9 @@ const LOCK_MS: i64 = 30_000;
 const ONE: BrokerId = BrokerId(1);
 
 /// First offset, last offset and delivery count.
-type Delivered = (i64, i64, i16);
+type DeliveredOffsets = (i64, i64, i16);
 /// First offset, last offset and acknowledgement type.
-type Acknowledged = (i64, i64, i8);
+type AcknowledgedOffsets = (i64, i64, i8);
 
 /// A cluster with the topic `t`, whose share state is initialized for the group `g`.
 struct ShareCluster {
@@ -49,7 +49,7 @@ struct ShareCluster {
 }
 
 /// A member with its connection and the epoch of its next request.
-struct TestMember {
+struct FetchingTestMember {
     id: &'static str,
     client: Client,
     epoch: i32,
@@ -69,7 +69,7 @@ fn partitions(response: &ShareFetchResponse) -> Vec<&PartitionData> {
 }
 
 /// What a response without errors has acquired.
-fn delivered(response: &ShareFetchResponse) -> Vec<Delivered> {
+fn delivered(response: &ShareFetchResponse) -> Vec<DeliveredOffsets> {
     let acquired = partitions(response).into_iter().flat_map(|partition| {
         assert_eq!(
             (partition.error_code, partition.acknowledge_error_code),
@@ -259,13 +259,13 @@ impl ShareCluster {
     }
 
     /// A member that is connected to the leader of `t-0`.
-    fn member(&mut self, id: &'static str) -> TestMember {
+    fn member(&mut self, id: &'static str) -> FetchingTestMember {
         let at = (1..=3)
             .map(BrokerId)
             .find(|id| self.cluster.is_up(*id))
             .unwrap();
         let leader = self.leader(at);
-        TestMember {
+        FetchingTestMember {
             id,
             client: self.cluster.connect(leader),
             epoch: 0,
@@ -273,7 +273,11 @@ impl ShareCluster {
     }
 
     /// The member's next fetch from `t-0`.
-    fn request(&self, member: &mut TestMember, acknowledged: &[Acknowledged]) -> ShareFetchRequest {
+    fn request(
+        &self,
+        member: &mut FetchingTestMember,
+        acknowledged: &[AcknowledgedOffsets],
+    ) -> ShareFetchRequest {
         let batches = acknowledged
             .iter()
             .map(|&(first_offset, last_offset, kind)| AcknowledgementBatch {
@@ -301,7 +305,11 @@ impl ShareCluster {
         }
     }
 
-    fn send(&mut self, member: &TestMember, request: &ShareFetchRequest) -> ShareFetchResponse {
+    fn send(
+        &mut self,
+        member: &FetchingTestMember,
+        request: &ShareFetchRequest,
+    ) -> ShareFetchResponse {
         ask!(
             self.cluster,
             member.client,
@@ -313,7 +321,7 @@ impl ShareCluster {
     }
 
     /// Sends a fetch without waiting for its response.
-    fn post(&mut self, member: &TestMember, request: &ShareFetchRequest) {
+    fn post(&mut self, member: &FetchingTestMember, request: &ShareFetchRequest) {
         self.cluster
             .post(member.client, ApiKey::ShareFetch, 2, |writer| {
                 request.encode(writer, 2).unwrap();
@@ -321,7 +329,7 @@ impl ShareCluster {
     }
 
     /// Sends a fetch that waits for ten minutes.
-    fn long_poll(&mut self, member: &mut TestMember, acknowledged: &[Acknowledged]) {
+    fn long_poll(&mut self, member: &mut FetchingTestMember, acknowledged: &[AcknowledgedOffsets]) {
         let request = ShareFetchRequest {
             max_wait_ms: 600_000,
             ..self.request(member, acknowledged)
@@ -329,23 +337,27 @@ impl ShareCluster {
         self.post(member, &request);
     }
 
-    fn receive(&mut self, member: &TestMember) -> ShareFetchResponse {
+    fn receive(&mut self, member: &FetchingTestMember) -> ShareFetchResponse {
         self.cluster
             .wait_for("a response", |cluster| cluster.has_response(member.client));
         let mut body = self.cluster.body(member.client, ApiKey::ShareFetch, 2);
         ShareFetchResponse::decode(&mut body, 2).unwrap()
     }
 
-    fn fetch(&mut self, member: &mut TestMember, acknowledged: &[Acknowledged]) -> Vec<Delivered> {
+    fn fetch(
+        &mut self,
+        member: &mut FetchingTestMember,
+        acknowledged: &[AcknowledgedOffsets],
+    ) -> Vec<DeliveredOffsets> {
         let request = self.request(member, acknowledged);
         delivered(&self.send(member, &request))
     }
 
     fn acknowledge_with(
         &mut self,
-        member: &mut TestMember,
+        member: &mut FetchingTestMember,
         version: i16,
-        acknowledged: &[Acknowledged],
+        acknowledged: &[AcknowledgedOffsets],
     ) -> ShareAcknowledgeResponse {
         use share_acknowledge::{
             AcknowledgePartition, AcknowledgeTopic, AcknowledgementBatch, ShareAcknowledgeRequest,
@@ -382,20 +394,24 @@ impl ShareCluster {
     }
 
     /// The error of the request, or else of its partition.
-    fn acknowledge(&mut self, member: &mut TestMember, acknowledged: &[Acknowledged]) -> ErrorCode {
+    fn acknowledge(
+        &mut self,
+        member: &mut FetchingTestMember,
+        acknowledged: &[AcknowledgedOffsets],
+    ) -> ErrorCode {
         let response = self.acknowledge_with(member, 2, acknowledged);
         let partition = response.responses.first().map(|topic| &topic.partitions[0]);
         error(partition.map_or(response.error_code, |partition| partition.error_code))
     }
 
-    fn disconnect(&mut self, member: &TestMember) {
+    fn disconnect(&mut self, member: &FetchingTestMember) {
         let (at, id) = member.client;
         self.cluster
             .with(at, |broker, now| broker.on_disconnected(now, id));
     }
 
     /// `t-0` in the snapshot of the member's broker.
-    fn snapshot(&mut self, member: &TestMember) -> Arc<SharePartitionSnapshot> {
+    fn snapshot(&mut self, member: &FetchingTestMember) -> Arc<SharePartitionSnapshot> {
         Arc::clone(&self.cluster.snapshot(member.client.0).share_partitions[0])
     }
 

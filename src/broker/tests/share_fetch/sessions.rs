@@ -216,6 +216,13 @@ fn unknown_partitions_and_groups_fail_at_once() {
             0,
             ErrorCode::UnknownServerError,
         ),
+        ("", shares.topic, 0, ErrorCode::UnknownServerError),
+        (
+            &"g".repeat(32_767),
+            shares.topic,
+            0,
+            ErrorCode::UnknownServerError,
+        ),
     ] {
         let mut a = shares.member("a");
         let (mut request, sent_at) = (shares.request(&mut a, &[]), shares.cluster.now);
