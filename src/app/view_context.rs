@@ -10,7 +10,7 @@ use std::sync::Arc;
 use klar_base::ids::Time;
 use klar_inspect::{
     ClusterSnapshot, Command, CommandId, ConnectionSnapshot, ConsumerSnapshot, ProducerSnapshot,
-    SnapshotFocus, TopicSnapshot, VisibleRows, shell_word,
+    ShareCommand, SnapshotFocus, TopicSnapshot, VisibleRows, shell_word,
 };
 use klar_source::SourceCapabilities;
 use klar_source::recording::SnapshotRecording;
@@ -93,6 +93,8 @@ impl ViewContext<'_> {
             | Command::StopConsumer { .. }
             // The producer's numbers show the result.
             | Command::EndTransaction { .. } => NoticePolicy::FailuresOnly,
+            // The diagram and the consumer's state show the result.
+            Command::Share(share) if matches!(**share, ShareCommand::Acknowledge { .. } | ShareCommand::SetBehaviour { .. }) => NoticePolicy::FailuresOnly,
             // The transfer's status line shows its progress.
             Command::ImportRecords(_)
             | Command::ImportTransaction { .. }

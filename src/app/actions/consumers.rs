@@ -1,16 +1,15 @@
 //! Actions on one of klar's built-in consumers.
 
-use klar_inspect::{Command, ConsumerSnapshot};
+use klar_inspect::Command;
 
-use crate::query::consumers::{ConsumerAction, available_actions, start_command};
+use crate::query::consumers::{AnyConsumer, ConsumerAction, available_actions};
 use crate::query::undo::{self, UndoOffer};
 use crate::state::SelectedItem;
 use crate::view_context::ViewContext;
 
 /// Executes the action. After a crash or a removal, undo starts another consumer with the same plan.
-pub fn perform(view: &mut ViewContext<'_>, consumer: &ConsumerSnapshot, act: ConsumerAction) {
-    let id = consumer.id;
-    let again = start_command(consumer.plan.clone(), consumer.isolation, 1);
+pub fn perform(view: &mut ViewContext<'_>, consumer: AnyConsumer<'_>, act: ConsumerAction) {
+    let (id, again) = (consumer.id(), consumer.restart_command());
     let (command, ends) = match act {
         ConsumerAction::Pause => (Command::PauseConsumer { id }, None),
         ConsumerAction::Resume => (Command::ResumeConsumer { id }, None),
@@ -31,23 +30,22 @@ pub fn perform(view: &mut ViewContext<'_>, consumer: &ConsumerSnapshot, act: Con
 }
 
 /// The selected consumer, whether selected directly or as a member of its group.
-pub fn selected(view: &ViewContext<'_>) -> Option<ConsumerSnapshot> {
+pub fn selected<'a>(view: &ViewContext<'a>) -> Option<AnyConsumer<'a>> {
     let snapshot = view.snapshot;
-    let found = match &view.state.selection {
-        SelectedItem::Consumer(id) => snapshot.consumer(*id),
-        SelectedItem::Member(group, member) => snapshot.own_member(group, member),
+    match &view.state.selection {
+        SelectedItem::Consumer(id) => AnyConsumer::all(snapshot).find(|own| own.id() == *id),
+        SelectedItem::Member(group, member) => AnyConsumer::of_member(snapshot, group, member),
         _ => None,
-    };
-    found.cloned()
+    }
 }
 
 pub fn can_perform(view: &ViewContext<'_>, act: ConsumerAction) -> bool {
     let one = selected(view);
-    view.abilities.produce && one.is_some_and(|one| available_actions(one.state).contains(&act))
+    view.abilities.produce && one.is_some_and(|one| available_actions(one.state()).contains(&act))
 }
 
 pub fn perform_on_selected(view: &mut ViewContext<'_>, act: ConsumerAction) {
     if let Some(consumer) = selected(view) {
-        perform(view, &consumer, act);
+        perform(view, consumer, act);
     }
 }

@@ -1,15 +1,13 @@
 //! Actions of the Groups view.
 
-use std::sync::Arc;
-
 use egui::Key;
 use klar_base::ids::PartitionIndex;
 use klar_inspect::{Command, GroupSnapshot};
 
-use super::{KeyShortcut, UiAction, next_row, previous_row};
+use super::{KeyShortcut, UiAction, next_row, previous_row, without_shortcut};
+use crate::query::any_group::AnyGroup;
 use crate::query::consumers::stoppable_members;
-use crate::query::groups::can_join;
-use crate::state::{DialogKind, GroupTab};
+use crate::state::{DialogKind, GroupTab, ShareGroupTab};
 use crate::view_context::ViewContext;
 
 const GROUP: &str = "Groups";
@@ -48,7 +46,7 @@ pub const ACTIONS: &[UiAction] = &[
         is_enabled: |view| can_change(view) && joinable_group(view).is_some(),
         run: |view| {
             if let Some(group) = joinable_group(view) {
-                view.state.add_member(&group);
+                view.state.add_member(view.snapshot, &group);
             }
         },
     },
@@ -98,10 +96,31 @@ pub const ACTIONS: &[UiAction] = &[
         is_enabled: shows_group,
         run: |view| view.state.group_tab = GroupTab::Rebalances,
     },
+    without_shortcut(GROUP, "Records tab", shows_own_share_group, |view| {
+        view.state.share.tab = ShareGroupTab::Records
+    }),
+    without_shortcut(GROUP, "Partitions tab", shows_share_group, |view| {
+        view.state.share.tab = ShareGroupTab::Partitions
+    }),
+    without_shortcut(GROUP, "Members tab", shows_share_group, |view| {
+        view.state.share.tab = ShareGroupTab::Members
+    }),
+    without_shortcut(GROUP, "Archived tab", shows_own_share_group, |view| {
+        view.state.share.tab = ShareGroupTab::Archived
+    }),
+    without_shortcut(GROUP, "Config tab", shows_share_group, |view| {
+        view.state.share.tab = ShareGroupTab::Config
+    }),
 ];
 
 /// Whether a list that the arrow keys can step through is visible.
 fn shows_rows(view: &ViewContext<'_>) -> bool {
+    if shows_share_group(view) {
+        return !matches!(
+            view.state.share.tab,
+            ShareGroupTab::Records | ShareGroupTab::Config
+        );
+    }
     let tab = view.state.group_tab;
     view.state.open_group.is_none() || tab != GroupTab::Rebalances
 }
@@ -110,19 +129,19 @@ fn shows_rows(view: &ViewContext<'_>) -> bool {
 fn current_group(view: &ViewContext<'_>) -> Option<String> {
     let state = &view.state;
     let name = state.open_group.as_deref().or(state.selection.group())?;
-    view.snapshot.group(name).map(|group| group.group.clone())
+    AnyGroup::find(view.snapshot, name).map(|group| group.name().to_owned())
 }
 
-fn joinable_group(view: &ViewContext<'_>) -> Option<Arc<GroupSnapshot>> {
-    let group = view.snapshot.group(&current_group(view)?)?;
-    can_join(group).then(|| Arc::clone(group))
+fn joinable_group(view: &ViewContext<'_>) -> Option<String> {
+    let group = AnyGroup::find(view.snapshot, &current_group(view)?)?;
+    group.can_be_joined().then(|| group.name().to_owned())
 }
 
 /// The ids of klar's built-in consumers in the current group.
 fn own_members(view: &ViewContext<'_>) -> Vec<u64> {
     let group = current_group(view).unwrap_or_default();
     let own = stoppable_members(&group, view.snapshot);
-    own.into_iter().map(|one| one.id).collect()
+    own.into_iter().map(|one| one.id()).collect()
 }
 
 fn can_change(view: &ViewContext<'_>) -> bool {
@@ -137,7 +156,16 @@ fn delete_offset_dialog(view: &ViewContext<'_>) -> Option<DialogKind> {
 }
 
 fn shows_group(view: &ViewContext<'_>) -> bool {
-    view.state.open_group.is_some()
+    view.state.open_group.is_some() && !shows_share_group(view)
+}
+
+fn shows_share_group(view: &ViewContext<'_>) -> bool {
+    let open = view.state.open_group.as_deref();
+    open.is_some_and(|name| view.snapshot.share_group(name).is_some())
+}
+
+fn shows_own_share_group(view: &ViewContext<'_>) -> bool {
+    shows_share_group(view) && !view.is_remote()
 }
 
 /// The selected partition, if this group has committed something for it.

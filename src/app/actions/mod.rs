@@ -25,6 +25,7 @@ pub mod remote;
 pub mod replay;
 pub mod schemas;
 pub mod security;
+pub mod share_consumers;
 mod shortcut;
 pub mod start;
 pub mod time_control;
@@ -88,6 +89,7 @@ pub const ACTION_TABLE: &[ActionSection] = &[
     for_all_views(follow_key::ACTIONS),
     for_all_views(records::ACTIONS),
     for_all_views(producers::ACTIONS),
+    for_all_views(share_consumers::ACTIONS),
     for_all_views(transactions::ACTIONS),
     for_all_views(schemas::ACTIONS),
     for_all_views(security::ACTIONS),

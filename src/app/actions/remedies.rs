@@ -2,9 +2,9 @@
 
 use klar_inspect::{Command, ConsumerMode, ConsumerSnapshot, ReadFrom};
 
+use crate::query::any_group::AnyGroup;
 use crate::query::consumers::start_command;
 use crate::query::empty_state::EmptyStateRemedy;
-use crate::query::groups::can_join;
 use crate::state::{DialogKind, GroupTab, TopicTab};
 use crate::view_context::ViewContext;
 
@@ -13,8 +13,8 @@ pub fn is_available(view: &ViewContext<'_>, help: &EmptyStateRemedy) -> bool {
     let abilities = &view.abilities;
     match help {
         EmptyStateRemedy::AddMember(name) => {
-            let group = view.snapshot.group(name);
-            abilities.produce && group.is_some_and(|group| can_join(group))
+            let group = AnyGroup::find(view.snapshot, name);
+            abilities.produce && group.is_some_and(AnyGroup::can_be_joined)
         }
         EmptyStateRemedy::WriteRecord(_)
         | EmptyStateRemedy::WriteInTransactions(_)
@@ -35,11 +35,7 @@ pub fn apply(view: &mut ViewContext<'_>, help: &EmptyStateRemedy) -> bool {
         EmptyStateRemedy::AddPartitions(topic) => {
             view.state.dialog = Some(DialogKind::AddPartitions(topic.clone()));
         }
-        EmptyStateRemedy::AddMember(name) => {
-            if let Some(group) = view.snapshot.group(name).cloned() {
-                view.state.add_member(&group);
-            }
-        }
+        EmptyStateRemedy::AddMember(name) => view.state.add_member(view.snapshot, name),
         EmptyStateRemedy::ShowGroup(group) => {
             view.state.open_group(group);
             view.state.group_tab = GroupTab::Assignment;

@@ -71,6 +71,7 @@ impl ClusterTabState {
         transfers.any(|one| one.state == TransferState::Running)
             || !snapshot.producers.is_empty()
             || !snapshot.consumers.is_empty()
+            || !snapshot.share_consumers.is_empty()
     }
 }
 

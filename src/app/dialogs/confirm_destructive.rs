@@ -4,7 +4,7 @@
 use egui::{Label, RichText, ScrollArea, Ui};
 use klar_inspect::{Command, SecurityCommand, one_line};
 
-use super::{delete_schema, draw_command_failure, is_command_pending, unlock};
+use super::{delete_schema, draw_command_failure, group, is_command_pending, unlock};
 use crate::input::enter_key;
 use crate::query::destructive::{ConfirmedResourceKind, DestructivePreview};
 use crate::state::DialogKind;
@@ -38,6 +38,9 @@ pub fn replace_simple_confirmation(view: &mut ViewContext<'_>) {
             group,
             partitions: vec![(topic, index)],
         },
+        Some(DialogKind::DeleteShareOffsets(name, topic)) => {
+            group::delete_share_offsets_command(&name, &topic)
+        }
         Some(DialogKind::AbortTransaction(transactional_id)) => {
             Command::AbortTransaction { transactional_id }
         }

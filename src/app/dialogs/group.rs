@@ -1,39 +1,43 @@
-//! The dialogs that confirm deleting a group, or its committed offset for a partition.
+//! The dialogs that confirm deleting a group, its committed offset for a partition, or a share group's offsets.
 
 use egui::Ui;
 use klar_base::ids::PartitionIndex;
-use klar_inspect::Command;
+use klar_inspect::{Command, GroupSnapshot, ShareCommand};
 
 use super::draw_confirm_buttons;
+use crate::query::consumers::share_command;
 use crate::query::groups::member_names;
+use crate::query::share_groups::group_with_offsets;
 use crate::view_context::ViewContext;
 use crate::{format, widgets};
 
+/// The most members that a dialog names.
+const MAX_NAMED_MEMBERS: usize = 8;
+
+const SHARE_GROUP_RESTARTS: &str = "Members that join later start according to share.auto.offset.reset, by default at \
+     the end of the log. This cannot be undone.";
+
 /// Asks before a group is deleted with its offsets.
 pub fn draw_delete_group(ui: &mut Ui, view: &mut ViewContext<'_>, name: &str) {
-    let Some(group) = view.snapshot.group(name).cloned() else {
+    let Some(group) = group_with_offsets(view.snapshot, name) else {
         widgets::paragraph(ui, &format!("Group {name} no longer exists."));
         return;
     };
     widgets::title(ui, &format!("Delete group {name}"));
     let offsets = group.offsets.len() as u64;
-    widgets::paragraph(
-        ui,
-        &format!(
+    let effect = match view.snapshot.share_group(name) {
+        Some(_) => format!(
+            "Deletes {} and the state of all records in flight. {SHARE_GROUP_RESTARTS}",
+            format::pluralize(offsets, "start offset")
+        ),
+        None => format!(
             "Deletes {}. Consumers that join this group later start according to auto.offset.reset. This cannot be \
              undone.",
             format::pluralize(offsets, "committed offset")
         ),
-    );
-    if !group.members.is_empty() {
-        let names = member_names(&group).join(", ");
-        widgets::paragraph(
-            ui,
-            &format!(
-                "It still has members, so the coordinator will refuse. Stop them first: {names}."
-            ),
-        );
-    }
+    };
+    widgets::paragraph(ui, &effect);
+    draw_blocking_members(ui, &group);
     draw_confirm_buttons(ui, view, "Delete group", true, |view| {
         view.send_from_dialog(Command::DeleteGroup {
             group: name.to_owned(),
@@ -72,4 +76,41 @@ pub fn draw_delete_offset(
             partitions: vec![(topic.to_owned(), index)],
         });
     });
+}
+
+/// Asks before a share group's state of a topic is deleted.
+pub fn draw_delete_share_offsets(ui: &mut Ui, view: &mut ViewContext<'_>, name: &str, topic: &str) {
+    let Some(group) = group_with_offsets(view.snapshot, name) else {
+        widgets::paragraph(ui, &format!("Group {name} no longer exists."));
+        return;
+    };
+    widgets::title(ui, &format!("Delete the offsets for {topic}"));
+    let effect = format!("Share group {name} forgets which records of {topic} it has accepted.");
+    widgets::paragraph(ui, &format!("{effect} {SHARE_GROUP_RESTARTS}"));
+    draw_blocking_members(ui, &group);
+    draw_confirm_buttons(ui, view, "Delete offsets", true, |view| {
+        view.send_from_dialog(delete_share_offsets_command(name, topic));
+    });
+}
+
+pub fn delete_share_offsets_command(group: &str, topic: &str) -> Command {
+    share_command(ShareCommand::DeleteOffsets {
+        group: group.to_owned(),
+        topics: vec![topic.to_owned()],
+    })
+}
+
+fn draw_blocking_members(ui: &mut Ui, group: &GroupSnapshot) {
+    let mut names = member_names(group);
+    if names.is_empty() {
+        return;
+    }
+    if let more @ 1.. = names.len().saturating_sub(MAX_NAMED_MEMBERS) {
+        names.truncate(MAX_NAMED_MEMBERS);
+        names.push(format!("and {more} more"));
+    }
+    let names = names.join(", ");
+    let sentence =
+        format!("It still has members, so the coordinator will refuse. Stop them first: {names}.");
+    widgets::paragraph(ui, &sentence);
 }

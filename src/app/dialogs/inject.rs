@@ -6,6 +6,7 @@ use klar_inspect::{ClusterSnapshot, Command, one_line};
 use super::{draw_command_failure, is_command_pending};
 use crate::actions::injections::{MAKE_REQUESTS_FAIL, why_unavailable};
 use crate::forms::injection::{FaultChoice, FrequencyChoice, InjectionForm, ctl_arguments};
+use crate::query::any_group::AnyGroup;
 use crate::query::injections::{connected_clients, prediction};
 use crate::theme::{ColorTheme, injections as measure, size, space};
 use crate::view_context::ViewContext;
@@ -179,7 +180,7 @@ fn draw_selectors(
         widgets::hinted_field(ui, &mut form.partition, "Only partition", "any partition");
     });
     facts.field("Group", |ui| {
-        let groups = snapshot.groups.iter().map(|group| group.group.as_str());
+        let groups = AnyGroup::all(snapshot).map(AnyGroup::name);
         name_field(ui, &mut form.group, "group", || groups.collect());
     });
     facts.field("Transactional id", |ui| {

@@ -166,6 +166,9 @@ impl DialogHost {
             DialogKind::AbortHanging(producer) => {
                 transaction::draw_abort_stray(ui, view, *producer)
             }
+            DialogKind::DeleteShareOffsets(name, topic) => {
+                group::draw_delete_share_offsets(ui, view, name, topic);
+            }
             DialogKind::DeleteOffset(name, topic, index) => {
                 group::draw_delete_offset(ui, view, name, topic, *index);
             }

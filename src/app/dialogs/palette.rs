@@ -34,6 +34,7 @@ enum PaletteEntry {
     Broker(BrokerId),
     BrokerPage(BrokerId),
     Group(String),
+    ShareGroup(String),
     Subject(String),
     /// A transaction, by its transactional id.
     Transaction(String),
@@ -54,8 +55,50 @@ enum PaletteMatch {
     Entry(PaletteEntry),
     Topic(usize),
     Group(usize),
+    ShareGroup(usize),
     Transaction(usize),
     Subject(usize),
+}
+
+impl PaletteMatch {
+    fn into_entry(self, context: &ViewContext<'_>) -> PaletteEntry {
+        let snapshot = context.snapshot;
+        let subjects = context.registry().map_or(&[][..], |one| &one.subjects);
+        match self {
+            PaletteMatch::Entry(entry) => entry,
+            PaletteMatch::Topic(at) => PaletteEntry::Topic(snapshot.topics[at].name.clone()),
+            PaletteMatch::Group(at) => PaletteEntry::Group(snapshot.groups[at].group.clone()),
+            PaletteMatch::ShareGroup(at) => {
+                PaletteEntry::ShareGroup(snapshot.share_groups[at].group.clone())
+            }
+            PaletteMatch::Subject(at) => PaletteEntry::Subject(subjects[at].name.clone()),
+            PaletteMatch::Transaction(at) => {
+                PaletteEntry::Transaction(snapshot.transactions[at].id.clone())
+            }
+        }
+    }
+}
+
+/// The topics, groups, transactions and subjects that match, with their scores.
+fn name_matches(query: &str, context: &ViewContext<'_>) -> Vec<(i32, PaletteMatch)> {
+    let snapshot = context.snapshot;
+    let subjects = context.registry().map_or(&[][..], |one| &one.subjects);
+    let mut scored = Vec::new();
+    let mut add = |names: &mut dyn Iterator<Item = &String>, found: fn(usize) -> PaletteMatch| {
+        let matching = |(at, name): (usize, &String)| Some((score(name, query)?, found(at)));
+        scored.extend(names.enumerate().filter_map(matching));
+    };
+    let topics = &mut snapshot.topics.iter().map(|one| &one.name);
+    add(topics, PaletteMatch::Topic);
+    let groups = &mut snapshot.groups.iter().map(|one| &one.group);
+    add(groups, PaletteMatch::Group);
+    let share_groups = &mut snapshot.share_groups.iter().map(|one| &one.group);
+    add(share_groups, PaletteMatch::ShareGroup);
+    let transactions = &mut snapshot.transactions.iter().map(|one| &one.id);
+    add(transactions, PaletteMatch::Transaction);
+    let subjects = &mut subjects.iter().map(|one| &one.name);
+    add(subjects, PaletteMatch::Subject);
+    scored
 }
 
 impl PaletteEntry {
@@ -66,7 +109,9 @@ impl PaletteEntry {
             PaletteEntry::Topic(name) | PaletteEntry::Subject(name) => name.clone(),
             PaletteEntry::Broker(id) => format!("Broker {id}"),
             PaletteEntry::BrokerPage(id) => format!("Open broker {id}"),
-            PaletteEntry::Group(name) | PaletteEntry::Transaction(name) => name.clone(),
+            PaletteEntry::Group(name)
+            | PaletteEntry::ShareGroup(name)
+            | PaletteEntry::Transaction(name) => name.clone(),
             PaletteEntry::Lesson(nth) => ALL_LESSONS[*nth].title.clone(),
             PaletteEntry::FollowKey(key) => format!("Follow key {}", key.name),
             PaletteEntry::FindText(text) => format!("Find “{text}” in all topics"),
@@ -88,6 +133,7 @@ impl PaletteEntry {
             PaletteEntry::Broker(_) => "broker".to_owned(),
             PaletteEntry::BrokerPage(_) => "page".to_owned(),
             PaletteEntry::Group(_) => "group".to_owned(),
+            PaletteEntry::ShareGroup(_) => "share group".to_owned(),
             PaletteEntry::Subject(_) => "subject".to_owned(),
             PaletteEntry::Transaction(_) => "transaction".to_owned(),
             PaletteEntry::Lesson(_) => "experiment".to_owned(),
@@ -105,7 +151,9 @@ impl PaletteEntry {
             PaletteEntry::Topic(name) => view.state.open_topic(name),
             PaletteEntry::Broker(id) => view.state.select(SelectedItem::Broker(*id)),
             PaletteEntry::BrokerPage(id) => view.state.open_broker(*id),
-            PaletteEntry::Group(name) => view.state.open_group(name),
+            PaletteEntry::Group(name) | PaletteEntry::ShareGroup(name) => {
+                view.state.open_group(name)
+            }
             PaletteEntry::Subject(name) => view.state.open_subject(name, None),
             PaletteEntry::Transaction(id) => {
                 view.state.select(SelectedItem::Transaction(id.clone()))
@@ -218,28 +266,7 @@ impl CommandPalette {
                 ))
             })
             .collect();
-        let (topics, groups) = (&context.snapshot.topics, &context.snapshot.groups);
-        let transactions = &context.snapshot.transactions;
-        let subjects = context.registry().map_or(&[][..], |one| &one.subjects);
-        let mut add = |names: &mut dyn Iterator<Item = &String>,
-                       found: fn(usize) -> PaletteMatch| {
-            let matching =
-                |(at, name): (usize, &String)| Some((score(name, &self.query)?, found(at)));
-            scored.extend(names.enumerate().filter_map(matching));
-        };
-        add(&mut topics.iter().map(|one| &one.name), PaletteMatch::Topic);
-        add(
-            &mut groups.iter().map(|one| &one.group),
-            PaletteMatch::Group,
-        );
-        add(
-            &mut transactions.iter().map(|one| &one.id),
-            PaletteMatch::Transaction,
-        );
-        add(
-            &mut subjects.iter().map(|one| &one.name),
-            PaletteMatch::Subject,
-        );
+        scored.extend(name_matches(&self.query, context));
         for offer in actions::faults::all_operations(context) {
             if let Some(score) = score(&offer.label, &self.query) {
                 let entry = PaletteEntry::Fault(Box::new(offer));
@@ -250,15 +277,7 @@ impl CommandPalette {
         scored.sort_by_key(|(score, _)| -score);
         let more = scored.len().saturating_sub(MAX_LISTED_ENTRIES);
         scored.truncate(MAX_LISTED_ENTRIES);
-        let entry = |found| match found {
-            PaletteMatch::Entry(entry) => entry,
-            PaletteMatch::Topic(position) => PaletteEntry::Topic(topics[position].name.clone()),
-            PaletteMatch::Group(position) => PaletteEntry::Group(groups[position].group.clone()),
-            PaletteMatch::Subject(at) => PaletteEntry::Subject(subjects[at].name.clone()),
-            PaletteMatch::Transaction(position) => {
-                PaletteEntry::Transaction(transactions[position].id.clone())
-            }
-        };
+        let entry = |found: PaletteMatch| found.into_entry(context);
         let entries = scored.into_iter().map(|(_, found)| entry(found));
         (entries.collect(), more)
     }

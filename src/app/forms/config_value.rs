@@ -1,8 +1,10 @@
-//! A topic setting's value as the user enters it: with a unit, as `forever`, or as one of its choices.
+//! A setting's value as the user enters it: with a unit, as `forever`, or as one of its choices.
 //!
 //! Ranges are not checked here, because they differ between the versions of Kafka that a remote cluster may run.
 
 use klar_state::metadata::configs::{ConfigConstraint, ConfigType, topic_config_def};
+
+use crate::query::share_groups::setting_choices;
 
 /// A unit's size in milliseconds or bytes, and its spellings. The first spelling is the one that klar shows.
 type ConfigUnit = (u64, &'static [&'static str]);
@@ -61,10 +63,10 @@ pub fn no_limit_word(name: &str, value: &str) -> Option<&'static str> {
 
 /// The values that a setting can have; empty if it takes a number or free text.
 pub fn config_choices(name: &str) -> Vec<String> {
-    let Some(config) = topic_config_def(name) else {
-        return Vec::new();
-    };
     let owned = |all: &[&str]| -> Vec<String> { all.iter().map(|one| (*one).to_owned()).collect() };
+    let Some(config) = topic_config_def(name) else {
+        return owned(setting_choices(name));
+    };
     match (config.kind, config.allowed) {
         (ConfigType::Boolean, _) => owned(&["true", "false"]),
         (_, ConfigConstraint::OneOf(all)) => owned(all),

@@ -1,14 +1,19 @@
-//! The form of the consume panel, which starts a group member or a standalone consumer.
+//! The form of the consume panel, which starts a group member, a share consumer or a standalone consumer.
 
 use klar_base::ids::{Offset, PartitionIndex, Time};
 use klar_inspect::{
     AutoOffsetReset, ClassicAssignor, ClusterSnapshot, Command, CommitWhen, ConsumerMode,
     ConsumerPlan, GroupSnapshot, GroupType, Isolation, MAX_CONSUMER_RATE, MAX_POLL_RECORDS,
-    MAX_RUNNING_CONSUMERS, MemberPlan, MemberProtocol, ReadFrom, TopicSubscription,
+    MAX_RUNNING_CONSUMERS, MAX_SHARE_POLL_RECORDS, MAX_SHARE_PROCESSING_MS, MemberPlan,
+    MemberProtocol, ReadFrom, ShareBehaviour, ShareCommand, ShareConsumerPlan, ShareGroupSnapshot,
+    TopicSubscription,
 };
 
 use super::number::parse_number;
-use crate::query::consumers::start_command;
+use super::sent_command::SentCommand;
+use crate::query::any_group::AnyGroup;
+use crate::query::consumers::{share_command, start_command};
+use crate::query::share_groups::shared_topics;
 use crate::query::time::parse_time;
 
 /// What the panel shows.
@@ -23,6 +28,7 @@ pub enum ConsumePanelPage {
 pub enum ConsumerKind {
     #[default]
     Group,
+    Share,
     Standalone,
 }
 
@@ -80,6 +86,12 @@ pub struct ConsumeForm {
     /// `isolation.level`.
     pub isolation: Isolation,
     pub members: u32,
+    /// What a share consumer does with each record, and after how many milliseconds.
+    pub behaviour: ShareBehaviour,
+    pub processing_time: String,
+    pub share_poll_records: String,
+    /// A share group, and the command that makes it start at the earliest offset.
+    pub earliest_sent: Option<(String, SentCommand)>,
 }
 
 impl Default for ConsumeForm {
@@ -110,14 +122,35 @@ impl Default for ConsumeForm {
             rate: 10.0,
             isolation: Isolation::ReadUncommitted,
             members: 1,
+            behaviour: ShareBehaviour::Accept,
+            // Long enough to see the lock, and to click before the consumer acknowledges.
+            processing_time: "3000".to_owned(),
+            share_poll_records: "1".to_owned(),
+            earliest_sent: None,
         }
     }
 }
 
 impl ConsumeForm {
     /// Prefills the form for another member of the group, with the same subscription as the others.
-    pub fn prefill_for_group(&mut self, group: &GroupSnapshot) {
+    pub fn prefill_for_group(&mut self, group: AnyGroup<'_>) {
         self.page = ConsumePanelPage::New;
+        match group {
+            AnyGroup::Consumer(group) => self.prefill_for_consumer_group(group),
+            AnyGroup::Share(group) => self.prefill_for_share_group(group),
+        }
+    }
+
+    fn prefill_for_share_group(&mut self, group: &ShareGroupSnapshot) {
+        self.kind = ConsumerKind::Share;
+        self.group.clone_from(&group.group);
+        let topics = Vec::from_iter(shared_topics(group));
+        if !topics.is_empty() {
+            self.topics = topics.join(", ");
+        }
+    }
+
+    fn prefill_for_consumer_group(&mut self, group: &GroupSnapshot) {
         self.kind = ConsumerKind::Group;
         self.group.clone_from(&group.group);
         self.uses_consumer_protocol = group.kind == GroupType::Consumer;
@@ -185,9 +218,22 @@ impl ConsumeForm {
 
     /// The command that the panel's main button sends.
     pub fn command(&self, now: Time, snapshot: &ClusterSnapshot) -> Result<Command, String> {
-        let reads = match self.kind {
-            ConsumerKind::Group => ConsumerMode::Group(self.member_plan(snapshot)?),
-            ConsumerKind::Standalone => self.standalone(now)?,
+        if !(1..=MAX_RUNNING_CONSUMERS as u32).contains(&self.members) {
+            return Err(format!("Members: choose 1 to {MAX_RUNNING_CONSUMERS}"));
+        }
+        let (reads, members) = match self.kind {
+            ConsumerKind::Group => (
+                ConsumerMode::Group(self.member_plan(snapshot)?),
+                self.members,
+            ),
+            ConsumerKind::Standalone => (self.standalone(now)?, 1),
+            ConsumerKind::Share => {
+                let (plan, members) = (self.share_plan(snapshot)?, self.members);
+                return Ok(share_command(ShareCommand::StartConsumers {
+                    plan,
+                    members,
+                }));
+            }
         };
         if !(0.0..=MAX_CONSUMER_RATE).contains(&self.rate) {
             return Err(format!(
@@ -195,25 +241,59 @@ impl ConsumeForm {
                 self.rate
             ));
         }
-        if !(1..=MAX_RUNNING_CONSUMERS as u32).contains(&self.members) {
-            return Err(format!("Members: choose 1 to {MAX_RUNNING_CONSUMERS}"));
-        }
         let plan = ConsumerPlan {
             reads,
             rate: self.rate,
         };
-        let members = match self.kind {
-            ConsumerKind::Group => self.members,
-            ConsumerKind::Standalone => 1,
-        };
         Ok(start_command(plan, self.isolation, members))
     }
 
-    fn member_plan(&self, snapshot: &ClusterSnapshot) -> Result<MemberPlan, String> {
-        let group = self.group.trim().to_owned();
-        if group.is_empty() {
-            return Err("Group: enter a name, or choose one".to_owned());
+    /// The group's name, unless it is empty or belongs to a group of the other kind.
+    fn group_name(&self, snapshot: &ClusterSnapshot) -> Result<String, String> {
+        let name = self.group.trim();
+        match (AnyGroup::find(snapshot, name), self.kind) {
+            _ if name.is_empty() => Err("Group: enter a name, or choose one".to_owned()),
+            (Some(AnyGroup::Share(_)), ConsumerKind::Group) => {
+                Err(format!("Group: {name} is a share group"))
+            }
+            (Some(AnyGroup::Consumer(_)), ConsumerKind::Share) => {
+                Err(format!("Group: {name} is not a share group"))
+            }
+            _ => Ok(name.to_owned()),
         }
+    }
+
+    /// Whether the chosen behaviour acknowledges a record by itself, after some time.
+    pub fn has_processing_time(&self) -> bool {
+        !matches!(
+            self.behaviour,
+            ShareBehaviour::Manual | ShareBehaviour::Hang
+        )
+    }
+
+    fn share_plan(&self, snapshot: &ClusterSnapshot) -> Result<ShareConsumerPlan, String> {
+        let (group, topics) = (self.group_name(snapshot)?, self.topic_names());
+        if topics.is_empty() {
+            return Err("Topics: enter at least one".to_owned());
+        }
+        let longest = u64::from(MAX_SHARE_PROCESSING_MS);
+        let processing_ms = match parse_number("After", &self.processing_time, 0..=longest) {
+            // The field is hidden, so it could not be corrected.
+            Err(_) if !self.has_processing_time() => 0,
+            parsed => parsed? as u32,
+        };
+        let most = u64::from(MAX_SHARE_POLL_RECORDS);
+        Ok(ShareConsumerPlan {
+            group,
+            topics,
+            behaviour: self.behaviour,
+            processing_ms,
+            max_poll_records: parse_number("Poll", &self.share_poll_records, 1..=most)? as u32,
+        })
+    }
+
+    fn member_plan(&self, snapshot: &ClusterSnapshot) -> Result<MemberPlan, String> {
+        let group = self.group_name(snapshot)?;
         let topics = self.topic_names();
         let subscription = match self.by_pattern {
             true if self.pattern.trim().is_empty() => {

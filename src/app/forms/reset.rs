@@ -3,10 +3,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use klar_base::ids::{Offset, Time};
-use klar_inspect::{ClusterSnapshot, Command, GroupSnapshot, NamedPartition, ResetRow, ResetTo};
+use klar_inspect::{
+    ClusterSnapshot, Command, GroupSnapshot, NamedPartition, ResetRow, ResetTo, ShareCommand,
+};
 
 use super::sent_command::SentCommand;
+use crate::query::consumers::share_command;
 use crate::query::groups::partitions;
+use crate::query::reported::has_offsets;
+use crate::query::share_groups::{group_with_offsets, shared_partitions};
 use crate::query::time::parse_time;
 use crate::query::undo::{GroupReset, RESET_MS, UndoOffer};
 
@@ -76,8 +81,8 @@ impl OffsetResetForm {
                 Ok(offset) if offset >= 0 => ResetTo::Exact(Offset(offset)),
                 _ => return Err("Enter an offset, such as 1042."),
             },
-            ResetStrategy::Copy => match snapshot.group(&self.source_group) {
-                Some(group) => ResetTo::As(committed(group)),
+            ResetStrategy::Copy => match group_with_offsets(snapshot, &self.source_group) {
+                Some(group) => ResetTo::As(committed(&group)),
                 None => return Err("Choose the group to copy from."),
             },
         })
@@ -101,12 +106,10 @@ impl OffsetResetForm {
     pub fn rows(&self, group: &GroupSnapshot, snapshot: &ClusterSnapshot) -> Vec<ResetRow> {
         let to = self.target(snapshot).ok();
         let of_topic = |topic: &str| self.topic.as_deref().is_none_or(|only| only == topic);
-        let all = partitions(group, snapshot).into_iter();
-        all.filter(|lag| of_topic(lag.topic))
-            .map(|lag| {
-                let place = (lag.topic.to_owned(), lag.partition);
-                let out = self.excluded.contains(&place);
-                let row = ResetRow::new(place, lag.committed, lag.log_start, lag.end);
+        let all = current_rows(group, snapshot).into_iter();
+        all.filter(|row| of_topic(&row.topic))
+            .map(|row| {
+                let out = self.excluded.contains(&(row.topic.clone(), row.partition));
                 match &to {
                     Some(to) if !out => row.to(to),
                     _ => row,
@@ -134,13 +137,39 @@ impl OffsetResetForm {
     }
 }
 
-/// The command that commits the rows' new offsets.
-pub fn commit_command(group: &str, rows: &[ResetRow]) -> Command {
+/// Each of a group's partitions with its offset before the reset.
+fn current_rows(group: &GroupSnapshot, snapshot: &ClusterSnapshot) -> Vec<ResetRow> {
+    let Some(share_group) = snapshot.share_group(&group.group) else {
+        let rows = partitions(group, snapshot).into_iter().map(|lag| {
+            let place = (lag.topic.to_owned(), lag.partition);
+            ResetRow::new(place, lag.committed, lag.log_start, lag.end)
+        });
+        return rows.collect();
+    };
+    // A share group also has partitions in which it has no start offset yet.
+    let rows = shared_partitions(snapshot, share_group).into_iter();
+    let rows = rows.filter_map(|one| {
+        let log = snapshot.partition(one.topic, one.index);
+        let log = log.filter(|log| has_offsets(log))?;
+        let (place, start) = ((one.topic.to_owned(), one.index), one.start_offset());
+        Some(ResetRow::new(
+            place,
+            start,
+            log.log_start,
+            log.high_watermark,
+        ))
+    });
+    rows.collect()
+}
+
+/// The command that gives a group the rows' new offsets.
+pub fn reset_command(snapshot: &ClusterSnapshot, group: &str, rows: &[ResetRow]) -> Command {
     let moved = rows.iter().filter(|row| row.moves());
     let offset = |row: &ResetRow| Some((row.topic.clone(), row.partition, row.becomes?));
-    Command::CommitOffsets {
-        group: group.to_owned(),
-        offsets: moved.filter_map(offset).collect(),
+    let (group, offsets) = (group.to_owned(), moved.filter_map(offset).collect());
+    match snapshot.share_group(&group) {
+        Some(_) => share_command(ShareCommand::ResetOffsets { group, offsets }),
+        None => Command::CommitOffsets { group, offsets },
     }
 }
 

@@ -9,8 +9,10 @@ use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use klar_base::ids::{PartitionIndex, Time};
 use klar_inspect::{ClusterSnapshot, EventKind, GroupSnapshot};
 
+use crate::query::any_group::AnyGroup;
 use crate::query::groups::{CommittedPartition, for_each_committed};
 use crate::query::reported;
+use crate::query::share_groups::share_lag;
 
 /// The interval between two samples of a group.
 const SAMPLE_INTERVAL_US: u64 = 1_000_000;
@@ -20,6 +22,8 @@ const PARTITIONS_PER_FRAME: usize = 600;
 const MAX_TOTAL_SAMPLES: usize = 400_000;
 /// The lower and upper bound on one series' share of that budget.
 const SERIES_LEN_RANGE: (usize, usize) = (32, 900);
+/// A share group has only the series of its total lag.
+const SHARE_SERIES_LEN: usize = 128;
 const MAX_GROUPS: usize = 2_000;
 const MAX_REBALANCES_PER_GROUP: usize = 200;
 const MAX_OWNERS_PER_PARTITION: usize = 64;
@@ -137,6 +141,7 @@ impl GroupLagHistory {
     /// Records a snapshot. Call once per frame.
     pub fn observe(&mut self, now: Time, snapshot: &ClusterSnapshot) {
         self.record_rebalances(snapshot);
+        self.sample_share_groups(now, snapshot);
         let count = snapshot.groups.len();
         self.next_group = if self.next_group < count {
             self.next_group
@@ -156,9 +161,34 @@ impl GroupLagHistory {
             }
             self.next_group = (self.next_group + 1) % count;
         }
-        let is_there = |name: &String| snapshot.group(name).is_some();
-        if self.groups.len() > count {
+        let is_there = |name: &String| AnyGroup::find(snapshot, name).is_some();
+        if self.groups.len() > AnyGroup::count(snapshot) {
             self.groups.retain(|name, _| is_there(name));
+        }
+    }
+
+    /// Samples the total lag of each share group that is due.
+    fn sample_share_groups(&mut self, now: Time, snapshot: &ClusterSnapshot) {
+        for group in snapshot.share_groups.iter().take(MAX_GROUPS) {
+            let known = self.groups.get(&group.group);
+            let last = known.and_then(|kept| kept.last_sampled_at);
+            if known.is_none() && self.groups.len() >= MAX_GROUPS
+                || last.is_some_and(|last| now.since_us(last) < SAMPLE_INTERVAL_US)
+                || !self.is_polled(snapshot, AnyGroup::Share(group))
+            {
+                continue;
+            }
+            let kept = self.groups.entry(group.group.clone()).or_default();
+            kept.last_sampled_at = Some(now);
+            if let Some(lag) = share_lag(snapshot, group) {
+                let sample = LagSample {
+                    time: now,
+                    committed: 0,
+                    end: 0,
+                    lag,
+                };
+                kept.total.push(sample, SHARE_SERIES_LEN);
+            }
         }
     }
 
@@ -169,7 +199,7 @@ impl GroupLagHistory {
         snapshot: &ClusterSnapshot,
         group: &GroupSnapshot,
     ) -> bool {
-        if !self.is_polled(snapshot, group) {
+        if !self.is_polled(snapshot, AnyGroup::Consumer(group)) {
             return false;
         }
         if !self.groups.contains_key(&group.group) && self.groups.len() >= MAX_GROUPS {
@@ -225,16 +255,14 @@ impl GroupLagHistory {
     }
 
     /// Whether the snapshot has fresh offsets for the group.
-    fn is_polled(&self, snapshot: &ClusterSnapshot, group: &GroupSnapshot) -> bool {
+    fn is_polled(&self, snapshot: &ClusterSnapshot, group: AnyGroup<'_>) -> bool {
         let is_in_view = || {
             self.in_view
                 .as_ref()
-                .is_none_or(|names| names.contains(&group.group))
+                .is_none_or(|names| names.iter().any(|name| name == group.name()))
         };
         snapshot.remote.is_none()
-            || reported::is_current(snapshot)
-                && reported::is_described(snapshot, group)
-                && is_in_view()
+            || reported::is_current(snapshot) && group.is_described(snapshot) && is_in_view()
     }
 
     /// The history as it was at `time`, when the newest event had the number `event`.

@@ -10,7 +10,7 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 
 use egui::accesskit::{Action, Role};
 use egui::{Context, Event, FullOutput, Id, LayerId, Plugin, Pos2, RawInput, Ui, UiBuilder, vec2};
-use klar_inspect::{ClusterSnapshot, Command, CommandId};
+use klar_inspect::{AcknowledgeType, ClusterSnapshot, Command, CommandId, ShareCommand};
 
 /// How long after a click its position is guarded, in seconds.
 const GUARD_S: f64 = 1.0;
@@ -246,6 +246,10 @@ fn is_repeatable(command: &Command) -> bool {
     use Command::{BrowseMore, FindOffsets, ListMoves, PauseBrowse, Produce, SearchRecords, Step};
     if let Command::Encode { records, .. } = command {
         return is_repeatable(records);
+    }
+    if let Command::Share(share) = command {
+        // A rejected record is gone for good, so a double click rejects only one.
+        return matches!(**share, ShareCommand::Acknowledge { how, .. } if how != AcknowledgeType::Reject);
     }
     matches!(
         command,

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use egui::Ui;
-use klar_inspect::{ClusterSnapshot, ConsumerSnapshot, ConsumerState, GroupMember, GroupSnapshot};
+use klar_inspect::{ClusterSnapshot, ConsumerSnapshot, ConsumerState, GroupSnapshot};
 
 use super::{draw_recent_events, header, missing_item_panel};
 use crate::panels::consume_running::state_badge;
@@ -114,7 +114,7 @@ pub fn draw_member(ui: &mut Ui, view: &mut ViewContext<'_>, group: &str, id: &st
             facts.text("Group leader", "yes, it assigns the partitions");
         }
         facts.text("Subscribed", &member.subscribed.join(", "));
-        facts.mono("Owns", &format_assignment(member));
+        facts.mono("Owns", &groups::assignment_summary(member.owned()));
         if view.is_remote() {
             if member.epoch >= 0 {
                 facts.mono("Generation", &member.epoch.to_string());
@@ -157,19 +157,4 @@ fn draw_own_consumer_state(ui: &mut Ui, view: &mut ViewContext<'_>, own: &Consum
         _ => stats_text(view.snapshot, view.consumer_rate(own), own),
     };
     widgets::paragraph(ui, &sentence);
-}
-
-/// Formats a member's partitions, such as `orders 0, 1; clicks 4`.
-fn format_assignment(member: &GroupMember) -> String {
-    let topic = |assigned: &klar_inspect::TopicPartitions| {
-        let partitions = assigned.partitions.iter().map(ToString::to_string);
-        let partitions: Vec<String> = partitions.collect();
-        format!("{} {}", assigned.topic, partitions.join(", "))
-    };
-    if member.owned().all(|a| a.partitions.is_empty()) {
-        "nothing".to_owned()
-    } else {
-        let topics: Vec<String> = member.owned().map(topic).collect();
-        topics.join("; ")
-    }
 }

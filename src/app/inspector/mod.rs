@@ -17,6 +17,7 @@ pub mod remote;
 mod request;
 mod request_bytes;
 mod segment;
+mod share_group;
 mod topic;
 mod transaction;
 
@@ -26,7 +27,7 @@ use egui::{Role, ScrollArea, Ui, WidgetInfo};
 use klar_inspect::{ClusterEvent, ClusterSnapshot, EventKind};
 
 use super::format;
-use super::panels::consume_running;
+use super::panels::{consume_running, consume_share};
 use super::query::internal_topics;
 use super::state::{SelectedItem, ViewKey};
 use super::theme::space;
@@ -34,6 +35,7 @@ use super::view_context::ViewContext;
 use super::widgets::{self, header, missing_item_panel};
 use crate::actions::consumers::selected;
 use crate::actions::faults::{on_selection, perform};
+use crate::query::consumers::AnyConsumer;
 use crate::query::reported;
 
 /// The most events listed under "Recent events".
@@ -57,6 +59,10 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
         .show(ui, |ui| {
             // Room for the floating scroll bar, so that it never covers a value.
             ui.set_max_width(ui.available_width() - space::S);
+            if let Some(AnyConsumer::Share(own)) = selected(view) {
+                return share_group::draw_consumer(ui, view, own);
+            }
+            let snapshot = view.snapshot;
             match view.state.selection.clone() {
                 SelectedItem::Nothing => draw_no_selection(ui, view),
                 SelectedItem::Broker(id) => broker::draw(ui, view, id),
@@ -74,7 +80,13 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
                 SelectedItem::Consumer(id) => consumer::draw(ui, view, id),
                 SelectedItem::Event(number) => event::draw(ui, view, number),
                 SelectedItem::Request(selected) => request::draw(ui, view, &selected),
-                SelectedItem::Group(name) => group::draw(ui, view, &name),
+                SelectedItem::Group(name) => match snapshot.share_group(&name) {
+                    Some(group) => share_group::draw(ui, view, group),
+                    None => group::draw(ui, view, &name),
+                },
+                SelectedItem::Member(group, id) if snapshot.share_group(&group).is_some() => {
+                    share_group::draw_member(ui, view, &group, &id);
+                }
                 SelectedItem::Member(group, id) => group::draw_member(ui, view, &group, &id),
                 SelectedItem::Transaction(id) => transaction::draw(ui, view, &id),
                 SelectedItem::OrphanedTransaction(producer) => {
@@ -109,7 +121,10 @@ fn draw_footer(ui: &mut Ui, view: &mut ViewContext<'_>) {
         }
         SelectedItem::Consumer(_) | SelectedItem::Member(..) if can_produce => {
             if let Some(consumer) = selected(view) {
-                pinned_footer(ui, |ui| consume_running::draw_buttons(ui, view, &consumer));
+                pinned_footer(ui, |ui| match consumer {
+                    AnyConsumer::Plain(own) => consume_running::draw_buttons(ui, view, own),
+                    AnyConsumer::Share(own) => consume_share::draw_buttons(ui, view, own),
+                });
             }
         }
         _ => {}

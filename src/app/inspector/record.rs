@@ -11,6 +11,7 @@ use super::record_fields::{self, InspectedRecord};
 use super::{header, record_writer};
 use crate::query::key_colours::key_of;
 use crate::query::record_fields::{clipboard_text, is_stored_as_text};
+use crate::query::share_groups::SharedRecord;
 use crate::theme::{self, ColorTheme, size, space};
 use crate::view_context::ViewContext;
 use crate::{format, widgets};
@@ -128,22 +129,36 @@ fn draw_consumer_groups(ui: &mut Ui, view: &mut ViewContext<'_>, record: &Record
         let mut offsets = group.offsets.iter();
         let own =
             offsets.find(|one| one.partition == record.partition && one.topic == record.topic);
-        Some((&group.group, own?.committed))
+        Some((
+            &group.group,
+            committed_position_text(own?.committed, record.offset),
+        ))
     });
-    let groups: Vec<_> = groups.collect();
+    let share_groups = snapshot.share_groups.iter().filter_map(|group| {
+        let state = group.partition(&record.topic, record.partition)?;
+        let start = state.start_offset?;
+        let text = match SharedRecord::at(Some(state), record.offset).phase {
+            _ if snapshot.remote.is_some() => {
+                format!("has its start offset at {}", format::signed(start.0))
+            }
+            phase => format!("(share group): {}", phase.label()),
+        };
+        Some((&group.group, text))
+    });
+    let groups: Vec<_> = share_groups.chain(groups).collect();
     if groups.is_empty() {
         return;
     }
     section(ui, |ui| {
         widgets::heading(ui, "Read by");
         ui.spacing_mut().interact_size.y = size::LINK_ROW;
-        for (group, committed) in groups.iter().take(MAX_LISTED_GROUPS) {
+        for (group, position) in groups.iter().take(MAX_LISTED_GROUPS) {
             ui.horizontal_wrapped(|ui| {
                 ui.spacing_mut().item_spacing = egui::vec2(space::XS, 0.0);
                 if widgets::link(ui, &klar_inspect::one_line(group)).clicked() {
                     view.state.open_group(group);
                 }
-                widgets::muted(ui, &committed_position_text(*committed, record.offset));
+                widgets::muted(ui, position);
             });
         }
         if groups.len() > MAX_LISTED_GROUPS {

@@ -5,6 +5,7 @@ use klar_inspect::{ErrorExplanation, RequestSelection, TracedPartition, TracedRe
 
 use super::{header, missing_item_panel, request_bytes};
 use crate::actions::traffic::{follow_client, inject_like_selected};
+use crate::query::any_group::AnyGroup;
 use crate::query::requests::{api_text, client_name, duration_text};
 use crate::state::{ClientsTab, SelectedItem, ViewKey};
 use crate::theme::requests::STAGE_BAR_HEIGHT;
@@ -153,7 +154,7 @@ fn draw_summary(ui: &mut Ui, view: &mut ViewContext<'_>, request: &TracedRequest
         facts.mono("Correlation id", &request.correlation_id.to_string());
         if let Some(group) = &request.group {
             facts.custom("Group", |ui| {
-                if link_if(ui, view.snapshot.group(group).is_some(), group) {
+                if link_if(ui, AnyGroup::find(view.snapshot, group).is_some(), group) {
                     view.state.open_group(group);
                 }
             });

@@ -8,12 +8,13 @@ use klar_inspect::{
     AutoOffsetReset, ClassicAssignor, Isolation, MAX_CONSUMER_RATE, MAX_RUNNING_CONSUMERS,
 };
 
-use super::consume_running;
+use super::{consume_running, consume_share};
 use crate::forms::consume::{
     CommitChoice, ConsumeForm, ConsumeFrom, ConsumePanelPage, ConsumerKind,
 };
 use crate::forms::sent_command::SentCommand;
-use crate::query::consumers::isolation_description;
+use crate::query::any_group::AnyGroup;
+use crate::query::consumers::{AnyConsumer, isolation_description};
 use crate::theme::{self, ColorTheme, size, space};
 use crate::view_context::ViewContext;
 use crate::{format, widgets};
@@ -61,8 +62,8 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
 
 fn draw_header(ui: &mut Ui, view: &ViewContext<'_>, form: &mut ConsumeForm) {
     widgets::header(ui, "Consume", "klar's own consumers");
-    let alive = view.snapshot.consumers.iter();
-    let alive = alive.filter(|consumer| consumer.state.is_alive()).count();
+    let all = AnyConsumer::all(view.snapshot);
+    let alive = all.filter(|consumer| consumer.state().is_alive()).count();
     let running = format!("Running ({})", format::count(alive as u64));
     let pages = [
         (ConsumePanelPage::New, "New".to_owned()),
@@ -76,10 +77,25 @@ fn draw_form(ui: &mut Ui, view: &mut ViewContext<'_>, form: &mut ConsumeForm) {
     form.suggest_topic(view.snapshot);
     let kinds = [
         (ConsumerKind::Group, "In a group"),
+        (ConsumerKind::Share, "Share group"),
         (ConsumerKind::Standalone, "Standalone"),
     ];
-    widgets::choices(ui, &mut form.kind, &kinds);
+    ui.scope(|ui| {
+        // The three fit on one line only with less padding.
+        ui.spacing_mut().item_spacing.x = space::XS;
+        ui.spacing_mut().button_padding.x = space::S - size::LINE_STRONG;
+        widgets::choices(ui, &mut form.kind, &kinds);
+    });
     match form.kind {
+        ConsumerKind::Share => {
+            group_field(ui, view, form);
+            widgets::heading(ui, "Topics");
+            topic_names_field(ui, view, form);
+            widgets::divider(ui);
+            labeled_row(ui, "Members", |ui| members_field(ui, form));
+            consume_share::draw_fields(ui, form);
+            consume_share::draw_start_note(ui, view, form);
+        }
         ConsumerKind::Group => {
             group_field(ui, view, form);
             topics_field(ui, view, form);
@@ -107,7 +123,7 @@ fn draw_form(ui: &mut Ui, view: &mut ViewContext<'_>, form: &mut ConsumeForm) {
 }
 
 /// Draws a label and its control on one line.
-fn labeled_row(ui: &mut Ui, label: &str, value: impl FnOnce(&mut Ui)) {
+pub(super) fn labeled_row(ui: &mut Ui, label: &str, value: impl FnOnce(&mut Ui)) {
     ui.horizontal(|ui| {
         let cell = vec2(LABEL_WIDTH, size::CONTROL);
         widgets::term_cell(ui, label, theme::body(), ColorTheme::of(ui).muted, cell);
@@ -116,7 +132,7 @@ fn labeled_row(ui: &mut Ui, label: &str, value: impl FnOnce(&mut Ui)) {
 }
 
 /// Draws a note below a control that explains its effect.
-fn hint(ui: &mut Ui, text: &str) {
+pub(super) fn hint(ui: &mut Ui, text: &str) {
     widgets::small_wrapped(ui, text);
 }
 
@@ -151,17 +167,20 @@ fn field_with_suggestions(
 
 fn group_field(ui: &mut Ui, view: &ViewContext<'_>, form: &mut ConsumeForm) {
     widgets::heading(ui, "Group");
-    let groups = view.snapshot.groups.iter().take(MAX_OFFERED_NAMES);
-    let groups = groups.map(|group| group.group.clone()).collect();
+    let wants_share = form.kind == ConsumerKind::Share;
+    let groups = AnyGroup::all(view.snapshot);
+    let groups = groups.filter(|group| matches!(group, AnyGroup::Share(_)) == wants_share);
+    let groups = groups.take(MAX_OFFERED_NAMES);
+    let groups = groups.map(|group| group.name().to_owned()).collect();
     if let Some(name) =
         field_with_suggestions(ui, &mut form.group, "Group id", "Choose a group", groups)
-        && let Some(group) = view.snapshot.group(&name)
+        && let Some(group) = AnyGroup::find(view.snapshot, &name)
     {
         form.prefill_for_group(group);
     }
-    let known = view.snapshot.group(form.group.trim());
+    let known = AnyGroup::find(view.snapshot, form.group.trim());
     if let Some(group) = known {
-        let members = group.members.len() as u64;
+        let members = group.member_count() as u64;
         let text = format!("It already has {}.", format::pluralize(members, "member"));
         widgets::small(ui, &text);
     }
@@ -195,6 +214,10 @@ fn topics_field(ui: &mut Ui, view: &ViewContext<'_>, form: &mut ConsumeForm) {
             .on_hover_text("A regular expression that must match the whole topic name");
         return;
     }
+    topic_names_field(ui, view, form);
+}
+
+fn topic_names_field(ui: &mut Ui, view: &ViewContext<'_>, form: &mut ConsumeForm) {
     let names = topic_names(view);
     if let Some(name) = field_with_suggestions(ui, &mut form.topics, "Topics", "Add a topic", names)
     {
@@ -263,7 +286,12 @@ fn protocol_fields(ui: &mut Ui, form: &mut ConsumeForm) {
 }
 
 /// Draws a drop-down that fills the rest of the line.
-fn combo<T: PartialEq + Copy>(ui: &mut Ui, label: &str, current: &mut T, all: &[(T, &str)]) {
+pub(super) fn combo<T: PartialEq + Copy>(
+    ui: &mut Ui,
+    label: &str,
+    current: &mut T,
+    all: &[(T, &str)],
+) {
     let shown = all.iter().find(|(value, _)| value == current);
     ComboBox::from_id_salt(label)
         .selected_text(shown.map_or("", |(_, text)| text))
@@ -278,7 +306,7 @@ fn combo<T: PartialEq + Copy>(ui: &mut Ui, label: &str, current: &mut T, all: &[
 }
 
 /// A field for a number, and its unit.
-fn number_field(ui: &mut Ui, text: &mut String, label: &str, unit: &str) -> Response {
+pub(super) fn number_field(ui: &mut Ui, text: &mut String, label: &str, unit: &str) -> Response {
     let width = size::COLUMN_MIN - 2.0 * space::S;
     let field = widgets::text_field(ui, text, label, width);
     widgets::muted(ui, unit);
@@ -451,8 +479,8 @@ fn draw_last_result(ui: &mut Ui, view: &mut ViewContext<'_>) {
         // Show the confirmation only while all the started consumers are still alive.
         Some(Some(Ok(done))) => {
             let alive = |id: &u64| {
-                let mut consumers = view.snapshot.consumers.iter();
-                consumers.any(|one| one.id == *id && one.state.is_alive())
+                let mut consumers = AnyConsumer::all(view.snapshot);
+                consumers.any(|one| one.id() == *id && one.state().is_alive())
             };
             if done.consumers.iter().all(alive) {
                 widgets::paragraph(ui, &done.sentence);

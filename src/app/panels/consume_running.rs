@@ -3,10 +3,12 @@
 use egui::{Align, Layout, Role, Ui, WidgetInfo};
 use klar_inspect::{ConsumedRecord, ConsumerSnapshot, ConsumerState};
 
+use super::consume_share;
 use crate::actions::consumers::perform;
 use crate::actions::remedies;
 use crate::query::consumers::{
-    ConsumerAction, assignment_text, available_actions, membership_text, state_label, stats_text,
+    AnyConsumer, ConsumerAction, assignment_text, available_actions, membership_text, state_label,
+    stats_text,
 };
 use crate::query::empty_state::no_records_consumed;
 use crate::state::SelectedItem;
@@ -20,23 +22,22 @@ const RECORDS_PER_CONSUMER: usize = 2;
 
 /// Draws all consumers, the running ones first. Returns true if there is none and the user wants to start one.
 pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) -> bool {
-    let snapshot = view.snapshot.clone();
-    if snapshot.consumers.is_empty() {
+    let (alive, ended): (Vec<_>, Vec<_>) =
+        AnyConsumer::all(view.snapshot).partition(|one| one.state().is_alive());
+    if alive.is_empty() && ended.is_empty() {
         widgets::paragraph(ui, "None of klar's own consumers are running.");
         return widgets::link(ui, "Start one").clicked();
     }
-    let alive = snapshot.consumers.iter().filter(|one| one.state.is_alive());
-    let ended = snapshot
-        .consumers
-        .iter()
-        .filter(|one| !one.state.is_alive());
-    for consumer in alive.chain(ended.rev()) {
+    for consumer in alive.into_iter().chain(ended.into_iter().rev()) {
         widgets::card(ui, |ui| {
             ui.set_width(ui.available_width());
             ui.spacing_mut().item_spacing.y = space::XS / 2.0;
             // Text lines are only as high as their text; buttons keep their own height.
             ui.spacing_mut().interact_size.y = 0.0;
-            draw_card(ui, view, consumer);
+            match consumer {
+                AnyConsumer::Plain(consumer) => draw_card(ui, view, consumer),
+                AnyConsumer::Share(consumer) => consume_share::draw_card(ui, view, consumer),
+            }
         });
     }
     false
@@ -131,16 +132,23 @@ pub fn draw_buttons(ui: &mut Ui, view: &mut ViewContext<'_>, consumer: &Consumer
     ui.add_space(space::XS);
     ui.horizontal_wrapped(|ui| {
         ui.spacing_mut().item_spacing.x = space::XS;
-        for act in available_actions(consumer.state) {
-            let button = match act {
-                ConsumerAction::Crash => widgets::danger_button(ui, act.label()),
-                _ => widgets::button(ui, act.label()),
-            };
-            let name = format!("{} consumer {}", act.label(), consumer.id);
-            button.widget_info(|| WidgetInfo::labeled(Role::Button, true, &name));
-            if button.on_hover_text(act.tooltip()).clicked() {
-                perform(view, consumer, *act);
-            }
-        }
+        add_buttons(ui, view, AnyConsumer::Plain(consumer));
     });
+}
+
+/// Adds the buttons that pause, crash, remove or restart a consumer to a line.
+pub(super) fn add_buttons(ui: &mut Ui, view: &mut ViewContext<'_>, consumer: AnyConsumer<'_>) {
+    for act in available_actions(consumer.state()) {
+        let button = match (act, consumer) {
+            // A share consumer hangs instead, which looks the same to its group.
+            (ConsumerAction::Pause, AnyConsumer::Share(_)) => continue,
+            (ConsumerAction::Crash, _) => widgets::danger_button(ui, act.label()),
+            _ => widgets::button(ui, act.label()),
+        };
+        let name = format!("{} consumer {}", act.label(), consumer.id());
+        button.widget_info(|| WidgetInfo::labeled(Role::Button, true, &name));
+        if button.on_hover_text(consumer.tooltip(*act)).clicked() {
+            perform(view, consumer, *act);
+        }
+    }
 }

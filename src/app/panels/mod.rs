@@ -2,6 +2,7 @@
 
 pub mod consume;
 pub mod consume_running;
+pub mod consume_share;
 pub mod lesson;
 pub mod open_transaction;
 pub mod produce;

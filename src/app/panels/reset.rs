@@ -1,5 +1,5 @@
-//! The panel that resets a group's committed offsets: the target, the partitions, a preview of the change, and which
-//! members must leave first.
+//! The panel that resets a group's committed offsets or a share group's start offsets: the target, the partitions, a
+//! preview of the change, and which members must leave first.
 
 use std::sync::Arc;
 
@@ -11,11 +11,13 @@ use klar_inspect::{
     shell_word,
 };
 
-use crate::forms::reset::{OffsetResetForm, ResetStrategy, commit_command};
+use crate::forms::reset::{OffsetResetForm, ResetStrategy, reset_command};
 use crate::forms::sent_command::SentCommand;
-use crate::query::consumers::{start_command, stoppable_members};
+use crate::query::any_group::AnyGroup;
+use crate::query::consumers::{AnyConsumer, stoppable_members};
 use crate::query::groups::member_names;
 use crate::query::reported;
+use crate::query::share_groups::group_with_offsets;
 use crate::theme::{self, ColorTheme, size, space};
 use crate::view_context::ViewContext;
 use crate::{format, widgets};
@@ -27,9 +29,8 @@ const MAX_NAMED_MEMBERS: usize = 4;
 /// Draws the panel in the inspector's place.
 pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
     let mut form = std::mem::take(&mut view.state.reset);
-    let snapshot = Arc::clone(view.snapshot);
-    match snapshot.group(&form.group) {
-        Some(group) => draw_form(ui, view, &mut form, group),
+    match group_with_offsets(view.snapshot, &form.group) {
+        Some(group) => draw_form(ui, view, &mut form, &group),
         None => {
             let name = form.group.clone();
             widgets::missing_item_panel(ui, &name, "reset offsets", "This group no longer exists.");
@@ -70,6 +71,11 @@ fn draw_form(
     draw_members(ui, view, form, group);
     if let Some(sentence) = reported::omitted_partitions_note(view.snapshot, group) {
         widgets::small_wrapped(ui, &sentence);
+    }
+    if view.snapshot.share_group(&group.group).is_some() {
+        let sentence = "A share group also forgets the state and delivery count of each record in flight. \
+                        This cannot be undone.";
+        widgets::small_wrapped(ui, sentence);
     }
     widgets::divider(ui);
     draw_preview_table(ui, form, &rows);
@@ -114,14 +120,13 @@ fn draw_target_fields(ui: &mut Ui, view: &ViewContext<'_>, form: &mut OffsetRese
                 name => name,
             };
             let combo = ComboBox::from_id_salt("copy from").selected_text(shown);
-            let others = view.snapshot.groups.iter();
-            let others = others.filter(|other| other.group != form.group);
+            let others = AnyGroup::all(view.snapshot).map(AnyGroup::name);
+            let others = others.filter(|other| *other != form.group);
             let response = combo
                 .height(size::MENU)
                 .show_ui(ui, |ui| {
                     for other in others {
-                        let name = other.group.clone();
-                        ui.selectable_value(&mut form.source_group, name, &other.group);
+                        ui.selectable_value(&mut form.source_group, other.to_owned(), other);
                     }
                 })
                 .response;
@@ -210,13 +215,12 @@ fn draw_members(
             format::pluralize(own.len() as u64, "member")
         );
         let why =
-            "They commit what they have processed and leave the group. You can restart them here.";
+            "They report what they have processed and leave the group. You can restart them here.";
         if widgets::button(ui, &labels).on_hover_text(why).clicked() {
             for consumer in own {
-                let stop = Command::StopConsumer { id: consumer.id };
+                let stop = Command::StopConsumer { id: consumer.id() };
                 if view.send(stop).is_some() {
-                    let again = start_command(consumer.plan.clone(), consumer.isolation, 1);
-                    form.restart_commands.push(again);
+                    form.restart_commands.push(consumer.restart_command());
                 }
             }
         }
@@ -237,8 +241,8 @@ fn describe_blocking_members(group: &GroupSnapshot, snapshot: &ClusterSnapshot) 
     }
     let names = member_names(group);
     let is_own = |member: &GroupMember| {
-        let own = snapshot.own_member(&group.group, &member.id);
-        own.is_some_and(|own| own.state.is_alive())
+        let own = AnyConsumer::of_member(snapshot, &group.group, &member.id);
+        own.is_some_and(|own| own.state().is_alive())
     };
     let others = group.members.iter().zip(&names);
     let others: Vec<&str> = others
@@ -381,19 +385,22 @@ fn draw_buttons(
         .sent
         .as_ref()
         .is_some_and(|(sent, _)| sent.is_pending());
+    let is_share = view.snapshot.share_group(&group.group).is_some();
     ui.horizontal_wrapped(|ui| {
         let labels = format!("Apply to {}", format::pluralize(moved as u64, "partition"));
         let can =
             group.members.is_empty() && moved > 0 && !waits && view.read_only_reason().is_none();
         let button = widgets::primary_button_if(ui, can, &labels);
         if button.clicked() {
-            let id = view.send_quietly(commit_command(&group.group, rows));
-            let moved = (group.group.clone(), rows.to_vec());
-            form.sent = id.map(|id| (SentCommand::new(id), Some(moved)));
+            let id = view.send_quietly(reset_command(view.snapshot, &group.group, rows));
+            // The old start offsets would not restore a share group's records in flight, so there is no undo.
+            let moved = (!is_share).then(|| (group.group.clone(), rows.to_vec()));
+            form.sent = id.map(|id| (SentCommand::new(id), moved));
         }
         // `klar ctl` would reset the group of that name on klar's own cluster.
         if !view.is_remote() && widgets::button(ui, "Copy as command").clicked() {
-            let command = format!("{} {}", view.ctl_command(), ctl_arguments(form, rows));
+            let kind = if is_share { "share-" } else { "" };
+            let command = format!("{} {kind}{}", view.ctl_command(), ctl_arguments(form, rows));
             view.copy(command, "Command copied");
         }
         if widgets::button(ui, "Close").clicked() {

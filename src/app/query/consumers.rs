@@ -2,8 +2,8 @@
 
 use klar_base::ids::Time;
 use klar_inspect::{
-    ClusterSnapshot, Command, ConsumerMode, ConsumerPlan, ConsumerSnapshot, ConsumerState,
-    IsolatedPlan, Isolation, MemberProtocol,
+    ClusterSnapshot, Command, ConsumerMode, ConsumerPlan, ConsumerSnapshot, ConsumerState, Failure,
+    IsolatedPlan, Isolation, MemberProtocol, ShareCommand, ShareConsumerSnapshot,
 };
 
 use super::reported::has_offsets;
@@ -30,7 +30,7 @@ impl ConsumerAction {
         }
     }
 
-    pub fn tooltip(self) -> &'static str {
+    fn tooltip(self) -> &'static str {
         match self {
             ConsumerAction::Pause => {
                 "Stops fetching, but stays in its group and keeps its partitions."
@@ -44,6 +44,94 @@ impl ConsumerAction {
             ConsumerAction::StartAgain => "Starts a new consumer with the same settings.",
         }
     }
+}
+
+/// One of klar's own consumers, of either kind.
+#[derive(Debug, Clone, Copy)]
+pub enum AnyConsumer<'a> {
+    Plain(&'a ConsumerSnapshot),
+    Share(&'a ShareConsumerSnapshot),
+}
+
+impl<'a> AnyConsumer<'a> {
+    pub fn all(snapshot: &'a ClusterSnapshot) -> impl Iterator<Item = AnyConsumer<'a>> {
+        let plain = snapshot.consumers.iter().map(AnyConsumer::Plain);
+        plain.chain(snapshot.share_consumers.iter().map(AnyConsumer::Share))
+    }
+
+    /// The consumer behind a member of a group.
+    pub fn of_member(
+        snapshot: &'a ClusterSnapshot,
+        group: &str,
+        member: &str,
+    ) -> Option<AnyConsumer<'a>> {
+        let share = snapshot.own_share_member(group, member);
+        let plain = || snapshot.own_member(group, member).map(AnyConsumer::Plain);
+        share.map(AnyConsumer::Share).or_else(plain)
+    }
+
+    pub fn id(self) -> u64 {
+        match self {
+            AnyConsumer::Plain(own) => own.id,
+            AnyConsumer::Share(own) => own.id,
+        }
+    }
+
+    pub fn state(self) -> ConsumerState {
+        match self {
+            AnyConsumer::Plain(own) => own.state,
+            AnyConsumer::Share(own) => own.state,
+        }
+    }
+
+    pub fn group(self) -> Option<&'a str> {
+        match self {
+            AnyConsumer::Plain(own) => own.plan.group(),
+            AnyConsumer::Share(own) => Some(&own.plan.group),
+        }
+    }
+
+    pub fn last_error(self) -> Option<&'a Failure> {
+        match self {
+            AnyConsumer::Plain(own) => own.last_error.as_ref(),
+            AnyConsumer::Share(own) => own.last_error.as_ref(),
+        }
+    }
+
+    /// The command that starts another consumer like it.
+    pub fn restart_command(self) -> Command {
+        match self {
+            AnyConsumer::Plain(own) => start_command(own.plan.clone(), own.isolation, 1),
+            AnyConsumer::Share(own) => share_command(ShareCommand::StartConsumers {
+                plan: own.plan.clone(),
+                members: 1,
+            }),
+        }
+    }
+
+    /// What an action does to it.
+    pub fn tooltip(self, action: ConsumerAction) -> &'static str {
+        match (self, action) {
+            (AnyConsumer::Share(_), ConsumerAction::Pause) => {
+                "Stops fetching, but stays in its group. Its locks expire."
+            }
+            (AnyConsumer::Share(_), ConsumerAction::Crash) => {
+                "Kills it, like kill -9. Its connections close, so brokers release its records at once."
+            }
+            (AnyConsumer::Share(_), ConsumerAction::Remove) => {
+                "Releases its records, leaves its group and stops."
+            }
+            _ => action.tooltip(),
+        }
+    }
+}
+
+pub fn share_consumer(snapshot: &ClusterSnapshot, id: u64) -> Option<&ShareConsumerSnapshot> {
+    snapshot.share_consumers.iter().find(|own| own.id == id)
+}
+
+pub fn share_command(command: ShareCommand) -> Command {
+    Command::Share(Box::new(command))
 }
 
 /// The command that starts `members` consumers.
@@ -193,12 +281,8 @@ pub fn stats_text(snapshot: &ClusterSnapshot, rate: f64, consumer: &ConsumerSnap
 }
 
 /// Members of a group that klar runs and can stop.
-pub fn stoppable_members<'a>(
-    group: &str,
-    snapshot: &'a ClusterSnapshot,
-) -> Vec<&'a ConsumerSnapshot> {
-    let of_group = snapshot.consumers.iter();
-    let of_group = of_group.filter(|one| one.plan.group() == Some(group));
+pub fn stoppable_members<'a>(group: &str, snapshot: &'a ClusterSnapshot) -> Vec<AnyConsumer<'a>> {
+    let of_group = AnyConsumer::all(snapshot).filter(|one| one.group() == Some(group));
     let stays = |state| matches!(state, ConsumerState::Running | ConsumerState::Paused);
-    of_group.filter(|one| stays(one.state)).collect()
+    of_group.filter(|one| stays(one.state())).collect()
 }

@@ -4,14 +4,17 @@
 
 mod schemas;
 mod security;
+mod share_groups;
 
 use klar_base::ids::{BrokerId, Offset, PartitionIndex};
-use klar_inspect::{ClusterSnapshot, Command, ConsumerPlan, FactKind, PartitionSnapshot, ResetRow};
+use klar_inspect::{ClusterSnapshot, Command, FactKind, PartitionSnapshot, ResetRow};
 
 pub use self::schemas::SOFT_DELETE_WARNING;
+use super::any_group::AnyGroup;
 use super::reassignment::target_replicas;
 use super::replicas::brokers_text;
 use super::reported::{self, UNKNOWN, or_unknown};
+use super::share_groups::group_with_offsets;
 use super::undo::GroupReset;
 use crate::format;
 
@@ -69,8 +72,8 @@ pub fn preview(snapshot: &ClusterSnapshot, command: &Command) -> Option<Destruct
             delete_offsets(snapshot, "Delete offsets", group, places)
         }
         CommitOffsets { group, offsets } => reset_offsets(snapshot, group, offsets),
-        StartConsumer { plan, members } => join_group(snapshot, plan, *members)?,
-        StartIsolated { plan, members } => join_group(snapshot, &plan.consumer, *members)?,
+        StartConsumer { plan, members } => join_group(snapshot, plan.group()?, *members)?,
+        StartIsolated { plan, members } => join_group(snapshot, plan.consumer.group()?, *members)?,
         AbortTransaction { transactional_id } => abort(snapshot, transactional_id),
         AbortHanging {
             topic,
@@ -96,6 +99,7 @@ pub fn preview(snapshot: &ClusterSnapshot, command: &Command) -> Option<Destruct
         Encode { records, .. } => preview(snapshot, records)?,
         Registry(command) => schemas::preview(snapshot.registry.as_deref(), cluster, command)?,
         Security(command) => security::preview(&snapshot.security, cluster, command)?,
+        Share(command) => share_groups::preview(snapshot, command)?,
         harmless if is_harmless(harmless) => return None,
         _ => DestructivePreview {
             action_label: "Change cluster",
@@ -195,16 +199,8 @@ fn alter_configs<'a>(
             .any(|part| key.contains(part))
             && !retains_at_least_as_much(now(key), value.as_deref())
     };
-    let change = |(key, value): &(String, Option<String>)| {
-        let spelled = |value: &str| match format::humanized_config_value(key, value) {
-            Some(words) => format!("{value} ({words})"),
-            None => value.to_owned(),
-        };
-        let after = value
-            .as_deref()
-            .map_or_else(|| "the broker default".to_owned(), spelled);
-        row(key, now(key).map(spelled), after)
-    };
+    let change =
+        |(key, value): &(String, Option<String>)| config_change(key, now(key), value.as_deref());
     configs.iter().any(deletes).then(|| DestructivePreview {
         action_label: "Change settings",
         resource_kind,
@@ -212,6 +208,15 @@ fn alter_configs<'a>(
         warning: "With these settings the brokers may delete records that they currently keep. Changing the settings back will not restore them.",
         rows: configs.iter().map(change).collect(),
     })
+}
+
+fn config_change(key: &str, before: Option<&str>, after: Option<&str>) -> [String; 3] {
+    let spelled = |value: &str| match format::humanized_config_value(key, value) {
+        Some(words) => format!("{value} ({words})"),
+        None => value.to_owned(),
+    };
+    let after = after.map_or_else(|| "the broker default".to_owned(), spelled);
+    row(key, before.map(spelled), after)
 }
 
 /// Whether a limit provably does not shrink. −1 is no limit.
@@ -225,19 +230,23 @@ fn retains_at_least_as_much(before: Option<&str>, after: Option<&str>) -> bool {
         .is_some_and(|(before, after)| after >= before)
 }
 
+/// A consumer group's committed offset, or a share group's start offset.
 fn committed(
     snapshot: &ClusterSnapshot,
     group: &str,
     topic: &str,
     index: PartitionIndex,
 ) -> Option<Offset> {
-    Some(snapshot.group(group)?.offset(topic, index)?.committed)
+    match AnyGroup::find(snapshot, group)? {
+        AnyGroup::Consumer(group) => Some(group.offset(topic, index)?.committed),
+        AnyGroup::Share(group) => group.partition(topic, index)?.start_offset,
+    }
 }
 
 fn delete_group(snapshot: &ClusterSnapshot, name: &str) -> DestructivePreview {
-    let group = snapshot
-        .group(name)
-        .filter(|group| reported::is_described(snapshot, group));
+    let is_described = AnyGroup::find(snapshot, name).is_some_and(|one| one.is_described(snapshot));
+    let group = group_with_offsets(snapshot, name).filter(|_| is_described);
+    let group = group.as_deref();
     let offsets = group.iter().flat_map(|group| &group.offsets);
     let mut loss = delete_offsets(
         snapshot,
@@ -246,7 +255,11 @@ fn delete_group(snapshot: &ClusterSnapshot, name: &str) -> DestructivePreview {
         offsets.map(|one| (&one.topic, one.partition)),
     );
     let count = group.map(|group| format::count(group.offsets.len() as u64));
-    loss.rows.insert(0, row("Committed offsets", count, "none"));
+    let offsets = match snapshot.share_group(name) {
+        Some(_) => "Start offsets",
+        None => "Committed offsets",
+    };
+    loss.rows.insert(0, row(offsets, count, "none"));
     if group.is_some_and(|group| !group.members.is_empty()) {
         loss.warning = "The group has members, so its coordinator will refuse. Stop them first.";
     }
@@ -271,7 +284,12 @@ fn delete_offsets<'a>(
         action_label,
         resource_kind: ConfirmedResourceKind::Group,
         confirmation_name: group.to_owned(),
-        warning: "The group's next consumer starts according to auto.offset.reset, so it may skip or reprocess records. This cannot be undone.",
+        warning: match snapshot.share_group(group) {
+            Some(_) => share_groups::DELETE_WARNING,
+            None => {
+                "The group's next consumer starts according to auto.offset.reset, so it may skip or reprocess records. This cannot be undone."
+            }
+        },
         rows: places.map(one).collect(),
     }
 }
@@ -281,9 +299,7 @@ fn reset_offsets(
     group: &str,
     offsets: &[(String, PartitionIndex, Offset)],
 ) -> DestructivePreview {
-    let is_known = snapshot
-        .group(group)
-        .is_none_or(|group| reported::is_described(snapshot, group));
+    let is_known = AnyGroup::find(snapshot, group).is_none_or(|one| one.is_described(snapshot));
     let one = |(topic, index, to): &(String, PartitionIndex, Offset)| {
         let (place, after) = (format!("{topic}-{index}"), format::signed(to.0));
         let Some(from) = committed(snapshot, group, topic, *index) else {
@@ -331,18 +347,13 @@ pub fn overwritten_offsets(snapshot: &ClusterSnapshot, command: &Command) -> Opt
 }
 
 /// A member in an application's group consumes records in its place.
-fn join_group(
-    snapshot: &ClusterSnapshot,
-    plan: &ConsumerPlan,
-    more: u32,
-) -> Option<DestructivePreview> {
-    let name = plan.group()?;
-    let group = snapshot.group(name);
+fn join_group(snapshot: &ClusterSnapshot, name: &str, more: u32) -> Option<DestructivePreview> {
+    let group = AnyGroup::find(snapshot, name);
     if group.is_none() && reported::withheld_reason(snapshot, FactKind::Groups).is_none() {
         return None;
     }
-    let group = group.filter(|group| reported::is_described(snapshot, group));
-    let members = group.map(|group| group.members.len() as u64);
+    let group = group.filter(|group| group.is_described(snapshot));
+    let members = group.map(|group| group.member_count() as u64);
     let after = members.map(|members| format::count(members + u64::from(more)));
     Some(DestructivePreview {
         action_label: "Join group",

@@ -15,6 +15,7 @@ mod remote;
 mod requests;
 mod schemas;
 mod security;
+mod share_groups;
 mod transactions;
 
 pub use self::example_context::ExampleContext;
@@ -67,6 +68,7 @@ pub fn all() -> impl Iterator<Item = &'static GlossaryEntry> {
         clients::ENTRIES,
         transactions::ENTRIES,
         groups::ENTRIES,
+        share_groups::ENTRIES,
         schemas::ENTRIES,
         injections::ENTRIES,
         requests::ENTRIES,

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use klar_base::ids::{Offset, PartitionIndex, ProducerId};
 use klar_inspect::{
     ClusterSnapshot, ConsumerState, GroupLag, GroupMember, GroupSnapshot, GroupType,
+    TopicPartitions,
 };
 
 use super::consumers;
@@ -192,6 +193,20 @@ pub fn member_subtitle(
     }
     facts.push(host(member).to_owned());
     facts.join(" · ")
+}
+
+/// Lists assigned partitions, such as `orders 0, 1; clicks 4`.
+pub fn assignment_summary<'a>(assigned: impl Iterator<Item = &'a TopicPartitions>) -> String {
+    let topic = |assigned: &TopicPartitions| {
+        let partitions = Vec::from_iter(assigned.partitions.iter().map(ToString::to_string));
+        format!("{} {}", assigned.topic, partitions.join(", "))
+    };
+    let topics = Vec::from_iter(assigned.filter(|one| !one.partitions.is_empty()).map(topic));
+    if topics.is_empty() {
+        "nothing".to_owned()
+    } else {
+        topics.join("; ")
+    }
 }
 
 /// A member's host without the leading slash.

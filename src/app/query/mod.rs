@@ -3,6 +3,7 @@
 //! The snapshot's own methods look up a topic, partition, broker or group. This module aggregates, evaluates and
 //! formats. It knows nothing of egui or of the user's selection.
 
+pub mod any_group;
 pub mod compaction;
 pub mod consumers;
 pub mod destructive;

@@ -16,6 +16,7 @@ mod record_browser;
 mod schemas;
 mod security;
 mod selection;
+mod share_groups;
 pub mod stage_memory;
 mod traffic;
 
@@ -23,9 +24,7 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 use klar_base::ids::{BrokerId, PartitionIndex, ProducerId, Time};
-use klar_inspect::{
-    BrowseQuery, ClusterSnapshot, Command, CommandId, EventFilter, GroupSnapshot, ProduceOne,
-};
+use klar_inspect::{BrowseQuery, ClusterSnapshot, Command, CommandId, EventFilter, ProduceOne};
 
 pub use self::clusters::{ClusterListRequest, OpenCluster};
 pub use self::copies::{CopyDialogMode, CopyList, CopyStatusLine, MAX_COPIES};
@@ -39,6 +38,7 @@ pub use self::record_browser::{RecordBrowserState, RecordsRequest};
 pub use self::schemas::{SchemasState, VersionSelection};
 pub use self::security::{SecurityItem, SecurityTab, SecurityViewState};
 pub use self::selection::SelectedItem;
+pub use self::share_groups::{ShareGroupTab, ShareGroupViewState};
 pub use self::traffic::{FieldPointer, TrafficTab, TrafficViewState};
 use super::forms::consume::ConsumeForm;
 use super::forms::injection::InjectionForm;
@@ -48,6 +48,7 @@ use super::forms::reset::{OffsetResetForm, ResetStrategy};
 use super::forms::sent_command::SentCommand;
 use super::input::click_guard::DuplicateCommandFilter;
 use super::input::shortcut_scope::ShortcutScope;
+use super::query::any_group::AnyGroup;
 use super::query::key_colours::KeyPalette;
 use super::query::reassignment::{self, TrackedReassignment};
 use super::query::scenes::DemoScene;
@@ -120,6 +121,8 @@ pub enum DialogKind {
     Unlock,
     /// Confirms deleting a group's committed offset for a partition.
     DeleteOffset(String, String, PartitionIndex),
+    /// Confirms deleting this share group's state of this topic.
+    DeleteShareOffsets(String, String),
     /// Confirms aborting the transaction of this transactional id.
     AbortTransaction(String),
     /// Confirms aborting this producer's hanging transaction.
@@ -218,6 +221,7 @@ pub struct UiState {
     /// The group whose page is open in the Groups view; `None` is the list.
     pub open_group: Option<String>,
     pub group_tab: GroupTab,
+    pub share: ShareGroupViewState,
     pub schemas: SchemasState,
     pub traffic: TrafficViewState,
     pub security: SecurityViewState,
@@ -520,7 +524,7 @@ impl UiState {
         let group = self.open_group.as_deref().or(self.selection.group());
         let group = group.filter(|_| self.view == ViewKey::Groups);
         let topic = self.open_topic.as_deref().or(self.selection.topic());
-        if let Some(group) = group.and_then(|group| snapshot.group(group)) {
+        if let Some(group) = group.and_then(|group| AnyGroup::find(snapshot, group)) {
             self.consume.prefill_for_group(group);
         } else if let Some(topic) = topic.map(str::to_owned) {
             self.consume.prefill_for_topic(&topic);
@@ -535,8 +539,10 @@ impl UiState {
     }
 
     /// Opens the consume panel for one more member of this group.
-    pub fn add_member(&mut self, group: &GroupSnapshot) {
-        self.consume.prefill_for_group(group);
+    pub fn add_member(&mut self, snapshot: &ClusterSnapshot, group: &str) {
+        if let Some(group) = AnyGroup::find(snapshot, group) {
+            self.consume.prefill_for_group(group);
+        }
         self.show_consume_panel();
     }
 

@@ -11,6 +11,8 @@ use klar_inspect::{
     ClusterSnapshot, CommandId, ConsumerState, EventKind, EventSeverity, Failure, OUTCOMES_KEPT,
 };
 
+use crate::query::consumers::AnyConsumer;
+
 /// How long a success notice stays.
 const SUCCESS_DURATION_MS: i64 = 5_000;
 /// The maximum number of notices; the oldest is dropped first.
@@ -198,23 +200,23 @@ impl NoticeQueue {
 
     /// Reports once that a consumer has failed.
     fn check_consumers(&mut self, now: Time, snapshot: &ClusterSnapshot) {
-        for consumer in &snapshot.consumers {
-            let (ConsumerState::Failed, Some(error)) = (consumer.state, &consumer.last_error)
+        for consumer in AnyConsumer::all(snapshot) {
+            let (ConsumerState::Failed, Some(error)) = (consumer.state(), consumer.last_error())
             else {
                 continue;
             };
-            let group = consumer.plan.group();
+            let group = consumer.group();
             let is_quiet = group.is_some_and(|group| self.muted_names.contains(group));
-            if self.notified_consumers.insert(consumer.id) && !is_quiet {
+            if self.notified_consumers.insert(consumer.id()) && !is_quiet {
                 self.show(CornerNotice {
                     severity: EventSeverity::Bad,
-                    title: format!("Consumer {}: {}", consumer.id, error.name),
+                    title: format!("Consumer {}: {}", consumer.id(), error.name),
                     text: error.sentence(),
                     since: now,
                 });
             }
         }
-        let there = |id: &u64| snapshot.consumers.iter().any(|one| one.id == *id);
+        let there = |id: &u64| AnyConsumer::all(snapshot).any(|one| one.id() == *id);
         self.notified_consumers.retain(there);
     }
 

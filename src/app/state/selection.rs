@@ -3,6 +3,8 @@
 use klar_base::ids::{BrokerId, ConnectionId, Offset, PartitionIndex, ProducerId, Time};
 use klar_inspect::{ClusterEvent, ClusterSnapshot, EventCategory, EventSubject, RequestSelection};
 
+use crate::query::any_group::AnyGroup;
+use crate::query::consumers::AnyConsumer;
 use crate::query::glossary::ExampleContext;
 
 /// The one selected item.
@@ -66,11 +68,11 @@ impl SelectedItem {
                 connections.any(|one| (one.broker, one.id) == (*broker, *id))
             }
             SelectedItem::Producer(id) => snapshot.producer(*id).is_some(),
-            SelectedItem::Consumer(id) => snapshot.consumer(*id).is_some(),
-            SelectedItem::Group(group) => snapshot.group(group).is_some(),
+            SelectedItem::Consumer(id) => AnyConsumer::all(snapshot).any(|own| own.id() == *id),
+            SelectedItem::Group(group) => AnyGroup::find(snapshot, group).is_some(),
             SelectedItem::Member(group, member) => {
-                let group = snapshot.group(group);
-                group.is_some_and(|group| group.members.iter().any(|one| one.id == *member))
+                let group = AnyGroup::find(snapshot, group);
+                group.is_some_and(|group| group.members().any(|(id, ..)| id == member))
             }
             SelectedItem::Transaction(id) => snapshot.transaction(id).is_some(),
             SelectedItem::OrphanedTransaction(producer) => {
@@ -189,6 +191,11 @@ impl SelectedItem {
 
     /// What an event is about, as far as it still exists; else the event itself.
     pub fn for_event(snapshot: &ClusterSnapshot, event: &ClusterEvent) -> SelectedItem {
+        if let Some(group) = event.kind.group_id()
+            && AnyGroup::find(snapshot, group).is_some()
+        {
+            return SelectedItem::Group(group.to_owned());
+        }
         if let Some((name, partition)) = event.kind.topic()
             && let Some(topic) = snapshot.topic(name)
         {
@@ -198,11 +205,6 @@ impl SelectedItem {
                 }
                 _ => SelectedItem::Topic(name.to_owned()),
             };
-        }
-        if let Some(group) = event.kind.group_id()
-            && snapshot.group(group).is_some()
-        {
-            return SelectedItem::Group(group.to_owned());
         }
         if let Some(id) = event.kind.transactional_id()
             && snapshot.transaction(id).is_some()

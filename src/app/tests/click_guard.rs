@@ -11,7 +11,7 @@ use klar_inspect::*;
 
 use crate::fixture::Fixture;
 use crate::harness::{SIZES, Window, open, window_on};
-use crate::three_brokers;
+use crate::{share_groups, three_brokers};
 
 /// The name of a screen with buttons, and how to open it.
 type ScreenSetup = (&'static str, fn(&mut UiState));
@@ -45,6 +45,10 @@ const SCREENS: &[ScreenSetup] = &[
     ("pulling the plug", |state| {
         state.dialog = Some(DialogKind::PowerLoss)
     }),
+    ("a share consumer", |state| {
+        state.open_group(share_groups::fake::GROUP);
+        state.select(SelectedItem::Consumer(1));
+    }),
     ("clients", |state| state.go_to(ViewKey::Clients)),
     ("storage", |state| state.go_to(ViewKey::Storage)),
     ("timeline", |state| state.go_to(ViewKey::Timeline)),
@@ -76,6 +80,7 @@ fn apply_sent_commands(fixture: &Fixture) {
     let sent = fixture.commands();
     let base = three_brokers::shop_with(move |snapshot| {
         snapshot.pace.slowdown = 10;
+        share_groups::fake::add_mailers(snapshot, |_, _| {});
         for (nth, command) in sent.iter().enumerate() {
             apply_command(snapshot, command);
             snapshot.outcomes.push(CommandOutcome {
@@ -151,7 +156,9 @@ fn buttons(window: &Window) -> Vec<(String, Pos2)> {
 
 /// Whether each click is meant to send this command again.
 fn may_repeat(command: &Command) -> bool {
+    let gives_next_record = |command: &ShareCommand| matches!(command, ShareCommand::Acknowledge { how, .. } if *how != AcknowledgeType::Reject);
     matches!(command, Command::Produce(_) | Command::Step)
+        || matches!(command, Command::Share(command) if gives_next_record(command))
 }
 
 #[test]

@@ -73,6 +73,7 @@ const EVERYDAY: &[&str] = &[
     "Started",
     "State",
     "Stop after",
+    "After",
     "Afterwards",
     "Throttled",
     "To",
@@ -147,6 +148,7 @@ fn cluster() -> Fixture {
         let mut billing = group("billing", vec![c1, c2]);
         commit(snapshot, &mut billing, "orders", |_| 30);
         snapshot.groups = vec![Arc::new(billing)];
+        crate::share_groups::fake::add_mailers(snapshot, |_, _| {});
     })
 }
 

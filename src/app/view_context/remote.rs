@@ -89,11 +89,18 @@ impl<'a> ViewContext<'a> {
 
     /// Asks for the groups that may consume a topic: all if there are few, else its known consumers.
     pub fn mark_consuming_groups_visible(&mut self, topic: &str) {
-        let groups = &self.snapshot.groups;
+        let (groups, share_groups) = (&self.snapshot.groups, &self.snapshot.share_groups);
         self.mark_visible(|rows| {
             for group in groups {
                 if groups.len() <= MAX_GROUPS_SEARCHED
                     || group.offsets.iter().any(|one| one.topic == topic)
+                {
+                    add(&mut rows.groups, &group.group);
+                }
+            }
+            for group in share_groups {
+                if share_groups.len() <= MAX_GROUPS_SEARCHED
+                    || group.partitions.iter().any(|one| one.topic == topic)
                 {
                     add(&mut rows.groups, &group.group);
                 }

@@ -9,6 +9,7 @@ use klar_inspect::{
 
 use super::MainView;
 use crate::format;
+use crate::query::any_group::AnyGroup;
 use crate::query::empty_state::no_filter_match;
 use crate::query::replicas::is_inter_broker;
 use crate::query::{consumers, security};
@@ -18,6 +19,7 @@ use crate::view_context::ViewContext;
 use crate::widgets::{self, DataTable, ListNavigation, TableCell, TableColumn};
 
 mod doctor;
+mod share_consumers;
 mod transactions;
 
 /// Enough for the ids that clients give themselves, such as `consumer-billing-12`.
@@ -113,6 +115,7 @@ impl MainView for ClientsView {
         }
         draw_producers(ui, view);
         draw_own_consumers(ui, view);
+        share_consumers::draw(ui, view);
         if view.is_remote() {
             let sentence = "Kafka's protocol does not list connections. Consumers appear as members of their groups.";
             if widgets::placeholder(ui, sentence, Some("Show groups")) {
@@ -272,10 +275,9 @@ fn draw_no_clients(ui: &mut Ui, view: &mut ViewContext<'_>) {
 /// Maps each client id to the groups that have a member with that id. A connection does not record its groups.
 fn groups_by_client_id(snapshot: &ClusterSnapshot) -> BTreeMap<&str, BTreeSet<&str>> {
     let mut groups: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
-    for group in &snapshot.groups {
-        for member in &group.members {
-            let of_client = groups.entry(&member.client_id).or_default();
-            of_client.insert(&group.group);
+    for group in AnyGroup::all(snapshot) {
+        for (_, client_id, _) in group.members() {
+            groups.entry(client_id).or_default().insert(group.name());
         }
     }
     groups

@@ -1,13 +1,13 @@
 //! Committed offsets of consumer groups as flags above a lane: a pole at the offset, with the group's name beside it.
 //!
-//! Groups whose flags would overlap share one. A flag left of the visible range is drawn at the edge.
+//! A share group's flag is at its start offset. Groups whose flags would overlap share one.
+//! A flag left of the visible range is drawn at the edge.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
 use egui::{Align2, Rect, pos2};
 use klar_base::ids::{Offset, PartitionIndex};
-use klar_inspect::GroupSnapshot;
+use klar_inspect::ClusterSnapshot;
 
 use super::lane::{ColorRole, LabelStyle, LaneLayout, LaneMetrics, QuadStyle};
 use crate::format::signed;
@@ -28,11 +28,11 @@ pub struct CommitFlag<'a> {
 
 /// The flags of a topic's partitions, sorted by offset within each partition.
 pub fn for_topic<'a>(
-    groups: &'a [Arc<GroupSnapshot>],
+    snapshot: &'a ClusterSnapshot,
     topic: &str,
 ) -> BTreeMap<PartitionIndex, Vec<CommitFlag<'a>>> {
     let mut flags: BTreeMap<PartitionIndex, Vec<CommitFlag<'_>>> = BTreeMap::new();
-    for group in groups {
+    for group in &snapshot.groups {
         let start = group.offsets.partition_point(|o| o.topic.as_str() < topic);
         let of_topic = group.offsets[start..].iter();
         for offset in of_topic.take_while(|o| o.topic == topic) {
@@ -40,6 +40,19 @@ pub fn for_topic<'a>(
                 group: &group.group,
                 offset: offset.committed,
             });
+        }
+    }
+    for group in &snapshot.share_groups {
+        let start = group
+            .partitions
+            .partition_point(|p| p.topic.as_str() < topic);
+        let of_topic = group.partitions[start..].iter();
+        for state in of_topic.take_while(|p| p.topic == topic) {
+            if let Some(offset) = state.start_offset {
+                let group = &group.group;
+                let flag = CommitFlag { group, offset };
+                flags.entry(state.partition).or_default().push(flag);
+            }
         }
     }
     for flags in flags.values_mut() {

@@ -3,6 +3,7 @@
 //! Each takes its colours and sizes from the theme and gives its control an accessible name.
 
 mod button;
+mod cell_paint;
 mod drop_down;
 pub mod field_row;
 pub mod filter_box;
@@ -34,6 +35,7 @@ mod table;
 mod text;
 
 pub use button::*;
+pub use cell_paint::paint_cell_text;
 pub use drop_down::{config_field, drop_down};
 pub use glossary_label::{glossary_card, muted_term, small_term, term_cell, term_heading};
 pub use inline_code::*;

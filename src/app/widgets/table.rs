@@ -11,9 +11,10 @@ use std::ops::Range;
 use egui::text::CCursor;
 use egui::{
     Align, Color32, CornerRadius, FontId, Galley, Id, Rect, Response, Role, ScrollArea, Sense,
-    Shape, Stroke, Ui, WidgetInfo, pos2, vec2,
+    Stroke, Ui, WidgetInfo, vec2,
 };
 
+use super::cell_paint::{paint_cell_text, paint_sparkline, text_rect};
 use super::list::{ListNavigation, rows};
 use super::{elided, focus_ring, glossary_label, key_mark};
 use crate::input::file_drop;
@@ -95,6 +96,7 @@ pub struct TableCell {
     highlights: Vec<Range<usize>>,
     spans_row: bool,
     link: Option<&'static str>,
+    tag: Option<&'static str>,
 }
 
 impl TableCell {
@@ -159,6 +161,12 @@ impl TableCell {
         self
     }
 
+    /// Ends the cell with a small, muted word that says what kind of thing it names. It stays when the text is cut.
+    pub fn with_tag(mut self, tag: &'static str) -> TableCell {
+        self.tag = Some(tag);
+        self
+    }
+
     /// Paints the cell and returns whether its text was cut.
     fn paint(&self, ui: &Ui, mut place: Rect, align: Align) -> bool {
         let color = self.color.unwrap_or(ColorTheme::of(ui).text);
@@ -170,9 +178,13 @@ impl TableCell {
             key_mark(ui, place.left_center(), mark);
             place.min.x += size::KEY_MARK + space::S;
         }
-        let accent = ColorTheme::of(ui).accent;
-        let link = self.link.map(|link| {
-            let link = elided(ui, link, self.font.clone(), accent, place.width());
+        let colors = ColorTheme::of(ui);
+        let link = self
+            .link
+            .map(|link| (link, self.font.clone(), colors.accent));
+        let tag = self.tag.map(|tag| (tag, theme::small(), colors.muted));
+        let link = link.or(tag).map(|(text, font, color)| {
+            let link = elided(ui, text, font, color, place.width());
             place.max.x -= link.size().x + space::XS;
             link
         });
@@ -181,8 +193,8 @@ impl TableCell {
         self.paint_highlights(ui, &galley, text_rect);
         ui.painter().galley(text_rect.min, galley, color);
         if let Some(link) = link {
-            let at = text_rect.right_top() + vec2(space::XS, 0.0);
-            ui.painter().galley(at, link, accent);
+            let at = text_rect.right_bottom() + vec2(space::XS, -link.size().y);
+            ui.painter().galley(at, link, color);
         }
         cut
     }
@@ -202,43 +214,6 @@ impl TableCell {
             );
         }
     }
-}
-
-fn text_rect(galley: &Galley, place: Rect, align: Align) -> Rect {
-    let x = match align {
-        Align::Max => place.right() - galley.size().x,
-        _ => place.left(),
-    };
-    let at = pos2(x, place.center().y - galley.size().y / 2.0);
-    Rect::from_min_size(at, galley.size())
-}
-
-/// Paints a cell's text. Returns its rectangle and whether it was elided.
-pub fn paint_cell_text(
-    ui: &Ui,
-    place: Rect,
-    align: Align,
-    text: &str,
-    font: FontId,
-    color: Color32,
-) -> (Rect, bool) {
-    let galley = elided(ui, text, font, color, place.width());
-    let (text_rect, cut) = (text_rect(&galley, place, align), galley.elided);
-    ui.painter().galley(text_rect.min, galley, color);
-    (text_rect, cut)
-}
-
-fn paint_sparkline(ui: &Ui, place: Rect, values: &[f32], color: Color32) {
-    let place = place.shrink2(vec2(0.0, size::CURVE_MARGIN));
-    let largest = values.iter().copied().fold(1.0_f32, f32::max);
-    let step = place.width() / values.len().saturating_sub(1).max(1) as f32;
-    let point = |(index, value): (usize, &f32)| {
-        let x = place.left() + step * index as f32;
-        pos2(x, place.bottom() - place.height() * value / largest)
-    };
-    let points = values.iter().enumerate().map(point).collect();
-    let stroke = Stroke::new(size::LINE, color);
-    ui.painter().add(Shape::line(points, stroke));
 }
 
 /// A row's accessible name: each cell after its column's name.
@@ -355,6 +330,12 @@ impl<'a> DataTable<'a> {
             x += width + gap;
         }
         places
+    }
+
+    /// Whether the available width has space for a column.
+    pub fn shows_column(self, ui: &Ui, index: usize) -> bool {
+        let places = self.column_rects(ui.available_rect_before_wrap());
+        places.get(index).is_some_and(Option::is_some)
     }
 
     /// Where the last column lies if it is shown, for a caller that paints it.

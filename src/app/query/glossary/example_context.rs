@@ -4,7 +4,8 @@
 use klar_base::ids::{BrokerId, PartitionIndex, Time};
 use klar_inspect::{
     BrokerSnapshot, ClusterSnapshot, ConsumerSnapshot, GroupMember, GroupSnapshot,
-    PartitionSnapshot, ProducerSnapshot, RecordDetail, RecordLookup, TopicSnapshot,
+    PartitionSnapshot, ProducerSnapshot, RecordDetail, RecordLookup, ShareGroupSnapshot,
+    TopicSnapshot,
 };
 
 use crate::format;
@@ -83,6 +84,13 @@ impl<'a> ExampleContext<'a> {
         let chosen = self.group.and_then(|name| self.snapshot.group(name));
         let busy = || groups.iter().find(|group| !group.members.is_empty());
         let found = chosen.or_else(busy).or(groups.first());
+        found.map(AsRef::as_ref)
+    }
+
+    /// The selected share group, else the first.
+    pub fn share_group(&self) -> Option<&'a ShareGroupSnapshot> {
+        let chosen = self.group.and_then(|name| self.snapshot.share_group(name));
+        let found = chosen.or(self.snapshot.share_groups.first());
         found.map(AsRef::as_ref)
     }
 

@@ -27,7 +27,7 @@ pub const ENTRIES: &[GlossaryEntry] = &[
     GlossaryEntry {
         term: "member",
         aliases: &["member.id"],
-        labels: &["Member", "Members", "Member id", "members"],
+        labels: &["Member", "Members", "Member id", "member", "members"],
         definition: [
             "A consumer that belongs to a group.",
             "It reads the partitions assigned to it, and loses them if it stops sending \
@@ -156,7 +156,7 @@ pub const ENTRIES: &[GlossaryEntry] = &[
     GlossaryEntry {
         term: "assignment",
         aliases: &["assigned partitions"],
-        labels: &["Owns", "owns", "owner"],
+        labels: &["Owns", "owns", "owner", "Assigned", "assigned"],
         definition: [
             "The partitions that each member of a group has been given to read.",
             "A partition has at most one consumer per group, so if there are more members than \

@@ -15,7 +15,7 @@ pub const ENTRIES: &[GlossaryEntry] = &[
     GlossaryEntry {
         term: "record",
         aliases: &["message", "event"],
-        labels: &["Records", "records", "records in"],
+        labels: &["Records", "record", "records", "records in"],
         definition: [
             "A single message stored in Kafka, such as an order or a sensor reading.",
             "It has a key, a value, headers and a timestamp; it never changes, and reading it \

@@ -188,3 +188,23 @@ pub fn counts_text(counts: &ShareDeliveryCounts) -> String {
     let phrases = counted.map(|(count, what)| format!("{} {what}", format::count(*count)));
     phrases.collect::<Vec<_>>().join(" · ")
 }
+
+/// What klar's own share consumers can do with each record, and the words for it.
+pub const BEHAVIOURS: [(ShareBehaviour, &str); 5] = [
+    (ShareBehaviour::Accept, "accept it"),
+    (ShareBehaviour::Release, "release it"),
+    (ShareBehaviour::Reject, "reject it"),
+    (ShareBehaviour::Manual, "wait for a click"),
+    (ShareBehaviour::Hang, "hang"),
+];
+
+/// A behaviour as the rest of a sentence about the consumer.
+pub fn behaviour_label(behaviour: ShareBehaviour) -> &'static str {
+    match behaviour {
+        ShareBehaviour::Accept => "accepts",
+        ShareBehaviour::Release => "releases",
+        ShareBehaviour::Reject => "rejects",
+        ShareBehaviour::Manual => "waits for a click",
+        ShareBehaviour::Hang => "hangs",
+    }
+}

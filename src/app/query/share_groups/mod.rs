@@ -1,7 +1,199 @@
-//! Describes share groups (KIP-932): the state of each record, and what each member does.
+//! Describes share groups (KIP-932): their partitions and settings, the state of each record, and what each member does.
 
 mod members;
 mod records;
+mod settings;
 
-pub use self::members::{MemberCondition, ShareMemberRow, counts_text, share_members};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use klar_base::ids::{BrokerId, LeaderEpoch, Offset, PartitionIndex, Time};
+use klar_inspect::{
+    ClusterSnapshot, GroupMember, GroupOffset, GroupSnapshot, GroupType, ShareGroupSnapshot,
+    ShareMemberSnapshot, SharePartitionSnapshot,
+};
+
+pub use self::members::{
+    BEHAVIOURS, MemberCondition, ShareMemberRow, behaviour_label, counts_text, share_members,
+};
 pub use self::records::{RecordLock, RecordPhase, SharedRecord, seconds_text};
+pub use self::settings::{AUTO_OFFSET_RESET, config_values, setting_choices};
+use super::empty_state::{EmptyState, EmptyStateRemedy};
+use super::groups::state_label;
+use super::reported::{at_least, has_offsets};
+use crate::format;
+
+/// A partition that a group reads or has read.
+#[derive(Debug, Clone, Copy)]
+pub struct SharedPartition<'a> {
+    pub topic: &'a str,
+    pub index: PartitionIndex,
+    /// `None` until the group has state in it.
+    pub state: Option<&'a SharePartitionSnapshot>,
+}
+
+impl SharedPartition<'_> {
+    pub fn name(&self) -> String {
+        format!("{}-{}", self.topic, self.index)
+    }
+
+    pub fn start_offset(&self) -> Option<Offset> {
+        self.state?.start_offset
+    }
+
+    pub fn lag(&self, snapshot: &ClusterSnapshot) -> Option<i64> {
+        partition_lag(snapshot, self.state?)
+    }
+}
+
+/// A partition's lag, unless it would be computed from a high watermark that is not reported.
+fn partition_lag(snapshot: &ClusterSnapshot, state: &SharePartitionSnapshot) -> Option<i64> {
+    let log = snapshot.partition(&state.topic, state.partition);
+    let is_known = state.reported_lag.is_some() || log.is_some_and(has_offsets);
+    state.lag(snapshot).filter(|_| is_known)
+}
+
+/// The topics that the members subscribe to, or in which the group has state.
+pub fn shared_topics(group: &ShareGroupSnapshot) -> BTreeSet<&str> {
+    let subscribed = group.members.iter().flat_map(|member| &member.subscribed);
+    let stored = group.partitions.iter().map(|state| &state.topic);
+    subscribed.chain(stored).map(String::as_str).collect()
+}
+
+/// The partitions of [`shared_topics`], by topic and index.
+pub fn shared_partitions<'a>(
+    snapshot: &ClusterSnapshot,
+    group: &'a ShareGroupSnapshot,
+) -> Vec<SharedPartition<'a>> {
+    let mut states = BTreeMap::new();
+    for topic in shared_topics(group) {
+        let logs = snapshot.topic(topic).map_or(&[][..], |one| &one.partitions);
+        states.extend(logs.iter().map(|log| ((topic, log.index), None)));
+    }
+    for state in &group.partitions {
+        states.insert((state.topic.as_str(), state.partition), Some(&**state));
+    }
+    let partition = |((topic, index), state)| SharedPartition {
+        topic,
+        index,
+        state,
+    };
+    states.into_iter().map(partition).collect()
+}
+
+/// Whether a group's members and offsets are known. A remote cluster reports them only for the groups in view.
+pub fn is_share_group_described(snapshot: &ClusterSnapshot, group: &ShareGroupSnapshot) -> bool {
+    let remote = snapshot.remote.as_ref();
+    remote.is_none_or(|remote| remote.described.binary_search(&group.group).is_ok())
+        || !group.members.is_empty()
+        || !group.partitions.is_empty()
+}
+
+/// The sum of the lags that are known; `None` if none is.
+pub fn share_lag(snapshot: &ClusterSnapshot, group: &ShareGroupSnapshot) -> Option<i64> {
+    let states = group.partitions.iter();
+    let lags = states.filter_map(|state| partition_lag(snapshot, state));
+    lags.reduce(i64::saturating_add)
+}
+
+/// [`share_lag`] as text, with `≥` while a remote cluster has not reported it for every start offset.
+pub fn share_lag_text(snapshot: &ClusterSnapshot, group: &ShareGroupSnapshot) -> Option<String> {
+    let lag = share_lag(snapshot, group)?;
+    let mut started = group.partitions.iter().filter(|p| p.start_offset.is_some());
+    let is_whole = started.all(|state| partition_lag(snapshot, state).is_some());
+    Some(at_least(is_whole, format::signed(lag)))
+}
+
+/// The line beside a group's name.
+pub fn share_subtitle(snapshot: &ClusterSnapshot, group: &ShareGroupSnapshot) -> String {
+    let mut facts = vec!["share group".to_owned(), state_label(&group.state)];
+    facts.extend(share_lag_text(snapshot, group).map(|lag| format!("lag {lag}")));
+    facts.extend(group.coordinator.map(|broker| {
+        if group.orphaned {
+            format!("no coordinator since broker {broker} died")
+        } else {
+            format!("coordinator broker {broker}")
+        }
+    }));
+    facts.join(" · ")
+}
+
+/// Explains why a group has delivered nothing from logs that have records: by default, it starts at their end.
+pub fn skipped_records(
+    snapshot: &ClusterSnapshot,
+    group: &ShareGroupSnapshot,
+) -> Option<EmptyState> {
+    let starts_at_end = group.settings.as_ref()?.auto_offset_reset == "latest";
+    let has_delivered = |state: &Arc<SharePartitionSnapshot>| {
+        // Stored state does not say whether anything was delivered.
+        let is_stored = state.leader.is_none() && state.start_offset.is_some();
+        is_stored || state.counts.acquired > 0 || !state.ranges.is_empty()
+    };
+    if !starts_at_end || group.partitions.iter().any(has_delivered) {
+        return None;
+    }
+    let partitions = shared_partitions(snapshot, group);
+    let skipped = partitions.iter().filter_map(|one| {
+        let log = snapshot.partition(one.topic, one.index)?;
+        let start = one.start_offset().unwrap_or(log.high_watermark);
+        has_offsets(log).then(|| (start - log.log_start).max(0).unsigned_abs())
+    });
+    let skipped = skipped.fold(0, u64::saturating_add);
+    (skipped > 0).then(|| EmptyState {
+        reason: format!(
+            "This group will not get the {} before its start offset. A new share group starts at the end of the \
+             log, because `{AUTO_OFFSET_RESET}` is latest.",
+            format::pluralize(skipped, "record")
+        ),
+        remedy: EmptyStateRemedy::ReadFromStart,
+    })
+}
+
+/// A group for what resets or deletes offsets. A share group appears as a consumer group that has committed its start
+/// offsets; only its members and offsets are meaningful.
+pub fn group_with_offsets(snapshot: &ClusterSnapshot, name: &str) -> Option<Arc<GroupSnapshot>> {
+    let Some(group) = snapshot.share_group(name) else {
+        return snapshot.group(name).cloned();
+    };
+    let settings = group.settings.as_ref();
+    let member = |member: &ShareMemberSnapshot| GroupMember {
+        id: member.id.clone(),
+        instance: None,
+        client_id: member.client_id.clone(),
+        host: member.host.clone(),
+        protocol: GroupType::Consumer,
+        subscribed: member.subscribed.clone(),
+        assigned: Vec::new(),
+        session_timeout_ms: settings.map_or(0, |settings| settings.session_timeout_ms),
+        rebalance_timeout_ms: 0,
+        epoch: member.epoch,
+        reconciliation: None,
+    };
+    let offset = |state: &Arc<SharePartitionSnapshot>| {
+        Some(GroupOffset {
+            topic: state.topic.clone(),
+            partition: state.partition,
+            committed: state.start_offset?,
+            leader_epoch: LeaderEpoch::NONE,
+            metadata: String::new(),
+            at: Time(0),
+        })
+    };
+    Some(Arc::new(GroupSnapshot {
+        group: group.group.clone(),
+        kind: GroupType::Consumer,
+        coordinator: group.coordinator.unwrap_or(BrokerId(-1)),
+        orphaned: group.orphaned,
+        offsets_partition: group.offsets_partition.unwrap_or(PartitionIndex(-1)),
+        state: group.state.clone(),
+        since: Time(0),
+        protocol_type: "share".to_owned(),
+        assignor: group.assignor.clone(),
+        generation: group.epoch,
+        leader: None,
+        cause: String::new(),
+        members: group.members.iter().map(member).collect(),
+        offsets: group.partitions.iter().filter_map(offset).collect(),
+        pending: Vec::new(),
+    }))
+}

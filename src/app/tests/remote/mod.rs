@@ -112,7 +112,7 @@ fn screenshots(name: &str, fixture: &Fixture, show: Show) {
 }
 
 /// All text that the last frame painted, one piece a line.
-fn painted(window: &Window) -> String {
+pub fn painted(window: &Window) -> String {
     let texts = window
         .output()
         .shapes
@@ -131,7 +131,7 @@ fn assert_shows(window: &Window, text: &str) {
 }
 
 /// Finds a placeholder that leaked from an unknown field, or a control of klar's own cluster.
-fn leaks() -> regex::Regex {
+pub fn leaks() -> regex::Regex {
     regex::Regex::new(
         r"(?m)(^|[\s(-])[-−]1\b|1970|(^|\s)0 (B|segments)\b|Kill|Power cut|Show me|Experiment|Faults|temporary",
     )

@@ -26,21 +26,27 @@ pub fn mailers() -> Fixture {
 pub fn mailers_with(
     change: impl Fn(&mut ShareGroupSnapshot, &mut SharePartitionSnapshot) + 'static,
 ) -> Fixture {
-    cluster(1, 50, move |snapshot| {
-        let (mut group, mut state) = (group(), partition());
-        change(&mut group, &mut state);
-        group.partitions = vec![Arc::new(state)];
-        let consumers = [
-            consumer(1, ShareBehaviour::Manual, 42),
-            consumer(2, ShareBehaviour::Hang, 45),
-        ];
-        let is_member = |own: &ShareConsumerSnapshot| {
-            let mut members = group.members.iter();
-            members.any(|member| member.id == own.member_id)
-        };
-        snapshot.share_consumers = consumers.into_iter().filter(is_member).collect();
-        snapshot.share_groups = vec![Arc::new(group)];
-    })
+    cluster(1, 50, move |snapshot| add_mailers(snapshot, &change))
+}
+
+/// Adds the group and its consumers, but not its topics.
+pub fn add_mailers(
+    snapshot: &mut ClusterSnapshot,
+    change: impl Fn(&mut ShareGroupSnapshot, &mut SharePartitionSnapshot),
+) {
+    let (mut group, mut state) = (group(), partition());
+    change(&mut group, &mut state);
+    group.partitions = vec![Arc::new(state)];
+    let consumers = [
+        consumer(1, ShareBehaviour::Manual, 42),
+        consumer(2, ShareBehaviour::Hang, 45),
+    ];
+    let is_member = |own: &ShareConsumerSnapshot| {
+        let mut members = group.members.iter();
+        members.any(|member| member.id == own.member_id)
+    };
+    snapshot.share_consumers = consumers.into_iter().filter(is_member).collect();
+    snapshot.share_groups = vec![Arc::new(group)];
 }
 
 /// 200 members on 48 partitions. In the first, they hold 2,000 records, more than a snapshot lists.
@@ -92,7 +98,7 @@ fn cluster(
 }
 
 /// Gives the record at offset 42 the key `mail-42`, and so on.
-pub fn name_the_mails(snapshot: &mut ClusterSnapshot) {
+fn name_the_mails(snapshot: &mut ClusterSnapshot) {
     for lane in snapshot.lanes.iter_mut().map(Arc::make_mut) {
         lane.keys.clear();
         for (cell, preview) in lane.cells.iter_mut().zip(&mut lane.previews) {
@@ -100,6 +106,7 @@ pub fn name_the_mails(snapshot: &mut ClusterSnapshot) {
             let (hash, len) = (murmur2(&key), key.len() as u32);
             (cell.key_hash, cell.kind) = (Some(hash), CellKind::Record);
             (preview.key, preview.key_len) = (key.clone(), len);
+            (preview.value, preview.value_len) = (b"Hello".to_vec(), 5);
             if cell.offset.0 >= 40 && lane.keys.len() < LANE_KEYS {
                 let start = key;
                 lane.keys.push(KeyPrefix { hash, start, len });

@@ -1,4 +1,84 @@
 //! Tests of share groups in the window: the diagram, the page around it, and klar's own share consumers.
 
+mod consumers;
 mod diagram;
 pub mod fake;
+mod page;
+mod remote;
+
+use egui_kittest::kittest::Queryable;
+use klar_app::App;
+use klar_app::state::{ShareGroupTab, ThemeChoice, UiState};
+use klar_inspect::{Command, ShareCommand};
+
+use crate::fixture::Fixture;
+use crate::harness::{SIZES, Window, a_second_later, save_and_check, window_on};
+
+fn open_as(
+    fixture: &Fixture,
+    size: egui::Vec2,
+    dark: bool,
+    setup: impl Fn(&mut UiState),
+) -> Window {
+    let mut app = App::new(Box::new(fixture.clone()), None).with_frozen_clock();
+    app.state_mut().preferences.theme = if dark {
+        ThemeChoice::Dark
+    } else {
+        ThemeChoice::Light
+    };
+    setup(app.state_mut());
+    let mut window = window_on(app, size, dark);
+    // The first frame requests the records, and the next has them.
+    window.run_steps(2);
+    window
+}
+
+fn open(fixture: &Fixture, setup: impl Fn(&mut UiState)) -> Window {
+    open_as(fixture, SIZES[0], true, setup)
+}
+
+/// Checks a screen in both themes and every size. It needs no history, which makes it faster than the harness's check.
+fn check_screen(name: &str, fixture: &Fixture, setup: impl Fn(&mut UiState)) {
+    for dark in [true, false] {
+        for size in SIZES {
+            let mut window = open_as(fixture, size, dark, &setup);
+            save_and_check(&mut window, name, dark, size);
+        }
+    }
+}
+
+fn on_tab(tab: ShareGroupTab) -> impl Fn(&mut UiState) {
+    move |state| {
+        state.open_group(fake::GROUP);
+        state.share.tab = tab;
+    }
+}
+
+#[track_caller]
+fn click(window: &mut Window, name: &str) {
+    a_second_later(window);
+    window.get_by_label(name).click();
+    window.run();
+}
+
+#[track_caller]
+fn click_containing(window: &mut Window, part: &str) {
+    a_second_later(window);
+    window.get_by_label_contains(part).click();
+    window.run();
+}
+
+fn state(window: &mut Window) -> &mut UiState {
+    window.state_mut().state_mut()
+}
+
+fn share(command: ShareCommand) -> Command {
+    Command::Share(Box::new(command))
+}
+
+fn alter(name: &str, value: Option<&str>) -> Command {
+    share(ShareCommand::AlterGroup {
+        group: fake::GROUP.into(),
+        configs: vec![(name.into(), value.map(str::to_owned))],
+    })
+}

@@ -5,17 +5,17 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use egui::{Rect, Ui};
 use klar_base::ids::{BrokerId, PartitionIndex};
-use klar_inspect::{
-    AvailabilityCheck, ClusterSnapshot, ConnectionSnapshot, ConsumerSnapshot, GroupSnapshot,
-};
+use klar_inspect::{AvailabilityCheck, ClusterSnapshot, ConnectionSnapshot, ConsumerSnapshot};
 
 use super::client_boxes::{BrokerCards, BrokerConnector, ClientBox, ClientBoxLine};
 use super::clients::{connections_to_broker, describe_pending_requests, has_produced};
 use crate::format;
+use crate::query::any_group::AnyGroup;
 use crate::query::consumers;
-use crate::query::groups::{state_label, total_lag};
+use crate::query::groups::state_label;
 use crate::query::replicas::brokers_text;
 use crate::query::reported;
+use crate::query::share_groups::{share_lag, shared_topics};
 use crate::state::SelectedItem;
 use crate::theme::ColorTheme;
 use crate::view_context::ViewContext;
@@ -26,7 +26,7 @@ const MAX_PARTITIONS_CHECKED: usize = 1_000;
 
 /// A group or a consumer drawn right of the brokers.
 enum RightSideClient<'a> {
-    Group(&'a GroupSnapshot),
+    Group(AnyGroup<'a>),
     /// One of klar's own consumers that has no group.
     Standalone(&'a ConsumerSnapshot),
 }
@@ -34,14 +34,15 @@ enum RightSideClient<'a> {
 impl<'a> RightSideClient<'a> {
     fn is_active(&self) -> bool {
         match self {
-            RightSideClient::Group(group) => !group.members.is_empty() || group.state == "Stable",
+            RightSideClient::Group(group) => group.member_count() > 0 || group.state() == "Stable",
             RightSideClient::Standalone(_) => true,
         }
     }
 
     fn consumes(&self, topic: &str) -> bool {
         match self {
-            RightSideClient::Group(group) => {
+            RightSideClient::Group(AnyGroup::Share(group)) => shared_topics(group).contains(topic),
+            RightSideClient::Group(AnyGroup::Consumer(group)) => {
                 let mut subscribed = group.members.iter().flat_map(|member| &member.subscribed);
                 subscribed.any(|name| name == topic)
                     || group.offsets.iter().any(|offset| offset.topic == topic)
@@ -55,7 +56,7 @@ impl<'a> RightSideClient<'a> {
     fn client_ids(&self) -> BTreeSet<&'a str> {
         match self {
             RightSideClient::Group(group) => {
-                group.members.iter().map(|m| m.client_id.as_str()).collect()
+                group.members().map(|(_, client_id, _)| client_id).collect()
             }
             RightSideClient::Standalone(consumer) => BTreeSet::from([consumer.client_id.as_str()]),
         }
@@ -63,7 +64,16 @@ impl<'a> RightSideClient<'a> {
 
     fn owned_partitions(&self) -> Vec<(&'a str, PartitionIndex)> {
         match self {
-            RightSideClient::Group(group) => {
+            RightSideClient::Group(AnyGroup::Share(group)) => {
+                let assigned = group.members.iter().flat_map(|member| &member.assigned);
+                let each = assigned.flat_map(|one| {
+                    let partitions = one.partitions.iter();
+                    partitions.map(|partition| (one.topic.as_str(), *partition))
+                });
+                // Several members can have the same partition.
+                Vec::from_iter(BTreeSet::from_iter(each.take(MAX_PARTITIONS_CHECKED)))
+            }
+            RightSideClient::Group(AnyGroup::Consumer(group)) => {
                 let assigned = group.members.iter().flat_map(|member| member.owned());
                 let each = assigned.flat_map(|one| {
                     let partitions = one.partitions.iter();
@@ -82,10 +92,7 @@ impl<'a> RightSideClient<'a> {
 
 /// All groups and standalone consumers by name, the groups first.
 fn right_side_clients(snapshot: &ClusterSnapshot) -> Vec<RightSideClient<'_>> {
-    let groups = snapshot
-        .groups
-        .iter()
-        .map(|group| RightSideClient::Group(group));
+    let groups = AnyGroup::all(snapshot).map(RightSideClient::Group);
     let alone = snapshot.consumers.iter();
     let alone = alone.filter(|one| one.plan.group().is_none() && one.state.is_alive());
     groups
@@ -126,7 +133,7 @@ pub fn draw(ui: &Ui, view: &mut ViewContext<'_>, side: Rect, cards: &BrokerCards
     let shown = all.iter().take(places.len());
     for client in shown.clone() {
         if let RightSideClient::Group(group) = client {
-            view.mark_group_visible(&group.group);
+            view.mark_group_visible(group.name());
         }
     }
     let boxes =
@@ -155,9 +162,9 @@ fn consumer_box<'a>(
     );
     let (name, selection, activity) = match client {
         RightSideClient::Group(group) => (
-            group.group.clone(),
-            SelectedItem::Group(group.group.clone()),
-            describe_group_activity(snapshot, group),
+            group.name().to_owned(),
+            SelectedItem::Group(group.name().to_owned()),
+            describe_group_activity(snapshot, *group),
         ),
         RightSideClient::Standalone(consumer) => (
             format!("Consumer {}", consumer.id),
@@ -167,12 +174,8 @@ fn consumer_box<'a>(
     };
     let (id, lag, trend) = match client {
         RightSideClient::Group(group) => {
-            let trend = view.history.groups().trend(&group.group);
-            (
-                format!("Group {name}"),
-                reported::has_lag(snapshot, group).then(|| total_lag(group, snapshot)),
-                trend,
-            )
+            let trend = view.history.groups().trend(&name);
+            (format!("Group {name}"), whole_lag(snapshot, *group), trend)
         }
         RightSideClient::Standalone(consumer) => {
             (name.clone(), consumers::lag(consumer, snapshot), None)
@@ -235,27 +238,34 @@ fn connectors_to_leaders<'a>(
     led.into_iter().map(connector).collect()
 }
 
-/// Describes what a group is doing, in several wordings, the longest first.
-fn describe_group_activity(snapshot: &ClusterSnapshot, group: &GroupSnapshot) -> Vec<String> {
-    if !reported::is_described(snapshot, group) {
-        return vec![state_label(&group.state)];
+fn whole_lag(snapshot: &ClusterSnapshot, group: AnyGroup<'_>) -> Option<i64> {
+    match group {
+        AnyGroup::Consumer(one) => reported::has_lag(snapshot, one).then(|| group.lag(snapshot)),
+        AnyGroup::Share(one) => share_lag(snapshot, one),
     }
-    if group.orphaned {
+}
+
+/// Describes what a group is doing, in several wordings, the longest first.
+fn describe_group_activity(snapshot: &ClusterSnapshot, group: AnyGroup<'_>) -> Vec<String> {
+    if !group.is_described(snapshot) {
+        return vec![state_label(group.state())];
+    }
+    if group.is_orphaned() {
         return vec!["no coordinator".to_owned()];
     }
-    if group.members.is_empty() {
+    if group.member_count() == 0 {
         return vec!["no members".to_owned()];
     }
-    if group.state != "Stable" {
-        return vec![state_label(&group.state)];
+    if group.state() != "Stable" {
+        return vec![state_label(group.state())];
     }
-    let subscribed = group.members.iter().flat_map(|member| &member.subscribed);
+    let subscribed = group.members().flat_map(|(.., subscribed)| subscribed);
     let topics: BTreeSet<&String> = subscribed.collect();
     let topics = match topics.first() {
         Some(only) if topics.len() == 1 => (*only).clone(),
         _ => format::pluralize(topics.len() as u64, "topic"),
     };
-    let members = format::pluralize(group.members.len() as u64, "member");
+    let members = format::pluralize(group.member_count() as u64, "member");
     vec![
         format!("reads {topics} · {members}"),
         format!("{topics} · {members}"),

@@ -1,4 +1,4 @@
-//! The list of consumer groups: type, state, members, lag and its trend.
+//! The list of consumer groups and share groups: type, state, members, lag and its trend.
 //!
 //! Rows are re-sorted when [`SortThrottle`] says so; the numbers in the visible rows always come from the newest
 //! snapshot.
@@ -7,12 +7,13 @@ use std::cmp::Reverse;
 use std::sync::Arc;
 
 use egui::Ui;
-use klar_inspect::{FactKind, GroupSnapshot};
+use klar_inspect::FactKind;
 
 use crate::format;
 use crate::history::{LagSample, LagTrend};
+use crate::query::any_group::AnyGroup;
 use crate::query::empty_state::no_filter_match;
-use crate::query::groups::{group_type_label, state_label, total_lag};
+use crate::query::groups::state_label;
 use crate::query::reported;
 use crate::state::{DialogKind, SelectedItem};
 use crate::theme::{self, ColorTheme, space};
@@ -61,6 +62,7 @@ fn columns(ui: &Ui, view: &ViewContext<'_>) -> &'static [TableColumn] {
 }
 
 const BY_NAME: usize = 0;
+const BY_TYPE: usize = 1;
 const BY_MEMBERS: usize = 4;
 const BY_LAG: usize = 5;
 const BY_TREND: usize = 6;
@@ -88,7 +90,8 @@ impl GroupList {
     pub fn draw(&mut self, ui: &mut Ui, view: &mut ViewContext<'_>) {
         self.reorder(ui, view);
         self.draw_header(ui, view);
-        if view.snapshot.groups.is_empty() && view.is_remote() {
+        let count = AnyGroup::count(view.snapshot);
+        if count == 0 && view.is_remote() {
             placeholder(
                 ui,
                 &reported::none_visible(view.snapshot, FactKind::Groups),
@@ -96,7 +99,7 @@ impl GroupList {
             );
             return;
         }
-        if view.snapshot.groups.is_empty() {
+        if count == 0 {
             let sentence = "No consumer groups yet. A group appears when a consumer joins it or commits an offset.";
             let helps = (!view.is_recording()).then_some("Connect a client");
             if placeholder(ui, sentence, helps) {
@@ -106,7 +109,7 @@ impl GroupList {
         }
         let is_partial = view
             .remote()
-            .is_some_and(|remote| remote.described.len() < view.snapshot.groups.len());
+            .is_some_and(|remote| remote.described.len() < count);
         if is_partial && (BY_MEMBERS..=BY_TREND).contains(&self.sort) {
             small_wrapped(
                 ui,
@@ -151,7 +154,7 @@ impl GroupList {
         ui.horizontal(|ui| {
             title(ui, "Groups");
             ui.add_space(space::S);
-            let (shown, all) = (self.sorted_names.len(), view.snapshot.groups.len());
+            let (shown, all) = (self.sorted_names.len(), AnyGroup::count(view.snapshot));
             let total_text = format::pluralize(all as u64, "group");
             let count = if shown == all {
                 total_text
@@ -190,11 +193,12 @@ impl GroupList {
         let snapshot = Arc::clone(view.snapshot);
         let theme = ColorTheme::of(ui);
         let table = DataTable::ruled(columns(ui, view));
+        let shows_type = !view.is_remote() && table.shows_column(ui, BY_TYPE);
         let clicked = table.scrolling_rows(ui, "groups", &rows, |index| {
             let name = &self.sorted_names[index];
             view.mark_group_visible(name);
-            match snapshot.group(name) {
-                Some(group) => fill_row(view, theme, group),
+            match AnyGroup::find(&snapshot, name) {
+                Some(group) => fill_row(view, theme, group, shows_type),
                 None => vec![TableCell::text("(deleted)").color(theme.muted)],
             }
         });
@@ -216,89 +220,99 @@ impl GroupList {
         {
             return;
         }
-        let groups = &view.snapshot.groups;
         let wanted = query.filter.trim().to_lowercase();
-        let mut kept: Vec<&GroupSnapshot> = groups.iter().map(AsRef::as_ref).collect();
-        kept.retain(|group| matches_filter(group, &wanted));
+        let mut kept = Vec::from_iter(AnyGroup::all(view.snapshot));
+        kept.retain(|group| matches_filter(*group, &wanted));
+        kept.sort_by_key(|group| group.name());
         sort_groups(&mut kept, view, query.sort);
         if query.descending {
             kept.reverse();
         }
         if (BY_MEMBERS..=BY_TREND).contains(&query.sort) {
-            kept.sort_by_key(|group| !reported::is_described(view.snapshot, group));
+            kept.sort_by_key(|group| !group.is_described(view.snapshot));
         }
-        self.sorted_names = kept.iter().map(|group| group.group.clone()).collect();
+        self.sorted_names = kept.iter().map(|group| group.name().to_owned()).collect();
     }
 }
 
-/// Whether a group has this text, in lower case, in its name, its state or its members' client ids.
-fn matches_filter(group: &GroupSnapshot, wanted: &str) -> bool {
+/// Whether a group has this text, in lower case, in its name, its state or its members' client ids, or is of this type.
+fn matches_filter(group: AnyGroup<'_>, wanted: &str) -> bool {
     let has = |text: &str| text.to_lowercase().contains(wanted);
     wanted.is_empty()
-        || has(&group.group)
-        || has(&state_label(&group.state))
-        || group.members.iter().any(|member| has(&member.client_id))
+        || has(group.name())
+        || group.type_label() == wanted
+        || has(&state_label(group.state()))
+        || group.members().any(|(_, client_id, _)| has(client_id))
 }
 
-fn sort_groups(groups: &mut [&GroupSnapshot], view: &ViewContext<'_>, sort: usize) {
+fn sort_groups(groups: &mut [AnyGroup<'_>], view: &ViewContext<'_>, sort: usize) {
     let snapshot = view.snapshot;
     match sort {
-        1 => groups.sort_by_key(|group| group_type_label(group.kind)),
-        2 => groups.sort_by_key(|group| group.state.as_str()),
-        3 => groups.sort_by_key(|group| group.assignor.as_str()),
-        BY_MEMBERS => groups.sort_by_key(|group| group.members.len()),
-        BY_LAG => groups.sort_by_cached_key(|group| total_lag(group, snapshot)),
+        BY_TYPE => groups.sort_by_key(|group| group.type_label()),
+        2 => groups.sort_by_key(|group| group.state()),
+        3 => groups.sort_by_key(|group| group.assignor()),
+        BY_MEMBERS => groups.sort_by_key(|group| group.member_count()),
+        BY_LAG => groups.sort_by_cached_key(|group| group.lag(snapshot)),
         BY_TREND => groups.sort_by_cached_key(|group| {
-            let trend = view.history.groups().trend(&group.group);
+            let trend = view.history.groups().trend(group.name());
             let rank = match trend {
                 Some(LagTrend::Rising) => 2,
                 Some(LagTrend::Falling) => 1,
                 _ => 0,
             };
-            (rank, total_lag(group, snapshot))
+            (rank, group.lag(snapshot))
         }),
-        7 => groups.sort_by_key(|group| Reverse(group.coordinator)),
+        7 => groups.sort_by_key(|group| Reverse(group.coordinator())),
         _ => {}
     }
 }
 
-fn fill_row(view: &ViewContext<'_>, theme: &ColorTheme, group: &GroupSnapshot) -> Vec<TableCell> {
+fn fill_row(
+    view: &ViewContext<'_>,
+    theme: &ColorTheme,
+    group: AnyGroup<'_>,
+    shows_type: bool,
+) -> Vec<TableCell> {
     let history = view.history.groups();
-    let mut cells = vec![TableCell::text(&group.group)];
+    let mut cells = vec![match group {
+        AnyGroup::Share(_) if !shows_type => TableCell::text(group.name()).with_tag("share"),
+        _ => TableCell::text(group.name()),
+    }];
     if !view.is_remote() {
-        cells.push(TableCell::text(group_type_label(group.kind)).color(theme.muted));
+        cells.push(TableCell::text(group.type_label()).color(theme.muted));
     }
-    let color = match group.state.as_str() {
-        _ if group.orphaned => theme.bad,
+    let color = match group.state() {
+        _ if group.is_orphaned() => theme.bad,
         "Stable" => theme.ok,
         "Empty" | "Dead" | "" => theme.muted,
         _ => theme.warning,
     };
-    let state = if group.orphaned {
+    let state = if group.is_orphaned() {
         "no coordinator".to_owned()
     } else {
-        state_label(&group.state)
+        state_label(group.state())
     };
     cells.push(TableCell::text(state).color(color));
     if !view.is_remote() {
-        cells.push(TableCell::text(&group.assignor).color(theme.muted));
+        cells.push(TableCell::text(group.assignor()).color(theme.muted));
     }
-    let is_described = reported::is_described(view.snapshot, group);
-    let trend = history.trend(&group.group);
-    let color = lag_color(theme, total_lag(group, view.snapshot), trend);
+    let is_described = group.is_described(view.snapshot);
+    let trend = history.trend(group.name());
+    let color = lag_color(theme, group.lag(view.snapshot), trend);
+    let coordinator = group.coordinator().map(|id| format!("broker {id}"));
     cells.extend([
-        match group.members.len() {
+        match group.member_count() {
             _ if !is_described => TableCell::mono(reported::DASH).color(theme.muted),
             0 => TableCell::mono("0").color(theme.muted),
             some => TableCell::mono(format::count(some as u64)),
         },
-        TableCell::mono(reported::or_dash(reported::lag(view.snapshot, group))).color(color),
+        TableCell::mono(reported::or_dash(group.lag_text(view.snapshot))).color(color),
         TableCell::sparkline(
-            sparkline_points(history.totals(&group.group)),
+            sparkline_points(history.totals(group.name())),
             trend_label(trend),
         )
         .color(color),
-        TableCell::text(format!("broker {}", group.coordinator)).color(theme.muted),
+        TableCell::text(reported::or_dash(coordinator)).color(theme.muted),
     ]);
     cells
 }

@@ -1,5 +1,5 @@
-//! The Groups view: the list of consumer groups, and a group's page with its assignment, its offsets and its
-//! rebalances.
+//! The Groups view: the list of groups, a consumer group's page with its assignment, its offsets and its
+//! rebalances, and a share group's page.
 //!
 //! Guarantees: a frame's cost depends on what is visible, not on how many groups or partitions there are.
 
@@ -8,6 +8,7 @@ use klar_inspect::FactKind;
 
 use super::MainView;
 use crate::format;
+use crate::query::any_group::AnyGroup;
 use crate::query::reported;
 use crate::state::ViewKey;
 use crate::view_context::ViewContext;
@@ -21,12 +22,14 @@ mod offsets;
 mod ownership_bands;
 mod page;
 mod rebalances;
+mod share;
 
 pub use list::lag_color;
 
 #[derive(Default)]
 pub struct GroupsView {
     list: list::GroupList,
+    share_page: share::ShareGroupPage,
 }
 
 impl MainView for GroupsView {
@@ -39,16 +42,19 @@ impl MainView for GroupsView {
     }
 
     fn nav_count(&self, view: &ViewContext<'_>) -> String {
-        if view.snapshot.groups.is_empty()
-            && reported::withheld_reason(view.snapshot, FactKind::Groups).is_some()
-        {
+        let count = AnyGroup::count(view.snapshot);
+        if count == 0 && reported::withheld_reason(view.snapshot, FactKind::Groups).is_some() {
             return String::new();
         }
-        format::count(view.snapshot.groups.len() as u64)
+        format::count(count as u64)
     }
 
     fn draw(&mut self, ui: &mut Ui, view: &mut ViewContext<'_>) {
         let open = view.state.open_group.clone();
+        let snapshot = view.snapshot;
+        if let Some(group) = open.as_ref().and_then(|name| snapshot.share_group(name)) {
+            return self.share_page.draw(ui, view, group);
+        }
         match open.and_then(|name| view.snapshot.group(&name).cloned()) {
             Some(group) => page::draw(ui, view, &group),
             None => {

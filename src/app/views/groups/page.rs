@@ -23,7 +23,9 @@ const KAFKA_INITIAL_REBALANCE_DELAY_MS: &str = "3000";
 /// Draws the page into the rest of the space.
 pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, group: &Arc<GroupSnapshot>) {
     view.mark_group_visible(&group.group);
-    draw_header(ui, view, group);
+    draw_header(ui, &group.group, &subtitle(group), group.orphaned, |ui| {
+        draw_actions(ui, view, group);
+    });
     let rebalance_count = view.history.groups().rebalances(&group.group).count();
     let rebalances = match rebalance_count {
         0 => "Rebalances".to_owned(),
@@ -67,27 +69,29 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, group: &Arc<GroupSnapshot>)
     }
 }
 
-fn draw_header(ui: &mut Ui, view: &mut ViewContext<'_>, group: &Arc<GroupSnapshot>) {
+/// Draws a group's name and subtitle. `draw_actions` adds buttons from the right.
+pub(super) fn draw_header(
+    ui: &mut Ui,
+    group: &str,
+    text: &str,
+    is_orphaned: bool,
+    draw_actions: impl FnOnce(&mut Ui),
+) {
     ui.horizontal(|ui| {
         let theme = ColorTheme::of(ui);
         let available = (ui.available_width() * 0.4).max(theme::size::COLUMN_MIN);
-        let name = elided(ui, &group.group, theme::title(), theme.text, available);
+        let name = elided(ui, group, theme::title(), theme.text, available);
         let is_truncated = name.elided;
         let response = ui.add(egui::Label::new(name));
         if is_truncated {
-            response.on_hover_text(&group.group);
+            response.on_hover_text(group);
         }
         ui.add_space(space::XS);
         ui.with_layout(Layout::right_to_left(Align::Center), |ui| {
-            draw_actions(ui, view, group);
+            draw_actions(ui);
             ui.with_layout(Layout::left_to_right(Align::Center), |ui| {
-                let color = if group.orphaned {
-                    theme.bad
-                } else {
-                    theme.muted
-                };
-                let text = subtitle(group);
-                let (texts, available) = (fewer_phrases(&text), ui.available_width());
+                let color = if is_orphaned { theme.bad } else { theme.muted };
+                let (texts, available) = (fewer_phrases(text), ui.available_width());
                 let galley = first_that_fits(ui, &texts, theme::body(), color, available);
                 let is_truncated = galley.elided || galley.text() != text;
                 let response = ui.add(egui::Label::new(galley));
@@ -110,7 +114,7 @@ fn draw_actions(ui: &mut Ui, view: &mut ViewContext<'_>, group: &Arc<GroupSnapsh
     if can_join(group)
         && button_unless(ui, view.read_only_reason(), button, "Add a member").clicked()
     {
-        view.state.add_member(group);
+        view.state.add_member(view.snapshot, &group.group);
     }
     ui.menu_button("More", |ui| {
         if let Some((topic, index)) = selected_offset(view, group)

@@ -37,7 +37,7 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, group: &Arc<GroupSnapshot>)
         };
         let can = view.abilities.produce && can_join(group);
         if widgets::placeholder(ui, sentence, can.then_some("Add a member to this group")) {
-            view.state.add_member(group);
+            view.state.add_member(view.snapshot, &group.group);
         }
         return;
     }

@@ -1,14 +1,15 @@
-//! The Config tab: every setting in effect with its meaning, and a field to change it for this topic.
+//! The Config tab: every setting in effect with its meaning, and a field to change it for this topic or share group.
 
 use std::sync::Arc;
 
 use egui::text::CCursorRange;
 use egui::{Key, ScrollArea, TextEdit, Ui, vec2};
-use klar_inspect::{Command, CommandId, ConfigValue, FactKind, TopicSnapshot};
+use klar_inspect::{Command, CommandId, ConfigValue, FactKind, ShareCommand, TopicSnapshot};
 
 use crate::format;
 use crate::forms::config_value::{editable_text, no_limit_word, unit_examples, value_to_send};
 use crate::forms::sent_command::SentCommand;
+use crate::query::consumers::share_command;
 use crate::query::reported;
 use crate::theme::{self, ColorTheme, size, space};
 use crate::view_context::ViewContext;
@@ -16,6 +17,13 @@ use crate::widgets::{
     button, button_unless, colored_paragraph, config_field, divider, link, mono, name_cell,
     placeholder, primary_button_if, search_field, small, small_wrapped,
 };
+
+/// What the settings belong to, with its name.
+#[derive(Debug, Clone, Copy)]
+pub enum ConfigOwner<'a> {
+    Topic(&'a str),
+    ShareGroup(&'a str),
+}
 
 /// The Config tab's state: the filter and the setting being edited.
 #[derive(Default)]
@@ -29,7 +37,7 @@ pub struct ConfigTab {
     sent: Option<SentCommand>,
 }
 
-/// The settings whose name or documentation contains `filter`, the topic's overrides first.
+/// The settings whose name or documentation contains `filter`, the overrides first.
 fn matching_configs<'a>(
     configs: &'a [ConfigValue],
     filter: &str,
@@ -50,7 +58,6 @@ fn matching_configs<'a>(
 impl ConfigTab {
     /// Draws the tab into the rest of the space.
     pub fn draw(&mut self, ui: &mut Ui, view: &mut ViewContext<'_>, topic: &Arc<TopicSnapshot>) {
-        self.observe_result(view);
         if view.is_remote() && topic.configs.is_empty() {
             placeholder(
                 ui,
@@ -59,6 +66,17 @@ impl ConfigTab {
             );
             return;
         }
+        self.draw_configs(ui, view, ConfigOwner::Topic(&topic.name), &topic.configs);
+    }
+
+    pub fn draw_configs(
+        &mut self,
+        ui: &mut Ui,
+        view: &mut ViewContext<'_>,
+        owner: ConfigOwner<'_>,
+        configs: &[ConfigValue],
+    ) {
+        self.observe_result(view);
         ui.horizontal(|ui| {
             let field = search_field(ui, &mut self.filter, "Filter configs", size::FILTER);
             if std::mem::take(&mut view.state.focus_filter) {
@@ -67,13 +85,18 @@ impl ConfigTab {
             ui.checkbox(&mut self.only_overridden, "Overrides only");
         });
         ui.add_space(space::XS);
-        let listed = matching_configs(&topic.configs, &self.filter, self.only_overridden);
+        let listed = matching_configs(configs, &self.filter, self.only_overridden);
         if listed.is_empty() {
             let (sentence, action) = if self.filter.is_empty() {
-                (
-                    "This topic overrides nothing, so the broker's defaults apply.",
-                    "Show all",
-                )
+                let sentence = match owner {
+                    ConfigOwner::Topic(_) => {
+                        "This topic overrides nothing, so the broker's defaults apply."
+                    }
+                    ConfigOwner::ShareGroup(_) => {
+                        "This group overrides nothing, so the broker's defaults apply."
+                    }
+                };
+                (sentence, "Show all")
             } else {
                 (
                     "No config has this in its name or description.",
@@ -91,7 +114,7 @@ impl ConfigTab {
             .show(ui, |ui| {
                 ui.spacing_mut().item_spacing.y = space::XS;
                 for config in listed {
-                    self.draw_row(ui, view, topic, config);
+                    self.draw_row(ui, view, owner, config);
                     divider(ui);
                 }
             });
@@ -112,7 +135,7 @@ impl ConfigTab {
         &mut self,
         ui: &mut Ui,
         view: &mut ViewContext<'_>,
-        topic: &TopicSnapshot,
+        owner: ConfigOwner<'_>,
         config: &ConfigValue,
     ) {
         ui.horizontal_wrapped(|ui| {
@@ -120,16 +143,17 @@ impl ConfigTab {
             ui.set_min_height(size::CONTROL);
             let theme = ColorTheme::of(ui);
             let color = if config.set { theme.text } else { theme.muted };
-            let cell = vec2(size::CONFIG_NAME, size::CONTROL);
+            let width = config.name.len() as f32 * theme::records::MONO_CHAR + space::XS;
+            let cell = vec2(width.max(size::CONFIG_NAME), size::CONTROL);
             name_cell(ui, config.name, theme::mono(), color, cell).on_hover_text(config.name);
             if self
                 .edited
                 .as_ref()
                 .is_some_and(|(name, _)| *name == config.name)
             {
-                self.draw_editor(ui, view, topic, config);
+                self.draw_editor(ui, view, owner, config);
             } else {
-                self.draw_value(ui, view, topic, config);
+                self.draw_value(ui, view, owner, config);
             }
         });
         if let Some((name, typed)) = self
@@ -148,7 +172,7 @@ impl ConfigTab {
         &mut self,
         ui: &mut Ui,
         view: &mut ViewContext<'_>,
-        topic: &TopicSnapshot,
+        owner: ConfigOwner<'_>,
         config: &ConfigValue,
     ) {
         mono(
@@ -183,7 +207,7 @@ impl ConfigTab {
                 .on_hover_text("Use the broker's default");
             reset.widget_info(|| button_info(reset.enabled(), &format!("Reset {}", config.name)));
             if reset.clicked() {
-                send_alter_config(view, topic, config.name, None);
+                send_alter_config(view, owner, config.name, None);
             }
         }
     }
@@ -192,7 +216,7 @@ impl ConfigTab {
         &mut self,
         ui: &mut Ui,
         view: &mut ViewContext<'_>,
-        topic: &TopicSnapshot,
+        owner: ConfigOwner<'_>,
         config: &ConfigValue,
     ) {
         let Some((_, value)) = &mut self.edited else {
@@ -214,7 +238,7 @@ impl ConfigTab {
         let is_pending = self.sent.as_ref().is_some_and(SentCommand::is_pending);
         let can_save = to_send.is_some() && !is_pending;
         if primary_button_if(ui, can_save, "Save").clicked() || enter && can_save {
-            let id = send_alter_config(view, topic, config.name, to_send);
+            let id = send_alter_config(view, owner, config.name, to_send);
             self.sent = id.map(SentCommand::new);
             // On a remote cluster, a confirmation dialog may have taken over.
             if self.sent.is_none() {
@@ -246,13 +270,20 @@ fn button_info(enabled: bool, name: &str) -> egui::WidgetInfo {
 
 fn send_alter_config(
     view: &mut ViewContext<'_>,
-    topic: &TopicSnapshot,
+    owner: ConfigOwner<'_>,
     name: &str,
     value: Option<String>,
 ) -> Option<CommandId> {
-    view.send(Command::AlterTopic {
-        name: topic.name.clone(),
-        configs: vec![(name.to_owned(), value)],
+    let configs = vec![(name.to_owned(), value)];
+    view.send(match owner {
+        ConfigOwner::Topic(topic) => Command::AlterTopic {
+            name: topic.to_owned(),
+            configs,
+        },
+        ConfigOwner::ShareGroup(group) => share_command(ShareCommand::AlterGroup {
+            group: group.to_owned(),
+            configs,
+        }),
     })
 }
 

@@ -246,7 +246,7 @@ impl LogTab {
         if lane::detail(topic.partitions.len()) == LaneDetail::Heatmap {
             self.update_heat(context.now, topic);
         }
-        let flags = lane_flags::for_topic(&context.snapshot.groups, &topic.name);
+        let flags = lane_flags::for_topic(context.snapshot, &topic.name);
         let flags_of = |index: &PartitionIndex| flags.get(index).map_or(&[][..], Vec::as_slice);
         let rows: Vec<LaneRow<'_>> = topic
             .partitions
@@ -373,7 +373,7 @@ fn set_accessibility_text(
 ) {
     response.widget_info(|| {
         let mut text = lane::describe(&topic.name, &topic.partitions);
-        for (index, flags) in lane_flags::for_topic(&view.snapshot.groups, &topic.name)
+        for (index, flags) in lane_flags::for_topic(view.snapshot, &topic.name)
             .iter()
             .take(lane::MAX_CELL_ROWS)
         {

@@ -3,6 +3,7 @@
 //! Guarantees: the cost of a frame depends on what is visible, not on how many topics or records there are. Only the
 //! records that are drawn are requested for the snapshots.
 
+pub use config::{ConfigOwner, ConfigTab};
 use egui::Ui;
 pub use page::step_index;
 

@@ -46,7 +46,10 @@ pub(super) fn draw(
     response.widget_info(|| WidgetInfo::labeled(Role::Label, true, &name));
     let mut inside = card_inside(rect);
     let height = ((inside.height() - frame.diagram.controls_height) / 3.0).floor();
-    let (title, style) = ([topic.to_owned()], (theme::heading(), theme.text));
+    // While the card is empty, its second line says what it is.
+    let long_title = (!written.is_empty()).then(|| format!("Dead letters: {topic}"));
+    let title = Vec::from_iter(long_title.into_iter().chain([topic.to_owned()]));
+    let style = (theme::heading(), theme.text);
     paint_text(
         ui,
         take_line(&mut inside, height),
@@ -89,6 +92,7 @@ fn draw_letters(ui: &Ui, frame: &mut DiagramFrame<'_>, line: Rect, written: &[&A
         let rect = Rect::from_x_y_ranges(left..=left + pitch - space::XS, line.y_range());
         let number = format::signed(record.offset.0);
         let mut card = frame.diagram.card(record.offset);
+        card.value.clear();
         if card.key.is_empty() {
             card.key = format!("@ {number}");
         }

@@ -226,12 +226,12 @@ fn detail_texts(
         } else {
             ("goes to another member", "returns")
         };
-        return vec![
-            format!("{name} {long} in {time}"),
-            format!("{name} {short} in {time}"),
-            format!("lock ends in {time}"),
-            format!("{time} left"),
-        ];
+        let predictions = [long, short].map(|what| format!("{name} {what} in {time}"));
+        let predictions = predictions.into_iter();
+        return predictions
+            .filter(|_| frame.diagram.predicts_expiry)
+            .chain([format!("lock ends in {time}"), format!("{time} left")])
+            .collect();
     }
     let behaviour = member.own.map(|own| own.plan.behaviour);
     if is_silent && member.locked_count == 0 {

@@ -37,6 +37,8 @@ pub struct ShareDiagram<'a> {
     pub selected_member: Option<&'a str>,
     /// The height that stays free at the bottom of each member's card, for the caller's buttons.
     pub controls_height: f32,
+    /// Whether a silent member's card says what becomes of its record. A lesson that asks this turns it off.
+    pub predicts_expiry: bool,
 }
 
 /// What was drawn and clicked in one frame.
@@ -192,9 +194,8 @@ impl ShareDiagram<'_> {
                 style: CardStyle::Solid,
             };
         };
-        let value = std::mem::take(&mut card.value);
-        if key_hash.is_none() && !value.is_empty() {
-            card.key = value;
+        if key_hash.is_none() && !card.value.is_empty() {
+            card.key = std::mem::take(&mut card.value);
         }
         card
     }

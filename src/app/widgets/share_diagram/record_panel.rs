@@ -208,7 +208,10 @@ fn draw_record(ui: &Ui, frame: &mut DiagramFrame<'_>, record: &SharedRecord<'_>,
     };
     let font = theme::small();
     paint_text(ui, wide(state_line), Align::Center, &[label], (font, color));
-    let card = diagram.card(record.offset);
+    let mut card = diagram.card(record.offset);
+    if rect.height() < share::VALUE_MIN_HEIGHT {
+        card.value.clear();
+    }
     let name = describe(frame, record, &card.key);
     card.with_style(style).paint(ui, rect);
     let number = [format::signed(record.offset.0), short_offset(record.offset)];

@@ -1,0 +1,272 @@
+//! A share group's page, and the other places that show share groups.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use egui::{Key, Modifiers, RawInput, Rect, ViewportId};
+use egui_kittest::kittest::{NodeT, Queryable};
+use klar_app::state::{DialogKind, SelectedItem, ShareGroupTab, TopicTab, ViewKey};
+use klar_app::{App, theme};
+use klar_base::ids::{Offset, PartitionIndex};
+use klar_inspect::*;
+use klar_source::SnapshotSource;
+
+use super::fake::{self, DEAD_LETTERS, FIRST, GROUP, TOPIC};
+use super::{alter, check_screen, click, click_containing, on_tab, open, open_as, share, state};
+use crate::fixture::Fixture;
+use crate::harness::{SIZES, type_over};
+use crate::legibility::is_fully_visible;
+
+/// The group after its members have left, as the share coordinator has stored it.
+fn without_members() -> Fixture {
+    fake::mailers_with(|group, state| {
+        (group.members, group.state) = (Vec::new(), "Empty".into());
+        *state = SharePartitionSnapshot {
+            start_offset: state.start_offset,
+            ..SharePartitionSnapshot::new(GROUP, TOPIC, FIRST)
+        };
+    })
+}
+
+/// A new group whose first fetch has chosen the end of the log.
+fn started_at_the_end() -> Fixture {
+    fake::mailers_with(|group, state| {
+        group.members.drain(..2);
+        *state = SharePartitionSnapshot {
+            leader: state.leader,
+            start_offset: Some(Offset(50)),
+            ..SharePartitionSnapshot::new(GROUP, TOPIC, FIRST)
+        };
+    })
+}
+
+#[test]
+fn every_tab_is_legible_in_every_theme_and_size() {
+    use ShareGroupTab::*;
+    let mailers = fake::mailers();
+    for tab in [Records, Partitions, Members, Archived, Config] {
+        let name = format!("share-{tab:?}").to_lowercase();
+        check_screen(&name, &mailers, on_tab(tab));
+    }
+    check_screen("share-crowded", &fake::crowded(), on_tab(Records));
+    check_screen("share-skipped", &started_at_the_end(), on_tab(Records));
+    check_screen("share-reset", &without_members(), |state| {
+        state.open_group(GROUP);
+        state.open_reset(GROUP);
+    });
+}
+
+#[test]
+fn the_list_tells_share_groups_from_other_groups() {
+    let fixture = fake::mailers();
+    fixture.edit(|snapshot| {
+        let names = ["billing", "shipping"].into_iter();
+        let groups = names.map(|name| Arc::new(crate::groups::group(name, Vec::new())));
+        snapshot.groups = groups.collect();
+    });
+    check_screen("share-list", &fixture, |state| state.go_to(ViewKey::Groups));
+    // A narrow window has no column of types.
+    let narrow = open_as(&fixture, SIZES[2], true, |state| {
+        state.go_to(ViewKey::Groups)
+    });
+    assert!(is_fully_visible(&narrow, "share") && !is_fully_visible(&narrow, "classic"));
+    let mut window = open(&fixture, |state| state.go_to(ViewKey::Groups));
+    window.get_by_label("Groups, 3");
+    let top = |part: &str| window.get_by_label_contains(part).rect().top();
+    assert!(top("billing, ") < top("mailers, ") && top("mailers, ") < top("shipping, "));
+    type_over(&mut window, "Filter groups", "share");
+    assert!(window.query_by_label_contains("billing, ").is_none());
+    click_containing(&mut window, "mailers, share, stable, simple, 3, 6");
+    window.get_by_label("share group · stable · lag 6 · coordinator broker 1");
+    assert_eq!(fixture.focus().lanes[0].topic, TOPIC);
+}
+
+#[test]
+fn a_click_opens_a_record_or_its_dead_letter() {
+    let mut window = open(&fake::mailers(), on_tab(ShareGroupTab::Records));
+    let record = |topic: &str, offset| SelectedItem::Record(topic.into(), FIRST, Offset(offset));
+    click_containing(&mut window, "offset 47: mail-47");
+    assert_eq!(state(&mut window).selection, record(TOPIC, 47));
+    window.run_steps(2);
+    window.get_by_label("(share group): released");
+    click(&mut window, "Dead letter for offset 44: rejected");
+    assert_eq!(state(&mut window).selection, record(DEAD_LETTERS, 0));
+    click(&mut window, "Archived");
+    let row = "emails-0 @ 44, rejected, 1, dlq.emails-0 @ 0, python app";
+    click_containing(&mut window, row);
+    assert_eq!(state(&mut window).selection, record(TOPIC, 44));
+}
+
+#[test]
+fn members_are_listed_with_what_they_hold() {
+    let mut window = open(&fake::mailers(), on_tab(ShareGroupTab::Members));
+    window.get_by_label_contains("klar-consumer-2, silent, emails-0 @ 45, 14");
+    click_containing(&mut window, "python app, working, emails-0 @ 46, 15");
+    let member = SelectedItem::Member(GROUP.into(), "python".into());
+    assert_eq!(state(&mut window).selection, member);
+    window.get_by_label("15 accepted");
+}
+
+#[test]
+fn a_partition_is_chosen_in_the_table_and_only_its_records_are_requested() {
+    let fixture = fake::crowded();
+    let mut window = open(&fixture, on_tab(ShareGroupTab::Partitions));
+    assert_eq!(fixture.focus().lanes, []);
+    click_containing(&mut window, "emails-3, 1,000, ");
+    window.get_by_label("No member reads this partition.");
+    let ranges = &fixture.focus().lanes[0].ranges;
+    assert!(matches!(
+        ranges[..],
+        [(PartitionIndex(3), _, PREVIEWED_CELLS)]
+    ));
+}
+
+#[test]
+fn settings_are_changed_and_reset() {
+    let fixture = fake::mailers();
+    let mut window = open(&fixture, on_tab(ShareGroupTab::Config));
+    let (lock, topic) = (
+        "share.record.lock.duration.ms",
+        "errors.deadletterqueue.topic.name",
+    );
+    click(&mut window, &format!("Reset {topic}"));
+    click(&mut window, &format!("Change {lock}"));
+    window
+        .input_mut()
+        .events
+        .push(egui::Event::Text("1 min".into()));
+    window.run();
+    click(&mut window, "Save");
+    let expected = [alter(topic, None), alter(lock, Some("60000"))];
+    assert_eq!(fixture.commands(), expected);
+}
+
+#[test]
+fn a_group_that_started_at_the_end_says_so_and_offers_a_reset() {
+    let warning = "will not get the 50 records before its start offset";
+    let mut window = open(&started_at_the_end(), on_tab(ShareGroupTab::Records));
+    window.get_by_label_contains(warning);
+    click(&mut window, "Read from the start");
+    window.get_by_label("emails-0: now 50, becomes 0");
+    window.get_by_label_contains("stop python app first");
+    let apply = window.get_by_label("Apply to 1 partition");
+    assert!(apply.accesskit_node().is_disabled());
+    for fixture in [fake::mailers(), without_members()] {
+        let window = open(&fixture, on_tab(ShareGroupTab::Records));
+        assert!(window.query_by_label_contains("will not get").is_none());
+    }
+}
+
+#[test]
+fn offsets_are_reset_and_deleted_only_after_a_preview_or_a_question() {
+    let fixture = without_members();
+    let mut window = open(&fixture, on_tab(ShareGroupTab::Records));
+    window.get_by_label_contains("This is the stored state.");
+    click(&mut window, "Reset offsets");
+    window.get_by_label("emails-0: now 42, becomes 0");
+    click(&mut window, "Apply to 1 partition");
+    for (entry, button) in [
+        ("Delete offsets of emails", "Delete offsets"),
+        ("Delete group", "Delete group"),
+    ] {
+        let sent = fixture.commands().len();
+        click(&mut window, "More");
+        click(&mut window, entry);
+        window.get_by_label_contains("Members that join later");
+        assert_eq!(fixture.commands().len(), sent);
+        click(&mut window, button);
+        state(&mut window).dialog = None;
+    }
+    let group = || GROUP.to_owned();
+    let expected = [
+        share(ShareCommand::ResetOffsets {
+            group: group(),
+            offsets: vec![(TOPIC.into(), FIRST, Offset(0))],
+        }),
+        share(ShareCommand::DeleteOffsets {
+            group: group(),
+            topics: vec![TOPIC.into()],
+        }),
+        Command::DeleteGroup { group: group() },
+    ];
+    assert_eq!(fixture.commands(), expected);
+}
+
+#[test]
+fn share_groups_appear_wherever_groups_do() {
+    let fixture = fake::mailers();
+    let mut window = open(&fixture, |state| state.go_to(ViewKey::Cluster));
+    window.get_by_label_contains("Group mailers, reads emails · 3 members, lag 6");
+    state(&mut window).open_tab(TOPIC, TopicTab::Log);
+    window.run();
+    window.get_by_label_contains("mailers 42");
+    window.key_press_modifiers(Modifiers::COMMAND, Key::K);
+    window.run();
+    assert_eq!(state(&mut window).dialog, Some(DialogKind::Palette));
+    let field = "Search topics, groups, brokers and actions";
+    type_over(&mut window, field, GROUP);
+    window.key_press(Key::Enter);
+    window.run();
+    assert_eq!(state(&mut window).open_group.as_deref(), Some(GROUP));
+
+    let snapshot = fixture.latest();
+    let event = ClusterEvent {
+        kind: EventKind::ShareRecordsArchived {
+            group: GROUP.into(),
+            topic: TOPIC.into(),
+            partition: FIRST,
+            first: Offset(44),
+            count: 1,
+            cause: ArchiveCause::Rejected,
+        },
+        ..ClusterEvent::clone(&snapshot.events[0])
+    };
+    let selected = SelectedItem::for_event(&snapshot, &event);
+    assert_eq!(selected, SelectedItem::Group(GROUP.into()));
+}
+
+/// The pause that a window with a running clock requests after it has settled.
+fn pause_before_next_frame(
+    tab: ShareGroupTab,
+    pace: PaceSnapshot,
+    reduce_motion: bool,
+) -> Duration {
+    let fixture = fake::mailers();
+    fixture.edit(move |snapshot| snapshot.pace = pace.clone());
+    let (ctx, mut app) = (egui::Context::default(), App::new(Box::new(fixture), None));
+    theme::install(&ctx);
+    on_tab(tab)(app.state_mut());
+    app.state_mut().preferences.reduce_motion = reduce_motion;
+    let pauses = (0..6).map(|second| {
+        let input = RawInput {
+            screen_rect: Some(Rect::from_min_size(egui::Pos2::ZERO, SIZES[0])),
+            time: Some(f64::from(second)),
+            ..RawInput::default()
+        };
+        let mut output = ctx.run_ui(input, |ui| app.draw(ui));
+        output.textures_delta.clear();
+        output.viewport_output[&ViewportId::ROOT].repaint_delay
+    });
+    pauses.collect::<Vec<_>>()[5]
+}
+
+#[test]
+fn locks_cause_frames_only_while_they_are_shown_running_down() {
+    let is_animated = |tab, pace, reduce_motion| {
+        pause_before_next_frame(tab, pace, reduce_motion) <= Duration::from_millis(100)
+    };
+    let (real, records) = (PaceSnapshot::default, ShareGroupTab::Records);
+    let paused = PaceSnapshot {
+        paused: true,
+        ..real()
+    };
+    let slowed = PaceSnapshot {
+        slowdown: 20,
+        ..real()
+    };
+    assert!(is_animated(records, real(), false));
+    assert!(!is_animated(ShareGroupTab::Partitions, real(), false));
+    assert!(!is_animated(records, real(), true));
+    assert!(!is_animated(records, paused, false));
+    assert!(!is_animated(records, slowed, false));
+}

@@ -1,0 +1,99 @@
+//! A share group on a remote cluster, which reports members, start offsets and lag.
+
+use std::sync::Arc;
+
+use egui_kittest::kittest::Queryable;
+use klar_app::query::destructive;
+use klar_app::state::{ShareGroupTab, ViewKey};
+use klar_base::ids::{Offset, Time};
+use klar_inspect::*;
+use klar_source::SnapshotSource;
+
+use super::fake::{self, FIRST, GROUP, TOPIC};
+use super::{alter, check_screen, click, on_tab, open, share};
+use crate::fixture::{Fixture, NOW_MS};
+use crate::harness::type_over;
+use crate::remote::fake::make_remote;
+use crate::remote::{leaks, painted};
+
+fn unlocked(reported: DetailLevel) -> Fixture {
+    let fixture = fake::mailers();
+    fixture.edit(move |snapshot| {
+        let mut group = ShareGroupSnapshot::clone(&snapshot.share_groups[0]);
+        make_remote(snapshot, 3, reported);
+        group.partitions = vec![Arc::new(SharePartitionSnapshot {
+            start_offset: Some(Offset(42)),
+            reported_lag: (reported > DetailLevel::Placement).then_some(6),
+            ..SharePartitionSnapshot::new(GROUP, TOPIC, FIRST)
+        })];
+        snapshot.share_groups = vec![Arc::new(group)];
+        let remote = snapshot.remote.as_mut().unwrap();
+        remote.unlocked_until = Some(Time::from_ms(NOW_MS + 300_000));
+    });
+    fixture
+}
+
+#[test]
+fn the_page_shows_what_is_reported_and_says_why_there_are_no_locks() {
+    let fixture = unlocked(DetailLevel::Sizes);
+    check_screen("share-remote", &fixture, on_tab(ShareGroupTab::Records));
+    let window = open(&fixture, on_tab(ShareGroupTab::Records));
+    window.get_by_label_contains("No locks are shown, because");
+    window.get_by_label("emails-0, 42, 50, 6");
+    assert!(window.query_by_label("Archived").is_none());
+    assert_eq!(fixture.visible_rows().groups, [GROUP]);
+    assert_eq!(fixture.focus().lanes, []);
+
+    let (bare, leaks) = (unlocked(DetailLevel::Placement), leaks());
+    let list = open(&bare, |state| state.go_to(ViewKey::Groups));
+    let pages = [ShareGroupTab::Partitions, ShareGroupTab::Members];
+    let pages = pages.map(|tab| open(&bare, on_tab(tab)));
+    for window in pages.iter().chain([&list]) {
+        let text = painted(window);
+        assert!(text.contains(GROUP) && !text.contains("lag 0"), "{text}");
+        assert_eq!(leaks.find(&text), None, "{text}");
+    }
+}
+
+#[test]
+fn every_command_that_changes_the_group_waits_for_its_name() {
+    let fixture = unlocked(DetailLevel::Sizes);
+    let (snapshot, group) = (fixture.latest(), || GROUP.to_owned());
+    let delete_offsets = share(ShareCommand::DeleteOffsets {
+        group: group(),
+        topics: vec![TOPIC.into()],
+    });
+    let reset = share(ShareCommand::ResetOffsets {
+        group: group(),
+        offsets: vec![(TOPIC.into(), FIRST, Offset(50))],
+    });
+    let (plan, members) = (fake::plan(ShareBehaviour::Accept), 2);
+    let join = share(ShareCommand::StartConsumers { plan, members });
+    let limit = "share.delivery.count.limit";
+    for (command, row) in [
+        (delete_offsets.clone(), ["emails-0", "42", "none"]),
+        (reset, ["emails-0", "42", "50 (skips 8)"]),
+        (join, ["Members", "3", "5"]),
+        (alter(limit, Some("2")), [limit, "5", "2"]),
+        (
+            Command::DeleteGroup { group: group() },
+            ["Start offsets", "1", "none"],
+        ),
+    ] {
+        let preview = destructive::preview(&snapshot, &command).unwrap();
+        assert_eq!(preview.confirmation_name, GROUP);
+        assert_eq!(preview.rows[0], row);
+    }
+    let (id, how) = (1, AcknowledgeType::Accept);
+    let accept = share(ShareCommand::Acknowledge { id, how });
+    assert_eq!(destructive::preview(&snapshot, &accept), None);
+
+    let mut window = open(&fixture, on_tab(ShareGroupTab::Partitions));
+    click(&mut window, "More");
+    click(&mut window, "Delete offsets of emails");
+    assert_eq!(fixture.commands(), []);
+    type_over(&mut window, "Name to confirm", GROUP);
+    window.key_press(egui::Key::Enter);
+    window.run();
+    assert_eq!(fixture.commands(), [delete_offsets]);
+}
