@@ -15,7 +15,7 @@ use klar_wire::{ErrorCode, WireReader};
 use super::metadata::advertised_endpoints;
 use crate::coordinator_steps::internal_topics::ensure_internal_topic;
 use crate::coordinators::lookup::{
-    GROUPS_INTERNAL_TOPIC, SHARE_INTERNAL_TOPIC, TXN_INTERNAL_TOPIC,
+    GROUPS_INTERNAL_TOPIC, SHARE_STATE_INTERNAL_TOPIC, TXN_INTERNAL_TOPIC,
 };
 use crate::request::{Disposition, HandlerResult, RequestContext, check_entry_count};
 use crate::state::Broker;
@@ -89,7 +89,7 @@ fn find_coordinator_for_key(
         KEY_TYPE_TRANSACTION => (TXN_INTERNAL_TOPIC, key.clone()),
         _ => match SharePartitionKey::parse(&key) {
             Some(parsed) if context.version >= FIRST_VERSION_WITH_SHARE_KEYS => {
-                (SHARE_INTERNAL_TOPIC, parsed.coordinator_key())
+                (SHARE_STATE_INTERNAL_TOPIC, parsed.coordinator_key())
             }
             _ => return Some(error_result(ErrorCode::InvalidRequest, INVALID_SHARE_KEY)),
         },

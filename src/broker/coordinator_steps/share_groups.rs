@@ -130,7 +130,7 @@ pub(crate) fn begin_share_operation(
 /// Continues the work whose requests to other brokers have completed. Call it after every input.
 pub(crate) fn drive_share_operations(broker: &mut Broker, now: Time) {
     let operations = &mut broker.share_operations;
-    let initialized = operations.take_initialized(&mut broker.share_persister, now);
+    let initialized = operations.process_completions(&mut broker.share_persister, now);
     operations.end_offsets.send_lookups(&mut broker.node, now);
     for (name, partitions) in initialized {
         // If this fails, the next heartbeat has the partitions confirmed again.

@@ -4,7 +4,7 @@ use klar_base::ids::Time;
 use klar_inspect::SHARE_STATE_TOPIC;
 
 use super::internal_topics::ensure_internal_topic;
-use crate::coordinators::lookup::SHARE_INTERNAL_TOPIC;
+use crate::coordinators::lookup::SHARE_STATE_INTERNAL_TOPIC;
 use crate::effect::{BrokerEffect, PeerChannel};
 use crate::peers::PeerRequestPurpose;
 use crate::state::Broker;
@@ -21,7 +21,7 @@ pub(crate) fn create_share_state_topic_if_needed(broker: &mut Broker, now: Time)
         persister.next_topic_creation = now.plus_ms(TOPIC_CREATION_BACKOFF_MS);
         // No request waits for this change of the metadata.
         let wrote_before = broker.wrote_metadata;
-        ensure_internal_topic(broker, now, None, &SHARE_INTERNAL_TOPIC);
+        ensure_internal_topic(broker, now, None, &SHARE_STATE_INTERNAL_TOPIC);
         broker.wrote_metadata = wrote_before;
     }
 }

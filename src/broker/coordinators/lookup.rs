@@ -55,7 +55,7 @@ pub(crate) const TXN_INTERNAL_TOPIC: InternalTopic = InternalTopic {
     ],
     subject: "transaction",
 };
-pub(crate) const SHARE_INTERNAL_TOPIC: InternalTopic = InternalTopic {
+pub(crate) const SHARE_STATE_INTERNAL_TOPIC: InternalTopic = InternalTopic {
     name: klar_inspect::SHARE_STATE_TOPIC,
     partitions: "share.coordinator.state.topic.num.partitions",
     replication_factor: "share.coordinator.state.topic.replication.factor",

@@ -202,7 +202,7 @@ impl ShareOperations {
     }
 
     /// Continues the work whose requests have completed. Returns, by group, the partitions whose state now exists.
-    pub fn take_initialized(
+    pub fn process_completions(
         &mut self,
         persister: &mut SharePersister,
         now: Time,

@@ -2,8 +2,8 @@
 //! persister.
 //!
 //! A caller submits a request for one share partition and gets a ticket, which completes exactly once. The requests of one
-//! share partition are sent one at a time and in order. Writes that wait behind each other are merged, and the waiting
-//! requests of one group, API and coordinator travel together. So the busier a partition is, the more each write carries.
+//! share partition are sent one at a time and in order, and the waiting requests of one group, API and coordinator travel
+//! together. One such batch is in flight per coordinator, so the groups that share a coordinator take turns, oldest first.
 //!
 //! A request is repeated while its coordinator is missing, moving or loading, until its deadline. All five requests may be
 //! repeated safely. A change that has failed may have been stored all the same.
@@ -24,7 +24,7 @@ use crate::effect::PeerChannel;
 use crate::node::BrokerNode;
 use crate::peers::PeerRequestPurpose;
 
-/// How long after its submission a request is given up.
+/// How long after its submission a request fails.
 const DEADLINE_MS: i64 = 15_000;
 const RETRY_BACKOFF_MS: i64 = 25;
 const MAX_PARTITIONS_PER_REQUEST: usize = 500;
@@ -82,8 +82,7 @@ struct ShareRequestQueue {
 struct QueuedShareRequest {
     request: ShareStateRequest,
     owner: ShareStateOwner,
-    /// A merged write has several.
-    tickets: Vec<ShareStateTicket>,
+    ticket: ShareStateTicket,
     bytes: usize,
     deadline: Time,
 }
@@ -105,30 +104,6 @@ fn is_retriable(error: ErrorCode) -> bool {
             | ErrorCode::CoordinatorLoadInProgress
             | ErrorCode::UnknownTopicOrPartition
     )
-}
-
-impl ShareRequestQueue {
-    /// Merges a write into the last request, if that is an unsent write with the same epochs.
-    fn merge_into_last(
-        &mut self,
-        owner: ShareStateOwner,
-        request: &ShareStateRequest,
-    ) -> Option<&mut QueuedShareRequest> {
-        let is_sent = self.is_in_flight && self.requests.len() == 1;
-        let last = self.requests.back_mut()?;
-        match (&mut last.request, request) {
-            (ShareStateRequest::Write(queued), ShareStateRequest::Write(write))
-                if !is_sent
-                    && last.owner == owner
-                    && queued.state_epoch == write.state_epoch
-                    && queued.leader_epoch == write.leader_epoch =>
-            {
-                queued.merge_write(write);
-                Some(last)
-            }
-            _ => None,
-        }
-    }
 }
 
 impl SharePersister {
@@ -173,19 +148,13 @@ impl SharePersister {
             last_error: ErrorCode::CoordinatorNotAvailable,
         });
         self.has_changed |= queue.requests.is_empty();
-        match queue.merge_into_last(owner, &request) {
-            Some(last) => {
-                last.tickets.push(ticket);
-                last.bytes += bytes;
-            }
-            None => queue.requests.push_back(QueuedShareRequest {
-                request,
-                owner,
-                tickets: vec![ticket],
-                bytes,
-                deadline: now.plus_ms(DEADLINE_MS),
-            }),
-        }
+        queue.requests.push_back(QueuedShareRequest {
+            request,
+            owner,
+            ticket,
+            bytes,
+            deadline: now.plus_ms(DEADLINE_MS),
+        });
         ticket
     }
 
@@ -214,7 +183,7 @@ impl SharePersister {
         if !std::mem::take(&mut self.has_changed) && self.wakeup.is_none_or(|at| at > now) {
             return;
         }
-        self.fail_hopeless_requests(node, now);
+        self.fail_expired_requests(node, now);
         let mut sent = Vec::new();
         for (to, batch) in self.ready_batches(node, now) {
             let entries = batch.entries.iter();
@@ -246,7 +215,7 @@ impl SharePersister {
     }
 
     /// Fails the unsent requests that are overdue or whose topic is deleted, and delays those without a coordinator.
-    fn fail_hopeless_requests(&mut self, node: &BrokerNode, now: Time) {
+    fn fail_expired_requests(&mut self, node: &BrokerNode, now: Time) {
         let mut failed = Vec::new();
         for (key, queue) in self.queues.iter_mut().filter(|(_, q)| !q.is_in_flight) {
             if node.image.topic(key.topic).is_none() {
@@ -286,7 +255,7 @@ impl SharePersister {
         let ready: Vec<_> = ready.collect();
         let mut batches: BTreeMap<BrokerId, ShareRequestBatch> = BTreeMap::new();
         for (to, key, first) in &ready {
-            let oldest = first.tickets[0];
+            let oldest = first.ticket;
             if batches.get(to).is_none_or(|batch| oldest < batch.oldest) {
                 let batch = ShareRequestBatch {
                     oldest,
@@ -301,7 +270,7 @@ impl SharePersister {
             if let Some(batch) = batches.get_mut(&to)
                 && (batch.group, batch.api) == (&*key.group, api_of_request(&first.request))
                 && (batch.entries.len() < MAX_PARTITIONS_PER_REQUEST
-                    || first.tickets[0] == batch.oldest)
+                    || first.ticket == batch.oldest)
             {
                 batch.entries.push((key, &first.request));
             }
@@ -322,14 +291,11 @@ impl SharePersister {
             return;
         };
         self.queued_bytes[first.owner as usize] -= first.bytes;
-        let results = std::iter::repeat_n(result, first.tickets.len());
-        let completions = first.tickets.into_iter().zip(results);
-        let completions = completions.map(|(ticket, result)| ShareStateCompletion {
-            ticket,
+        self.completions[first.owner as usize].push(ShareStateCompletion {
+            ticket: first.ticket,
             key: key.clone(),
             result,
         });
-        self.completions[first.owner as usize].extend(completions);
     }
 
     fn retry_first(&mut self, now: Time, key: &SharePartitionKey, error: ErrorCode) {

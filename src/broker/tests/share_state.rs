@@ -2,6 +2,7 @@
 
 use klar_base::ids::{BrokerId, TopicId};
 use klar_inspect::{Durability, SHARE_STATE_TOPIC};
+use klar_wire::messages::delete_share_group_state::{self as delete, DeleteShareGroupStateRequest};
 use klar_wire::messages::find_coordinator::FindCoordinatorResponse;
 use klar_wire::messages::read_share_group_state::{
     self as read, ReadShareGroupStateRequest, ReadShareGroupStateResponse,
@@ -143,6 +144,34 @@ fn s2_a_write_is_confirmed_only_once_it_is_committed() {
     let response = WriteShareGroupStateResponse::decode(&mut rig.body(connection, api, 1), 1);
     let code = response.unwrap().results[0].partitions[0].error_code;
     assert_eq!(code, ErrorCode::CoordinatorNotAvailable.code());
+}
+
+#[test]
+fn state_that_is_lost_while_the_group_coordinator_runs_is_created_again() {
+    let (mut rig, topic_id) = share_broker(Durability::Os, &[]);
+    heartbeat(&mut rig, "a", 0);
+    assert_eq!(heartbeat(&mut rig, "a", 2).2, Some(vec![0, 1]));
+    let deletion = DeleteShareGroupStateRequest {
+        group_id: "g".to_owned(),
+        topics: vec![delete::DeleteStateData {
+            topic_id,
+            partitions: vec![delete::PartitionData { partition: 0 }],
+        }],
+    };
+    request!(
+        rig,
+        DeleteShareGroupState,
+        0,
+        deletion,
+        delete::DeleteShareGroupStateResponse
+    );
+    assert_eq!(
+        read_state(&mut rig, topic_id, 0).0,
+        ErrorCode::InvalidRequest.code()
+    );
+    rig.pass_ms(15_000);
+    heartbeat(&mut rig, "a", 3);
+    assert_eq!(read_state(&mut rig, topic_id, 0), (0, 0, Vec::new()));
 }
 
 #[test]

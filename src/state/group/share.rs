@@ -38,6 +38,7 @@ pub struct ShareGroup {
     pub(super) checked_topics_version: u64,
     /// The partitions, initializing or initialized, whose state this coordinator has not seen to exist yet.
     pub(super) unconfirmed: PartitionSet,
+    pub(super) next_confirmation: Time,
 }
 
 impl Default for ShareGroup {
@@ -51,6 +52,7 @@ impl Default for ShareGroup {
             session_deadlines: BTreeMap::new(),
             checked_topics_version: 0,
             unconfirmed: PartitionSet::default(),
+            next_confirmation: Time::default(),
         }
     }
 }

@@ -90,7 +90,7 @@ impl GroupShard {
     }
 
     /// Like [`GroupShard::share_group`], but `None` stands for a group that may be created.
-    pub(super) fn share_group_or_vacancy(
+    pub(super) fn share_group_if_exists(
         &self,
         name: &str,
     ) -> Result<Option<&ShareGroup>, GroupError> {
@@ -163,6 +163,9 @@ impl GroupShard {
         }
         self.update_share_assignment(output, caller.topics, name, resubscribed);
         self.renew_share_session(caller.now, name, id);
+        if let Some(group) = self.share_group_mut(name) {
+            group.expire_confirmations(caller.now);
+        }
         let group = self.share_group(name)?;
         let member = group.members.get(id).ok_or(GroupError::UnknownMember)?;
         let mut heartbeat_interval_ms = self.config.share.timeouts_of(name).heartbeat_interval_ms;
@@ -201,7 +204,7 @@ impl GroupShard {
     ) -> Result<Option<&ShareGroupMember>, GroupError> {
         let (name, epoch) = (&request.group_id, request.member_epoch);
         let group = match epoch {
-            JOIN_EPOCH => self.share_group_or_vacancy(name)?,
+            JOIN_EPOCH => self.share_group_if_exists(name)?,
             _ => Some(self.share_group(name)?),
         };
         let size = group.map_or(0, |group| group.members.len());

@@ -3,12 +3,13 @@
 //! A partition is recorded as initializing before its state is created, and is assigned only once it is initialized. A topic
 //! is recorded as deleting until all its state is deleted. So whatever a failover interrupts can be resumed or repeated.
 //!
-//! A new coordinator also confirms that the initialized partitions still have state. A power loss may have taken it while
-//! this group's records survived, and no leader could serve the partition again otherwise.
+//! While a group has members, its coordinator also confirms now and then that the initialized partitions still have state.
+//! A power loss, or a deletion that an earlier coordinator began, may have taken it while this group's records survived,
+//! and no leader could serve the partition again otherwise.
 
 use std::collections::BTreeSet;
 
-use klar_base::ids::{Offset, TopicId};
+use klar_base::ids::{Offset, Time, TopicId};
 
 use super::GroupError;
 use super::consumer_record::GroupEpoch;
@@ -19,7 +20,19 @@ use super::share::ShareGroup;
 use super::share_record::{ShareGroupPart, ShareStatePartitions};
 use crate::metadata::MetadataImage;
 
+const CONFIRMATION_INTERVAL_MS: i64 = 15_000;
+
 impl ShareGroup {
+    /// Has the state of the initialized partitions confirmed again, if that is due.
+    pub(super) fn expire_confirmations(&mut self, now: Time) {
+        if self.next_confirmation <= now {
+            self.next_confirmation = now.plus_ms(CONFIRMATION_INTERVAL_MS);
+            for (topic, index) in self.partitions.initialized.iter() {
+                self.unconfirmed.insert(topic, index);
+            }
+        }
+    }
+
     /// The partitions whose state must be created unless it exists, each with the start offset that it then gets.
     pub fn unconfirmed_partitions(&self) -> impl Iterator<Item = (TopicId, i32, Option<Offset>)> {
         self.unconfirmed.iter().map(|(topic, index)| {
@@ -141,7 +154,7 @@ impl GroupShard {
         partitions: &PartitionSet,
     ) -> Result<GroupOutput, GroupError> {
         let mut output = GroupOutput::default();
-        match self.share_group_or_vacancy(name)? {
+        match self.share_group_if_exists(name)? {
             Some(group) => group.check_is_empty()?,
             None if partitions.is_empty() => {}
             None => {
