@@ -32,6 +32,7 @@ mod sasl;
 mod secure;
 mod security_commands;
 mod serve;
+mod share_groups;
 mod start_files;
 mod time_control;
 mod tls;

@@ -14,5 +14,7 @@ mod lessons_abandoned;
 mod recorded_traffic;
 mod registry;
 mod secured_registry;
+mod share_groups;
 mod start_file_schemas;
 mod start_file_security;
+mod start_file_share_groups;

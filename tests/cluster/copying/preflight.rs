@@ -206,3 +206,29 @@ fn record_format_1_at_either_end_of_the_source_stops_the_plan() {
     newest.plan.slice.last = Some(10_000);
     assert_contains(&forecast(&newest).obstacles[0], "records in format 1");
 }
+
+#[test]
+fn the_plan_says_that_share_groups_are_not_copied() {
+    let pair = ClusterPair::new(1, &[]);
+    pair.write(0, numbered(0..3));
+    let create_share_group = |cluster: &Cluster, group: &str| {
+        let reset = klar::inspect::ShareCommand::ResetOffsets {
+            group: group.into(),
+            offsets: vec![("orders".into(), PartitionIndex(0), Offset(0))],
+        };
+        cluster.run(Command::Share(Box::new(reset))).unwrap();
+    };
+    create_share_group(&pair.source, "workers");
+    let named = pair.request(|plan| plan.groups = CopyGroups::Named(vec!["workers".into()]));
+    let obstacle = forecast(&named).obstacles.remove(0);
+    assert_contains(&obstacle, "Group workers is a share group, and klar does");
+    let all = pair.request(|plan| plan.groups = CopyGroups::All);
+    let planned = forecast(&all);
+    assert!(planned.obstacles.is_empty());
+    assert_contains(&planned.groups[0].warnings[0], "are not copied");
+
+    commit(&pair.source, "billing", 1);
+    create(&pair.target, 1, &[]);
+    create_share_group(&pair.target, "billing");
+    assert_fails(&all, "Group billing is a share group on target");
+}

@@ -6,4 +6,5 @@ mod harness;
 pub mod mock;
 mod outside;
 mod security;
+mod share_groups;
 pub mod watcher;
