@@ -1,6 +1,7 @@
 //! The dialog that shows the running experiment as a few lines for a real client.
 
 use egui::Ui;
+use klar_source::lessons::CONSOLE_TOOLS;
 
 use super::connect::draw_code;
 use crate::view_context::ViewContext;
@@ -44,7 +45,16 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
                 .as_ref()
                 .map_or("", |registry| &registry.url),
         );
-    super::connect::draw_install_hint(ui, client);
+    if client == CONSOLE_TOOLS {
+        ui.horizontal(|ui| {
+            widgets::muted(
+                ui,
+                "The scripts are in the bin folder of Apache Kafka 4.2 or later.",
+            )
+        });
+    } else {
+        super::connect::draw_install_hint(ui, client);
+    }
     draw_code(
         ui,
         &program,

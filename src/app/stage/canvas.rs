@@ -64,7 +64,7 @@ impl<'a> StageCanvas<'a> {
         }
         let names = run.lesson().names.iter().map(String::as_str);
         let mut groups: Vec<&str> = names
-            .filter(|name| snapshot.group(name).is_some())
+            .filter(|name| snapshot.group(name).is_some() || snapshot.share_group(name).is_some())
             .collect();
         groups.sort_by_key(|group| {
             run.consumers(snapshot, group)

@@ -11,6 +11,7 @@ mod flags;
 mod log;
 mod produce_requests;
 mod producers;
+mod queue;
 mod rebalances;
 mod record_row;
 mod replicas;
@@ -29,6 +30,7 @@ use crate::state::stage_memory::MAX_STAGE_PARTITIONS;
 use crate::theme::{ColorTheme, stage};
 use crate::view_context::ViewContext;
 use crate::views::cluster::draw_presentation;
+use crate::widgets::share_diagram::{ShareDiagramClick, ShareDiagramOutput};
 
 /// Requested ranges begin at multiples of this, so that most new records need no new request.
 const REQUEST_STEP: i64 = 16;
@@ -69,10 +71,12 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
         clicked_record: None,
         input: None,
     };
+    let mut diagram = None;
     match lesson.stage.layout {
         StageLayout::Log => log::draw(ui, &mut canvas, area),
         StageLayout::Assignment => assignment::draw(ui, &mut canvas, area),
         StageLayout::Rebalances => rebalances::draw(ui, &canvas, area),
+        StageLayout::Queue => diagram = queue::draw(ui, &mut canvas, area),
         StageLayout::Replicas => replicas::draw(ui, &mut canvas, area),
         StageLayout::Schemas => schemas::draw(ui, &canvas, area),
         StageLayout::Acls => acls::draw(ui, &mut canvas, area),
@@ -85,7 +89,10 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
         // A record that the learner has opened comes first.
         view.focus.record = view.focus.record.take().or(record_to_read);
     }
-    view.focus.lanes.push(lane_request(topic));
+    match diagram {
+        Some(diagram) => apply_diagram_output(view, diagram),
+        None => view.focus.lanes.push(lane_request(topic)),
+    }
     view.state.lessons.set_form(form);
     if let Some((partition, offset)) = clicked_record {
         view.state
@@ -93,6 +100,20 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
     }
     if let Some(input) = input {
         view.state.send_lesson_input(input);
+    }
+}
+
+/// Requests the records that a share group's diagram draws, and opens the one that was clicked.
+fn apply_diagram_output(view: &mut ViewContext<'_>, diagram: ShareDiagramOutput) {
+    view.focus.lanes.extend(diagram.lanes);
+    if let Some(ShareDiagramClick::Record {
+        topic,
+        partition,
+        offset,
+    }) = diagram.clicked
+    {
+        view.state
+            .select(SelectedItem::Record(topic, partition, offset));
     }
 }
 

@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use klar_inspect::{AclBinding, ClusterSnapshot, Command, GroupSnapshot, SecurityCommand};
+use klar_inspect::{AclBinding, ClusterSnapshot, Command, SecurityCommand, ShareCommand};
 use klar_source::lessons::Lesson;
 use serde::{Deserialize, Serialize};
 
@@ -23,6 +23,9 @@ pub struct LessonLeftovers {
     /// Topic names with their ids, so that a later topic of the same name is not mistaken for the lesson's.
     pub topics: BTreeMap<String, String>,
     pub groups: BTreeSet<String>,
+    /// The names of the settings of each share group in `groups`. Deleting a group does not reset them.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub group_settings: BTreeMap<String, BTreeSet<String>>,
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub acls: BTreeSet<AclBinding>,
 }
@@ -40,6 +43,12 @@ impl LessonLeftovers {
             }
             if snapshot.group(name).is_some() {
                 self.groups.insert(name.clone());
+            }
+            if let Some(group) = snapshot.share_group(name) {
+                self.groups.insert(name.clone());
+                let overrides = group.settings.iter().flat_map(|one| &one.overrides);
+                let settings = self.group_settings.entry(name.clone()).or_default();
+                settings.extend(overrides.map(|(setting, _)| setting.clone()));
             }
         }
         if lesson.needs_authorizer() {
@@ -65,15 +74,15 @@ impl LessonLeftovers {
             .retain(|name, id| topic_exists(snapshot, name, id));
         self.acls.retain(|acl| snapshot.security.acls.contains(acl));
         let topics = &self.topics;
-        let is_others = |group: &GroupSnapshot| {
-            let committed = group.offsets.iter().map(|offset| &offset.topic);
-            let mut others = committed.filter(|topic| !topics.contains_key(*topic));
-            others.any(|topic| snapshot.topic(topic).is_some())
-        };
-        self.groups.retain(|name| match snapshot.group(name) {
-            Some(group) => !is_others(group),
-            None => !saw_groups,
-        });
+        let is_others =
+            |topic: &&str| !topics.contains_key(*topic) && snapshot.topic(topic).is_some();
+        self.groups
+            .retain(|name| match GroupUsage::find(snapshot, name) {
+                Some(usage) => !usage.topics.iter().any(is_others),
+                None => !saw_groups,
+            });
+        self.group_settings
+            .retain(|group, settings| self.groups.contains(group) && !settings.is_empty());
     }
 
     /// Forgets what this command removes.
@@ -81,6 +90,11 @@ impl LessonLeftovers {
         match removal {
             Command::DeleteTopic { name, .. } => drop(self.topics.remove(name)),
             Command::DeleteGroup { group } => drop(self.groups.remove(group)),
+            Command::Share(share) => {
+                if let ShareCommand::AlterGroup { group, .. } = &**share {
+                    self.group_settings.remove(group);
+                }
+            }
             Command::Security(_) => self.acls.clear(),
             _ => {}
         }
@@ -101,18 +115,51 @@ impl LessonLeftovers {
                 id.is_some_and(|id| topic_exists(snapshot, topic, id))
             };
             // A dead member stays in its group until its session expires.
-            let is_left = |group: &GroupSnapshot| {
-                let mut offsets = group.offsets.iter();
-                group.members.is_empty() && offsets.all(|offset| is_made(&offset.topic))
+            let is_left = |name: &&String| {
+                let usage = GroupUsage::find(snapshot, name);
+                usage.is_some_and(|usage| {
+                    !usage.has_members && usage.topics.into_iter().all(is_made)
+                })
             };
-            let mut groups = self.groups.iter().filter_map(|name| snapshot.group(name));
-            let group = groups.find(|group| is_left(group))?.group.clone();
-            return Some(Command::DeleteGroup { group });
+            let group = self.groups.iter().find(is_left)?.clone();
+            let Some(settings) = self.group_settings.get(&group) else {
+                return Some(Command::DeleteGroup { group });
+            };
+            let configs = settings.iter().map(|name| (name.clone(), None)).collect();
+            let reset = ShareCommand::AlterGroup { group, configs };
+            return Some(Command::Share(Box::new(reset)));
         }
         let mut topics = self.topics.iter();
         let (name, _) = topics.find(|(name, id)| topic_exists(snapshot, name, id))?;
         let name = name.clone();
         Some(Command::DeleteTopic { name, now: true })
+    }
+}
+
+/// What shows whether somebody still uses a consumer group or a share group.
+struct GroupUsage<'a> {
+    has_members: bool,
+    /// The topics for which it has offsets.
+    topics: Vec<&'a str>,
+}
+
+impl<'a> GroupUsage<'a> {
+    fn find(snapshot: &'a ClusterSnapshot, name: &str) -> Option<GroupUsage<'a>> {
+        if let Some(group) = snapshot.share_group(name) {
+            return Some(GroupUsage {
+                has_members: !group.members.is_empty(),
+                topics: group
+                    .partitions
+                    .iter()
+                    .map(|one| one.topic.as_str())
+                    .collect(),
+            });
+        }
+        let group = snapshot.group(name)?;
+        Some(GroupUsage {
+            has_members: !group.members.is_empty(),
+            topics: group.offsets.iter().map(|one| one.topic.as_str()).collect(),
+        })
     }
 }
 
@@ -127,7 +174,8 @@ mod tests {
 
     use klar_base::ids::{BrokerId, LeaderEpoch, Offset, PartitionIndex, Time, TopicId};
     use klar_inspect::{
-        BrokerSnapshot, CommandId, GroupMember, GroupOffset, GroupType, TopicSnapshot,
+        BrokerSnapshot, CommandId, GroupMember, GroupOffset, GroupSnapshot, GroupType,
+        TopicSnapshot,
     };
 
     use super::*;

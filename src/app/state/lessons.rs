@@ -439,7 +439,9 @@ impl UiState {
             StageLayout::Log => self.open_log(&stage.topic),
             StageLayout::Acls => self.go_to(ViewKey::Security),
             StageLayout::Schemas => self.go_to(ViewKey::Schemas),
-            StageLayout::Assignment | StageLayout::Rebalances => self.go_to(ViewKey::Groups),
+            StageLayout::Assignment | StageLayout::Rebalances | StageLayout::Queue => {
+                self.go_to(ViewKey::Groups)
+            }
             StageLayout::Replicas | StageLayout::Cluster => self.go_to(ViewKey::Cluster),
         }
     }

@@ -1,5 +1,5 @@
 //! What a lesson's stage has seen and the newest snapshot no longer says: records that were lost or deleted, who read
-//! which partition when, and where a committed offset was moved back.
+//! which partition when, where a committed offset was moved back, and in which order a share group accepted records.
 //!
 //! It holds only what the brokers reported at some time during the lesson.
 
@@ -7,8 +7,9 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use klar_base::ids::{BrokerId, LeaderEpoch, Offset, PartitionIndex, Time};
 use klar_inspect::{
-    ClassicAssignor, ClusterSnapshot, ConsumerMode, ConsumerSnapshot, MemberProtocol,
-    PartitionSnapshot, RecordLane, RecordLookup, TopicSnapshot,
+    AcknowledgeType, ClassicAssignor, ClusterSnapshot, ConsumedRecord, ConsumerMode,
+    ConsumerSnapshot, MemberProtocol, PartitionSnapshot, RecordLane, RecordLookup,
+    ShareConsumerSnapshot, TopicSnapshot,
 };
 use klar_source::lessons::{LessonPhase, LessonRun, StageLayout};
 
@@ -21,6 +22,8 @@ pub const MAX_STAGE_PARTITIONS: usize = 6;
 const MAX_REMEMBERED_OFFSETS: i64 = 64;
 /// The most changes of owner that are remembered for one group and partition.
 const MAX_READING_SPANS: usize = 64;
+/// How many of the records that share consumers accepted last are remembered.
+const MAX_ACCEPTED_RECORDS: usize = 64;
 
 /// A record that a partition's leader had.
 #[derive(Debug, Clone)]
@@ -58,6 +61,10 @@ pub struct StageMemory {
     committed: BTreeMap<(String, PartitionIndex), Offset>,
     /// The offsets from which and to which a group was moved back in this step.
     rewound: BTreeMap<(String, PartitionIndex), (Offset, Offset)>,
+    /// The records that the lesson's share consumers accepted, oldest first.
+    accepted: VecDeque<ConsumedRecord>,
+    /// How many records each of them had accepted in the last snapshot, by its id.
+    accepted_counts: BTreeMap<u64, u64>,
     /// The topic's partition count when the stage first saw it.
     pub first_partition_count: Option<usize>,
     /// The brokers that had a replica of the first partition when the stage first saw it.
@@ -121,7 +128,35 @@ impl StageMemory {
                 let consumers = run.consumers(snapshot, group);
                 self.observe_readers(snapshot.time, topic, group, &consumers);
             }
+            self.observe_accepted(&run.share_consumers(snapshot, group));
         }
+    }
+
+    /// Appends what was accepted since the last snapshot. Each consumer's own order is exact. What different consumers
+    /// accepted between the same two snapshots is ordered by offset.
+    fn observe_accepted(&mut self, consumers: &[&ShareConsumerSnapshot]) {
+        let mut new = Vec::new();
+        for consumer in consumers {
+            let count = consumer.counts.accepted;
+            let known = self.accepted_counts.insert(consumer.id, count).unwrap_or(0);
+            let newest = consumer.newest.iter();
+            let accepted = newest.filter(|(_, how)| *how == AcknowledgeType::Accept);
+            let records: Vec<_> = accepted
+                .take(count.saturating_sub(known) as usize)
+                .collect();
+            new.extend(
+                records
+                    .into_iter()
+                    .rev()
+                    .map(|(record, _)| record)
+                    .enumerate(),
+            );
+        }
+        new.sort_by_key(|(nth, record)| (*nth, record.offset));
+        self.accepted
+            .extend(new.into_iter().map(|(_, record)| record.clone()));
+        let excess = self.accepted.len().saturating_sub(MAX_ACCEPTED_RECORDS);
+        self.accepted.drain(..excess);
     }
 
     fn observe_log(&mut self, partition: &PartitionSnapshot, lane: Option<&RecordLane>) {
@@ -297,6 +332,11 @@ impl StageMemory {
     pub fn reading_spans(&self, group: &str, partition: PartitionIndex) -> Vec<ReadingSpan> {
         let spans = self.reading.get(&(group.to_owned(), partition));
         spans.into_iter().flatten().copied().collect()
+    }
+
+    /// The records that the lesson's share consumers accepted, oldest first.
+    pub fn accepted(&self) -> &VecDeque<ConsumedRecord> {
+        &self.accepted
     }
 
     /// From where to where the group's committed offset was moved back in this step.

@@ -11,7 +11,8 @@ use klar_app::query::scenes::is_cluster_empty;
 use klar_app::state::lessons::{self, ALL_LESSONS, ActiveLesson};
 use klar_app::state::{ThemeChoice, UiState, ViewKey};
 use klar_cluster::ClusterConfig;
-use klar_inspect::{Command, InjectionRule, SecurityCommand};
+use klar_inspect::{Command, InjectionRule, SecurityCommand, ShareCommand, ShareConsumerPlan};
+use klar_source::SnapshotSource as _;
 use klar_source::lessons::LessonPhase;
 
 use self::LearnerInput::{Click, Send};
@@ -54,6 +55,7 @@ fn task_of(number: u32) -> &'static [LearnerInput] {
             Click("Book a seat"),
         ],
         20 => &[Click("Delete the deny"), Click("Send as ben")],
+        21 => &[Click("Add a mail"), Click("Reject it")],
         _ => &[Send("me")],
     }
 }
@@ -377,6 +379,56 @@ fn retries_after_a_lost_request_or_an_error_are_drawn_and_a_seat_can_be_booked_t
     learner.perform(Click("Book a seat"));
     learner.wait_for_phase(LessonPhase::Answered);
     learner.sees("at offset 7");
+    learner.live.close();
+}
+
+/// It ends before the step that waits for a lock to expire. An overloaded machine may let one expire earlier, so no
+/// check depends on who holds a record.
+#[test]
+fn a_share_group_is_drawn_with_its_workers_and_the_order_of_their_work() {
+    let mut learner = LessonTaker::at("Share groups");
+    learner.take_step();
+    learner.sees("Consumers · 6 of 6");
+    learner.sees("offset 4: box-58");
+    learner.sees("Worker 3");
+    learner.check_legibility();
+    learner.click("Next");
+    learner.take_step();
+    learner.click("Next");
+    learner.take_step();
+    learner.sees("Accepted as number 1, offset");
+    learner.check_legibility();
+    learner.leave();
+}
+
+#[test]
+fn the_share_group_of_an_interrupted_lesson_is_removed_with_its_settings() {
+    let mut learner = LessonTaker::at("Share groups");
+    learner.wait_for_phase(LessonPhase::Asking);
+    // As after a crash, the window knows only its saved settings, and the consumers are gone.
+    learner.state().lessons = lessons::LessonController::default();
+    for consumer in &learner.live.source.latest().share_consumers {
+        learner.live.send(Command::StopConsumer { id: consumer.id });
+    }
+    learner.live.wait_until("a clean cluster", |now| {
+        now.share_groups.is_empty()
+            && now.topic("emails").is_none()
+            && now.topic("dlq.emails").is_none()
+    });
+    // Settings show only once a group of that name exists again.
+    let plan = ShareConsumerPlan {
+        group: "mailers".to_owned(),
+        topics: vec!["emails".to_owned()],
+        ..ShareConsumerPlan::default()
+    };
+    let start = ShareCommand::StartConsumers { plan, members: 1 };
+    learner.live.send(Command::Share(Box::new(start)));
+    learner.live.wait_until("a group without settings", |now| {
+        let settings = now
+            .share_group("mailers")
+            .and_then(|one| one.settings.as_ref());
+        settings.is_some_and(|settings| settings.overrides.is_empty())
+    });
     learner.live.close();
 }
 

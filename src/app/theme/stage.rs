@@ -43,6 +43,8 @@ pub const BELOW_REQUESTS: f32 = 220.0;
 /// The greatest height of an ACL's row, and the radius of the tick or cross on it.
 pub const RULE_ROW: f32 = 52.0;
 pub const VERDICT_RADIUS: f32 = 11.0;
+/// The height of the panel with the records that a share group accepted.
+pub const ACCEPTED_ROW: f32 = 88.0;
 pub const GUESS_HEIGHT: f32 = 38.0;
 
 /// The width of the lesson's text in a window of this width.

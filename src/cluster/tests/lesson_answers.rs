@@ -1,7 +1,12 @@
 //! Checks, for each step of each built-in lesson, that the cluster is as the right guess and the answer say.
 
+use std::collections::BTreeSet;
+
 use klar_base::ids::{BrokerId, Offset, PartitionIndex, partition_for_key};
-use klar_inspect::{ClusterSnapshot, ConsumerSnapshot, GroupMember, PartitionSnapshot};
+use klar_inspect::{
+    ArchiveCause, ClusterSnapshot, ConsumerSnapshot, GroupMember, PartitionSnapshot,
+    ShareRecordState,
+};
 use klar_source::lessons::LessonRun;
 
 /// A run whose step was just answered, with the snapshot that answered it.
@@ -148,6 +153,49 @@ pub fn lag(step: &CompletedStep<'_>) {
     match step.index() {
         0 => assert!(step.received("alerts") == [range(0..7)] && archived.len() < 7),
         _ => assert_eq!(archived, range(0..9), "each record once"),
+    }
+}
+
+pub fn share_groups(step: &CompletedStep<'_>) {
+    let group = step.now.share_group("mailers").unwrap();
+    let state = group.partition("emails", PartitionIndex(0)).unwrap();
+    assert_eq!(step.written("emails"), [[5, 5, 6, 6, 7, 8][step.index()]]);
+    assert_eq!(
+        step.written("dlq.emails"),
+        [[0, 0, 0, 0, 1, 2][step.index()]]
+    );
+    let workers = ["first", "second", "third"].map(|name| step.number(name));
+    assert_eq!(BTreeSet::from(workers).len(), 3);
+    // An overloaded machine may elect another leader, which forgets the locks and what was counted.
+    if step.partition().leader_epoch.0 > 0 {
+        return;
+    }
+    let holder = |offset| match &state.range_at(Offset(offset))?.state {
+        ShareRecordState::Acquired { member, .. } => {
+            let consumer = step.now.own_share_member("mailers", member)?;
+            Some(consumer.id.cast_signed())
+        }
+        _ => None,
+    };
+    // It may also be so slow that a lock expires before its step.
+    let expired = state.counts.expired;
+    let last_archived = state.archived.last().map(|one| (one.offset.0, one.cause));
+    match step.index() {
+        0 if expired == 0 => assert_eq!([0, 1, 2].map(holder), workers.map(Some)),
+        1 | 2 if expired == 0 => {
+            assert_eq!(holder(0), Some(workers[0]));
+            assert_eq!(state.counts.accepted, [4, 5][step.index() - 1]);
+        }
+        0..=2 => {}
+        3 => {
+            assert!(step.number("k") >= 2);
+            assert_ne!(holder(0), Some(workers[0]));
+        }
+        4 => {
+            assert_eq!(step.number("tries"), 5);
+            assert_eq!(last_archived, Some((6, Some(ArchiveCause::DeliveryLimit))));
+        }
+        _ => assert_eq!(last_archived, Some((7, Some(ArchiveCause::Rejected)))),
     }
 }
 

@@ -71,6 +71,7 @@ lessons! {
     schemas: "18-schemas", [Press(0)];
     idempotence: "19-idempotence", [Press(0), Press(0), Press(1)];
     acls: "20-acls", [Press(0), Press(2), Press(1), Press(2)];
+    share_groups: "21-share-groups", [Press(0), Press(3)];
 }
 
 #[test]
@@ -235,11 +236,13 @@ pub(crate) fn until(
         let step = run.step();
         assert!(
             begun.elapsed() < STEP_TIMEOUT,
-            "step {at}: still {:?}, waiting for {}\n{:#?}\n{:#?}",
+            "step {at}: still {:?}, waiting for {}\n{:#?}\n{:#?}\n{:#?}\n{:#?}",
             run.phase(),
             run.text(&step.waiting_for),
             snapshot.groups,
             snapshot.consumers,
+            snapshot.share_groups,
+            snapshot.share_consumers,
         );
         std::thread::sleep(POLL_INTERVAL);
     }
@@ -251,6 +254,7 @@ struct BaselineState {
     brokers: Vec<(i32, BrokerState)>,
     topics: Vec<String>,
     groups: Vec<String>,
+    share_groups: Vec<String>,
     own_clients: usize,
     links: usize,
     injections: Vec<u64>,
@@ -264,6 +268,9 @@ fn baseline(snapshot: &ClusterSnapshot) -> BaselineState {
     let topics = snapshot.topics.iter().filter(|topic| !topic.internal);
     let producers = snapshot.producers.iter().filter(|one| one.running);
     let consumers = snapshot.consumers.iter().filter(|one| one.state.is_alive());
+    let share_consumers = snapshot.share_consumers.iter();
+    let share_consumers = share_consumers.filter(|one| one.state.is_alive());
+    let share_groups = snapshot.share_groups.iter();
     BaselineState {
         brokers: brokers.map(|one| (one.id.0, one.state.clone())).collect(),
         topics: topics.map(|topic| topic.name.clone()).collect(),
@@ -272,7 +279,8 @@ fn baseline(snapshot: &ClusterSnapshot) -> BaselineState {
             .iter()
             .map(|one| one.group.clone())
             .collect(),
-        own_clients: producers.count() + consumers.count(),
+        share_groups: share_groups.map(|one| one.group.clone()).collect(),
+        own_clients: producers.count() + consumers.count() + share_consumers.count(),
         authorizer: snapshot.security.authorizer.clone(),
         acls: snapshot.security.acls.to_vec(),
         links: snapshot.links.len(),

@@ -5,13 +5,24 @@ use std::sync::Arc;
 
 use klar_cluster::sources::LiveSource;
 use klar_cluster::{Cluster, ClusterConfig};
-use klar_inspect::{ClusterSnapshot, Command, EventKind};
+use klar_inspect::{
+    ClusterSnapshot, Command, EventKind, ShareBehaviour, ShareCommand, ShareConsumerPlan,
+};
 use klar_source::SnapshotSource;
 use klar_source::lessons::{LessonPhase, LessonRun};
 
 use crate::lessons::{leave, read, until};
 
 fn leave_when(file: &str, moment: fn(&ClusterSnapshot) -> bool) {
+    leave_and_check(file, moment, |_, _| {});
+}
+
+/// Like [`leave_when`], with a further check of the cluster once the lesson is left.
+fn leave_and_check(
+    file: &str,
+    moment: fn(&ClusterSnapshot) -> bool,
+    check: fn(&LiveSource, &mut LessonRun),
+) {
     let cluster = Cluster::start(ClusterConfig::default()).unwrap();
     let source = LiveSource::new(cluster.link.clone());
     let first = source.latest();
@@ -24,6 +35,7 @@ fn leave_when(file: &str, moment: fn(&ClusterSnapshot) -> bool) {
         run.guess(0);
     }
     leave(&source, &mut run, &first);
+    check(&source, &mut run);
     source.send(Command::Stop);
     cluster.wait();
 }
@@ -72,5 +84,29 @@ fn while_a_new_broker_gets_its_replicas() {
         has_happened(now, |kind| {
             matches!(kind, EventKind::ReassignmentBegan { .. })
         })
+    });
+}
+
+#[test]
+fn while_records_are_locked_and_a_share_consumer_hangs() {
+    let hangs = |now: &ClusterSnapshot| {
+        let mut consumers = now.share_consumers.iter();
+        consumers.any(|one| one.plan.behaviour == ShareBehaviour::Hang)
+    };
+    // A group's settings outlive it, and show only once a group of that name exists again.
+    leave_and_check("21-share-groups", hangs, |source, run| {
+        let plan = ShareConsumerPlan {
+            group: "mailers".to_owned(),
+            topics: vec!["emails".to_owned()],
+            ..ShareConsumerPlan::default()
+        };
+        let start = ShareCommand::StartConsumers { plan, members: 1 };
+        source.send(Command::Share(Box::new(start))).unwrap();
+        until(source, run, |_, now| {
+            let settings = now
+                .share_group("mailers")
+                .and_then(|one| one.settings.as_ref());
+            settings.is_some_and(|settings| settings.overrides.is_empty())
+        });
     });
 }

@@ -237,9 +237,14 @@ pub const CLICKED: &str = "clicked";
 #[serde(deny_unknown_fields, default)]
 pub struct LessonCode {
     pub kcat: String,
+    /// A shell script that uses the console tools of Apache Kafka.
+    pub console: String,
     pub python: String,
     pub java: String,
 }
+
+/// The name under which [`LessonCode::console`] is offered.
+pub const CONSOLE_TOOLS: &str = "Kafka's tools";
 
 impl LessonCode {
     /// The name and the program of each client that the lesson has one for.
@@ -248,6 +253,7 @@ impl LessonCode {
             ("kcat", &self.kcat),
             ("Python", &self.python),
             ("Java", &self.java),
+            (CONSOLE_TOOLS, &self.console),
         ];
         let written = all.into_iter().filter(|(_, program)| !program.is_empty());
         written.map(|(client, program)| (client, program.as_str()))
@@ -257,8 +263,11 @@ impl LessonCode {
 impl Lesson {
     /// The lesson's topic, group and producer names that are already in use.
     pub fn conflicting_names(&self, snapshot: &ClusterSnapshot) -> Vec<&str> {
-        let exists =
-            |name: &&String| snapshot.topic(name).is_some() || snapshot.group(name).is_some();
+        let exists = |name: &&String| {
+            snapshot.topic(name).is_some()
+                || snapshot.group(name).is_some()
+                || snapshot.share_group(name).is_some()
+        };
         let is_running = |name: &&String| {
             snapshot
                 .producers

@@ -7,6 +7,7 @@ use klar_inspect::{
 };
 
 use super::probes::{SnapshotPair, parse_partition};
+use super::share_groups::assigned_members;
 
 const STABLE: &str = "Stable";
 pub(super) const EMPTY: &str = "Empty";
@@ -14,6 +15,9 @@ pub(super) const EMPTY: &str = "Empty";
 impl SnapshotPair<'_> {
     /// The member count, once the group is stable or empty.
     pub(super) fn members(&self, group: &str) -> Option<usize> {
+        if let Some(group) = self.now.share_group(group) {
+            return Some(group.members.len());
+        }
         let group = self.now.group(group)?;
         let stable = [STABLE, EMPTY].contains(&group.state.as_str());
         stable.then_some(group.members.len())
@@ -21,12 +25,18 @@ impl SnapshotPair<'_> {
 
     /// Members that have something to read.
     pub(super) fn busy_members(&self, group: &str) -> Option<usize> {
+        if let Some(group) = self.now.share_group(group) {
+            return Some(assigned_members(group));
+        }
         let members = self.stable_group(group)?.members.iter();
         Some(members.filter(|member| !is_idle(member)).count())
     }
 
     /// The group's total lag; `None` while it is unknown.
     pub(super) fn lag(&self, group: &str) -> Option<i64> {
+        if let Some(group) = self.now.share_group(group) {
+            return group.lag(self.now);
+        }
         let lags = self.now.group(group)?.lags(self.now);
         let lag = lags.iter().map(|lag| lag.lag()).sum();
         if lags.is_empty() { None } else { lag }

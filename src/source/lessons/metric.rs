@@ -8,7 +8,7 @@ use serde::Deserialize;
 pub struct LessonProbe {
     pub metric: LessonMetric,
     /// The topic, partition (`cars-1`), group or producer to measure. A partition as read by a group is written
-    /// `alerts cars-1`.
+    /// `alerts cars-1`, and a record of a share group `mailers emails-0@3`.
     #[serde(default)]
     pub of: String,
     /// The name under which texts and commands refer to the value.
@@ -58,7 +58,7 @@ pub enum LessonMetric {
     Owner,
     /// Like `Owner`, once the partition has moved to another consumer.
     NewOwner,
-    /// The member count of a group that is stable or empty.
+    /// The member count of a share group, or of a consumer group that is stable or empty.
     Members,
     /// How many of them have a partition.
     BusyMembers,
@@ -71,6 +71,18 @@ pub enum LessonMetric {
     Lag,
     /// Milliseconds from the crash of one of klar's own group members until its partitions were reassigned.
     ReassignmentDelayMs,
+
+    /// How many members of a share group hold a record.
+    Holders,
+    /// The id of klar's own share consumer that holds a record. For a group, it is the holder of the first record that
+    /// is not locked to a hanging consumer.
+    Holder,
+    /// The delivery count of a record in a share group.
+    Deliveries,
+    /// Unfinished records of a share group that are available, or locked to a hanging consumer of klar's own.
+    Unattended,
+    /// New records that members of a share group have rejected.
+    Rejected,
 
     /// The broker that leads a partition.
     Leader,

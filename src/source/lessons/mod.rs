@@ -18,13 +18,14 @@ mod replicas;
 mod restore;
 mod run;
 mod schemas;
+mod share_groups;
 mod stage;
 mod validate;
 
 pub use acls::AccessAttempt;
 pub use file::{
-    ButtonPlace, Lesson, LessonAcl, LessonAction, LessonButton, LessonCode, LessonRecord,
-    LessonStep,
+    ButtonPlace, CONSOLE_TOOLS, Lesson, LessonAcl, LessonAction, LessonButton, LessonCode,
+    LessonRecord, LessonStep,
 };
 pub use groups::is_same_record;
 pub use metric::{LessonMetric, LessonProbe};
@@ -44,6 +45,7 @@ const TEXTS: &[&str] = &[
     include_str!("files/10-rebalancing.toml"),
     include_str!("files/09-commits.toml"),
     include_str!("files/14-lag.toml"),
+    include_str!("files/21-share-groups.toml"),
     include_str!("files/05-failover.toml"),
     include_str!("files/06-acks.toml"),
     include_str!("files/07-min-insync-replicas.toml"),

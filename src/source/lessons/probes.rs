@@ -79,6 +79,11 @@ impl<'a> SnapshotPair<'a> {
             LessonMetric::Skipped => number(self.skipped(subject)?),
             LessonMetric::Lag => number(self.lag(subject)?),
             LessonMetric::ReassignmentDelayMs => number(self.reassignment_delay_ms(subject)?),
+            LessonMetric::Holders => number(self.holders(subject)?),
+            LessonMetric::Holder => number(self.holder(subject)?),
+            LessonMetric::Deliveries => number(self.deliveries(subject)?),
+            LessonMetric::Unattended => number(self.unattended(subject)?),
+            LessonMetric::Rejected => number(self.rejected(subject)?),
             LessonMetric::Leader => number(leader(self.now, subject)?.0),
             LessonMetric::NewLeader => {
                 let now = leader(self.now, subject)?;
@@ -95,17 +100,7 @@ impl<'a> SnapshotPair<'a> {
             LessonMetric::RefusedSchemas => number(self.refused_schemas()),
             LessonMetric::InjectionHits => number(self.injection_hits(subject)),
             LessonMetric::Denials => number(self.denials(subject)),
-            LessonMetric::DenyAcls => {
-                let acls = self
-                    .now
-                    .security
-                    .acls_of_resource(AclResourceType::Topic, subject);
-                number(
-                    acls.iter()
-                        .filter(|acl| acl.permission == AclPermission::Deny)
-                        .count(),
-                )
-            }
+            LessonMetric::DenyAcls => number(self.deny_acls(subject)),
             LessonMetric::AllowEveryone => {
                 let authorizer = self.now.security.authorizer.as_ref()?;
                 Some(LessonFact::Text(
@@ -113,6 +108,14 @@ impl<'a> SnapshotPair<'a> {
                 ))
             }
         }
+    }
+
+    fn deny_acls(&self, topic: &str) -> usize {
+        let security = &self.now.security;
+        let acls = security.acls_of_resource(AclResourceType::Topic, topic);
+        acls.iter()
+            .filter(|acl| acl.permission == AclPermission::Deny)
+            .count()
     }
 
     fn injection_hits(&self, subject: &str) -> u64 {

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use klar_base::ids::BrokerId;
-use klar_inspect::{BrokerState, ClusterSnapshot, Command, CommandOutcome};
+use klar_inspect::{BrokerState, ClusterSnapshot, Command, CommandOutcome, ShareCommand};
 
 /// A group that remains after the lesson's resources were removed.
 pub enum LeftoverGroup {
@@ -18,28 +18,57 @@ pub fn leftover(
     first: &ClusterSnapshot,
     now: &ClusterSnapshot,
 ) -> Option<LeftoverGroup> {
-    let new = names.iter().filter(|name| first.group(name).is_none());
-    let mut left = new.filter_map(|name| now.group(name));
-    left.find_map(|group| {
-        // A consumer that was stopped while it joined never learned its member id, so only its client id matches.
-        let is_dead = |client_id: &str| {
-            let mut own = now.consumers.iter();
-            own.any(|consumer| consumer.client_id == client_id && !consumer.state.is_alive())
+    let is_new = |name: &&String| first.group(name).is_none() && first.share_group(name).is_none();
+    names.iter().filter(is_new).find_map(|name| {
+        let (is_empty, client_ids): (bool, Vec<&str>) = if let Some(group) = now.share_group(name) {
+            let client_ids = group.members.iter().map(|one| one.client_id.as_str());
+            (group.members.is_empty(), client_ids.collect())
+        } else {
+            let group = now.group(name)?;
+            let client_ids = group.members.iter().map(|one| one.client_id.as_str());
+            // A group without members may still be in a rebalance, waiting for one that asked for an id and never joined.
+            let is_empty = group.members.is_empty() && group.state == super::groups::EMPTY;
+            (is_empty, client_ids.collect())
         };
-        // A group without members may still be in a rebalance, waiting for one that asked for an id and never joined.
-        if group.members.is_empty() && group.state == super::groups::EMPTY {
-            let group = group.group.clone();
+        if is_empty {
+            let group = name.clone();
             return Some(LeftoverGroup::Empty(Box::new(Command::DeleteGroup {
                 group,
             })));
         }
+        // A consumer that was stopped while it joined never learned its member id, so only its client id matches.
+        let is_dead = |client_id: &str| {
+            let consumers = now.consumers.iter().map(|one| (&one.client_id, one.state));
+            let share_consumers = now.share_consumers.iter();
+            let mut own = consumers.chain(share_consumers.map(|one| (&one.client_id, one.state)));
+            own.any(|(id, state)| id == client_id && !state.is_alive())
+        };
         // Sessions do not expire while time is paused.
-        let all_dead = group
-            .members
-            .iter()
-            .all(|member| is_dead(&member.client_id));
+        let all_dead = client_ids.into_iter().all(is_dead);
         (all_dead && !now.pace.paused).then_some(LeftoverGroup::HasCrashedMember)
     })
+}
+
+/// Rejects a command for a producer or consumer that existed in `first`, before the lesson.
+pub fn check_own_client(command: &Command, first: &ClusterSnapshot) -> Result<(), String> {
+    use Command::*;
+    let had_consumer = |id: u64| {
+        first.consumer(id).is_some() || first.share_consumers.iter().any(|one| one.id == id)
+    };
+    let is_foreign = match command {
+        PauseConsumer { id }
+        | ResumeConsumer { id }
+        | CrashConsumer { id }
+        | StopConsumer { id } => had_consumer(*id),
+        Share(share) => matches!(**share,
+            ShareCommand::Acknowledge { id, .. } | ShareCommand::SetBehaviour { id, .. } if had_consumer(id)),
+        StopProducer { id } | EndTransaction { producer: id, .. } => first.producer(*id).is_some(),
+        _ => false,
+    };
+    if is_foreign {
+        return Err("it acts on a client that the lesson did not start".to_owned());
+    }
+    Ok(())
 }
 
 /// What a lesson has changed beyond its own topics.
@@ -98,6 +127,8 @@ impl LessonChanges {
             // The rule is recorded once the outcome has its id.
             Inject(_) => {}
             Encode { records, .. } => return self.record(records),
+            // Consumers are stopped on leaving only if a start file started them.
+            Share(share) if !matches!(**share, ShareCommand::StartConsumers { .. }) => {}
             // These affect only the lesson's own topics, groups and clients, which are removed anyway.
             Produce(_)
             | AlterTopic { .. }

@@ -10,7 +10,8 @@ use klar_base::ids::{BrokerId, Time};
 use klar_inspect::faults::TrackedFault;
 use klar_inspect::{
     BrokerSnapshot, BrokerState, ClusterSnapshot, Command, CommandId, ConsumerSnapshot, Failure,
-    OUTCOMES_KEPT, ProducerSnapshot, RegistryCommand, SchemaSource, StartFrom,
+    OUTCOMES_KEPT, ProducerSnapshot, RegistryCommand, SchemaSource, ShareConsumerSnapshot,
+    StartFrom,
 };
 use serde::Deserialize as _;
 
@@ -20,7 +21,7 @@ use super::file::{CLICKED, Lesson, LessonAction, LessonRecord, LessonStep};
 use super::metric::LessonProbe;
 use super::probes::SnapshotPair;
 use super::producers::produce_command;
-use super::restore::{LeftoverGroup, LessonChanges, leftover};
+use super::restore::{LeftoverGroup, LessonChanges, check_own_client, leftover};
 use super::schemas::LessonSchemas;
 use super::stage::StageLayout;
 
@@ -211,6 +212,21 @@ impl LessonRun {
             .iter()
             .filter(|one| Some(one.id) > last_before);
         let mut found: Vec<_> = new.filter(|one| one.plan.group() == Some(group)).collect();
+        found.sort_by_key(|one| one.id);
+        found
+    }
+
+    /// The share consumers of a group that were started during the lesson, oldest first.
+    pub fn share_consumers<'a>(
+        &self,
+        snapshot: &'a ClusterSnapshot,
+        group: &str,
+    ) -> Vec<&'a ShareConsumerSnapshot> {
+        let last_before = self.first.share_consumers.iter().map(|one| one.id).max();
+        let all = snapshot.share_consumers.iter();
+        let mut found: Vec<_> = all
+            .filter(|one| Some(one.id) > last_before && one.plan.group == group)
+            .collect();
         found.sort_by_key(|one| one.id);
         found
     }
@@ -501,31 +517,12 @@ impl LessonRun {
             LessonAction::Run(command) | LessonAction::Repeat { run: command, .. } => {
                 let command = self.facts.fill_value(&toml::Value::Table(command));
                 let command = Command::deserialize(command).map_err(|error| error.to_string())?;
-                self.check_own_client(&command)?;
+                check_own_client(&command, &self.first)?;
                 self.changes.record(&command)?;
                 command
             }
         };
         Ok(Some(command))
-    }
-
-    /// Rejects a command for a producer or consumer that existed before the lesson.
-    fn check_own_client(&self, command: &Command) -> Result<(), String> {
-        use Command::*;
-        let is_foreign = match command {
-            PauseConsumer { id }
-            | ResumeConsumer { id }
-            | CrashConsumer { id }
-            | StopConsumer { id } => self.first.consumer(*id).is_some(),
-            StopProducer { id } | EndTransaction { producer: id, .. } => {
-                self.first.producer(*id).is_some()
-            }
-            _ => false,
-        };
-        if is_foreign {
-            return Err("it acts on a client that the lesson did not start".to_owned());
-        }
-        Ok(())
     }
 
     /// Sends the next undo command.

@@ -37,6 +37,8 @@ pub enum StageLayout {
     Assignment,
     /// A bar for each group and partition that shows who read it when.
     Rebalances,
+    /// The first partition's records with their states in a share group, its members, and the order in which they accepted.
+    Queue,
     /// The first partition's records on each broker.
     Replicas,
     /// The versions of a schema, the records' fields, and the fields that each group reads from them.

@@ -130,6 +130,51 @@ fn a_mistake_is_reported_with_its_line_and_cause() {
 }
 
 #[test]
+fn a_lesson_changes_only_what_it_can_undo_in_a_share_group() {
+    let lesson = include_str!("files/21-share-groups.toml");
+    let alter = r#"group = "mailers", configs = [["share.record.lock.duration.ms", "60000"]]"#;
+    for (right, wrong, cause) in [
+        (
+            alter,
+            r#"group = "payroll", configs = []"#,
+            "`payroll` is not a topic or group",
+        ),
+        (
+            alter,
+            r#"group = "mailers", configs = [["share.isolation.level", "read_committed"]]"#,
+            "only if the group's `settings` in `start` have it",
+        ),
+        (
+            alter,
+            r#"group = "mailers", configs = [["errors.deadletterqueue.topic.name", "dlq.pay"]]"#,
+            "`dlq.pay` is not a topic or group",
+        ),
+        (
+            r#"topic.name" = "dlq.emails""#,
+            r#"topic.name" = "dlq.pay""#,
+            "`dlq.pay` is not a topic or group",
+        ),
+        (
+            r#"action = "alter_group""#,
+            r#"action = "start_consumers", plan = {}, members = 1"#,
+            "cannot run `start_consumers`",
+        ),
+        (
+            r#"action = "alter_group""#,
+            r#"action = "altre_group""#,
+            "there is no command `altre_group`",
+        ),
+        ("emails-0@6", "emails@6", "is nothing in this lesson"),
+    ] {
+        let text = lesson.replacen(right, wrong, 1);
+        let error = Lesson::parse(&text).unwrap_err();
+        assert!(error.cause.contains(cause), "{wrong}: {error}");
+        let line = text.lines().nth(error.line - 1).unwrap();
+        assert!(line.contains(wrong), "{wrong}: {error} points at {line:?}");
+    }
+}
+
+#[test]
 fn a_file_may_come_from_windows() {
     let read = |bytes: &[u8]| Lesson::from_file(Path::new("tea.toml"), bytes, |_| Ok(()));
     let windows = format!("\u{feff}{}", EXAMPLE.replace('\n', "\r\n"));

@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use klar_inspect::{Command, InjectionRule};
+use klar_inspect::{Command, InjectionRule, ShareCommand};
 use serde::Deserialize as _;
 
 use super::facts::{LessonFact, LessonFacts, placeholders};
@@ -14,6 +14,7 @@ use super::file::{ButtonPlace, CLICKED, Lesson, LessonAction, LessonStep};
 use super::metric::{LessonMetric, LessonProbe};
 use super::probes::parse_partition;
 use super::restore::LessonChanges;
+use super::share_groups::parse_share_record;
 use super::stage::StageLayout;
 
 /// The size limit of a lesson's file.
@@ -22,6 +23,8 @@ pub const MAX_LESSON_BYTES: usize = 256 * 1024;
 pub const MAX_GUESSES: usize = 4;
 const MAX_STEPS: usize = 20;
 const MAX_BUTTONS: usize = 4;
+/// The setting with which a share group writes to a topic.
+const DEAD_LETTER_SETTING: &str = "errors.deadletterqueue.topic.name";
 
 /// A start file's own placeholders. A measured value with such a name would be substituted there.
 const RESERVED_NAMES: [&str; 9] = [
@@ -170,9 +173,17 @@ fn add_names(
         entries.into_iter().flatten()
     };
     let text = |entry: &toml::Value, key: &str| Some(entry.get(key)?.as_str()?.to_owned());
-    let named = entries("topic").chain(entries("group"));
+    let named = entries("topic")
+        .chain(entries("group"))
+        .chain(entries("share_group"));
     names.extend(named.filter_map(|entry| text(entry, "name")));
-    names.extend(entries("consumer").filter_map(|entry| text(entry, "group")));
+    let consumers = entries("consumer").chain(entries("share_consumer"));
+    names.extend(consumers.filter_map(|entry| text(entry, "group")));
+    for settings in entries("share_group").filter_map(|group| group.get("settings")) {
+        if let Some(topic) = text(settings, DEAD_LETTER_SETTING) {
+            check_own(names, &topic)?;
+        }
+    }
     for producer in entries("producer") {
         if let Some(topic) = text(producer, "topic") {
             check_own(names, &topic)?;
@@ -283,6 +294,8 @@ impl StepChecker<'_> {
         }
         let is_partition =
             |name| parse_partition(name).is_some_and(|(topic, _)| names.contains(topic));
+        let is_share_record = parse_share_record(of)
+            .is_some_and(|(group, partition, _)| names.contains(group) && is_partition(partition));
         let is_known = match probe.metric {
             Brokers | NewBroker | FencingDelayMs | RefusedSchemas => true,
             Denials | DenyAcls | AllowEveryone if !self.lesson.needs_authorizer() => {
@@ -294,7 +307,11 @@ impl StepChecker<'_> {
             AllowEveryone => true,
             _ if of.contains('{') => true,
             Producer | Acked | Error => self.lesson.producer_names.contains(of),
-            InjectionHits | Denials | DenyAcls => names.contains(of),
+            InjectionHits | Denials | DenyAcls | Holders | Unattended | Rejected => {
+                names.contains(of)
+            }
+            Holder => names.contains(of) || is_share_record,
+            Deliveries => is_share_record,
             Owner | NewOwner => of
                 .rsplit_once(' ')
                 .is_some_and(|(group, partition)| names.contains(group) && is_partition(partition)),
@@ -337,7 +354,9 @@ impl StepChecker<'_> {
         for value in written.values().filter_map(toml::Value::as_str) {
             self.check_text(value)?;
         }
-        let name = text("command").unwrap_or("run");
+        // The commands for share groups are named by their `action`.
+        let action = text("action").filter(|_| text("command") == Some("share"));
+        let name = action.or(text("command")).unwrap_or("run");
         let filled = self.facts.fill_value(&toml::Value::Table(written.clone()));
         let command = match Command::deserialize(filled) {
             Ok(command) => command,
@@ -368,7 +387,41 @@ impl StepChecker<'_> {
             return self.check_injection(rule);
         }
         let mut subjects = ["topic", "name", "group"].into_iter().filter_map(text);
-        subjects.try_for_each(|subject| check_own(&self.lesson.names, subject))
+        subjects.try_for_each(|subject| check_own(&self.lesson.names, subject))?;
+        if let Command::Share(share) = &command
+            && let ShareCommand::AlterGroup { group, configs } = &**share
+        {
+            return self.check_group_settings(group, configs);
+        }
+        Ok(())
+    }
+
+    /// Checks that `start` has each of these settings. A group's settings outlive it, and only those of a start file
+    /// are reset on leaving.
+    fn check_group_settings(
+        &self,
+        group: &str,
+        configs: &[(String, Option<String>)],
+    ) -> Result<(), LessonMistake> {
+        let start: toml::Table = toml::from_str(&self.lesson.start).unwrap_or_default();
+        let groups = start.get("share_group").and_then(toml::Value::as_array);
+        let mut groups = groups.into_iter().flatten();
+        let entry = groups.find(|one| one.get("name").and_then(toml::Value::as_str) == Some(group));
+        for (name, value) in configs {
+            if entry
+                .and_then(|entry| entry.get("settings")?.get(name))
+                .is_none()
+            {
+                let cause = format!(
+                    "a lesson can change `{name}` only if the group's `settings` in `start` have it"
+                );
+                return mistake(name, cause);
+            }
+            if let Some(topic) = value.as_ref().filter(|_| name == DEAD_LETTER_SETTING) {
+                check_own(&self.lesson.names, topic)?;
+            }
+        }
+        Ok(())
     }
 
     /// Checks that a rule is valid, and that it spares the requests that do not concern the lesson.
