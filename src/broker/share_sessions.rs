@@ -18,6 +18,7 @@ pub(crate) const CLOSING_EPOCH: i32 = -1;
 
 /// The most partitions in all sessions together.
 const MAX_SESSION_PARTITIONS: usize = 1_000_000;
+const MAX_PARTITIONS_PER_SESSION: usize = 10_000;
 
 /// Identifies a member of a share group, and its session.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -111,7 +112,7 @@ impl ShareSessionCache {
     /// Adds partitions to a session, and then removes others.
     ///
     /// # Errors
-    /// The sessions would have too many partitions.
+    /// This session, or all together, would have too many partitions.
     pub fn update_partitions(
         &mut self,
         member: &ShareMemberKey,
@@ -121,7 +122,10 @@ impl ShareSessionCache {
         let session = self.by_member.get_mut(member);
         let partitions = &mut session.ok_or(ErrorCode::ShareSessionNotFound)?.partitions;
         let new = added.iter().filter(|key| !partitions.contains_key(key));
-        if self.partition_count + new.count() > MAX_SESSION_PARTITIONS {
+        let new = new.count();
+        if partitions.len() + new > MAX_PARTITIONS_PER_SESSION
+            || self.partition_count + new > MAX_SESSION_PARTITIONS
+        {
             return Err(ErrorCode::ShareSessionLimitReached);
         }
         self.partition_count -= partitions.len();

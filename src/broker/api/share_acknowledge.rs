@@ -10,6 +10,7 @@
 
 use std::collections::BTreeMap;
 
+use klar_state::group::{MAX_TEXT_BYTES, is_valid_share_member_id};
 use klar_state::share_partition::parse_acknowledgements;
 use klar_wire::messages::share_acknowledge::ShareAcknowledgeRequest;
 use klar_wire::{ApiKey, ErrorCode, WireReader};
@@ -22,9 +23,6 @@ use crate::partition_key::PartitionKey;
 use crate::request::{HandlerResult, RequestContext, check_nested_entry_count};
 use crate::share_sessions::{CLOSING_EPOCH, ShareMemberKey};
 use crate::state::Broker;
-
-/// The length of a UUID with dashes.
-const MAX_MEMBER_ID_CHARS: usize = 36;
 
 pub(super) fn handle(
     broker: &mut Broker,
@@ -64,7 +62,8 @@ pub(super) fn handle(
 
 /// The sender of a share request; `None` if its ids are invalid.
 pub(super) fn identify_member(group: Option<&str>, member: Option<&str>) -> Option<ShareMemberKey> {
-    let member = member.filter(|id| (1..=MAX_MEMBER_ID_CHARS).contains(&id.chars().count()));
+    let group = group.filter(|id| id.len() <= MAX_TEXT_BYTES);
+    let member = member.filter(|id| is_valid_share_member_id(id));
     Some(ShareMemberKey {
         group: group?.into(),
         id: member?.into(),

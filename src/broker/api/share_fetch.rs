@@ -9,7 +9,8 @@
 //! The leader archives batches that compaction has emptied, instead of having the consumer acknowledge them as gaps. A start
 //! offset from `share.auto.offset.reset` is stored before any record is delivered, and so is the end of an expired lock
 //! before its record is delivered again. If the log is shorter than the stored state when that is loaded, the group continues
-//! at the log's end with a new state epoch.
+//! at the log's end with a new state epoch; a leader that dies in the middle of that may have accepted records delivered
+//! again. A session has at most 10,000 partitions, and a group id at most 32,767 bytes.
 
 use klar_state::share_partition::AcquireLimits;
 use klar_wire::messages::share_fetch::ShareFetchRequest;

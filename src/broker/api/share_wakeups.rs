@@ -23,7 +23,7 @@ pub(super) fn park_share_request(
     broker
         .parked
         .park(id, None, ParkedRequest::Share(Box::new(request)));
-    broker.shares.ready.insert(id);
+    broker.shares.requests_to_retry.insert(id);
     Ok(Disposition::Parked)
 }
 
@@ -33,7 +33,7 @@ pub(crate) fn expire_share_request(broker: &mut Broker, now: Time, id: Connectio
     if let Some(fetch) = request.and_then(|request| request.fetch.as_mut()) {
         fetch.has_expired = fetch.deadline <= now;
     }
-    broker.shares.ready.insert(id);
+    broker.shares.requests_to_retry.insert(id);
 }
 
 /// Runs the share partitions' pending work, and completes the requests that it lets finish. Call it after every input.
@@ -49,7 +49,7 @@ pub(crate) fn drive_share_requests(broker: &mut Broker, now: Time) {
         for update in std::mem::take(&mut broker.shares.updates) {
             apply_update(broker, update);
         }
-        while let Some(key) = broker.shares.woken.pop_first() {
+        while let Some(key) = broker.shares.partitions_to_wake.pop_first() {
             for id in broker.shares.fetch_waiters(&key) {
                 if !broker.shares.has_records(&broker.replicas, &key) {
                     break;
@@ -57,10 +57,10 @@ pub(crate) fn drive_share_requests(broker: &mut Broker, now: Time) {
                 try_complete(broker, now, id);
             }
         }
-        while let Some(id) = broker.shares.ready.pop_first() {
+        while let Some(id) = broker.shares.requests_to_retry.pop_first() {
             try_complete(broker, now, id);
         }
-        if !broker.shares.has_touched_partitions() {
+        if !broker.shares.has_dirty_partitions() {
             return;
         }
     }
@@ -81,7 +81,7 @@ fn apply_update(broker: &mut Broker, update: ShareWaiterUpdate) {
             request.fail_fetches(|partition| (partition == key).then_some(error));
         }
     }
-    broker.shares.ready.insert(id);
+    broker.shares.requests_to_retry.insert(id);
 }
 
 fn try_complete(broker: &mut Broker, now: Time, id: ConnectionId) {
@@ -120,6 +120,7 @@ fn try_complete(broker: &mut Broker, now: Time, id: ConnectionId) {
             .parked
             .park(id, Some(deadline), ParkedRequest::Share(request)),
         None => {
+            broker.shares.remove_lost_records(&mut request);
             let result = build_share_response(broker, &mut request);
             finish_request(broker, &request.context, result);
         }

@@ -171,6 +171,19 @@ impl SharePersister {
         }
     }
 
+    /// Lets a request fail instead of being sent, or sent again. One that is in flight may still take effect.
+    pub fn cancel(&mut self, now: Time, key: &SharePartitionKey, ticket: ShareStateTicket) {
+        let requests = self
+            .queues
+            .get_mut(key)
+            .into_iter()
+            .flat_map(|queue| &mut queue.requests);
+        for queued in requests.filter(|queued| queued.ticket == ticket) {
+            queued.deadline = now;
+            self.has_changed = true;
+        }
+    }
+
     /// Postpones the deadline of every request.
     pub fn postpone_persister_deadlines(&mut self, by_us: u64) {
         for queued in self.queues.values_mut().flat_map(|q| &mut q.requests) {

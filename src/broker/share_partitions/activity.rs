@@ -11,7 +11,7 @@ use klar_inspect::{
 };
 use klar_state::share_partition::{DeliveryEnding, EndedDelivery};
 
-use super::partition::LedSharePartition;
+use super::partition::LeaderSharePartition;
 use crate::connections::sanitize_name;
 use crate::event_rate::EventRateLimiter;
 use crate::node::BrokerNode;
@@ -37,6 +37,8 @@ pub(super) struct SharePartitionActivity {
 struct FetchingMember {
     client_id: String,
     has_session: bool,
+    /// The number of the first read of the stored state after it joined.
+    required_read: u64,
     counts: ShareDeliveryCounts,
     last_active: Time,
 }
@@ -60,13 +62,18 @@ fn count_ending(counts: &mut ShareDeliveryCounts, ending: DeliveryEnding, record
 
 impl SharePartitionActivity {
     /// Notes that a member fetches the partition. Returns whether its session did not do so before.
-    pub fn join(&mut self, now: Time, member: &Arc<str>, client_id: &str) -> bool {
+    pub fn join(&mut self, now: Time, member: &Arc<str>, client_id: &str, next_read: u64) -> bool {
         if let Some(known) = self.members.get_mut(member) {
-            return !std::mem::replace(&mut known.has_session, true);
+            let is_new = !std::mem::replace(&mut known.has_session, true);
+            if is_new {
+                known.required_read = next_read;
+            }
+            return is_new;
         }
         let new = FetchingMember {
             client_id: client_id.to_owned(),
             has_session: true,
+            required_read: next_read,
             counts: ShareDeliveryCounts::default(),
             last_active: now,
         };
@@ -79,6 +86,10 @@ impl SharePartitionActivity {
             known.has_session = false;
             self.has_former_members = true;
         }
+    }
+
+    pub fn required_read(&self, member: &str) -> Option<u64> {
+        Some(self.members.get(member)?.required_read)
     }
 
     pub fn has_sessions(&self) -> bool {
@@ -131,7 +142,7 @@ impl SharePartitionActivity {
     }
 }
 
-impl LedSharePartition {
+impl LeaderSharePartition {
     /// Begins the statistics anew for a state that was just loaded.
     pub fn restart_activity(&mut self, now: Time) {
         let activity = &mut self.activity;
@@ -181,12 +192,12 @@ impl LedSharePartition {
                 add(expired.entry(member).or_insert((first, 0)));
             }
         }
-        let partition = PartitionIndex(self.key.partition);
+        let partition = PartitionIndex(self.partition.1);
         for (member, (first, count)) in expired {
             if limiters.expired_locks.admit(now, "").is_some() {
                 let known = self.activity.members.get(&member);
                 node.emit_event(EventKind::ShareLocksExpired {
-                    group: sanitize_name(&self.key.group),
+                    group: sanitize_name(&self.group),
                     topic: self.topic.to_string(),
                     partition,
                     first,
@@ -200,7 +211,7 @@ impl LedSharePartition {
         for (cause, (first, count)) in archived.into_values() {
             if limiters.archived_records.admit(now, "").is_some() {
                 node.emit_event(EventKind::ShareRecordsArchived {
-                    group: sanitize_name(&self.key.group),
+                    group: sanitize_name(&self.group),
                     topic: self.topic.to_string(),
                     partition,
                     first,
@@ -227,8 +238,8 @@ impl LedSharePartition {
     pub fn snapshot(&mut self, leader: BrokerId) -> Option<Arc<SharePartitionSnapshot>> {
         let state = self.state.as_ref()?;
         let build = || {
-            let partition = PartitionIndex(self.key.partition);
-            let mut snapshot = SharePartitionSnapshot::new(&self.key.group, &self.topic, partition);
+            let partition = PartitionIndex(self.partition.1);
+            let mut snapshot = SharePartitionSnapshot::new(&self.group, &self.topic, partition);
             state.describe(&mut snapshot);
             let mut locked: BTreeMap<&str, i64> = BTreeMap::new();
             for (member, count) in state.lock_holders() {

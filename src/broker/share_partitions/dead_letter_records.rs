@@ -9,17 +9,17 @@ use klar_base::ids::{Offset, Time};
 use klar_inspect::ArchiveCause;
 use klar_state::share_partition::ArchivingRecord;
 use klar_storage::{Disk, Log};
-use klar_wire::records::{BatchBuilder, BatchError, BatchHeader, BatchView};
+use klar_wire::records::{
+    BatchBuilder, BatchError, BatchHeader, BatchView, MAX_DECOMPRESSED_BYTES,
+};
 
-use super::partition::LedSharePartition;
+use super::partition::LeaderSharePartition;
 
 pub(super) const MAX_DEAD_LETTERS_PER_BATCH: usize = 500;
 /// A batch with several dead letters is no larger than this, whatever the topic allows.
 const MAX_BATCH_BYTES: usize = 1024 * 1024;
 /// A batch of dead letters ends once this much was read for its copies.
 const MAX_SOURCE_BYTES: usize = 8 * 1024 * 1024;
-/// The limit on decompressing one batch of the source.
-const MAX_DECOMPRESSED_BYTES: usize = 64 * 1024 * 1024;
 
 type KeyAndValue = (Option<Vec<u8>>, Option<Vec<u8>>);
 
@@ -72,9 +72,12 @@ impl OriginalRecords {
     }
 }
 
-fn header_values(led: &LedSharePartition, record: &ArchivingRecord) -> [(&'static str, String); 6] {
+fn header_values(
+    share: &LeaderSharePartition,
+    record: &ArchivingRecord,
+) -> [(&'static str, String); 6] {
     // The cause is not stored, so a new leader infers it from the delivery count.
-    let is_exhausted = record.delivery_count >= led.settings.delivery_count_limit;
+    let is_exhausted = record.delivery_count >= share.settings.delivery_count_limit;
     let message = if record
         .cause
         .map_or(is_exhausted, |cause| cause == ArchiveCause::DeliveryLimit)
@@ -84,10 +87,10 @@ fn header_values(led: &LedSharePartition, record: &ArchivingRecord) -> [(&'stati
         "Offset rejected by client."
     };
     [
-        ("__dlq.errors.topic", led.topic.to_string()),
-        ("__dlq.errors.partition", led.key.partition.to_string()),
+        ("__dlq.errors.topic", share.topic.to_string()),
+        ("__dlq.errors.partition", share.partition.1.to_string()),
         ("__dlq.errors.offset", record.offset.0.to_string()),
-        ("__dlq.errors.group", led.key.group.clone()),
+        ("__dlq.errors.group", share.group.to_string()),
         (
             "__dlq.errors.delivery.count",
             record.delivery_count.to_string(),
@@ -100,7 +103,7 @@ fn header_values(led: &LedSharePartition, record: &ArchivingRecord) -> [(&'stati
 /// topic's `max.message.bytes`.
 pub(super) fn build_dead_letters(
     (disk, mut log): (&mut (dyn Disk + 'static), Option<&mut Log>),
-    led: &LedSharePartition,
+    share: &LeaderSharePartition,
     now: Time,
     records: &mut Vec<ArchivingRecord>,
     max_bytes: usize,
@@ -109,7 +112,7 @@ pub(super) fn build_dead_letters(
     let mut count = 0;
     for record in records.iter() {
         if let Some(log) = &mut log
-            && led.settings.copies_dead_letters
+            && share.settings.copies_dead_letters
             && record.offset >= originals.read_below
         {
             if originals.bytes_read >= MAX_SOURCE_BYTES {
@@ -117,7 +120,7 @@ pub(super) fn build_dead_letters(
             }
             originals.read_batch(disk, log, &records[count..]);
         }
-        let values = header_values(led, record);
+        let values = header_values(share, record);
         let headers =
             (values.each_ref()).map(|(name, value)| (name.as_bytes(), Some(value.as_bytes())));
         let size = |(key, value): &KeyAndValue| {

@@ -21,7 +21,7 @@ use klar_wire::{ApiKey, ErrorCode, WireReader};
 
 use super::SharePartitionLeader;
 use super::dead_letter_records::{MAX_DEAD_LETTERS_PER_BATCH, build_dead_letters};
-use super::partition::{GroupPartitionKey, LedSharePartition};
+use super::partition::{GroupPartitionKey, LeaderSharePartition};
 use crate::connections::{sanitize_name, sanitize_reason};
 use crate::effect::PeerChannel;
 use crate::node::BrokerNode;
@@ -79,6 +79,8 @@ enum DeadLetterStep {
 enum DeadLetterError {
     Retriable(String),
     Final(String),
+    /// The group no longer has a dead-letter topic.
+    NotConfigured,
 }
 
 impl DeadLetterError {
@@ -99,15 +101,15 @@ impl DeadLetterSender {
         &mut self,
         now: Time,
         key: &GroupPartitionKey,
-        led: &mut LedSharePartition,
+        share: &mut LeaderSharePartition,
     ) {
-        if matches!(led.dead_letter_phase, DeadLetterPhase::Backoff(until) if until <= now) {
-            led.dead_letter_phase = DeadLetterPhase::Idle;
+        if matches!(share.dead_letter_phase, DeadLetterPhase::Backoff(until) if until <= now) {
+            share.dead_letter_phase = DeadLetterPhase::Idle;
         }
-        if led.dead_letter_phase == DeadLetterPhase::Idle
-            && (led.state.as_ref()).is_some_and(|state| state.archiving().next().is_some())
+        if share.dead_letter_phase == DeadLetterPhase::Idle
+            && (share.state.as_ref()).is_some_and(|state| state.archiving().next().is_some())
         {
-            led.dead_letter_phase = DeadLetterPhase::Sending;
+            share.dead_letter_phase = DeadLetterPhase::Sending;
             self.queue.push_back(key.clone());
             self.is_due = true;
         }
@@ -278,12 +280,12 @@ impl SharePartitionLeader {
             return;
         }
         for key in std::mem::take(&mut self.dead_letters.queue) {
-            let Some(led) = self.partitions.get(&key) else {
+            let Some(share) = self.partitions.get(&key) else {
                 continue;
             };
-            let topic = led.settings.dead_letter_topic.clone().unwrap_or_default();
+            let topic = share.settings.dead_letter_topic.clone().unwrap_or_default();
             let step = match topic.as_str() {
-                "" => Err(DeadLetterError::Final(String::new())),
+                "" => Err(DeadLetterError::NotConfigured),
                 name => plan_dead_letters(node, replicas, name, key.0.1),
             };
             let to = match step {
@@ -294,7 +296,7 @@ impl SharePartitionLeader {
                 self.dead_letters.queue.push_back(key);
                 continue;
             }
-            let archiving = led.state.iter().flat_map(|state| state.archiving());
+            let archiving = share.state.iter().flat_map(|state| state.archiving());
             let mut attempt = DeadLetterAttempt {
                 records: archiving.take(MAX_DEAD_LETTERS_PER_BATCH).collect(),
                 partition: PartitionIndex(0),
@@ -316,7 +318,7 @@ impl SharePartitionLeader {
                     &mut *node.disk,
                     source.and_then(|source| source.log.as_mut()),
                 );
-                let batch = build_dead_letters(source, led, now, &mut attempt.records, max_bytes);
+                let batch = build_dead_letters(source, share, now, &mut attempt.records, max_bytes);
                 let batch = batch.map_err(|error| DeadLetterError::Final(error.to_string()))?;
                 attempt.partition = partition;
                 send_produce(node, now, to, &attempt, batch);
@@ -344,45 +346,45 @@ impl SharePartitionLeader {
             partition,
             records,
         } = attempt;
-        let Some(led) = self.partitions.get_mut(&key) else {
+        let Some(share) = self.partitions.get_mut(&key) else {
             return;
         };
-        self.touched.insert(key);
+        self.dirty_partitions.insert(key);
         let outcome = match outcome {
             Ok(offset) => Ok(offset),
-            Err(DeadLetterError::Retriable(_)) if led.dead_letter_failures < MAX_RETRIES => {
-                let until = now.plus_ms(FIRST_BACKOFF_MS << led.dead_letter_failures);
-                led.dead_letter_phase = DeadLetterPhase::Backoff(until);
-                led.dead_letter_failures += 1;
+            Err(DeadLetterError::Retriable(_)) if share.dead_letter_failures < MAX_RETRIES => {
+                let until = now.plus_ms(FIRST_BACKOFF_MS << share.dead_letter_failures);
+                share.dead_letter_phase = DeadLetterPhase::Backoff(until);
+                share.dead_letter_failures += 1;
                 return;
             }
             Err(DeadLetterError::Retriable(cause) | DeadLetterError::Final(cause)) => {
-                Err(sanitize_reason(&cause))
+                Err(Some(sanitize_reason(&cause)))
             }
+            Err(DeadLetterError::NotConfigured) => Err(None),
         };
-        (led.dead_letter_phase, led.dead_letter_failures) = (DeadLetterPhase::Idle, 0);
+        (share.dead_letter_phase, share.dead_letter_failures) = (DeadLetterPhase::Idle, 0);
         for (position, record) in (0..).zip(records) {
             let topic = topic.clone();
             let status = match outcome.clone() {
-                _ if topic.is_empty() => DeadLetterStatus::NotConfigured,
+                Err(None) => DeadLetterStatus::NotConfigured,
                 Ok(first) => DeadLetterStatus::Written {
                     topic,
                     partition,
                     offset: first + position,
                 },
-                Err(cause) => DeadLetterStatus::Failed { topic, cause },
+                Err(Some(cause)) => DeadLetterStatus::Failed { topic, cause },
             };
-            led.activity.on_dead_letter(record.offset, status);
-            if let Some(state) = &mut led.state {
+            share.activity.on_dead_letter(record.offset, status);
+            if let Some(state) = &mut share.state {
                 state.finish_archiving(record);
             }
         }
-        if let Err(cause) = outcome
-            && !topic.is_empty()
+        if let Err(Some(cause)) = outcome
             && let Some(cause) = self.event_limiters.failed_dead_letters.admit(now, &cause)
         {
             node.emit_event(EventKind::DeadLetterFailed {
-                group: sanitize_name(&led.key.group),
+                group: sanitize_name(&share.group),
                 dead_letter_topic: sanitize_name(&topic),
                 cause,
             });

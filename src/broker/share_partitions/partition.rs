@@ -1,6 +1,7 @@
 //! One share group in one partition that this broker leads: its state, and the requests that wait for it.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::sync::Arc;
 
 use klar_base::ids::{ConnectionId, LeaderEpoch, Offset, Time};
@@ -23,15 +24,21 @@ use crate::replicas::partition::HostedPartition;
 pub(crate) type GroupPartitionKey = (PartitionKey, Arc<str>);
 
 #[derive(Debug)]
-pub(super) struct LedSharePartition {
-    pub key: SharePartitionKey,
+pub(super) struct LeaderSharePartition {
+    pub group: Arc<str>,
+    pub partition: PartitionKey,
     pub topic: Arc<str>,
     pub leader_epoch: LeaderEpoch,
     pub settings: Arc<ShareGroupSettings>,
     /// `None` until it is loaded.
     pub state: Option<SharePartition>,
-    /// Whether the stored state must be read before anything more is delivered.
+    /// Whether the stored state must be read, for the first time or for a member that has joined.
     pub must_read: bool,
+    /// Reads are numbered from 1. A member gets records once a read that was sent after it joined has succeeded.
+    pub last_sent_read: u64,
+    pub last_successful_read: u64,
+    /// Whether a read succeeded last. A write then goes first, so that joining members cannot hold up acknowledgements.
+    pub is_writes_turn: bool,
     /// The request to the share coordinator; it has a token if it writes.
     pub state_request: Option<(ShareStateTicket, Option<ShareWriteToken>)>,
     /// After a failure, the earliest time for the next request to the share coordinator.
@@ -47,6 +54,8 @@ pub(super) struct LedSharePartition {
     pub last_used: Time,
     /// An estimate from the last batch, by which reads are sized.
     pub bytes_per_record: usize,
+    /// The offsets that were last counted towards a `min_bytes`, and their bytes.
+    pub counted: (Range<Offset>, usize),
     pub activity: SharePartitionActivity,
     pub cached_snapshot: Option<Arc<SharePartitionSnapshot>>,
 }
@@ -69,25 +78,25 @@ pub(super) fn check_leadership(
     Ok((partition, log))
 }
 
-impl LedSharePartition {
+impl LeaderSharePartition {
     pub fn new(
         node: &BrokerNode,
         now: Time,
-        ((topic_id, index), group): &GroupPartitionKey,
+        (partition, group): &GroupPartitionKey,
         topic: Arc<str>,
         leader_epoch: LeaderEpoch,
-    ) -> LedSharePartition {
-        LedSharePartition {
-            key: SharePartitionKey {
-                group: group.to_string(),
-                topic: *topic_id,
-                partition: *index,
-            },
+    ) -> LeaderSharePartition {
+        LeaderSharePartition {
+            group: Arc::clone(group),
+            partition: *partition,
             topic,
             leader_epoch,
             settings: Arc::new(node.settings.share_group(&node.image, group)),
             state: None,
             must_read: true,
+            last_sent_read: 0,
+            last_successful_read: 0,
+            is_writes_turn: false,
             state_request: None,
             retry_at: None,
             fetch_waiters: BTreeMap::new(),
@@ -97,20 +106,25 @@ impl LedSharePartition {
             timer: None,
             last_used: now,
             bytes_per_record: 0,
+            counted: Default::default(),
             activity: SharePartitionActivity::default(),
             cached_snapshot: None,
         }
     }
 
-    pub fn partition_key(&self) -> PartitionKey {
-        (self.key.topic, self.key.partition)
+    pub fn stored_key(&self) -> SharePartitionKey {
+        SharePartitionKey {
+            group: self.group.to_string(),
+            topic: self.partition.0,
+            partition: self.partition.1,
+        }
     }
 
-    /// The state, if records may be delivered from it.
-    pub fn usable_state(&self) -> Option<&SharePartition> {
-        let is_reading = self.must_read || matches!(self.state_request, Some((_, None)));
-        let state = self.state.as_ref();
-        state.filter(|state| !is_reading && state.is_usable())
+    /// Whether the state is loaded, and is known not to have been reset before this member joined.
+    pub fn can_deliver_to(&self, member: &str) -> bool {
+        let required_read = self.activity.required_read(member);
+        self.state.as_ref().is_some_and(SharePartition::can_deliver)
+            && required_read.is_some_and(|read| read <= self.last_successful_read)
     }
 
     /// The offset up to which the group's isolation level lets it read.
@@ -124,7 +138,8 @@ impl LedSharePartition {
 
     /// The offset of the first record that a fetch could acquire now.
     pub fn first_deliverable(&self, partition: &HostedPartition) -> Option<Offset> {
-        let first = self.usable_state()?.first_available(&self.settings)?;
+        let state = self.state.as_ref().filter(|state| state.can_deliver())?;
+        let first = state.first_available(&self.settings)?;
         (first < self.readable_end(partition)).then_some(first)
     }
 
@@ -153,7 +168,7 @@ impl LedSharePartition {
     /// Ends the wait of all acknowledgements that are not stored yet.
     pub fn fail_acknowledgements(&mut self, error: ErrorCode) -> Vec<ShareWaiterUpdate> {
         let (key, waiters) = (
-            self.partition_key(),
+            self.partition,
             std::mem::take(&mut self.acknowledge_waiters),
         );
         let fail = |(_, id)| ShareWaiterUpdate::Acknowledged(id, key, Err(error));

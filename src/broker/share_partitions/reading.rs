@@ -14,7 +14,7 @@ use klar_storage::{Disk, Log, ReadError};
 use klar_wire::ErrorCode;
 use klar_wire::records::{BatchHeader, batches};
 
-use super::partition::LedSharePartition;
+use super::partition::LeaderSharePartition;
 use crate::parked::share::SharePartitionResult;
 use crate::replicas::partition::HostedPartition;
 
@@ -59,7 +59,7 @@ struct ShareLogReader<'a> {
     result: SharePartitionResult,
 }
 
-impl LedSharePartition {
+impl LeaderSharePartition {
     /// Acquires records for a member, and returns them with their batches.
     pub fn acquire(
         &mut self,
@@ -102,8 +102,9 @@ impl LedSharePartition {
     }
 
     /// The bytes from the first deliverable record on, counted up to `limit`. An error counts in full, so that it is reported.
+    /// Only what was appended since the last count is read.
     pub fn deliverable_bytes(
-        &self,
+        &mut self,
         disk: &mut dyn Disk,
         partition: &mut HostedPartition,
         limit: usize,
@@ -115,16 +116,25 @@ impl LedSharePartition {
         let Some((from, log)) = from.zip(partition.log.as_mut()) else {
             return 0;
         };
-        let Ok(pieces) = log.read(disk, from, below, limit, true) else {
-            return limit;
-        };
-        let last = pieces
-            .last()
-            .and_then(|piece| batches(piece).flatten().last());
-        if last.is_some_and(|batch| batch.header().next_offset() < below) {
-            return limit;
+        let (counted, bytes) = &mut self.counted;
+        if counted.start != from {
+            (*counted, *bytes) = (from..from, 0);
         }
-        pieces.iter().map(Bytes::len).sum::<usize>().min(limit)
+        while *bytes < limit && counted.end < below {
+            let step = (limit - *bytes).min(MAX_READ_BYTES);
+            let Ok(pieces) = log.read(disk, counted.end, below, step, true) else {
+                return limit;
+            };
+            let Some(last) = pieces
+                .last()
+                .and_then(|piece| batches(piece).flatten().last())
+            else {
+                break;
+            };
+            counted.end = last.header().next_offset();
+            *bytes += pieces.iter().map(Bytes::len).sum::<usize>();
+        }
+        limit.min(*bytes)
     }
 }
 

@@ -4,10 +4,10 @@ use std::sync::Arc;
 
 use klar_base::ids::{ConnectionId, Time};
 use klar_state::share_partition::{AcknowledgementRun, SharePartition};
-use klar_wire::ErrorCode;
+use klar_wire::{ErrorCode, RecordRanges};
 
 use super::SharePartitionLeader;
-use super::partition::{GroupPartitionKey, LedSharePartition, check_leadership};
+use super::partition::{GroupPartitionKey, LeaderSharePartition, check_leadership};
 use super::reading::ShareFetchBudget;
 use crate::node::BrokerNode;
 use crate::parked::share::{DelayedShareRequest, PendingShareFetch};
@@ -43,22 +43,22 @@ impl SharePartitionLeader {
     ) -> Result<(), (ErrorCode, Option<String>)> {
         let (_, log) = check_leadership(replicas, partition).map_err(|error| (error, None))?;
         let (key, now) = (group_key(&request.member, partition), request.context.now);
-        let led = self.partitions.get_mut(&key);
-        let led = led.ok_or((ErrorCode::UnknownTopicOrPartition, None))?;
-        let state = led
+        let share = self.partitions.get_mut(&key);
+        let share = share.ok_or((ErrorCode::UnknownTopicOrPartition, None))?;
+        let state = share
             .state
             .as_mut()
             .ok_or((ErrorCode::InvalidRecordState, None))?;
-        self.touched.insert(key);
+        self.dirty_partitions.insert(key);
         state.skip_deleted(log.log_start());
-        let version = state.acknowledge(now, &request.member.id, ranges, &led.settings);
+        let version = state.acknowledge(now, &request.member.id, ranges, &share.settings);
         let version = version.map_err(|error| (error.code(), Some(error.to_string())))?;
         if version > state.stored_version() {
             let waiter = (version, request.context.connection);
-            led.acknowledge_waiters.insert(waiter);
+            share.acknowledge_waiters.insert(waiter);
             request.unstored.insert(partition, version);
         }
-        led.activity.on_member_active(now, &request.member.id, 0);
+        share.activity.on_member_active(now, &request.member.id, 0);
         Ok(())
     }
 
@@ -72,15 +72,15 @@ impl SharePartitionLeader {
     ) {
         for partition in partitions {
             let key = group_key(member, *partition);
-            let Some(led) = self.partitions.get_mut(&key) else {
+            let Some(share) = self.partitions.get_mut(&key) else {
                 continue;
             };
-            if let Some(state) = led.state.as_mut().filter(|_| releases) {
-                state.release_member(&member.id, &led.settings);
+            if let Some(state) = share.state.as_mut().filter(|_| releases) {
+                state.release_member(&member.id, &share.settings);
             }
-            led.activity.leave(&member.id);
-            led.last_used = now;
-            self.touched.insert(key);
+            share.activity.leave(&member.id);
+            share.last_used = now;
+            self.dirty_partitions.insert(key);
         }
     }
 
@@ -92,7 +92,7 @@ impl SharePartitionLeader {
 
     /// Ends the sessions of a closed connection.
     pub fn close_sessions_on(&mut self, now: Time, connection: ConnectionId) {
-        self.ready.remove(&connection);
+        self.requests_to_retry.remove(&connection);
         for member in self.sessions.members_on(connection) {
             self.close_session(now, &member);
         }
@@ -103,14 +103,14 @@ impl SharePartitionLeader {
         let waiters = self
             .partitions
             .get(key)
-            .map(|led| led.fetch_waiters.values());
+            .map(|share| share.fetch_waiters.values());
         waiters.into_iter().flatten().copied().collect()
     }
 
     /// Whether a fetch could acquire something in a share partition.
     pub fn has_records(&self, replicas: &ReplicaManager, key: &GroupPartitionKey) -> bool {
         let both = self.partitions.get(key).zip(replicas.partition(key.0));
-        both.is_some_and(|(led, partition)| led.first_deliverable(partition).is_some())
+        both.is_some_and(|(share, partition)| share.first_deliverable(partition).is_some())
     }
 
     /// Lets a request's fetch acquire records. The fetch ends if it got any or may wait no longer; otherwise it joins the
@@ -122,13 +122,18 @@ impl SharePartitionLeader {
         request: &mut DelayedShareRequest,
     ) {
         let (now, member) = (request.context.now, request.member.clone());
-        let Some(fetch) = &request.fetch else {
+        let Some(fetch) = &mut request.fetch else {
             return;
         };
-        let (client_id, session) = (fetch.client_id.clone(), self.sessions.get_mut(&member));
-        if session.is_none_or(|session| session.id != fetch.session_id) {
+        let session = self.sessions.get_mut(&member);
+        let Some(session) = session.filter(|session| session.id == fetch.session_id) else {
             return self.end_fetch(replicas, request);
-        }
+        };
+        // A request on another connection may have changed the session.
+        fetch
+            .partitions
+            .retain(|partition| session.partitions.contains_key(partition));
+        let client_id = fetch.client_id.clone();
         request.fail_fetches(|partition| {
             let joined = self.join_partition(node, replicas, now, (&member, &client_id), partition);
             joined.err()
@@ -137,8 +142,8 @@ impl SharePartitionLeader {
             return;
         };
         let is_loading = |partition: &PartitionKey| {
-            let led = self.partitions.get(&group_key(&member, *partition));
-            led.is_some_and(|led| led.usable_state().is_none())
+            let share = self.partitions.get(&group_key(&member, *partition));
+            share.is_some_and(|share| !share.can_deliver_to(&member.id))
         };
         let is_due = fetch.has_expired
             || (fetch.deadline <= now || fetch.min_bytes == 0)
@@ -160,12 +165,12 @@ impl SharePartitionLeader {
     ) -> Vec<PartitionKey> {
         let unstored = std::mem::take(&mut request.unstored);
         for (partition, version) in &unstored {
-            if let Some(led) = self
+            if let Some(share) = self
                 .partitions
                 .get_mut(&group_key(&request.member, *partition))
             {
                 let waiter = (*version, request.context.connection);
-                led.acknowledge_waiters.remove(&waiter);
+                share.acknowledge_waiters.remove(&waiter);
             }
         }
         unstored.into_keys().collect()
@@ -176,11 +181,11 @@ impl SharePartitionLeader {
         let watched = std::mem::take(&mut request.watched);
         replicas.unwatch_fetch_partitions(request.context.connection, &watched);
         for partition in watched {
-            if let Some(led) = self
+            if let Some(share) = self
                 .partitions
                 .get_mut(&group_key(&request.member, partition))
             {
-                led.fetch_waiters.remove(&request.arrival);
+                share.fetch_waiters.remove(&request.arrival);
             }
         }
         let session = self.sessions.get_mut(&request.member);
@@ -215,6 +220,21 @@ impl SharePartitionLeader {
         }
     }
 
+    /// Removes from a response the records whose locks ended while it waited for its acknowledgements to be stored (S1).
+    pub fn remove_lost_records(&self, request: &mut DelayedShareRequest) {
+        let (now, member) = (request.context.now, &request.member);
+        for (partition, result) in &mut request.results {
+            let share = self.partitions.get(&group_key(member, *partition));
+            let state = share.and_then(|share| share.state.as_ref());
+            result.acquired.retain(|range| {
+                state.is_some_and(|state| state.is_held_by(now, &member.id, range.offsets.clone()))
+            });
+            if result.acquired.is_empty() {
+                result.records = RecordRanges::default();
+            }
+        }
+    }
+
     /// Makes sure that a share partition exists and knows the member.
     fn join_partition(
         &mut self,
@@ -231,20 +251,22 @@ impl SharePartitionLeader {
                 return Err(ErrorCode::ShareSessionLimitReached);
             }
             let topic = Arc::clone(&replicas.topics[&partition.0].name);
-            let led = LedSharePartition::new(node, now, &key, topic, leader_epoch);
-            self.partitions.insert(key.clone(), led);
+            let share = LeaderSharePartition::new(node, now, &key, topic, leader_epoch);
+            self.partitions.insert(key.clone(), share);
         }
-        if let Some(led) = self.partitions.get_mut(&key)
-            && led.activity.join(now, &member.id, client_id)
+        if let Some(share) = self.partitions.get_mut(&key)
+            && share
+                .activity
+                .join(now, &member.id, client_id, share.last_sent_read + 1)
         {
-            led.must_read = true;
-            self.touched.insert(key);
+            share.must_read = true;
+            self.dirty_partitions.insert(key);
         }
         Ok(())
     }
 
     fn has_min_bytes(
-        &self,
+        &mut self,
         node: &mut BrokerNode,
         replicas: &mut ReplicaManager,
         member: &ShareMemberKey,
@@ -253,11 +275,11 @@ impl SharePartitionLeader {
         let mut missing = fetch.min_bytes;
         missing <= 1
             || fetch.partitions.iter().any(|key| {
-                let led = self.partitions.get(&group_key(member, *key));
-                if let Some((led, partition)) =
-                    led.zip(find_partition_mut(&mut replicas.topics, *key))
+                let share = self.partitions.get_mut(&group_key(member, *key));
+                if let Some((share, partition)) =
+                    share.zip(find_partition_mut(&mut replicas.topics, *key))
                 {
-                    missing -= led.deliverable_bytes(&mut *node.disk, partition, missing);
+                    missing -= share.deliverable_bytes(&mut *node.disk, partition, missing);
                 }
                 missing == 0
             })
@@ -281,14 +303,16 @@ impl SharePartitionLeader {
             }
             let key = group_key(&request.member, *partition_key);
             let partition = find_partition_mut(&mut replicas.topics, *partition_key);
-            let Some((led, partition)) = self.partitions.get_mut(&key).zip(partition) else {
+            let Some((share, partition)) = self.partitions.get_mut(&key).zip(partition) else {
                 continue;
             };
-            if led.first_deliverable(partition).is_none() {
+            if share.first_deliverable(partition).is_none()
+                || !share.can_deliver_to(&request.member.id)
+            {
                 continue;
             }
-            let version = led.state.as_ref().map(SharePartition::version);
-            let read = led.acquire(
+            let version = share.state.as_ref().map(SharePartition::version);
+            let read = share.acquire(
                 &mut *node.disk,
                 partition,
                 now,
@@ -296,9 +320,9 @@ impl SharePartitionLeader {
                 &mut budget,
             );
             if !read.acquired.is_empty()
-                || version != led.state.as_ref().map(SharePartition::version)
+                || version != share.state.as_ref().map(SharePartition::version)
             {
-                self.touched.insert(key);
+                self.dirty_partitions.insert(key);
             }
             if read.fetch_error.is_some() || !read.acquired.is_empty() {
                 has_result = true;
@@ -326,10 +350,11 @@ impl SharePartitionLeader {
         };
         let connection = request.context.connection;
         for key in &fetch.partitions {
-            let led = self.partitions.get_mut(&group_key(&request.member, *key));
-            if let Some((led, partition)) = led.zip(find_partition_mut(&mut replicas.topics, *key))
+            let share = self.partitions.get_mut(&group_key(&request.member, *key));
+            if let Some((share, partition)) =
+                share.zip(find_partition_mut(&mut replicas.topics, *key))
             {
-                led.fetch_waiters.insert(request.arrival, connection);
+                share.fetch_waiters.insert(request.arrival, connection);
                 partition.add_watcher(connection);
                 request.watched.push(*key);
             }

@@ -1,7 +1,8 @@
 //! Reads and writes a share partition's state at the share coordinator.
 //!
 //! One request is in flight per share partition, and the next write carries everything that changed meanwhile. A request
-//! that fails for a passing reason is repeated. Any other failure drops the share partition, and the next fetch loads it again.
+//! that fails with a retriable error is repeated. Any other failure drops the share partition, and the next fetch loads it
+//! again.
 
 use std::sync::Arc;
 
@@ -13,7 +14,7 @@ use klar_storage::TimestampSearchBudget;
 use klar_wire::ErrorCode;
 
 use super::dead_letters::DeadLetterPhase;
-use super::partition::{GroupPartitionKey, LedSharePartition};
+use super::partition::{GroupPartitionKey, LeaderSharePartition};
 use super::{SharePartitionLeader, ShareWaiterUpdate};
 use crate::coordinators::share_persister::{
     SharePersister, ShareStateCompletion, ShareStateOwner, ShareStateRequest,
@@ -37,23 +38,17 @@ fn client_error(error: ErrorCode) -> Option<ErrorCode> {
     }
 }
 
-impl LedSharePartition {
+impl LeaderSharePartition {
     pub fn send_state_request(&mut self, persister: &mut SharePersister, now: Time) {
         self.retry_at = self.retry_at.filter(|at| *at > now);
         if self.state_request.is_some() || self.retry_at.is_some() {
             return;
         }
         let leader_epoch = self.leader_epoch.0;
-        let (request, token) = if std::mem::take(&mut self.must_read) {
-            (ShareStateRequest::Read { leader_epoch }, None)
-        } else {
-            let write = self
-                .state
-                .as_ref()
-                .and_then(|state| state.next_write(leader_epoch));
-            let Some((token, state)) = write else {
-                return;
-            };
+        let may_write = self.is_writes_turn || !self.must_read;
+        let state = self.state.as_ref().filter(|_| may_write);
+        let write = state.and_then(|state| state.next_write(leader_epoch));
+        let (request, token) = if let Some((token, state)) = write {
             let request = if token.replaces_state {
                 ShareStateRequest::Initialize {
                     state_epoch: state.state_epoch,
@@ -63,14 +58,24 @@ impl LedSharePartition {
                 ShareStateRequest::Write(state)
             };
             (request, Some(token))
+        } else if std::mem::take(&mut self.must_read) {
+            self.last_sent_read += 1;
+            (ShareStateRequest::Read { leader_epoch }, None)
+        } else {
+            return;
         };
-        let ticket = persister.submit(now, ShareStateOwner::PartitionLeader, &self.key, request);
+        let ticket = persister.submit(
+            now,
+            ShareStateOwner::PartitionLeader,
+            &self.stored_key(),
+            request,
+        );
         self.state_request = Some((ticket, token));
     }
 
     /// Confirms the acknowledgements that a write has stored (S2).
     fn on_written(&mut self, token: ShareWriteToken, updates: &mut Vec<ShareWaiterUpdate>) {
-        let key = self.partition_key();
+        let key = self.partition;
         let Some(state) = &mut self.state else {
             return;
         };
@@ -146,24 +151,35 @@ impl SharePartitionLeader {
             result,
         } = completion;
         let key: GroupPartitionKey = ((key.topic, key.partition), Arc::from(key.group));
-        let Some(led) = self.partitions.get_mut(&key) else {
+        let Some(share) = self.partitions.get_mut(&key) else {
             return;
         };
-        let Some((_, token)) = led.state_request.take_if(|(sent, _)| *sent == ticket) else {
+        let Some((_, token)) = share.state_request.take_if(|(sent, _)| *sent == ticket) else {
             return;
         };
+        share.is_writes_turn = result.is_ok() && token.is_none();
+        if share.is_writes_turn {
+            share.last_successful_read = share.last_sent_read;
+        }
         let must_retry = match (result, token) {
             (Ok(_), Some(token)) => {
-                led.on_written(token, &mut self.updates);
+                share.on_written(token, &mut self.updates);
                 false
             }
-            (Ok(stored), None) if led.state.as_ref().is_some_and(|s| s.continues(&stored)) => false,
+            (Ok(stored), None)
+                if share
+                    .state
+                    .as_ref()
+                    .is_some_and(|s| s.matches_stored_state(&stored)) =>
+            {
+                false
+            }
             (Ok(stored), None) => {
-                let failed = led.fail_acknowledgements(ErrorCode::NotLeaderOrFollower);
+                let failed = share.fail_acknowledgements(ErrorCode::NotLeaderOrFollower);
                 self.updates.extend(failed);
                 self.dead_letters.forget(&key);
                 let partition = find_partition_mut(&mut replicas.topics, key.0);
-                !partition.is_some_and(|partition| led.load(node, partition, now, &stored))
+                !partition.is_some_and(|partition| share.load(node, partition, now, &stored))
             }
             (Err(failure), _) => match client_error(failure.error) {
                 Some(error) => return self.drop_partition(&key, error),
@@ -171,9 +187,9 @@ impl SharePartitionLeader {
             },
         };
         if must_retry {
-            led.must_read |= token.is_none();
-            led.retry_at = Some(now.plus_ms(STATE_RETRY_MS));
+            share.must_read |= token.is_none();
+            share.retry_at = Some(now.plus_ms(STATE_RETRY_MS));
         }
-        self.touched.insert(key);
+        self.dirty_partitions.insert(key);
     }
 }

@@ -70,7 +70,9 @@ pub use pending::PendingOffsets;
 pub use record::{GroupRecord, GroupRecordError, MemberRecord};
 pub use shard::{GroupConfig, GroupShard, GroupTimeoutOverrides, MigrationPolicy};
 pub use share::{SHARE_ASSIGNOR, ShareGroup, ShareGroupMember};
-pub use share_heartbeat::{ShareGroupTimeouts, ShareMembershipConfig, validate_share_heartbeat};
+pub use share_heartbeat::{
+    ShareGroupTimeouts, ShareMembershipConfig, is_valid_share_member_id, validate_share_heartbeat,
+};
 pub use share_record::{
     ShareGroupPart, ShareMemberAssignment, ShareMemberInfo, ShareStatePartitions,
 };

@@ -57,13 +57,10 @@ impl ShareMembershipConfig {
 /// # Errors
 /// The request is invalid, whatever the group's state.
 pub fn validate_share_heartbeat(request: &ShareGroupHeartbeatRequest) -> Result<(), GroupError> {
-    let id_length = request.member_id.encode_utf16().count();
     let topics = request.subscribed_topic_names.as_ref();
     let is_blank = |text: &str| text.trim().is_empty();
     let reason = match request.member_epoch {
-        _ if !(1..=MAX_MEMBER_ID_LENGTH).contains(&id_length) => {
-            "Invalid member id in the request."
-        }
+        _ if !is_valid_share_member_id(&request.member_id) => "Invalid member id in the request.",
         _ if is_blank(&request.member_id) => "MemberId can't be empty.",
         _ if is_blank(&request.group_id) => "GroupId can't be empty.",
         _ if request.rack_id.as_deref().is_some_and(is_blank) => "RackId can't be empty.",
@@ -423,4 +420,9 @@ fn report_share_state(
         members: group.members.len(),
         reason,
     });
+}
+
+/// Whether Kafka accepts this as the id of a share group's member.
+pub fn is_valid_share_member_id(id: &str) -> bool {
+    (1..=MAX_MEMBER_ID_LENGTH).contains(&id.encode_utf16().count())
 }

@@ -14,7 +14,7 @@ use super::SharePartition;
 use super::ranges::{AcquisitionLock, TrackedRange, TrackedState};
 
 /// The most runs of equal acknowledgements that a request may have for one partition.
-const MAX_ACKNOWLEDGED_RANGES: usize = 1_000_000;
+const MAX_ACKNOWLEDGEMENT_RUNS: usize = 1_000_000;
 
 /// Consecutive offsets that a member acknowledges in the same way.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -56,7 +56,7 @@ pub enum AcknowledgeError {
     WrongTypeCount,
     #[error("The acknowledgement type {0} is not allowed in this request.")]
     WrongType(i8),
-    #[error("A partition has more than {MAX_ACKNOWLEDGED_RANGES} ranges of acknowledgements.")]
+    #[error("A partition has more than {MAX_ACKNOWLEDGEMENT_RUNS} ranges of acknowledgements.")]
     TooMany,
     #[error("Batch record not found. The request batch offsets are not found in the cache.")]
     NothingInFlight,
@@ -96,7 +96,7 @@ pub fn parse_acknowledgements<'a>(
     batches: impl IntoIterator<Item = (i64, i64, &'a [i8])>,
     may_renew: bool,
 ) -> Result<Vec<AcknowledgementRun>, AcknowledgeError> {
-    let (mut ranges, mut previous_last) = (Vec::new(), -1);
+    let (mut runs, mut previous_last) = (Vec::new(), -1);
     for (first, last, types) in batches {
         if first > last || first < previous_last {
             return Err(AcknowledgeError::Unordered);
@@ -116,14 +116,14 @@ pub fn parse_acknowledgements<'a>(
                 4 if may_renew => None,
                 other => return Err(AcknowledgeError::WrongType(other)),
             };
-            if ranges.len() == MAX_ACKNOWLEDGED_RANGES {
+            if runs.len() == MAX_ACKNOWLEDGEMENT_RUNS {
                 return Err(AcknowledgeError::TooMany);
             }
             let end = match types.len() {
                 1 => batch_end,
                 _ => Offset(start.0.saturating_add(run.len() as i64)),
             };
-            ranges.push(AcknowledgementRun {
+            runs.push(AcknowledgementRun {
                 offsets: start..end,
                 ending,
                 batch_end,
@@ -131,7 +131,7 @@ pub fn parse_acknowledgements<'a>(
             start = end;
         }
     }
-    Ok(ranges)
+    Ok(runs)
 }
 
 impl SharePartition {
@@ -144,12 +144,12 @@ impl SharePartition {
         &mut self,
         now: Time,
         member: &Arc<str>,
-        ranges: &[AcknowledgementRun],
+        runs: &[AcknowledgementRun],
         settings: &ShareGroupSettings,
     ) -> Result<u64, AcknowledgeError> {
         self.expire_locks(now, settings);
         let from = self.start.max(self.log_start);
-        let open = || ranges.iter().filter(|range| range.batch_end > from);
+        let open = || runs.iter().filter(|range| range.batch_end > from);
         let mut acknowledged_end = from;
         for range in open() {
             let first = range.offsets.start.max(from);
@@ -174,7 +174,7 @@ impl SharePartition {
             }
         }
         self.advance_start();
-        let only_renews = ranges.iter().all(|range| range.ending.is_none());
+        let only_renews = runs.iter().all(|range| range.ending.is_none());
         if only_renews || is_planted(PlantedBug::ConfirmsUnstoredAcknowledgements) {
             return Ok(self.stored_version);
         }

@@ -135,7 +135,7 @@ impl SharePartition {
             is_batch_new: false,
             is_halving: false,
             halved_count: None,
-            is_finished: !self.is_usable(),
+            is_finished: !self.can_deliver(),
         }
     }
 

@@ -2,7 +2,8 @@
 //!
 //! Every offset below the start offset is complete, which means accepted or archived. The offsets from there to the end
 //! offset are in flight and are tracked as ranges. No new record is acquired while `share.partition.max.record.locks` offsets
-//! are in flight, so memory does not depend on the backlog.
+//! are in flight, so memory does not depend on the backlog. As in Apache Kafka, a record batch is in flight as a whole, so
+//! the limit may be exceeded by one batch.
 //!
 //! Acquiring a record is not stored. Every other change takes effect here at once, gets a version, and is never rolled
 //! back: it is part of each write until one succeeds. Until then it has no effect outside. Its acknowledgement is not
@@ -121,7 +122,7 @@ impl SharePartition {
 
     /// Whether the share coordinator's state is still the one that this continues. It is not after the group's offsets
     /// were reset or deleted.
-    pub fn continues(&self, stored: &StoredShareState) -> bool {
+    pub fn matches_stored_state(&self, stored: &StoredShareState) -> bool {
         stored.state_epoch == self.state_epoch
             && (self.stored_start..=Some(self.start)).contains(&stored.start_offset)
     }
@@ -132,7 +133,7 @@ impl SharePartition {
 
     /// Whether records may be delivered. A start offset that this leader chose must be stored first, because the next
     /// leader could choose a later one (S3).
-    pub fn is_usable(&self) -> bool {
+    pub fn can_deliver(&self) -> bool {
         self.stored_version >= self.first_usable_version
     }
 
@@ -257,6 +258,17 @@ impl SharePartition {
     pub fn lock_holders(&self) -> impl Iterator<Item = (&str, i64)> {
         let locks = self.ranges.locks();
         locks.map(|(range, lock)| (&*lock.member, range.count()))
+    }
+
+    /// Whether a member holds unexpired locks on all these offsets.
+    pub fn is_held_by(&self, now: Time, member: &str, offsets: Range<Offset>) -> bool {
+        let is_held = |range: &TrackedRange| match &range.state {
+            TrackedState::Acquired(lock) => *lock.member == *member && now < lock.expires_at,
+            _ => false,
+        };
+        self.start <= offsets.start
+            && offsets.end <= self.end
+            && self.ranges.overlapping(offsets).all(is_held)
     }
 
     /// Extends every lock by the time during which the broker could not run.

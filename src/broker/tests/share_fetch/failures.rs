@@ -5,6 +5,7 @@ use klar_wire::ErrorCode;
 use klar_wire::messages::delete_share_group_state::{
     DeleteShareGroupStateRequest, DeleteShareGroupStateResponse, DeleteStateData, PartitionData,
 };
+use klar_wire::messages::share_fetch::ShareFetchRequest;
 
 use super::{
     ACCEPT, FetchingTestMember, ONE, REJECT, RELEASE, ShareCluster, delivered, error, partitions,
@@ -221,4 +222,43 @@ fn deleting_the_topic_ends_a_waiting_fetch_and_drops_the_locks() {
         ErrorCode::UnknownTopicId
     );
     assert!(shares.cluster.snapshot(ONE).share_partitions.is_empty());
+}
+
+#[test]
+fn s1_a_response_leaves_out_the_records_whose_locks_ended_while_it_waited() {
+    let mut shares = ShareCluster::standalone();
+    shares.produce(0, 1);
+    let mut a = shares.member("a");
+    shares.fetch(&mut a, &[]);
+    shares.produce(0, 1);
+    shares.initialize(2, 0);
+    let request = shares.request(&mut a, &[(0, 0, ACCEPT)]);
+    let response = shares.send(&a, &request);
+    let partition = partitions(&response)[0];
+    assert_eq!(
+        error(partition.acknowledge_error_code),
+        ErrorCode::NotLeaderOrFollower
+    );
+    assert!(partition.acquired_records.is_empty() && partition.records.is_empty());
+}
+
+#[test]
+fn a_member_that_keeps_opening_sessions_does_not_hold_up_the_others() {
+    let mut shares = ShareCluster::new(3, &[], &[]);
+    shares.produce(0, 1);
+    let (mut a, mut restless) = (shares.member("a"), shares.member("b"));
+    shares.fetch(&mut a, &[]);
+    shares.produce(0, 1);
+    let opening = ShareFetchRequest {
+        max_wait_ms: 0,
+        ..shares.request(&mut restless, &[])
+    };
+    shares.send(&restless, &opening);
+    shares.long_poll(&mut a, &[(0, 0, ACCEPT)]);
+    for _ in 0..100 {
+        shares.send(&restless, &opening);
+        shares.cluster.pass_ms(1);
+    }
+    assert!(shares.cluster.has_response(a.client));
+    assert_eq!(delivered(&shares.receive(&a)), [(1, 1, 1)]);
 }

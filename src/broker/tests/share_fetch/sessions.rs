@@ -21,7 +21,11 @@ use crate::rig::ask;
 fn a_request_that_breaks_the_rules_of_sessions_is_refused_as_a_whole() {
     use ErrorCode::{InvalidRequest, InvalidShareSessionEpoch, ShareSessionNotFound};
     type RequestEdit = fn(&mut ShareFetchRequest);
-    let table: [(RequestEdit, ErrorCode); 9] = [
+    let table: [(RequestEdit, ErrorCode); 10] = [
+        (
+            |request| request.group_id = Some("g".repeat(32_768)),
+            InvalidRequest,
+        ),
         (|request| request.group_id = None, InvalidRequest),
         (
             |request| request.member_id = Some(String::new()),
@@ -323,4 +327,37 @@ fn a_throttled_fetch_keeps_its_records_and_delays_the_next_request() {
         shares.cluster.now,
         sent_at.plus_ms(response.throttle_time_ms.into())
     );
+}
+
+#[test]
+fn one_session_has_a_limited_number_of_partitions() {
+    let mut shares = ShareCluster::standalone();
+    let mut a = shares.member("a");
+    let mut request = shares.request(&mut a, &[]);
+    let more = (1..=10_000).map(|partition_index| FetchPartition {
+        partition_index,
+        ..Default::default()
+    });
+    request.topics[0].partitions.extend(more);
+    assert_eq!(
+        error(shares.send(&a, &request).error_code),
+        ErrorCode::ShareSessionLimitReached
+    );
+}
+
+#[test]
+fn a_waiting_fetch_leaves_a_partition_that_another_connection_has_forgotten() {
+    let mut shares = ShareCluster::standalone();
+    let (mut first, mut second) = (shares.member("a"), shares.member("a"));
+    shares.long_poll(&mut first, &[]);
+    second.epoch = first.epoch;
+    let mut request = shares.request(&mut second, &[]);
+    request.forgotten_topics_data.push(ForgottenTopic {
+        topic_id: shares.topic,
+        partitions: vec![0],
+    });
+    shares.send(&second, &request);
+    shares.produce(0, 1);
+    assert_eq!(delivered(&shares.receive(&first)), []);
+    assert_eq!(shares.snapshot(&first).members, []);
 }
