@@ -7,7 +7,7 @@ use serde_json::Value;
 use crate::differences::{self, FieldDifference, KnownDifferences};
 use crate::sequence::{RequestSequence, SequenceRequest, StepAction};
 use crate::servers::ComparedCluster;
-use crate::{acls, notation};
+use crate::{acls, notation, share_groups};
 
 /// How long a cluster may take until every broker knows of a change.
 const SETTLE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -32,6 +32,8 @@ const READ_ONLY_PREFIXES: &[&str] = &[
     "OffsetForLeaderEpoch",
     "FindCoordinator",
     "ConsumerGroupDescribe",
+    "ShareGroupDescribe",
+    "ReadShareGroupStateSummary",
 ];
 
 /// Both clusters, and the accepted differences between them.
@@ -105,6 +107,15 @@ impl ClusterComparator<'_> {
                     )
                 }
                 StepAction::Call(request) => (request, self.request_both(client, request)),
+                StepAction::Close => {
+                    self.both(|server| server.close(client));
+                    std::thread::sleep(share_groups::RELEASE_WAIT);
+                    continue;
+                }
+                StepAction::Sleep(duration) => {
+                    std::thread::sleep(*duration);
+                    continue;
+                }
                 StepAction::Pause(broker) => {
                     self.both(|server| pause(server, *broker));
                     continue;
@@ -119,18 +130,8 @@ impl ClusterComparator<'_> {
                     continue;
                 }
             };
-            self.compared += 1;
-            if request.api.name == "CreateTopics" && request.body["validate_only"] != true {
-                wait_until_known(&mut self.kafka, &first.0);
-                wait_until_known(&mut self.klar, &first.1);
-            }
-            if self.show {
-                println!("{}\n    {}", request.print(), notation::print(&first.0));
-            }
-            let differences = self.settled_differences(client, request, first);
-            if request.api.name == "EndTxn" {
-                self.both(wait_for_markers);
-            }
+            let differences = self.compare(client, request, first);
+            self.wait_for_effects(sequence, request);
             if !differences.is_empty() {
                 findings.push(StepMismatch {
                     step: at + 1,
@@ -142,6 +143,33 @@ impl ClusterComparator<'_> {
         }
         self.clean();
         findings
+    }
+
+    fn compare(
+        &mut self,
+        client: &str,
+        request: &SequenceRequest,
+        first: (Value, Value),
+    ) -> Vec<FieldDifference> {
+        self.compared += 1;
+        if request.api.name == "CreateTopics" && request.body["validate_only"] != true {
+            wait_until_known(&mut self.kafka, &first.0);
+            wait_until_known(&mut self.klar, &first.1);
+        }
+        if self.show {
+            println!("{}\n    {}", request.print(), notation::print(&first.0));
+        }
+        self.settled_differences(client, request, first)
+    }
+
+    /// Waits for what a broker does after it has responded to this request.
+    fn wait_for_effects(&mut self, sequence: &RequestSequence, request: &SequenceRequest) {
+        if request.api.name == "EndTxn" {
+            self.both(wait_for_markers);
+        }
+        if share_groups::is_used_by(sequence) {
+            self.both(|server| share_groups::wait_for_effects(server, request));
+        }
     }
 
     /// Drops all connections and placeholders, and chooses new transactional ids.
@@ -216,7 +244,7 @@ impl ClusterComparator<'_> {
         }
     }
 
-    /// Removes what a sequence left: topics, groups and their members.
+    /// Removes what a sequence left: topics, groups, and their members and settings.
     fn clean(&mut self) {
         self.both(|server| {
             server.resume_all();
@@ -224,6 +252,7 @@ impl ClusterComparator<'_> {
             if server.is_secured {
                 acls::replace(server, &[]);
             }
+            share_groups::remove_group_settings(server);
             clean(server);
         });
     }
@@ -378,6 +407,7 @@ fn clean(server: &mut ComparedCluster) {
             let asked = [
                 format!("DescribeGroups v5 {{groups: [{group}]}}"),
                 format!("ConsumerGroupDescribe {{group_ids: [{group}]}}"),
+                format!("ShareGroupDescribe {{group_ids: [{group}]}}"),
             ];
             let described = asked.map(|request| server.raw_request(&request));
             let members = described.iter().map(|told| &told["groups"][0]["members"]);
@@ -387,7 +417,11 @@ fn clean(server: &mut ComparedCluster) {
                 server.raw_request(&format!(
                     "LeaveGroup {{group_id: {group}, members: [{{member_id: {member}}}]}}"
                 ));
-                server.raw_request(&format!("ConsumerGroupHeartbeat {{group_id: {group}, member_id: {member}, member_epoch: -1}}"));
+                for api in ["ConsumerGroupHeartbeat", "ShareGroupHeartbeat"] {
+                    server.raw_request(&format!(
+                        "{api} {{group_id: {group}, member_id: {member}, member_epoch: -1}}"
+                    ));
+                }
             }
             server.raw_request(&format!("DeleteGroups {{groups_names: [{group}]}}"));
         }

@@ -3,6 +3,7 @@
 //!     make compare                  the written sequences, then random ones for MINUTES=3
 //!     make compare ARGS=fixed       the written sequences alone
 //!     make compare ARGS=random      the random ones alone
+//!     make compare ARGS=theme=share random ones of one theme in `themes.rs`
 //!     make compare ARGS=groups      only files or sequences whose name contains one of these words
 //!     make compare ARGS=1797700000  the random sequence of this seed
 //!     make compare ARGS="show FILE" a file with sequences of your own, and what Apache Kafka answers to them
@@ -29,6 +30,7 @@ mod protocol;
 mod random;
 mod sequence;
 mod servers;
+mod share_groups;
 mod themes;
 
 use std::fs;
@@ -112,7 +114,7 @@ fn main() -> ExitCode {
                 report(file, sequence, &findings);
             }
             if let Some(seeds) = seeds {
-                run_random_sequences(comparator, seeds, &mut count);
+                run_random_sequences(comparator, seeds, selection.theme, &mut count);
             }
         });
     }
@@ -221,6 +223,8 @@ struct CompareArguments {
     /// Sequences in files of the caller's.
     files: Vec<PathBuf>,
     seed: Option<u64>,
+    /// The only theme of random sequences.
+    theme: Option<&'static str>,
     words: Vec<String>,
 }
 
@@ -232,6 +236,10 @@ impl CompareArguments {
                 "fixed" => selection.fixed = true,
                 "random" => selection.random = true,
                 "show" => selection.show = true,
+                theme if theme.starts_with("theme=") => {
+                    selection.random = true;
+                    selection.theme = Some(themes::named(&theme["theme=".len()..]).name);
+                }
                 path if Path::new(path).is_file() => selection.files.push(path.into()),
                 number if number.parse::<u64>().is_ok() => selection.seed = number.parse().ok(),
                 _ => selection.words.push(word),
@@ -267,12 +275,14 @@ impl CompareArguments {
 fn run_random_sequences(
     comparator: &mut ClusterComparator<'_>,
     (first, deadline): (u64, Instant),
+    theme: Option<&str>,
     count: &mut ComparisonCounts,
 ) {
     let kept = root().join("target/compare");
     fs::create_dir_all(&kept).unwrap();
     println!("random sequences from seed {first}");
-    for seed in first.. {
+    let is_wanted = |seed: &u64| theme.is_none_or(|name| random::theme_of(*seed).name == name);
+    for seed in (first..).filter(is_wanted) {
         let sequence = random::sequence(seed);
         let findings = run_with_retry(comparator, "random", &sequence, count);
         if !findings.is_empty() {

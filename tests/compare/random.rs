@@ -16,18 +16,30 @@ use crate::comparator::{ClusterComparator, StepMismatch};
 use crate::model::{FieldDef, FieldDefType, MessageDef, StructDef};
 use crate::sequence::{RequestSequence, SequenceRequest, SequenceStep, StepAction};
 use crate::themes::{FieldValues, SequenceTheme, THEMES, VALUES};
-use crate::{notation, protocol};
+use crate::{notation, protocol, share_groups};
 
 /// Steps of one sequence.
 const STEPS: usize = 30;
 /// The highest version that clients use. Broker-only versions never name anything twice, and are tested by hand-written
 /// sequences.
 const MAX_CLIENT_VERSIONS: &[(&str, i16)] = &[("AddPartitionsToTxn", 3)];
+/// Fields whose structs come from the tables as a whole.
+const WHOLE_STRUCTS: &[&str] = &[
+    "configs",
+    "assignments",
+    "cursor",
+    "acknowledgement_batches",
+    "forgotten_topics_data",
+];
+
+pub fn theme_of(seed: u64) -> &'static SequenceTheme {
+    &THEMES[(seed % THEMES.len() as u64) as usize]
+}
 
 /// A sequence made from its seed. It begins with a topic, so that there is something to ask about.
 pub fn sequence(seed: u64) -> RequestSequence {
     let mut rng = SmallRng::seed_from_u64(seed);
-    let theme = THEMES.choose(&mut rng).expect("there are some");
+    let theme = theme_of(seed);
     let begins = theme.opening_steps.iter().map(|request| SequenceStep {
         client: "a".to_owned(),
         action: StepAction::Call(crate::sequence::request(request)),
@@ -53,8 +65,10 @@ pub fn sequence(seed: u64) -> RequestSequence {
         fence_no_coordinator(&mut request.body);
         leave_kafka_usable(&mut request.body);
         avoid_known_differences(&mut request, &steps);
+        let client = ["a", "b"].choose(&mut rng).expect("two");
+        share_groups::continue_session(&mut request, client, &steps);
         steps.push(SequenceStep {
-            client: ["a", "b"].choose(&mut rng).expect("two").to_string(),
+            client: client.to_string(),
             action: StepAction::Call(request),
         });
     }
@@ -255,7 +269,7 @@ fn without_unknown(api: &MessageDef, field: &FieldDef, mut value: Value) -> Valu
 fn values(theme: &SequenceTheme, field: &FieldDef) -> Option<&'static FieldValues> {
     let all = || theme.values.iter().chain(VALUES);
     let called = |name: &str| all().find(|(known, ..)| *known == name);
-    let whole = ["configs", "assignments", "cursor"].contains(&field.name.as_str());
+    let whole = WHOLE_STRUCTS.contains(&field.name.as_str());
     match (&field.kind, field.name.as_str()) {
         (FieldDefType::Struct(_), _) if !whole => None,
         (_, "name") => called(&field.entity).or_else(|| called("name")),

@@ -13,8 +13,10 @@
 //! A request without a version uses the highest advertised one. `v*` and `v2-5` make one step per version. An indented
 //! line continues the line above it. `b` names the client that asks; each client has its own connection. `b!` sends
 //! without waiting for the response, and `b?` takes it later. A client asks broker 1, unless its name ends with another
-//! id: `b3`. `pause 3` stops broker 3 as SIGSTOP does, until `resume 3` or the end of the sequence. `acls.rs` has the steps
-//! `acls` and `needs`.
+//! id: `b3`. `pause 3` stops broker 3 as SIGSTOP does, until `resume 3` or the end of the sequence. `close b` closes that
+//! client's connection, and `sleep 500` lets as many milliseconds pass. `acls.rs` has the steps `acls` and `needs`.
+
+use std::time::Duration;
 
 use klar::inspect::AclBinding;
 use serde_json::{Value, json};
@@ -42,6 +44,8 @@ pub enum StepAction {
     Call(SequenceRequest),
     Send(SequenceRequest),
     Receive,
+    Close,
+    Sleep(Duration),
     Pause(i64),
     Resume(i64),
     ReplaceAcls(Vec<AclBinding>),
@@ -99,6 +103,19 @@ fn steps(line: &str) -> Result<Vec<SequenceStep>, String> {
             client: client.to_owned(),
             action: StepAction::Receive,
         }]);
+    }
+    if first == "close" {
+        let (client, action) = (rest.trim().to_owned(), StepAction::Close);
+        return Ok(vec![SequenceStep { client, action }]);
+    }
+    if first == "sleep" {
+        let duration_ms = rest
+            .trim()
+            .parse()
+            .map_err(|_| "sleep needs milliseconds")?;
+        let action = StepAction::Sleep(Duration::from_millis(duration_ms));
+        let client = FIRST_CLIENT.to_owned();
+        return Ok(vec![SequenceStep { client, action }]);
     }
     if let "acls" | "needs" = first {
         return acl_steps(first, rest);
@@ -198,6 +215,8 @@ impl RequestSequence {
                 StepAction::Call(request) => format!("{client}: {}\n", request.print()),
                 StepAction::Send(request) => format!("{client}! {}\n", request.print()),
                 StepAction::Receive => format!("{client}?\n"),
+                StepAction::Close => format!("close {client}\n"),
+                StepAction::Sleep(duration) => format!("sleep {}\n", duration.as_millis()),
                 StepAction::Pause(broker) => format!("pause {broker}\n"),
                 StepAction::Resume(broker) => format!("resume {broker}\n"),
                 StepAction::ReplaceAcls(list) => format!("acls {}\n", acls::print_list(list)),

@@ -27,6 +27,7 @@ const NO_RESPONSE_WAIT: Duration = Duration::from_millis(200);
 const SETTINGS: &[&str] = &[
     "group.initial.rebalance.delay.ms=0",
     "group.consumer.assignment.interval.ms=0",
+    "group.share.assignment.interval.ms=0",
     "num.partitions=1",
     "offsets.topic.replication.factor=1",
     "transaction.state.log.replication.factor=1",
@@ -36,6 +37,10 @@ const SETTINGS: &[&str] = &[
     // Sequences wait for a transaction to time out, and for the cleaner.
     "transaction.abort.timed.out.transaction.cleanup.interval.ms=200",
     "log.cleaner.backoff.ms=200",
+    // Others wait for a share group's locks and members to time out.
+    "group.share.min.record.lock.duration.ms=1000",
+    "group.share.min.session.timeout.ms=1000",
+    "group.share.min.heartbeat.interval.ms=500",
 ];
 /// JVM options that favour a quick start over speed.
 const JAVA: &[&str] = &["-Xmx512m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1"];
@@ -57,7 +62,7 @@ pub struct ComparedCluster {
     pub placeholders: Placeholders,
     connections: BTreeMap<String, ClientConnection>,
     log_dir: String,
-    /// The ids of its internal topics, and what they are called: Apache Kafka has more of them.
+    /// The ids of its internal topics, and what they are called.
     internal: Vec<(String, String)>,
     paused: BTreeSet<i64>,
     process: ClusterProcess,
@@ -194,6 +199,10 @@ impl ComparedCluster {
     pub fn raw_request_to(&mut self, broker: i64, request: &str) -> Value {
         let request = crate::sequence::request(request);
         self.call(&format!("judge{broker}"), &request)
+    }
+
+    pub fn close(&mut self, client: &str) {
+        self.connections.remove(client);
     }
 
     pub fn pause(&mut self, broker: i64) {

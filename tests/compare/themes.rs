@@ -9,6 +9,7 @@ pub type FieldValues = (
 
 /// One kind of sequence.
 pub struct SequenceTheme {
+    pub name: &'static str,
     pub opening_steps: &'static [&'static str],
     /// APIs and how often each is sent.
     pub apis: &'static [(&'static str, usize)],
@@ -19,11 +20,13 @@ pub struct SequenceTheme {
 const T: &str = "CreateTopics {topics: [{name: t, num_partitions: 2, replication_factor: 1}]}";
 pub const THEMES: &[SequenceTheme] = &[
     SequenceTheme {
+        name: "mixed",
         opening_steps: &[T],
         apis: APIS,
         values: &[],
     },
     SequenceTheme {
+        name: "transactions",
         opening_steps: &[
             T,
             "InitProducerId {transactional_id: txn#1, transaction_timeout_ms: 60000}",
@@ -32,6 +35,7 @@ pub const THEMES: &[SequenceTheme] = &[
         values: VALUES_OF_TRANSACTIONS,
     },
     SequenceTheme {
+        name: "classic",
         opening_steps: &[
             T,
             "JoinGroup v3 {group_id: g, session_timeout_ms: 30000, rebalance_timeout_ms: 400, protocol_type: consumer, \
@@ -42,6 +46,7 @@ pub const THEMES: &[SequenceTheme] = &[
         values: VALUES_OF_CLASSIC_GROUPS,
     },
     SequenceTheme {
+        name: "consumer",
         opening_steps: &[
             T,
             // Apache Kafka's coordinator learns of a topic after Metadata shows it, but before Metadata shows the next
@@ -53,6 +58,93 @@ pub const THEMES: &[SequenceTheme] = &[
         apis: APIS_OF_CONSUMER_GROUPS,
         values: VALUES_OF_CONSUMER_GROUPS,
     },
+    SequenceTheme {
+        name: "share",
+        opening_steps: &[
+            "CreateTopics {topics: [{name: t, num_partitions: 1, replication_factor: 1}]}",
+            "AlterShareGroupOffsets {group_id: g, topics: [{topic_name: t, partitions: [{start_offset: 0}]}]}",
+            "Produce v9 {acks: -1, timeout_ms: 5000, topic_data: [{name: t, partition_data: [{records: [a, b, c]}]}]}",
+            "ShareFetch {group_id: g, member_id: a, max_wait_ms: 3000, min_bytes: 1, max_records: 500, batch_size: 500, \
+             topics: [{topic_id: id#1, partitions: [{partition_index: 0}]}]}",
+        ],
+        apis: APIS_OF_SHARE_GROUPS,
+        values: VALUES_OF_SHARE_GROUPS,
+    },
+];
+
+pub fn named(name: &str) -> &'static SequenceTheme {
+    let names: Vec<&str> = THEMES.iter().map(|theme| theme.name).collect();
+    let found = THEMES.iter().find(|theme| theme.name == name);
+    found.unwrap_or_else(|| panic!("no theme is called {name}; there are {names:?}"))
+}
+
+/// Offsets are not changed, because leaders with open sessions learn of that at different times.
+const APIS_OF_SHARE_GROUPS: &[(&str, usize)] = &[
+    ("ShareFetch", 20),
+    ("ShareAcknowledge", 16),
+    ("Produce", 8),
+    ("ShareGroupHeartbeat", 6),
+    ("ShareGroupDescribe", 2),
+    ("DescribeShareGroupOffsets", 6),
+    ("ListGroups", 1),
+];
+
+/// One partition and few offsets, so that most acknowledgements find their records.
+const VALUES_OF_SHARE_GROUPS: &[FieldValues] = &[
+    ("groupId", &["g"], &["g"]),
+    ("topicName", &["t"], &["t", "nowhere"]),
+    ("topic_id", &["id#1"], &["id#1", "AAAAAAAAAAAAAAAAAAAAPQ"]),
+    ("index", &["0"], &["0"]),
+    ("partition_index", &["0"], &["0", "7"]),
+    ("partitions", &["[0]"], &["[]"]),
+    ("acks", &["-1"], &["-1"]),
+    ("transactionalId", &["null"], &["null"]),
+    (
+        "records",
+        &["[a]", "[a, b]", "[a, b, c]"],
+        &["{records: [a, b], codec: lz4}"],
+    ),
+    ("member_id", &["m1", "m1", "m2"], &["\"\""]),
+    ("member_epoch", &["0", "2", "3", "-1"], &["4", "-2"]),
+    (
+        "subscribed_topic_names",
+        &["[t]", "[t]", "null"],
+        &["[]", "[nowhere]"],
+    ),
+    ("share_session_epoch", &["next"], &["0", "-1", "-1", "99"]),
+    ("max_wait_ms", &["100"], &["100"]),
+    ("min_bytes", &["1"], &["1"]),
+    ("max_records", &["1", "2", "500"], &["4"]),
+    ("batch_size", &["500", "2"], &["1"]),
+    ("share_acquire_mode", &["0", "1"], &["0"]),
+    (
+        "forgotten_topics_data",
+        &["[]"],
+        &["[{topic_id: id#1, partitions: [0]}]"],
+    ),
+    (
+        "acknowledgement_batches",
+        &[
+            "[]",
+            "[]",
+            "[{first_offset: 0, last_offset: 0, acknowledge_types: [1]}]",
+            "[{first_offset: 0, last_offset: 2, acknowledge_types: [2]}]",
+            "[{first_offset: 0, last_offset: 2, acknowledge_types: [1, 2, 3]}]",
+            "[{first_offset: 1, last_offset: 1, acknowledge_types: [2]}]",
+            "[{first_offset: 1, last_offset: 2, acknowledge_types: [1]}]",
+            "[{first_offset: 2, last_offset: 3, acknowledge_types: [2, 0]}]",
+            "[{first_offset: 3, last_offset: 3, acknowledge_types: [3]}]",
+            "[{first_offset: 3, last_offset: 4, acknowledge_types: [2]}]",
+            "[{first_offset: 1, last_offset: 1, acknowledge_types: [4]}]",
+            "[{first_offset: 0, last_offset: 0, acknowledge_types: [2]}, {first_offset: 2, last_offset: 2, acknowledge_types: [1]}]",
+        ],
+        &[
+            "[{first_offset: 1, last_offset: 0, acknowledge_types: [1]}]",
+            "[{first_offset: 0, last_offset: 2, acknowledge_types: [1, 1]}]",
+            "[{first_offset: 0, last_offset: 0, acknowledge_types: [9]}]",
+            "[{first_offset: 0, last_offset: 99, acknowledge_types: [1]}]",
+        ],
+    ),
 ];
 
 const APIS_OF_GROUPS: &[(&str, usize)] = &[
