@@ -206,19 +206,19 @@ fn is_responding(port: u16) -> bool {
 
 /// The directory of Apache Kafka's jars, below the repository's `target/`. Installs them if necessary.
 pub fn installed() -> io::Result<PathBuf> {
+    install("tests/apache/pom.xml", "target/apache-kafka")
+}
+
+/// Installs what a Maven project depends on, and returns the directory of the jars. Both paths start at the repository.
+pub fn install(project: &str, home: &str) -> io::Result<PathBuf> {
     let here = std::env::var_os("CARGO_MANIFEST_DIR").unwrap_or(env!("CARGO_MANIFEST_DIR").into());
     let here = Path::new(&here);
-    let pom = here
+    let root = here
         .ancestors()
-        .map(|dir| dir.join("tests/apache/pom.xml"))
-        .find(|pom| pom.exists())
-        .ok_or_else(|| io::Error::other("tests/apache/pom.xml is not there"))?;
+        .find(|dir| dir.join(project).exists())
+        .ok_or_else(|| io::Error::other(format!("{project} is not there")))?;
+    let (pom, home) = (root.join(project), root.join(home));
     let wanted = fs::read_to_string(&pom)?;
-    let home = pom
-        .ancestors()
-        .nth(3)
-        .expect("pom.xml lies two directories deep")
-        .join("target/apache-kafka");
     let libs = home.join("libs");
     // Record what was installed, so that a change of version triggers a new download.
     let done = home.join("done.xml");

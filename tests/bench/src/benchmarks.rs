@@ -10,6 +10,7 @@ use crate::load;
 use crate::raw::RawConnection;
 use crate::replicated;
 use crate::server::{BenchServer, ServerKind, ServerSpec};
+use crate::share;
 use crate::tls;
 use crate::tracing;
 use crate::transactions;
@@ -54,6 +55,8 @@ pub struct BenchConfig {
     pub rounds: usize,
     /// Records that compaction is measured with.
     pub updates: u64,
+    /// The most records that a share group consumes in one run.
+    pub share_records: u64,
     pub dir: PathBuf,
 }
 
@@ -100,6 +103,7 @@ const BENCHMARKS: &[(&str, fn(&BenchConfig) -> BenchResult)] = &[
     ("idle group members", groups::idle),
     ("group rebalance", groups::rebalance),
     ("transactions", transactions::commits),
+    ("share groups", share::throughput),
     ("compaction", compaction::updates),
     ("compaction under kills", compaction::under_kills),
     ("filter", filter::records),

@@ -5,6 +5,7 @@
 //!     make bench ARGS="--rounds 3"       fewer rounds
 //!     make bench ARGS="produce latency"  only measures whose name contains one of these words
 //!     make bench ARGS="compaction --updates 1000000"  a tenth of the updates that compaction is measured with
+//!     make bench ARGS="share --share-records 100000"  fewer records for share groups
 //!
 //! It fails when something does not work, never because something is slow.
 
@@ -18,6 +19,7 @@ mod load;
 mod raw;
 mod replicated;
 mod server;
+mod share;
 mod sink;
 mod tls;
 mod tracing;
@@ -32,6 +34,7 @@ fn main() {
     let mut arguments = std::env::args().skip(1);
     let mut rounds = ROUNDS;
     let mut updates = compaction::UPDATES;
+    let mut share_records = share::RECORDS;
     let mut only = Vec::new();
     while let Some(argument) = arguments.next() {
         match argument.as_str() {
@@ -49,6 +52,10 @@ fn main() {
                 let word = arguments.next().unwrap_or_default();
                 updates = word.parse().expect("--updates NUMBER");
             }
+            "--share-records" => {
+                let word = arguments.next().unwrap_or_default();
+                share_records = word.parse().expect("--share-records NUMBER");
+            }
             word => only.push(word.to_string()),
         }
     }
@@ -57,6 +64,7 @@ fn main() {
     let bench = benchmarks::BenchConfig {
         rounds,
         updates,
+        share_records,
         dir: dir.join(format!("klar-bench-{}", std::process::id())),
     };
     println!(

@@ -173,6 +173,11 @@ impl RawConnection {
         self.set(2, topic, name, value)
     }
 
+    /// Sets one configuration of a group.
+    pub fn set_for_group(&mut self, group: &str, name: &str, value: &str) -> io::Result<()> {
+        self.set(32, group, name, value)
+    }
+
     /// IncrementalAlterConfigs v0 of one configuration of a resource.
     fn set(&mut self, kind: u8, resource: &str, name: &str, value: &str) -> io::Result<()> {
         let mut body = 1i32.to_be_bytes().to_vec();
