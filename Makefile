@@ -72,8 +72,8 @@ plant: build-packages
 
 # Loads in real time want the machine for themselves. With `--workspace`, these reuse what `make test` has built.
 clients: build-packages
-	cargo test --locked --workspace --test clients -- $(or $(ARGS),--skip failover:: --skip soak:: --skip exactly_once::)
-	$(if $(ARGS),true,cargo test --locked --workspace --test clients -- failover:: soak:: exactly_once:: --test-threads 1)
+	cargo test --locked --workspace --test clients -- $(or $(ARGS),--skip failover:: --skip soak:: --skip exactly_once:: --skip share::)
+	$(if $(ARGS),true,cargo test --locked --workspace --test clients -- failover:: soak:: exactly_once:: share:: --test-threads 1)
 
 # ARGS=fixed is the written sequences alone: nothing in it is left to chance.
 compare: build-packages

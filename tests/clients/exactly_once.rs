@@ -20,7 +20,7 @@ use crate::soak::ends;
 
 const FROM: &str = "from";
 const TO: &str = "to";
-const PARTITIONS: usize = 6;
+pub const PARTITIONS: usize = 6;
 /// Records a second over all partitions.
 const RATE: u64 = 600;
 const SECONDS: u64 = 20;
@@ -31,8 +31,8 @@ const KILL_INTERVAL: Duration = Duration::from_secs(5);
 const DEAD_FOR: Duration = Duration::from_secs(2);
 /// How long everything may take to come through after the last kill. An abandoned transaction and the consumers' group
 /// have to time out first.
-const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(120);
-const SETTINGS: &[&str] = &[
+pub const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(120);
+pub const SETTINGS: &[&str] = &[
     "leader.imbalance.check.interval.seconds=3",
     // These programs keep a machine busy, and a broker that waits for its turn is not dead.
     "broker.heartbeat.interval.ms=500",
@@ -68,7 +68,7 @@ mod streams {
 }
 
 /// For each partition, the exclusive end of the record numbers, which start at 0.
-type PartitionEnds = BTreeMap<i32, i64>;
+pub type PartitionEnds = BTreeMap<i32, i64>;
 
 /// One program, and the brokers it works with.
 struct ExactlyOnceRun {
@@ -154,41 +154,11 @@ impl ExactlyOnceRun {
         });
     }
 
-    /// Produces records while killing brokers. Returns what was written and how many brokers were killed.
     fn produce_under_kills(&mut self, program: &str) -> (PartitionEnds, usize) {
-        let seconds = std::env::var("KLAR_EXACTLY_ONCE_SECONDS");
-        let seconds = seconds.map_or(SECONDS, |seconds| seconds.parse().expect("seconds"));
-        let log = broker::scratch().join(format!("once-{program}.acks"));
-        let mut writer = load(&self.klar, FROM, PARTITIONS, RATE, seconds, &log);
-        let mut kills = 0;
-        while writer.try_wait().unwrap().is_none() {
-            std::thread::sleep(KILL_INTERVAL - DEAD_FOR);
-            let victim = self.victim(kills).to_string();
-            self.klar.ctl_ok(&["kill", &victim]);
-            std::thread::sleep(DEAD_FOR);
-            self.klar.ctl_ok(&["restart", &victim]);
-            kills += 1;
-            self.drain_output();
-        }
-        (ends(&fs::read_to_string(log).unwrap()), kills)
-    }
-
-    /// The controller and the others in turn.
-    fn victim(&self, kills: usize) -> u64 {
-        let snapshot = self.klar.snapshot();
-        let brokers = snapshot["brokers"].as_array().unwrap().len();
-        let controller = snapshot["controller"].as_u64().unwrap_or(1) as usize;
-        ((controller - 1 + kills % BROKERS) % brokers + 1) as u64
-    }
-
-    fn drain_output(&mut self) {
-        for process in &mut self.processes {
-            let lines = process.lines.try_iter();
-            let troubles = lines.filter(|line| !line.starts_with("committed"));
-            process.problems.extend(troubles);
-            let ended = process.child.try_wait().unwrap();
-            assert!(ended.is_none(), "gave up: {:#?}", process.problems);
-        }
+        let processes = &mut self.processes;
+        produce_under_kills(&self.klar, FROM, &format!("once-{program}"), || {
+            drain_output(processes)
+        })
     }
 
     /// Waits until `holds` succeeds. That check panics by itself on errors that cannot resolve.
@@ -199,7 +169,7 @@ impl ExactlyOnceRun {
     ) {
         let began = Instant::now();
         while let Err(missing) = holds(&self.klar) {
-            self.drain_output();
+            drain_output(&mut self.processes);
             let troubles: Vec<_> = self.processes.iter().map(|one| &one.problems).collect();
             assert!(
                 began.elapsed() < CATCH_UP_TIMEOUT,
@@ -220,6 +190,48 @@ impl ExactlyOnceRun {
                 println!("{restart}");
             }
         }
+    }
+}
+
+/// Produces records while killing brokers. Returns what was written and how many brokers were killed.
+pub fn produce_under_kills(
+    klar: &ClusterUnderTest,
+    topic: &str,
+    name: &str,
+    mut after_restart: impl FnMut(),
+) -> (PartitionEnds, usize) {
+    let seconds = std::env::var("KLAR_EXACTLY_ONCE_SECONDS");
+    let seconds = seconds.map_or(SECONDS, |seconds| seconds.parse().expect("seconds"));
+    let log = broker::scratch().join(format!("{name}.acks"));
+    let mut writer = load(klar, topic, PARTITIONS, RATE, seconds, &log);
+    let mut kills = 0;
+    while writer.try_wait().unwrap().is_none() {
+        std::thread::sleep(KILL_INTERVAL - DEAD_FOR);
+        let victim = victim(klar, kills).to_string();
+        klar.ctl_ok(&["kill", &victim]);
+        std::thread::sleep(DEAD_FOR);
+        klar.ctl_ok(&["restart", &victim]);
+        kills += 1;
+        after_restart();
+    }
+    (ends(&fs::read_to_string(log).unwrap()), kills)
+}
+
+/// The controller and the others in turn.
+fn victim(klar: &ClusterUnderTest, kills: usize) -> u64 {
+    let snapshot = klar.snapshot();
+    let brokers = snapshot["brokers"].as_array().unwrap().len();
+    let controller = snapshot["controller"].as_u64().unwrap_or(1) as usize;
+    ((controller - 1 + kills % BROKERS) % brokers + 1) as u64
+}
+
+fn drain_output(processes: &mut [TransformProcess]) {
+    for process in processes {
+        let lines = process.lines.try_iter();
+        let troubles = lines.filter(|line| !line.starts_with("committed"));
+        process.problems.extend(troubles);
+        let ended = process.child.try_wait().unwrap();
+        assert!(ended.is_none(), "gave up: {:#?}", process.problems);
     }
 }
 
@@ -276,7 +288,7 @@ fn verify_counted(klar: &ClusterUnderTest, ends: &PartitionEnds) -> Result<(), S
     }
 }
 
-fn text_of(hex: &str) -> String {
+pub fn text_of(hex: &str) -> String {
     let digits: Vec<char> = hex.chars().collect();
     let bytes = digits.chunks(2).map(|pair| {
         let pair: String = pair.iter().collect();

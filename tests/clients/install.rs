@@ -34,6 +34,7 @@ const CLIENTS: &[ClientPackage] = &[
             "java/Admin.java",
             "java/Driver.java",
             "java/Member.java",
+            "java/ShareMember.java",
             "java/Transform.java",
         ],
         install: "cp \"$DRIVERS/java/pom.xml\" . && \
@@ -68,10 +69,12 @@ const CLIENTS: &[ClientPackage] = &[
             "go/sarama.go",
             "go/send.go",
             "go/member/main.go",
+            "go/share/main.go",
             "go/transform/main.go",
         ],
         install: "to=$PWD && cd \"$DRIVERS/go\" && go build -mod=readonly -o \"$to/driver\" . && \
                   go build -mod=readonly -o \"$to/group-member\" ./member && \
+                  go build -mod=readonly -o \"$to/share-member\" ./share && \
                   go build -mod=readonly -o \"$to/transform\" ./transform",
     },
     ClientPackage {
@@ -315,6 +318,15 @@ pub fn member(client: &str) -> Command {
     let mut command = Command::new(program);
     command.args(arguments).current_dir(&home);
     command
+}
+
+/// The command that starts a member of a share group.
+pub fn share_member(client: &str) -> Command {
+    match client {
+        "java" => program(client, "ShareMember"),
+        "confluent" => script("share_member.py"),
+        go => Command::new(home(go).join("share-member")),
+    }
 }
 
 /// The command that starts a program that reads, transforms and writes exactly once.

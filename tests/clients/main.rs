@@ -35,6 +35,7 @@ mod remote;
 mod schemas;
 mod secure;
 mod segments;
+mod share;
 #[cfg(feature = "window")]
 mod snippets;
 mod soak;

@@ -14,13 +14,16 @@ use crate::install;
 const GROUPS: &str = "org.apache.kafka.tools.consumer.group.ConsumerGroupCommand";
 const CONSOLE_CONSUMER: &str = "org.apache.kafka.tools.consumer.ConsoleConsumer";
 const CONSOLE_PRODUCER: &str = "org.apache.kafka.tools.ConsoleProducer";
-const TOPICS: &str = "org.apache.kafka.tools.TopicCommand";
+pub const TOPICS: &str = "org.apache.kafka.tools.TopicCommand";
 const TRANSACTIONS: &str = "org.apache.kafka.tools.TransactionsCommand";
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Runs a tool to completion and returns its output.
 fn run(class: &str, arguments: &[&str]) -> String {
-    let broker = ClusterUnderTest::get();
+    run_against(ClusterUnderTest::get(), class, arguments)
+}
+
+pub fn run_against(broker: &ClusterUnderTest, class: &str, arguments: &[&str]) -> String {
     let mut command = install::tool(class);
     command.args(["--bootstrap-server", &broker.bootstrap]);
     let output = command.args(arguments).output().unwrap();
@@ -231,7 +234,7 @@ fn an_open_transaction_is_listed_described_and_aborted() {
 }
 
 /// A program of Kafka's that runs until it is told to stop.
-struct RunningTool(Child);
+pub struct RunningTool(pub Child);
 
 impl Drop for RunningTool {
     fn drop(&mut self) {

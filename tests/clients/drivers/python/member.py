@@ -3,21 +3,22 @@
 import os
 import sys
 import threading
+from collections.abc import Iterable
 
 
-def say(*words):
+def say(*words: object) -> None:
     print(*words, flush=True)
 
 
-def owns(partitions):
+def owns(partitions: Iterable[int]) -> None:
     say("owns", ",".join(str(partition) for partition in sorted(partitions)))
 
 
-def closing():
+def closing() -> threading.Event:
     """Set once a line comes; when stdin ends the test is gone, and so is this."""
     event = threading.Event()
 
-    def listen():
+    def listen() -> None:
         if sys.stdin.readline():
             event.set()
         else:
