@@ -151,5 +151,5 @@ fn what_destroys_asks_first_and_each_kind_of_group_has_its_own_commands() {
     ctl(&klar, "delete-offsets workers jobs --yes");
     await_text(&klar, "list", "\tlag -\t");
     ctl(&klar, "delete workers --yes");
-    assert_eq!(ctl(&klar, "list"), "");
+    eventually("no group", || ctl(&klar, "list").is_empty().then_some(()));
 }

@@ -10,8 +10,7 @@ use klar_base::ids::{Offset, PartitionIndex};
 use klar_client::admin_requests::{GROUP_RESOURCE, describe_configs};
 use klar_client::{ClientError, RawRequest};
 use klar_inspect::{
-    ClusterSnapshot, Command, ConsumerState, Failure, SHARE_STATE_TOPIC, ShareCommand,
-    ShareGroupSnapshot,
+    ClusterSnapshot, Command, Failure, SHARE_STATE_TOPIC, ShareCommand, ShareGroupSnapshot,
 };
 use klar_survey::GROUP_CONFIG_SOURCE;
 use klar_wire::ApiKey;
@@ -230,7 +229,7 @@ pub async fn remove_share_groups(
 ) -> Result<(), Failure> {
     let chosen = snapshot.share_groups.iter();
     for group in chosen.filter(|group| is_chosen(&group.group)) {
-        if !remove_crashed_members(context, snapshot, group).await? {
+        if !remove_ended_members(context, snapshot, group).await? {
             continue;
         }
         let name = group.group.clone();
@@ -254,9 +253,9 @@ pub async fn remove_share_groups(
     Ok(())
 }
 
-/// Leaves the group on behalf of klar's own crashed consumers, which would otherwise stay until their sessions time
-/// out. Returns whether the group is then empty.
-async fn remove_crashed_members(
+/// Leaves the group on behalf of klar's own consumers that ended without leaving, which would otherwise stay until
+/// their sessions time out. Returns whether the group is then empty.
+async fn remove_ended_members(
     context: &JobContext,
     snapshot: &ClusterSnapshot,
     group: &ShareGroupSnapshot,
@@ -264,8 +263,8 @@ async fn remove_crashed_members(
     let mut is_empty = true;
     for member in &group.members {
         let own = snapshot.own_share_member(&group.group, &member.id);
-        let has_crashed = own.is_some_and(|own| own.state == ConsumerState::Crashed);
-        let Some(coordinator) = group.coordinator.filter(|_| has_crashed && !group.orphaned) else {
+        let has_ended = own.is_some_and(|own| !own.state.is_alive());
+        let Some(coordinator) = group.coordinator.filter(|_| has_ended && !group.orphaned) else {
             is_empty = false;
             continue;
         };

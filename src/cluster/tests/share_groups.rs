@@ -303,7 +303,7 @@ fn a_share_consumer_acts_as_a_user() {
 }
 
 #[test]
-fn heartbeats_and_empty_fetches_leave_the_group_as_it_is() {
+fn heartbeats_and_empty_fetches_change_nothing_and_do_not_wake_the_window() {
     let cluster = with_jobs(1, 1);
     let id = start(&cluster, ShareBehaviour::Accept);
     let is_done = |now: &ClusterSnapshot| consumer(now, id).counts.accepted == 1;
@@ -316,12 +316,14 @@ fn heartbeats_and_empty_fetches_leave_the_group_as_it_is() {
     };
     // The group may still settle at first, so this looks for any two polls in a row that change nothing.
     let mut before = cluster.snapshot().unwrap();
+    let mut published = cluster.link.latest();
     let is_idle = |now: &ClusterSnapshot| {
         let is_same = Arc::ptr_eq(&before.share_groups[0], &now.share_groups[0])
-            && before.share_consumers == now.share_consumers;
+            && before.share_consumers == now.share_consumers
+            && Arc::ptr_eq(&published, &cluster.link.latest());
         match (requests(&before), requests(now)) {
             (Some(earlier), Some(later)) if is_same => return later >= earlier + 2,
-            _ => before = Arc::new(now.clone()),
+            _ => (before, published) = (Arc::new(now.clone()), cluster.link.latest()),
         }
         false
     };

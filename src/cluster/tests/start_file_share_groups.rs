@@ -72,8 +72,8 @@ fn a_file_is_applied_once_exported_and_removed() {
         removed,
         "Removed queue: share group workers removed, settings of share group workers removed, topic jobs removed."
     );
-    let after = cluster.snapshot().unwrap();
-    assert!(after.share_groups.is_empty());
+    let is_gone = |now: &ClusterSnapshot| now.share_groups.is_empty();
+    let after = cluster.wait_until("the group is gone", is_gone).unwrap();
     assert_eq!(after.share_consumers[1].state, ConsumerState::Stopped);
 }
 
