@@ -19,6 +19,8 @@ pub const BROKER_RESOURCE: i8 = 4;
 pub const GROUP_RESOURCE: i8 = 32;
 /// Kafka's config source for a value that is set on the topic itself.
 pub const SOURCE_TOPIC: i8 = 1;
+/// Kafka's config source for a value that is set on the group itself.
+pub const SOURCE_GROUP: i8 = 8;
 /// Kafka's config source for a value that nobody has set.
 pub const DEFAULT_CONFIG: i8 = 5;
 

@@ -70,7 +70,8 @@ impl ClientError {
     }
 
     /// Kafka's error, if a broker responded with one.
-    pub(super) fn code(&self) -> Option<ErrorCode> {
+    #[doc(hidden)]
+    pub fn code(&self) -> Option<ErrorCode> {
         match self {
             ClientError::Broker { code, .. } => ErrorCode::from_code(*code),
             _ => None,

@@ -32,7 +32,6 @@ pub use self::budget::{MAX_BYTES_PER_S, MAX_REQUESTS_PER_S};
 use self::connection::{ProbeResponse, SurveyFrame};
 use self::model::RemoteClusterModel;
 use self::pool::SurveyConnectionPool;
-pub use self::probes::share_groups::GROUP_CONFIG_SOURCE;
 use self::probes::{PROBES, ProbeDecoder, ProbeEncoder, ProbeSubject, ProbeTarget};
 use self::schedule::{ProbeSchedule, ProbeSlot, reason_text};
 

@@ -113,7 +113,9 @@ fn records_are_acknowledged_one_by_one_and_stay_so_after_a_restart() {
     assert!(klar.terminate().success());
     let klar = start(dir.path());
     await_text(&klar, "describe workers", "jobs-0\tstart 0\tend 3\tlag 1\t");
-    ctl(&klar, "start workers --topic jobs");
+    ctl(&klar, "start workers --topic jobs --behaviour hang");
+    let changed = ctl(&klar, "set-behaviour 1 accept");
+    assert_eq!(changed, "Consumer 1 now accepts each record.\n");
     await_text(&klar, "describe workers", "jobs-0\tstart 3\tend 3\tlag 0\t");
     let consumers = await_text(&klar, "consumers --json", "\"accepted\":1");
     let consumer: Value = serde_json::from_str(&consumers).unwrap();

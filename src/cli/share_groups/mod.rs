@@ -82,25 +82,25 @@ pub enum ShareGroupsCommand {
 /// The subcommands for one of klar's own share consumers, which is given by its number.
 #[derive(Debug, Subcommand)]
 pub enum ShareConsumerAction {
-    /// Make one of klar's own share consumers accept the first record that it holds
+    /// Make one of klar's share consumers accept the first record that it holds
     Accept { consumer: u64 },
-    /// Make it release that record, so that it is delivered again
+    /// Make one of klar's share consumers release the first record that it holds, so that it is delivered again
     Release { consumer: u64 },
-    /// Make it reject that record, so that it is archived
+    /// Make one of klar's share consumers reject the first record that it holds, so that it is archived
     Reject { consumer: u64 },
-    /// Make it renew its lock on that record
+    /// Make one of klar's share consumers renew its lock on the first record that it holds
     Renew { consumer: u64 },
-    /// Change what it does with each record
-    Behave {
+    /// Change what one of klar's share consumers does with each record
+    SetBehaviour {
         consumer: u64,
         #[arg(value_enum)]
         behaviour: ShareBehaviourChoice,
     },
-    /// Make it hang: it stays a member but acknowledges nothing, so its locks expire
+    /// Make one of klar's share consumers hang: it stays a member but acknowledges nothing, so its locks expire
     Hang { consumer: u64 },
-    /// Kill it as `kill -9` does: its connections close, which releases its records
+    /// Kill one of klar's share consumers as `kill -9` does: its connections close, which releases its records
     Crash { consumer: u64 },
-    /// Stop it cleanly: it releases its records and leaves the group
+    /// Stop one of klar's share consumers cleanly: it releases its records and leaves the group
     Stop { consumer: u64 },
 }
 
@@ -214,7 +214,7 @@ impl ShareConsumerAction {
             Self::Release { consumer } => acknowledge(consumer, AcknowledgeType::Release),
             Self::Reject { consumer } => acknowledge(consumer, AcknowledgeType::Reject),
             Self::Renew { consumer } => acknowledge(consumer, AcknowledgeType::Renew),
-            Self::Behave {
+            Self::SetBehaviour {
                 consumer,
                 behaviour,
             } => behave(consumer, behaviour.into()),

@@ -7,7 +7,7 @@ use std::collections::VecDeque;
 use klar_base::ids::{BrokerId, PartitionIndex};
 use klar_client::{ClientError, PartitionPlacement, PlacementRequest};
 use klar_inspect::amounts::pluralize;
-use klar_inspect::{Failure, NamedPartition};
+use klar_inspect::{Failure, NamedPartition, SHARE_STATE_TOPIC};
 use klar_wire::ErrorCode;
 
 /// What a batch does after a response.
@@ -161,5 +161,8 @@ impl BatchQueue {
 }
 
 fn is_internal_topic(name: &str) -> bool {
-    matches!(name, "__consumer_offsets" | "__transaction_state")
+    matches!(
+        name,
+        "__consumer_offsets" | "__transaction_state" | SHARE_STATE_TOPIC
+    )
 }

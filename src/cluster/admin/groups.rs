@@ -212,13 +212,13 @@ fn success_message(group: &str, change: &GroupChange) -> String {
 /// Says which offsets could not be deleted. OffsetDelete fails per partition, so some of several may have been deleted.
 fn change_failure(group: &str, change: &GroupChange, error: &ClientError) -> Failure {
     let mut failure = group_failure(error);
-    if matches!(error, ClientError::Broker { code, .. } if *code == ErrorCode::GroupIdNotFound.code())
+    if error.code() == Some(ErrorCode::GroupIdNotFound)
         && let Some((what, what_to_do)) = explain_missing_group(change)
     {
         (failure.what, failure.what_to_do) = (what.to_owned(), what_to_do.to_owned());
     }
-    if let (GroupChange::DeleteShareOffsets(_), ClientError::Broker { code, .. }) = (change, error)
-        && *code == ErrorCode::UnknownTopicOrPartition.code()
+    if matches!(change, GroupChange::DeleteShareOffsets(_))
+        && error.code() == Some(ErrorCode::UnknownTopicOrPartition)
     {
         failure.what = "one of the topics does not exist, or the group has no state for it".into();
         failure.what_to_do = "`klar ctl share-groups describe` shows which offsets remain.".into();

@@ -283,10 +283,7 @@ fn to_notice(event: GroupEvent) -> ConsumerNotice {
 /// Explains why a member cannot stay. A share group with the same id gives one of two errors, depending on the protocol.
 fn member_failure(error: &ClientError) -> Failure {
     let mut failure = error.to_failure();
-    if let ClientError::Broker { code, .. } = error
-        && let Some(ErrorCode::GroupIdNotFound | ErrorCode::InconsistentGroupProtocol) =
-            ErrorCode::from_code(*code)
-    {
+    if let Some(ErrorCode::GroupIdNotFound | ErrorCode::InconsistentGroupProtocol) = error.code() {
         failure.what_to_do = "Use the protocol and assignor of the group's other members. Only share consumers can join a share group.".into();
     }
     failure

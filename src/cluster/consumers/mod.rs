@@ -194,7 +194,7 @@ impl RunningConsumers {
             ShareBehaviour::Accept => "accepts each record",
             ShareBehaviour::Release => "releases each record",
             ShareBehaviour::Reject => "rejects each record",
-            ShareBehaviour::Manual => "holds each record until it is told what to do",
+            ShareBehaviour::Manual => "holds each record until you accept, release or reject it",
             ShareBehaviour::Hang => "hangs",
         };
         self.succeed(id, format!("Consumer {consumer} now {does}."));

@@ -157,7 +157,7 @@ impl ShareWorker {
                 name: "NO_RECORD_HELD".into(),
                 what: format!("consumer {number} holds no record"),
                 what_to_do:
-                    "With the behaviour manual, it holds each record until it is told what to do."
+                    "With the behaviour manual, it holds each record until you accept, release or reject it."
                         .into(),
             });
         };
@@ -346,7 +346,7 @@ impl ShareWorker {
             return result;
         };
         let mut failure = self.explain(error);
-        if error_code(error) == Some(ErrorCode::InvalidRecordState) {
+        if error.code() == Some(ErrorCode::InvalidRecordState) {
             self.counts.expired += 1;
             self.consumer.abandon(delivery);
             self.forget(now, |held| held.id == delivery.id);
@@ -377,7 +377,7 @@ impl ShareWorker {
 
     fn explain(&self, error: &ClientError) -> Failure {
         let mut failure = error.to_failure();
-        match error_code(error) {
+        match error.code() {
             Some(ErrorCode::InvalidRecordState) => {
                 failure.what = "the consumer no longer has its lock".into();
                 failure.what_to_do = "Acknowledge or renew it sooner, or raise the group's share.record.lock.duration.ms.".into();
@@ -440,13 +440,6 @@ fn automatic_acknowledgement(behaviour: ShareBehaviour) -> Option<AcknowledgeTyp
         ShareBehaviour::Release => Some(AcknowledgeType::Release),
         ShareBehaviour::Reject => Some(AcknowledgeType::Reject),
         ShareBehaviour::Manual | ShareBehaviour::Hang => None,
-    }
-}
-
-fn error_code(error: &ClientError) -> Option<ErrorCode> {
-    match error {
-        ClientError::Broker { code, .. } => ErrorCode::from_code(*code),
-        _ => None,
     }
 }
 

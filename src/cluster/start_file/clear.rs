@@ -18,9 +18,6 @@ use super::share_groups::remove_share_groups;
 use crate::job::JobContext;
 use crate::link::CreatedSecurity;
 
-/// The errors that mean that a group or topic is already deleted.
-const ALREADY_DELETED_ERRORS: [&str; 2] = ["GROUP_ID_NOT_FOUND", "UNKNOWN_TOPIC_OR_PARTITION"];
-
 /// Prepares a cluster for applying the file: clears all faults, stops klar's own clients, deletes groups, topics,
 /// users, ACLs and quotas, and forgets the traffic. Topics that match the file and were never written to are kept.
 /// Returns a snapshot without what was deleted.
@@ -247,15 +244,9 @@ async fn delete(
     let of_topics = topics
         .iter()
         .map(|name| (format!("topic {name}"), id(name)));
-    let is_gone = |failure: &Failure| {
-        ALREADY_DELETED_ERRORS
-            .iter()
-            .any(|name| failure.name.starts_with(name))
-    };
     let mut gone = BTreeSet::new();
     for ((subject, id), result) in of_groups.chain(of_topics).zip(ended) {
-        let was_gone = result.as_ref().is_err_and(is_gone);
-        if was_gone || report.record(&subject, "removed", result).is_some() {
+        if report.record_deletion(&subject, result) {
             gone.extend(id);
         }
     }

@@ -4,6 +4,9 @@ use klar_inspect::{CommandSuccess, CreatedResources, Failure};
 
 use crate::link::CreatedSecurity;
 
+/// The errors that mean that a group or topic is already deleted.
+const ALREADY_DELETED_ERRORS: [&str; 2] = ["GROUP_ID_NOT_FOUND", "UNKNOWN_TOPIC_OR_PARTITION"];
+
 /// How many items a result lists by name; the rest are counted.
 const MAX_LISTED: usize = 8;
 
@@ -41,6 +44,19 @@ impl StartFileReport {
                 None
             }
         }
+    }
+
+    /// Records the result of a deletion, unless the subject was already deleted. Returns whether it is gone.
+    pub fn record_deletion(
+        &mut self,
+        subject: &str,
+        result: Result<CommandSuccess, Failure>,
+    ) -> bool {
+        let was_gone = result.as_ref().is_err_and(|failure| {
+            let mut names = ALREADY_DELETED_ERRORS.iter();
+            names.any(|name| failure.name.starts_with(name))
+        });
+        was_gone || self.record(subject, "removed", result).is_some()
     }
 
     pub fn add_done(&mut self, done: String) {

@@ -7,12 +7,11 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use klar_base::ids::{Offset, PartitionIndex};
-use klar_client::admin_requests::{GROUP_RESOURCE, describe_configs};
+use klar_client::admin_requests::{GROUP_RESOURCE, SOURCE_GROUP, describe_configs};
 use klar_client::{ClientError, RawRequest};
 use klar_inspect::{
     ClusterSnapshot, Command, Failure, SHARE_STATE_TOPIC, ShareCommand, ShareGroupSnapshot,
 };
-use klar_survey::GROUP_CONFIG_SOURCE;
 use klar_wire::ApiKey;
 use klar_wire::messages::describe_configs::DescribeConfigsResponse;
 use klar_wire::messages::list_config_resources::{
@@ -68,7 +67,7 @@ async fn read_configs(
         let described = connection.call(call, DescribeConfigsResponse::decode);
         for result in described.await.map_err(to_failure)?.results {
             let configs = result.configs.into_iter();
-            let own = configs.filter(|config| config.config_source == GROUP_CONFIG_SOURCE);
+            let own = configs.filter(|config| config.config_source == SOURCE_GROUP);
             let own = own.map(|config| (config.name, config.value.unwrap_or_default()));
             groups.insert(result.resource_name, own.collect());
         }
@@ -235,7 +234,7 @@ pub async fn remove_share_groups(
         let name = group.group.clone();
         let subject = format!("share group {name}");
         let deleted = context.run(Command::DeleteGroup { group: name }).await;
-        report.record(&subject, "removed", deleted);
+        report.record_deletion(&subject, deleted);
     }
     for (group, configs) in read_configs(context, is_chosen).await? {
         let kept = kept.iter().find(|kept| kept.name == group);

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use klar_base::ids::{BrokerId, PartitionIndex, Time};
-use klar_client::admin_requests::GROUP_RESOURCE;
+use klar_client::admin_requests::{GROUP_RESOURCE, SOURCE_GROUP};
 use klar_inspect::{
     EventKind, Isolation, ShareGroupSettings, ShareGroupSnapshot, ShareMemberSnapshot,
     SharePartitionSnapshot, one_line,
@@ -24,9 +24,6 @@ use super::members::sorted_assignment;
 use super::settings::{decode_results, display_value, request_configs};
 use super::{ProbeDecodeResult, ProbeDecoder, ProbeEncodeResult, ProbeEncoder, valid_offset};
 use crate::model::{RemoteClusterModel, non_empty, update};
-
-/// Kafka's config source for a value that is set on the group itself.
-pub const GROUP_CONFIG_SOURCE: i8 = 8;
 
 #[derive(Default)]
 pub struct SurveyedShareGroup {
@@ -258,7 +255,7 @@ fn share_settings(configs: &[DescribeConfigsResourceResult]) -> ShareGroupSettin
     };
     let is = |name: &str, word: &str| text(name).is_some_and(|v| v.eq_ignore_ascii_case(word));
     let own = configs.iter();
-    let own = own.filter(|config| config.config_source == GROUP_CONFIG_SOURCE);
+    let own = own.filter(|config| config.config_source == SOURCE_GROUP);
     let own = own.map(|config| (one_line(&config.name).into(), display_value(config)));
     let delivery_count_limit = number("share.delivery.count.limit", 5);
     ShareGroupSettings {
