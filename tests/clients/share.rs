@@ -259,6 +259,9 @@ fn verify_record(position: RecordPosition, history: &RecordHistory, is_archived:
             history.completed_at_us.is_none(),
             "accepted and archived: {record}"
         );
+    } else if offset % 10 == 3 {
+        let was_retried = history.deliveries.iter().any(|(_, count)| *count > 1);
+        assert!(was_retried, "released and never delivered again: {record}");
     }
 }
 
