@@ -537,7 +537,9 @@ fn all_sources() -> Vec<(String, String)> {
 fn every_invariant_that_the_source_names_is_documented() {
     let page = fs::read_to_string(root().join("docs/invariants.md")).unwrap();
     // As in "(D1, E3)" and in `fn e3_an_unclean_election…`.
-    let named = Regex::new(r"\b([DHEKPTC][1-9]|V[12])\b|\bfn ([dhekptc][1-9]|v[12])_").unwrap();
+    let named =
+        Regex::new(r"\b([DHEKPTC][1-9]|S[1-4]|V[12])\b|\bfn ([dhekptc][1-9]|s[1-4]|v[12])_")
+            .unwrap();
     let mut broken = BTreeSet::new();
     for (path, text) in all_sources() {
         for found in named.captures_iter(&text) {

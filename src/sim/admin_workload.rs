@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 
 use klar_base::ids::Time;
-use klar_client::{AdminClient, AdminRequest, ClientError, OperationId};
+use klar_client::{AdminClient, AdminRequest, ClientError, GroupChange, OperationId};
 use klar_wire::ErrorCode;
 
 use super::clients::{WorkloadContext, client_config};
@@ -22,15 +22,24 @@ pub(super) enum AdminTask {
     /// Adds partitions up to this total.
     Grow(u32, i32),
     Delete(u32),
+    /// Creates the dead-letter topic, or configures a share group.
+    PrepareShareGroups,
     /// A best-effort operation. Successes are counted under this name.
     Try(&'static str),
+}
+
+/// What a task asks of the admin client.
+#[derive(Clone)]
+enum AdminCall {
+    Request(AdminRequest),
+    ChangeGroup(String, GroupChange),
 }
 
 /// The admin client of a run, with its pending tasks.
 pub(super) struct AdminWorkload {
     admin: AdminClient,
-    in_flight: BTreeMap<OperationId, (AdminTask, AdminRequest)>,
-    retries: Vec<(Time, AdminTask, AdminRequest)>,
+    in_flight: BTreeMap<OperationId, (AdminTask, AdminCall)>,
+    retries: Vec<(Time, AdminTask, AdminCall)>,
     /// The tasks completed since this list was last taken, except [`AdminTask::Try`].
     pub done: Vec<AdminTask>,
     /// Required tasks that failed.
@@ -63,8 +72,25 @@ impl AdminWorkload {
 
     /// Starts a task.
     pub fn submit(&mut self, now: Time, task: AdminTask, request: AdminRequest) {
-        let id = self.admin.request(now, request.clone());
-        self.in_flight.insert(id, (task, request));
+        self.start(now, task, AdminCall::Request(request));
+    }
+
+    pub fn configure_group(
+        &mut self,
+        now: Time,
+        group: String,
+        configs: Vec<(String, Option<String>)>,
+    ) {
+        let call = AdminCall::ChangeGroup(group, GroupChange::AlterConfigs(configs));
+        self.start(now, AdminTask::PrepareShareGroups, call);
+    }
+
+    fn start(&mut self, now: Time, task: AdminTask, call: AdminCall) {
+        let id = match call.clone() {
+            AdminCall::Request(request) => self.admin.request(now, request),
+            AdminCall::ChangeGroup(group, change) => self.admin.change_group(now, group, change),
+        };
+        self.in_flight.insert(id, (task, call));
     }
 
     /// The required tasks that are not complete.
@@ -115,9 +141,9 @@ impl AdminWorkload {
             .into_iter()
             .partition(|(at, ..)| *at <= now);
         self.retries = later;
-        let due: Vec<(Time, AdminTask, AdminRequest)> = due;
+        let due: Vec<(Time, AdminTask, AdminCall)> = due;
         for (_, task, request) in &due {
-            self.submit(now, *task, request.clone());
+            self.start(now, *task, request.clone());
         }
         !due.is_empty()
     }
@@ -130,6 +156,7 @@ impl AdminTask {
             AdminTask::Make(_) => "topics made",
             AdminTask::Grow(..) => "topics grown",
             AdminTask::Delete(_) => "topics deleted",
+            AdminTask::PrepareShareGroups => "share groups prepared",
             AdminTask::Try(name) => name,
         }
     }
@@ -145,7 +172,10 @@ fn classify_result(task: AdminTask, answer: &Result<(), ClientError>) -> AdminTa
     match (task, error) {
         (AdminTask::Try(_), _) => AdminTaskOutcome::Dropped,
         // An earlier attempt succeeded, and its response was lost.
-        (AdminTask::Make(_), Some(ErrorCode::TopicAlreadyExists))
+        (
+            AdminTask::Make(_) | AdminTask::PrepareShareGroups,
+            Some(ErrorCode::TopicAlreadyExists),
+        )
         | (AdminTask::Grow(..), Some(ErrorCode::InvalidPartitions))
         | (AdminTask::Delete(_), Some(ErrorCode::UnknownTopicOrPartition)) => {
             AdminTaskOutcome::Done
@@ -157,9 +187,10 @@ fn classify_result(task: AdminTask, answer: &Result<(), ClientError>) -> AdminTa
         (_, None | Some(ErrorCode::UnknownServerError)) => AdminTaskOutcome::Retry,
         (_, Some(error)) if error.retriable() => AdminTaskOutcome::Retry,
         // Too few brokers are registered or up for it.
-        (AdminTask::Make(_) | AdminTask::Grow(..), Some(ErrorCode::InvalidReplicationFactor)) => {
-            AdminTaskOutcome::Retry
-        }
+        (
+            AdminTask::Make(_) | AdminTask::Grow(..) | AdminTask::PrepareShareGroups,
+            Some(ErrorCode::InvalidReplicationFactor),
+        ) => AdminTaskOutcome::Retry,
         (_, Some(_)) => AdminTaskOutcome::Failed(format!("{task:?}: {answer:?}")),
     }
 }

@@ -11,6 +11,7 @@ use super::history::ClientHistory;
 use super::member::SimGroupMember;
 use super::producer::SimProducer;
 use super::report::SimCounters;
+use super::share_consumer::SimShareConsumer;
 use super::txn_producer::SimTxnProducer;
 
 /// A broker's port is this plus its id.
@@ -32,6 +33,7 @@ pub(super) enum SimWorkload {
     Consumer(Box<SimConsumer>),
     Member(Box<SimGroupMember>),
     TxnProducer(Box<SimTxnProducer>),
+    ShareConsumer(Box<SimShareConsumer>),
     Admin(Box<AdminWorkload>),
 }
 
@@ -57,6 +59,7 @@ impl SimClient {
             SimWorkload::Consumer(consumer) => &mut consumer.consumer,
             SimWorkload::Member(member) => &mut member.consumer,
             SimWorkload::TxnProducer(txn_producer) => &mut txn_producer.process,
+            SimWorkload::ShareConsumer(member) => &mut member.consumer,
             SimWorkload::Admin(admin) => admin.admin(),
         }
     }
@@ -68,6 +71,7 @@ impl SimClient {
             SimWorkload::Consumer(consumer) => consumer.work(context),
             SimWorkload::Member(member) => member.work(context),
             SimWorkload::TxnProducer(txn_producer) => txn_producer.work(context),
+            SimWorkload::ShareConsumer(member) => member.work(context),
             SimWorkload::Admin(admin) => admin.work(context),
         }
     }
@@ -79,6 +83,7 @@ impl SimClient {
             SimWorkload::Consumer(consumer) => consumer.due(),
             SimWorkload::Member(member) => member.due(),
             SimWorkload::TxnProducer(txn_producer) => txn_producer.due(),
+            SimWorkload::ShareConsumer(member) => member.due(),
             SimWorkload::Admin(admin) => admin.due(),
         };
         due.into_iter().chain(self.machine().next_wakeup()).min()

@@ -14,7 +14,9 @@ use klar_inspect::Isolation;
 use super::clients::{WorkloadContext, client_config};
 use super::history::{ConsumerPoll, SimPartitionId};
 use super::payload;
+use super::plan_share_groups::{DEAD_LETTER_PARTITIONS, DEAD_LETTER_TOPIC};
 use super::schedule::SimConsumerPlan;
+use super::share_history::ObservedDeadLetter;
 
 /// The most bytes that a batch may decompress to, far more than the simulator writes.
 const EXPANSION_BYTES: usize = 16 * 1024 * 1024;
@@ -89,6 +91,14 @@ impl SimConsumer {
         };
         self.partitions
             .insert((topic.to_owned(), partition), followed);
+    }
+
+    /// Starts reading the dead letters. No producer of the run wrote them, so the history does not list their partitions.
+    pub fn add_dead_letter_topic(&mut self, now: Time) {
+        let unused_ids = (0..=u16::MAX).rev().map(SimPartitionId);
+        for (index, id) in (0..DEAD_LETTER_PARTITIONS).zip(unused_ids) {
+            self.add_partition(now, id, DEAD_LETTER_TOPIC, PartitionIndex(index));
+        }
     }
 
     /// Stops reading a topic's partitions.
@@ -271,6 +281,14 @@ impl SimConsumer {
         let mut records = Vec::new();
         let mut damaged = Vec::new();
         let visited = fetched.visit(EXPANSION_BYTES, |record| {
+            if fetched.topic == DEAD_LETTER_TOPIC {
+                context.counters.count("dead letters read");
+                match ObservedDeadLetter::parse(record) {
+                    Some(letter) => context.history.shares.dead_letters.push(letter),
+                    None => damaged.push(record.offset),
+                }
+                return;
+            }
             match payload::decode_record(record) {
                 Some((number, true)) => records.push((record.offset, number)),
                 _ => damaged.push(record.offset),

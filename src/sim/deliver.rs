@@ -144,6 +144,7 @@ impl SimWorld {
             BrokerMessage::Closed(why) => {
                 client.links.remove(&link);
                 client.machine().on_disconnected(now, link, why);
+                self.note_interruption(number);
             }
         }
         self.run_client(number);
@@ -209,6 +210,12 @@ impl SimWorld {
             broken = std::mem::take(&mut member.violations);
             over = member.is_over(self.now);
         }
+        if let SimWorkload::ShareConsumer(member) = &mut client.role {
+            over = member.is_over(self.now);
+            for (kind, what) in std::mem::take(&mut member.violations) {
+                self.report_violation(kind, what);
+            }
+        }
         for what in broken {
             self.report_violation("group", what);
         }
@@ -238,6 +245,7 @@ impl SimWorld {
                 }
             }
             ClientAction::Close { link } => {
+                self.note_interruption(number);
                 if let Some(id) = self.clients[number].links.remove(&link) {
                     self.hang_up(id);
                 }

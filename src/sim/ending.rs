@@ -20,12 +20,16 @@ impl SimWorld {
                 let idle = |client: &SimClient| match &client.role {
                     SimWorkload::Producer(writer) => writer.is_idle(),
                     SimWorkload::Admin(admin) => admin.is_idle(),
-                    SimWorkload::Consumer(_) => true,
+                    SimWorkload::Consumer(_) | SimWorkload::ShareConsumer(_) => true,
                     SimWorkload::Member(member) => member.is_settled(),
                     SimWorkload::TxnProducer(txn_producer) => txn_producer.is_settled(),
                 };
                 let idle = self.clients.iter().all(idle) && self.groups_own_all_partitions();
-                if idle && self.leaders_agree() && self.transactions_are_over() {
+                if idle
+                    && self.leaders_agree()
+                    && self.transactions_are_over()
+                    && self.share_groups_are_done()
+                {
                     self.begin_final_read();
                 }
             }
@@ -102,7 +106,10 @@ impl SimWorld {
             read_committed,
         };
         self.last_client_id += 1;
-        let reader = SimConsumer::new(&plan, self.last_client_id, self.schedule.brokers, true);
+        let mut reader = SimConsumer::new(&plan, self.last_client_id, self.schedule.brokers, true);
+        if self.schedule.has_dead_letters() && !read_committed {
+            reader.add_dead_letter_topic(self.now);
+        }
         let mut role = SimWorkload::Consumer(Box::new(reader));
         self.add_topics_to(&mut role);
         self.clients.push(SimClient::new(role));
@@ -139,6 +146,7 @@ impl SimWorld {
             match &mut client.role {
                 SimWorkload::Consumer(reader) => reader.drop_all(),
                 SimWorkload::Member(member) => member.retire(),
+                SimWorkload::ShareConsumer(member) => member.retire(),
                 // They have nothing left to read.
                 SimWorkload::TxnProducer(_) | SimWorkload::Producer(_) | SimWorkload::Admin(_) => {}
             }
@@ -197,6 +205,9 @@ impl SimWorld {
             let all = self.topics.values().flatten();
             let all: Vec<String> = all.map(|place| self.history.name(*place)).collect();
             what.push(format!("groups are to have {}", all.join(", ")));
+        }
+        if self.phase == SimPhase::Settling {
+            what.extend(self.describe_share_backlog());
         }
         self.report_violation("stuck", what.join("; "));
     }

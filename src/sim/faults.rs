@@ -13,6 +13,7 @@ use super::connections::BrokerMessage;
 use super::node::disk_fault;
 use super::producer::SimProducer;
 use super::schedule::{SimFault, SimProducerPlan, SimSchedule};
+use super::share_consumer::MIN_FINAL_POLL_RECORDS;
 use super::world::{SimEvent, SimPhase, SimWorld, SyncWork, panic_message};
 
 /// A broker that could not start on a failing disk tries again after this, milliseconds.
@@ -281,6 +282,7 @@ impl SimWorld {
             return;
         }
         self.counters.count("client replaced");
+        self.note_interruption(number + 1);
         let role = self.new_client(number);
         let client = &mut self.clients[number + 1];
         let links = std::mem::take(&mut client.links);
@@ -389,6 +391,9 @@ impl SimWorld {
         }
         for member in &mut self.schedule.members {
             member.slow_ms = 0;
+        }
+        for consumer in &mut self.schedule.share_consumers {
+            consumer.max_poll_records = consumer.max_poll_records.max(MIN_FINAL_POLL_RECORDS);
         }
         self.last_client_id += 1;
         self.probe = self.last_client_id;

@@ -10,6 +10,7 @@ use klar_base::ids::{Offset, PartitionIndex};
 
 use super::compaction_model::CompactionHistory;
 use super::group_history::GroupHistory;
+use super::share_history::ShareHistory;
 use super::transaction_history::TransactionHistory;
 
 /// A partition, as an index into [`ClientHistory::partitions`].
@@ -35,6 +36,8 @@ pub struct ClientHistory {
     pub groups: GroupHistory,
     /// What producers did in transactions.
     pub transactions: TransactionHistory,
+    /// What share groups delivered and acknowledged.
+    pub shares: ShareHistory,
     clock: u64,
 }
 

@@ -14,6 +14,7 @@ use klar_storage::{Disk, MemoryDisk};
 use klar_wire::records::batches;
 
 use super::isr_invariants;
+use super::leader_terms::LeaderTerms;
 use super::node::SimNode;
 use super::schedule::SimSchedule;
 
@@ -37,6 +38,8 @@ pub(super) struct ClusterInvariants {
     lossy_topics: BTreeSet<String>,
     /// Replicas with a flipped bit that has not been detected and repaired yet.
     pub corrupted: BTreeSet<(BrokerId, SimPartitionName)>,
+    /// Recorded only in runs with share groups.
+    pub leader_terms: Option<LeaderTerms>,
 }
 
 /// The code of a violated invariant, and a description.
@@ -64,6 +67,7 @@ impl ClusterInvariants {
         let may_lose = topics.filter(|(number, _)| schedule.may_lose_by_election(*number));
         ClusterInvariants {
             lossy_topics: may_lose.map(|(_, topic)| topic.name.clone()).collect(),
+            leader_terms: (!schedule.share_groups.is_empty()).then(LeaderTerms::default),
             ..ClusterInvariants::default()
         }
     }
@@ -92,6 +96,9 @@ impl ClusterInvariants {
             Some((*id, node.incarnation, snapshot))
         });
         let snapshots: Vec<(BrokerId, u32, BrokerStateSnapshot)> = snapshots.collect();
+        if let Some(terms) = &mut self.leader_terms {
+            terms.observe(&snapshots, now);
+        }
         for (id, incarnation, snapshot) in &snapshots {
             let quorum = &snapshot.quorum;
             if quorum.leader == Some(*id) && has_other_brokers(*id, snapshot) {

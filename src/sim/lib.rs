@@ -10,8 +10,8 @@
 //! clocks; running many seeds at once is up to the caller. `planted_bugs` lists the bugs that it must catch.
 //!
 //! Reading order: `schedule`, `plan`, `world` (the loop), `node` (one simulated broker), `connections`, `faults`, `bit_rot`,
-//! `clients`, `txn_producer`, `history`, `checker`, `compaction_model`, `txn_checker`, then `invariants`, `isr_invariants` and
-//! `txn_invariants` (what holds between brokers), and `shrink`.
+//! `clients`, `txn_producer`, `history`, `checker`, `compaction_model`, `txn_checker`, `share_consumer`, `share_checker`,
+//! then `invariants`, `isr_invariants` and `txn_invariants` (what holds between brokers), and `shrink`.
 
 #![deny(clippy::disallowed_methods, clippy::disallowed_types)]
 
@@ -30,6 +30,7 @@ mod group_history;
 mod history;
 mod invariants;
 mod isr_invariants;
+mod leader_terms;
 mod member;
 mod node;
 mod payload;
@@ -37,6 +38,7 @@ mod plan;
 mod plan_cluster;
 mod plan_compaction;
 mod plan_members;
+mod plan_share_groups;
 mod plan_transactions;
 #[cfg(any(test, feature = "plants"))]
 mod planted_bugs;
@@ -47,6 +49,10 @@ mod profiles;
 mod report;
 mod rng;
 mod schedule;
+mod share_checker;
+mod share_consumer;
+mod share_groups;
+mod share_history;
 mod shrink;
 mod topics;
 mod trace;

@@ -1,6 +1,6 @@
 //! The values that simulated producers write. Each identifies itself, so a consumer can verify what it received.
 
-use klar_wire::records::RecordView;
+use klar_wire::records::{OwnedRecord, RecordView};
 
 /// Bytes of a value's own number at its front.
 const NUMBER_BYTES: usize = 8;
@@ -17,6 +17,13 @@ pub(super) fn value(number: u64, bytes: usize) -> Vec<u8> {
 pub(super) fn decode_record(record: &RecordView<'_>) -> Option<(u64, bool)> {
     let headers = || record.headers().find_map(|(_, value)| value);
     record.value.or_else(headers).and_then(decode_value)
+}
+
+/// The number of a record that owns its bytes, unless they are damaged.
+pub(super) fn decode_owned_record(record: &OwnedRecord) -> Option<u64> {
+    let headers = || record.headers.iter().find_map(|(_, value)| value.as_ref());
+    let (number, is_intact) = decode_value(record.value.as_ref().or_else(headers)?)?;
+    is_intact.then_some(number)
 }
 
 /// The number of a value read, and whether its bytes are the ones written.

@@ -14,6 +14,7 @@ use super::bit_rot;
 use super::plan_cluster;
 use super::plan_compaction;
 use super::plan_members;
+use super::plan_share_groups;
 use super::plan_transactions;
 use super::profiles::{SimFaultKind, SimProfile};
 use super::rng::stream;
@@ -57,6 +58,7 @@ pub fn plan(seed: u64, profile: &SimProfile) -> SimSchedule {
     let last_ms = schedule.length_ms - QUIET_END_MS;
     plan_members::plan(&mut schedule, profile.groups, FIRST_FAULT_MS, last_ms);
     plan_transactions::plan(&mut schedule, profile.transactions);
+    plan_share_groups::plan(&mut schedule, profile.share_groups);
     // A separate stream keeps the rest of the seed's schedule unchanged.
     let rng = &mut stream(seed, 6);
     if rng.random_range(0..8) < profile.bit_rot

@@ -21,6 +21,8 @@ pub struct SimProfile {
     pub(super) compacts: u32,
     /// How many of eight runs have transactions.
     pub(super) transactions: u32,
+    /// How many of eight runs have share groups.
+    pub(super) share_groups: u32,
 }
 
 /// Kinds of fault a run may have.
@@ -83,6 +85,7 @@ pub const PROFILES: &[SimProfile] = &[
         groups: 4,
         compacts: 2,
         transactions: 0,
+        share_groups: 2,
     },
     SimProfile {
         name: "rot",
@@ -104,6 +107,7 @@ pub const PROFILES: &[SimProfile] = &[
         groups: 4,
         compacts: 2,
         transactions: 0,
+        share_groups: 2,
     },
     SimProfile {
         name: "replicas",
@@ -126,6 +130,7 @@ pub const PROFILES: &[SimProfile] = &[
         groups: 4,
         compacts: 2,
         transactions: 0,
+        share_groups: 1,
     },
     SimProfile {
         name: "groups",
@@ -147,6 +152,7 @@ pub const PROFILES: &[SimProfile] = &[
         groups: 8,
         compacts: 2,
         transactions: 0,
+        share_groups: 1,
     },
     SimProfile {
         name: "compaction",
@@ -173,6 +179,7 @@ pub const PROFILES: &[SimProfile] = &[
         groups: 2,
         compacts: 8,
         transactions: 0,
+        share_groups: 2,
     },
     SimProfile {
         name: "transactions",
@@ -196,6 +203,7 @@ pub const PROFILES: &[SimProfile] = &[
         groups: 0,
         transactions: 8,
         compacts: 0,
+        share_groups: 2,
     },
     SimProfile {
         name: "transactions-disk",
@@ -218,6 +226,20 @@ pub const PROFILES: &[SimProfile] = &[
         groups: 0,
         compacts: 2,
         transactions: 8,
+        share_groups: 2,
+    },
+    SimProfile {
+        name: "shares",
+        about: "one to four brokers and share groups whose consumers hang, crash and leave, with any faults",
+        kinds: ALL,
+        brokers: (1, 4),
+        lengths_ms: &[8_000, 20_000],
+        isr_churn: false,
+        bit_rot: 1,
+        groups: 1,
+        compacts: 2,
+        transactions: 2,
+        share_groups: 8,
     },
     SimProfile {
         name: "swarm",
@@ -230,6 +252,7 @@ pub const PROFILES: &[SimProfile] = &[
         groups: 4,
         compacts: 2,
         transactions: 0,
+        share_groups: 2,
     },
     SimProfile {
         name: "calm",
@@ -242,6 +265,7 @@ pub const PROFILES: &[SimProfile] = &[
         groups: 0,
         compacts: 0,
         transactions: 0,
+        share_groups: 0,
     },
     SimProfile {
         name: "kills",
@@ -259,6 +283,7 @@ pub const PROFILES: &[SimProfile] = &[
         groups: 4,
         compacts: 2,
         transactions: 0,
+        share_groups: 2,
     },
     SimProfile {
         name: "disk",
@@ -277,6 +302,7 @@ pub const PROFILES: &[SimProfile] = &[
         groups: 2,
         compacts: 2,
         transactions: 0,
+        share_groups: 2,
     },
     SimProfile {
         name: "net",
@@ -297,5 +323,6 @@ pub const PROFILES: &[SimProfile] = &[
         groups: 4,
         compacts: 2,
         transactions: 0,
+        share_groups: 2,
     },
 ];

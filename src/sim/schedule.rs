@@ -37,6 +37,10 @@ pub struct SimSchedule {
     pub members: Vec<SimMemberPlan>,
     #[serde(default)]
     pub transactors: Vec<SimTxnProducerPlan>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub share_groups: Vec<SimShareGroupPlan>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub share_consumers: Vec<SimShareConsumerPlan>,
     /// The percentage of transaction-ending requests that are delivered a second time, late.
     #[serde(default)]
     pub late_ends: u32,
@@ -125,6 +129,44 @@ pub struct SimTxnProducerPlan {
     pub transforms: Option<u32>,
     /// The group's assignor, as in [`SimMemberPlan`].
     pub assignor: String,
+}
+
+/// The configuration of a share group.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SimShareGroupPlan {
+    /// Otherwise it subscribes to all topics.
+    pub only_first_topic: bool,
+    pub lock_ms: i64,
+    pub delivery_limit: i16,
+    pub max_locks: u32,
+    pub read_committed: bool,
+    /// Whether it has a dead-letter topic.
+    pub dead_letters: bool,
+    /// Whether a dead letter has the key and value of its record.
+    pub copies_records: bool,
+}
+
+/// A member of a share group. It accepts a record unless one of the percentages applies.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SimShareConsumerPlan {
+    /// An index into [`SimSchedule::share_groups`].
+    pub group: usize,
+    /// Whether `share.acquire.mode` is `record_limit`.
+    pub record_limit: bool,
+    pub max_poll_records: u32,
+    /// The longest time to process the records of one response.
+    pub processing_ms: u32,
+    pub released: u32,
+    pub rejected: u32,
+    pub renewed: u32,
+    /// The percentage of records that it acknowledges after their lock has probably expired.
+    pub late: u32,
+    /// The percentage of responses after which it does nothing until their locks have probably expired.
+    pub hangs: u32,
+    /// The percentage of responses after which it crashes.
+    pub crashes: u32,
+    /// The percentage of responses after which it leaves the group.
+    pub leaves: u32,
 }
 
 /// A fault and its time.
@@ -249,6 +291,8 @@ pub enum ScheduleError {
     Version(u32),
     #[error("a schedule names broker {0}, and it has {1}")]
     NoSuchBroker(BrokerId, u32),
+    #[error("a schedule names share group {0}, and it has {1}")]
+    NoSuchShareGroup(usize, usize),
 }
 
 impl SimSchedule {
@@ -282,6 +326,8 @@ impl SimSchedule {
             readers: Vec::new(),
             members: Vec::new(),
             transactors: Vec::new(),
+            share_groups: Vec::new(),
+            share_consumers: Vec::new(),
             late_ends: 0,
             faults: Vec::new(),
         }
@@ -303,6 +349,10 @@ impl SimSchedule {
             || self.faults.iter().any(is_unclean_election)
     }
 
+    pub(super) fn has_dead_letters(&self) -> bool {
+        self.share_groups.iter().any(|group| group.dead_letters)
+    }
+
     /// Serializes the schedule for a file.
     pub fn to_json(&self) -> String {
         serde_json::to_string_pretty(self).expect("schedules serialize to JSON")
@@ -321,6 +371,14 @@ impl SimSchedule {
         let known = |id: &BrokerId| (1..=schedule.brokers.cast_signed()).contains(&id.0);
         if let Some(unknown) = named.into_iter().find(|id| !known(id)) {
             return Err(ScheduleError::NoSuchBroker(unknown, schedule.brokers));
+        }
+        let groups = schedule.share_groups.len();
+        if let Some(plan) = schedule
+            .share_consumers
+            .iter()
+            .find(|plan| plan.group >= groups)
+        {
+            return Err(ScheduleError::NoSuchShareGroup(plan.group, groups));
         }
         Ok(schedule)
     }

@@ -41,6 +41,11 @@ pub fn shrink(
             smaller.transactors.remove(index);
             attempt(&mut best, smaller);
         }
+        for index in (0..best.share_consumers.len()).rev() {
+            let mut smaller = best.clone();
+            smaller.share_consumers.remove(index);
+            attempt(&mut best, smaller);
+        }
         // Remove members from the end, because faults refer to them by index.
         while let Some(fewer) = best.without_last_member() {
             if !attempt(&mut best, fewer) {

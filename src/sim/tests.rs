@@ -64,3 +64,36 @@ fn a_run_stops_where_it_is_told_to() {
     let report = run(&plan(1, &PROFILES[0]), watch);
     assert_eq!(report.events, 100);
 }
+
+/// `KLAR_SEEDS=shares:1:300 cargo test --profile sim -p klar-sim --lib -- --ignored --nocapture many_seeds` runs 300 seeds
+/// of a profile from seed 1 on, as `klar sim` does, without building the rest of the program. A single seed is
+/// printed with its schedule and its trace.
+#[test]
+#[ignore = "takes minutes, and a range of seeds"]
+fn many_seeds_pass() {
+    let wanted = std::env::var("KLAR_SEEDS").expect("PROFILE:FIRST:COUNT");
+    let [name, first, count] = wanted.split(':').collect::<Vec<_>>()[..] else {
+        panic!("KLAR_SEEDS is not PROFILE:FIRST:COUNT");
+    };
+    let (mut counters, mut failed) = (SimCounters::default(), Vec::new());
+    for seed in (first.parse::<u64>().unwrap()..).take(count.parse().unwrap()) {
+        let (schedule, mut trace) = (plan(seed, profile(name)), TraceOptions::default());
+        if count == "1" {
+            println!("{}", schedule.to_json());
+            trace.on_event = Some(Box::new(|number, time, line| {
+                println!("{number:>8} {:>6} ms  {line}", time.as_ms() % 1_000_000);
+            }));
+        }
+        let report = run(&schedule, trace);
+        counters.merge(&report.counters);
+        for violation in &report.violations {
+            println!("seed {seed}: {violation}");
+        }
+        if seed % 25 == 0 {
+            println!("ran up to seed {seed}");
+        }
+        failed.extend((!report.passed()).then_some(seed));
+    }
+    println!("{counters:?}");
+    assert!(failed.is_empty(), "{failed:?}");
+}

@@ -7,11 +7,17 @@ use super::admin_workload::AdminTask;
 use super::clients::SimWorkload;
 use super::history::{SendOutcome, SimPartitionId};
 use super::schedule::SimFault;
-use super::world::SimWorld;
+use super::world::{SimEvent, SimWorld};
+
+/// How often a topic checks whether the share groups are prepared, in milliseconds.
+const PREPARATION_POLL_MS: i64 = 20;
 
 impl SimWorld {
     /// Starts creating a topic of the schedule.
     pub(super) fn create_topic(&mut self, number: u32) {
+        if self.is_preparing_share_groups() {
+            return self.schedule_after_ms(PREPARATION_POLL_MS, SimEvent::CreateTopic(number));
+        }
         let topic = &self.schedule.topics[number as usize];
         let request = AdminRequest::CreateTopic {
             name: topic.name.clone(),
@@ -42,7 +48,7 @@ impl SimWorld {
                     self.open_partitions(topic, known);
                 }
             }
-            AdminTask::Delete(_) | AdminTask::Try(_) => {}
+            AdminTask::Delete(_) | AdminTask::PrepareShareGroups | AdminTask::Try(_) => {}
         }
     }
 
@@ -102,7 +108,7 @@ impl SimWorld {
                 SimWorkload::TxnProducer(txn_producer) => {
                     txn_producer.add_partition(*place, name, index)
                 }
-                SimWorkload::Admin(_) => {}
+                SimWorkload::ShareConsumer(_) | SimWorkload::Admin(_) => {}
             }
         }
     }
@@ -180,7 +186,7 @@ impl SimWorld {
                 SimWorkload::Consumer(reader) => reader.drop_topic(&name),
                 SimWorkload::Member(member) => member.drop_topic(&name),
                 SimWorkload::TxnProducer(txn_producer) => txn_producer.drop_topic(&name),
-                SimWorkload::Admin(_) => {}
+                SimWorkload::ShareConsumer(_) | SimWorkload::Admin(_) => {}
             }
         }
         let request = AdminRequest::DeleteTopic { name };
@@ -206,6 +212,8 @@ impl SimWorld {
             return;
         };
         let before = Offset(last * i64::from(percent) / 100);
+        let deleted = self.history.shares.deleted_before.entry(place).or_default();
+        *deleted = before.max(*deleted);
         let request = AdminRequest::DeleteRecords {
             topic: self.schedule.topics[topic as usize].name.clone(),
             before: vec![(partition, before)],

@@ -27,6 +27,8 @@ use super::producer::SimProducer;
 use super::report::{SimCounters, SimReport, SimViolation};
 use super::rng::{RngStreams, stream};
 use super::schedule::SimSchedule;
+use super::share_checker;
+use super::share_consumer::SimShareConsumer;
 use super::trace::{SimTrace, TraceOptions};
 use super::txn_checker;
 use super::txn_producer::SimTxnProducer;
@@ -167,11 +169,13 @@ impl SimWorld {
         let admin = AdminWorkload::new(self.schedule.brokers);
         self.clients
             .push(SimClient::new(SimWorkload::Admin(Box::new(admin))));
+        self.prepare_share_groups();
         let schedule = &self.schedule;
         let planned = schedule.writers.len()
             + schedule.readers.len()
             + schedule.members.len()
-            + schedule.transactors.len();
+            + schedule.transactors.len()
+            + schedule.share_consumers.len();
         for number in 0..planned {
             let role = self.new_client(number);
             self.clients.push(SimClient::new(role));
@@ -195,8 +199,8 @@ impl SimWorld {
         self.schedule_at(START.plus_ms(self.schedule.length_ms), SimEvent::Heal);
     }
 
-    /// Creates a client of the schedule. They are numbered producers first, then consumers, group members and
-    /// transactional producers.
+    /// Creates a client of the schedule. They are numbered producers first, then consumers, group members,
+    /// transactional producers and share consumers.
     pub(super) fn new_client(&mut self, number: usize) -> SimWorkload {
         self.last_client_id += 1;
         let (name, brokers) = (self.last_client_id, self.schedule.brokers);
@@ -220,14 +224,18 @@ impl SimWorld {
         role
     }
 
-    /// A member of a group or, after all of those, a transactional producer.
+    /// A member of a group, a transactional producer or a share consumer, numbered in this order.
     fn new_participant(&mut self, number: usize, name: u32, until: Time) -> SimWorkload {
         let schedule = &self.schedule;
         let members = schedule.members.len();
         if number < members {
             return SimWorkload::Member(Box::new(SimGroupMember::new(schedule, number, name)));
         }
-        let plan = &schedule.transactors[number - members];
+        let Some(plan) = schedule.transactors.get(number - members) else {
+            let number = number - members - schedule.transactors.len();
+            let consumer = SimShareConsumer::new(schedule, number, name, until);
+            return SimWorkload::ShareConsumer(Box::new(consumer));
+        };
         let transactions = &mut self.history.transactions;
         transactions.fence(plan.id, name);
         transactions.groups.extend(plan.transforms);
@@ -376,5 +384,10 @@ impl SimWorld {
         let found = found.chain(txn_checker::check(&self.history, guarantees));
         self.violations
             .extend(found.map(|anomaly| SimViolation::from_anomaly(event, &anomaly)));
+        if let Some(terms) = &self.invariants.leader_terms
+            && let Some((name, what)) = share_checker::check(&self.schedule, &self.history, terms)
+        {
+            self.report_violation(name, format!("{name}: {what}"));
+        }
     }
 }

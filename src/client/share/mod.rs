@@ -95,6 +95,11 @@ impl ShareConsumer {
         self.wants_records = false;
     }
 
+    /// Whether a call of [`fetch`](Self::fetch) has not been served or withdrawn yet.
+    pub fn wants_records(&self) -> bool {
+        self.wants_records
+    }
+
     /// Whether records may arrive without another call of [`fetch`](Self::fetch).
     pub fn is_fetching(&self) -> bool {
         let in_flight = |session: &LeaderSession| session.turn_end().is_some();

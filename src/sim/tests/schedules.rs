@@ -43,6 +43,12 @@ fn transactions_survive_failing_disks_and_power_losses() {
     run(&planned);
 }
 
+#[test]
+fn share_groups_complete_every_record() {
+    let profile = PROFILES.iter().find(|one| one.name == "shares").unwrap();
+    run(&[5, 16, 25].map(|seed| (format!("seed {seed}"), klar_sim::plan(seed, profile))));
+}
+
 /// Runs schedules on all cores; none may end with a violation.
 fn run(schedules: &[(String, SimSchedule)]) {
     let next = AtomicUsize::new(0);
