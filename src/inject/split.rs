@@ -454,7 +454,7 @@ pub(crate) fn set_error(api: ApiKey, result: &mut MessageStruct, error: ErrorCod
             result.set("group_state", text("Dead"));
         }
         // A client would take the zeros for broker 0.
-        (ApiKey::ShareFetch | ApiKey::ShareAcknowledge, ErrorCode::NotLeaderOrFollower) => {
+        (ApiKey::ShareFetch | ApiKey::ShareAcknowledge, _) => {
             if let Some(MessageValue::Struct(leader)) = result.get_mut("current_leader") {
                 leader.set("leader_id", MessageValue::Int(-1));
                 leader.set("leader_epoch", MessageValue::Int(-1));

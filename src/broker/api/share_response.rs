@@ -1,6 +1,7 @@
 //! Builds the responses of ShareFetch and ShareAcknowledge, with the current leaders of partitions that have moved (KIP-951).
 //!
-//! Differs from Apache Kafka: only records count towards `consumer_byte_rate`.
+//! Differs from Apache Kafka: only records count towards `consumer_byte_rate`. A partition that fails for another reason than
+//! its leader has the current leader −1, where Kafka has 0.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -71,6 +72,9 @@ fn leader_hints(broker: &Broker, request: &DelayedShareRequest) -> ShareLeaderHi
             let hint =
                 image.map(|image| (image.leader.map_or(-1, |id| id.0), image.leader_epoch.0));
             hints.by_partition.insert(*key, hint.unwrap_or((-1, -1)));
+        } else if result.fetch_error.or(acknowledge_error).is_some() {
+            // franz-go takes zeros for a move to broker 0, and never fetches the partition again if there is no such broker.
+            hints.by_partition.insert(*key, (-1, -1));
         }
     }
     if !hints.by_partition.is_empty() {
