@@ -69,8 +69,12 @@ pub struct TracedRequest {
     pub partition_count: u32,
     pub group: Option<String>,
     pub transactional_id: Option<String>,
-    /// How many records it wrote or fetched.
+    /// How many records it wrote, fetched or acquired.
     pub records: u64,
+    /// How many offsets a share consumer acknowledged with it, for each type that it used.
+    #[doc(hidden)]
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub acknowledged: Vec<(super::AcknowledgeType, u64)>,
     pub request_bytes: u64,
     pub response_bytes: u64,
     pub ending: RequestEnding,
@@ -102,6 +106,7 @@ impl Default for TracedRequest {
             group: None,
             transactional_id: None,
             records: 0,
+            acknowledged: Vec::new(),
             request_bytes: 0,
             response_bytes: 0,
             ending: RequestEnding::default(),
@@ -131,7 +136,7 @@ impl TracedRequest {
 pub struct TracedPartition {
     pub topic: String,
     pub partition: PartitionIndex,
-    /// The offsets that a Produce request wrote or a Fetch response returned.
+    /// The offsets that a Produce request wrote, a fetch returned or acquired, or a ShareAcknowledge named.
     pub offsets: Option<Range<Offset>>,
     /// The name of this partition's error.
     pub error: Option<String>,

@@ -106,6 +106,7 @@ impl LogEntry {
         size_of::<(LogEntry, TracedRequest, RequestContent)>()
             + row.topics.len() * size_of::<String>()
             + row.partitions.len() * size_of::<TracedPartition>()
+            + size_of_val(row.acknowledged.as_slice())
             + row.errors.len() * size_of::<TracedError>()
             + content.topic_names.capacity() * size_of::<(TopicId, String)>()
             + content.produced.capacity() * size_of::<TracedBatch>()

@@ -8,6 +8,7 @@ use std::ops::Range;
 use bytes::Bytes;
 use klar_base::ids::{Offset, PartitionIndex};
 use klar_inject::TopicNameLookup;
+use klar_inspect::AcknowledgeType;
 use klar_wire::messages::share_acknowledge::{ShareAcknowledgeRequest, ShareAcknowledgeResponse};
 use klar_wire::messages::share_fetch::{ShareFetchRequest, ShareFetchResponse};
 
@@ -49,7 +50,11 @@ pub(crate) fn summarize_share_fetch(
     for topic in &request.topics {
         let name = topic_name("", topic.topic_id, topic_names);
         for data in &topic.partitions {
-            has_acknowledgements |= !data.acknowledgement_batches.is_empty();
+            for batch in &data.acknowledgement_batches {
+                has_acknowledgements = true;
+                let offsets = offset_range(batch.first_offset, batch.last_offset);
+                count_acknowledged(row, &offsets, &batch.acknowledge_types);
+            }
             let partition = PartitionIndex(data.partition_index);
             if partitions.insert((topic.topic_id, partition)) {
                 row.add_partition(&name, partition, None, 0);
@@ -84,6 +89,10 @@ pub(crate) fn summarize_share_acknowledge(
         let name = topic_name("", topic.topic_id, topic_names);
         for data in &topic.partitions {
             let batches = data.acknowledgement_batches.iter();
+            for batch in batches.clone() {
+                let offsets = offset_range(batch.first_offset, batch.last_offset);
+                count_acknowledged(row, &offsets, &batch.acknowledge_types);
+            }
             let offsets = span(batches.map(|one| offset_range(one.first_offset, one.last_offset)));
             let error = errors.get(&(topic.topic_id, data.partition_index));
             let partition = PartitionIndex(data.partition_index);
@@ -92,6 +101,22 @@ pub(crate) fn summarize_share_acknowledge(
         }
     }
     row.finish_partitions(count);
+}
+
+/// A batch has one type for all its offsets, or one for each. Gaps are not counted.
+fn count_acknowledged(row: &mut RowBuilder<'_>, offsets: &Range<Offset>, types: &[i8]) {
+    let added = if types.len() == 1 {
+        offset_count(offsets)
+    } else {
+        1
+    };
+    let counts = &mut row.row.acknowledged;
+    for how in types.iter().copied().filter_map(AcknowledgeType::from_code) {
+        match counts.binary_search_by_key(&how, |(known, _)| *known) {
+            Ok(at) => counts[at].1 = counts[at].1.saturating_add(added),
+            Err(at) => counts.insert(at, (how, added)),
+        }
+    }
 }
 
 /// The offsets from `first` up to and including `last`. A client may send any numbers, so the range may be empty.

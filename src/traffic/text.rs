@@ -93,8 +93,16 @@ pub fn result_text(request: &TracedRequest) -> String {
         (Some(error), _) => error.name.clone(),
         (None, Some(folded)) if folded.count > 1 => format!("idle × {}", count(folded.count)),
         (None, Some(_)) => "idle".to_owned(),
-        _ if request.records > 0 && request.api == ApiKey::ShareFetch.name() => {
-            format!("{status} · {}", acquisition_text(request))
+        _ if request.api == ApiKey::ShareFetch.name() || !request.acknowledged.is_empty() => {
+            let acknowledged = request.acknowledged.iter();
+            let acknowledged =
+                acknowledged.map(|(how, offsets)| format!("{} × {}", how.name(), count(*offsets)));
+            let acquired = (request.records > 0).then(|| acquisition_text(request));
+            let parts = [status.to_owned()]
+                .into_iter()
+                .chain(acknowledged)
+                .chain(acquired);
+            parts.collect::<Vec<_>>().join(" · ")
         }
         _ if request.records > 0 => format!("{status} · {}", pluralize(request.records, "record")),
         _ => status.to_owned(),

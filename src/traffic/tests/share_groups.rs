@@ -119,12 +119,22 @@ fn a_row_has_the_acquired_offsets_and_both_errors() {
         (&[][..], acquired(&[(4, 5), (6, 6)]), "ok · acquired 4–6"),
         (&[], acquired(&[(4, 4)]), "ok · acquired offset 4"),
         (&[], acquired(&[(1, 2), (7, 9)]), "ok · acquired 5 records"),
-        (&[1], acquired(&[]), "ok"),
+        (&[1], acquired(&[]), "ok · accept × 3"),
+        (
+            &[3, 0, 1],
+            acquired(&[(7, 9)]),
+            "ok · accept × 1 · reject × 1 · acquired 7–9",
+        ),
         (&[1], failed, "CORRUPT_MESSAGE +1"),
     ] {
         let expected = format!("ShareFetch | workers · orders-0 | {expected}");
         assert_eq!(line(&share_fetch(client, types, result)), expected);
     }
+    let acknowledged = line(&accept(client, (4, 6), OK));
+    assert_eq!(
+        acknowledged,
+        "ShareAcknowledge | workers · orders-0 | ok · accept × 3"
+    );
     let offsets = |captured| row(&captured).partitions[0].offsets.clone();
     let fetched = share_fetch(client, &[], acquired(&[(4, 6)]));
     assert_eq!(offsets(fetched), Some(Offset(4)..Offset(7)));
