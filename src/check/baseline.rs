@@ -21,12 +21,15 @@ pub struct BaselineRun {
     pub input_hash: u64,
     /// How many records it sent to the output topic.
     pub sent_records: usize,
-    /// How many input records its commits cover.
+    /// How many input records its commits or acknowledgements cover.
     pub committed_records: usize,
     pub commits_all_input: bool,
     /// Whether it exits when its work is done.
     pub exits: bool,
+    /// Whether it joins a consumer group.
     pub joins_group: bool,
+    /// The share groups through which it reads the input.
+    pub share_groups: Vec<String>,
     pub uses_transactions: bool,
     /// Whether it asks for a response to a Produce request, with any `acks` but 0.
     pub awaits_acks: bool,
@@ -37,6 +40,7 @@ pub struct BaselineRun {
     /// Whether it may commit on a timer, instead of after each piece of its work.
     pub may_commit_on_timer: bool,
     pub longest_pause: Duration,
+    pub share_work_duration: Duration,
 }
 
 impl RunOutput {

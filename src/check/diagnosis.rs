@@ -2,6 +2,8 @@
 //!
 //! A cause states only what the requests show. If they fit no known pattern, there is none.
 
+mod shares;
+
 use std::collections::BTreeMap;
 
 use klar_base::ids::Offset;
@@ -135,6 +137,9 @@ impl RecordHistory<'_> {
     }
 
     pub fn diagnose_loss(&self) -> Option<RecordDiagnosis> {
+        if self.is_from_share_group() {
+            return (self.lost_after_acknowledgement()).or_else(|| self.lost_in_share_group());
+        }
         (self.lost_after_acknowledgement())
             .or_else(|| self.lost_in_aborted_transaction())
             .or_else(|| self.lost_after_error())
@@ -269,13 +274,20 @@ impl RecordHistory<'_> {
 
     /// `copies` are the record's places in the output.
     pub fn diagnose_duplicate(&self, copies: &[&IdentifiedRecord]) -> Option<RecordDiagnosis> {
+        if self.is_observed && self.is_from_share_group() {
+            return self.delivered_again(None);
+        }
         if self.is_observed {
             return self.read_twice(self.read_after(0)?, usize::MAX, None);
         }
         let stored = self.stored_attempts(copies)?;
         let (first, second) = (stored.first()?, stored.get(1)?);
-        (self.read_twice(first.index, second.index, Some(first)))
-            .or_else(|| self.sent_twice(first, second))
+        let read_twice = if self.is_from_share_group() {
+            self.delivered_again(Some((first.index, second.index)))
+        } else {
+            self.read_twice(first.index, second.index, Some(first))
+        };
+        read_twice.or_else(|| self.sent_twice(first, second))
     }
 
     /// The attempts that account for the copies, or `None` if the history leaves that open.
@@ -430,7 +442,11 @@ impl RecordHistory<'_> {
         let (first, later_first) = (self.attempts.first()?, later.attempts.first()?);
         if later_first.index <= first.index {
             let cause = format!("The program sent {later_name} before {name}.");
-            let fix = "Process the records of one key one after the other.";
+            let fix = if self.is_from_share_group() {
+                "A share group does not keep the order of records. Use a consumer group."
+            } else {
+                "Process the records of one key one after the other."
+            };
             return diagnosis(cause, fix, [later_first.index, first.index]);
         }
         let failure = failure_text(self.entry(first.index).outcome)?;

@@ -12,7 +12,7 @@ use crate::output::read_output;
 use crate::plan::CheckError;
 use crate::program::ProgramState;
 use crate::run::ScenarioRun;
-use crate::supervisor::{committed_offset, is_input_committed, supervise};
+use crate::supervisor::{committed_offset, is_input_committed, share_partition, supervise};
 
 /// A complete output is final after this pause, if the program has shown that it is done.
 const DONE_QUIET: Duration = Duration::from_millis(300);
@@ -117,6 +117,7 @@ pub struct EndDetector {
     next_read: Duration,
     /// How many records the output had when it was last read.
     output_count: usize,
+    has_waited_for_locks: bool,
 }
 
 impl EndDetector {
@@ -125,6 +126,11 @@ impl EndDetector {
         run.step()?;
         supervise(run)?;
         let (mut activity, last_activity) = (RunActivity::of(run), run.tracker.last_activity);
+        if run.elapsed() > run.deadline && !self.has_waited_for_locks && has_locked_input(run) {
+            // A record whose acknowledgement failed returns only when its lock expires, which is not the program's delay.
+            self.has_waited_for_locks = true;
+            run.deadline += run.context.plan.timeout;
+        }
         if run.elapsed() > run.deadline {
             let is_over = activity.is_over_at_timeout() && !is_output_open(run);
             return Ok(Some(if is_over {
@@ -177,6 +183,15 @@ fn work_stage(run: &ScenarioRun<'_>) -> WorkStage {
             (true, _) => WorkStage::Idle,
         };
     }
+    // A share group delivers every record again until it is accepted or archived.
+    let uses_share_group = (run.baseline).is_some_and(|one| !one.share_groups.is_empty());
+    if uses_share_group || !process.share_groups.is_empty() {
+        return if is_input_committed(run) {
+            WorkStage::Committed
+        } else {
+            WorkStage::Working
+        };
+    }
     // A process that has not fetched yet may still read everything again.
     if process.is_evicted || process.positions.is_empty() {
         return WorkStage::Working;
@@ -201,6 +216,14 @@ fn work_stage(run: &ScenarioRun<'_>) -> WorkStage {
     } else {
         WorkStage::Idle
     }
+}
+
+fn has_locked_input(run: &ScenarioRun<'_>) -> bool {
+    run.tracker.process.share_groups.iter().any(|group| {
+        let partitions = run.input.ends.keys();
+        let mut partitions = partitions.filter_map(|index| share_partition(run, group, *index));
+        partitions.any(|one| one.locked_count > 0)
+    })
 }
 
 /// Whether a request is in flight, or the output has records that a `read_committed` consumer cannot read yet.

@@ -39,10 +39,11 @@ pub fn run_baseline(
         has_input: plan.input.is_some(),
         input_hash: run.input.hash(),
         sent_records: tracker.sent_records,
-        committed_records: run.input.count_before(&tracker.requested_offsets),
+        committed_records: run.committed_records(),
         commits_all_input: plan.input.is_some() && is_input_committed(&run),
         exits: matches!(run.program.state, ProgramState::Stopped),
         joins_group: tracker.has_joined_group,
+        share_groups: tracker.shares.groups.iter().cloned().collect(),
         uses_transactions: entries().any(HistoryEntry::is_transaction_commit),
         awaits_acks: entries()
             .filter_map(HistoryEntry::write)
@@ -53,6 +54,7 @@ pub fn run_baseline(
         may_commit_on_timer: !tracker.has_transactional_offsets
             && !tracker.history.has_prompt_commits(),
         longest_pause: tracker.history.longest_pause(),
+        share_work_duration: tracker.history.share_work_duration(),
     };
     let mut report = compare_output(&mut run, &NO_FAULT, &baseline, &baseline.output)?;
     report.note = baseline_note(&mut run, &baseline)?;
@@ -75,14 +77,17 @@ fn unusable_baseline(
     } else if let Some(topic) = plan
         .input
         .as_ref()
-        .filter(|_| tracker.process.positions.is_empty())
+        .filter(|_| tracker.process.positions.is_empty() && tracker.shares.groups.is_empty())
     {
         details.extend(last_requests(run)?);
         format!("The program never fetched from {topic}.")
     } else if let Some(topic) = plan.input.as_ref().filter(|_| !tracker.process.has_read) {
-        format!(
-            "The program started at the end of {topic}, and so read nothing. Set auto.offset.reset=earliest."
-        )
+        let advice = if tracker.shares.groups.is_empty() {
+            "Set auto.offset.reset=earliest."
+        } else {
+            "Let its share group start at the earliest offset."
+        };
+        format!("The program started at the end of {topic}, and so read nothing. {advice}")
     } else if let Some(topic) = plan.output_topic().filter(|_| tracker.sent_records == 0) {
         match others.len() {
             0 => format!("The program wrote nothing to {topic} without any fault."),
@@ -91,6 +96,16 @@ fn unusable_baseline(
                 format!("The program wrote nothing to {topic}, but it wrote to {others}.")
             }
         }
+    } else if matches!(ending, RunEnding::Stalled)
+        && !tracker.shares.groups.is_empty()
+        && !is_input_committed(run)
+    {
+        details.extend(last_requests(run)?);
+        format!(
+            "The program did not accept or reject all of its input within {} s without any fault. If it only needs more \
+             time, raise --timeout.",
+            plan.timeout.as_secs_f64()
+        )
     } else if matches!(ending, RunEnding::Stalled) {
         details.extend(last_requests(run)?);
         format!(
@@ -137,7 +152,7 @@ fn baseline_note(
     if baseline.has_input && !baseline.commits_all_input {
         notes.push("The program did not commit all of its input.".to_owned());
     }
-    if !baseline.has_input && baseline.joins_group {
+    if !baseline.has_input && (baseline.joins_group || run.tracker.shares.has_joined) {
         notes.push("The program also consumes. Name that topic with --input to check crashes and rebalances.".to_owned());
     }
     if baseline.is_order_checked {

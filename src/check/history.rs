@@ -8,13 +8,16 @@ use std::time::Duration;
 
 use klar_base::ids::{BrokerId, Offset, PartitionIndex, ProducerEpoch, ProducerId};
 use klar_cluster::TopicRecord;
-use klar_wire::ErrorCode;
+use klar_inspect::AcknowledgeType;
+use klar_wire::{ApiKey, ErrorCode};
 
 use crate::report::count_of;
 
 /// The value of `acks` that waits for all in-sync replicas.
 pub const ACKS_ALL: i16 = -1;
 const PROMPT_COMMIT: Duration = Duration::from_millis(500);
+/// How many ranges of an acknowledgement its line names.
+const MAX_SHOWN_RANGES: usize = 4;
 
 pub type PartitionOffsets = BTreeMap<PartitionIndex, Offset>;
 
@@ -40,12 +43,16 @@ pub struct HistoryEntry {
 pub enum HistoryEvent {
     /// One partition's batch in a Produce request for the output topic.
     Write(OutputWrite),
-    /// A Fetch response with records of the input topic.
+    /// A Fetch response with records of the input topic, or one acquired range of a ShareFetch response.
     Read {
         topic: String,
         partition: PartitionIndex,
         offsets: Range<Offset>,
+        /// `None` outside a share group.
+        delivery_count: Option<i16>,
     },
+    /// One partition's acknowledgements of the input topic.
+    Acknowledge(InputAcknowledgement),
     /// An OffsetCommit or TxnOffsetCommit request for the input topic.
     Commit(InputCommit),
     EndTransaction {
@@ -61,6 +68,8 @@ pub enum HistoryEvent {
         is_success: bool,
     },
     MemberEvicted,
+    /// klar has let the locks on the program's records expire.
+    LocksExpired,
     BrokerKilled(BrokerId),
 }
 
@@ -86,6 +95,27 @@ pub struct InputCommit {
     pub transactional_id: Option<String>,
 }
 
+#[derive(Debug, Clone)]
+pub struct InputAcknowledgement {
+    /// ShareFetch or ShareAcknowledge.
+    pub api: ApiKey,
+    pub group: String,
+    pub topic: String,
+    pub partition: PartitionIndex,
+    /// Gaps are left out.
+    pub ranges: Vec<(Range<Offset>, AcknowledgeType)>,
+}
+
+impl InputAcknowledgement {
+    /// The ranges that are accepted or rejected, and so never delivered again.
+    pub fn completed_ranges(&self) -> impl Iterator<Item = &Range<Offset>> {
+        let ranges = self.ranges.iter();
+        ranges.filter_map(|(range, how)| {
+            matches!(how, AcknowledgeType::Accept | AcknowledgeType::Reject).then_some(range)
+        })
+    }
+}
+
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum RequestOutcome {
     /// The broker has not finished the request yet.
@@ -96,7 +126,7 @@ pub enum RequestOutcome {
     ResponseLost,
     /// The connection closed without a response, so the work may or may not be done.
     NoResponse,
-    /// The broker never saw the request, because the program was killed.
+    /// The broker never saw the request, because the program was killed or klar closed the connection.
     Discarded,
 }
 
@@ -131,6 +161,25 @@ impl HistoryEntry {
             HistoryEvent::Commit(commit) => Some(commit),
             _ => None,
         }
+    }
+
+    /// Set if the entry is a delivery of a share group.
+    pub fn delivery_count(&self) -> Option<i16> {
+        match self.event {
+            HistoryEvent::Read { delivery_count, .. } => delivery_count,
+            _ => None,
+        }
+    }
+
+    pub fn acknowledgement(&self) -> Option<&InputAcknowledgement> {
+        match &self.event {
+            HistoryEvent::Acknowledge(acknowledgement) => Some(acknowledgement),
+            _ => None,
+        }
+    }
+
+    pub fn is_commit_or_acknowledgement(&self) -> bool {
+        self.commit().is_some() || self.acknowledgement().is_some()
     }
 
     pub fn is_transaction_commit(&self) -> bool {
@@ -219,16 +268,26 @@ impl RunHistory {
         for entry in &self.entries {
             match (&entry.event, waiting_since) {
                 (HistoryEvent::Write(_), None) => waiting_since = Some(entry.at),
-                (HistoryEvent::Commit(_), Some(since)) if entry.at - since > PROMPT_COMMIT => {
-                    return false;
-                }
-                (HistoryEvent::Commit(_), Some(_)) => {
+                (_, Some(since)) if entry.is_commit_or_acknowledgement() => {
+                    if entry.at - since > PROMPT_COMMIT {
+                        return false;
+                    }
                     (commits, waiting_since) = (commits + 1, None)
                 }
                 _ => {}
             }
         }
         commits > 1
+    }
+
+    /// The time from the first delivery of a share group to the last acknowledgement. No record was held for longer.
+    pub fn share_work_duration(&self) -> Duration {
+        let mut entries = self.entries.iter();
+        let first = entries.find(|entry| entry.delivery_count().is_some());
+        let last = entries.rfind(|entry| entry.acknowledgement().is_some());
+        (first.zip(last)).map_or(Duration::ZERO, |(first, last)| {
+            last.at.saturating_sub(first.at)
+        })
     }
 
     /// The longest time before a write in which nothing else was written or read.
@@ -263,6 +322,20 @@ pub fn acks_text(acks: i16) -> String {
     }
 }
 
+impl fmt::Display for InputAcknowledgement {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} {}-{}", self.api.name(), self.topic, self.partition)?;
+        for (range, how) in self.ranges.iter().take(MAX_SHOWN_RANGES) {
+            let offsets = offsets_text(range.start, range.end - range.start);
+            write!(f, ", {} {offsets}", how.name())?;
+        }
+        match self.ranges.len().saturating_sub(MAX_SHOWN_RANGES) {
+            0 => Ok(()),
+            more => write!(f, " and {}", count_of(more, "more range")),
+        }
+    }
+}
+
 impl fmt::Display for HistoryEntry {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{:6.3} s  ", self.at.as_secs_f64())?;
@@ -290,6 +363,7 @@ impl fmt::Display for HistoryEntry {
                     .collect();
                 write!(f, "{in_transaction}OffsetCommit {}", offsets.join(", "))?;
             }
+            HistoryEvent::Acknowledge(acknowledgement) => write!(f, "{acknowledgement}")?,
             HistoryEvent::EndTransaction { is_commit, .. } => {
                 write!(f, "EndTxn {}", if *is_commit { "commit" } else { "abort" })?;
             }
@@ -297,10 +371,18 @@ impl fmt::Display for HistoryEntry {
                 topic,
                 partition,
                 offsets,
+                delivery_count,
             } => {
                 let offsets = offsets_text(offsets.start, offsets.end - offsets.start);
-                return write!(f, "Fetch {topic}-{partition}: {offsets}");
+                return match delivery_count {
+                    Some(count) => write!(
+                        f,
+                        "ShareFetch {topic}-{partition}: {offsets}, delivery {count}"
+                    ),
+                    None => write!(f, "Fetch {topic}-{partition}: {offsets}"),
+                };
             }
+            HistoryEvent::LocksExpired => return write!(f, "klar let the program's locks expire"),
             HistoryEvent::ProgramKilled => return write!(f, "klar killed the program"),
             HistoryEvent::InitTransactions(id) => return write!(f, "InitProducerId {id}"),
             HistoryEvent::ProgramExited { how, .. } => {

@@ -1,5 +1,7 @@
 //! Reads the program's requests and their responses into the history of a run, and keeps track of how far it has come.
 
+mod shares;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::ops::Range;
@@ -21,6 +23,7 @@ use klar_wire::records::{BatchView, MAX_DECOMPRESSED_BYTES, batches};
 use klar_wire::request::decode_header;
 use klar_wire::{ApiKey, ErrorCode, Item, WireReader};
 
+use self::shares::ShareProgress;
 use crate::history::{
     HistoryEntry, HistoryEvent, InputCommit, OutputWrite, PartitionOffsets, RequestOutcome,
     RunHistory,
@@ -48,6 +51,7 @@ pub struct RequestTracker {
     pub groups: BTreeSet<String>,
     pub client_ids: BTreeSet<String>,
     pub has_joined_group: bool,
+    pub shares: ShareProgress,
     pub has_transactional_offsets: bool,
     pub transactional_ids: BTreeSet<String>,
     /// The other topics that it has written to, for the message about an empty output.
@@ -70,6 +74,8 @@ pub struct ProcessProgress {
     pub number: u32,
     pub groups: BTreeSet<String>,
     pub committing_groups: BTreeSet<String>,
+    /// The share groups for which it has fetched the input.
+    pub share_groups: BTreeSet<String>,
     /// The next offset that it fetches in each input partition, since it last joined its group.
     pub positions: PartitionOffsets,
     /// Whether it has not noticed yet that klar removed it from its group.
@@ -139,8 +145,7 @@ impl<'a> ProgramRequest<'a> {
     }
 
     fn response<T: Item>(&self) -> Option<T> {
-        let is_fetch = self.format.api == ApiKey::Fetch;
-        let frame = join_response(self.captured.response.as_ref()?, is_fetch);
+        let frame = join_response(self.captured.response.as_ref()?, self.format.is_fetch());
         self.format.decode_response(&frame)
     }
 
@@ -208,6 +213,9 @@ impl RequestTracker {
         let events = match request.format.api {
             ApiKey::Produce => self.writes(at, request),
             ApiKey::OffsetCommit | ApiKey::TxnOffsetCommit => self.commits(at, request),
+            ApiKey::ShareGroupHeartbeat | ApiKey::ShareFetch | ApiKey::ShareAcknowledge => {
+                self.on_share_request(at, process, request)
+            }
             ApiKey::EndTxn => request.body().map(|end: EndTxnRequest| {
                 vec![HistoryEvent::EndTransaction {
                     transactional_id: end.transactional_id,
@@ -246,7 +254,7 @@ impl RequestTracker {
         entries
     }
 
-    /// Records the outcome of a request, and returns its entries.
+    /// Records the outcome of a request, and returns its entries: for a ShareFetch, its acknowledgements or else its reads.
     pub fn on_outcome(&mut self, at: Duration, request: &ProgramRequest<'_>) -> Range<usize> {
         let captured = request.captured;
         if request.format.api == ApiKey::Fetch {
@@ -264,6 +272,7 @@ impl RequestTracker {
             entry.rule = captured.injection.as_ref().map(|hit| hit.rule);
             let error_code = match &mut entry.event {
                 HistoryEvent::Write(write) => finish_write(write, request, produced.as_ref()),
+                HistoryEvent::Acknowledge(sent) => shares::acknowledge_error(sent, request),
                 _ => error_code(request),
             };
             entry.outcome = match (error_code, &captured.ending) {
@@ -273,9 +282,16 @@ impl RequestTracker {
                 (Some(code), _) => RequestOutcome::Failed(ErrorCode::from_code_or_unknown(code)),
                 (None, _) => RequestOutcome::NoResponse,
             };
-            if entry.process == self.process.number && entry.commit().is_none() {
+            if entry.process == self.process.number && !entry.is_commit_or_acknowledgement() {
                 self.process.note_outcome(entry);
                 self.last_activity = at;
+            }
+        }
+        if request.format.api == ApiKey::ShareFetch {
+            let first = self.history.entries.len();
+            self.add_acquired(at, request);
+            if entries.is_empty() {
+                return first..self.history.entries.len();
             }
         }
         entries
@@ -294,7 +310,7 @@ impl RequestTracker {
         for (_, entries) in self.in_flight.extract_if(.., |(of, _), _| *of == broker) {
             for entry in &mut self.history.entries[entries] {
                 entry.outcome = RequestOutcome::NoResponse;
-                if entry.process == self.process.number && entry.commit().is_none() {
+                if entry.process == self.process.number && !entry.is_commit_or_acknowledgement() {
                     self.process.note_outcome(entry);
                 }
             }
@@ -494,6 +510,7 @@ impl RequestTracker {
                 topic: self.input.clone()?,
                 partition,
                 offsets: position.unwrap_or(offsets.start)..offsets.end,
+                delivery_count: None,
             };
             self.push(at, process, read, RequestOutcome::Succeeded);
             (self.process.has_read, self.process.has_worked_since_commit) = (true, true);

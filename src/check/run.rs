@@ -14,7 +14,7 @@ use std::time::{Duration, Instant, UNIX_EPOCH};
 
 use klar_base::ids::{BrokerId, Offset, PartitionIndex, Time, TopicId};
 use klar_cluster::{Cluster, ClusterError, TopicRecord};
-use klar_inspect::{ClusterSnapshot, Command, CommandSuccess, EventKind};
+use klar_inspect::{ClusterSnapshot, Command, CommandSuccess, EventKind, ShareCommand};
 use klar_runtime::{HeldRequest, HoldPoint};
 use klar_source::recording::SnapshotRecorder;
 
@@ -48,9 +48,12 @@ pub enum Breakpoint {
     WriteResponse,
     /// Before the program gets input.
     ReadResponse,
+    /// Before it gets input that it has acquired in a share group.
+    Acquisition,
     /// Before an OffsetCommit or TxnOffsetCommit request for the input.
     Offsets,
-    /// Before the request that makes input offsets count: OffsetCommit, or EndTxn if they are in a transaction.
+    /// Before the request that makes input offsets count: OffsetCommit, or EndTxn if they are in a transaction. In a share
+    /// group, that is a request which accepts or rejects input.
     Commit,
     /// After that request, before the program knows.
     CommitResponse,
@@ -313,7 +316,8 @@ impl<'a> ScenarioRun<'a> {
         };
         let entries = match held.point {
             HoldPoint::Arrived => {
-                self.seed_offsets(request.consumer_groups());
+                self.seed_offsets(request.consumer_groups(), false);
+                self.seed_offsets(Vec::from_iter(request.joined_share_group()), true);
                 self.tracker.on_arrival(self.began.elapsed(), &request)
             }
             HoldPoint::Handled => self.tracker.on_outcome(self.began.elapsed(), &request),
@@ -326,7 +330,7 @@ impl<'a> ScenarioRun<'a> {
 
     /// Commits the start of the input for the program's groups, so that it finds a backlog, whatever its
     /// `auto.offset.reset`. A group that first appears after a restart gets none, as in production.
-    fn seed_offsets(&mut self, groups: Vec<String>) {
+    fn seed_offsets(&mut self, groups: Vec<String>, are_share_groups: bool) {
         let Some(topic) = &self.context.plan.input else {
             return;
         };
@@ -335,19 +339,37 @@ impl<'a> ScenarioRun<'a> {
             if !is_first || !self.seeded_groups.insert(group.clone()) {
                 continue;
             }
-            let known = self.snapshot.group(&group);
+            let (known, shared) = (
+                self.snapshot.group(&group),
+                self.snapshot.share_group(&group),
+            );
+            let has_offset = |index: PartitionIndex| {
+                let shared = shared.and_then(|group| group.partition(topic, index));
+                known.is_some_and(|group| group.offset(topic, index).is_some())
+                    || shared.is_some_and(|partition| partition.start_offset.is_some())
+            };
             let partitions = self.snapshot.topic(topic).into_iter();
             let partitions = partitions.flat_map(|topic| &topic.partitions);
             let offsets: Vec<_> = partitions
-                .filter(|p| known.is_none_or(|baseline| baseline.offset(topic, p.index).is_none()))
+                .filter(|partition| !has_offset(partition.index))
                 .map(|partition| (topic.clone(), partition.index, partition.log_start))
                 .collect();
             if !offsets.is_empty() {
                 let link = &self.context.cluster.link;
                 // If this is rejected, the group has members already, and its own setting decides.
-                let _ = link.run(Command::CommitOffsets { group, offsets });
+                let _ = link.run(if are_share_groups {
+                    Command::Share(Box::new(ShareCommand::ResetOffsets { group, offsets }))
+                } else {
+                    Command::CommitOffsets { group, offsets }
+                });
             }
         }
+    }
+
+    /// How many input records the program has tried to commit, accept or reject.
+    pub fn committed_records(&self) -> usize {
+        let committed = self.input.count_before(&self.tracker.requested_offsets);
+        committed.max(self.tracker.shares.completed_count)
     }
 
     fn is_at_breakpoint(&self, point: HoldPoint, entry: &HistoryEntry) -> bool {
@@ -356,11 +378,12 @@ impl<'a> ScenarioRun<'a> {
         };
         let tracker = &self.tracker;
         let has_sent_enough = tracker.sent_records > baseline.sent_records / STRIKE_DIVISOR;
-        let committed = self.input.count_before(&tracker.requested_offsets);
+        let committed = self.committed_records();
         let has_committed_enough = committed > baseline.committed_records / STRIKE_DIVISOR;
-        let is_commit = match entry.commit() {
-            Some(commit) => commit.transactional_id.is_none(),
-            None => entry.is_transaction_commit() && tracker.has_transactional_offsets,
+        let is_commit = match &entry.event {
+            HistoryEvent::Commit(commit) => commit.transactional_id.is_none(),
+            HistoryEvent::Acknowledge(sent) => sent.completed_ranges().next().is_some(),
+            _ => entry.is_transaction_commit() && tracker.has_transactional_offsets,
         };
         let is_before = point == HoldPoint::Arrived;
         let is_after = !is_before && entry.outcome == RequestOutcome::Succeeded;
@@ -368,6 +391,7 @@ impl<'a> ScenarioRun<'a> {
             Breakpoint::Write => is_before && entry.write().is_some() && has_sent_enough,
             Breakpoint::WriteResponse => is_after && entry.write().is_some() && has_sent_enough,
             Breakpoint::ReadResponse => matches!(entry.event, HistoryEvent::Read { .. }),
+            Breakpoint::Acquisition => entry.delivery_count().is_some(),
             Breakpoint::Offsets => is_before && entry.commit().is_some() && has_committed_enough,
             Breakpoint::Commit => is_before && is_commit && has_committed_enough,
             Breakpoint::CommitResponse => is_after && is_commit && has_committed_enough,

@@ -1,5 +1,7 @@
 //! The scenarios. Each holds a request at a dangerous point, causes a real failure, and lets the program go on.
 
+mod shares;
+
 use std::time::Duration;
 
 use klar_base::ids::BrokerId;
@@ -45,6 +47,7 @@ pub(crate) enum ScenarioPrecondition {
     CommitsOrWrites,
     CommitsOrTransactions,
     GroupMembership,
+    ShareGroup,
     Transactions,
     OrderCheck,
 }
@@ -104,7 +107,7 @@ pub const SCENARIOS: &[CheckScenario] = &[
     CheckScenario {
         name: "coordinator-killed",
         title: "coordinator killed",
-        description: "The group or transaction coordinator is killed while a commit is on its way.",
+        description: "The group, share or transaction coordinator is killed while a commit or an acknowledgement is on its way.",
         needs: &[Need::CommitsOrTransactions],
         script: kill_coordinator,
     },
@@ -114,6 +117,34 @@ pub const SCENARIOS: &[CheckScenario] = &[
         description: "The consumer is removed from its group between processing and commit, as after a long pause.",
         needs: &[Need::Input, Need::Commits, Need::GroupMembership],
         script: rebalance,
+    },
+    CheckScenario {
+        name: "lock-expired",
+        title: "locks expire before processing",
+        description: "A share consumer's locks expire before it has processed its records, as after a long pause.",
+        needs: &[Need::Input, Need::ShareGroup],
+        script: shares::expire_locks,
+    },
+    CheckScenario {
+        name: "ack-failed",
+        title: "acknowledgement fails",
+        description: "A share consumer's connection closes before the broker has its acknowledgement.",
+        needs: &[Need::Input, Need::ShareGroup, Need::Commits],
+        script: shares::fail_acknowledgement,
+    },
+    CheckScenario {
+        name: "ack-response-lost",
+        title: "acknowledgement's response lost",
+        description: "The broker applies a share consumer's acknowledgement, and the connection closes instead of the response.",
+        needs: &[Need::Input, Need::ShareGroup, Need::Commits],
+        script: shares::lose_acknowledgement_response,
+    },
+    CheckScenario {
+        name: "input-leader-killed",
+        title: "leader of the input killed",
+        description: "The leader that has a share consumer's locks is killed while an acknowledgement is on its way.",
+        needs: &[Need::Input, Need::ShareGroup, Need::Commits],
+        script: shares::kill_input_leader,
     },
     CheckScenario {
         name: "crash-before-output",
@@ -167,6 +198,7 @@ impl CheckScenario {
     /// Why the scenario does not apply to this program, if it does not.
     pub(crate) fn unmet_need(&self, baseline: &BaselineRun) -> Option<&'static str> {
         let (writes, commits) = (baseline.sent_records > 0, baseline.committed_records > 0);
+        let is_shared = !baseline.share_groups.is_empty();
         self.needs.iter().find_map(|need| {
             let (is_met, reason) = match need {
                 Need::Input => (baseline.has_input, "the program has no --input"),
@@ -184,6 +216,11 @@ impl CheckScenario {
                     commits || baseline.uses_transactions,
                     "the program commits nothing",
                 ),
+                Need::GroupMembership if is_shared => (
+                    baseline.joins_group,
+                    "a share group takes no records away in a rebalance",
+                ),
+                Need::ShareGroup => (is_shared, "the program uses no share group"),
                 Need::GroupMembership => (baseline.joins_group, "the program joins no group"),
                 Need::Transactions => (
                     baseline.uses_transactions,
@@ -263,6 +300,14 @@ impl ScenarioScript<'_, '_> {
             .call(|cluster| cluster.wait_until(what, has_failed_over).map(drop))
     }
 
+    /// Kills a broker, releases the held requests, and starts the broker again once others have taken over.
+    fn fail_over(&mut self, broker: BrokerId) -> Result<(), ScriptStop> {
+        self.kill_broker(broker)?;
+        self.run.release();
+        self.wait_for_failover(broker)?;
+        Ok(self.run.call(|cluster| cluster.restart(broker))?)
+    }
+
     fn has(&self, property: impl Fn(&BaselineRun) -> bool) -> bool {
         self.run.baseline.is_some_and(property)
     }
@@ -313,16 +358,14 @@ fn fail_one_write(script: &mut ScenarioScript<'_, '_>) -> Result<(), ScriptStop>
 }
 
 fn kill_coordinator(script: &mut ScenarioScript<'_, '_>) -> Result<(), ScriptStop> {
-    let (coordinator, _) =
+    let (broker, index) =
         script.hold(if script.has(|baseline| baseline.committed_records > 0) {
             Breakpoint::Commit
         } else {
             Breakpoint::TransactionCommit
         })?;
-    script.kill_broker(coordinator)?;
-    script.run.release();
-    script.wait_for_failover(coordinator)?;
-    Ok(script.run.call(|cluster| cluster.restart(coordinator))?)
+    // An acknowledgement goes to the partition's leader, which stores it with the share coordinator.
+    script.fail_over(shares::share_coordinator(script.run, index).unwrap_or(broker))
 }
 
 fn rebalance(script: &mut ScenarioScript<'_, '_>) -> Result<(), ScriptStop> {

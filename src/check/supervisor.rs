@@ -1,14 +1,15 @@
 //! Prepares a run, and starts, kills and restarts the program as a supervisor would.
 //!
 //! When a process has ended, its group members are removed and its open transactions are aborted at once. Their timeouts
-//! would do the same, up to a minute later.
+//! would do the same, up to a minute later. The records that it held in a share group are released when its connections close.
 
 use std::time::Duration;
 
 use klar_base::ids::{Offset, PartitionIndex};
 use klar_cluster::Cluster;
 use klar_inspect::{
-    ClusterSnapshot, Command, LaneFocus, ProducerSnapshot, SnapshotFocus, TransactionState,
+    ClusterSnapshot, Command, LaneFocus, ProducerSnapshot, SharePartitionSnapshot, SnapshotFocus,
+    TransactionState,
 };
 
 use crate::history::HistoryEvent;
@@ -164,13 +165,22 @@ pub fn supervise(run: &mut ScenarioRun<'_>) -> Result<(), CheckError> {
     start_program(run)
 }
 
-/// Whether the groups of the current process have committed all input.
+/// Whether the groups of the current process have committed all input, or its share groups have moved past it.
 pub fn is_input_committed(run: &ScenarioRun<'_>) -> bool {
     let is_at_end = |group: &String| {
         let mut ends = run.input.ends.iter();
         ends.all(|(partition, end)| committed_offset(run, group, *partition) >= Some(*end))
     };
     let process = &run.tracker.process;
+    if !process.share_groups.is_empty() {
+        return process.share_groups.iter().all(|group| {
+            let mut ends = run.input.ends.iter();
+            ends.all(|(partition, end)| {
+                share_partition(run, group, *partition).and_then(|one| one.start_offset)
+                    >= Some(*end)
+            })
+        });
+    }
     let mut groups = process.groups.iter().chain(&process.committing_groups);
     groups.any(is_at_end) && process.committing_groups.iter().all(is_at_end)
 }
@@ -184,6 +194,19 @@ pub fn committed_offset(
     Some(group.offset(topic, partition)?.committed)
 }
 
+/// A share group's state of a partition of the input.
+pub fn share_partition<'r>(
+    run: &'r ScenarioRun<'_>,
+    group: &str,
+    partition: PartitionIndex,
+) -> Option<&'r SharePartitionSnapshot> {
+    let (group, topic) = (
+        run.snapshot.share_group(group)?,
+        run.context.plan.input.as_ref()?,
+    );
+    Some(group.partition(topic, partition)?)
+}
+
 /// Removes the program's members from their groups.
 pub fn evict_members(run: &mut ScenarioRun<'_>) -> Result<(), CheckError> {
     run.refresh_snapshot()?;
@@ -192,6 +215,14 @@ pub fn evict_members(run: &mut ScenarioRun<'_>) -> Result<(), CheckError> {
         members.retain(|member| run.tracker.client_ids.contains(&member.client_id));
         if !members.is_empty() {
             run.call(|cluster| cluster.remove_group_members(&group.group, &members))?;
+        }
+    }
+    // A dead member of a share group keeps partitions that no other member is assigned.
+    for group in run.snapshot.share_groups.clone() {
+        for member in &group.members {
+            if run.tracker.client_ids.contains(&member.client_id) {
+                run.call(|cluster| cluster.remove_share_member(&group.group, &member.id))?;
+            }
         }
     }
     Ok(())

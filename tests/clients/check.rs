@@ -82,6 +82,9 @@ programs! {
         => "lost-response", "duplicated", ["enable.idempotence=true"];
     go_acks_one: PRODUCED, "bin/acks-one"
         => "leader-killed", "lost", ["acks=1", "Set acks=all"];
+    go_share_consumer: AT_LEAST_ONCE, "bin/share-consumer";
+    go_share_implicit_ack: AT_LEAST_ONCE, "bin/share-implicit-ack"
+        => "crash-before-output", "lost", ["was accepted before", "implicit acknowledgement"];
     java_exactly_once: EXACTLY_ONCE, "java -cp 'target/classes:target/dependency/*' ExactlyOnce";
     java_abort_without_rewind: EXACTLY_ONCE, "java -cp 'target/classes:target/dependency/*' AbortWithoutRewind"
         => "retriable-errors", "lost", ["was aborted", "seek back"];

@@ -3,10 +3,11 @@
 use std::time::Duration;
 
 use klar_base::ids::{BrokerId, PartitionIndex, ProducerEpoch, ProducerId};
-use klar_wire::ErrorCode;
+use klar_inspect::AcknowledgeType;
+use klar_wire::{ApiKey, ErrorCode};
 
 use super::*;
-use crate::history::InputCommit;
+use crate::history::{InputAcknowledgement, InputCommit};
 use crate::verdict::tests::records;
 
 /// Builds a history from steps such as `write acks=1 at=0, kill-broker`. Every step concerns one record, whose input is at
@@ -36,7 +37,10 @@ fn history(steps: &str) -> RunHistory {
                 topic,
                 partition,
                 offsets: Offset(0)..Offset(1),
+                delivery_count: number("delivery="),
             },
+            "accept" | "release" | "reject" => acknowledgement(&words),
+            "expire" => HistoryEvent::LocksExpired,
             "commit" => HistoryEvent::Commit(InputCommit {
                 group: format!("group {:?}", number("group=")),
                 topic,
@@ -77,6 +81,22 @@ fn history(steps: &str) -> RunHistory {
     RunHistory {
         entries: steps.split(',').map(entry).collect(),
     }
+}
+
+fn acknowledgement(words: &[&str]) -> HistoryEvent {
+    let mut types = (1..).map_while(AcknowledgeType::from_code);
+    let how = types.find(|how| how.name() == words[0]).unwrap();
+    HistoryEvent::Acknowledge(InputAcknowledgement {
+        api: if words.contains(&"fetch") {
+            ApiKey::ShareFetch
+        } else {
+            ApiKey::ShareAcknowledge
+        },
+        group: "workers".into(),
+        topic: "topic".into(),
+        partition: PartitionIndex(0),
+        ranges: vec![(Offset(0)..Offset(1), how)],
+    })
 }
 
 fn attempts(history: &RunHistory) -> Vec<WriteAttempt<'_>> {
@@ -217,6 +237,46 @@ fn duplicates() {
     let copies = records("o1 o1");
     assert_diagnoses(&cases, |trail| {
         trail.diagnose_duplicate(&[&copies[0], &copies[1]])
+    });
+}
+
+#[test]
+fn losses_in_a_share_group() {
+    #[rustfmt::skip]
+    let cases = [
+        ("read delivery=1, write discarded, accept, kill", "o1 was accepted before its output was written, and then the program was killed."),
+        ("read delivery=1, accept fetch unanswered, kill", "part of the next fetch. Accept a record only when"),
+        ("observed: read delivery=1, accept, kill", "accepted before it was stored"),
+        ("read delivery=1, write failed, accept", "failed with NOT_LEADER_OR_FOLLOWER, and the program accepted it"),
+        ("read delivery=1, write txn at=0, abort, accept", "Its transaction was aborted"),
+        ("read delivery=1, accept, finish", "never sent its output"),
+        ("read delivery=1, write failed, reject", "rejected it"),
+        ("read delivery=4, release, read delivery=5, release", "delivered 5 times"),
+        ("read delivery=1, accept discarded, kill", "Keep group.id"),
+        ("read delivery=1, write acks=1 at=0, accept, kill-broker", "Set acks=all."),
+        ("read delivery=1, write at=0, accept, kill", ""),
+    ];
+    assert_diagnoses(&cases, |record| record.diagnose_loss());
+}
+
+#[test]
+fn duplicates_in_a_share_group() {
+    #[rustfmt::skip]
+    let cases = [
+        ("read delivery=1, write at=0, accept discarded, kill, read delivery=2, write at=1", "killed before the broker had its"),
+        ("read delivery=1, write at=0, accept discarded, read delivery=2, write at=1", "never reached the broker"),
+        ("read delivery=1, write at=0, accept failed, read delivery=2, write at=1", "acknowledgement of o1 failed with"),
+        ("read delivery=1, write at=0 lost, release, read delivery=2, write at=1", "released o1"),
+        ("read delivery=1, expire, read delivery=2, write at=0, write at=1", "The lock on o1 expired"),
+        ("read delivery=1, write at=0, kill-broker, read delivery=1, write at=1", "A broker was killed"),
+        ("read delivery=1, write at=0, read delivery=2, write at=1", "delivered it again. A share group delivers at least once"),
+        ("read delivery=1, kill, read delivery=2, write at=0 lost, write at=1", "without idempotence"),
+        ("observed: read delivery=1, kill, read delivery=2", "Skip ids that are already done"),
+        ("observed: read delivery=1, accept", ""),
+    ];
+    let copies = records("o1 o1");
+    assert_diagnoses(&cases, |record| {
+        record.diagnose_duplicate(&[&copies[0], &copies[1]])
     });
 }
 

@@ -33,6 +33,15 @@ const EXIT_CANNOT_RUN: u8 = 2;
 const EXIT_INTERRUPTED: u8 = 130;
 /// A failover needs a majority of voters to remain.
 const MIN_BROKERS: u32 = 3;
+/// With Kafka's defaults, a share consumer can wait 5 s for its partitions after each start, and `lock-expired` could not
+/// shorten a lock. Each list applies unless the start file has one of its settings.
+const SHARE_GROUP_SETTINGS: &[&[(&str, &str)]] = &[
+    &[
+        ("group.share.heartbeat.interval.ms", "500"),
+        ("group.share.min.heartbeat.interval.ms", "500"),
+    ],
+    &[("group.share.min.record.lock.duration.ms", "1000")],
+];
 const MAX_TIMEOUT: Duration = Duration::from_secs(24 * 60 * 60);
 
 const EXAMPLES: &str = "\
@@ -297,6 +306,18 @@ fn start_cluster(options: &GlobalOptions, start: &StartFrom) -> Result<Cluster, 
     // A topic that the program creates should be replicated as it is in production.
     let replication = settings.entry("default.replication.factor".into());
     replication.or_insert_with(|| MIN_BROKERS.to_string());
+    for defaults in SHARE_GROUP_SETTINGS {
+        if !defaults
+            .iter()
+            .any(|(name, _)| settings.contains_key(*name))
+        {
+            settings.extend(
+                defaults
+                    .iter()
+                    .map(|&(name, value)| (name.into(), value.into())),
+            );
+        }
+    }
     let port = options.port.unwrap_or(0);
     let cluster = Cluster::start(ClusterConfig {
         port,

@@ -1,12 +1,21 @@
-//! Removes members from the consumer groups of an embedded cluster.
+//! Removes members from the consumer groups and share groups of an embedded cluster.
+
+use std::time::Duration;
 
 use klar_client::{AdminClient, ClientError, GroupChange};
 use klar_inspect::GroupMember;
 use klar_runtime::administration_client_ids::GROUPS;
+use klar_wire::ErrorCode;
 
 use super::ClusterError;
 use crate::Cluster;
+use crate::admin::connection::{AdminConnection, CallTimeout};
 use crate::job::JobContext;
+
+/// How long a share group's coordinator gets to load or to move before it is asked again.
+const RETRY_DELAY: Duration = Duration::from_millis(50);
+/// A coordinator that has not responded by then may have been replaced.
+const LEAVE_TIMEOUT: Duration = Duration::from_secs(5);
 
 impl Cluster {
     /// Removes members from their group now, as the expiry of their sessions would. They may use either protocol, and
@@ -40,6 +49,44 @@ impl Cluster {
             }
         };
         let action = format!("remove members from group {group}");
+        self.run_job(self.deadline(), &action, remove)
+    }
+
+    /// Like [`Cluster::remove_group_members`], for a share group. No admin API does that, so this leaves in the member's
+    /// name. Its records stay locked.
+    ///
+    /// # Errors
+    /// The group has no coordinator within the time limit.
+    #[doc(hidden)]
+    pub fn remove_share_member(&self, group: &str, member: &str) -> Result<(), ClusterError> {
+        let remove = async |context: &JobContext| {
+            let timeout = CallTimeout {
+                duration: LEAVE_TIMEOUT,
+                shared_since: None,
+                hint: "the coordinator does not respond",
+            };
+            let mut connection = AdminConnection::for_job(context, GROUPS, timeout).await?;
+            loop {
+                let snapshot = context.snapshot().await?;
+                let Some(found) = snapshot.share_group(group) else {
+                    return Ok(());
+                };
+                if let Some(coordinator) = found.coordinator.filter(|_| !found.orphaned) {
+                    match connection
+                        .leave_share_group(coordinator, group, member)
+                        .await
+                    {
+                        Ok(code) if ErrorCode::from_code_or_unknown(code).retriable() => {}
+                        // The other errors say that the member or its group is gone.
+                        Ok(_) => return Ok(()),
+                        Err(ClientError::TimedOut { .. }) => {}
+                        Err(error) => return Err(error.to_failure()),
+                    }
+                }
+                tokio::time::sleep(RETRY_DELAY).await;
+            }
+        };
+        let action = format!("remove a member from share group {group}");
         self.run_job(self.deadline(), &action, remove)
     }
 }

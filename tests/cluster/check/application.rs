@@ -18,6 +18,7 @@ use klar_wire::records::BatchBuilder;
 use klar_wire::{ApiKey, ErrorCode, Item};
 use serde::{Deserialize, Serialize};
 
+use super::share_consumer::TestShareConsumer;
 use crate::client::{Client, produce_request};
 use crate::program::eventually;
 
@@ -31,7 +32,7 @@ pub const ARGUMENTS: [&str; 4] = [
 ];
 /// The keys of the input, and those that a producer writes.
 pub const KEYS: [&str; 6] = ["o1", "o2", "o3", "o4", "o5", "o6"];
-const GROUP: &str = "billing";
+pub const GROUP: &str = "billing";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ProgramBehaviour {
@@ -45,6 +46,9 @@ pub enum ProgramBehaviour {
     CommitsBeforeWriting,
     /// A consumer that commits one record at its first start, and none at any other.
     CommitsOnlyOnce,
+    /// These two are share consumers.
+    AcceptsAfterWriting,
+    AcceptsBeforeWriting,
 }
 
 #[test]
@@ -67,6 +71,22 @@ fn run() {
         ProgramBehaviour::ChangesKeys => {
             for key in KEYS {
                 write(output, &format!("{key}-{start}"), behaviour);
+            }
+        }
+        ProgramBehaviour::AcceptsAfterWriting | ProgramBehaviour::AcceptsBeforeWriting => {
+            let mut consumer = TestShareConsumer::join(format!("member-{start}"));
+            loop {
+                let (key, offset) = consumer.next_record();
+                // The last acceptance always follows its write, like the last commit.
+                let is_early =
+                    behaviour == ProgramBehaviour::AcceptsBeforeWriting && key != KEYS[5];
+                if is_early {
+                    consumer.accept(offset);
+                }
+                write(output, &key, behaviour);
+                if !is_early {
+                    consumer.accept(offset);
+                }
             }
         }
         _ => while consume(output, behaviour, start).is_none() {},
@@ -125,14 +145,19 @@ fn keyed_request(key: &str) -> ProduceRequest {
 }
 
 /// Returns `None` if the connection closes instead of the response.
-fn call<T: Item>(client: &mut Client, api: ApiKey, version: i16, request: &impl Item) -> Option<T> {
+pub fn call<T: Item>(
+    client: &mut Client,
+    api: ApiKey,
+    version: i16,
+    request: &impl Item,
+) -> Option<T> {
     let response = client.call(api, version, |writer| {
         request.encode(writer, version).unwrap();
     });
     Some(T::decode(&mut response.ok()?, version).unwrap())
 }
 
-fn connect_to_any_broker() -> Client {
+pub fn connect_to_any_broker() -> Client {
     let bootstrap = std::env::var("KAFKA_BOOTSTRAP_SERVERS").unwrap();
     Client::connect(bootstrap.split(',').next().unwrap()).unwrap()
 }
@@ -145,6 +170,17 @@ fn connect_to_leader(topic: &str) -> Client {
     })
 }
 
+pub fn connect_to_coordinator() -> Option<Client> {
+    let find = FindCoordinatorRequest {
+        key: GROUP.into(),
+        ..FindCoordinatorRequest::default()
+    };
+    let mut any = connect_to_any_broker();
+    let found: FindCoordinatorResponse = call(&mut any, ApiKey::FindCoordinator, 3, &find)?;
+    let address = (found.error_code == 0).then(|| format!("{}:{}", found.host, found.port));
+    Some(Client::connect(&address?).unwrap())
+}
+
 /// The only member of its group, which therefore needs no assignment.
 struct GroupMembership {
     coordinator: Client,
@@ -154,10 +190,6 @@ struct GroupMembership {
 
 impl GroupMembership {
     fn join(id: String) -> GroupMembership {
-        let find = FindCoordinatorRequest {
-            key: GROUP.into(),
-            ..FindCoordinatorRequest::default()
-        };
         let join = ConsumerGroupHeartbeatRequest {
             group_id: GROUP.into(),
             member_id: id.clone(),
@@ -167,10 +199,7 @@ impl GroupMembership {
             ..ConsumerGroupHeartbeatRequest::default()
         };
         eventually("the consumer joins its group", || {
-            let mut any = connect_to_any_broker();
-            let found: FindCoordinatorResponse = call(&mut any, ApiKey::FindCoordinator, 3, &find)?;
-            let address = (found.error_code == 0).then(|| format!("{}:{}", found.host, found.port));
-            let mut coordinator = Client::connect(&address?).unwrap();
+            let mut coordinator = connect_to_coordinator()?;
             let joined: ConsumerGroupHeartbeatResponse =
                 call(&mut coordinator, ApiKey::ConsumerGroupHeartbeat, 1, &join)?;
             (joined.error_code == 0).then(|| GroupMembership {

@@ -1,6 +1,7 @@
 //! `klar check`: its verdicts, its errors, and what it leaves behind. `tests/clients` checks programs on real clients.
 
 mod application;
+mod share_consumer;
 
 use std::fs;
 use std::net::TcpListener;
@@ -15,11 +16,13 @@ use tempfile::TempDir;
 use self::application::{ARGUMENTS, BEHAVIOUR_VARIABLE, KEYS, ProgramBehaviour};
 use crate::program::{command, fresh_dir};
 
-/// The settings keep a busy machine from moving a leader or a coordinator.
+/// The settings keep a busy machine from moving a leader or a coordinator, and from losing a lock.
 const START_FILE: &str = r#"
 [settings]
 "broker.session.timeout.ms" = 60000
 "auto.leader.rebalance.enable" = false
+"group.share.record.lock.duration.ms" = 600000
+"group.share.max.record.lock.duration.ms" = 600000
 
 [[topic]]
 name = "orders"
@@ -203,6 +206,40 @@ fn a_commit_after_the_write_survives_a_crash_and_a_rebalance() {
     assert_eq!(crash["output_records"], 6);
     // The commit of o3 is refused, so the consumer processes it again.
     assert_eq!(output.scenario("rebalance", "passed")["output_records"], 7);
+}
+
+#[test]
+fn an_acceptance_before_the_write_loses_a_record_in_a_crash() {
+    let options = format!("{CONSUMER} --only crash-after-commit --only rebalance --json");
+    let output = CheckDirectory::new().check(&options, ProgramBehaviour::AcceptsBeforeWriting, 1);
+    output.scenario("rebalance", "not_applicable");
+    let scenario = output.scenario("crash-after-commit", "failed");
+    assert_eq!(only_violation(&scenario, "lost")["ids"], json!(["o3"]));
+    let cause = "o3 was accepted before its output was written, and then the program was killed.";
+    let request = "ShareAcknowledge orders-0, accept offset 2: ok";
+    assert_contains(&output.stderr, &["6 in, 5 out", cause, request]);
+}
+
+#[test]
+fn a_share_consumer_gets_a_record_again_unless_the_broker_has_its_acceptance() {
+    let only = "--only lock-expired --only ack-failed --only ack-response-lost";
+    let options = format!("{CONSUMER} {only} --guarantee exactly-once --json");
+    let output = CheckDirectory::new().check(&options, ProgramBehaviour::AcceptsAfterWriting, 1);
+    output.scenario("ack-response-lost", "passed");
+    for (name, cause) in [
+        (
+            "lock-expired",
+            "The lock on o1 expired before the program had accepted it",
+        ),
+        (
+            "ack-failed",
+            "The acknowledgement of o3 never reached the broker",
+        ),
+    ] {
+        let scenario = output.scenario(name, "failed");
+        let violation = only_violation(&scenario, "duplicated");
+        assert_contains(violation["cause"].as_str().unwrap(), &[cause]);
+    }
 }
 
 #[test]

@@ -1,0 +1,44 @@
+// Takes orders from a share group, and loses invoices in a crash.
+package main
+
+import (
+	"context"
+	"log"
+	"os"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+)
+
+func main() {
+	client, err := kgo.NewClient(
+		kgo.SeedBrokers(strings.Split(os.Getenv("KAFKA_BOOTSTRAP_SERVERS"), ",")...),
+		kgo.MetadataMinAge(250*time.Millisecond),
+		kgo.AlwaysRetryEOF(),
+		kgo.ShareGroup("billing"),
+		kgo.ConsumeTopics("orders"),
+		kgo.FetchMaxWait(500*time.Millisecond),
+	)
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer client.Close()
+
+	ctx := context.Background()
+	for {
+		fetches := client.PollRecords(ctx, 10)
+		if err := fetches.Err(); err != nil {
+			log.Print(err)
+		}
+		for _, order := range fetches.Records() {
+			invoice := &kgo.Record{Topic: "invoices", Key: order.Key, Value: order.Value}
+			// MISTAKE: The next poll accepts the order, although its invoice may still be in the producer's buffer.
+			client.Produce(ctx, invoice, func(_ *kgo.Record, err error) {
+				if err != nil {
+					log.Fatal(err)
+				}
+			})
+		}
+	}
+}
