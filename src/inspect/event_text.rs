@@ -1,10 +1,11 @@
 //! Events as sentences: what happened and why, on one line.
 
-use klar_base::ids::{BrokerId, Offset, ProducerEpoch};
-
 use super::amounts::{count, pluralize};
-use super::share_groups::{describe_archiving, describe_expired_locks, offsets_of};
-use super::{Durability, EventKind, one_line};
+use super::event_phrases::{
+    broker_list, bytes, describe_archiving, describe_expired_locks, describe_fencing,
+    describe_lost_offsets, describe_power_loss, offsets_of, ports_are,
+};
+use super::{EventKind, one_line};
 
 impl EventKind {
     /// The event as one plain sentence with its cause, on one line whatever names and values are in it.
@@ -460,96 +461,11 @@ impl EventKind {
     }
 }
 
-/// Describes a fenced producer and what happened to its transaction.
-fn describe_fencing(transactional_id: &str, epoch: ProducerEpoch, partitions: u32) -> String {
-    let began = format!(
-        "{transactional_id} was fenced: another producer with the same transactional.id started with epoch {epoch}."
-    );
-    match partitions {
-        0 => began,
-        some => {
-            let partitions = pluralize(u64::from(some), "partition");
-            format!("{began} Its transaction was aborted on {partitions}.")
-        }
-    }
-}
-
-fn bytes(number: u64) -> String {
-    match number {
-        1 => "1 byte".to_owned(),
-        _ => format!("{number} bytes"),
-    }
-}
-
-/// Brokers by number: `2, 3`; `nobody`.
-fn broker_list(brokers: &[BrokerId]) -> String {
-    let numbers: Vec<String> = brokers.iter().map(BrokerId::to_string).collect();
-    numbers.join(", ")
-}
-
-/// Formats "Port 9092 is" or "Ports 9092 and 9094 are".
-fn ports_are(ports: &[u16]) -> String {
-    let numbers: Vec<String> = ports.iter().map(u16::to_string).collect();
-    match numbers.as_slice() {
-        [one] => format!("Port {one} is"),
-        [rest @ .., last] => format!("Ports {} and {last} are", rest.join(", ")),
-        [] => "Ports are".to_owned(),
-    }
-}
-
-fn describe_lost_offsets(from: Offset, below: Offset, committed: u64) -> String {
-    let last = below + -1;
-    if last == from {
-        let was = if committed == 0 { "was not" } else { "was" };
-        return format!("offset {from}, which {was} committed");
-    }
-    let records = u64::try_from(below.0 - from.0).unwrap_or(0);
-    let share = share(committed, records);
-    format!("offsets {from} to {last}, {share} of them committed")
-}
-
-/// How many of several: `none`, `all`, or their number.
-pub fn share(part: u64, whole: u64) -> String {
-    match part {
-        0 => "none".to_owned(),
-        _ if part == whole => "all".to_owned(),
-        _ => part.to_string(),
-    }
-}
-
-/// Describes what a power loss destroyed and what the durability setting guarantees.
-fn describe_power_loss(
-    durability: Durability,
-    brokers: u32,
-    files: u32,
-    lost: u64,
-    cause: &str,
-) -> String {
-    let ended = pluralize(u64::from(brokers), "broker");
-    let took = match files {
-        0 => "every file was fully synced".to_owned(),
-        files => format!(
-            "{} of unsynced data lost from {}",
-            bytes(lost),
-            pluralize(u64::from(files), "file")
-        ),
-    };
-    match durability {
-        Durability::Os => format!(
-            "Power cut on {ended} ({cause}): {took}. With durability os, acks do not wait for the disk."
-        ),
-        Durability::Batch => format!(
-            "Power cut on {ended} ({cause}): {took}. With durability batch, acks wait for the disk."
-        ),
-        Durability::Memory => format!(
-            "Power cut on {ended} ({cause}): everything is lost. With durability memory, nothing is written to disk."
-        ),
-    }
-}
-
 #[cfg(test)]
 mod tests {
-    use klar_base::ids::{LeaderEpoch, PartitionIndex, ProducerId};
+    use klar_base::ids::{
+        BrokerId, LeaderEpoch, Offset, PartitionIndex, ProducerEpoch, ProducerId,
+    };
 
     use super::*;
 

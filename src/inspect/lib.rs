@@ -27,6 +27,8 @@ mod escape;
 mod event;
 mod event_filter;
 mod event_lines;
+mod event_phrases;
+mod event_severity;
 mod event_text;
 pub mod failover;
 pub mod faults;
@@ -72,7 +74,8 @@ pub use escape::{file_name_part, is_hidden, one_line, plain_json, plain_text, sh
 pub use event::*;
 pub use event_filter::*;
 pub use event_lines::*;
-pub use event_text::share;
+pub use event_phrases::share;
+pub use event_severity::EventSeverity;
 #[doc(hidden)]
 pub use fields::*;
 pub use files::*;

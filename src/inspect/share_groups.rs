@@ -8,7 +8,6 @@ use std::sync::Arc;
 use klar_base::ids::{BrokerId, Offset, PartitionIndex, Time};
 use serde::{Deserialize, Serialize};
 
-use super::amounts::pluralize;
 use super::{ClusterSnapshot, Isolation, TopicPartitions};
 
 /// The internal topic in which share coordinators store the state of records.
@@ -177,33 +176,6 @@ impl ArchiveCause {
             ArchiveCause::Gap => "no record to deliver",
         }
     }
-}
-
-/// Names records for an event: `offset 4 of orders-0`, `3 records of orders-0 from offset 4`.
-pub(crate) fn offsets_of(
-    topic: &str,
-    partition: PartitionIndex,
-    first: Offset,
-    count: u64,
-) -> String {
-    match count {
-        1 => format!("offset {first} of {topic}-{partition}"),
-        _ => format!(
-            "{} of {topic}-{partition} from offset {first}",
-            pluralize(count, "record")
-        ),
-    }
-}
-
-pub(crate) fn describe_expired_locks(group: &str, client_id: &str, records: &str) -> String {
-    format!("Share group {group}: the lock of {client_id} on {records} expired.")
-}
-
-pub(crate) fn describe_archiving(group: &str, records: &str, cause: ArchiveCause) -> String {
-    format!(
-        "Share group {group} archived {records}: {}.",
-        cause.description()
-    )
 }
 
 /// Counts of records. A record counts once for each delivery.

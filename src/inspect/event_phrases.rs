@@ -1,0 +1,124 @@
+//! The longer parts of the sentences in `event_text`.
+
+use klar_base::ids::{BrokerId, Offset, PartitionIndex, ProducerEpoch};
+
+use super::amounts::pluralize;
+use super::{ArchiveCause, Durability};
+
+/// Describes a fenced producer and what happened to its transaction.
+pub(crate) fn describe_fencing(
+    transactional_id: &str,
+    epoch: ProducerEpoch,
+    partitions: u32,
+) -> String {
+    let began = format!(
+        "{transactional_id} was fenced: another producer with the same transactional.id started with epoch {epoch}."
+    );
+    match partitions {
+        0 => began,
+        some => {
+            let partitions = pluralize(u64::from(some), "partition");
+            format!("{began} Its transaction was aborted on {partitions}.")
+        }
+    }
+}
+
+pub(crate) fn bytes(number: u64) -> String {
+    match number {
+        1 => "1 byte".to_owned(),
+        _ => format!("{number} bytes"),
+    }
+}
+
+/// Brokers by number: `2, 3`; `nobody`.
+pub(crate) fn broker_list(brokers: &[BrokerId]) -> String {
+    let numbers: Vec<String> = brokers.iter().map(BrokerId::to_string).collect();
+    numbers.join(", ")
+}
+
+/// Formats "Port 9092 is" or "Ports 9092 and 9094 are".
+pub(crate) fn ports_are(ports: &[u16]) -> String {
+    let numbers: Vec<String> = ports.iter().map(u16::to_string).collect();
+    match numbers.as_slice() {
+        [one] => format!("Port {one} is"),
+        [rest @ .., last] => format!("Ports {} and {last} are", rest.join(", ")),
+        [] => "Ports are".to_owned(),
+    }
+}
+
+pub(crate) fn describe_lost_offsets(from: Offset, below: Offset, committed: u64) -> String {
+    let last = below + -1;
+    if last == from {
+        let was = if committed == 0 { "was not" } else { "was" };
+        return format!("offset {from}, which {was} committed");
+    }
+    let records = u64::try_from(below.0 - from.0).unwrap_or(0);
+    let share = share(committed, records);
+    format!("offsets {from} to {last}, {share} of them committed")
+}
+
+/// How many of several: `none`, `all`, or their number.
+pub fn share(part: u64, whole: u64) -> String {
+    match part {
+        0 => "none".to_owned(),
+        _ if part == whole => "all".to_owned(),
+        _ => part.to_string(),
+    }
+}
+
+/// Describes what a power loss destroyed and what the durability setting guarantees.
+pub(crate) fn describe_power_loss(
+    durability: Durability,
+    brokers: u32,
+    files: u32,
+    lost: u64,
+    cause: &str,
+) -> String {
+    let ended = pluralize(u64::from(brokers), "broker");
+    let took = match files {
+        0 => "every file was fully synced".to_owned(),
+        files => format!(
+            "{} of unsynced data lost from {}",
+            bytes(lost),
+            pluralize(u64::from(files), "file")
+        ),
+    };
+    match durability {
+        Durability::Os => format!(
+            "Power cut on {ended} ({cause}): {took}. With durability os, acks do not wait for the disk."
+        ),
+        Durability::Batch => format!(
+            "Power cut on {ended} ({cause}): {took}. With durability batch, acks wait for the disk."
+        ),
+        Durability::Memory => format!(
+            "Power cut on {ended} ({cause}): everything is lost. With durability memory, nothing is written to disk."
+        ),
+    }
+}
+
+/// Names records for an event: `offset 4 of orders-0`, `3 records of orders-0 from offset 4`.
+pub(crate) fn offsets_of(
+    topic: &str,
+    partition: PartitionIndex,
+    first: Offset,
+    count: u64,
+) -> String {
+    match count {
+        1 => format!("offset {first} of {topic}-{partition}"),
+        _ => format!(
+            "{} of {topic}-{partition} from offset {first}",
+            pluralize(count, "record")
+        ),
+    }
+}
+
+pub(crate) fn describe_expired_locks(group: &str, client_id: &str, records: &str) -> String {
+    format!("Share group {group}: the lock of {client_id} on {records} expired.")
+}
+
+pub(crate) fn describe_archiving(group: &str, records: &str, cause: ArchiveCause) -> String {
+    format!(
+        "Share group {group} archived {records}: {}.",
+        cause.description()
+    )
+}
