@@ -1,4 +1,4 @@
-//! Decodes `__consumer_offsets` and `__transaction_state` with the message definitions of `klar-wire`.
+//! Decodes the internal topics of the coordinators with the message definitions of `klar-wire`.
 //!
 //! A key begins with its record type, which also says what the value is. A value begins with its version.
 
@@ -23,19 +23,36 @@ const TRANSACTION_STATES: [&str; 8] = [
     "PrepareEpochFence",
 ];
 
+/// The names of a state batch's `delivery_state`, by number.
+const DELIVERY_STATES: [&str; 5] = [
+    "Available",
+    "Acquired",
+    "Acknowledged",
+    "Archiving",
+    "Archived",
+];
+
 pub fn internal_format(topic: &str) -> Option<RecordFormat> {
     match topic {
         "__consumer_offsets" => Some(RecordFormat::ConsumerOffsets),
         "__transaction_state" => Some(RecordFormat::TransactionState),
+        "__share_group_state" => Some(RecordFormat::ShareGroupState),
         _ => None,
     }
 }
 
 /// The name of a record type's two messages, without `Key` or `Value`.
 fn record_type_name(format: RecordFormat, record_type: i16) -> Option<&'static str> {
-    if format == RecordFormat::TransactionState {
-        return (record_type == 0).then_some("TransactionLog");
+    match (format, record_type) {
+        (RecordFormat::TransactionState, 0) => Some("TransactionLog"),
+        (RecordFormat::ShareGroupState, 0) => Some("ShareSnapshot"),
+        (RecordFormat::ShareGroupState, 1) => Some("ShareUpdate"),
+        (RecordFormat::ConsumerOffsets, _) => group_record_type_name(record_type),
+        _ => None,
     }
+}
+
+fn group_record_type_name(record_type: i16) -> Option<&'static str> {
     Some(match record_type {
         0 | 1 => "OffsetCommit",
         2 => "GroupMetadata",
@@ -112,6 +129,10 @@ fn report_value(field: &DecodedField, body: &[u8], out: &mut FieldOutput<'_>) ->
         DecodedValue::Int(state @ 0..8) if field.name == "transaction_status" => out.scalar(
             "enum",
             FieldScalar::Symbol(TRANSACTION_STATES[*state as usize]),
+        ),
+        DecodedValue::Int(state @ 0..5) if field.name == "delivery_state" => out.scalar(
+            "enum",
+            FieldScalar::Symbol(DELIVERY_STATES[*state as usize]),
         ),
         DecodedValue::Int(value) => out.number("integer", value),
         DecodedValue::Float(value) => out.float("float64", *value),

@@ -62,6 +62,7 @@ pub enum RecordFormat {
     Protobuf,
     ConsumerOffsets,
     TransactionState,
+    ShareGroupState,
     Bytes,
 }
 
@@ -81,6 +82,7 @@ impl RecordFormat {
             RecordFormat::Protobuf => "Protobuf",
             RecordFormat::ConsumerOffsets => "consumer offsets",
             RecordFormat::TransactionState => "transaction state",
+            RecordFormat::ShareGroupState => "share group state",
             RecordFormat::Bytes => "bytes",
         }
     }

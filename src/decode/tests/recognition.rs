@@ -5,6 +5,7 @@ use klar_inspect::{FieldTreeLimit, FieldValue, FormatChoice, RecordFormat, Recor
 use klar_wire::encode_versioned;
 use klar_wire::messages::group_metadata_value::{GroupMetadataValue, MemberMetadata};
 use klar_wire::messages::offset_commit_value::OffsetCommitValue;
+use klar_wire::messages::share_update_value::{ShareUpdateValue, StateBatch};
 use klar_wire::messages::transaction_log_value::TransactionLogValue;
 
 use crate::fixture::*;
@@ -169,17 +170,19 @@ fn a_row_keeps_the_fields_after_a_long_list() {
     assert!(node_json(&tree, 0, false).ends_with(&end));
 }
 
+/// The key and value of a record as JSON, or why each cannot be decoded.
+fn decode(topic: &str, key: &[u8], value: &[u8]) -> [String; 2] {
+    let (mut decoder, key) = (TestDecoder::new(topic, FormatChoice::Auto), Some(key));
+    let record = RecordInput {
+        key,
+        ..record(value)
+    };
+    let parts = [RecordPart::Key, RecordPart::Value];
+    parts.map(|part| decoder.json(&record, part).unwrap_or_else(|error| error))
+}
+
 #[test]
 fn internal_topics_are_decoded_in_every_version() {
-    let decode = |topic, key: &[u8], value: &[u8]| {
-        let (mut decoder, key) = (TestDecoder::new(topic, FormatChoice::Auto), Some(key));
-        let record = RecordInput {
-            key,
-            ..record(value)
-        };
-        let parts = [RecordPart::Key, RecordPart::Value];
-        parts.map(|part| decoder.json(&record, part).unwrap_or_else(|error| error))
-    };
     let commit = OffsetCommitValue {
         offset: 42,
         commit_timestamp: 1_000,
@@ -224,4 +227,26 @@ fn internal_topics_are_decoded_in_every_version() {
     );
     let [key, _] = decode("__consumer_offsets", b"\0\x63", b"");
     assert_eq!(key, "klar does not know record type 99");
+}
+
+#[test]
+fn the_state_of_share_groups_is_decoded_with_the_names_of_its_states() {
+    let update = ShareUpdateValue {
+        state_batches: vec![StateBatch {
+            first_offset: 6,
+            last_offset: 7,
+            delivery_state: 4,
+            delivery_count: 2,
+        }],
+        ..Default::default()
+    };
+    let value = encode_versioned(0, |writer| update.encode(writer, 0)).unwrap();
+    let key = [&b"\0\x01\0\x01g"[..], &[7; 16], &[0; 4]].concat();
+    let [key, value] = decode("__share_group_state", &key, &value);
+    assert!(
+        key.contains(r#""type":"ShareUpdate","group_id":"g""#),
+        "{key}"
+    );
+    let batch = r#""last_offset":7,"delivery_state":"Archived","delivery_count":2"#;
+    assert!(value.contains(batch), "{value}");
 }
