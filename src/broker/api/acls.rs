@@ -288,7 +288,8 @@ pub(super) fn handle_delete_acls(
             code_and_message(context, outcome.as_ref().err().cloned());
         DeleteAclsFilterResult {
             error_code,
-            error_message,
+            // Only here does Apache Kafka send no message with a success.
+            error_message: error_message.filter(|_| outcome.is_err()),
             matching_acls: outcome.unwrap_or_default(),
         }
     };
