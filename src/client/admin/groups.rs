@@ -140,7 +140,13 @@ impl AdminClient {
             }
         };
         match ErrorCode::from_code(code) {
-            Some(error) if task.change.retries(error) => self.schedule_retry(now, id, error.name()),
+            Some(error) if task.change.retries(error) => match (error, message) {
+                // The message names the partition.
+                (ErrorCode::UnknownTopicOrPartition, Some(message)) => {
+                    self.schedule_retry(now, id, &message)
+                }
+                _ => self.schedule_retry(now, id, error.name()),
+            },
             _ => self.finish(id, Err(ClientError::broker(code, message))),
         }
     }
@@ -161,9 +167,12 @@ impl GroupChange {
         }
     }
 
-    /// A commit may name a topic that was just created, and waits for it. Other changes name partitions that existed.
+    /// A commit or a reset may name a topic that was just created, and waits for it. Other changes name partitions that existed.
     fn retries(&self, error: ErrorCode) -> bool {
-        let waits_for_topic = matches!(self, GroupChange::CommitOffsets(_));
+        let waits_for_topic = matches!(
+            self,
+            GroupChange::CommitOffsets(_) | GroupChange::AlterShareOffsets(_)
+        );
         error.retriable() && (waits_for_topic || error != ErrorCode::UnknownTopicOrPartition)
     }
 

@@ -31,10 +31,16 @@ fn offsets_are_reset_and_deleted_and_errors_name_the_partition() {
         change(&mut rig, reset(1)).unwrap_err().name(),
         "NON_EMPTY_GROUP (68)"
     );
+    // The coordinator may not know a new topic yet.
+    let errors = [ErrorCode::UnknownTopicOrPartition];
+    rig.cluster
+        .group
+        .errors
+        .insert(ApiKey::AlterShareGroupOffsets, errors.into());
     assert_eq!(change(&mut rig, reset(1)), Ok(AdminResponse::Done));
     assert_eq!(rig.cluster.share.start_offsets[&("jobs".to_owned(), 1)], 4);
     let error = change(&mut rig, reset(9)).unwrap_err();
-    assert!(error.to_string().starts_with("jobs-9: "), "{error}");
+    assert!(error.to_string().contains("jobs-9: "), "{error}");
 
     let deletion = GroupChange::DeleteShareOffsets(vec!["jobs".into()]);
     assert_eq!(change(&mut rig, deletion.clone()), Ok(AdminResponse::Done));
