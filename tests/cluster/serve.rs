@@ -263,7 +263,8 @@ fn a_restart_without_a_port_listens_where_it_did() {
     let dir = fresh_dir();
     let data = dir.path().to_str().unwrap();
     // Below the system's ephemeral range, so that no other socket gets these ports while klar is stopped.
-    let mut klar = Klar::with(&["--port", "17500", "--brokers", "2", "--data-dir", data]);
+    let port = (16_000 + std::process::id() % 400 * 10).to_string();
+    let mut klar = Klar::with(&["--port", &port, "--brokers", "2", "--data-dir", data]);
     let before = klar.ready.bootstrap.clone();
     klar.terminate();
     let mut klar = Klar::with(&["--data-dir", data]);

@@ -202,7 +202,8 @@ mod tests {
         let address = IpAddr::from(Ipv4Addr::LOCALHOST);
         let brokers = [BrokerId(1), BrokerId(2), BrokerId(3)];
         // Below the system's ephemeral range, so that no other socket gets these ports while they are released.
-        let new = bind(address, &brokers[..2], &SavedPorts::default(), 17_300).unwrap();
+        let first = 12_000 + u16::try_from(std::process::id() % 400).unwrap() * 10;
+        let new = bind(address, &brokers[..2], &SavedPorts::default(), first).unwrap();
         let before = numbers(&new);
         assert_eq!(before[1], before[0] + 1);
         drop(new);
