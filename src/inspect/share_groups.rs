@@ -95,6 +95,8 @@ pub struct SharePartitionSnapshot {
     pub state_epoch: i32,
     /// Every record below it is accepted or archived. `None` until the first fetch has chosen it.
     pub start_offset: Option<Offset>,
+    /// Whether this leader chose the first start offset by `share.auto.offset.reset`, and did not load a stored one.
+    pub has_chosen_start: bool,
     /// How many offsets at or above the start offset are accepted or archived.
     pub completed_count: i64,
     /// The lag that a remote cluster reported. For klar's own, [`SharePartitionSnapshot::lag`] computes it.
@@ -245,6 +247,7 @@ impl SharePartitionSnapshot {
             leader: None,
             state_epoch: 0,
             start_offset: None,
+            has_chosen_start: false,
             completed_count: 0,
             reported_lag: None,
             ranges: Vec::new(),

@@ -162,9 +162,20 @@ fn current_rows(group: &GroupSnapshot, snapshot: &ClusterSnapshot) -> Vec<ResetR
     rows.collect()
 }
 
+/// The rows that a reset changes. In a share group, even an unmoved start offset forgets the states of the records.
+pub fn changed_rows<'a>(
+    snapshot: &ClusterSnapshot,
+    group: &str,
+    rows: &'a [ResetRow],
+) -> impl Iterator<Item = &'a ResetRow> + use<'a> {
+    let is_share = snapshot.share_group(group).is_some();
+    rows.iter()
+        .filter(move |row| row.moves() || is_share && row.becomes.is_some())
+}
+
 /// The command that gives a group the rows' new offsets.
 pub fn reset_command(snapshot: &ClusterSnapshot, group: &str, rows: &[ResetRow]) -> Command {
-    let moved = rows.iter().filter(|row| row.moves());
+    let moved = changed_rows(snapshot, group, rows);
     let offset = |row: &ResetRow| Some((row.topic.clone(), row.partition, row.becomes?));
     let (group, offsets) = (group.to_owned(), moved.filter_map(offset).collect());
     match snapshot.share_group(&group) {

@@ -167,9 +167,13 @@ impl GroupLagHistory {
         }
     }
 
-    /// Samples the total lag of each share group that is due.
+    /// Samples the total lag of the share groups that are due. Those beyond the frame's budget stay due.
     fn sample_share_groups(&mut self, now: Time, snapshot: &ClusterSnapshot) {
+        let mut sampled_partitions = 0;
         for group in snapshot.share_groups.iter().take(MAX_GROUPS) {
+            if sampled_partitions >= PARTITIONS_PER_FRAME {
+                return;
+            }
             let known = self.groups.get(&group.group);
             let last = known.and_then(|kept| kept.last_sampled_at);
             if known.is_none() && self.groups.len() >= MAX_GROUPS
@@ -180,6 +184,7 @@ impl GroupLagHistory {
             }
             let kept = self.groups.entry(group.group.clone()).or_default();
             kept.last_sampled_at = Some(now);
+            sampled_partitions += group.partitions.len();
             if let Some(lag) = share_lag(snapshot, group) {
                 let sample = LagSample {
                     time: now,

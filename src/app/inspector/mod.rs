@@ -122,7 +122,7 @@ fn draw_footer(ui: &mut Ui, view: &mut ViewContext<'_>) {
         SelectedItem::Consumer(_) | SelectedItem::Member(..) if can_produce => {
             if let Some(consumer) = selected(view) {
                 pinned_footer(ui, |ui| match consumer {
-                    AnyConsumer::Plain(own) => consume_running::draw_buttons(ui, view, own),
+                    AnyConsumer::Regular(own) => consume_running::draw_buttons(ui, view, own),
                     AnyConsumer::Share(own) => consume_share::draw_buttons(ui, view, own),
                 });
             }

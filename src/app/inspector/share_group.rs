@@ -90,7 +90,7 @@ fn add_assignment(facts: &mut widgets::PropertyList<'_>, assigned: &[TopicPartit
 
 fn add_counts(facts: &mut widgets::PropertyList<'_>, counts: &str) {
     let counts = if counts.is_empty() { "nothing" } else { counts };
-    facts.text("Acknowledged", &counts.replace(" · ", "\n"));
+    facts.text("Deliveries", &counts.replace(" · ", "\n"));
 }
 
 pub fn draw_consumer(ui: &mut Ui, view: &mut ViewContext<'_>, own: &ShareConsumerSnapshot) {

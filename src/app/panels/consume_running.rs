@@ -35,7 +35,7 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) -> bool {
             // Text lines are only as high as their text; buttons keep their own height.
             ui.spacing_mut().interact_size.y = 0.0;
             match consumer {
-                AnyConsumer::Plain(consumer) => draw_card(ui, view, consumer),
+                AnyConsumer::Regular(consumer) => draw_card(ui, view, consumer),
                 AnyConsumer::Share(consumer) => consume_share::draw_card(ui, view, consumer),
             }
         });
@@ -132,7 +132,7 @@ pub fn draw_buttons(ui: &mut Ui, view: &mut ViewContext<'_>, consumer: &Consumer
     ui.add_space(space::XS);
     ui.horizontal_wrapped(|ui| {
         ui.spacing_mut().item_spacing.x = space::XS;
-        add_buttons(ui, view, AnyConsumer::Plain(consumer));
+        add_buttons(ui, view, AnyConsumer::Regular(consumer));
     });
 }
 

@@ -75,7 +75,8 @@ pub(super) fn draw_start_note(ui: &mut Ui, view: &mut ViewContext<'_>, form: &mu
     form.earliest_sent.take_if(|(group, _)| *group != name);
     if let Some((_, sent)) = &mut form.earliest_sent {
         sent.observe(view.snapshot);
-        if matches!(sent.result, Some(Ok(_))) {
+        // Only a group that exists reports its settings, and those say `latest` here.
+        if settings.is_none() && matches!(sent.result, Some(Ok(_))) {
             widgets::paragraph(ui, "The group will start at the first record.");
             return;
         }

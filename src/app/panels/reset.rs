@@ -11,7 +11,7 @@ use klar_inspect::{
     shell_word,
 };
 
-use crate::forms::reset::{OffsetResetForm, ResetStrategy, reset_command};
+use crate::forms::reset::{OffsetResetForm, ResetStrategy, changed_rows, reset_command};
 use crate::forms::sent_command::SentCommand;
 use crate::query::any_group::AnyGroup;
 use crate::query::consumers::{AnyConsumer, stoppable_members};
@@ -380,7 +380,7 @@ fn draw_buttons(
     group: &GroupSnapshot,
     rows: &[ResetRow],
 ) {
-    let moved = rows.iter().filter(|row| row.moves()).count();
+    let moved = changed_rows(view.snapshot, &group.group, rows).count();
     let waits = form
         .sent
         .as_ref()

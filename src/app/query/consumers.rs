@@ -49,14 +49,14 @@ impl ConsumerAction {
 /// One of klar's own consumers, of either kind.
 #[derive(Debug, Clone, Copy)]
 pub enum AnyConsumer<'a> {
-    Plain(&'a ConsumerSnapshot),
+    Regular(&'a ConsumerSnapshot),
     Share(&'a ShareConsumerSnapshot),
 }
 
 impl<'a> AnyConsumer<'a> {
     pub fn all(snapshot: &'a ClusterSnapshot) -> impl Iterator<Item = AnyConsumer<'a>> {
-        let plain = snapshot.consumers.iter().map(AnyConsumer::Plain);
-        plain.chain(snapshot.share_consumers.iter().map(AnyConsumer::Share))
+        let regular = snapshot.consumers.iter().map(AnyConsumer::Regular);
+        regular.chain(snapshot.share_consumers.iter().map(AnyConsumer::Share))
     }
 
     /// The consumer behind a member of a group.
@@ -66,34 +66,34 @@ impl<'a> AnyConsumer<'a> {
         member: &str,
     ) -> Option<AnyConsumer<'a>> {
         let share = snapshot.own_share_member(group, member);
-        let plain = || snapshot.own_member(group, member).map(AnyConsumer::Plain);
-        share.map(AnyConsumer::Share).or_else(plain)
+        let regular = || snapshot.own_member(group, member).map(AnyConsumer::Regular);
+        share.map(AnyConsumer::Share).or_else(regular)
     }
 
     pub fn id(self) -> u64 {
         match self {
-            AnyConsumer::Plain(own) => own.id,
+            AnyConsumer::Regular(own) => own.id,
             AnyConsumer::Share(own) => own.id,
         }
     }
 
     pub fn state(self) -> ConsumerState {
         match self {
-            AnyConsumer::Plain(own) => own.state,
+            AnyConsumer::Regular(own) => own.state,
             AnyConsumer::Share(own) => own.state,
         }
     }
 
     pub fn group(self) -> Option<&'a str> {
         match self {
-            AnyConsumer::Plain(own) => own.plan.group(),
+            AnyConsumer::Regular(own) => own.plan.group(),
             AnyConsumer::Share(own) => Some(&own.plan.group),
         }
     }
 
     pub fn last_error(self) -> Option<&'a Failure> {
         match self {
-            AnyConsumer::Plain(own) => own.last_error.as_ref(),
+            AnyConsumer::Regular(own) => own.last_error.as_ref(),
             AnyConsumer::Share(own) => own.last_error.as_ref(),
         }
     }
@@ -101,7 +101,7 @@ impl<'a> AnyConsumer<'a> {
     /// The command that starts another consumer like it.
     pub fn restart_command(self) -> Command {
         match self {
-            AnyConsumer::Plain(own) => start_command(own.plan.clone(), own.isolation, 1),
+            AnyConsumer::Regular(own) => start_command(own.plan.clone(), own.isolation, 1),
             AnyConsumer::Share(own) => share_command(ShareCommand::StartConsumers {
                 plan: own.plan.clone(),
                 members: 1,

@@ -40,7 +40,7 @@ pub const ENTRIES: &[GlossaryEntry] = &[
         aliases: &["AcknowledgeType", "ShareAcknowledge"],
         labels: &[
             "Each record",
-            "Acknowledged",
+            "Deliveries",
             "accepted",
             "released",
             "rejected",

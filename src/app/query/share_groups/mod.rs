@@ -122,17 +122,17 @@ pub fn share_subtitle(snapshot: &ClusterSnapshot, group: &ShareGroupSnapshot) ->
 pub fn skipped_records(
     snapshot: &ClusterSnapshot,
     group: &ShareGroupSnapshot,
+    partitions: &[SharedPartition<'_>],
 ) -> Option<EmptyState> {
     let starts_at_end = group.settings.as_ref()?.auto_offset_reset == "latest";
     let has_delivered = |state: &Arc<SharePartitionSnapshot>| {
-        // Stored state does not say whether anything was delivered.
-        let is_stored = state.leader.is_none() && state.start_offset.is_some();
+        // A stored start offset does not say whether the records below it were delivered.
+        let is_stored = state.start_offset.is_some() && !state.has_chosen_start;
         is_stored || state.counts.acquired > 0 || !state.ranges.is_empty()
     };
     if !starts_at_end || group.partitions.iter().any(has_delivered) {
         return None;
     }
-    let partitions = shared_partitions(snapshot, group);
     let skipped = partitions.iter().filter_map(|one| {
         let log = snapshot.partition(one.topic, one.index)?;
         let start = one.start_offset().unwrap_or(log.high_watermark);

@@ -33,7 +33,7 @@ impl RecordPhase {
             RecordPhase::Available(None) => "available",
             RecordPhase::Available(Some(ShareReturnCause::Released)) => "released",
             RecordPhase::Available(Some(ShareReturnCause::LockExpired)) => "lock expired",
-            RecordPhase::Available(Some(ShareReturnCause::SessionClosed)) => "member left",
+            RecordPhase::Available(Some(ShareReturnCause::SessionClosed)) => "session closed",
             RecordPhase::Acquired => "acquired",
             RecordPhase::Accepted => "accepted",
             RecordPhase::Archiving => "archiving",

@@ -30,11 +30,16 @@ fn without_members() -> Fixture {
 
 /// A new group whose first fetch has chosen the end of the log.
 fn started_at_the_end() -> Fixture {
-    fake::mailers_with(|group, state| {
+    at_the_end(true)
+}
+
+fn at_the_end(has_chosen_start: bool) -> Fixture {
+    fake::mailers_with(move |group, state| {
         group.members.drain(..2);
         *state = SharePartitionSnapshot {
             leader: state.leader,
             start_offset: Some(Offset(50)),
+            has_chosen_start,
             ..SharePartitionSnapshot::new(GROUP, TOPIC, FIRST)
         };
     })
@@ -151,10 +156,26 @@ fn a_group_that_started_at_the_end_says_so_and_offers_a_reset() {
     window.get_by_label_contains("stop python app first");
     let apply = window.get_by_label("Apply to 1 partition");
     assert!(apply.accesskit_node().is_disabled());
-    for fixture in [fake::mailers(), without_members()] {
+    // The last has caught up, and a new leader has loaded its state.
+    for fixture in [fake::mailers(), without_members(), at_the_end(false)] {
         let window = open(&fixture, on_tab(ShareGroupTab::Records));
         assert!(window.query_by_label_contains("will not get").is_none());
     }
+}
+
+#[test]
+fn a_reset_to_the_same_start_offset_is_sent_because_it_forgets_the_states() {
+    let fixture = fake::mailers_with(|group, state| {
+        (group.members, state.start_offset) = (Vec::new(), Some(Offset(0)));
+    });
+    let mut window = open(&fixture, on_tab(ShareGroupTab::Records));
+    click(&mut window, "Reset offsets");
+    click(&mut window, "Apply to 1 partition");
+    let reset = ShareCommand::ResetOffsets {
+        group: GROUP.to_owned(),
+        offsets: vec![(TOPIC.to_owned(), FIRST, Offset(0))],
+    };
+    assert_eq!(fixture.commands(), [share(reset)]);
 }
 
 #[test]

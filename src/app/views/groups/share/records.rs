@@ -30,7 +30,7 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, group: &ShareGroupSnapshot)
         .auto_shrink([false, false])
         .show(ui, |ui| {
             draw_diagram(ui, view, group, chosen);
-            draw_sentence(ui, view, group, chosen);
+            draw_sentence(ui, view, group, &partitions, chosen);
         });
 }
 
@@ -181,10 +181,11 @@ fn draw_sentence(
     ui: &mut Ui,
     view: &mut ViewContext<'_>,
     group: &ShareGroupSnapshot,
+    partitions: &[SharedPartition<'_>],
     chosen: SharedPartition<'_>,
 ) {
     ui.spacing_mut().item_spacing.y = space::XS;
-    if let Some(reason) = skipped_records(view.snapshot, group) {
+    if let Some(reason) = skipped_records(view.snapshot, group, partitions) {
         widgets::colored_paragraph(ui, &reason.reason, ColorTheme::of(ui).text);
         if view.abilities.change_topics && widgets::link(ui, reason.remedy.label()).clicked() {
             view.state.open_reset_to_start(&group.group);
