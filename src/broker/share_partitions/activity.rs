@@ -31,6 +31,7 @@ pub(super) struct SharePartitionActivity {
     archived: VecDeque<ArchivedRecord>,
     /// Whether `members` has some without a session, which stay only while they hold locks.
     has_former_members: bool,
+    has_chosen_start: bool,
 }
 
 #[derive(Debug)]
@@ -144,8 +145,9 @@ impl SharePartitionActivity {
 
 impl LeaderSharePartition {
     /// Begins the statistics anew for a state that was just loaded.
-    pub fn restart_activity(&mut self, now: Time) {
+    pub fn restart_activity(&mut self, now: Time, has_chosen_start: bool) {
         let activity = &mut self.activity;
+        activity.has_chosen_start = has_chosen_start;
         activity.counts = ShareDeliveryCounts::default();
         activity.archived.clear();
         for member in activity.members.values_mut() {
@@ -259,6 +261,7 @@ impl LeaderSharePartition {
             });
             snapshot.members = members.collect();
             snapshot.leader = Some(leader);
+            snapshot.has_chosen_start = self.activity.has_chosen_start;
             snapshot.counts = self.activity.counts;
             snapshot.archived = self.activity.archived.iter().cloned().collect();
             Arc::new(snapshot)

@@ -107,7 +107,7 @@ impl LeaderSharePartition {
             state
         });
         (self.dead_letter_phase, self.dead_letter_failures) = (DeadLetterPhase::Idle, 0);
-        self.restart_activity(now);
+        self.restart_activity(now, stored.start_offset.is_none());
         self.state.is_some()
     }
 }

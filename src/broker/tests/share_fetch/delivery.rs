@@ -198,11 +198,13 @@ fn the_start_offset_follows_the_reset_strategy_and_survives_a_restart() {
         shares.produce(0, 1);
         let mut a = shares.member("a");
         shares.fetch(&mut a, &[]);
+        assert!(shares.snapshot(&a).has_chosen_start, "{strategy}");
         shares.produce(0, 1);
         shares.cluster.kill(ONE);
         shares.cluster.start(ONE);
         let mut b = shares.member("b");
         assert_eq!(shares.fetch(&mut b, &[]), [(first, 2, 1)], "{strategy}");
+        assert!(!shares.snapshot(&b).has_chosen_start, "{strategy}");
     }
 }
 
