@@ -82,7 +82,7 @@ impl Placeholders {
 
     /// A response with placeholders instead of this server's values, and its unordered arrays in a fixed order.
     pub fn normalize(&mut self, response: &Value) -> Value {
-        let sorted = self.sorted("", &each_topic_once(response));
+        let sorted = self.sorted("", &only_acquired_batches(each_topic_once(response)));
         self.named("", &sorted)
     }
 
@@ -204,6 +204,33 @@ fn each_topic_once(response: &Value) -> Value {
         match (earlier, topic["partitions"].as_array()) {
             (Some(earlier), Some(more)) => earlier.extend_from_slice(more),
             _ => topics.push(topic),
+        }
+    }
+    response
+}
+
+/// A ShareFetch response without the batches of which no record was acquired. Apache Kafka sends some, and clients skip them.
+fn only_acquired_batches(mut response: Value) -> Value {
+    let topics = response.get_mut("responses").and_then(Value::as_array_mut);
+    let partitions = topics
+        .into_iter()
+        .flatten()
+        .filter_map(|topic| topic.get_mut("partitions")?.as_array_mut());
+    for partition in partitions.flatten() {
+        let Some(acquired) = partition["acquired_records"].as_array().cloned() else {
+            continue;
+        };
+        if let Some(batches) = partition["records"].as_array_mut() {
+            batches.retain(|batch| {
+                let Some(first) = batch["base_offset"].as_i64() else {
+                    return true;
+                };
+                let last = first + batch["last_offset_delta"].as_i64().unwrap_or(0);
+                acquired.iter().any(|range| {
+                    range["first_offset"].as_i64() <= Some(last)
+                        && range["last_offset"].as_i64() >= Some(first)
+                })
+            });
         }
     }
     response

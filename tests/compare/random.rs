@@ -114,6 +114,7 @@ fn avoid_known_differences(request: &mut SequenceRequest, before: &[SequenceStep
                 body["member_id"] = json!("");
             }
         }
+        "ShareFetch" | "DescribeShareGroupOffsets" => share_groups::avoid_known_differences(body),
         "Produce" => spread_null_records(body),
         "DescribeProducers" => keep_first_of_each_name(body.get_mut("topics")),
         "ListOffsets"

@@ -14,6 +14,8 @@ pub const RELEASE_WAIT: Duration = Duration::from_millis(150);
 const EFFECT_TIMEOUT: Duration = Duration::from_secs(3);
 /// The resource type of a group's settings.
 const GROUP_RESOURCE: i64 = 32;
+const ACCEPT: i64 = 1;
+const RELEASE: i64 = 2;
 
 pub fn is_used_by(sequence: &RequestSequence) -> bool {
     requests(&sequence.steps).any(|request| request.api.name.contains("Share"))
@@ -119,6 +121,7 @@ pub fn continue_session(request: &mut SequenceRequest, client: &str, before: &[S
         return;
     }
     if body["share_session_epoch"] == 0 {
+        body["is_renew_ack"] = json!(false);
         let topics = body["topics"].as_array_mut().into_iter().flatten();
         for partition in
             topics.flat_map(|topic| topic["partitions"].as_array_mut().into_iter().flatten())
@@ -140,5 +143,24 @@ fn epoch_after(expected: i64, request: &SequenceRequest) -> i64 {
         Some(0) if request.api.name == "ShareFetch" => 1,
         Some(epoch) if epoch == expected && epoch > 0 => epoch + 1,
         _ => expected,
+    }
+}
+
+/// Leaves one element in each list of groups, topics and partitions, and makes a fetch accept what it would release.
+/// `docs/differences.md` says what happens otherwise.
+pub fn avoid_known_differences(value: &mut Value) {
+    for (name, field) in value.as_object_mut().into_iter().flatten() {
+        let Some(list) = field.as_array_mut() else {
+            continue;
+        };
+        if ["groups", "topics", "partitions"].contains(&name.as_str()) {
+            list.truncate(1);
+        }
+        for item in list {
+            if name == "acknowledge_types" && *item == RELEASE {
+                *item = json!(ACCEPT);
+            }
+            avoid_known_differences(item);
+        }
     }
 }

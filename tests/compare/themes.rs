@@ -61,6 +61,9 @@ pub const THEMES: &[SequenceTheme] = &[
     SequenceTheme {
         name: "share",
         opening_steps: &[
+            // With this limit no batch is halved. Written sequences compare that.
+            "IncrementalAlterConfigs {resources: [{resource_type: 32, resource_name: g, \
+             configs: [{name: share.delivery.count.limit, value: 10}]}]}",
             "CreateTopics {topics: [{name: t, num_partitions: 1, replication_factor: 1}]}",
             "AlterShareGroupOffsets {group_id: g, topics: [{topic_name: t, partitions: [{start_offset: 0}]}]}",
             "Produce v9 {acks: -1, timeout_ms: 5000, topic_data: [{name: t, partition_data: [{records: [a, b, c]}]}]}",
@@ -96,7 +99,7 @@ const VALUES_OF_SHARE_GROUPS: &[FieldValues] = &[
     ("topic_id", &["id#1"], &["id#1", "AAAAAAAAAAAAAAAAAAAAPQ"]),
     ("index", &["0"], &["0"]),
     ("partition_index", &["0"], &["0", "7"]),
-    ("partitions", &["[0]"], &["[]"]),
+    ("partitions", &["[0]"], &["[0]"]),
     ("acks", &["-1"], &["-1"]),
     ("transactionalId", &["null"], &["null"]),
     (
