@@ -160,16 +160,15 @@ pub fn share_groups(step: &CompletedStep<'_>) {
     let group = step.now.share_group("mailers").unwrap();
     let state = group.partition("emails", PartitionIndex(0)).unwrap();
     assert_eq!(step.written("emails"), [[5, 5, 6, 6, 7, 8][step.index()]]);
-    assert_eq!(
-        step.written("dlq.emails"),
-        [[0, 0, 0, 0, 1, 2][step.index()]]
-    );
+    let dead_letters = [0, 0, 0, 0, 1, 2][step.index()];
+    assert!(step.written("dlq.emails")[0] >= dead_letters);
     let workers = ["first", "second", "third"].map(|name| step.number(name));
     assert_eq!(BTreeSet::from(workers).len(), 3);
-    // An overloaded machine may elect another leader, which forgets the locks and what was counted.
+    // An overloaded machine may elect another leader, which forgets the locks and what was counted, and may repeat a dead letter.
     if step.partition().leader_epoch.0 > 0 {
         return;
     }
+    assert_eq!(step.written("dlq.emails"), [dead_letters]);
     let holder = |offset| match &state.range_at(Offset(offset))?.state {
         ShareRecordState::Acquired { member, .. } => {
             let consumer = step.now.own_share_member("mailers", member)?;
