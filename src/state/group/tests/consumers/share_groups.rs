@@ -135,6 +135,10 @@ fn an_initialization_is_resumed_after_a_failover_and_added_partitions_start_at_z
         (3, both),
         "the response was lost"
     );
+    // A coordinator's first heartbeat begins the periodic confirmation.
+    let from_start = Some(Offset::ZERO);
+    assert_eq!(fixture.unconfirmed(), [(0, from_start), (1, from_start)]);
+    fixture.confirm(&[0, 1]);
 
     fixture.grow("t", 3);
     assert_eq!(fixture.share_heartbeat("a", 3, &[]), (4, None));
