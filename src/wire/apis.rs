@@ -178,7 +178,7 @@ mod tests {
     #[test]
     fn the_table_is_in_order_and_complete() {
         assert!(APIS.windows(2).all(|pair| pair[0].key < pair[1].key));
-        assert_eq!(APIS.len(), 75);
+        assert_eq!(APIS.len(), 80);
         for row in APIS {
             assert_eq!(ApiKey::from_code(row.key as i16), Some(row.key));
             assert!(row.min <= row.max && row.advertised_min <= row.advertised_max);
