@@ -87,7 +87,7 @@ pub const PLANTED_BUGS: &[PlantedBugCase] = &[
     case(PlantedBug::KeepsEpochs, "epoch-kept-at-end", "T4", "transactions", 20),
     case(PlantedBug::ExpiresOpen, "open-transaction-expires", "T5", "transactions", 100),
     case(PlantedBug::AcquiresLockedRecords, "locked-record-acquired", "S1", "shares", 20),
-    case(PlantedBug::AcceptsForeignAcknowledgements, "foreign-acknowledgement-accepted", "S1", "shares", 100),
+    case(PlantedBug::AcceptsForeignAcknowledgements, "foreign-acknowledgement-accepted", "S1", "shares", 20),
     case(PlantedBug::ConfirmsUnstoredAcknowledgements, "acknowledgement-before-storing", "S2", "shares", 40),
     case(PlantedBug::ForgetsShareUpdates, "share-updates-forgotten", "S2", "shares", 40),
     case(PlantedBug::SkipsReleasedRecords, "released-record-skipped", "S3", "shares", 20),

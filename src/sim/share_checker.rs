@@ -9,6 +9,7 @@ use klar_base::ids::{Offset, Time};
 use klar_inspect::AcknowledgeType::{self, Accept, Reject, Release, Renew};
 use klar_inspect::Durability;
 
+use super::compaction_model::LatestOffsetsByKey;
 use super::history::{ClientHistory, SimPartitionId};
 use super::invariants::{InvariantFailure, SimPartitionName};
 use super::leader_terms::LeaderTerms;
@@ -259,7 +260,8 @@ impl ShareChecker<'_> {
                 ))
     }
 
-    /// S3: every record of the final logs that a group had to complete.
+    /// S3: every record of the final logs that a group had to complete. Each replica is compacted by itself, so a
+    /// superseded record that the last leader still has may have been gone when an earlier one came to deliver it.
     fn check_completion(&self) -> Option<InvariantFailure> {
         if self.lost_power {
             return None;
@@ -282,9 +284,15 @@ impl ShareChecker<'_> {
                 .copied()
                 .unwrap_or_default();
             let records: BTreeSet<_> = polls.flat_map(|poll| &poll.records).collect();
-            let mut due = records
-                .into_iter()
-                .filter(|(offset, _)| (start..*end).contains(offset));
+            let compaction = &self.history.compaction;
+            let mut newest = LatestOffsetsByKey::default();
+            for (offset, value) in &records {
+                newest.observe(compaction, partition, *offset, *value);
+            }
+            let mut due = records.into_iter().filter(|(offset, value)| {
+                (start..*end).contains(offset)
+                    && !newest.may_be_compacted(compaction, partition, Some(*offset), *value)
+            });
             let broken = due.find_map(|&(offset, value)| {
                 self.check_completed(&(group, partition, offset, value))
             });
