@@ -6,11 +6,12 @@ use std::time::{Duration, Instant};
 use crate::compaction;
 use crate::filter;
 use crate::groups;
-use crate::load;
+use crate::load::{self, LoadTarget};
 use crate::raw::RawConnection;
 use crate::replicated;
-use crate::server::{BenchServer, ServerKind, ServerSpec};
+use crate::server::{BenchServer, ServerKind, ServerSpec, cpu_time};
 use crate::share;
+use crate::sink::WIDE_TOPIC;
 use crate::tls;
 use crate::tracing;
 use crate::transactions;
@@ -72,8 +73,8 @@ impl BenchConfig {
 
 #[derive(Clone, Copy)]
 pub struct RecordLoad {
-    size: usize,
-    count: u64,
+    pub size: usize,
+    pub count: u64,
 }
 
 pub type BenchResult = Result<(), String>;
@@ -87,11 +88,15 @@ const BENCHMARKS: &[(&str, fn(&BenchConfig) -> BenchResult)] = &[
         throughput(bench, "100 B", SMALL)
     }),
     ("replicated produce 1 KiB", |bench| {
-        replicated::throughput(bench, "1 KiB", LARGE)
+        replicated::throughput(bench, "1 KiB", LARGE, 0.85)
     }),
     ("replicated produce 100 B", |bench| {
-        replicated::throughput(bench, "100 B", SMALL)
+        replicated::throughput(bench, "100 B", SMALL, 0.95)
     }),
+    ("replicated, against Apache Kafka", |bench| {
+        replicated::against_apache(bench, [("1 KiB", LARGE), ("100 B", SMALL)])
+    }),
+    ("produce to 1,000 partitions", wide_topic),
     ("ack latency", latency),
     ("replicated ack latency", replicated::latency),
     ("start and idle", start_and_idle),
@@ -150,7 +155,7 @@ pub fn print_pair(name: &str, unit: &str, klar: f64, ideal: Option<f64>, wanted:
     let ratio = ratio.map_or_else(|| "–".to_string(), |ratio| format!("{ratio:.2} ×"));
     let verdict = if met { "" } else { "  MISSED" };
     println!(
-        "{:<34}{:>12}{ideal:>12}{ratio:>9}   {text}{verdict}",
+        "{:<42}{:>12}{ideal:>12}{ratio:>9}   {text}{verdict}",
         format!("{name}, {unit}"),
         figure(klar)
     );
@@ -181,17 +186,21 @@ pub struct ThroughputRounds {
 }
 
 impl ThroughputRounds {
-    /// Measures one round: a load that moves `records` in the time it returns.
+    /// Measures one round of the server that consists of these processes: a load that moves `records` in the time it returns.
     pub fn measure_round(
         &mut self,
-        server: &BenchServer,
+        pids: &[u32],
         records: RecordLoad,
         load: impl FnOnce(RecordLoad) -> Result<Duration, String>,
     ) -> BenchResult {
         let gigabytes = (records.size as u64 * records.count) as f64 / GB;
-        let before = server.cpu().map_err(error_text)?;
+        let used = || {
+            let times = pids.iter().map(|pid| cpu_time(*pid).map_err(error_text));
+            times.sum::<Result<Duration, String>>()
+        };
+        let before = used()?;
         let taken = load(records)?;
-        let cpu = server.cpu().map_err(error_text)? - before;
+        let cpu = used()? - before;
         let (rate, cpu) = (gigabytes * 1000.0 / taken.as_secs_f64(), cpu.as_secs_f64());
         self.megabytes_per_second.push(rate);
         self.cpu_seconds_per_gigabyte.push(cpu / gigabytes);
@@ -215,12 +224,13 @@ impl ThroughputRounds {
 }
 
 /// Produces as many records as the round wants.
-pub fn produce(server: &BenchServer, records: RecordLoad) -> Result<Duration, String> {
-    load::produce(&server.target(TOPIC), records.count, records.size)
+pub fn produce(target: &LoadTarget, records: RecordLoad) -> Result<Duration, String> {
+    load::produce(target, records.count, records.size)
 }
 
 fn throughput(bench: &BenchConfig, name: &str, records: RecordLoad) -> BenchResult {
     let mut taken = [(); 2].map(|()| [ThroughputRounds::default(), ThroughputRounds::default()]);
+    let mut peak_bytes = 0;
     for round in 0..=bench.rounds {
         for (shape, rates) in [KLAR, IDEAL].into_iter().zip(&mut taken) {
             // The first round warms the machine up.
@@ -229,16 +239,55 @@ fn throughput(bench: &BenchConfig, name: &str, records: RecordLoad) -> BenchResu
             }
             let server = bench.fresh(shape)?;
             let [produced, consumed] = rates;
-            produced.measure_round(&server, records, |records| produce(&server, records))?;
-            consumed.measure_round(&server, records, |records| {
-                load::consume(&server.target(TOPIC), records.count)
+            let (pids, target) = ([server.pid()], server.target(TOPIC));
+            produced.measure_round(&pids, records, |records| produce(&target, records))?;
+            consumed.measure_round(&pids, records, |records| {
+                load::consume(&target, records.count)
             })?;
+            if shape.kind == ServerKind::Klar {
+                peak_bytes = peak_bytes.max(server.resident_peak().map_err(error_text)?);
+            }
             server.discard();
         }
     }
     let [[produced, consumed], [ideal_produced, ideal_consumed]] = taken;
     produced.print(&format!("produce {name}"), ideal_produced, 0.85, 1.5);
     consumed.print(&format!("consume {name}"), ideal_consumed, 0.85, 1.5);
+    let (name, peak) = (format!("{name}: peak resident"), (peak_bytes >> 20) as f64);
+    print_pair(&name, "MiB", peak, None, BenchGoal::AtMost(200.0));
+    Ok(())
+}
+
+/// Produces to klar and to the ideal sink in alternating rounds.
+pub fn produce_rounds(
+    bench: &BenchConfig,
+    shapes: [ServerSpec; 2],
+    topic: &str,
+    records: RecordLoad,
+) -> Result<[ThroughputRounds; 2], String> {
+    let mut taken = <[ThroughputRounds; 2]>::default();
+    for round in 0..=bench.rounds {
+        // The first round warms the machine up.
+        if round == 1 {
+            taken = Default::default();
+        }
+        for (shape, rates) in shapes.into_iter().zip(&mut taken) {
+            let server =
+                BenchServer::start_fresh(shape, &bench.dir.join("server")).map_err(error_text)?;
+            server.make_topic(topic).map_err(error_text)?;
+            let target = server.target(topic);
+            rates.measure_round(&[server.pid()], records, |records| {
+                produce(&target, records)
+            })?;
+            server.discard();
+        }
+    }
+    Ok(taken)
+}
+
+fn wide_topic(bench: &BenchConfig) -> BenchResult {
+    let [klar, ideal] = produce_rounds(bench, [KLAR, IDEAL], WIDE_TOPIC, LARGE)?;
+    klar.print("1,000 partitions: 1 KiB", ideal, 0.85, 1.2);
     Ok(())
 }
 
@@ -260,7 +309,7 @@ pub fn ack_latency(bench: &BenchConfig, shapes: [ServerSpec; 2], name: &str) -> 
     }
     let [[p50, p99], [ideal50, ideal99]] = taken;
     let rows = [
-        ("p50", p50, ideal50, BenchGoal::Nothing),
+        ("p50", p50, ideal50, BenchGoal::RatioAtMost(1.25)),
         ("p99", p99, ideal99, BenchGoal::RatioAtMost(1.5)),
     ];
     for (percent, klar, ideal, wanted) in rows {

@@ -74,7 +74,7 @@ fn main() {
         bench.dir.display()
     );
     println!(
-        "{:<34}{:>12}{:>12}{:>9}   wanted",
+        "{:<42}{:>12}{:>12}{:>9}   wanted",
         "", "klar", "ideal", "ratio"
     );
     let failed = benchmarks::run(&bench, &only);

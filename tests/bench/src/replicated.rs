@@ -3,12 +3,15 @@
 
 use std::time::{Duration, Instant};
 
+use crate::apache::ApacheCluster;
 use crate::benchmarks::{
     BenchConfig, BenchGoal, BenchResult, RecordLoad, TOPIC, ThroughputRounds, ack_latency,
-    error_text, median, print_pair, produce,
+    error_text, median, print_pair, produce, produce_rounds,
 };
-use crate::load;
+use crate::load::{self, LoadTarget};
+use crate::raw::RawConnection;
 use crate::server::{BenchServer, ServerKind, ServerSpec};
+use crate::sink;
 
 const KLAR: ServerSpec = ServerSpec {
     kind: ServerKind::Klar,
@@ -25,20 +28,55 @@ const SETTLING: Duration = Duration::from_secs(2);
 const IDLE_ROUND: Duration = Duration::from_secs(10);
 
 /// Produces with acks=all.
-pub fn throughput(bench: &BenchConfig, name: &str, records: RecordLoad) -> BenchResult {
-    let (mut klar, mut ideal) = (ThroughputRounds::default(), ThroughputRounds::default());
-    for round in 0..=bench.rounds {
-        // The first round warms the machine up.
-        if round == 1 {
-            (klar, ideal) = Default::default();
-        }
-        for (shape, rates) in [(KLAR, &mut klar), (CHAIN, &mut ideal)] {
-            let server = bench.fresh(shape)?;
-            rates.measure_round(&server, records, |records| produce(&server, records))?;
+pub fn throughput(
+    bench: &BenchConfig,
+    name: &str,
+    records: RecordLoad,
+    least_rate: f64,
+) -> BenchResult {
+    let [klar, ideal] = produce_rounds(bench, [KLAR, CHAIN], TOPIC, records)?;
+    klar.print(
+        &format!("3 replicas: produce {name}"),
+        ideal,
+        least_rate,
+        1.15,
+    );
+    Ok(())
+}
+
+/// The same loads with a fifth of the records, for klar and for three brokers of Apache Kafka, whose figure is the second.
+/// Apache Kafka keeps running, so that Java stays warm.
+pub fn against_apache(bench: &BenchConfig, loads: [(&str, RecordLoad); 2]) -> BenchResult {
+    let apache =
+        ApacheCluster::start(&bench.dir.join("apache"), 3, &["-Xmx1g"], &[]).map_err(error_text)?;
+    let partitions = sink::partitions(TOPIC, 3);
+    let made = RawConnection::open(&apache.bootstrap)
+        .and_then(|mut c| c.create_topic(TOPIC, partitions, 3));
+    made.map_err(error_text)?;
+    for (name, mut records) in loads {
+        records.count /= 5;
+        let mut taken = <[ThroughputRounds; 2]>::default();
+        for round in 0..=bench.rounds {
+            if round == 1 {
+                taken = Default::default();
+            }
+            let server = bench.fresh(KLAR)?;
+            let target = server.target(TOPIC);
+            taken[0].measure_round(&[server.pid()], records, |records| {
+                produce(&target, records)
+            })?;
+            let target = LoadTarget {
+                bootstrap: &apache.bootstrap,
+                topic: TOPIC,
+                partitions,
+                acks: "all",
+            };
             server.discard();
+            taken[1].measure_round(&apache.pids(), records, |records| produce(&target, records))?;
         }
+        let [klar, apache] = taken;
+        klar.print(&format!("3 replicas, Kafka: {name}"), apache, 1.0, 1.0);
     }
-    klar.print(&format!("3 replicas: produce {name}"), ideal, 0.7, 1.7);
     Ok(())
 }
 

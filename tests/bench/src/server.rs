@@ -109,7 +109,7 @@ impl BenchServer {
                 command
                     .args(["serve", "--port", port, "--brokers", &brokers, "--data-dir"])
                     .arg(dir);
-                let partitions = format!("num.partitions={}", sink::partitions(shape.brokers));
+                let partitions = format!("num.partitions={}", sink::partitions("", shape.brokers));
                 command.args(["--set", &partitions]).args(options);
                 command
             }
@@ -157,7 +157,7 @@ impl BenchServer {
         let mut connection = RawConnection::open(&self.bootstrap)?;
         if self.shape.kind == ServerKind::Klar {
             let ServerSpec { brokers, .. } = self.shape;
-            connection.create_topic(topic, sink::partitions(brokers), brokers as i16)?;
+            connection.create_topic(topic, sink::partitions(topic, brokers), brokers as i16)?;
         }
         Ok(())
     }
@@ -167,7 +167,7 @@ impl BenchServer {
         LoadTarget {
             bootstrap: &self.bootstrap,
             topic,
-            partitions: sink::partitions(self.shape.brokers),
+            partitions: sink::partitions(topic, self.shape.brokers),
             acks: if self.shape.brokers == 1 { "1" } else { "all" },
         }
     }
@@ -185,6 +185,11 @@ impl BenchServer {
     /// All resident memory, bytes.
     pub fn resident_all(&self) -> io::Result<u64> {
         status(self.pid(), "VmRSS:")
+    }
+
+    /// The most that was ever resident, bytes.
+    pub fn resident_peak(&self) -> io::Result<u64> {
+        status(self.pid(), "VmHWM:")
     }
 
     pub fn pid(&self) -> u32 {

@@ -20,9 +20,13 @@ use memmap2::{Mmap, MmapOptions};
 
 use crate::raw::{FieldReader, put_str};
 
-/// Partitions of each topic: every broker leads as many.
-pub const fn partitions(brokers: u32) -> i32 {
+/// The topic that has 1,000 partitions.
+pub const WIDE_TOPIC: &str = "wide";
+
+/// The partitions of a topic.
+pub fn partitions(topic: &str, brokers: u32) -> i32 {
     match brokers {
+        _ if topic == WIDE_TOPIC => 1_000,
         1 => 4,
         more => 2 * more as i32,
     }
@@ -372,7 +376,7 @@ impl IdealSink {
             out.extend(0i16.to_be_bytes());
             put_str(out, &topic);
             out.push(0);
-            let partitions = partitions(brokers as u32);
+            let partitions = partitions(&topic, brokers as u32);
             out.extend(partitions.to_be_bytes());
             for partition in 0..partitions {
                 out.extend(0i16.to_be_bytes());
