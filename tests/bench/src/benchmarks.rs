@@ -3,6 +3,8 @@
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
+use memmap2::{Advice, MmapMut};
+
 use crate::compaction;
 use crate::filter;
 use crate::groups;
@@ -223,6 +225,17 @@ impl ThroughputRounds {
     }
 }
 
+/// Uses and frees as much memory as a round is about to add to the page cache. The host of a virtual machine takes free
+/// pages back within seconds, and their next use then costs more than all that a server does with them.
+pub fn warm_free_memory(records: RecordLoad, replicas: u32) -> BenchResult {
+    let bytes = records.size * records.count as usize * replicas as usize;
+    let mut memory = MmapMut::map_anon(bytes + bytes / 4).map_err(error_text)?;
+    // Without huge pages this only takes longer.
+    let _ = memory.advise(Advice::HugePage);
+    memory.iter_mut().step_by(4096).for_each(|byte| *byte = 1);
+    Ok(())
+}
+
 /// Produces as many records as the round wants.
 pub fn produce(target: &LoadTarget, records: RecordLoad) -> Result<Duration, String> {
     load::produce(target, records.count, records.size)
@@ -239,6 +252,7 @@ fn throughput(bench: &BenchConfig, name: &str, records: RecordLoad) -> BenchResu
             }
             let server = bench.fresh(shape)?;
             let [produced, consumed] = rates;
+            warm_free_memory(records, 1)?;
             let (pids, target) = ([server.pid()], server.target(TOPIC));
             produced.measure_round(&pids, records, |records| produce(&target, records))?;
             consumed.measure_round(&pids, records, |records| {
@@ -275,6 +289,7 @@ pub fn produce_rounds(
             let server =
                 BenchServer::start_fresh(shape, &bench.dir.join("server")).map_err(error_text)?;
             server.make_topic(topic).map_err(error_text)?;
+            warm_free_memory(records, shape.brokers)?;
             let target = server.target(topic);
             rates.measure_round(&[server.pid()], records, |records| {
                 produce(&target, records)

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use crate::apache::ApacheCluster;
 use crate::benchmarks::{
     BenchConfig, BenchGoal, BenchResult, RecordLoad, TOPIC, ThroughputRounds, ack_latency,
-    error_text, median, print_pair, produce, produce_rounds,
+    error_text, median, print_pair, produce, produce_rounds, warm_free_memory,
 };
 use crate::load::{self, LoadTarget};
 use crate::raw::RawConnection;
@@ -62,6 +62,7 @@ pub fn against_apache(bench: &BenchConfig, loads: [(&str, RecordLoad); 2]) -> Be
             }
             let server = bench.fresh(KLAR)?;
             let target = server.target(TOPIC);
+            warm_free_memory(records, 3)?;
             taken[0].measure_round(&[server.pid()], records, |records| {
                 produce(&target, records)
             })?;
@@ -72,6 +73,7 @@ pub fn against_apache(bench: &BenchConfig, loads: [(&str, RecordLoad); 2]) -> Be
                 acks: "all",
             };
             server.discard();
+            warm_free_memory(records, 3)?;
             taken[1].measure_round(&apache.pids(), records, |records| produce(&target, records))?;
         }
         let [klar, apache] = taken;
