@@ -1,20 +1,20 @@
 //! The [`Disk`] backed by the operating system's files.
 //!
-//! It keeps the most recently used files open and the most recently used sealed files mapped, so that 10,000 partitions
+//! It keeps the most recently used files open and the most recently read parts of files mapped, so that 10,000 partitions
 //! need neither 10,000 descriptors nor an `open` per append. On platforms where a mapped file cannot be truncated or
 //! removed, it reads instead and caches the indexes. It does not lock or validate anything.
 
 use std::collections::HashMap;
 use std::fs::{self, File, OpenOptions};
 use std::io;
-use std::ops::RangeInclusive;
+use std::ops::{Range, RangeInclusive};
 use std::path::{Path, PathBuf};
 use std::time::UNIX_EPOCH;
 
 use bytes::Bytes;
 use klar_base::ids::Time;
 use klar_system::{retry_if_busy, verbatim_path};
-use memmap2::Mmap;
+use memmap2::MmapOptions;
 
 use super::buffers::BufferPool;
 use super::{DirEntryInfo, Disk, VolumeSpace, sync_paths};
@@ -23,10 +23,16 @@ use super::{DirEntryInfo, Disk, VolumeSpace, sync_paths};
 const OPEN_FILES: RangeInclusive<usize> = 8..=256;
 /// One disk uses at most one in this many of the process's file descriptors, which all brokers and connections share.
 const FD_LIMIT_DIVISOR: usize = 16;
+/// A full cache evicts one in this many of its entries at once, because finding the oldest visits them all.
+const EVICTED_SHARE: usize = 16;
 /// Files kept mapped. The kernel allows 65,530 maps per process.
 const MAX_MAPPED_FILES: usize = 512;
 /// Bytes of files kept mapped, besides the one read last: what was read of them counts as the program's memory.
-const MAX_MAPPED_BYTES: usize = 256 * 1024 * 1024;
+const MAX_MAPPED_BYTES: usize = 64 * 1024 * 1024;
+/// How much of a file one map covers, unless a single read is longer.
+const WINDOW_BYTES: u64 = 8 * 1024 * 1024;
+/// A map begins at a multiple of this, because the search for a batch begins a little before it.
+const WINDOW_ALIGNMENT: u64 = 256 * 1024;
 /// Without maps, reads from the start of a file are cached up to this size. Every index lookup does such a read.
 const MAX_CACHED_PREFIX_BYTES: usize = 4 * 1024 * 1024;
 
@@ -36,8 +42,23 @@ pub struct RealDisk {
     files: PathLru<File>,
     /// Whether files are mapped. Otherwise `maps` has what was read from the beginning of files.
     use_mmap: bool,
-    maps: PathLru<Bytes>,
+    maps: PathLru<FileWindow>,
     buffers: BufferPool,
+}
+
+/// The bytes of a file from `start` on.
+struct FileWindow {
+    start: u64,
+    bytes: Bytes,
+}
+
+impl FileWindow {
+    /// The file's bytes in this range, if they are all here.
+    fn slice(&self, range: Range<u64>) -> Option<Bytes> {
+        let from = usize::try_from(range.start.checked_sub(self.start)?).ok()?;
+        let to = usize::try_from(range.end - self.start).ok()?;
+        (to <= self.bytes.len()).then(|| self.bytes.slice(from..to))
+    }
 }
 
 /// At most a fixed number of values by path; the least recently used one goes first.
@@ -68,15 +89,17 @@ impl<T> PathLru<T> {
 
     fn insert(&mut self, path: &Path, value: T, limit: usize) {
         while self.by_path.len() >= limit {
-            self.evict_oldest();
+            self.evict_oldest(limit.div_ceil(EVICTED_SHARE));
         }
+        self.uses += 1;
         self.by_path.insert(path.to_owned(), (value, self.uses));
     }
 
-    fn evict_oldest(&mut self) {
-        let oldest = self.by_path.iter().min_by_key(|(_, (_, used))| *used);
-        let oldest = oldest.map(|(path, _)| path.clone());
-        oldest.map(|path| self.by_path.remove(&path));
+    /// Forgets the `count` least recently used values, in one pass. There must be as many.
+    fn evict_oldest(&mut self, count: usize) {
+        let mut uses: Vec<u64> = self.by_path.values().map(|(_, used)| *used).collect();
+        let newest = *uses.select_nth_unstable(count - 1).1;
+        self.by_path.retain(|_, (_, used)| *used > newest);
     }
 
     /// Forgets what was not used since the last call.
@@ -136,52 +159,62 @@ impl RealDisk {
     }
 
     fn mapped_bytes(&self) -> usize {
-        self.maps.by_path.values().map(|(map, _)| map.len()).sum()
+        self.maps
+            .by_path
+            .values()
+            .map(|(map, _)| map.bytes.len())
+            .sum()
     }
 
-    /// A map of the file that reaches to `end`, or as far as the file does. A file that has grown is mapped
-    /// anew; the old map lives as long as its readers.
-    fn map(&mut self, path: &Path, end: usize) -> io::Result<Bytes> {
-        if let Some(map) = self.maps.get(path)
-            && map.len() >= end
-        {
-            return Ok(map.clone());
+    fn cached(&mut self, path: &Path, range: Range<u64>) -> Option<Bytes> {
+        self.maps.get(path)?.slice(range)
+    }
+
+    /// A range of a file, as far as the file reaches. If the file's map lacks it, the map is replaced; the old one lives
+    /// as long as its readers.
+    fn read_mapped(&mut self, path: &Path, range: Range<u64>) -> io::Result<Bytes> {
+        if let Some(bytes) = self.cached(path, range.clone()) {
+            return Ok(bytes);
         }
         let file = File::open(verbatim_path(path))?;
-        let len = file.metadata()?.len();
-        if let Some(map) = self.maps.get(path)
-            && map.len() as u64 == len
-        {
-            return Ok(map.clone());
-        }
-        if len == 0 {
+        let file_len = file.metadata()?.len();
+        let range = range.start..range.end.min(file_len);
+        if range.is_empty() {
             return Ok(Bytes::new());
         }
+        if let Some(bytes) = self.cached(path, range.clone()) {
+            return Ok(bytes);
+        }
+        let start = range.start - range.start % WINDOW_ALIGNMENT;
+        let end = (start + WINDOW_BYTES).clamp(range.end, file_len);
+        let len = usize::try_from(end - start).map_err(io::Error::other)?;
         // SAFETY: nobody cuts off or rewrites bytes that were given out of a map while they are held, and the
         // directory lock keeps a second program away; see `Disk::read_shared`.
-        let map = Bytes::from_owner(unsafe { Mmap::map(&file)? });
-        self.cache_map(path, map.clone());
-        Ok(map)
+        let map = unsafe { MmapOptions::new().offset(start).len(len).map(&file)? };
+        let bytes = Bytes::from_owner(map);
+        let window = FileWindow { start, bytes };
+        let read = window.slice(range).expect("the window covers the range");
+        self.cache_map(path, window);
+        Ok(read)
     }
 
-    fn cache_map(&mut self, path: &Path, map: Bytes) {
+    fn cache_map(&mut self, path: &Path, map: FileWindow) {
         self.maps.forget(path);
         while self.mapped_bytes() > MAX_MAPPED_BYTES {
-            self.maps.evict_oldest();
+            self.maps.evict_oldest(1);
         }
         self.maps.insert(path, map, MAX_MAPPED_FILES);
     }
 
     /// Reads and caches the start of a file that is not mapped.
     fn read_cached_prefix(&mut self, path: &Path, len: usize) -> io::Result<Bytes> {
-        if let Some(kept) = self.maps.get(path)
-            && kept.len() >= len
-        {
-            return Ok(kept.slice(..len));
+        if let Some(kept) = self.cached(path, 0..len as u64) {
+            return Ok(kept);
         }
         // A copy, as the buffer it was read into may be much longer.
         let read = Bytes::copy_from_slice(&self.read_at(path, 0, len)?);
-        self.cache_map(path, read.clone());
+        let bytes = read.clone();
+        self.cache_map(path, FileWindow { start: 0, bytes });
         Ok(read)
     }
 }
@@ -220,11 +253,7 @@ impl Disk for RealDisk {
                 _ => self.read_at(path, at, len),
             };
         }
-        let start = usize::try_from(at).unwrap_or(usize::MAX);
-        let end = start.saturating_add(len);
-        let map = self.map(path, end)?;
-        let (start, end) = (start.min(map.len()), end.min(map.len()));
-        Ok(map.slice(start..end))
+        self.read_mapped(path, at..at.saturating_add(len as u64))
     }
 
     fn len(&mut self, path: &Path) -> io::Result<u64> {
@@ -254,8 +283,13 @@ impl Disk for RealDisk {
     }
 
     fn rename(&mut self, from: &Path, to: &Path) -> io::Result<()> {
-        self.files.forget_under(from);
-        self.maps.forget_under(from);
+        // Every new partition renames two small files, which must not cost a pass over all open ones.
+        if self.files.get(from).is_some() {
+            self.forget(from);
+        } else {
+            self.files.forget_under(from);
+            self.maps.forget_under(from);
+        }
         self.forget(to);
         retry_if_busy(|| fs::rename(verbatim_path(from), verbatim_path(to)))
     }
@@ -408,17 +442,22 @@ mod tests {
     }
 
     #[test]
-    fn the_files_kept_mapped_have_a_limit_in_bytes() {
+    fn the_mapped_bytes_are_limited_however_large_the_files_are() {
         let dir = tempfile::tempdir().unwrap();
         let mut disk = RealDisk::new();
-        for n in 0..5 {
+        let limit = MAX_MAPPED_BYTES + WINDOW_BYTES as usize;
+        for n in 0..12 {
             let path = dir.path().join(n.to_string());
             // A hole takes no room on the disk.
-            disk.write_at(&path, MAX_MAPPED_BYTES as u64 / 2 - 1, b"x")
-                .unwrap();
-            disk.read_shared(&path, 0, 1).unwrap();
-            assert!(disk.mapped_bytes() <= MAX_MAPPED_BYTES + MAX_MAPPED_BYTES / 2);
+            for at in [1 << 27, 0, WINDOW_BYTES - 1, 3 * WINDOW_ALIGNMENT + 5] {
+                disk.write_at(&path, at, b"xy").unwrap();
+                assert_eq!(&disk.read_shared(&path, at, 2).unwrap()[..], b"xy");
+                assert!(disk.mapped_bytes() <= limit);
+            }
+            let long = disk.read_shared(&path, 1, WINDOW_BYTES as usize).unwrap();
+            assert!(long.starts_with(b"y") && long.ends_with(b"xy"));
+            disk.read_shared(&path, 1 << 26, 1).unwrap();
         }
-        assert!(disk.maps.by_path.len() >= 2);
+        assert!(disk.maps.by_path.len() >= 2 || !disk.use_mmap);
     }
 }
