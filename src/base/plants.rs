@@ -14,6 +14,8 @@ pub enum PlantedBug {
     // Replication.
     /// acks=all is acknowledged once the leader has the records (D1).
     AcksUnreplicated,
+    /// A pipelined produce request is acknowledged together with the one before it (D1).
+    AcksPipelinedEarly,
     /// The high watermark is the leader's log end, whatever the followers have (H3).
     HighWatermarkIsMax,
     /// The high watermark waits for the in-sync replicas and not for those proposed (E4).

@@ -16,6 +16,7 @@ use crate::coordinator_steps::waits::park_for_coordinator;
 use crate::coordinators::waits::CoordinatorWaits;
 use crate::effect::PeerChannel;
 use crate::loopback;
+use crate::parked::produce::PipelinedProduce;
 use crate::parked::{ParkedRequest, ParkedRequests};
 use crate::peers::{ForwardedRequest, PeerRequestPurpose};
 use crate::principal::KafkaPrincipal;
@@ -43,6 +44,7 @@ pub(crate) fn dispatch_request(broker: &mut Broker, now: Time, id: ConnectionId,
     };
     // Loopback requests are not counted.
     broker.totals.requests += u64::from(loopback::loopback_channel(id).is_none());
+    let is_pipelined = broker.parked.is_parked(id);
     let config = &broker.node.config;
     let mut local = config.inter_broker_listener().address;
     let mut peer = local;
@@ -80,6 +82,10 @@ pub(crate) fn dispatch_request(broker: &mut Broker, now: Time, id: ConnectionId,
             "{name} has no version {version}"
         )))
     };
+    if is_pipelined && !matches!(result, Ok(Disposition::Parked)) {
+        let refused = PipelinedProduce::Refused(Box::new(context), result);
+        return broker.parked.push_pipelined(id, refused);
+    }
     finish_request(broker, &context, result);
 }
 

@@ -38,7 +38,7 @@ pub enum PeerChannel {
 #[derive(Debug)]
 pub enum BrokerEffect {
     /// Write these bytes, in order and in one vectored write: a whole response with its length prefix.
-    /// The connection may read its next request afterwards.
+    /// A connection gets its responses in the order of its requests.
     Reply { to: ConnectionId, parts: Vec<Bytes> },
     /// The request is done and has no response (acks=0): the connection may read its next request.
     NoReply { to: ConnectionId },

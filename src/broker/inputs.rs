@@ -110,9 +110,10 @@ impl Broker {
     }
 
     /// Handles one request: a frame without its length prefix. The response is an effect of this call or, for a long
-    /// poll or a write that waits for a sync, of a later one.
+    /// poll or a write that waits for a sync, of a later one. Until then the connection's next frame must wait, unless
+    /// [`Broker::can_pipeline`] allows it.
     pub fn on_frame(&mut self, now: Time, id: ConnectionId, frame: Bytes) {
-        if self.parked.is_parked(id) {
+        if self.parked.is_parked(id) && !self.can_pipeline(now, id, &frame) {
             let why = "a second request arrived before the first response was sent";
             close_connection(self, now, id, why.to_owned());
         } else if let Some(until) = self.quotas.muted_until(now, id) {

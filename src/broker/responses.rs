@@ -94,6 +94,7 @@ pub(crate) fn remove_connection(broker: &mut Broker, now: Time, id: ConnectionId
     broker.txn_verifications.cancel_verification(id);
     broker.quotas.forget_connection(id);
     broker.shares.close_sessions_on(now, id);
+    broker.parked.drop_pipeline(id);
     match broker.parked.unpark(id) {
         Some(ParkedRequest::Fetch(wait)) => {
             broker.replicas.unwatch_fetch_partitions(id, &wait.watched)

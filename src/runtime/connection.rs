@@ -1,8 +1,10 @@
 //! One client's connection: read a request, pass it to the broker, write the response, repeat.
 //!
-//! There is one request in flight, responses are in request order, each takes one vectored write, and the broker is
-//! always told when the connection ends. This module decides nothing: the broker interprets the bytes, and
-//! `intercept` decides which requests are traced, are held or get an injected fault.
+//! There is one request in flight, except for the produce requests of `pipeline`. Responses are in request order, each
+//! takes one vectored write, and the broker is always told when the connection ends. This module decides nothing: the
+//! broker interprets the bytes, and `intercept` decides which requests are traced, are held or get an injected fault.
+
+mod pipeline;
 
 use std::io;
 use std::net::SocketAddr;
@@ -46,6 +48,20 @@ enum DisconnectReason {
     TooManyDelayed,
     #[error("the broker went down")]
     BrokerDown,
+}
+
+impl DisconnectReason {
+    /// How this ends the requests that have no response yet.
+    fn request_ending(&self) -> RequestEnding {
+        match self {
+            DisconnectReason::Frame(_)
+            | DisconnectReason::ClientLeft
+            | DisconnectReason::Write(_) => RequestEnding::ClosedByClient,
+            reason => RequestEnding::ClosedByBroker {
+                reason: reason.to_string(),
+            },
+        }
+    }
 }
 
 impl From<BrokerDown> for DisconnectReason {
@@ -237,22 +253,25 @@ impl ClientConnection<'_> {
         if is_request && let Some(holder) = self.driver.interceptor.holder(client) {
             Box::pin(self.driver.hold_request(holder, client, &frame)).await?;
         }
-        let written = if is_request && let Some(mut trace) = self.driver.intercept(client, &frame) {
+        let is_armed = self.driver.interceptor.is_any_rule_armed();
+        let written = if is_request
+            && let Some(mut trace) = self.driver.intercept(client, &frame, is_armed)
+        {
             trace.set_read_us(reader.last_read_us());
-            Box::pin(self.serve_traced_request(id, frame, trace)).await?
+            if is_armed {
+                Box::pin(self.serve_under_rules(id, frame, trace)).await?
+            } else {
+                Box::pin(self.serve_traced_request(client, reader, frame, trace)).await?
+            }
         } else {
-            self.driver
-                .drive(|broker, now| broker.on_frame(now, id, frame))?;
+            self.pass_to_broker(id, frame, None)?;
             if self.has_failed_login() {
                 Box::pin(tokio::time::sleep(self.driver.failed_login_delay())).await;
             }
-            let outcome = match self.slot.take() {
-                Some(outcome) => outcome,
-                None => Box::pin(self.wait_for_response(id)).await?,
-            };
-            match outcome {
-                SlotResponse::NoReply => 0,
-                SlotResponse::Reply(parts) => self.write(parts).await?,
+            match self.slot.take() {
+                Some(SlotResponse::NoReply) => 0,
+                Some(SlotResponse::Reply(parts)) => self.write(parts).await?,
+                None => Box::pin(self.respond_in_order(client, reader, None)).await?,
             }
         };
         // Add a fixed cost, so that a connection with many small requests yields, too.
@@ -271,8 +290,50 @@ impl ClientConnection<'_> {
         written.map_err(DisconnectReason::Write)
     }
 
-    /// Serves a request that is traced, and returns the bytes written.
+    fn pass_to_broker(
+        &self,
+        id: ConnectionId,
+        frame: Bytes,
+        trace: Option<&mut RequestTrace>,
+    ) -> Result<(), BrokerDown> {
+        let waits_for = self.driver.drive(|broker, now| {
+            broker.on_frame(now, id, frame);
+            trace.as_ref().and_then(|_| broker.wait_reason(id))
+        })?;
+        if let Some(trace) = trace {
+            trace.end_stage(|stages, us| (stages.handle_us, stages.waited_for) = (us, waits_for));
+        }
+        Ok(())
+    }
+
+    async fn pass_traced_to_broker(
+        &self,
+        id: ConnectionId,
+        frame: Bytes,
+        trace: &mut RequestTrace,
+    ) -> Result<(), BrokerDown> {
+        self.pass_to_broker(id, frame, Some(trace))?;
+        if self.has_failed_login() {
+            tokio::time::sleep(self.driver.failed_login_delay()).await;
+            trace.end_stage(|stages, us| stages.wait_us = us);
+        }
+        Ok(())
+    }
+
     async fn serve_traced_request(
+        &self,
+        client: &mut ConnectedClient,
+        reader: &mut FrameReader,
+        frame: Bytes,
+        mut trace: Box<RequestTrace>,
+    ) -> Result<usize, DisconnectReason> {
+        self.pass_traced_to_broker(client.connection, frame, &mut trace)
+            .await?;
+        self.respond_in_order(client, reader, Some(trace)).await
+    }
+
+    /// Serves a request that a rule may hit or `klar check` may hold, and returns the bytes written.
+    async fn serve_under_rules(
         &self,
         id: ConnectionId,
         frame: Bytes,
@@ -290,19 +351,18 @@ impl ClientConnection<'_> {
             }
             Err(reason) => Err(reason),
         };
+        self.finish_trace(&mut trace, written)
+    }
+
+    fn finish_trace(
+        &self,
+        trace: &mut RequestTrace,
+        written: Result<usize, DisconnectReason>,
+    ) -> Result<usize, DisconnectReason> {
         let written = written.map_err(|reason| self.actual_reason(reason));
-        trace.end_stage(|stages, us| stages.write_us = us);
-        trace.finish(match &written {
-            Ok(_) => RequestEnding::Responded,
-            Err(
-                DisconnectReason::Frame(_)
-                | DisconnectReason::ClientLeft
-                | DisconnectReason::Write(_),
-            ) => RequestEnding::ClosedByClient,
-            Err(reason) => RequestEnding::ClosedByBroker {
-                reason: reason.to_string(),
-            },
-        });
+        trace.end_stage(|stages, us| stages.write_us += us);
+        let failure = written.as_ref().err();
+        trace.finish(failure.map_or(RequestEnding::Responded, DisconnectReason::request_ending));
         written
     }
 
@@ -387,23 +447,10 @@ impl ClientConnection<'_> {
         frame: Bytes,
         trace: &mut RequestTrace,
     ) -> Result<Option<Vec<Bytes>>, DisconnectReason> {
-        let waits_for = self.driver.drive(|broker, now| {
-            broker.on_frame(now, id, frame);
-            broker.wait_reason(id)
-        })?;
-        trace.end_stage(|stages, us| (stages.handle_us, stages.waited_for) = (us, waits_for));
-        if self.has_failed_login() {
-            tokio::time::sleep(self.driver.failed_login_delay()).await;
-            trace.end_stage(|stages, us| stages.wait_us = us);
-        }
-        let outcome = if let Some(outcome) = self.slot.take() {
-            outcome
-        } else {
-            let outcome = self.wait_for_response(id).await;
-            trace.end_stage(|stages, us| stages.wait_us = us);
-            outcome?
-        };
-        let response = match outcome {
+        self.pass_traced_to_broker(id, frame, trace).await?;
+        let outcome = self.wait_for_response(id).await;
+        trace.end_wait();
+        let response = match outcome? {
             SlotResponse::Reply(parts) => Some(parts),
             SlotResponse::NoReply => None,
         };
@@ -415,12 +462,12 @@ impl ClientConnection<'_> {
     /// for one that only closed its sending side.
     async fn wait_for_response(&self, id: ConnectionId) -> Result<SlotResponse, DisconnectReason> {
         let (stream, slot) = (self.stream, self.slot);
-        let mut pipelined = false;
+        let mut has_next_request = false;
         loop {
             tokio::select! {
                 biased;
                 outcome = slot.wait_for_response() => return outcome.ok_or(DisconnectReason::ClientLeft),
-                ready = slot.readable_or_closed(stream), if !pipelined => {
+                ready = slot.readable_or_closed(stream), if !has_next_request => {
                     match ready.map_err(FrameReadError::Io)? {
                         // The other branch picks up the response or the close.
                         SlotReadiness::Closing => continue,
@@ -429,10 +476,10 @@ impl ClientConnection<'_> {
                             let outcome = timeout(HALF_CLOSED_WAIT, slot.wait_for_response()).await;
                             return outcome.ok().flatten().ok_or(DisconnectReason::ClientLeft);
                         }
-                        SlotReadiness::Readable => pipelined = true,
+                        SlotReadiness::Readable => has_next_request = true,
                     }
                 }
-                () = tokio::time::sleep(PARKED_CHECK_INTERVAL), if pipelined => pipelined = false,
+                () = tokio::time::sleep(PARKED_CHECK_INTERVAL), if has_next_request => has_next_request = false,
             }
         }
     }

@@ -237,15 +237,36 @@ impl BrokerDriver {
         self.crash.message.borrow().is_none() && self.broker.borrow().is_muted(id)
     }
 
+    /// Whether a connection's next frame is worth reading while it waits for a response.
+    pub fn may_read_ahead(&self, id: ConnectionId) -> bool {
+        !self.is_dead()
+            && self.broker.borrow().may_read_ahead(id)
+            && !self.interceptor.is_any_rule_armed()
+    }
+
+    /// Whether the broker accepts this frame while its connection waits for a response.
+    pub fn can_pipeline(&self, id: ConnectionId, frame: &Bytes) -> bool {
+        self.may_read_ahead(id)
+            && self
+                .broker
+                .borrow()
+                .can_pipeline(self.clock.now(), id, frame)
+    }
+
     /// Begins the trace of a request, if it is traced or a rule hits it.
-    pub fn intercept(&self, client: &ConnectedClient, frame: &Bytes) -> Option<Box<RequestTrace>> {
+    pub fn intercept(
+        &self,
+        client: &ConnectedClient,
+        frame: &Bytes,
+        is_armed: bool,
+    ) -> Option<Box<RequestTrace>> {
         // A broker that has panicked may be in any state, and handles no more requests.
         if self.crash.message.borrow().is_some() {
             return None;
         }
         let now = || self.clock.now();
         self.interceptor
-            .begin(&self.broker.borrow(), now, client, frame)
+            .begin(&self.broker.borrow(), now, client, frame, is_armed)
     }
 
     /// Waits until the holder lets a request that has just been read continue.

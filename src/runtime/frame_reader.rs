@@ -161,6 +161,12 @@ impl FrameReader {
         }
     }
 
+    /// Makes [`FrameReader::next`] return the frame that it has just returned once more.
+    pub fn put_back(&mut self, frame: &[u8]) {
+        let prefix = (frame.len() as u32).to_be_bytes();
+        self.read_ahead = [&prefix, frame, &self.read_ahead].concat().into();
+    }
+
     /// Reads once through the shared buffer. The common case, one whole frame in one read, is one copy.
     fn receive(
         &mut self,

@@ -3,8 +3,9 @@
 //! Each broker has one OS thread with its own event loop. Connection tasks share the broker on that thread, so nothing here
 //! holds a lock. `klar-broker` interprets the bytes and decides when to retry; this crate only moves them.
 //!
-//! - A connection has one request in flight. The bytes of unfinished requests are limited per connection and per broker
-//!   (`limits`, `budget`). A response takes one vectored write, and shares its records with the log's tail cache and memory maps.
+//! - A connection has one request in flight, or a few produce requests (`connection/pipeline`). The bytes of unfinished requests
+//!   are limited per connection and per broker (`limits`, `budget`). A response takes one vectored write, and shares its records
+//!   with the log's tail cache and memory maps.
 //! - There is one connection per channel to each other broker, and its loss is reported once (`peers`). Messages on it are
 //!   subject to link faults, and can be held until the user steps time (`peers/link_shaper`).
 //! - A connection starts with TLS, in plaintext, or with the proof that it comes from this process (`handshake`, `tls`,

@@ -236,6 +236,11 @@ impl PeerConnections {
                 Ok(written) => bytes_since_yield += written,
                 Err(reason) => return reason,
             }
+            // A follower's next fetch is written first, because acknowledgements wait for it.
+            if bytes_since_yield >= YIELD_AFTER_BYTES {
+                bytes_since_yield = 0;
+                tokio::task::yield_now().await;
+            }
             let frame = tokio::select! {
                 biased;
                 () = connection.queued.notified() => continue,
@@ -255,10 +260,6 @@ impl PeerConnections {
                     }
                 }
                 Err(error) => return error.into(),
-            }
-            if bytes_since_yield >= YIELD_AFTER_BYTES {
-                bytes_since_yield = 0;
-                tokio::task::yield_now().await;
             }
         }
     }

@@ -1,9 +1,10 @@
 //! Where a connection's task waits: for its client's bytes, for the broker's response, or for a close.
 //!
-//! A slot holds one response at a time. Responses are in request order because a connection has one request in flight.
-//! The slot has no buffer, so that idle connections stay small.
+//! A slot holds the responses that are not written yet, in request order. There are several only for the few produce
+//! requests that the broker lets a connection pipeline.
 
 use std::cell::{Cell, RefCell};
+use std::collections::VecDeque;
 use std::future::poll_fn;
 use std::io;
 use std::task::{Context, Poll, Waker};
@@ -12,7 +13,7 @@ use bytes::Bytes;
 
 use super::transport::Transport;
 
-/// The broker's response to the request in flight.
+/// The broker's response to a request.
 #[derive(Debug)]
 pub enum SlotResponse {
     /// A whole response, length prefix included.
@@ -33,7 +34,7 @@ pub enum SlotReadiness {
 /// The handover point between a connection's task and its broker.
 #[derive(Debug, Default)]
 pub struct ConnectionSlot {
-    response: RefCell<Option<SlotResponse>>,
+    responses: RefCell<VecDeque<SlotResponse>>,
     close_reason: RefCell<Option<Box<str>>>,
     waker: RefCell<Option<Waker>>,
     /// Whether the connection must log in with SASL, or has done so.
@@ -41,9 +42,9 @@ pub struct ConnectionSlot {
 }
 
 impl ConnectionSlot {
-    /// Stores the response to the request in flight and wakes the task.
+    /// Stores a response and wakes the task.
     pub fn put(&self, response: SlotResponse) {
-        *self.response.borrow_mut() = Some(response);
+        self.responses.borrow_mut().push_back(response);
         self.wake();
     }
 
@@ -60,9 +61,9 @@ impl ConnectionSlot {
         self.close_reason.borrow().as_deref().map(str::to_owned)
     }
 
-    /// Takes the response if it has arrived.
+    /// Takes the next response if it has arrived.
     pub fn take(&self) -> Option<SlotResponse> {
-        self.response.borrow_mut().take()
+        self.responses.borrow_mut().pop_front()
     }
 
     /// Waits for the response; `None` when the connection is to be closed instead.

@@ -1,7 +1,7 @@
 //! Simulated connections from clients and brokers to brokers: ordered messages over links that may be faulty.
 //!
 //! A connection has two halves. The caller's half opens it, sends requests and closes it. The broker's half handles one
-//! request at a time and may reset it. Bytes in flight to a half are dropped when it closes.
+//! request at a time, or as many as the broker pipelines, and may reset it. Bytes in flight to a half are dropped when it closes.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -49,8 +49,8 @@ pub(super) struct SimConnection {
     pub to: BrokerId,
     pub caller_open: bool,
     pub broker_open: bool,
-    /// Whether the broker is handling a request.
-    pub busy: bool,
+    /// How many requests the broker is handling.
+    pub in_flight: usize,
     /// Requests that arrived and wait for their turn.
     pub waiting: VecDeque<Bytes>,
     /// Requests of a peer that wait for the connection to be made.
@@ -93,7 +93,7 @@ impl SimWorld {
             to,
             caller_open: true,
             broker_open: false,
-            busy: false,
+            in_flight: 0,
             waiting: VecDeque::new(),
             outbox: Vec::new(),
             accepted: false,

@@ -50,11 +50,8 @@ impl SimWorld {
                 });
             }
             CallerMessage::Request(frame) if connection.broker_open => {
-                if connection.busy {
-                    connection.waiting.push_back(frame);
-                } else {
-                    self.handle_request(id, frame);
-                }
+                connection.waiting.push_back(frame);
+                self.handle_waiting_requests(id);
             }
             CallerMessage::Request(_) => {}
             CallerMessage::Close => {
@@ -69,12 +66,26 @@ impl SimWorld {
         }
     }
 
-    fn handle_request(&mut self, id: ConnectionId, frame: Bytes) {
-        let Some(connection) = self.net.open.get_mut(&id) else {
-            return;
-        };
-        connection.busy = true;
-        let to = connection.to;
+    /// Passes a connection's requests to its broker, as far as that accepts them now.
+    fn handle_waiting_requests(&mut self, id: ConnectionId) {
+        while let Some(connection) = self.net.open.get_mut(&id) {
+            let (to, is_busy) = (connection.to, connection.in_flight > 0);
+            let broker = self.nodes.get(&to).and_then(|node| node.broker.as_ref());
+            let is_accepted = |frame: &mut Bytes| {
+                !is_busy || broker.is_some_and(|broker| broker.can_pipeline(self.now, id, frame))
+            };
+            let Some(frame) = connection.waiting.pop_front_if(is_accepted) else {
+                return;
+            };
+            connection.in_flight += 1;
+            if is_busy {
+                self.counters.count("produce pipelined");
+            }
+            self.handle_request(id, to, frame);
+        }
+    }
+
+    fn handle_request(&mut self, id: ConnectionId, to: BrokerId, frame: Bytes) {
         self.repeat_late(id, &frame);
         self.sniffer.on_request(id, &frame, &mut self.counters);
         self.trace.event(self.now, &[5, id.0], Some(&frame), || {
@@ -89,12 +100,9 @@ impl SimWorld {
     /// Starts the next request on each connection whose previous one was answered.
     pub(super) fn resume_ready_connections(&mut self) {
         while let Some(id) = self.ready.pop_front() {
-            let next = self.net.open.get_mut(&id).and_then(|connection| {
-                connection.busy = false;
-                connection.waiting.pop_front()
-            });
-            if let Some(frame) = next {
-                self.handle_request(id, frame);
+            if let Some(connection) = self.net.open.get_mut(&id) {
+                connection.in_flight -= 1;
+                self.handle_waiting_requests(id);
             }
         }
     }

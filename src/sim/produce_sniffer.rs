@@ -20,8 +20,8 @@ type SniffedBatchId = (String, TopicId, i32, i64, i16, i32);
 pub(super) struct ProduceSniffer {
     /// The batches seen so far, each with the offset in its response.
     batches: BTreeMap<SniffedBatchId, Option<i64>>,
-    /// The in-flight Produce request of each connection: its version and its batches.
-    in_flight: BTreeMap<ConnectionId, (i16, Vec<SniffedBatchId>)>,
+    /// The version and the batches of each Produce request that awaits a response, by connection and correlation id.
+    in_flight: BTreeMap<(ConnectionId, i32), (i16, Vec<SniffedBatchId>)>,
 }
 
 impl ProduceSniffer {
@@ -41,7 +41,6 @@ impl ProduceSniffer {
 
     pub fn on_request(&mut self, id: ConnectionId, frame: &Bytes, counters: &mut SimCounters) {
         counters.count("requests");
-        self.in_flight.remove(&id);
         let mut reader = WireReader::new(frame.clone());
         let Ok(header) = decode_header(&mut reader) else {
             return;
@@ -74,7 +73,10 @@ impl ProduceSniffer {
                 names.push(name);
             }
         }
-        self.in_flight.insert(id, (header.api_version, names));
+        if request.acks != 0 {
+            self.in_flight
+                .insert((id, header.correlation_id), (header.api_version, names));
+        }
     }
 
     /// Inspects a response, and returns it if it is a Produce response.
@@ -84,7 +86,8 @@ impl ProduceSniffer {
         frame: &Bytes,
         counters: &mut SimCounters,
     ) -> Option<ProduceResponse> {
-        let (version, names) = self.in_flight.remove(&id)?;
+        let correlation_id = i32::from_be_bytes(*frame.first_chunk()?);
+        let (version, names) = self.in_flight.remove(&(id, correlation_id))?;
         let mut reader = WireReader::new(frame.clone());
         response::decode_header(&mut reader, ApiKey::Produce, version).ok()?;
         let decoded = ProduceResponse::decode(&mut reader, version).ok()?;

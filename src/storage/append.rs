@@ -153,20 +153,18 @@ impl Log {
         Ok(appended)
     }
 
-    /// While a log has followers, its newest batch stays cached whatever its size, because they are about to fetch it.
+    /// While a log has followers, its newest batches stay cached whatever their size, because they are about to be fetched.
     pub fn set_has_followers(&mut self, followed: bool) {
         self.has_followers = followed;
         if !followed {
-            self.tail.evict_large();
+            self.tail.evict_large(self.log_end(), self.log_end());
         }
     }
 
     /// Call when all in-sync replicas have fetched up to `upto`.
     pub fn on_replicated(&mut self, upto: Offset) {
         self.producers.on_committed(upto);
-        if upto >= self.log_end() {
-            self.tail.evict_large();
-        }
+        self.tail.evict_large(upto, self.log_end());
     }
 
     /// Writes a batch whose header is final. `latest` is the max timestamp of its records, if known.

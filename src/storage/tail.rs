@@ -57,6 +57,7 @@ impl TailBudget {
 pub struct TailCache {
     batches: VecDeque<(Offset, Bytes)>,
     bytes: usize,
+    large_batches: usize,
     budget: TailBudget,
 }
 
@@ -65,21 +66,19 @@ impl TailCache {
         TailCache {
             batches: VecDeque::new(),
             bytes: 0,
+            large_batches: 0,
             budget,
         }
     }
 
     /// Adds the batch that was just appended; `limit` is this log's cache size. A large batch is cached only if
-    /// followers are about to fetch it, on its own, until [`TailCache::evict_large`] or the next batch. Only the
+    /// followers are about to fetch it, until [`TailCache::evict_large`]. Only the
     /// batch's length is counted: the caller ensures that it is at least half of its allocation.
     pub fn push(&mut self, base: Offset, batch: Bytes, limit: usize, has_followers: bool) {
         let bytes = batch.len();
         let large = bytes > MAX_CACHED_BATCH_BYTES;
-        if large || self.holds_large() {
-            // The cache must stay contiguous.
-            self.clear();
-        }
         if bytes > limit || large && !has_followers {
+            // The cache must stay contiguous.
             return self.clear();
         }
         while !self.batches.is_empty() && self.bytes + bytes > limit {
@@ -91,19 +90,17 @@ impl TailCache {
             }
         }
         self.bytes += bytes;
+        self.large_batches += usize::from(large);
         self.batches.push_back((base, batch));
     }
 
-    /// Evicts a large batch once all followers have fetched it.
-    pub fn evict_large(&mut self) {
-        if self.holds_large() {
-            self.clear();
+    /// Evicts the large batches that end at or below `replicated`, and the small ones before them.
+    pub fn evict_large(&mut self, replicated: Offset, log_end: Offset) {
+        while self.large_batches > 0
+            && self.batches.get(1).map_or(log_end, |(base, _)| *base) <= replicated
+        {
+            self.evict_oldest();
         }
-    }
-
-    fn holds_large(&self) -> bool {
-        let newest = self.batches.back();
-        newest.is_some_and(|(_, batch)| batch.len() > MAX_CACHED_BATCH_BYTES)
     }
 
     /// Batches from the one that holds `from` on: first offset and bytes. `None` if it is not here.
@@ -126,7 +123,7 @@ impl TailCache {
     /// Empties the cache, after a truncation or when the log is idle.
     pub fn clear(&mut self) {
         self.budget.release(self.bytes);
-        self.bytes = 0;
+        (self.bytes, self.large_batches) = (0, 0);
         self.batches = VecDeque::new();
     }
 
@@ -135,6 +132,7 @@ impl TailCache {
             return false;
         };
         self.bytes -= batch.len();
+        self.large_batches -= usize::from(batch.len() > MAX_CACHED_BATCH_BYTES);
         self.budget.release(batch.len());
         true
     }
@@ -172,23 +170,23 @@ mod tests {
     }
 
     #[test]
-    fn a_large_batch_is_held_alone_and_only_for_followers() {
+    fn large_batches_are_held_only_until_the_followers_have_them() {
         const LARGE: usize = MAX_CACHED_BATCH_BYTES + 1;
         let budget = TailBudget::new(4 * LARGE);
         let mut tail = TailCache::new(budget.clone());
-        tail.push(Offset(0), batch(30), LARGE, false);
-        tail.push(Offset(1), batch(LARGE), LARGE, false);
+        tail.push(Offset(0), batch(30), 3 * LARGE, false);
+        tail.push(Offset(1), batch(LARGE), 3 * LARGE, false);
         assert_eq!(tail.bytes(), 0);
-        tail.push(Offset(2), batch(30), LARGE, true);
-        tail.push(Offset(3), batch(LARGE), LARGE, true);
-        assert!(tail.batches_from(Offset(2)).is_none());
-        assert_eq!(tail.batches_from(Offset(3)).map(Iterator::count), Some(1));
-        tail.push(Offset(4), batch(30), LARGE, true);
-        assert!(tail.batches_from(Offset(3)).is_none());
-        tail.evict_large();
+        for (base, bytes) in [(2, 30), (3, LARGE), (5, LARGE), (7, 30)] {
+            tail.push(Offset(base), batch(bytes), 3 * LARGE, true);
+        }
+        for (replicated, first) in [(2, 2), (4, 3), (5, 5), (6, 5), (8, 7)] {
+            tail.evict_large(Offset(replicated), Offset(8));
+            assert_eq!(tail.first_offset(), Some(Offset(first)));
+        }
         assert_eq!(budget.used_bytes(), 30);
-        tail.push(Offset(5), batch(LARGE), LARGE, true);
-        tail.evict_large();
+        tail.push(Offset(8), batch(LARGE), 3 * LARGE, true);
+        tail.evict_large(Offset(9), Offset(9));
         assert_eq!(budget.used_bytes(), 0);
     }
 }

@@ -3,7 +3,10 @@
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::net::TcpStream;
 
-use crate::client::Client;
+use klar_wire::ApiKey;
+use klar_wire::messages::produce::ProduceResponse;
+
+use crate::client::{Client, produce_request, request};
 use crate::program::{Klar, eventually, fresh_dir};
 
 fn start_three_brokers(dir: &tempfile::TempDir) -> Klar {
@@ -658,4 +661,56 @@ fn replicas_are_spread_to_an_added_broker_with_their_records() {
         "No replica needs to move."
     );
     assert!(klar.ctl_ok(&["topics", "list"]).contains("≈6 records"));
+}
+
+#[test]
+fn requests_that_are_sent_at_once_get_their_responses_in_order() {
+    let dir = fresh_dir();
+    let klar = start_three_brokers(&dir);
+    klar.ctl_ok(&[
+        "topics",
+        "create",
+        "t",
+        "--partitions",
+        "1",
+        "--replication-factor",
+        "3",
+    ]);
+    let mut any = Client::connect(&addresses(&klar)[0]).unwrap();
+    let leader = eventually("it has a leader", || any.try_leader("t"));
+    let mut client = Client::connect(&leader).unwrap();
+    eventually("the leader knows it", || client.try_leader("t"));
+    // Among the requests that can be pipelined are large ones, those without a response, and those of another API.
+    let value = |n: i64| vec![n as u8; if n % 4 == 0 { 200_000 } else { 10 }];
+    let acks = |n: i64| if n % 9 == 8 { 0 } else { -1 };
+    let mut frames = Vec::new();
+    for n in 0..60 {
+        let mut produce = produce_request("t", &value(n));
+        produce.acks = acks(n);
+        frames.extend(request(ApiKey::Produce, 9, |w| {
+            produce.encode(w, 9).unwrap()
+        }));
+        if n % 7 == 0 {
+            frames.extend(request(ApiKey::ApiVersions, 0, |_| ()));
+        }
+    }
+    client.stream.write_all(&frames).unwrap();
+    for n in 0..60 {
+        if acks(n) != 0 {
+            let mut body = client.exchange(ApiKey::Produce, 9, &[]).unwrap();
+            let response = ProduceResponse::decode(&mut body, 9).unwrap();
+            let partition = &response.responses[0].partition_responses[0];
+            assert_eq!((partition.error_code, partition.base_offset), (0, n));
+        }
+        if n % 7 == 0 {
+            let mut body = client.exchange(ApiKey::ApiVersions, 0, &[]).unwrap();
+            assert_eq!(body.i16(), Ok(0));
+        }
+    }
+    assert!(
+        client
+            .read_all("t")
+            .into_iter()
+            .eq((0..60).map(|n| (n, value(n))))
+    );
 }

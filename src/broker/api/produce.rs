@@ -54,7 +54,7 @@ use crate::txn_verification::VerifiedPartitions;
 const FIRST_VERSION_WITH_TOPIC_IDS: i16 = 13;
 /// First version whose clients know zstd (KIP-110).
 const FIRST_VERSION_WITH_ZSTD: i16 = 7;
-const ACKS_ALL: i16 = -1;
+pub(super) const ACKS_ALL: i16 = -1;
 /// The first version whose errors include the current leader (KIP-951).
 const FIRST_VERSION_WITH_CURRENT_LEADER: i16 = 10;
 

@@ -4,30 +4,82 @@
 //! records stay in the log whatever the response: NOT_ENOUGH_REPLICAS_AFTER_APPEND, NOT_LEADER_OR_FOLLOWER,
 //! KAFKA_STORAGE_ERROR and REQUEST_TIMED_OUT all mean that this broker does not know the outcome.
 //!
-//! Differs from Apache Kafka: with durability `batch` a replica counts only with what it has synced.
+//! While such a request waits, the next ones of its connection are appended, too, so that followers fetch them together.
+//! Each gets its response after the one before it.
+//!
+//! Differs from Apache Kafka: it handles one request of a connection at a time. With durability `batch` a replica counts
+//! only with what it has synced.
 
-use klar_base::ids::ConnectionId;
-use klar_wire::ErrorCode;
+use bytes::Bytes;
+use klar_base::ids::{ConnectionId, Time};
+use klar_base::plants::{PlantedBug, is_planted};
+use klar_wire::request::decode_header;
+use klar_wire::{ApiKey, ErrorCode, WireReader};
 
-use super::produce::finish_produce;
+use super::produce::{ACKS_ALL, finish_produce};
 use crate::parked::ParkedRequest;
-use crate::parked::produce::DelayedProduce;
+use crate::parked::produce::{DelayedProduce, PipelinedProduce};
 use crate::replicas::ReplicaManager;
 use crate::replicas::roles::find_partition_mut;
 use crate::request::{Disposition, HandlerResult};
 use crate::responses::finish_request;
 use crate::state::Broker;
 
+/// How many produce requests of one connection may wait for replicas. An idempotent producer sends no more.
+const MAX_PIPELINED_PRODUCES: usize = 5;
+/// Earlier versions have no transactional id, and their records are in a format that Kafka no longer accepts.
+const FIRST_PIPELINED_VERSION: i16 = 3;
+
+impl Broker {
+    /// Whether a connection's next frame is worth reading before its responses are sent. Quotas charge one request at
+    /// a time, so they rule this out.
+    pub fn may_read_ahead(&self, id: ConnectionId) -> bool {
+        let waiting = self.parked.delayed_produce(id);
+        let pipeline = self.parked.pipeline(id);
+        let last = pipeline.and_then(|pipeline| pipeline.back());
+        waiting.is_some_and(|wait| !wait.pending.is_empty())
+            && 1 + pipeline.map_or(0, |pipeline| pipeline.len()) < MAX_PIPELINED_PRODUCES
+            && !matches!(last, Some(PipelinedProduce::Refused(..)))
+            && !self.node.image.clients().has_quotas()
+    }
+
+    /// Whether [`Broker::on_frame`] accepts this frame although its connection has yet to get a response.
+    pub fn can_pipeline(&self, now: Time, id: ConnectionId, frame: &Bytes) -> bool {
+        let connection = self.connections.get(id);
+        self.may_read_ahead(id)
+            && connection.is_some_and(|open| open.check_login(now, ApiKey::Produce).is_ok())
+            && self.quotas.muted_until(now, id).is_none()
+            && is_plain_acks_all_produce(frame)
+    }
+}
+
+/// Whether a frame is a produce request with acks=all outside a transaction, which can wait for nothing but replicas.
+fn is_plain_acks_all_produce(frame: &Bytes) -> bool {
+    let mut reader = WireReader::new(frame.clone());
+    decode_header(&mut reader).is_ok_and(|header| {
+        header.api_key == ApiKey::Produce
+            && header.is_version_supported()
+            && header.api_version >= FIRST_PIPELINED_VERSION
+            && matches!(reader.nullable_string(true), Ok(None))
+            && matches!(reader.i16(), Ok(ACKS_ALL))
+    })
+}
+
 /// Responds to a produce request if its records are replicated, and parks it otherwise.
 pub(super) fn complete_or_delay_produce(
     broker: &mut Broker,
     mut wait: DelayedProduce,
 ) -> HandlerResult {
+    let connection = wait.context.connection;
+    if broker.parked.is_parked(connection) {
+        let queued = PipelinedProduce::Appended(Box::new(wait));
+        broker.parked.push_pipelined(connection, queued);
+        return Ok(Disposition::Parked);
+    }
     resolve_pending_acks(&broker.replicas, &mut wait);
     if wait.pending.is_empty() {
         return finish_produce(broker, &wait.context, wait.acks, &wait.response);
     }
-    let connection = wait.context.connection;
     for key in &wait.watched {
         if let Some(partition) = find_partition_mut(&mut broker.replicas.topics, *key) {
             partition.ack_waiters.insert(connection);
@@ -61,9 +113,7 @@ pub(crate) fn try_complete_produce(broker: &mut Broker, connection: ConnectionId
     };
     resolve_pending_acks(&broker.replicas, &mut wait);
     if wait.pending.is_empty() {
-        broker.replicas.unwatch_produce(connection, &wait.watched);
-        let result = finish_produce(broker, &wait.context, wait.acks, &wait.response);
-        return finish_request(broker, &wait.context, result);
+        return respond_in_order(broker, &wait);
     }
     let deadline = wait.deadline;
     let waiting = ParkedRequest::Produce(wait);
@@ -79,7 +129,30 @@ pub(crate) fn expire_produce(broker: &mut Broker, connection: ConnectionId) {
     for ack in std::mem::take(&mut wait.pending) {
         wait.fail(ack.position, ErrorCode::RequestTimedOut);
     }
+    respond_in_order(broker, &wait);
+}
+
+/// Responds to a request that was parked, and to those behind it up to the first that must wait in turn.
+fn respond_in_order(broker: &mut Broker, wait: &DelayedProduce) {
+    let connection = wait.context.connection;
     broker.replicas.unwatch_produce(connection, &wait.watched);
     let result = finish_produce(broker, &wait.context, wait.acks, &wait.response);
     finish_request(broker, &wait.context, result);
+    while !broker.parked.is_parked(connection)
+        && let Some(next) = broker.parked.pop_pipelined(connection)
+    {
+        let (context, result) = match next {
+            PipelinedProduce::Appended(mut wait) => {
+                if is_planted(PlantedBug::AcksPipelinedEarly) {
+                    wait.pending.clear();
+                }
+                (
+                    wait.context.clone(),
+                    complete_or_delay_produce(broker, *wait),
+                )
+            }
+            PipelinedProduce::Refused(context, result) => (*context, result),
+        };
+        finish_request(broker, &context, result);
+    }
 }

@@ -1,8 +1,8 @@
 //! Requests whose response is delayed, such as long polls and writes that wait for the disk. This is the counterpart of
 //! Kafka's purgatory.
 //!
-//! A connection has one request in flight, so it is parked at most once, and the number of connections limits the
-//! parked requests. This module does not look into them.
+//! A connection has at most one parked request, so the number of connections limits them. Only behind a produce request
+//! that waits for replicas may a few more of its kind be queued. This module does not look into the requests.
 
 pub(crate) mod deletion;
 pub(crate) mod fetch;
@@ -10,7 +10,7 @@ pub(crate) mod markers;
 pub(crate) mod produce;
 pub(crate) mod share;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use bytes::Bytes;
 use deletion::DelayedDeleteRecords;
@@ -18,7 +18,7 @@ use fetch::DelayedFetch;
 use klar_base::ids::{ConnectionId, Offset, Time};
 use klar_state::quorum::QuorumFetchRequest;
 use markers::DelayedTxnMarkers;
-use produce::{DelayedProduce, UnverifiedProduce};
+use produce::{DelayedProduce, PipelinedProduce, UnverifiedProduce};
 use share::DelayedShareRequest;
 
 use crate::coordinators::waits::{CommitBarrier, CoordinatorResponse};
@@ -84,6 +84,8 @@ pub(super) struct PropagationWait {
 pub(super) struct ParkedRequests {
     requests: BTreeMap<ConnectionId, (Option<Time>, ParkedRequest)>,
     deadlines: BTreeSet<(Time, ConnectionId)>,
+    /// The requests that were handled after a connection's parked one, oldest first. No queue is empty.
+    pipelines: BTreeMap<ConnectionId, VecDeque<PipelinedProduce>>,
 }
 
 impl ParkedRequests {
@@ -95,7 +97,7 @@ impl ParkedRequests {
         request: ParkedRequest,
     ) {
         let before = self.requests.insert(connection, (deadline, request));
-        assert!(before.is_none(), "a connection has one request in flight");
+        assert!(before.is_none(), "a connection has one parked request");
         if let Some(deadline) = deadline {
             self.deadlines.insert((deadline, connection));
         }
@@ -108,6 +110,29 @@ impl ParkedRequests {
             self.deadlines.remove(&(deadline, connection));
         }
         Some(request)
+    }
+
+    /// The requests behind a connection's parked one, oldest first.
+    pub fn pipeline(&self, connection: ConnectionId) -> Option<&VecDeque<PipelinedProduce>> {
+        self.pipelines.get(&connection)
+    }
+
+    pub fn push_pipelined(&mut self, connection: ConnectionId, request: PipelinedProduce) {
+        let pipeline = self.pipelines.entry(connection).or_default();
+        pipeline.push_back(request);
+    }
+
+    pub fn pop_pipelined(&mut self, connection: ConnectionId) -> Option<PipelinedProduce> {
+        let pipeline = self.pipelines.get_mut(&connection)?;
+        let request = pipeline.pop_front();
+        if pipeline.is_empty() {
+            self.drop_pipeline(connection);
+        }
+        request
+    }
+
+    pub fn drop_pipeline(&mut self, connection: ConnectionId) {
+        self.pipelines.remove(&connection);
     }
 
     /// The deadline of the connection's request, if it has one.
@@ -197,6 +222,8 @@ impl ParkedRequests {
     pub fn check_parked_invariants(&self) {
         let timed = self.requests.values().filter(|(at, _)| at.is_some());
         assert_eq!(timed.count(), self.deadlines.len());
+        let mut pipelined = self.pipelines.keys();
+        assert!(pipelined.all(|id| self.delayed_produce(*id).is_some()));
     }
 }
 

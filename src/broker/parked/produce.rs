@@ -5,7 +5,7 @@ use klar_wire::ErrorCode;
 use klar_wire::messages::produce::{ProduceRequest, ProduceResponse};
 
 use crate::partition_key::PartitionKey;
-use crate::request::RequestContext;
+use crate::request::{HandlerResult, RequestContext};
 use crate::txn_verification::TxnProducerInfo;
 
 /// A produce request whose records are in the log and whose response waits for the sync or for replicas.
@@ -44,6 +44,15 @@ impl DelayedProduce {
         answer.error_code = self.context.error_code(error);
         answer.base_offset = -1;
     }
+}
+
+/// A produce request that was handled while an earlier one of its connection waited for replicas.
+#[derive(Debug)]
+pub(crate) enum PipelinedProduce {
+    /// It has appended records. It begins to watch their partitions when its turn comes.
+    Appended(Box<DelayedProduce>),
+    /// It has appended nothing, and only its result must wait.
+    Refused(Box<RequestContext>, HandlerResult),
 }
 
 /// An append that all in-sync replicas must have before it is acknowledged.

@@ -35,6 +35,7 @@ mod listeners;
 mod lost_epochs;
 mod lost_replicas;
 mod markers;
+mod pipelining;
 mod polls;
 mod power_losses;
 mod quotas;

@@ -2,7 +2,7 @@
 //! with this.
 //!
 //! A request stops twice: before the rules and the broker see it, and before its response is written. The holder therefore
-//! learns of everything before the application does. A connection has one request in flight, which bounds the queue.
+//! learns of everything before the application does. A connection then has one request in flight, which bounds the queue.
 
 use std::sync::mpsc;
 

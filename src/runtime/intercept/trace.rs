@@ -58,19 +58,20 @@ impl RequestInterceptor {
     }
 
     /// Begins the trace of a request that has just been read. `None` means that it goes straight to the broker.
+    /// Rules and holds apply only if `is_armed` is set.
     pub fn begin(
         self: &Rc<Self>,
         broker: &Broker,
         now: impl FnOnce() -> Time,
         client: &ConnectedClient,
         frame: &Bytes,
+        is_armed: bool,
     ) -> Option<Box<RequestTrace>> {
-        let is_armed = self.is_any_rule_armed();
         let reason = self.trace_reason(client.origin, is_armed);
         let reason = reason.or(is_armed.then_some(TraceReason::OnlyIfHit))?;
         let started = Instant::now();
         let mut captured = self.capture(broker.id(), now(), client, frame);
-        let holder = self.holder(client);
+        let holder = self.holder(client).filter(|_| is_armed);
         let checked = is_armed.then(|| self.check_rules(broker, &mut captured));
         let (fault, rewritten_frame) = checked.unwrap_or_default();
         let is_traced = reason != TraceReason::OnlyIfHit || fault.is_some() || holder.is_some();
@@ -134,7 +135,7 @@ impl RequestInterceptor {
         let _ = rules.wait_for(|rules| !rules.ids.contains(&id)).await;
     }
 
-    fn is_any_rule_armed(&self) -> bool {
+    pub fn is_any_rule_armed(&self) -> bool {
         let mut rules = self.rules.borrow_mut();
         if rules.has_changed().unwrap_or(false) {
             let is_armed = rules.borrow_and_update().is_any_armed;
@@ -284,6 +285,14 @@ impl RequestTrace {
         if let Some(captured) = &mut self.captured {
             record(&mut captured.stages, microseconds(elapsed));
         }
+    }
+
+    /// Ends the wait for the broker's response. For a request that was not parked, the time counts as writing.
+    pub fn end_wait(&mut self) {
+        self.end_stage(|stages, us| match stages.waited_for {
+            Some(_) => stages.wait_us += us,
+            None => stages.write_us += us,
+        });
     }
 
     pub fn set_read_us(&mut self, read_us: u64) {

@@ -1,0 +1,127 @@
+//! Produce requests that arrive on a connection while an earlier one waits for the followers.
+
+use klar_base::ids::BrokerId;
+use klar_inspect::Durability;
+use klar_wire::messages::produce::{ProduceRequest, ProduceResponse};
+use klar_wire::{ApiKey, ErrorCode};
+
+use crate::cluster::{Client, TestCluster};
+use crate::rig::{batch, produce_request};
+
+/// Three brokers with the topic `t`, and a connection to its leader.
+fn connected(durability: Durability) -> (TestCluster, Client) {
+    let mut cluster = TestCluster::new(3, durability);
+    cluster.wait_until_all_live();
+    cluster.create(BrokerId(1), "t", 3);
+    cluster.pass_ms(200);
+    let leader = cluster.leader(BrokerId(1), "t").unwrap();
+    let client = cluster.connect(leader);
+    (cluster, client)
+}
+
+fn request(cluster: &TestCluster, topic: &str) -> ProduceRequest {
+    produce_request(topic, 0, Some(batch(cluster.now, &["v"])), -1)
+}
+
+fn post(cluster: &mut TestCluster, client: Client, request: &ProduceRequest) {
+    cluster.post(client, ApiKey::Produce, 9, |writer| {
+        request.encode(writer, 9).unwrap()
+    });
+}
+
+fn may_read_ahead(cluster: &mut TestCluster, client: Client) -> bool {
+    let mut may = false;
+    cluster.with(client.0, |broker, _| may = broker.may_read_ahead(client.1));
+    may
+}
+
+/// The error and the offset of each response that the client has got.
+fn responses(cluster: &mut TestCluster, client: Client) -> Vec<(ErrorCode, i64)> {
+    let mut found = Vec::new();
+    while cluster.has_response(client) {
+        let mut body = cluster.body(client, ApiKey::Produce, 9);
+        let response = ProduceResponse::decode(&mut body, 9).unwrap();
+        let partition = &response.responses[0].partition_responses[0];
+        let error = ErrorCode::from_code_or_unknown(partition.error_code);
+        found.push((error, partition.base_offset));
+    }
+    found
+}
+
+#[test]
+fn five_requests_are_appended_at_once_and_acknowledged_in_order() {
+    for durability in [Durability::Os, Durability::Batch] {
+        let (mut cluster, client) = connected(durability);
+        for sent in 1..=5 {
+            cluster.write_unacked(client, "t", &["v"]);
+            assert_eq!(may_read_ahead(&mut cluster, client), sent < 5);
+        }
+        assert_eq!(responses(&mut cluster, client), []);
+        // One request after the other would take five round trips of 2 ms.
+        cluster.pass_ms(9);
+        let acknowledged = [0, 1, 2, 3, 4].map(|offset| (ErrorCode::None, offset));
+        assert_eq!(responses(&mut cluster, client), acknowledged);
+    }
+}
+
+#[test]
+fn an_error_waits_for_its_turn_and_ends_the_pipeline() {
+    let (mut cluster, client) = connected(Durability::Os);
+    cluster.write_unacked(client, "t", &["v"]);
+    cluster.write_unacked(client, "unknown", &["v"]);
+    assert!(!may_read_ahead(&mut cluster, client));
+    assert_eq!(responses(&mut cluster, client), []);
+    cluster.pass_ms(20);
+    let expected = [
+        (ErrorCode::None, 0),
+        (ErrorCode::UnknownTopicOrPartition, -1),
+    ];
+    assert_eq!(responses(&mut cluster, client), expected);
+}
+
+#[test]
+fn each_request_has_its_own_timeout_and_its_own_acknowledgement() {
+    let (mut cluster, client) = connected(Durability::Os);
+    let follower = BrokerId(client.0.0 % 3 + 1);
+    cluster.kill(follower);
+    for timeout_ms in [10, 30_000, 10] {
+        let request = ProduceRequest {
+            timeout_ms,
+            ..request(&cluster, "t")
+        };
+        post(&mut cluster, client, &request);
+    }
+    cluster.pass_ms(20);
+    assert_eq!(
+        responses(&mut cluster, client),
+        [(ErrorCode::RequestTimedOut, -1)]
+    );
+    cluster.pass_ms(5_000);
+    assert_eq!(
+        responses(&mut cluster, client),
+        [(ErrorCode::None, 1), (ErrorCode::None, 2)]
+    );
+}
+
+#[test]
+fn nothing_else_is_pipelined_and_a_closed_connection_leaves_nothing_behind() {
+    let (mut cluster, (leader, _)) = connected(Durability::Os);
+    let plain = request(&cluster, "t");
+    let transactional_id = Some("txn".to_owned());
+    for (acks, transactional_id) in [(0, None), (1, None), (-1, transactional_id)] {
+        let client = cluster.connect(leader);
+        post(&mut cluster, client, &plain);
+        post(&mut cluster, client, &plain);
+        let other = ProduceRequest {
+            acks,
+            transactional_id,
+            ..plain.clone()
+        };
+        post(&mut cluster, client, &other);
+        cluster.with(leader, |broker, _| {
+            assert_eq!(broker.wait_reason(client.1), None, "it is closed");
+            broker.check_invariants();
+        });
+    }
+    assert_eq!(cluster.produce(leader, "t", &["last"]), (0, 6));
+}
