@@ -150,7 +150,8 @@ impl SharePartition {
             return may_add.then_some(self.end);
         };
         let may_add = if fetch.batch == Some(range.batch.start) {
-            wants_more || !fetch.limits.is_record_limit && range.delivery_count > 0
+            let is_hole = range.delivery_count == 0 && range.offsets.start < self.loaded_end;
+            wants_more || !fetch.limits.is_record_limit && !is_hole
         } else {
             wants_more && !fetch.is_halving
         };

@@ -43,6 +43,9 @@ pub struct SharePartition {
     end: Offset,
     /// Covers `start..end` without holes.
     ranges: TrackedRanges,
+    /// The end offset after loading. Below it, a range that was never delivered is a hole in the stored state, of any size.
+    /// From there on, it is the rest of a record batch that a record limit has cut.
+    loaded_end: Offset,
     /// The highest log start offset seen.
     log_start: Offset,
     /// Counts the changes that must be stored.
@@ -92,6 +95,7 @@ impl SharePartition {
             start,
             end: start,
             ranges: TrackedRanges::default(),
+            loaded_end: start,
             log_start: Offset::ZERO,
             version,
             stored_version: 0,
@@ -116,6 +120,7 @@ impl SharePartition {
                 ..TrackedRange::undelivered(offsets)
             });
         }
+        partition.loaded_end = partition.end;
         partition.advance_start();
         partition
     }

@@ -191,6 +191,36 @@ fn the_acquire_mode_and_the_batch_size_shape_what_is_acquired() {
 }
 
 #[test]
+fn a_batch_that_a_record_limit_has_cut_is_completed_but_not_a_hole_in_the_stored_state() {
+    let mut queue = QueueFixture::new(10, 100);
+    assert_eq!(queue.fetch_with("a", 2, 500, true), [(0, 1, 1)]);
+    queue.acknowledge("a", &[(0, 1, &[RELEASE])]).unwrap();
+    queue.store();
+    assert_eq!(queue.fetch("a", 1), [(0, 1, 2), (2, 9, 1)]);
+
+    assert_eq!(queue.fetch("a", 40), [(10, 49, 1)]);
+    let accepted: [(i64, i64, &[i8]); 2] = [(0, 9, &[ACCEPT]), (49, 49, &[ACCEPT])];
+    queue.acknowledge("a", &accepted).unwrap();
+    queue.store();
+    queue.change_leader();
+    assert_eq!(queue.fetch("a", 1), [(10, 19, 1)]);
+}
+
+#[test]
+fn an_acknowledgement_that_spans_the_start_offset_needs_records_in_flight() {
+    let mut queue = QueueFixture::new(10, 20);
+    queue.fetch("a", 10);
+    queue.acknowledge("a", &[(0, 9, &[ACCEPT])]).unwrap();
+    assert_eq!(
+        queue.acknowledge("a", &[(9, 10, &[ACCEPT])]),
+        Err(AcknowledgeError::NothingInFlight)
+    );
+    queue.fetch("a", 10);
+    queue.acknowledge("a", &[(9, 10, &[ACCEPT])]).unwrap();
+    assert_eq!(queue.partition.start_offset(), Offset(11));
+}
+
+#[test]
 fn one_unfinished_record_stops_new_ones_at_the_limit_on_locks() {
     let mut queue = QueueFixture::new(10, 1_000);
     queue.fetch("a", 500);
