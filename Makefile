@@ -10,7 +10,7 @@ WINDOW_PACKAGES := libx11-6=libX11.so.6 libxcursor1=libXcursor.so.1 libxi6=libXi
   libxkbcommon-x11-0=libxkbcommon-x11.so.0 libwayland-egl1=libwayland-egl.so.1 'libgl1=libGL.so.1|libegl1=libEGL.so.1' 'libgl1-mesa-dri=libGLX_mesa.so.0|libglx-nvidia0=libGLX_nvidia.so.0'
 HAS_DISPLAY := $(if $(DISPLAY)$(WAYLAND_DISPLAY),yes,)
 
-.PHONY: help run test pictures sim plant clients compare failover soak slow-motion resets bench frames fuzz manual looks screenshots dist windows licences cargo build-packages
+.PHONY: help run test pictures sim plant clients compare failover failover-time soak slow-motion resets bench frames fuzz manual looks screenshots dist windows licences cargo build-packages
 
 help:
 	@echo 'make run      build klar and open the window (without a display: serve)'
@@ -21,6 +21,7 @@ help:
 	@echo 'make clients  install foreign Kafka clients and run them all against klar (ARGS=franz for one of them)'
 	@echo 'make compare  the same requests to klar and Apache Kafka, answers compared field by field (MINUTES=3)'
 	@echo 'make failover what is acked while brokers die for ten minutes (SECONDS=600)'
+	@echo 'make failover-time  how long Java, librdkafka and franz-go wait when a leader is killed (ROUNDS=9)'
 	@echo 'make soak     groups of foreign clients while brokers and members die, for an hour (SECONDS=3600)'
 	@echo 'make slow-motion a failover at 1/100 of its speed, step by step, for a minute'
 	@echo 'make resets   time and memory of a hundred resets in a row (ROUNDS=1000)'
@@ -83,6 +84,10 @@ compare: build-packages
 failover: build-packages
 	KLAR_FAILOVER_SECONDS=$(or $(SECONDS),600) cargo test --release --locked --no-default-features --test clients \
 	  failover::for_the_given_time -- --ignored --exact --nocapture
+
+failover-time: build-packages
+	KLAR_FAILOVER_ROUNDS=$(or $(ROUNDS),9) cargo test --release --locked --no-default-features --test clients \
+	  failover_time::with_default_settings -- --ignored --exact --nocapture
 
 soak: build-packages
 	KLAR_SOAK_SECONDS=$(or $(SECONDS),3600) cargo test --release --locked --no-default-features --test clients \

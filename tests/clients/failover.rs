@@ -416,11 +416,11 @@ fn count(runs: &RunsByPartition) -> u64 {
     runs.values().flatten().map(|(run, _)| run.count).sum()
 }
 
-fn percentile(sorted: &[u64], percent: usize) -> u64 {
+pub fn percentile(sorted: &[u64], percent: usize) -> u64 {
     sorted[(sorted.len() * percent).div_ceil(100).max(1) - 1]
 }
 
-fn now_us() -> u64 {
+pub fn now_us() -> u64 {
     let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap();
     u64::try_from(since.as_micros()).expect("before the year 586,000")
 }

@@ -35,6 +35,7 @@ const CLIENTS: &[ClientPackage] = &[
             "java/Driver.java",
             "java/Member.java",
             "java/ShareMember.java",
+            "java/Steady.java",
             "java/Transform.java",
         ],
         install: "cp \"$DRIVERS/java/pom.xml\" . && \
@@ -70,11 +71,13 @@ const CLIENTS: &[ClientPackage] = &[
             "go/send.go",
             "go/member/main.go",
             "go/share/main.go",
+            "go/steady/main.go",
             "go/transform/main.go",
         ],
         install: "to=$PWD && cd \"$DRIVERS/go\" && go build -mod=readonly -o \"$to/driver\" . && \
                   go build -mod=readonly -o \"$to/group-member\" ./member && \
                   go build -mod=readonly -o \"$to/share-member\" ./share && \
+                  go build -mod=readonly -o \"$to/steady\" ./steady && \
                   go build -mod=readonly -o \"$to/transform\" ./transform",
     },
     ClientPackage {
@@ -326,6 +329,15 @@ pub fn share_member(client: &str) -> Command {
         "java" => program(client, "ShareMember"),
         "confluent" => script("share_member.py"),
         go => Command::new(home(go).join("share-member")),
+    }
+}
+
+/// The command that starts a steady producer with the client's default settings.
+pub fn steady_producer(client: &str) -> Command {
+    match client {
+        "java" => program(client, "Steady"),
+        "confluent" => script("steady.py"),
+        go => Command::new(home(go).join("steady")),
     }
 }
 

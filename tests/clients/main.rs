@@ -21,6 +21,7 @@ mod driver;
 mod exactly_once;
 mod examples;
 mod failover;
+mod failover_time;
 mod findings;
 mod first_record;
 mod gaps;
