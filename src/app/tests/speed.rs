@@ -7,7 +7,8 @@ use std::time::Instant;
 
 use egui::{Event, MouseWheelUnit, Pos2, RawInput, Rect, Vec2};
 use klar_app::state::{
-    RecordsRequest, SelectedItem, TopicTab, TopicViewOptions, UiState, ValueFormat, ViewKey,
+    RecordsRequest, SelectedItem, ShareGroupTab, TopicTab, TopicViewOptions, UiState, ValueFormat,
+    ViewKey,
 };
 use klar_app::{App, theme};
 use klar_base::ids::{Offset, PartitionIndex};
@@ -17,6 +18,7 @@ use klar_source::SnapshotSource;
 use crate::fixture::{Fixture, NOW_MS, fake_topic};
 use crate::record_browser::shop;
 use crate::remote;
+use crate::share_groups::fake as share_fake;
 use crate::traffic::fake::FAILED;
 
 /// Frames measured, after those that fill caches.
@@ -164,15 +166,59 @@ fn frame_cost_of_a_full_page_of_requests_that_is_new_in_every_frame() {
     });
 }
 
+/// 10,000 topics of three partitions. No snapshot shares a topic with the one before it.
+fn changing_topics() -> Fixture {
+    let topics = (0..10_000).map(|n| fake_topic(&format!("topic-{n:05}"), 3, n, 0.5));
+    Fixture::new(topics.collect())
+}
+
 #[test]
 #[ignore = "prints figures, which are not tests: make frames runs it optimised"]
-fn frame_cost_of_a_list_of_10_000_topics() {
-    let topics = (0..10_000).map(|n| fake_topic(&format!("topic-{n:05}"), 3, n, 0.5));
-    let fixture = Fixture::new(topics.collect());
-    measure("10,000 topics", &fixture, |state| {
+fn frame_cost_of_10_000_topics_in_the_list() {
+    measure("10,000 topics", &changing_topics(), |state| {
         state.go_to(ViewKey::Topics)
     });
-    measure("10,000 topics in the cluster", &fixture, |_| {});
+}
+
+#[test]
+#[ignore = "prints figures, which are not tests: make frames runs it optimised"]
+fn frame_cost_of_10_000_topics_in_the_cluster() {
+    measure("10,000 topics in the cluster", &changing_topics(), |_| {});
+}
+
+#[test]
+#[ignore = "prints figures, which are not tests: make frames runs it optimised"]
+fn frame_cost_of_10_000_topics_in_storage() {
+    measure("10,000 topics in storage", &changing_topics(), |state| {
+        state.go_to(ViewKey::Storage)
+    });
+}
+
+#[test]
+#[ignore = "prints figures, which are not tests: make frames runs it optimised"]
+fn frame_cost_of_10_000_topics_with_one_open() {
+    let open = at("topic-05000", TopicTab::Log);
+    measure("10,000 topics, one open", &changing_topics(), open);
+}
+
+#[test]
+#[ignore = "prints figures, which are not tests: make frames runs it optimised"]
+fn frame_cost_of_a_share_group() {
+    use ShareGroupTab::{Members, Partitions, Records};
+    let small = "3 members, 3 locks";
+    let large = "200 members, 48 partitions, 2,000 locks";
+    for (size, fixture, tab) in [
+        (small, share_fake::mailers(), Records),
+        (large, share_fake::crowded(), Records),
+        (large, share_fake::crowded(), Partitions),
+        (large, share_fake::crowded(), Members),
+    ] {
+        let name = format!("share group, {size}, {tab:?}");
+        measure(&name, &fixture, |state| {
+            state.open_group(share_fake::GROUP);
+            state.share.tab = tab;
+        });
+    }
 }
 
 #[test]
