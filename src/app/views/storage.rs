@@ -156,7 +156,7 @@ impl StorageView {
             })
             .collect();
         // The sort is stable, so logs of equal size stay in name order.
-        logs.sort_by_key(|log| std::cmp::Reverse(log.partition.bytes));
+        logs.sort_by_cached_key(|log| std::cmp::Reverse(log.partition.bytes));
         logs
     }
 }

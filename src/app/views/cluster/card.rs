@@ -113,7 +113,7 @@ impl BrokerCard<'_> {
                 _ => &mut normal,
             };
             into.quads.push(lanes::badge(row.role, parts.badge));
-            let lane = view.snapshot.lane(row.topic, row.partition.index);
+            let lane = view.snapshot.lane(row.topic_name(), row.partition.index);
             let keys = &view.state.key_palette;
             lanes::push_cells(into, row, lane, keys, &parts, self.metrics);
             if !self.is_presenting {
@@ -275,10 +275,10 @@ impl BrokerCard<'_> {
         rect: Rect,
         hovered: bool,
     ) {
-        register_drop_target(ui, rect, row.topic);
+        register_drop_target(ui, rect, row.topic_name());
         let theme = ColorTheme::of(ui);
         let selection = &view.state.selection;
-        let same = selection.topic() == Some(row.topic);
+        let same = selection.topic() == Some(row.topic_name());
         let partition = selection.partition();
         let selected = same && partition.is_none_or(|index| index == row.partition.index);
         let is_offline = self.availability.is_offline(row.partition);
@@ -301,10 +301,10 @@ impl BrokerCard<'_> {
         row: &ReplicaRow<'_>,
         rect: Rect,
     ) -> Response {
-        let salt = (self.broker.id.0, row.topic, row.partition.index.0);
+        let salt = (self.broker.id.0, row.topic_name(), row.partition.index.0);
         let response = ui.interact(rect, ui.scope_id().with(salt), Sense::click_and_drag());
         let selected = view.state.selection
-            == SelectedItem::Partition(row.topic.to_owned(), row.partition.index);
+            == SelectedItem::Partition(row.topic_name().to_owned(), row.partition.index);
         let sentence = row.describe(self.elapsed_ms);
         response
             .widget_info(|| WidgetInfo::selected(Role::ListBoxOption, true, selected, &sentence));
@@ -319,16 +319,17 @@ impl BrokerCard<'_> {
         response: &Response,
     ) {
         if response.clicked() {
-            let partition = SelectedItem::Partition(row.topic.to_owned(), row.partition.index);
+            let partition =
+                SelectedItem::Partition(row.topic_name().to_owned(), row.partition.index);
             view.state.select(partition);
         }
         if response.double_clicked() {
-            view.state.open_topic(row.topic);
+            view.state.open_topic(row.topic_name());
         }
         if response.drag_started() && view.abilities.break_things {
             let partition = row.partition.index;
             response.dnd_set_drag_payload(DraggedReplica::new(
-                row.topic,
+                row.topic_name(),
                 partition,
                 self.broker.id,
             ));
@@ -372,7 +373,7 @@ impl BrokerCard<'_> {
 /// The records that the partition lost. They are shown until the fault's card is dismissed.
 fn lost_records<'a>(view: &'a ViewContext<'_>, row: &ReplicaRow<'_>) -> Option<&'a LostRange> {
     let cards = &view.state.fault_cards;
-    cards.lost(row.topic, row.partition.index)
+    cards.lost(row.topic_name(), row.partition.index)
 }
 
 fn urgency_color(urgency: NoteUrgency, theme: &ColorTheme) -> egui::Color32 {

@@ -167,7 +167,7 @@ impl BrokerCards<'_, '_> {
             .get(&connector.broker)
             .map_or(&[][..], Vec::as_slice);
         let is_met = |row: &ReplicaRow<'_>| {
-            let partition = (row.topic, row.partition.index);
+            let partition = (row.topic_name(), row.partition.index);
             row.partition.leader == Some(connector.broker)
                 && partitions.binary_search(&partition).is_ok()
         };

@@ -39,6 +39,7 @@ pub struct ClusterDiagram<'a> {
     scope: DiagramScope<'a>,
     snapshot: &'a ClusterSnapshot,
     rows: BTreeMap<BrokerId, Vec<ReplicaRow<'a>>>,
+    largest_log_bytes: u64,
 }
 
 impl<'a> ClusterDiagram<'a> {
@@ -52,10 +53,14 @@ impl<'a> ClusterDiagram<'a> {
             None => &snapshot.topics,
         };
         let internal = view.state.preferences.internal_topics;
+        let rows = rows::rows_by_broker(topics, scope.filter, internal);
+        let logs = rows.values().flatten().map(heatmap::log_bytes);
+        let largest_log_bytes = logs.max().unwrap_or(0);
         ClusterDiagram {
             scope,
             snapshot,
-            rows: rows::rows_by_broker(topics, scope.filter, internal),
+            rows,
+            largest_log_bytes,
         }
     }
 
@@ -94,7 +99,7 @@ impl<'a> ClusterDiagram<'a> {
             is_remote: self.snapshot.remote.is_some(),
             has_multiple_brokers: self.snapshot.brokers.len() > 1,
             has_reassignment: shown.any(|row| row.role == ReplicaDisplayRole::Adding),
-            largest_log_bytes: self.largest_log_bytes(),
+            largest_log_bytes: self.largest_log_bytes,
             has_overflow: cards.any(|rows| rows.len() > layout.fit.capacity),
         }
     }
@@ -107,7 +112,6 @@ impl<'a> ClusterDiagram<'a> {
         let layout = CardsLayout::new(sides.brokers, &counts, !view.is_remote());
         let columns = LaneColumns::new(ui, view, &self.rows, &layout, self.scope.is_presenting);
         let metrics = lane_paint::metrics(ui.ctx().pixels_per_point());
-        let largest_log_bytes = self.largest_log_bytes();
         let occupied = OccupiedAreas::new(&layout.cards, self.scope.is_presenting);
         let availability = AvailabilityCheck::new(self.snapshot);
         let cards = BrokerCards {
@@ -127,7 +131,7 @@ impl<'a> ClusterDiagram<'a> {
                 replica_layout: &layout.fit,
                 columns: &columns,
                 availability: &availability,
-                largest_log_bytes,
+                largest_log_bytes: self.largest_log_bytes,
                 metrics: &metrics,
                 elapsed_ms: view.now.since_us(self.snapshot.time) / 1_000,
                 is_presenting: self.scope.is_presenting,
@@ -146,11 +150,6 @@ impl<'a> ClusterDiagram<'a> {
         self.rows.get(&id).map_or(&[], Vec::as_slice)
     }
 
-    fn largest_log_bytes(&self) -> u64 {
-        let logs = self.rows.values().flatten().map(heatmap::log_bytes);
-        logs.max().unwrap_or(0)
-    }
-
     /// Requests the records that are drawn, so that the next snapshots contain them.
     fn request_visible_data(
         &self,
@@ -160,11 +159,11 @@ impl<'a> ClusterDiagram<'a> {
     ) {
         if view.is_remote() {
             let cards = self.rows.values();
-            let names = cards.flat_map(|rows| rows.chunk_by(|a, b| a.topic == b.topic));
+            let names = cards.flat_map(|rows| rows.chunk_by(ReplicaRow::has_same_topic));
             match layout.fit.detail {
                 // A heatmap shows sizes and no offsets.
                 ReplicaDetailLevel::Heatmap(_) => view.mark_visible(|sight| sight.sizes = true),
-                _ => names.for_each(|rows| view.mark_topic_visible(rows[0].topic)),
+                _ => names.for_each(|rows| view.mark_topic_visible(rows[0].topic_name())),
             }
         }
         if layout.fit.detail != ReplicaDetailLevel::Cells {
@@ -172,7 +171,7 @@ impl<'a> ClusterDiagram<'a> {
         }
         let mut topics: BTreeMap<&str, BTreeMap<_, _>> = BTreeMap::new();
         for row in self.rows.values().flatten() {
-            let partitions = topics.entry(row.topic).or_default();
+            let partitions = topics.entry(row.topic_name()).or_default();
             partitions
                 .entry(row.partition.index)
                 .or_insert((row.partition, row.max_log_end()));

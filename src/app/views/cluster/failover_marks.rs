@@ -30,8 +30,9 @@ pub fn note(
     }
     if !availability.is_offline(partition) {
         // A leader that refuses writes has something more urgent to report.
-        let accepts_writes = row.role == ReplicaDisplayRole::Leader && !row.is_under_min_isr;
-        let is_new = accepts_writes && fault?.successor(row.topic, partition.index) == broker;
+        let accepts_writes = row.role == ReplicaDisplayRole::Leader && !row.is_under_min_isr();
+        let is_new =
+            accepts_writes && fault?.successor(row.topic_name(), partition.index) == broker;
         return is_new.then(|| ("new leader".to_owned(), NoteUrgency::Good));
     }
     let can_elect = !fault.is_some_and(|fault| fault.lacks_quorum());

@@ -35,7 +35,7 @@ pub fn log_bytes(row: &ReplicaRow<'_>) -> u64 {
 
 /// The number of replicas of each topic, in the order of the rows.
 pub fn replica_counts_by_topic(rows: &[ReplicaRow<'_>]) -> Vec<usize> {
-    let topics = rows.chunk_by(|a, b| a.topic == b.topic);
+    let topics = rows.chunk_by(ReplicaRow::has_same_topic);
     topics.map(<[ReplicaRow<'_>]>::len).collect()
 }
 
@@ -62,7 +62,7 @@ pub fn draw(card: &BrokerCard<'_>, ui: &Ui, view: &mut ViewContext<'_>, grid: &T
     let hit = pointer.and_then(|at| tiles.iter().position(|tile| tile.expand(0.5).contains(at)));
     if file_drop::dragged_files(ui.ctx()).is_some() {
         for (row, tile) in card.rows.iter().zip(&tiles) {
-            file_drop::register_drop_target(ui, tile.expand(0.5), row.topic);
+            file_drop::register_drop_target(ui, tile.expand(0.5), row.topic_name());
         }
     }
     draw_topic_names(card, ui, view, grid, &topics);
@@ -70,7 +70,7 @@ pub fn draw(card: &BrokerCard<'_>, ui: &Ui, view: &mut ViewContext<'_>, grid: &T
     let mut marked = Vec::new();
     let selected = view.state.selection.partition();
     for (row, tile) in card.rows.iter().zip(&tiles) {
-        if view.state.selection.topic() == Some(row.topic) {
+        if view.state.selection.topic() == Some(row.topic_name()) {
             match selected {
                 None => quads.push(quad(
                     tile.expand(1.0),
@@ -134,9 +134,9 @@ fn draw_topic_names(
     }
     let theme = ColorTheme::of(ui);
     let blocks = grid.blocks(heatmap_body(card.rect), topics);
-    let named = card.rows.chunk_by(|a, b| a.topic == b.topic);
+    let named = card.rows.chunk_by(ReplicaRow::has_same_topic);
     for (block, rows) in blocks.iter().zip(named) {
-        let topic = rows[0].topic;
+        let topic = rows[0].topic_name();
         let chosen = view.state.selection.topic() == Some(topic);
         let ink = if chosen { theme.text } else { theme.muted };
         if block.width() >= measure::TILE_NAME {
@@ -235,7 +235,7 @@ fn handle_keys(
         }
         return;
     };
-    let is = |row: &ReplicaRow<'_>| row.topic == topic && row.partition.index == *index;
+    let is = |row: &ReplicaRow<'_>| row.topic_name() == topic && row.partition.index == *index;
     let at = card.rows.iter().position(is);
     if let Some(direction) = pressed_arrow(ui) {
         let next = at.map_or(Some(0), |at| neighbor_tile(tiles, at, direction));
@@ -262,7 +262,7 @@ fn pressed_arrow(ui: &Ui) -> Option<Vec2> {
 }
 
 fn select(view: &mut ViewContext<'_>, row: &ReplicaRow<'_>) {
-    let partition = SelectedItem::Partition(row.topic.to_owned(), row.partition.index);
+    let partition = SelectedItem::Partition(row.topic_name().to_owned(), row.partition.index);
     view.state.select(partition);
 }
 

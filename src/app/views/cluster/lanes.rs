@@ -363,7 +363,8 @@ pub fn push_flags(
     let scale = ReplicaLaneScale::new(row, parts);
     let cells = parts.cells;
     let committed = groups.iter().take(MAX_FLAGGED_GROUPS);
-    let committed = committed.filter_map(|group| group.offset(row.topic, row.partition.index));
+    let committed =
+        committed.filter_map(|group| group.offset(row.topic_name(), row.partition.index));
     for offset in committed.map(|offset| offset.committed) {
         if offset.0 < scale.first || offset.0 > scale.end {
             continue;

@@ -17,39 +17,36 @@ use crate::query::reported;
 /// behind.
 const LAG_WARNING_MS: u64 = 1_000;
 
-/// One replica of one partition, on the card of the broker that holds it.
+/// One replica of one partition, on the card of the broker that holds it. Every frame makes one for each replica,
+/// so whatever only a drawn row needs is a method.
 #[derive(Debug, Clone, Copy)]
 pub struct ReplicaRow<'a> {
-    pub topic: &'a str,
+    topic: &'a TopicSnapshot,
     pub partition: &'a PartitionSnapshot,
     pub replica: &'a ReplicaSnapshot,
     pub role: ReplicaDisplayRole,
-    /// The partition has fewer replicas in sync than acks=all needs.
-    pub is_under_min_isr: bool,
 }
 
 /// The replicas of every broker, by topic and partition. Only topics that match `filter` (lower case) are included, and
 /// internal ones only if `internal` is set.
 pub fn rows_by_broker<'a>(
-    topics: &'a [Arc<TopicSnapshot>],
+    topics: impl IntoIterator<Item = &'a Arc<TopicSnapshot>>,
     filter: &str,
     internal: bool,
 ) -> BTreeMap<BrokerId, Vec<ReplicaRow<'a>>> {
     let mut rows: BTreeMap<BrokerId, Vec<ReplicaRow<'a>>> = BTreeMap::new();
-    let shown = topics.iter().filter(|topic| {
+    let shown = topics.into_iter().filter(|topic| {
         (internal || !topic.internal)
             && (filter.is_empty() || topic.name.to_lowercase().contains(filter))
     });
     for topic in shown {
-        let least = topic.min_insync_replicas();
         for partition in &topic.partitions {
             for replica in &partition.replicas {
                 rows.entry(replica.broker).or_default().push(ReplicaRow {
-                    topic: &topic.name,
+                    topic,
                     partition,
                     replica,
                     role: ReplicaDisplayRole::of(partition, replica),
-                    is_under_min_isr: partition.isr.len() < least,
                 });
             }
         }
@@ -68,10 +65,24 @@ pub enum NoteUrgency {
     Bad,
 }
 
-impl ReplicaRow<'_> {
+impl<'a> ReplicaRow<'a> {
+    pub fn topic_name(&self) -> &'a str {
+        &self.topic.name
+    }
+
+    /// Whether two rows of the same snapshot belong to the same topic.
+    pub fn has_same_topic(&self, other: &ReplicaRow<'a>) -> bool {
+        std::ptr::eq(self.topic, other.topic)
+    }
+
+    /// Whether the partition has fewer replicas in sync than acks=all needs.
+    pub fn is_under_min_isr(&self) -> bool {
+        self.partition.isr.len() < self.topic.min_insync_replicas()
+    }
+
     /// The partition's name, such as `orders-1`.
     pub fn name(&self) -> String {
-        format!("{}-{}", self.topic, self.partition.index)
+        format!("{}-{}", self.topic.name, self.partition.index)
     }
 
     pub fn log_start(&self) -> Offset {
@@ -150,7 +161,7 @@ impl ReplicaRow<'_> {
                 Some(("no leader".to_owned(), NoteUrgency::Bad))
             }
             ReplicaDisplayRole::Leader if is_under_replicated(self.partition) => {
-                let urgency = if self.is_under_min_isr {
+                let urgency = if self.is_under_min_isr() {
                     NoteUrgency::Bad
                 } else {
                     NoteUrgency::Warning
@@ -217,7 +228,7 @@ impl ReplicaRow<'_> {
         if self.is_being_removed() {
             parts.push("to be removed once the new replicas are in sync".to_owned());
         }
-        if self.is_under_min_isr && self.role == ReplicaDisplayRole::Leader {
+        if self.is_under_min_isr() && self.role == ReplicaDisplayRole::Leader {
             let (in_sync, all) = (p.isr.len(), replication_factor(p));
             parts.push(format!(
                 "acks=all is refused with {in_sync} of {all} in sync"
@@ -267,10 +278,17 @@ fn format_offset_delta(lag: i64) -> String {
 
 #[cfg(test)]
 mod tests {
+    use std::sync::LazyLock;
+
     use klar_base::ids::LeaderEpoch;
     use klar_inspect::ReplicaState;
 
     use super::*;
+
+    static ORDERS: LazyLock<TopicSnapshot> = LazyLock::new(|| TopicSnapshot {
+        name: "orders".into(),
+        ..TopicSnapshot::default()
+    });
 
     fn partition(log_end: i64, epochs: &[(i32, i64)]) -> PartitionSnapshot {
         PartitionSnapshot {
@@ -302,11 +320,10 @@ mod tests {
 
     fn row<'a>(partition: &'a PartitionSnapshot, replica: &'a ReplicaSnapshot) -> ReplicaRow<'a> {
         ReplicaRow {
-            topic: "orders",
+            topic: &ORDERS,
             partition,
             replica,
             role: ReplicaDisplayRole::of(partition, replica),
-            is_under_min_isr: false,
         }
     }
 

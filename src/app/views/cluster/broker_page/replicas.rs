@@ -7,6 +7,7 @@ use klar_inspect::{BrokerSnapshot, LogSize};
 use super::super::rows::{self, ReplicaRow};
 use crate::format;
 use crate::query::empty_state::no_filter_match;
+use crate::query::internal_topics;
 use crate::query::replicas::ReplicaDisplayRole;
 use crate::state::{DialogKind, SelectedItem};
 use crate::theme::{ColorTheme, size};
@@ -32,9 +33,9 @@ pub fn draw(
 ) -> bool {
     let snapshot = view.snapshot.clone();
     // List every replica, those of internal topics last.
-    let mut topics = snapshot.topics.clone();
-    topics.sort_by_key(|topic| topic.internal);
-    let held = rows::rows_by_broker(&topics, wanted, true).remove(&broker.id);
+    let users = internal_topics::topics(&snapshot, false);
+    let topics = users.chain(internal_topics::topics(&snapshot, true));
+    let held = rows::rows_by_broker(topics, wanted, true).remove(&broker.id);
     let Some(held) = held else {
         if !wanted.is_empty() {
             let reason = no_filter_match("topic on this broker", wanted, "its name");
@@ -49,7 +50,8 @@ pub fn draw(
     };
     let is_selected = |row: &ReplicaRow<'_>| {
         let selection = &view.state.selection;
-        selection.topic() == Some(row.topic) && selection.partition() == Some(row.partition.index)
+        selection.topic() == Some(row.topic_name())
+            && selection.partition() == Some(row.partition.index)
     };
     let current = held.iter().position(is_selected);
     DataTable::plain(COLUMNS).header(ui);
@@ -60,13 +62,13 @@ pub fn draw(
         view.state.select(row_selection(&held[index]));
     }
     if let (true, Some(index)) = (keyed.opened, current) {
-        view.state.open_topic(held[index].topic);
+        view.state.open_topic(held[index].topic_name());
     }
     false
 }
 
 fn row_selection(row: &ReplicaRow<'_>) -> SelectedItem {
-    SelectedItem::Partition(row.topic.to_owned(), row.partition.index)
+    SelectedItem::Partition(row.topic_name().to_owned(), row.partition.index)
 }
 
 fn draw_row(ui: &mut Ui, view: &mut ViewContext<'_>, row: &ReplicaRow<'_>, selected: bool) {
@@ -102,7 +104,7 @@ fn draw_row(ui: &mut Ui, view: &mut ViewContext<'_>, row: &ReplicaRow<'_>, selec
         view.state.select(row_selection(row));
     }
     if response.double_clicked() {
-        view.state.open_topic(row.topic);
+        view.state.open_topic(row.topic_name());
     }
 }
 
