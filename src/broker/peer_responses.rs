@@ -24,6 +24,10 @@ pub(crate) fn receive_peer_frame(
     frame: Bytes,
 ) {
     if let Some(response) = broker.node.peers.match_response(from, channel, &frame) {
+        if channel == PeerChannel::Replica {
+            let is_back = broker.control.lost_leaders.on_leader_responded(from);
+            broker.coordinator_waits.should_retry |= is_back;
+        }
         route_peer_response(broker, now, from, response);
         broker.change_count += 1;
     }
@@ -39,6 +43,10 @@ pub(crate) fn expire_peer_requests(broker: &mut Broker, now: Time) {
                 .node
                 .effects
                 .push(BrokerEffect::Disconnect { to, channel })
+        }
+        if channel == PeerChannel::Replica {
+            let lost_leaders = &mut broker.control.lost_leaders;
+            lost_leaders.on_leader_fetch_timed_out(now, to);
         }
         fail_peer_channel(broker, now, to, channel);
     }
@@ -145,7 +153,13 @@ pub(crate) fn route_peer_failure(
         | PeerRequestPurpose::ProducerIds => {
             take_control_loss(&mut broker.control, &mut broker.replicas, now, purpose)
         }
-        PeerRequestPurpose::ReplicaFetch => broker.replicas.on_replica_fetch_failed(now, peer),
+        PeerRequestPurpose::ReplicaFetch => {
+            broker
+                .control
+                .lost_leaders
+                .on_leader_fetch_failed(now, peer);
+            broker.replicas.on_replica_fetch_failed(now, peer)
+        }
         PeerRequestPurpose::TxnMarkers(markers) => broker
             .transactions
             .on_txn_markers_request_failed(now, &markers),

@@ -100,8 +100,8 @@ pub(crate) struct RequestContext {
     pub version: i16,
     pub correlation_id: i32,
 
-    /// The deadline for waiting for a coordinator, or for this broker to join the cluster. `None` means that it must
-    /// get a response now.
+    /// The deadline for waiting for a coordinator, for an election, or for this broker to join the cluster. `None` means
+    /// that it must get a response now.
     pub wait_deadline: Cell<Option<Time>>,
     failed: Cell<bool>,
     /// The last error in its response; none if the response was built elsewhere.
@@ -171,7 +171,7 @@ pub(crate) enum Disposition {
     NoReply,
     /// The request waits in `parked`.
     Parked,
-    /// The request is handled again once its coordinator may be available.
+    /// The request is handled again once its coordinator, or the leader that it asks for, may be available.
     RetryLater,
     Close(String),
 }

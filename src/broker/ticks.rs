@@ -79,6 +79,13 @@ impl Broker {
             .postpone_persister_deadlines(stalled_us);
     }
 
+    /// Declares whether `now` is slowed or paused. While it is, no Metadata response waits for an election.
+    pub fn set_time_slowed(&mut self, now: Time, is_slowed: bool) {
+        self.control.lost_leaders.is_time_slowed = is_slowed;
+        self.coordinator_waits.should_retry = true;
+        after_input(self, now);
+    }
+
     /// When to call [`Broker::on_tick`] next; `None` when only input changes anything.
     pub fn next_wakeup(&self) -> Option<Time> {
         let maintenance = (!self.replicas.topics.is_empty()).then_some(self.timers.maintenance);

@@ -214,7 +214,7 @@ pub fn wait_reason_text(what: WaitReason) -> &'static str {
         WaitReason::Records => "waiting for records",
         WaitReason::Replicas => "waiting for replicas",
         WaitReason::Durability => "waiting for the disk or the quorum",
-        WaitReason::Controller => "forwarded to the controller",
+        WaitReason::Controller => "waiting for the controller",
         WaitReason::Group => "waiting for the other group members",
         WaitReason::Coordinator => "waiting for the group coordinator",
         WaitReason::Joining => "waiting for the broker to catch up with the metadata",

@@ -9,11 +9,12 @@
 //!
 //! Differs from Apache Kafka: a topic created by this request exists at once, without LEADER_NOT_AVAILABLE first,
 //! unless the request asks for more than 128 of them; it creates none while the cluster has 10,000 topics, and never an
-//! internal one. A topic that is named several times is answered once.
+//! internal one. A topic that is named several times is answered once. A response to an external client that would name
+//! a leader which has just died waits up to a second for its successor (`control/election_wait`).
 
 use std::collections::BTreeSet;
 
-use klar_base::ids::{BrokerId, TopicId};
+use klar_base::ids::{BrokerId, Time, TopicId};
 use klar_inspect::EventKind;
 use klar_state::metadata::decide::{
     ControllerError, NewTopic, check_topic_name, create_topic, is_internal,
@@ -65,6 +66,14 @@ pub(super) fn handle(
     if by_id && context.version < FIRST_VERSION_WITH_LOOKUP_BY_ID || nameless && !by_id {
         return invalid_request_response(context, request);
     }
+    // Version 0 asks for all topics with an empty list, later ones with null.
+    let requested = request
+        .topics
+        .filter(|topics| context.version > 0 || !topics.is_empty());
+    if let Some(deadline) = election_wait_deadline(broker, context, requested.as_deref()) {
+        context.wait_deadline.set(Some(deadline));
+        return Ok(Disposition::RetryLater);
+    }
     let brokers = advertised_endpoints(&broker.node, &broker.connections, context);
     record_advertised_endpoints(&mut broker.connections, context, &brokers);
     let brokers = brokers.into_iter();
@@ -90,10 +99,6 @@ pub(super) fn handle(
         },
         ..MetadataResponse::default()
     };
-    // Version 0 asks for all topics with an empty list, later ones with null.
-    let requested = request
-        .topics
-        .filter(|topics| context.version > 0 || !topics.is_empty());
     let may_create =
         request.allow_auto_topic_creation || context.version < FIRST_VERSION_WITH_AUTO_CREATE_FLAG;
     response.topics = match requested {
@@ -114,6 +119,38 @@ pub(super) fn handle(
     }
     let parts = context.encode_response(|writer| response.encode(writer, context.version))?;
     Ok(Disposition::Reply(parts))
+}
+
+/// Until when the response waits because a requested topic is about to get a new leader; `None` if it is due now.
+fn election_wait_deadline(
+    broker: &Broker,
+    context: &RequestContext,
+    requested: Option<&[MetadataRequestTopic]>,
+) -> Option<Time> {
+    let (image, lost_leaders) = (&broker.node.image, &broker.control.lost_leaders);
+    let limit = context.wait_deadline.get()?;
+    // The window and the lessons show what klar's own clients see during a failover.
+    let is_external = broker
+        .connections
+        .get(context.connection)?
+        .is_external_client();
+    if !is_external || !lost_leaders.expects_election(context.now) {
+        return None;
+    }
+    let find = |topic: &MetadataRequestTopic| match &topic.name {
+        Some(name) if !is_by_id(topic) => image.topic_by_name(name),
+        _ => image.topic(topic.topic_id),
+    };
+    // A topic that is named many times is checked once.
+    let ids: BTreeSet<TopicId> = match requested {
+        Some(topics) => topics.iter().filter_map(find).map(|t| t.id).collect(),
+        None => image.topics_by_name().map(|topic| topic.id).collect(),
+    };
+    let topics = ids.into_iter().filter_map(|id| image.topic(id));
+    let deadlines = topics
+        .flat_map(|topic| &topic.partitions)
+        .filter_map(|partition| lost_leaders.election_deadline(context.now, partition));
+    Some(deadlines.max()?.min(limit))
 }
 
 fn is_by_id(topic: &MetadataRequestTopic) -> bool {

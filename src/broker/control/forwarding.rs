@@ -37,8 +37,8 @@ impl ControlPlane {
     pub(crate) fn must_keep_request_frame(&self, route: ApiRoute) -> bool {
         match route {
             ApiRoute::AnyBroker | ApiRoute::PeersOnly => false,
-            ApiRoute::CaughtUpBroker => self.needs_metadata_catch_up(route),
-            ApiRoute::CoordinatorLookup
+            ApiRoute::CaughtUpBroker
+            | ApiRoute::CoordinatorLookup
             | ApiRoute::Coordinator
             | ApiRoute::Controller
             | ApiRoute::QuorumLeader => true,

@@ -3,10 +3,12 @@
 //! [`ControlPlane`] owns the state. Reading order: `quorum_log` (the quorum and the metadata log), `controller`
 //! (decide, write, apply), `metadata_events` (the events that applied metadata emits), `registration` and `fencing`
 //! (heartbeats), `startup` (preferred leaders when a cluster starts), `forwarding` (requests that only the controller
-//! handles), `metadata_log`, `metadata_snapshots`, `snapshot_file` and `snapshots` (what is on disk). Steps that also
-//! change other parts of the broker are in `control_steps`.
+//! handles), `election_wait` (Metadata responses during a failover), `metadata_log`, `metadata_snapshots`,
+//! `snapshot_file` and `snapshots` (what is on disk). Steps that also change other parts of the broker are in
+//! `control_steps`.
 
 pub(crate) mod controller;
+mod election_wait;
 pub(crate) mod error_codes;
 mod fencing;
 pub(crate) mod forwarding;
@@ -74,6 +76,7 @@ pub(super) struct ControlPlane {
     pub recheck_metadata_fetches: bool,
     pub registration: RegistrationState,
     startup: Option<startup::ClusterStartup>,
+    pub lost_leaders: election_wait::LostLeaders,
     /// Requests waiting to be forwarded to the controller.
     pub forwards: VecDeque<ForwardedRequest>,
     /// Whether producers are waiting for ids.
@@ -209,6 +212,7 @@ impl ControlPlane {
                 is_unregistered: false,
             },
             startup: None,
+            lost_leaders: Default::default(),
             forwards: Default::default(),
             wants_producer_ids: false,
             producer_ids_retry_at: now,

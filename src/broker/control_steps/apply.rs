@@ -187,6 +187,7 @@ pub(crate) fn apply_metadata_delta(broker: &mut Broker, now: Time, todo: Metadat
             .replicas
             .report_partitions_added(&mut broker.node, id, added, &cause);
     }
+    broker.coordinator_waits.should_retry |= broker.control.lost_leaders.expects_election(now);
     broker.snapshot_cache.broker = None;
     broker.change_count += 1;
 }

@@ -21,7 +21,7 @@ pub(crate) struct CoordinatorWaits {
     pub awaiting_coordinator: BTreeSet<ConnectionId>,
     /// Responses whose records are not committed yet.
     pub awaiting_commit: BTreeSet<ConnectionId>,
-    /// Whether a coordinator may have become available, so that the waiting requests should be retried.
+    /// Whether a coordinator or a leader may have become available, so that the waiting requests should be retried.
     pub should_retry: bool,
 }
 

@@ -53,7 +53,7 @@ pub(super) enum ParkedRequest {
     Coordinator(Box<DelayedCoordinatorResponse>),
     /// An admin request about share groups that waits for share coordinators. `ShareOperations` has its state.
     ShareOperation,
-    /// Waits for a coordinator to become available, or for this broker to join the cluster.
+    /// Waits for a coordinator to become available, for a leader's election, or for this broker to join the cluster.
     RetryLater(Box<RequestContext>),
     /// A frame that is not handled yet, and waits for the end of its connection's throttle time.
     Muted(Bytes),

@@ -136,6 +136,9 @@ pub(crate) fn wait_reason(control: &ControlPlane, waiting: &ParkedRequest) -> Wa
         ParkedRequest::Coordinator(wait) if wait.response.is_some() => WaitReason::Replicas,
         ParkedRequest::Coordinator(_) => WaitReason::Group,
         ParkedRequest::RetryLater(_) if !control.has_joined_cluster() => WaitReason::Joining,
+        ParkedRequest::RetryLater(context) if context.api == ApiKey::Metadata => {
+            WaitReason::Controller
+        }
         ParkedRequest::RetryLater(_)
         | ParkedRequest::TxnVerification(_)
         | ParkedRequest::ShareOperation => WaitReason::Coordinator,

@@ -212,6 +212,14 @@ impl TestCluster {
         }
     }
 
+    /// Resets the connection on which a follower fetches from a leader.
+    pub fn reset_replica_connection(&mut self, follower: BrokerId, leader: BrokerId) {
+        let channel = PeerChannel::Replica;
+        let connection = self.peer_connections.remove(&(follower, leader, channel));
+        self.with(leader, |b, now| b.on_disconnected(now, connection.unwrap()));
+        self.deliver(ScheduledEvent::Lost(follower, leader, channel));
+    }
+
     fn schedule(&mut self, in_ms: i64, event: ScheduledEvent) {
         self.last += 1;
         self.events

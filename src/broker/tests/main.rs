@@ -24,6 +24,7 @@ mod compaction;
 mod consumer_groups;
 mod disks;
 mod durability;
+mod election_wait;
 mod empty_requests;
 mod epochs;
 mod events;
