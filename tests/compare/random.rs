@@ -114,7 +114,12 @@ fn avoid_known_differences(request: &mut SequenceRequest, before: &[SequenceStep
                 body["member_id"] = json!("");
             }
         }
-        "ShareFetch" | "DescribeShareGroupOffsets" => share_groups::avoid_known_differences(body),
+        "ShareFetch" => {
+            share_groups::avoid_known_differences(body);
+            share_groups::avoid_spanning_idle_start(partitions(body), before);
+        }
+        "ShareAcknowledge" => share_groups::avoid_spanning_idle_start(partitions(body), before),
+        "DescribeShareGroupOffsets" => share_groups::avoid_known_differences(body),
         "Produce" => spread_null_records(body),
         "DescribeProducers" => keep_first_of_each_name(body.get_mut("topics")),
         "ListOffsets"

@@ -1,5 +1,5 @@
-//! What sequences about share groups need: waits for the work that brokers do after a response, and the session epochs of
-//! random requests.
+//! What sequences about share groups need: waits for the work that brokers do after a response, and random requests that
+//! continue their sessions and avoid the known differences.
 
 use std::time::{Duration, Instant};
 
@@ -14,8 +14,12 @@ pub const RELEASE_WAIT: Duration = Duration::from_millis(150);
 const EFFECT_TIMEOUT: Duration = Duration::from_secs(3);
 /// The resource type of a group's settings.
 const GROUP_RESOURCE: i64 = 32;
+const GAP: i64 = 0;
 const ACCEPT: i64 = 1;
 const RELEASE: i64 = 2;
+const REJECT: i64 = 3;
+/// The end of the record batch with which every random sequence begins.
+const FIRST_BATCH_END: i64 = 3;
 
 pub fn is_used_by(sequence: &RequestSequence) -> bool {
     requests(&sequence.steps).any(|request| request.api.name.contains("Share"))
@@ -98,7 +102,7 @@ fn is_initialized(server: &mut ComparedCluster, group: &Value) -> bool {
     })
 }
 
-fn items(list: &Value) -> impl Iterator<Item = &Value> {
+fn items(list: &Value) -> impl Iterator<Item = &Value> + Clone {
     list.as_array().into_iter().flatten()
 }
 
@@ -163,4 +167,43 @@ pub fn avoid_known_differences(value: &mut Value) {
             avoid_known_differences(item);
         }
     }
+}
+
+/// Cuts an acknowledgement down to its last offset if it could span the start offset while nothing is in flight, which
+/// Apache Kafka fails on (`docs/differences.md`). That takes a whole record batch that earlier requests have completed.
+pub fn avoid_spanning_idle_start<'a>(
+    partitions: impl Iterator<Item = &'a mut Value>,
+    before: &[SequenceStep],
+) {
+    let mut highest_start = 0;
+    while requests(before).any(|request| may_complete(&request.body, highest_start)) {
+        highest_start += 1;
+    }
+    let lists = partitions.filter_map(|one| one["acknowledgement_batches"].as_array_mut());
+    for batch in lists.flatten() {
+        let (first, last) = offsets_of(batch);
+        if FIRST_BATCH_END.max(first + 1) <= highest_start.min(last) {
+            batch["first_offset"] = json!(last);
+            batch["acknowledge_types"] = json!([items(&batch["acknowledge_types"]).last()]);
+        }
+    }
+}
+
+/// Whether a request accepts or archives this offset, if it succeeds.
+fn may_complete(body: &Value, offset: i64) -> bool {
+    let partitions = items(&body["topics"]).flat_map(|topic| items(&topic["partitions"]));
+    let mut batches = partitions.flat_map(|partition| items(&partition["acknowledgement_batches"]));
+    batches.any(|batch| {
+        let (first, last) = offsets_of(batch);
+        let types = items(&batch["acknowledge_types"]).cycle();
+        let mut named = (first..=last).zip(types);
+        named
+            .any(|(at, kind)| at == offset && [GAP, ACCEPT, REJECT].iter().any(|one| *kind == *one))
+    })
+}
+
+/// The first and the last offset of an acknowledgement.
+fn offsets_of(batch: &Value) -> (i64, i64) {
+    let offset = |name: &str| batch[name].as_i64().unwrap_or_default();
+    (offset("first_offset"), offset("last_offset"))
 }
