@@ -241,6 +241,7 @@ fn hide_options(command: Command, hidden: &[&str]) -> Command {
 
 /// Runs what the arguments ask for.
 pub fn main() -> ExitCode {
+    klar_system::keep_freed_buffers();
     let line: Vec<OsString> = std::env::args_os().collect();
     if let Some(code) = tools::run(&line) {
         return code;

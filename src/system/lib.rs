@@ -26,8 +26,8 @@ pub use this::local::{
 #[cfg(feature = "window")]
 pub use this::pointer::ScreenPointer;
 pub use this::process::{
-    PORT_RESERVATION, StopSignals, bind, leave_own_console, open_files, raise_open_files,
-    shows_colours, without_console,
+    PORT_RESERVATION, StopSignals, bind, keep_freed_buffers, leave_own_console, open_files,
+    raise_open_files, shows_colours, without_console,
 };
 pub use this::process_tree::{ProcessTree, shell_command};
 #[cfg(unix)]

@@ -18,6 +18,17 @@ pub const PORT_RESERVATION: PortReservation = if cfg!(target_os = "linux") {
     PortReservation::Never
 };
 
+/// Makes the allocator reuse freed buffers of a few megabytes, such as those of large requests. glibc otherwise returns
+/// them to the system, and the page faults of the next ones cost a broker up to 6 % of its time. Call it before any thread
+/// is started.
+pub fn keep_freed_buffers() {
+    #[cfg(all(target_os = "linux", target_env = "gnu"))]
+    for (parameter, mebibytes) in [(libc::M_MMAP_THRESHOLD, 16), (libc::M_TRIM_THRESHOLD, 32)] {
+        // SAFETY: the call takes no pointer, and a value that it refuses changes nothing.
+        unsafe { libc::mallopt(parameter, mebibytes << 20) };
+    }
+}
+
 /// Receives the signals that ask a program to stop, from the moment it is created.
 pub struct StopSignals(Vec<(Signal, &'static str)>);
 

@@ -83,6 +83,8 @@ pub fn open_files() -> Option<u64> {
     None
 }
 
+pub fn keep_freed_buffers() {}
+
 pub fn raise_open_files(wanted: u64) -> Option<u64> {
     Some(wanted)
 }
