@@ -484,6 +484,9 @@ impl App {
             // The switch between past and present was made in this frame and is drawn in the next.
             ctx.request_repaint();
         }
+        if self.history.partition_stats().is_behind() {
+            ctx.request_repaint();
+        }
         if matches!(self.clock, WindowClock::Frozen) {
             return;
         }

@@ -1,12 +1,13 @@
 //! Totals over all partitions, updated incrementally so that no frame iterates over all of them.
 //!
-//! An unchanged topic keeps its `Arc`, so only changed topics are counted again.
+//! An unchanged topic keeps its `Arc`, so only changed topics are counted again. If thousands of local topics change at once,
+//! they take turns, and the totals follow within a few frames.
 
 use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::Arc;
 
-use klar_base::ids::BrokerId;
+use klar_base::ids::{BrokerId, TopicId};
 use klar_inspect::{AvailabilityCheck, ClusterSnapshot, TopicSnapshot};
 
 use super::internal_topics::ProblemsByTopicKind;
@@ -14,12 +15,17 @@ use super::reassignment::{can_elect_preferred, is_reassigning};
 use super::replicas::{PartitionProblems, has_isr_countdown};
 use super::reported::has_offsets;
 
+/// How many partitions of changed local topics one frame counts again. Each costs a few cache misses.
+const MAX_RECOUNTED_PARTITIONS: usize = 4_000;
+
 /// The totals of the newest snapshot.
 #[derive(Debug, Default)]
 pub struct PartitionStats {
     snapshot: Arc<ClusterSnapshot>,
     /// One entry for each topic of `snapshot`.
     topic_stats: Vec<TopicStats>,
+    /// The position from which stale entries are counted again.
+    next_recount: usize,
     /// Only filled for a remote cluster.
     replicas_by_broker: BTreeMap<BrokerId, BrokerReplicaCounts>,
     pub availability: AvailabilityCheck,
@@ -49,6 +55,9 @@ pub struct TopicStats {
     pub internal: bool,
     partitions: usize,
     placement_hash: u64,
+    id: TopicId,
+    /// Whether these are the totals of an earlier snapshot.
+    is_stale: bool,
 }
 
 /// The replicas on one remote broker, including those of internal topics.
@@ -62,42 +71,81 @@ pub struct BrokerReplicaCounts {
 impl PartitionStats {
     /// Counts a snapshot. Returns `false` if it is the one counted last.
     pub fn observe(&mut self, snapshot: &Arc<ClusterSnapshot>) -> bool {
-        if Arc::ptr_eq(&self.snapshot, snapshot) {
-            return false;
+        let is_new = !Arc::ptr_eq(&self.snapshot, snapshot);
+        if is_new {
+            self.match_topics(snapshot);
         }
+        if is_new || self.is_behind() {
+            self.recount_stale_topics();
+            self.sum_topics();
+        }
+        is_new
+    }
+
+    /// Whether the totals need another frame to catch up with the snapshot.
+    pub fn is_behind(&self) -> bool {
+        self.topic_stats.iter().any(|stats| stats.is_stale)
+    }
+
+    /// Carries the entries over to a new snapshot. New topics and changed remote ones are counted at once.
+    fn match_topics(&mut self, snapshot: &Arc<ClusterSnapshot>) {
         let is_remote = snapshot.remote.is_some();
         let availability = AvailabilityCheck::new(snapshot);
         // A fault changes the availability of topics that are otherwise unchanged.
         if is_remote != self.snapshot.remote.is_some() || availability != self.availability {
             *self = PartitionStats::default();
         }
-        let before = std::mem::take(self);
-        self.snapshot = Arc::clone(snapshot);
         self.availability = availability;
-        self.replicas_by_broker = before.replicas_by_broker;
-        self.topic_stats.reserve(snapshot.topics.len());
-        let mut old = before
-            .snapshot
-            .topics
-            .iter()
-            .zip(before.topic_stats)
-            .peekable();
+        let before = std::mem::replace(&mut self.snapshot, Arc::clone(snapshot));
+        let entries = Vec::with_capacity(snapshot.topics.len());
+        let entries = std::mem::replace(&mut self.topic_stats, entries);
+        let mut old = before.topics.iter().zip(entries).peekable();
         for topic in &snapshot.topics {
-            let is_removed =
-                |old: &Arc<TopicSnapshot>| !Arc::ptr_eq(old, topic) && old.name <= topic.name;
-            while let Some((removed, _)) = old.next_if(|(old, _)| is_removed(old)) {
+            let is_kept = |(old, stats): &(&Arc<TopicSnapshot>, TopicStats)| {
+                Arc::ptr_eq(old, topic) || !is_remote && stats.id == topic.id
+            };
+            while let Some((removed, _)) =
+                old.next_if(|old| !is_kept(old) && old.0.name <= topic.name)
+            {
                 self.count_replicas(removed, -1);
             }
-            match old.next_if(|(old, _)| Arc::ptr_eq(old, topic)) {
-                Some((_, stats)) => self.add(stats),
-                None => {
-                    self.count_replicas(topic, 1);
-                    self.add(TopicStats::from_topic(topic, &self.availability, is_remote));
-                }
-            }
+            let stats = if let Some((old, mut stats)) = old.next_if(is_kept) {
+                stats.is_stale |= !Arc::ptr_eq(old, topic);
+                stats
+            } else {
+                self.count_replicas(topic, 1);
+                TopicStats::from_topic(topic, &self.availability, is_remote)
+            };
+            self.topic_stats.push(stats);
         }
         old.for_each(|(removed, _)| self.count_replicas(removed, -1));
-        true
+    }
+
+    fn recount_stale_topics(&mut self) {
+        let (count, mut recounted) = (self.topic_stats.len(), 0);
+        for position in (self.next_recount..).take(count).map(|at| at % count) {
+            if recounted >= MAX_RECOUNTED_PARTITIONS {
+                self.next_recount = position;
+                return;
+            }
+            let (stats, topic) = (
+                &mut self.topic_stats[position],
+                &self.snapshot.topics[position],
+            );
+            if stats.is_stale {
+                *stats = TopicStats::from_topic(topic, &self.availability, false);
+                recounted += stats.partitions;
+            }
+        }
+    }
+
+    fn sum_topics(&mut self) {
+        self.problems = ProblemsByTopicKind::default();
+        (self.topics, self.partitions, self.imbalanced, self.moving) = (0, 0, 0, 0);
+        self.placement_hash = 0;
+        for position in 0..self.topic_stats.len() {
+            self.add(self.topic_stats[position]);
+        }
     }
 
     /// One entry for each topic, in the snapshot's order.
@@ -138,7 +186,6 @@ impl PartitionStats {
         problems.damaged += stats.problems.damaged;
         self.moving += stats.moving;
         self.placement_hash ^= stats.placement_hash;
-        self.topic_stats.push(stats);
     }
 
     /// Adds a topic's replicas to their brokers' counts, or subtracts them if `sign` is −1.
@@ -168,6 +215,7 @@ impl TopicStats {
             has_countdown: partitions().any(has_isr_countdown),
             has_offsets: partitions().any(has_offsets),
             internal: topic.internal,
+            id: topic.id,
             partitions: topic.partitions.len(),
             ..TopicStats::default()
         };

@@ -300,3 +300,23 @@ fn totals_cached_across_snapshots_equal_recomputed_totals() {
         }
     }
 }
+
+#[test]
+fn thousands_of_changed_local_topics_are_counted_in_turns() {
+    let mut snapshot = ClusterSnapshot::clone(&large(2_000).latest());
+    snapshot.remote = None;
+    let mut kept = PartitionStats::default();
+    kept.observe(&Arc::new(snapshot.clone()));
+    for topic in &mut snapshot.topics {
+        Arc::make_mut(topic).partitions[0].leader = None;
+    }
+    let (snapshot, mut fresh) = (Arc::new(snapshot), PartitionStats::default());
+    assert!(kept.observe(&snapshot) && fresh.observe(&snapshot));
+    assert!(kept.is_behind() && !fresh.is_behind());
+    assert_ne!(kept.problems, fresh.problems);
+    for _ in 0..10 {
+        assert!(!kept.observe(&snapshot));
+    }
+    assert!(!kept.is_behind());
+    assert_eq!(kept.problems, fresh.problems);
+}
