@@ -127,6 +127,11 @@ impl ClusterClock {
         }
     }
 
+    /// Whether time is slowed or paused.
+    pub fn is_slowed(&self) -> bool {
+        self.time_scales.borrow().borrow().speed != ClockSpeed::Slowed(1)
+    }
+
     /// How many microseconds the clock is behind the system's because time was slowed or paused.
     pub fn behind_us(&self) -> i64 {
         let now = self.now();

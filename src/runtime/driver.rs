@@ -306,13 +306,21 @@ impl BrokerDriver {
     /// Calls `on_tick` whenever the broker wants to be woken; returns when it crashed.
     pub async fn run_timer(&self) {
         let mut time_scales = self.clock.time_scales();
+        let mut was_slowed = false;
         loop {
+            time_scales.mark_unchanged();
+            let is_slowed = self.clock.is_slowed();
+            if std::mem::replace(&mut was_slowed, is_slowed) != is_slowed {
+                let declared = self.drive(|broker, now| broker.set_time_slowed(now, is_slowed));
+                if declared.is_err() {
+                    return;
+                }
+            }
             let moved = self.timer.moved.notified();
             let Some(due) = self.timer.armed.get() else {
                 moved.await;
                 continue;
             };
-            time_scales.mark_unchanged();
             let sleep = clock::sleep_until_or_forever(self.clock.instant_of(due));
             tokio::select! {
                 () = moved => {}

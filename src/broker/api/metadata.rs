@@ -10,7 +10,7 @@
 //! Differs from Apache Kafka: a topic created by this request exists at once, without LEADER_NOT_AVAILABLE first,
 //! unless the request asks for more than 128 of them; it creates none while the cluster has 10,000 topics, and never an
 //! internal one. A topic that is named several times is answered once. A response to an external client that would name
-//! a leader which has just died waits up to a second for its successor (`control/election_wait`).
+//! a leader which has just died waits up to a second for its successor, and still lists that broker (`control/election_wait`).
 
 use std::collections::BTreeSet;
 
@@ -77,9 +77,12 @@ pub(super) fn handle(
     let brokers = advertised_endpoints(&broker.node, &broker.connections, context);
     record_advertised_endpoints(&mut broker.connections, context, &brokers);
     let brokers = brokers.into_iter();
+    let lost_leaders = &broker.control.lost_leaders;
+    let is_external = is_from_external_client(broker, context);
+    let stays_listed = |id| is_external && lost_leaders.was_just_lost(context.now, id);
     let mut response = MetadataResponse {
         brokers: brokers
-            .filter(|broker| !broker.fenced)
+            .filter(|broker| !broker.fenced || stays_listed(broker.id))
             .map(|broker| MetadataResponseBroker {
                 node_id: broker.id.0,
                 host: broker.host,
@@ -129,12 +132,7 @@ fn election_wait_deadline(
 ) -> Option<Time> {
     let (image, lost_leaders) = (&broker.node.image, &broker.control.lost_leaders);
     let limit = context.wait_deadline.get()?;
-    // The window and the lessons show what klar's own clients see during a failover.
-    let is_external = broker
-        .connections
-        .get(context.connection)?
-        .is_external_client();
-    if !is_external || !lost_leaders.expects_election(context.now) {
+    if !is_from_external_client(broker, context) || !lost_leaders.expects_election(context.now) {
         return None;
     }
     let find = |topic: &MetadataRequestTopic| match &topic.name {
@@ -151,6 +149,12 @@ fn election_wait_deadline(
         .flat_map(|topic| &topic.partitions)
         .filter_map(|partition| lost_leaders.election_deadline(context.now, partition));
     Some(deadlines.max()?.min(limit))
+}
+
+/// The window and the lessons show what klar's own clients see during a failover, so those get no help.
+fn is_from_external_client(broker: &Broker, context: &RequestContext) -> bool {
+    let connection = broker.connections.get(context.connection);
+    connection.is_some_and(|connection| connection.is_external_client())
 }
 
 fn is_by_id(topic: &MetadataRequestTopic) -> bool {

@@ -46,6 +46,16 @@ impl LostLeaders {
         !self.is_time_slowed && self.deadlines.values().any(|deadline| *deadline > now)
     }
 
+    /// Whether a broker stays in the list of brokers although it is fenced. If it disappears in the response that names its
+    /// successor, librdkafka takes the partition away from that successor again, for up to a second.
+    pub fn was_just_lost(&self, now: Time, broker: BrokerId) -> bool {
+        !self.is_time_slowed
+            && self
+                .deadlines
+                .get(&broker)
+                .is_some_and(|deadline| *deadline > now)
+    }
+
     /// Until when a response about this partition may wait for its next leader; `None` if none is expected.
     pub fn election_deadline(&self, now: Time, partition: &PartitionImage) -> Option<Time> {
         let deadline = *self.deadlines.get(&partition.leader?)?;

@@ -147,6 +147,9 @@ fn kill_three_leaders_in_turn(mut orders: OrdersCluster) {
         let next = orders.leader_for_own_client(at);
         assert!(orders.followers.contains(&next));
         assert_eq!(clients.map(|c| orders.leader_in_response(c)), [next; 3]);
+        assert_eq!(orders.cluster.metadata(at, "orders").brokers.len(), 3);
+        orders.cluster.pass_ms(LIMIT_MS);
+        assert_eq!(orders.cluster.metadata(at, "orders").brokers.len(), 2);
 
         orders.cluster.start(orders.leader);
         orders.cluster.pass_ms(3_000);
