@@ -16,6 +16,7 @@ use super::admin::groups::{GroupCommand, GroupCommands};
 use super::admin::topics::{TopicCommand, TopicCommands};
 use super::admin::transactions::TransactionCommands;
 use super::as_user::ActingUser;
+use super::brokers::member::BrokerView;
 use super::browse::{RecordBrowser, SearchPlan};
 use super::command_result::CommandResult;
 use super::connections::{
@@ -284,6 +285,13 @@ impl CommandRunner {
         for client in self.clients().into_iter().chain(due) {
             self.pump(now, client);
         }
+    }
+
+    /// Compares the locks of manual share consumers with their leaders' snapshots. Call it with every
+    /// [`CommandRunner::on_time`] and every new snapshot. Returns whether to request snapshots from the brokers.
+    pub fn follow_share_locks(&mut self, now: Time, brokers: &[BrokerView<'_>]) -> bool {
+        self.changed |= self.consumers.drop_expired(now, brokers);
+        self.consumers.take_lock_checks(now)
     }
 
     /// When to call [`CommandRunner::on_time`] next.

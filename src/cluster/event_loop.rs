@@ -170,6 +170,7 @@ impl ClusterLoop {
                 }
                 () = timer, if due.is_some() => {
                     self.begin_iteration();
+                    self.follow_share_locks();
                     self.commands.on_time(self.iteration_time);
                 }
             }

@@ -23,6 +23,7 @@ pub use share_worker::check_share_plan;
 use worker::ConsumerWorker;
 
 use super::as_user::ActingUser;
+use super::brokers::member::BrokerView;
 use super::command_result::CommandResult;
 use super::connections::OwnClientId;
 use super::connections::client_config;
@@ -278,6 +279,25 @@ impl RunningConsumers {
             return true;
         }
         changed
+    }
+
+    /// Makes manual share consumers give up the records whose locks have ended. Returns whether any has.
+    pub fn drop_expired(&mut self, now: Time, brokers: &[BrokerView<'_>]) -> bool {
+        let workers = self.share_workers();
+        workers.fold(false, |any, worker| worker.drop_expired(now, brokers) | any)
+    }
+
+    /// Whether a share consumer needs a newer snapshot of its leader.
+    pub fn take_lock_checks(&mut self, now: Time) -> bool {
+        let workers = self.share_workers();
+        workers.fold(false, |any, worker| worker.take_lock_check(now) | any)
+    }
+
+    fn share_workers(&mut self) -> impl Iterator<Item = &mut ShareWorker> {
+        self.running.values_mut().filter_map(|one| match one {
+            OwnConsumer::Share(worker) => Some(&mut **worker),
+            OwnConsumer::Regular(_) => None,
+        })
     }
 
     pub fn next_wakeup(&self) -> Option<Time> {

@@ -1,7 +1,8 @@
 //! The processing loop of one of klar's own share consumers: it fetches records, works on each for the configured time,
 //! and acknowledges it as its behaviour says. It fetches again only when it holds nothing.
 //!
-//! Like an application, it does not watch its locks while it works, so a slow consumer acknowledges too late.
+//! Like an application, it does not watch its locks while it works, so a slow consumer acknowledges too late. A manual
+//! consumer must hold what the window shows, so it keeps a record for as long as its leader's snapshot has the lock.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -12,19 +13,25 @@ use klar_client::{
     ShareConsumer, ShareConsumerConfig, ShareDelivery, ShareEvent, ShareRecord,
 };
 use klar_inspect::{
-    AcknowledgeType, CONSUMED_BYTES, CommandId, ConsumedRecord, ConsumerState, Failure, HeldRecord,
-    MAX_SHARE_POLL_RECORDS, MAX_SHARE_PROCESSING_MS, RECORDS_SHOWN, ShareBehaviour,
-    ShareConsumerPlan, ShareConsumerSnapshot, ShareDeliveryCounts,
+    AcknowledgeType, BrokerState, CONSUMED_BYTES, CommandId, ConsumedRecord, ConsumerState,
+    Failure, HeldRecord, MAX_SHARE_POLL_RECORDS, MAX_SHARE_PROCESSING_MS, RECORDS_SHOWN,
+    ShareBehaviour, ShareConsumerPlan, ShareConsumerSnapshot, ShareDeliveryCounts,
+    ShareRecordState,
 };
 use klar_wire::ErrorCode;
 use klar_wire::records::murmur2;
 
 use crate::as_user::{ActingUser, explain_denial};
+use crate::brokers::member::BrokerView;
 use crate::command_result::CommandResult;
 use crate::entropy;
 
 /// While this many acknowledgements wait for their responses, the consumer fetches nothing.
 const MAX_UNCONFIRMED: usize = MAX_SHARE_POLL_RECORDS as usize;
+/// How often a manual consumer asks for its leader's snapshot while a lock lasts longer than its timeout.
+const LOCK_CHECK_INTERVAL_MS: i64 = 250;
+/// How long a manual consumer does nothing after a lock has expired, so that a late click misses the next record.
+const PAUSE_AFTER_EXPIRY_MS: i64 = 1_000;
 
 pub struct ShareWorker {
     pub consumer: ShareConsumer,
@@ -38,6 +45,9 @@ pub struct ShareWorker {
     held: VecDeque<HeldDelivery>,
     /// When it began to work on the first of them.
     work_began: Time,
+    next_lock_check: Time,
+    /// The end of the pause after an expired lock.
+    idle_until: Option<Time>,
     unconfirmed: VecDeque<SentAcknowledgement>,
     counts: ShareDeliveryCounts,
     /// Newest first.
@@ -95,6 +105,8 @@ impl ShareWorker {
             since: now,
             held: VecDeque::new(),
             work_began: now,
+            next_lock_check: now,
+            idle_until: None,
             unconfirmed: VecDeque::new(),
             counts: ShareDeliveryCounts::default(),
             newest: VecDeque::new(),
@@ -152,6 +164,13 @@ impl ShareWorker {
         how: AcknowledgeType,
     ) -> Result<(), Failure> {
         let number = self.number;
+        if self.idle_until.is_some_and(|until| now < until) {
+            return Err(Failure {
+                name: "LOCK_EXPIRED".into(),
+                what: format!("the lock of consumer {number} has just expired"),
+                what_to_do: "Nothing was acknowledged. Wait for its next record.".into(),
+            });
+        }
         let Some(first) = self.held.front() else {
             return Err(Failure {
                 name: "NO_RECORD_HELD".into(),
@@ -187,15 +206,15 @@ impl ShareWorker {
         while let Some(event) = self.consumer.poll_event() {
             changed |= self.on_event(now, event, results);
         }
-        if self.state != ConsumerState::Running {
+        self.idle_until.take_if(|until| *until <= now);
+        if self.state != ConsumerState::Running || self.idle_until.is_some() {
             return changed;
         }
-        while self.first_record_due().is_some_and(|due| due <= now) {
+        while let Some(how) = automatic_acknowledgement(self.plan.behaviour)
+            && self.first_record_due().is_some_and(|due| due <= now)
+        {
             changed = true;
-            match automatic_acknowledgement(self.plan.behaviour) {
-                Some(how) => _ = self.acknowledge_first(now, how, None),
-                None => self.abandon_first(),
-            }
+            self.acknowledge_first(now, how, None);
         }
         if self.held.is_empty() && self.unconfirmed.len() < MAX_UNCONFIRMED {
             self.consumer.fetch();
@@ -203,9 +222,41 @@ impl ShareWorker {
         changed
     }
 
+    /// Makes a manual consumer give up the records whose locks have ended. A stall extends a lock, so one that has
+    /// outlasted its timeout ends only when its leader says so. Returns whether the snapshot has changed.
+    pub fn drop_expired(&mut self, now: Time, brokers: &[BrokerView<'_>]) -> bool {
+        let before = self.held.len();
+        while let Some(first) = self.overdue_record(now)
+            && !first.may_be_locked(self.consumer.member_id(), brokers)
+        {
+            self.abandon_first();
+            self.idle_until = Some(now.plus_ms(PAUSE_AFTER_EXPIRY_MS));
+        }
+        self.held.len() < before
+    }
+
+    /// Whether it is time to ask for a newer snapshot for [`ShareWorker::drop_expired`].
+    pub fn take_lock_check(&mut self, now: Time) -> bool {
+        if now < self.next_lock_check || self.overdue_record(now).is_none() {
+            return false;
+        }
+        self.next_lock_check = now.plus_ms(LOCK_CHECK_INTERVAL_MS);
+        true
+    }
+
+    /// The first record of a running manual consumer, if the timeout of its lock has passed.
+    fn overdue_record(&self, now: Time) -> Option<&HeldDelivery> {
+        let waits =
+            self.state == ConsumerState::Running && self.plan.behaviour == ShareBehaviour::Manual;
+        self.held
+            .front()
+            .filter(|first| waits && first.timeout_at() <= now)
+    }
+
     pub fn next_wakeup(&self) -> Option<Time> {
         let is_running = self.state == ConsumerState::Running;
         let due = self.first_record_due().filter(|_| is_running);
+        let due = self.idle_until.or(due);
         due.into_iter().chain(self.consumer.next_wakeup()).min()
     }
 
@@ -235,14 +286,14 @@ impl ShareWorker {
         self.since = now;
     }
 
-    /// When the first record is processed, or when a manual consumer gives it up because its lock has expired.
+    /// When the first record is processed, or when a manual consumer checks whether its lock has expired.
     fn first_record_due(&self) -> Option<Time> {
         let first = self.held.front()?;
         match self.plan.behaviour {
             ShareBehaviour::Accept | ShareBehaviour::Release | ShareBehaviour::Reject => {
                 Some(self.work_began.plus_ms(self.plan.processing_ms.into()))
             }
-            ShareBehaviour::Manual => Some(first.locked_at.plus_ms(first.lock_timeout_ms.into())),
+            ShareBehaviour::Manual => Some(first.timeout_at().max(self.next_lock_check)),
             ShareBehaviour::Hang => None,
         }
     }
@@ -410,6 +461,28 @@ impl HeldDelivery {
             locked_at: now,
             lock_timeout_ms: received.lock_timeout_ms,
         }
+    }
+
+    fn timeout_at(&self) -> Time {
+        self.locked_at.plus_ms(self.lock_timeout_ms.into())
+    }
+
+    /// Whether its leader has locked it to `member`, or has reported nothing since the delivery. False if the leader
+    /// does not run or is remote, or if its snapshot leaves the record out.
+    fn may_be_locked(&self, member: &str, brokers: &[BrokerView<'_>]) -> bool {
+        let delivery = &self.delivery;
+        let leader = brokers.iter().find(|view| view.id == delivery.leader);
+        let Some(leader) = leader.filter(|view| matches!(view.state, BrokerState::Running)) else {
+            return false;
+        };
+        let Some(snapshot) = leader.snapshot.filter(|one| one.time > self.received_at) else {
+            return true;
+        };
+        let partitions = snapshot.share_partitions.iter();
+        partitions
+            .filter(|one| one.partition == delivery.partition && one.topic == delivery.topic)
+            .filter_map(|one| one.range_at(delivery.offset))
+            .any(|range| matches!(&range.state, ShareRecordState::Acquired { member: holder, .. } if holder == member))
     }
 }
 

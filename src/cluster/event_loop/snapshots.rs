@@ -14,6 +14,17 @@ impl ClusterLoop {
     pub(super) fn on_broker_snapshot(&mut self, broker: BrokerId, sequence: u64) {
         self.publisher.on_broker_responded(broker);
         self.snapshot_waiters.on_broker_snapshot(broker, sequence);
+        self.follow_share_locks();
+    }
+
+    pub(super) fn follow_share_locks(&mut self) {
+        let views = self.brokers.views();
+        if self
+            .commands
+            .follow_share_locks(self.iteration_time, &views)
+        {
+            self.brokers.request_snapshots(None, None);
+        }
     }
 
     pub(super) fn request_fresh_snapshot(&mut self, reply: SnapshotReply) {

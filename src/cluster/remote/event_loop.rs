@@ -111,7 +111,12 @@ impl RemoteLoop {
                 Some(request) = requests.recv() => self.on_request(self.clock.now(), request),
                 Some(event) = events.recv() => self.on_event(self.clock.now(), event),
                 _ = &mut closed, if self.closing.is_none() => self.close(self.clock.now()),
-                () = tokio::time::sleep_until(self.next_due()) => self.commands.on_time(self.clock.now()),
+                () = tokio::time::sleep_until(self.next_due()) => {
+                    let now = self.clock.now();
+                    // Remote brokers do not report their locks.
+                    self.commands.follow_share_locks(now, &[]);
+                    self.commands.on_time(now);
+                }
             }
         }
     }
