@@ -12,6 +12,7 @@ use klar_inspect::{
     Compression, ConsumerPlan, FileReadSettings, InjectionRule, Isolation, MAX_INJECTIONS,
     MAX_RUNNING_CONSUMERS, RecordSubjects,
 };
+use klar_state::metadata::decide::check_topic_name;
 use serde::de::{Deserializer, SeqAccess, Visitor};
 use serde::{Deserialize, de};
 use toml::Spanned;
@@ -362,6 +363,10 @@ impl RawTopic {
     ) -> Result<(Range<usize>, StartTopic), StartFileError> {
         let span = self.name.span();
         let name = self.name.into_inner();
+        if let Err(error) = check_topic_name(&name) {
+            let message = error.to_string();
+            return Err(StartFileError { span, message });
+        }
         let partitions = self.partitions.unwrap_or(1);
         let replication_factor = self.replication_factor.unwrap_or(-1);
         if partitions < 1 || replication_factor < 1 && replication_factor != -1 {

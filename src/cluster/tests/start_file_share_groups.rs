@@ -119,6 +119,14 @@ fn wrong_tables_are_refused_with_their_line() {
     let consumer = "[[share_consumer]]\ngroup = \"w\"\n";
     let reading = format!("{consumer}topic = \"t\"\n");
     for (text, expected) in [
+        (
+            format!("[[topic]]\nname = \"\"\n{group}at = {{ jobs = 0 }}"),
+            "line 2: Topic name is invalid: the empty string",
+        ),
+        (
+            format!("{group}at = {{ jobs = 0 }}\n[[topic]]\nname = \"jöbs\""),
+            "line 5: Topic name is invalid: 'jöbs' contains",
+        ),
         (group.repeat(2), "line 4: share group w is defined twice"),
         (
             format!("[[group]]\nname = \"w\"\n{reading}"),
