@@ -43,6 +43,7 @@ fn start(dir: &Path) -> Klar {
     let mut arguments = vec!["--port", "0", "--brokers", "1"];
     arguments.extend(["--data-dir", data.to_str().unwrap()]);
     arguments.extend(["--start", file.to_str().unwrap()]);
+    arguments.push("--set=group.share.min.record.lock.duration.ms=1000");
     arguments.extend(settings.iter().map(String::as_str));
     Klar::with(&arguments)
 }
@@ -60,6 +61,13 @@ fn refused(klar: &Klar, line: &str) -> String {
     let output = klar.ctl(&words(line));
     assert!(!output.status.success(), "{line}");
     String::from_utf8([output.stdout, output.stderr].concat()).unwrap()
+}
+
+/// Runs a `share-groups` command that must succeed, and returns its stderr.
+fn notes(klar: &Klar, line: &str) -> String {
+    let output = klar.ctl(&words(&format!("share-groups {line}")));
+    assert!(output.status.success(), "{line}");
+    String::from_utf8(output.stderr).unwrap()
 }
 
 fn await_text(klar: &Klar, line: &str, expected: &str) -> String {
@@ -109,6 +117,16 @@ fn records_are_acknowledged_one_by_one_and_stay_so_after_a_restart() {
     assert_eq!([&json["lag"], &partition["lag"]], [1, 1]);
     assert_eq!(partition["ranges"][0]["state"]["state"], "acquired");
 
+    for (target, effect) in [
+        ("--to-earliest", "0\tre-read 2\n"),
+        ("--to-offset 2", "2\tskip 1, re-read 1\n"),
+        ("--to-latest", "3\tskip 1\n"),
+    ] {
+        let preview = refused(&klar, &format!("share-groups reset workers {target}"));
+        assert!(preview.contains(&format!("becomes {effect}")), "{preview}");
+        assert!(preview.contains("has 2 members, and can be reset only"));
+    }
+
     // The start file is applied again, and must not move the group.
     assert!(klar.terminate().success());
     let klar = start(dir.path());
@@ -154,4 +172,54 @@ fn what_destroys_asks_first_and_each_kind_of_group_has_its_own_commands() {
     await_text(&klar, "list", "\tlag -\t");
     ctl(&klar, "delete workers --yes");
     eventually("no group", || ctl(&klar, "list").is_empty().then_some(()));
+}
+
+#[test]
+fn likely_mistakes_get_a_note() {
+    let dir = fresh_dir();
+    let klar = start(dir.path());
+    klar.ctl_ok(&words("topics create dlq.plain"));
+    let alter =
+        |topic: &str| format!("alter workers --config errors.deadletterqueue.topic.name={topic}");
+    let enable = "topics alter dlq.plain --config errors.deadletterqueue.group.enable=true";
+    for (line, expected) in [
+        (alter("dead"), "does not start with `dlq.`"),
+        (alter("dlq.none"), "it does not exist"),
+        (alter("dlq.plain"), enable),
+        ("start typo --topic job".into(), "topic job does not exist"),
+        ("start late --topic jobs".into(), "skips 3 existing records"),
+    ] {
+        let note = notes(&klar, &line);
+        assert!(note.contains(expected), "{line}: {note}");
+    }
+    klar.ctl_ok(&words(enable));
+    eventually("no note", || {
+        notes(&klar, &alter("dlq.plain")).is_empty().then_some(())
+    });
+    assert_eq!(notes(&klar, "reset workers --to-latest --dry-run"), "");
+    assert_eq!(notes(&klar, "start workers --topic jobs"), "");
+}
+
+#[cfg(unix)]
+#[test]
+fn a_manual_consumer_keeps_its_record_while_a_stall_extends_the_lock() {
+    let dir = fresh_dir();
+    let klar = start(dir.path());
+    ctl(
+        &klar,
+        "alter workers --config share.record.lock.duration.ms=2000",
+    );
+    ctl(&klar, "start workers --topic jobs --behaviour manual");
+    await_text(&klar, "consumers", "holds offset ");
+    klar.signal("-STOP");
+    std::thread::sleep(std::time::Duration::from_millis(3_500));
+    klar.signal("-CONT");
+    let (acquired, expired) = eventually("the next delivery", || {
+        let json: Value = serde_json::from_str(&ctl(&klar, "describe workers --json")).unwrap();
+        let count = |name: &str| json["partitions"][0]["counts"][name].as_u64();
+        count("acquired")
+            .filter(|count| *count >= 2)
+            .zip(count("expired"))
+    });
+    assert!(acquired <= expired + 1, "it has two locks at once");
 }

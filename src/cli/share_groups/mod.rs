@@ -1,6 +1,7 @@
 //! `klar ctl share-groups`: shows the running klar's share groups, changes their start offsets and configurations, and
 //! runs klar's own share consumers.
 
+mod notes;
 mod text;
 
 use std::path::Path;
@@ -11,6 +12,7 @@ use klar_inspect::{
     ShareGroupSnapshot,
 };
 
+use self::notes::{dead_letter_note, print_notes, reset_note, start_note};
 use super::control::{CtlError, execute, execute_and_print, fetch_snapshot, needs_confirmation};
 use super::groups::{ResetOffsetsArguments, plan_reset, print_reset};
 use super::options::parse_setting;
@@ -163,10 +165,13 @@ pub fn run(dir: &Path, command: ShareGroupsCommand) -> Result<(), CtlError> {
             configs,
             unset,
         } => {
+            let note = dead_letter_note(&fetch_snapshot(dir)?, &configs);
             let set = configs.into_iter().map(|(key, value)| (key, Some(value)));
             let configs = set.chain(unset.into_iter().map(|key| (key, None)));
             let configs = configs.collect();
-            execute_and_print(dir, share(ShareCommand::AlterGroup { group, configs }))
+            execute_and_print(dir, share(ShareCommand::AlterGroup { group, configs }))?;
+            print_notes(note);
+            Ok(())
         }
         ShareGroupsCommand::Reset {
             arguments,
@@ -193,8 +198,15 @@ pub fn run(dir: &Path, command: ShareGroupsCommand) -> Result<(), CtlError> {
             execute_and_print(dir, share(ShareCommand::DeleteOffsets { group, topics }))
         }
         ShareGroupsCommand::Start(arguments) => {
-            refuse_consumer_group(&fetch_snapshot(dir)?, &arguments.group)?;
-            execute_and_print(dir, arguments.command())
+            let snapshot = fetch_snapshot(dir)?;
+            refuse_consumer_group(&snapshot, &arguments.group)?;
+            let topics = arguments.topics.iter();
+            let notes = Vec::from_iter(
+                topics.filter_map(|topic| start_note(&snapshot, &arguments.group, topic)),
+            );
+            execute_and_print(dir, arguments.command())?;
+            print_notes(notes);
+            Ok(())
         }
         ShareGroupsCommand::Consumers { json } => text::consumers(&fetch_snapshot(dir)?, json),
         ShareGroupsCommand::Consumer(action) => execute_and_print(dir, action.command()),
@@ -280,15 +292,19 @@ fn reset(
         .iter()
         .filter_map(|row| Some((row.topic.clone(), row.partition, row.becomes?)))
         .collect();
+    let print = |outcome: &str| print_reset(&snapshot, &arguments.group, &rows, outcome);
     if offsets.is_empty() {
-        print_reset(&rows, "Nothing changes.")
+        print("Nothing changes.")
     } else if yes {
         let done = execute(dir, share(ShareCommand::ResetOffsets { group, offsets }))?;
-        print_reset(&rows, &done.sentence)
+        print(&done.sentence)
     } else if dry_run {
-        print_reset(&rows, "Nothing was changed: this was a dry run.")
+        print("Nothing was changed: this was a dry run.")?;
+        print_notes(reset_note(&snapshot, &group));
+        Ok(())
     } else {
-        print_reset(&rows, "Nothing was changed.")?;
+        print("Nothing was changed.")?;
+        print_notes(reset_note(&snapshot, &group));
         Err(needs_confirmation(&format!(
             "this would reset share group {group} and forget the states of its records in flight"
         )))
