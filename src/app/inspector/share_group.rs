@@ -10,7 +10,7 @@ use crate::panels::consume_running::draw_records;
 use crate::panels::consume_share::{behaviour_field, draw_held_records};
 use crate::query::groups::{self, assignment_summary, state_label};
 use crate::query::share_groups::{
-    counts_text, is_share_group_described, share_lag_text, share_members,
+    counts_text, has_lost_its_locks, is_share_group_described, share_lag_text, share_members,
 };
 use crate::query::{consumers, reported};
 use crate::view_context::ViewContext;
@@ -120,7 +120,12 @@ pub fn draw_consumer(ui: &mut Ui, view: &mut ViewContext<'_>, own: &ShareConsume
     if own.state.is_alive() && own.held_count > 0 {
         widgets::divider(ui);
         let held = format::pluralize(own.held_count.into(), "record");
-        widgets::heading(ui, &format!("Holds {held}"));
+        let verb = if has_lost_its_locks(view.snapshot, own) {
+            "Lost its lock on"
+        } else {
+            "Holds"
+        };
+        widgets::heading(ui, &format!("{verb} {held}"));
         draw_held_records(ui, view, own);
     }
     if let Some(error) = &own.last_error {

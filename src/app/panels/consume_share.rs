@@ -13,7 +13,9 @@ use crate::actions::share_consumers::{
 use crate::forms::consume::ConsumeForm;
 use crate::forms::sent_command::SentCommand;
 use crate::query::consumers::{AnyConsumer, share_command};
-use crate::query::share_groups::{AUTO_OFFSET_RESET, BEHAVIOURS, behaviour_label, counts_text};
+use crate::query::share_groups::{
+    AUTO_OFFSET_RESET, BEHAVIOURS, behaviour_label, counts_text, has_lost_its_locks,
+};
 use crate::state::SelectedItem;
 use crate::theme::{self, ColorTheme, space};
 use crate::view_context::ViewContext;
@@ -127,11 +129,16 @@ pub(super) fn draw_card(ui: &mut Ui, view: &mut ViewContext<'_>, own: &ShareCons
             }
             (_, count) => format::pluralize(count.into(), "record"),
         };
+        let verb = if has_lost_its_locks(view.snapshot, own) {
+            "lost its lock on"
+        } else {
+            "holds"
+        };
         let (font, ink) = (theme::small(), ColorTheme::of(ui).text);
         let width = ui.available_width();
         ui.label(widgets::elided(
             ui,
-            &format!("holds {held}"),
+            &format!("{verb} {held}"),
             font,
             ink,
             width,

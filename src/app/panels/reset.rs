@@ -7,11 +7,13 @@ use egui::{ComboBox, Frame, Label, Panel, RichText, Role, ScrollArea, Ui, Widget
 use klar_base::ids::Offset;
 use klar_base::typed_time::INVALID_TIME;
 use klar_inspect::{
-    ClusterSnapshot, Command, Failure, GroupMember, GroupSnapshot, NamedPartition, ResetRow,
+    ClusterSnapshot, Command, ConsumerState, Failure, GroupSnapshot, NamedPartition, ResetRow,
     shell_word,
 };
 
-use crate::forms::reset::{OffsetResetForm, ResetStrategy, changed_rows, reset_command};
+use crate::forms::reset::{
+    OffsetResetForm, ResetStrategy, changed_rows, reset_command, reset_effect,
+};
 use crate::forms::sent_command::SentCommand;
 use crate::query::any_group::AnyGroup;
 use crate::query::consumers::{AnyConsumer, stoppable_members};
@@ -78,7 +80,7 @@ fn draw_form(
         widgets::small_wrapped(ui, sentence);
     }
     widgets::divider(ui);
-    draw_preview_table(ui, form, &rows);
+    draw_preview_table(ui, view.snapshot, form, &rows);
     // The form has changed since it was sent, so the result no longer applies.
     let changed = (&before.strategy, &before.topic, &before.excluded)
         != (&form.strategy, &form.topic, &form.excluded);
@@ -240,51 +242,74 @@ fn describe_blocking_members(group: &GroupSnapshot, snapshot: &ClusterSnapshot) 
         return None;
     }
     let names = member_names(group);
-    let is_own = |member: &GroupMember| {
-        let own = AnyConsumer::of_member(snapshot, &group.group, &member.id);
-        own.is_some_and(|own| own.state().is_alive())
-    };
-    let others = group.members.iter().zip(&names);
-    let others: Vec<&str> = others
-        .filter(|(member, _)| !is_own(member))
-        .map(|(_, name)| name.as_str())
-        .collect();
-    let own = names.len() - others.len();
-    let count = others.len();
-    let who = match others.as_slice() {
-        [] => None,
-        [one] => Some((*one).to_owned()),
-        [most @ .., last] if count <= MAX_NAMED_MEMBERS => {
-            Some(format!("{} and {last}", most.join(", ")))
+    let (mut others, mut ended) = (Vec::new(), Vec::new());
+    let mut have_all_crashed = true;
+    for (member, name) in group.members.iter().zip(&names) {
+        match AnyConsumer::of_member(snapshot, &group.group, &member.id).map(AnyConsumer::state) {
+            None => others.push(name.as_str()),
+            Some(state) if state.is_alive() => {}
+            Some(state) => {
+                have_all_crashed &= state == ConsumerState::Crashed;
+                ended.push(name.as_str());
+            }
         }
-        some => Some(format!(
-            "{} and {} more",
-            some[..MAX_NAMED_MEMBERS].join(", "),
-            count - MAX_NAMED_MEMBERS
-        )),
-    };
+    }
     let longest = group.members.iter().map(|member| member.session_timeout_ms);
-    let longest = u64::try_from(longest.max().unwrap_or(0)).unwrap_or(0);
-    let live = format::pluralize(names.len() as u64, "active member");
-    let whose = match (own, count) {
+    let longest = format::duration_ms(u64::try_from(longest.max().unwrap_or(0)).unwrap_or(0));
+    let noun = if ended.is_empty() {
+        "active member"
+    } else {
+        "member"
+    };
+    let all = format::pluralize(names.len() as u64, noun);
+    let whose = match (names.len() - others.len(), others.len()) {
         (0, _) => String::new(),
         (1, 0) => ", klar's own".to_owned(),
         (_, 0) => ", all klar's own".to_owned(),
         (own, _) => format!(", {own} of them klar's own"),
     };
-    let only = format!("The group has {live}{whose}. Offsets can be reset only while it is empty");
-    Some(match who {
-        None => format!("{only}."),
-        Some(who) if snapshot.remote.is_some() => format!("{only}: stop {who} first."),
+    let stop = list_names(&others)
+        .map(|who| format!(": stop {who} first"))
+        .unwrap_or_default();
+    let text =
+        format!("The group has {all}{whose}. Offsets can be reset only while it is empty{stop}.");
+    let how = if have_all_crashed { "crashed" } else { "ended" };
+    Some(match list_names(&ended) {
+        Some(who) if ended.len() == 1 => format!(
+            "{text} {who} has {how}, and stays a member until its session times out, after at most {longest}."
+        ),
         Some(who) => format!(
-            "{only}: stop {who} first. A member that is killed stays until its session times out, after at most {}.",
-            format::duration_ms(longest)
+            "{text} {who} have {how}, and stay members until their sessions time out, after at most {longest}."
+        ),
+        None if others.is_empty() || snapshot.remote.is_some() => text,
+        None => format!(
+            "{text} A member that is killed stays until its session times out, after at most {longest}."
+        ),
+    })
+}
+
+fn list_names(names: &[&str]) -> Option<String> {
+    Some(match names {
+        [] => return None,
+        [one] => (*one).to_owned(),
+        [most @ .., last] if names.len() <= MAX_NAMED_MEMBERS => {
+            format!("{} and {last}", most.join(", "))
+        }
+        _ => format!(
+            "{} and {} more",
+            names[..MAX_NAMED_MEMBERS].join(", "),
+            names.len() - MAX_NAMED_MEMBERS
         ),
     })
 }
 
 /// Draws each partition on two lines: its name, and its offset before and after the reset.
-fn draw_preview_table(ui: &mut Ui, form: &mut OffsetResetForm, rows: &[ResetRow]) {
+fn draw_preview_table(
+    ui: &mut Ui,
+    snapshot: &ClusterSnapshot,
+    form: &mut OffsetResetForm,
+    rows: &[ResetRow],
+) {
     ui.spacing_mut().item_spacing = vec2(0.0, 0.0);
     ScrollArea::vertical()
         .auto_shrink([false, false])
@@ -292,13 +317,13 @@ fn draw_preview_table(ui: &mut Ui, form: &mut OffsetResetForm, rows: &[ResetRow]
             for row in &rows[visible] {
                 ui.horizontal_top(|ui| {
                     partition_checkbox(ui, form, row);
-                    draw_preview_row(ui, row);
+                    draw_preview_row(ui, row, reset_effect(snapshot, &form.group, row));
                 });
             }
         });
 }
 
-fn draw_preview_row(ui: &mut Ui, row: &ResetRow) {
+fn draw_preview_row(ui: &mut Ui, row: &ResetRow, effect: (i64, i64)) {
     let theme = ColorTheme::of(ui);
     let width = ui.available_width();
     let (rect, _) = ui.allocate_exact_size(vec2(width, PREVIEW_ROW_HEIGHT), egui::Sense::hover());
@@ -306,27 +331,29 @@ fn draw_preview_row(ui: &mut Ui, row: &ResetRow) {
     let name = widgets::elided(ui, &name, theme::body(), theme.text, width);
     ui.painter()
         .galley(rect.min + vec2(0.0, space::XS), name, theme.text);
-    let color = match row.skipped() {
-        Some(1..) => theme.warning,
+    let color = match effect {
+        (1.., _) => theme.warning,
+        (_, 1..) => theme.text,
         _ if row.moves() => theme.text,
         _ => theme.muted,
     };
-    let texts = widgets::fewer_phrases(&describe_change(row));
+    let texts = widgets::fewer_phrases(&describe_change(row, effect));
     let change = widgets::first_that_fits(ui, &texts, theme::mono_small(), color, width);
     ui.painter()
         .galley(rect.left_center() + vec2(0.0, size::LINE), change, color);
 }
 
 /// Describes a move such as `120 → 20 · re-read 100`.
-fn describe_change(row: &ResetRow) -> String {
+fn describe_change(row: &ResetRow, (skipped, again): (i64, i64)) -> String {
     let number =
         |offset: Option<Offset>| offset.map_or("–".to_owned(), |offset| format::signed(offset.0));
-    let offsets = format!("{} → {}", number(row.now), number(row.becomes));
-    match row.skipped() {
-        None | Some(0) => offsets,
-        Some(again @ ..0) => format!("{offsets} · re-read {}", format::signed(-again)),
-        Some(skipped) => format!("{offsets} · skip {}", format::signed(skipped)),
+    let mut text = format!("{} → {}", number(row.now), number(row.becomes));
+    for (verb, count) in [("skip", skipped), ("re-read", again)] {
+        if count > 0 {
+            text += &format!(" · {verb} {}", format::signed(count));
+        }
     }
+    text
 }
 
 fn partition_checkbox(ui: &mut Ui, form: &mut OffsetResetForm, row: &ResetRow) {

@@ -195,11 +195,12 @@ pub fn member_subtitle(
     facts.join(" · ")
 }
 
-/// Lists assigned partitions, such as `orders 0, 1; clicks 4`.
+/// Lists assigned partitions, such as `orders 0, 1; clicks-4`.
 pub fn assignment_summary<'a>(assigned: impl Iterator<Item = &'a TopicPartitions>) -> String {
     let topic = |assigned: &TopicPartitions| {
         let partitions = Vec::from_iter(assigned.partitions.iter().map(ToString::to_string));
-        format!("{} {}", assigned.topic, partitions.join(", "))
+        let separator = if partitions.len() == 1 { '-' } else { ' ' };
+        format!("{}{separator}{}", assigned.topic, partitions.join(", "))
     };
     let topics = Vec::from_iter(assigned.filter(|one| !one.partitions.is_empty()).map(topic));
     if topics.is_empty() {

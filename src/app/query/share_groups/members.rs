@@ -7,11 +7,11 @@ use std::collections::BTreeMap;
 
 use klar_base::ids::{PartitionIndex, Time};
 use klar_inspect::{
-    ClusterSnapshot, ConsumerState, ShareBehaviour, ShareConsumerSnapshot, ShareDeliveryCounts,
-    ShareMemberSnapshot, SharePartitionSnapshot,
+    ClusterSnapshot, ConsumerState, HeldRecord, ShareBehaviour, ShareConsumerSnapshot,
+    ShareDeliveryCounts, ShareGroupSnapshot, ShareMemberSnapshot, SharePartitionSnapshot,
 };
 
-use super::records::{RecordLock, SharedRecord};
+use super::records::{RecordLock, RecordPhase, SharedRecord};
 use crate::format;
 use crate::query::groups::distinct_member_names;
 
@@ -50,7 +50,8 @@ pub enum MemberCondition {
 impl ShareMemberRow<'_> {
     pub fn condition(&self, now: Time) -> MemberCondition {
         let lock = self.oldest.and_then(|(_, record)| record.lock);
-        let since = self.last_active.max(lock.map(|lock| lock.locked_at));
+        // A stall moves `locked_at`, so a time that counts from it would jump when the lock ends.
+        let since = self.last_active.or(lock.map(|lock| lock.locked_at));
         let silent_since = match self.own {
             Some(own) if own.state != ConsumerState::Running => {
                 return MemberCondition::NotRunning(own.state);
@@ -62,7 +63,7 @@ impl ShareMemberRow<'_> {
             }
             Some(_) => None,
             None => lock.zip(since).and_then(|(lock, since)| {
-                let waited_us = now.since_us(since) as f32;
+                let waited_us = now.since_us(since.max(lock.locked_at)) as f32;
                 let lock_us = lock.expires_at.since_us(lock.locked_at) as f32;
                 (waited_us > lock_us * SILENT_FRACTION).then_some(since)
             }),
@@ -174,6 +175,56 @@ fn add_activity<'a>(
             row.oldest = Some((state, SharedRecord::at(Some(state), range.first)));
         }
     }
+}
+
+/// Explains the members that a partition's diagram leaves out: `2 more members read other partitions.`
+pub fn other_members_text(
+    group: &ShareGroupSnapshot,
+    topic: &str,
+    partition: PartitionIndex,
+) -> Option<String> {
+    let state = group.partition(topic, partition);
+    let is_elsewhere = |member: &&ShareMemberSnapshot| {
+        let mut activities = state.iter().flat_map(|state| &state.members);
+        let row = ShareMemberRow {
+            listed: Some(*member),
+            ..ShareMemberRow::default()
+        };
+        !row.reads(topic, partition)
+            && !activities.any(|one| one.locked_count > 0 && one.member == member.id)
+    };
+    let count = group.members.iter().filter(is_elsewhere).count();
+    let more = if count < group.members.len() {
+        "more "
+    } else {
+        ""
+    };
+    let verb = if count == 1 {
+        "member reads"
+    } else {
+        "members read"
+    };
+    (count > 0).then(|| {
+        format!(
+            "{} {more}{verb} other partitions.",
+            format::count(count as u64)
+        )
+    })
+}
+
+/// Whether the leaders have taken back every record that a consumer lists. One that hangs or is slow does not notice.
+pub fn has_lost_its_locks(snapshot: &ClusterSnapshot, own: &ShareConsumerSnapshot) -> bool {
+    let group = snapshot.share_group(&own.plan.group);
+    let is_lost = |held: &HeldRecord| {
+        let record = &held.record;
+        let state = group.and_then(|group| group.partition(&record.topic, record.partition));
+        let now = SharedRecord::at(state.map(AsRef::as_ref), record.offset);
+        // A lower count means that the leader's snapshot is older than the delivery.
+        let is_current =
+            now.delivery_count >= held.delivery_count || now.phase == RecordPhase::BeforeStart;
+        is_current && now.lock.is_none_or(|lock| lock.member != own.member_id)
+    };
+    !own.held.is_empty() && own.held.iter().all(is_lost)
 }
 
 /// The counts that are not zero: `14 accepted · 2 released`.

@@ -14,10 +14,13 @@ use klar_inspect::{
 };
 
 pub use self::members::{
-    BEHAVIOURS, MemberCondition, ShareMemberRow, behaviour_label, counts_text, share_members,
+    BEHAVIOURS, MemberCondition, ShareMemberRow, behaviour_label, counts_text, has_lost_its_locks,
+    other_members_text, share_members,
 };
 pub use self::records::{RecordLock, RecordPhase, SharedRecord, seconds_text};
-pub use self::settings::{AUTO_OFFSET_RESET, config_values, setting_choices};
+pub use self::settings::{
+    AUTO_OFFSET_RESET, DeadLetterProblem, config_values, dead_letter_problem, setting_choices,
+};
 use super::empty_state::{EmptyState, EmptyStateRemedy};
 use super::groups::state_label;
 use super::reported::{at_least, has_offsets};

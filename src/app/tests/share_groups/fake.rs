@@ -92,9 +92,31 @@ fn cluster(
         fake_topic(TOPIC, partitions, records, 0.0),
         fake_topic(DEAD_LETTERS, 1, 1, 0.0),
     ];
-    let fixture = Fixture::new(topics).with_groups(add_groups);
+    let fixture = Fixture::new(topics).with_groups(move |snapshot| {
+        enable_dead_letters(snapshot);
+        add_groups(snapshot);
+    });
     fixture.edit(name_the_mails);
     fixture
+}
+
+fn enable_dead_letters(snapshot: &mut ClusterSnapshot) {
+    let prefix = "errors.deadletterqueue.topic.name.prefix";
+    snapshot.brokers[0]
+        .settings
+        .push((prefix.into(), "dlq.".into(), true));
+    for topic in snapshot
+        .topics
+        .iter_mut()
+        .filter(|one| one.name == DEAD_LETTERS)
+    {
+        Arc::make_mut(topic).configs = Arc::new(vec![ConfigValue {
+            name: "errors.deadletterqueue.group.enable",
+            value: "true".into(),
+            set: true,
+            doc: "",
+        }]);
+    }
 }
 
 /// Gives the record at offset 42 the key `mail-42`, and so on.
@@ -217,7 +239,7 @@ pub fn range(offset: i64, state: ShareRecordState, delivery_count: i16) -> Share
     }
 }
 
-fn acquired(member: &str, seconds: i64) -> ShareRecordState {
+pub fn acquired(member: &str, seconds: i64) -> ShareRecordState {
     ShareRecordState::Acquired {
         member: member.into(),
         locked_at: seconds_ago(seconds),

@@ -5,6 +5,7 @@ mod diagram;
 pub mod fake;
 mod page;
 mod remote;
+mod warnings;
 
 use egui_kittest::kittest::Queryable;
 use klar_app::App;

@@ -6,7 +6,7 @@ use klar_inspect::ConsumerState;
 use super::CLIENT_ID_WIDTH;
 use crate::format;
 use crate::query::consumers::state_label;
-use crate::query::share_groups::behaviour_label;
+use crate::query::share_groups::{behaviour_label, has_lost_its_locks};
 use crate::state::SelectedItem;
 use crate::theme::space;
 use crate::view_context::ViewContext;
@@ -35,11 +35,16 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
                 state => state_label(state),
             };
             let topics = own.plan.topics.join(", ");
+            let held = if has_lost_its_locks(view.snapshot, own) {
+                0
+            } else {
+                own.held_count
+            };
             let cells = [
                 TableCell::text(&own.client_id),
                 TableCell::text(format!("{topics} in {}", own.plan.group)),
                 TableCell::text(state),
-                TableCell::mono(format::count(own.held_count.into())),
+                TableCell::mono(format::count(held.into())),
                 TableCell::mono(format::count(own.counts.accepted)),
             ];
             let selection = SelectedItem::Consumer(own.id);

@@ -14,7 +14,7 @@ use crate::query::consumers::state_label;
 use crate::query::share_groups::{
     MemberCondition, ShareMemberRow, SharedRecord, counts_text, seconds_text,
 };
-use crate::theme::{self, share, space};
+use crate::theme::{self, radius, share, space};
 use crate::widgets::fewer_phrases;
 use crate::widgets::record_card::dashed_outline;
 
@@ -122,8 +122,9 @@ fn draw_card(
     let (diagram, theme) = (frame.diagram, frame.theme);
     let condition = member.condition(diagram.now);
     let (status, color) = status_texts(frame, member, condition);
+    let has_ended = matches!(condition, MemberCondition::NotRunning(state) if !state.is_alive());
     match condition {
-        MemberCondition::NotRunning(state) if !state.is_alive() => dashed_outline(ui, rect, color),
+        _ if has_ended => {}
         MemberCondition::Silent(_) => frame.paint_panel(ui, rect, color),
         _ => frame.paint_panel(ui, rect, theme.line),
     }
@@ -145,7 +146,11 @@ fn draw_card(
     let name = format!("{}: {}", member.name, status[0]);
     let id = frame.id.with((member.id, member.own.map(|own| own.id)));
     let is_selected = diagram.selected_member == Some(member.id);
-    let response = frame.interact(ui, rect, id, &name, is_selected);
+    let response = frame.interact(ui, rect, radius::CARD, id, &name, is_selected);
+    // The square corners of the dashes would stick out of the rounded outline.
+    if has_ended && !is_selected && !response.hovered() {
+        dashed_outline(ui, rect, color);
+    }
     if response.clicked() {
         frame.clicked = Some(ShareDiagramClick::Member(member.id.to_owned()));
     }

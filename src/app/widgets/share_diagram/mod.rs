@@ -272,7 +272,15 @@ impl DiagramFrame<'_> {
     }
 
     /// Makes a card clickable, and outlines it while it is selected or under the pointer.
-    fn interact(&self, ui: &Ui, rect: Rect, id: Id, name: &str, is_selected: bool) -> Response {
+    fn interact(
+        &self,
+        ui: &Ui,
+        rect: Rect,
+        corner: u8,
+        id: Id,
+        name: &str,
+        is_selected: bool,
+    ) -> Response {
         let response = ui.interact(rect, id, Sense::click());
         response.widget_info(|| WidgetInfo::labeled(Role::Button, true, name));
         if is_selected || response.hovered() {
@@ -284,7 +292,7 @@ impl DiagramFrame<'_> {
             };
             let stroke = Stroke::new(size::LINE_STRONG, color);
             ui.painter()
-                .rect_stroke(rect, radius::CONTROL, stroke, StrokeKind::Inside);
+                .rect_stroke(rect, corner, stroke, StrokeKind::Inside);
         }
         focus_ring(ui, &response, rect);
         response.on_hover_cursor(egui::CursorIcon::PointingHand)

@@ -222,7 +222,7 @@ fn draw_record(ui: &Ui, frame: &mut DiagramFrame<'_>, record: &SharedRecord<'_>,
     }
     let is_selected = diagram.selected_record == Some(record.offset);
     let id = frame.id.with(record.offset);
-    let response = frame.interact(ui, rect, id, &name, is_selected);
+    let response = frame.interact(ui, rect, radius::CONTROL, id, &name, is_selected);
     if record.has_notable_count() {
         paint_delivery_count(ui, rect, record.delivery_count);
     }

@@ -6,7 +6,9 @@ use klar_inspect::{ClusterSnapshot, ShareGroupSnapshot};
 use super::tables::draw_no_partitions;
 use crate::format;
 use crate::query::reported::or_dash;
-use crate::query::share_groups::{SharedPartition, shared_partitions, skipped_records};
+use crate::query::share_groups::{
+    SharedPartition, dead_letter_problem, other_members_text, shared_partitions, skipped_records,
+};
 use crate::state::{SelectedItem, ShareGroupTab};
 use crate::theme::{ColorTheme, share, space};
 use crate::view_context::ViewContext;
@@ -185,11 +187,25 @@ fn draw_sentence(
     chosen: SharedPartition<'_>,
 ) {
     ui.spacing_mut().item_spacing.y = space::XS;
+    if let Some(others) = other_members_text(group, chosen.topic, chosen.index) {
+        widgets::paragraph(ui, &others);
+    }
+    let dead_letter_topic = group
+        .settings
+        .as_ref()
+        .and_then(|one| one.dead_letter_topic.as_deref());
+    let problem = dead_letter_topic.and_then(|topic| dead_letter_problem(view.snapshot, topic));
+    if let Some(problem) = &problem {
+        widgets::colored_paragraph(ui, &problem.sentence, ColorTheme::of(ui).bad);
+    }
     if let Some(reason) = skipped_records(view.snapshot, group, partitions) {
         widgets::colored_paragraph(ui, &reason.reason, ColorTheme::of(ui).text);
         if view.abilities.change_topics && widgets::link(ui, reason.remedy.label()).clicked() {
             view.state.open_reset_to_start(&group.group);
         }
+        return;
+    }
+    if problem.is_some() {
         return;
     }
     let is_stored = chosen.state.is_some_and(|state| state.leader.is_none());

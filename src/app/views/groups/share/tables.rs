@@ -50,14 +50,16 @@ const REMOTE_MEMBER_COLUMNS: &[TableColumn] = &[
     TableColumn::fixed("from", 120.0),
 ];
 
-const ARCHIVED_COLUMNS: &[TableColumn] = &[
-    TableColumn::text("record"),
-    TableColumn::fixed("cause", 136.0),
-    TableColumn::number("deliveries", 64.0).hide_order(2),
-    TableColumn::text("dead letter").at_least(128.0),
-    TableColumn::fixed("member", 120.0).hide_order(1),
-    TableColumn::fixed("time", 92.0).hide_order(1),
-];
+const fn archived_columns(dead_letter_width: f32) -> [TableColumn; 6] {
+    [
+        TableColumn::text("record"),
+        TableColumn::fixed("cause", 136.0),
+        TableColumn::number("deliveries", 64.0).hide_order(2),
+        TableColumn::text("dead letter").at_least(dead_letter_width),
+        TableColumn::fixed("member", 120.0).hide_order(1),
+        TableColumn::fixed("time", 92.0).hide_order(1),
+    ]
+}
 
 /// A row that was chosen in this frame.
 struct RowChoice {
@@ -253,6 +255,17 @@ pub fn draw_archived(ui: &mut Ui, view: &mut ViewContext<'_>, group: &ShareGroup
             "The group never gets these records again. Each partition's leader remembers the newest {ARCHIVED_RECORDS_SHOWN}."
         ),
     );
+    let failure = records.iter().find_map(|(_, one)| match &one.dead_letter {
+        DeadLetterStatus::Failed { topic, cause } => Some((topic, cause)),
+        _ => None,
+    });
+    // Some causes are too long for any column.
+    if let Some((topic, cause)) = failure {
+        let cause = cause.trim_end_matches('.');
+        let sentence = format!("The last failed write to {topic}: {cause}.");
+        widgets::colored_paragraph(ui, &sentence, ColorTheme::of(ui).bad);
+    }
+    let columns = archived_columns(if failure.is_some() { 340.0 } else { 128.0 });
     let selection_of = |(state, record): &(&SharePartitionSnapshot, &ArchivedRecord)| {
         SelectedItem::Record(state.topic.clone(), state.partition, record.offset)
     };
@@ -263,7 +276,7 @@ pub fn draw_archived(ui: &mut Ui, view: &mut ViewContext<'_>, group: &ShareGroup
         _ => None,
     };
     let (now, theme, rows) = (view.now, ColorTheme::of(ui), (records.len(), selected));
-    let chosen = draw_table(ui, view, ARCHIVED_COLUMNS, rows, |index| {
+    let chosen = draw_table(ui, view, &columns, rows, |index| {
         let (state, record) = records[index];
         let mut members = group.members.iter();
         let member = members.find(|member| Some(&member.id) == record.member.as_ref());

@@ -1,0 +1,198 @@
+//! What the window says when a share group does not do what a user would expect.
+
+use std::sync::Arc;
+
+use egui_kittest::kittest::Queryable;
+use klar_app::forms::reset::reset_effect;
+use klar_app::query::share_groups::dead_letter_problem;
+use klar_app::state::{SelectedItem, ShareGroupTab, UiState};
+use klar_base::ids::{Offset, PartitionIndex};
+use klar_inspect::*;
+use klar_source::SnapshotSource;
+
+use super::fake::{self, DEAD_LETTERS, FIRST, GROUP, TOPIC};
+use super::{check_screen, click, on_tab, open, open_as};
+use crate::fixture::Fixture;
+use crate::harness::{SIZES, save_screenshot};
+use crate::legibility::is_fully_visible;
+
+fn with_dead_letter_topic(name: &'static str) -> Fixture {
+    fake::mailers_with(move |group, state| {
+        group.settings.as_mut().unwrap().dead_letter_topic = Some(name.into());
+        state.archived.clear();
+    })
+}
+
+fn on_member(id: &'static str) -> impl Fn(&mut UiState) {
+    move |state| {
+        state.open_group(GROUP);
+        state.select(SelectedItem::Member(GROUP.into(), id.into()));
+    }
+}
+
+#[test]
+fn a_reset_counts_the_finished_records_above_the_start_offset() {
+    // The start offset is 42, offsets 43 and 44 are finished, and the log ends at 50.
+    let fixture = fake::mailers_with(|group, _| group.members.clear());
+    for (log_start, to, expected) in [
+        (0, 0, (0, 44)),
+        (0, 42, (0, 2)),
+        (0, 44, (1, 1)),
+        (0, 46, (2, 0)),
+        (0, 50, (6, 0)),
+        (44, 44, (0, 1)),
+        (44, 50, (5, 0)),
+    ] {
+        let row = ResetRow::new(
+            (TOPIC.into(), FIRST),
+            Some(Offset(42)),
+            Offset(log_start),
+            Offset(50),
+        );
+        let row = row.to(&ResetTo::Exact(Offset(to)));
+        assert_eq!(
+            reset_effect(&fixture.latest(), GROUP, &row),
+            expected,
+            "{row:?}"
+        );
+    }
+    let mut window = open(&fixture, |state| {
+        state.open_group(GROUP);
+        state.open_reset(GROUP);
+    });
+    assert!(is_fully_visible(&window, "42 → 0 · re-read 44"));
+    click(&mut window, "Latest");
+    assert!(is_fully_visible(&window, "42 → 50 · skip 6"));
+}
+
+#[test]
+fn a_reset_says_that_a_crashed_member_stays() {
+    let fixture = fake::mailers_with(|group, _| group.members.truncate(2));
+    fixture.edit(|snapshot| snapshot.share_consumers[1].state = ConsumerState::Crashed);
+    let setup = |state: &mut UiState| {
+        on_member("own-2")(state);
+        state.open_reset(GROUP);
+    };
+    check_screen("share-note-crashed", &fixture, setup);
+    open(&fixture, setup).get_by_label_contains(
+        "2 members, all klar's own. Offsets can be reset only while it is empty. klar-consumer-2 has crashed, and \
+         stays a member until its session times out",
+    );
+}
+
+#[test]
+fn the_notice_of_a_crash_is_not_shortened() {
+    let mut window = open_as(&fake::mailers(), SIZES[1], true, on_member("own-1"));
+    click(&mut window, "Crash consumer 1");
+    save_screenshot(&mut window, "share-note-undo", true, SIZES[1]);
+    let shortened = crate::legibility::elided_within(&window, egui::Rect::EVERYTHING);
+    assert!(!shortened.iter().any(|text| text.contains("crashed")));
+    assert!(is_fully_visible(
+        &window,
+        "Consumer 1 crashed. Undo restarts it"
+    ));
+}
+
+#[test]
+fn an_unusable_dead_letter_topic_is_pointed_out_before_a_record_is_lost() {
+    let disabled = with_dead_letter_topic(DEAD_LETTERS);
+    assert!(dead_letter_problem(&disabled.latest(), DEAD_LETTERS).is_none());
+    disabled.edit(|snapshot| {
+        for topic in &mut snapshot.topics {
+            Arc::make_mut(topic).configs = Arc::default();
+        }
+    });
+    let missing = with_dead_letter_topic("dlq.none");
+    check_screen(
+        "share-note-missing",
+        &missing,
+        on_tab(ShareGroupTab::Records),
+    );
+    for (fixture, card, remedy) in [
+        (
+            &with_dead_letter_topic("dead"),
+            "dead: must start with dlq.",
+            "Choose another topic",
+        ),
+        (&missing, "dlq.none: does not exist", "Create it with"),
+        (
+            &disabled,
+            "dlq.emails: not enabled for dead letters",
+            "on that topic",
+        ),
+    ] {
+        let window = open(fixture, on_tab(ShareGroupTab::Records));
+        window.get_by_label(&format!("Dead-letter topic {card}"));
+        window.get_by_label_contains(remedy);
+    }
+    missing.edit(|snapshot| {
+        let name = "errors.deadletterqueue.auto.create.topics.enable";
+        snapshot.brokers[0]
+            .settings
+            .push((name.into(), "true".into(), false));
+    });
+    assert!(dead_letter_problem(&missing.latest(), "dlq.none").is_none());
+}
+
+#[test]
+fn the_archived_tab_has_the_whole_cause_of_a_lost_dead_letter() {
+    let cause = "it does not exist, and errors.deadletterqueue.auto.create.topics.enable is false";
+    let fixture = fake::mailers_with(move |_, state| {
+        let (topic, cause) = (DEAD_LETTERS.into(), cause.into());
+        state.archived[0].dead_letter = DeadLetterStatus::Failed { topic, cause };
+    });
+    check_screen(
+        "share-note-archived",
+        &fixture,
+        on_tab(ShareGroupTab::Archived),
+    );
+    let window = open(&fixture, on_tab(ShareGroupTab::Archived));
+    window.get_by_label(&format!("The last failed write to dlq.emails: {cause}."));
+}
+
+#[test]
+fn a_dead_letter_shows_a_key_only_if_it_has_one() {
+    for copies in [false, true] {
+        let fixture = fake::mailers_with(move |group, _| {
+            group.settings.as_mut().unwrap().copies_dead_letters = copies;
+        });
+        let window = open(&fixture, on_tab(ShareGroupTab::Records));
+        assert_eq!(is_fully_visible(&window, "@ 44"), !copies);
+    }
+}
+
+#[test]
+fn members_of_other_partitions_are_counted_and_a_lost_lock_is_not_held() {
+    let fixture = fake::mailers_with(|group, state| {
+        let returned = Some(ShareReturnCause::LockExpired);
+        state.ranges[4].state = ShareRecordState::Available { returned };
+        state.members[1].locked_count = 0;
+        let mut other = group.members[2].clone();
+        other.assigned[0].partitions = vec![PartitionIndex(1)];
+        for id in ["second", "third"] {
+            group.members.push(ShareMemberSnapshot {
+                id: id.into(),
+                ..other.clone()
+            });
+        }
+    });
+    check_screen("share-note-lost", &fixture, on_member("own-2"));
+    let window = open(&fixture, on_member("own-2"));
+    for text in [
+        "2 more members read other partitions.",
+        "Lost its lock on 1 record",
+    ] {
+        assert!(is_fully_visible(&window, text), "{text}");
+    }
+    let window = open(&fake::mailers(), on_member("own-2"));
+    assert!(is_fully_visible(&window, "Holds 1 record"));
+    assert!(window.query_by_label_contains("other partitions").is_none());
+}
+
+#[test]
+fn a_stall_that_extends_a_lock_does_not_shorten_the_silence() {
+    let fixture =
+        fake::mailers_with(|_, state| state.ranges[4].state = fake::acquired("own-2", 10));
+    let window = open(&fixture, on_tab(ShareGroupTab::Records));
+    window.get_by_label("klar-consumer-2: silent for 26 s");
+}
