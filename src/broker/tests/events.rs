@@ -133,6 +133,7 @@ fn a_failover_is_reported_from_the_lost_connection_to_the_first_acknowledged_pro
         c.leader(other, "orders").is_some_and(|now| now != leader)
     });
     let next = cluster.leader(other, "orders").unwrap();
+    cluster.wait_for("it knows that", |c| c.leader(next, "orders") == Some(next));
     let acked = |kind: &EventKind| matches!(kind, EventKind::FirstProduceAcked { .. });
     assert!(positions(&cluster, acked).is_empty(), "nobody wrote yet");
     for _ in 0..3 {
