@@ -8,8 +8,8 @@ use clap::{Args, Subcommand};
 use klar_base::ids::{Offset, PartitionIndex};
 use klar_inspect::{
     ClusterSnapshot, Command, GroupOffset, GroupSnapshot, GroupType, NamedPartition,
-    PartitionSnapshot, ResetRow, ResetTo, ShareGroupSnapshot, ShareRecordState, TopicSnapshot,
-    one_line,
+    PartitionSnapshot, ResetRow, ResetTo, ShareGroupSnapshot, TopicSnapshot, one_line,
+    reset_effect,
 };
 
 use super::control::{CtlError, execute, fetch_snapshot, parse_topic_partition};
@@ -274,41 +274,6 @@ pub fn plan_reset(
     let rows = rows(snapshot, arguments)?;
     let to = reset_target(dir, snapshot, arguments, &rows)?;
     Ok(rows.into_iter().map(|row| row.to(&to)).collect())
-}
-
-/// How many unfinished records a reset skips, and how many finished ones it delivers again. A share group has
-/// also finished records above its start offset.
-fn reset_effect(snapshot: &ClusterSnapshot, group: &str, row: &ResetRow) -> (i64, i64) {
-    let (Some(now), Some(becomes), Some(moved)) = (row.now, row.becomes, row.skipped()) else {
-        return (0, 0);
-    };
-    let (skipped, again) = (moved.max(0), (-moved).max(0));
-    let group = snapshot.share_group(group);
-    let Some(state) = group.and_then(|group| group.partition(&row.topic, row.partition)) else {
-        return (skipped, again);
-    };
-    let finished = state
-        .lag(snapshot)
-        .map_or(0, |lag| (row.end - now - lag).max(0));
-    let finished_below = |end: Offset| {
-        if end >= row.end {
-            return finished;
-        }
-        let ranges = state.ranges.iter().filter(|range| {
-            matches!(
-                range.state,
-                ShareRecordState::Acknowledged | ShareRecordState::Archived { .. }
-            )
-        });
-        ranges
-            .map(|range| (end.min(range.last + 1) - now.max(range.first)).max(0))
-            .sum::<i64>()
-    };
-    let (deleted, passed) = (finished_below(row.log_start), finished_below(becomes));
-    (
-        (skipped - (passed - deleted)).max(0),
-        again + (finished - passed).max(0),
-    )
 }
 
 pub fn print_reset(

@@ -21,6 +21,7 @@ mod command;
 mod consumers;
 mod contents;
 mod copying;
+mod dead_letter_topic;
 mod decoding;
 mod doctor;
 mod escape;
@@ -67,6 +68,7 @@ pub use consumers::*;
 pub use contents::*;
 #[doc(hidden)]
 pub use copying::*;
+pub use dead_letter_topic::*;
 #[doc(hidden)]
 pub use decoding::*;
 pub use doctor::*;

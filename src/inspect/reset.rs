@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 
 use klar_base::ids::{Offset, PartitionIndex};
 
+use super::{ClusterSnapshot, ShareRecordState};
+
 /// A topic name and a partition index.
 pub type NamedPartition = (String, PartitionIndex);
 
@@ -77,6 +79,42 @@ impl ResetRow {
     pub fn skipped(&self) -> Option<i64> {
         Some(self.becomes? - self.now?.max(self.log_start))
     }
+}
+
+/// How many unfinished records a reset skips, and how many finished ones it delivers again. A share group may
+/// have finished records above its start offset.
+#[doc(hidden)]
+pub fn reset_effect(snapshot: &ClusterSnapshot, group: &str, row: &ResetRow) -> (i64, i64) {
+    let (Some(now), Some(becomes), Some(moved)) = (row.now, row.becomes, row.skipped()) else {
+        return (0, 0);
+    };
+    let (skipped, again) = (moved.max(0), (-moved).max(0));
+    let group = snapshot.share_group(group);
+    let Some(state) = group.and_then(|group| group.partition(&row.topic, row.partition)) else {
+        return (skipped, again);
+    };
+    let finished = state
+        .lag(snapshot)
+        .map_or(0, |lag| (row.end - now - lag).max(0));
+    let finished_below = |end: Offset| {
+        if end >= row.end {
+            return finished;
+        }
+        let ranges = state.ranges.iter().filter(|range| {
+            matches!(
+                range.state,
+                ShareRecordState::Acknowledged | ShareRecordState::Archived { .. }
+            )
+        });
+        ranges
+            .map(|range| (end.min(range.last + 1) - now.max(range.first)).max(0))
+            .sum::<i64>()
+    };
+    let (deleted, passed) = (finished_below(row.log_start), finished_below(becomes));
+    (
+        (skipped - (passed - deleted)).max(0),
+        again + (finished - passed).max(0),
+    )
 }
 
 #[cfg(test)]

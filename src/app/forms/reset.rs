@@ -5,7 +5,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use klar_base::ids::{Offset, Time};
 use klar_inspect::{
     ClusterSnapshot, Command, GroupSnapshot, NamedPartition, ResetRow, ResetTo, ShareCommand,
-    ShareRecordState,
 };
 
 use super::sent_command::SentCommand;
@@ -172,41 +171,6 @@ pub fn changed_rows<'a>(
     let is_share = snapshot.share_group(group).is_some();
     rows.iter()
         .filter(move |row| row.moves() || is_share && row.becomes.is_some())
-}
-
-/// How many unfinished records a reset skips, and how many finished ones it delivers again. A share group has
-/// also finished records above its start offset.
-pub fn reset_effect(snapshot: &ClusterSnapshot, group: &str, row: &ResetRow) -> (i64, i64) {
-    let (Some(now), Some(becomes), Some(moved)) = (row.now, row.becomes, row.skipped()) else {
-        return (0, 0);
-    };
-    let (skipped, again) = (moved.max(0), (-moved).max(0));
-    let group = snapshot.share_group(group);
-    let Some(state) = group.and_then(|group| group.partition(&row.topic, row.partition)) else {
-        return (skipped, again);
-    };
-    let finished = state
-        .lag(snapshot)
-        .map_or(0, |lag| (row.end - now - lag).max(0));
-    let finished_below = |end: Offset| {
-        if end >= row.end {
-            return finished;
-        }
-        let ranges = state.ranges.iter().filter(|range| {
-            matches!(
-                range.state,
-                ShareRecordState::Acknowledged | ShareRecordState::Archived { .. }
-            )
-        });
-        ranges
-            .map(|range| (end.min(range.last + 1) - now.max(range.first)).max(0))
-            .sum::<i64>()
-    };
-    let (deleted, passed) = (finished_below(row.log_start), finished_below(becomes));
-    (
-        (skipped - (passed - deleted)).max(0),
-        again + (finished - passed).max(0),
-    )
 }
 
 /// The command that gives a group the rows' new offsets.

@@ -8,12 +8,10 @@ use klar_base::ids::Offset;
 use klar_base::typed_time::INVALID_TIME;
 use klar_inspect::{
     ClusterSnapshot, Command, ConsumerState, Failure, GroupSnapshot, NamedPartition, ResetRow,
-    shell_word,
+    reset_effect, shell_word,
 };
 
-use crate::forms::reset::{
-    OffsetResetForm, ResetStrategy, changed_rows, reset_command, reset_effect,
-};
+use crate::forms::reset::{OffsetResetForm, ResetStrategy, changed_rows, reset_command};
 use crate::forms::sent_command::SentCommand;
 use crate::query::any_group::AnyGroup;
 use crate::query::consumers::{AnyConsumer, stoppable_members};

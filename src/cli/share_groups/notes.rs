@@ -1,10 +1,11 @@
 //! Notes on commands that succeed, but probably do not do what was meant. They go to stderr.
 
 use klar_inspect::amounts::pluralize;
-use klar_inspect::{BrokerState, ClusterSnapshot, one_line, shell_word};
+use klar_inspect::{
+    ClusterSnapshot, DEAD_LETTERS_ENABLED_CONFIG, DeadLetterTopicFault, one_line, shell_word,
+};
 
 const DEAD_LETTER_CONFIG: &str = "errors.deadletterqueue.topic.name";
-const ENABLING_CONFIG: &str = "errors.deadletterqueue.group.enable";
 
 pub fn print_notes(notes: impl IntoIterator<Item = String>) {
     for note in notes {
@@ -12,48 +13,27 @@ pub fn print_notes(notes: impl IntoIterator<Item = String>) {
     }
 }
 
-/// Why the dead-letter topic that these configurations name cannot be used. Brokers check that only when they write a
-/// dead letter, in `plan_dead_letters`.
+/// Why the dead-letter topic that these configurations name cannot be used.
 pub fn dead_letter_note(
     snapshot: &ClusterSnapshot,
     configs: &[(String, String)],
 ) -> Option<String> {
     let (_, name) = configs.iter().rfind(|(key, _)| key == DEAD_LETTER_CONFIG)?;
     let name = Some(name.trim()).filter(|name| !name.is_empty())?;
-    let broker = snapshot
-        .brokers
-        .iter()
-        .find(|one| one.state == BrokerState::Running)?;
-    let setting = |key: &str| {
-        let found = broker.settings.iter().find(|(known, ..)| known == key);
-        found.map_or("", |(_, value, _)| value.as_str())
-    };
-    let is_true = |value: &str| value.trim().eq_ignore_ascii_case("true");
-    let (prefix, word) = (
-        setting("errors.deadletterqueue.topic.name.prefix"),
-        shell_word(name),
+    let enabling = format!(
+        "{} --config {DEAD_LETTERS_ENABLED_CONFIG}=true",
+        shell_word(name)
     );
-    let problem = match snapshot.topic(name) {
-        _ if !name.starts_with(prefix) => {
+    let problem = match DeadLetterTopicFault::find(snapshot, name)? {
+        DeadLetterTopicFault::LacksPrefix(prefix) => {
             format!("its name does not start with `{prefix}`. Choose a topic whose name does")
         }
-        None if is_true(setting("errors.deadletterqueue.auto.create.topics.enable")) => {
-            return None;
+        DeadLetterTopicFault::Missing => {
+            format!("it does not exist. Run `klar ctl topics create {enabling}`")
         }
-        None => format!(
-            "it does not exist. Run `klar ctl topics create {word} --config {ENABLING_CONFIG}=true`"
-        ),
-        Some(topic)
-            if topic
-                .configs
-                .iter()
-                .any(|one| one.name == ENABLING_CONFIG && is_true(&one.value)) =>
-        {
-            return None;
+        DeadLetterTopicFault::NotEnabled => {
+            format!("it is not enabled for them. Run `klar ctl topics alter {enabling}`")
         }
-        Some(_) => format!(
-            "it is not enabled for them. Run `klar ctl topics alter {word} --config {ENABLING_CONFIG}=true`"
-        ),
     };
     Some(format!(
         "dead letters for {name} will be lost, because {problem}."

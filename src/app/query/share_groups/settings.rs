@@ -1,9 +1,11 @@
 //! A share group's settings, in the form in which the Config tab lists them, and whether its dead-letter topic can be used.
 
-use klar_inspect::{BrokerState, ClusterSnapshot, ConfigValue, ShareGroupSettings};
+use klar_inspect::{
+    ClusterSnapshot, ConfigValue, DEAD_LETTERS_ENABLED_CONFIG, DeadLetterTopicFault,
+    ShareGroupSettings,
+};
 
 pub const AUTO_OFFSET_RESET: &str = "share.auto.offset.reset";
-const ENABLING_CONFIG: &str = "errors.deadletterqueue.group.enable";
 
 struct GroupSettingRow {
     name: &'static str,
@@ -104,17 +106,7 @@ pub struct DeadLetterProblem {
     pub sentence: String,
 }
 
-/// Checks a dead-letter topic in advance. Brokers do so only when they write a dead letter, in `plan_dead_letters`.
 pub fn dead_letter_problem(snapshot: &ClusterSnapshot, name: &str) -> Option<DeadLetterProblem> {
-    let broker = snapshot
-        .brokers
-        .iter()
-        .find(|one| one.state == BrokerState::Running)?;
-    let setting = |key: &str| {
-        let found = broker.settings.iter().find(|(known, ..)| known == key);
-        found.map_or("", |(_, value, _)| value.as_str())
-    };
-    let is_true = |value: &str| value.trim().eq_ignore_ascii_case("true");
     let problem = |reason: [&str; 2], remedy: [&str; 2], why: &str| {
         Some(DeadLetterProblem {
             reason: reason.map(str::to_owned),
@@ -122,31 +114,23 @@ pub fn dead_letter_problem(snapshot: &ClusterSnapshot, name: &str) -> Option<Dea
             sentence: format!("Dead letters will be lost, because {name} {why}."),
         })
     };
-    let prefix = setting("errors.deadletterqueue.topic.name.prefix");
-    match snapshot.topic(name) {
-        _ if !name.starts_with(prefix) => problem(
+    match DeadLetterTopicFault::find(snapshot, name)? {
+        DeadLetterTopicFault::LacksPrefix(prefix) => problem(
             [&format!("must start with {prefix}"), "wrong name"],
             ["choose another topic in Config", "see Config"],
             &format!("does not start with `{prefix}`. Choose another topic in the Config tab"),
         ),
-        None if is_true(setting("errors.deadletterqueue.auto.create.topics.enable")) => None,
-        None => problem(
+        DeadLetterTopicFault::Missing => problem(
             ["does not exist", "missing"],
             ["create it, or dead letters are lost", "create it"],
-            &format!("does not exist. Create it with `{ENABLING_CONFIG}=true`"),
+            &format!("does not exist. Create it with `{DEAD_LETTERS_ENABLED_CONFIG}=true`"),
         ),
-        Some(topic)
-            if topic
-                .configs
-                .iter()
-                .any(|one| one.name == ENABLING_CONFIG && is_true(&one.value)) =>
-        {
-            None
-        }
-        Some(_) => problem(
+        DeadLetterTopicFault::NotEnabled => problem(
             ["not enabled for dead letters", "not enabled"],
             ["enable it in the topic's Config", "enable it"],
-            &format!("is not enabled for them. Set `{ENABLING_CONFIG}=true` on that topic"),
+            &format!(
+                "is not enabled for them. Set `{DEAD_LETTERS_ENABLED_CONFIG}=true` on that topic"
+            ),
         ),
     }
 }

@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use egui_kittest::kittest::Queryable;
-use klar_app::forms::reset::reset_effect;
 use klar_app::query::share_groups::dead_letter_problem;
 use klar_app::state::{SelectedItem, ShareGroupTab, UiState};
 use klar_base::ids::{Offset, PartitionIndex};
