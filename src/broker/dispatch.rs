@@ -83,8 +83,8 @@ pub(crate) fn dispatch_request(broker: &mut Broker, now: Time, id: ConnectionId,
         )))
     };
     if is_pipelined && !matches!(result, Ok(Disposition::Parked)) {
-        let refused = PipelinedProduce::Refused(Box::new(context), result);
-        return broker.parked.push_pipelined(id, refused);
+        let completed = PipelinedProduce::Completed(Box::new(context), result);
+        return broker.parked.push_pipelined(id, completed);
     }
     finish_request(broker, &context, result);
 }

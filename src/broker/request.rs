@@ -52,7 +52,7 @@ pub(crate) fn check_nested_entry_count(
 pub(crate) enum ApiRoute {
     /// The broker that receives the request.
     AnyBroker,
-    /// Any broker, once it has caught up with the metadata after its start.
+    /// Any broker, once it has caught up with the metadata after its start. The handler may also wait for an election.
     CaughtUpBroker,
     /// Like `CaughtUpBroker`, and the request may also wait for a coordinator to exist.
     CoordinatorLookup,

@@ -271,7 +271,7 @@ impl ClientConnection<'_> {
             match self.slot.take() {
                 Some(SlotResponse::NoReply) => 0,
                 Some(SlotResponse::Reply(parts)) => self.write(parts).await?,
-                None => Box::pin(self.respond_in_order(client, reader, None)).await?,
+                None => Box::pin(self.write_responses_in_order(client, reader, None)).await?,
             }
         };
         // Add a fixed cost, so that a connection with many small requests yields, too.
@@ -329,7 +329,8 @@ impl ClientConnection<'_> {
     ) -> Result<usize, DisconnectReason> {
         self.pass_traced_to_broker(client.connection, frame, &mut trace)
             .await?;
-        self.respond_in_order(client, reader, Some(trace)).await
+        self.write_responses_in_order(client, reader, Some(trace))
+            .await
     }
 
     /// Serves a request that a rule may hit or `klar check` may hold, and returns the bytes written.

@@ -143,6 +143,12 @@ impl FrameReader {
         slot: &ConnectionSlot,
         read_context: &FrameReadContext,
     ) -> Result<Bytes, FrameReadError> {
+        if let Some(put_back) = self
+            .partial
+            .take_if(|frame| frame.buffer.len() == frame.declared)
+        {
+            return Ok(put_back.buffer.freeze());
+        }
         loop {
             if let Some(frame) = self.take_buffered_frame(read_context)? {
                 return Ok(frame);
@@ -161,10 +167,15 @@ impl FrameReader {
         }
     }
 
-    /// Makes [`FrameReader::next`] return the frame that it has just returned once more.
-    pub fn put_back(&mut self, frame: &[u8]) {
-        let prefix = (frame.len() as u32).to_be_bytes();
-        self.read_ahead = [&prefix, frame, &self.read_ahead].concat().into();
+    /// Makes [`FrameReader::next`] return the frame that it has just returned once more. Until then, the frame counts
+    /// against the budget again.
+    pub fn put_back(&mut self, frame: Bytes, read_context: &FrameReadContext) {
+        let mut partial = PartialFrame::begin(frame.len(), frame.into(), read_context);
+        if partial.declared > UNBUDGETED_FRAME_BYTES {
+            // A frame that needed the budget has just released as much.
+            partial.lease.try_grow_to(partial.declared);
+        }
+        self.partial = Some(partial);
     }
 
     /// Reads once through the shared buffer. The common case, one whole frame in one read, is one copy.
@@ -227,14 +238,11 @@ impl FrameReader {
             return Ok(Some(frame));
         }
         let begun = std::mem::take(&mut self.read_ahead);
-        self.partial = Some(Box::new(PartialFrame {
-            buffer: BytesMut::from(&begun[..]),
+        self.partial = Some(PartialFrame::begin(
             declared,
-            kind: read_context.kind,
-            lease: BudgetLease::empty(&read_context.budget),
-            rate: ReceiveRate::begin(begun.len()),
-            begun_at: Instant::now(),
-        }));
+            BytesMut::from(&begun[..]),
+            read_context,
+        ));
         Ok(None)
     }
 
@@ -312,6 +320,21 @@ impl FrameReader {
 }
 
 impl PartialFrame {
+    fn begin(
+        declared: usize,
+        buffer: BytesMut,
+        read_context: &FrameReadContext,
+    ) -> Box<PartialFrame> {
+        Box::new(PartialFrame {
+            declared,
+            kind: read_context.kind,
+            lease: BudgetLease::empty(&read_context.budget),
+            rate: ReceiveRate::begin(buffer.len()),
+            begun_at: Instant::now(),
+            buffer,
+        })
+    }
+
     /// Grows a full buffer to four times what has arrived, or to the longest frame that this client has sent, but never
     /// beyond the declared length.
     async fn grow_buffer(&mut self, max_frame_seen: usize) -> Result<(), FrameReadError> {
@@ -485,6 +508,31 @@ mod tests {
             assert!(matches!(end, FrameReadError::Closed), "{end}");
             assert!(frames.iter().eq(bodies.iter()), "step {step}");
         }
+    }
+
+    #[tokio::test]
+    async fn a_frame_that_is_put_back_comes_first_and_counts_against_the_budget() {
+        let budget = FrameBudget::new(30_000);
+        let context = FrameReadContext::with_budget(
+            FrameKind::Requests,
+            REQUEST_MAX_BYTES,
+            Rc::clone(&budget),
+        );
+        let (mut client, server) = Transport::pair().await;
+        let bodies = [20_000, 8].map(body);
+        let bytes = [framed(&bodies[0]), framed(&bodies[1])].concat();
+        client.write_all(&bytes).await.unwrap();
+        let (slot, mut reader) = (ConnectionSlot::default(), FrameReader::default());
+        let first = reader.next(&server, &slot, &context).await.unwrap();
+        reader.put_back(first, &context);
+        assert!(!BudgetLease::empty(&budget).try_grow_to(20_000));
+        for expected in bodies {
+            assert_eq!(
+                reader.next(&server, &slot, &context).await.unwrap(),
+                expected
+            );
+        }
+        assert!(BudgetLease::empty(&budget).try_grow_to(30_000));
     }
 
     #[tokio::test]

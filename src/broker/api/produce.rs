@@ -237,6 +237,7 @@ pub(super) fn execute_produce(
         let mut wait = DelayedProduce::new(context, acks, response);
         wait.watched = pending.iter().map(|entry| entry.key).collect();
         wait.pending = pending;
+        wait.is_transactional = request.transactional_id.is_some();
         let timeout_ms = i64::from(request.timeout_ms.max(0));
         wait.deadline = Some(context.now.plus_ms(timeout_ms));
         return complete_or_delay_produce(broker, wait);

@@ -37,9 +37,9 @@ impl Broker {
         let waiting = self.parked.delayed_produce(id);
         let pipeline = self.parked.pipeline(id);
         let last = pipeline.and_then(|pipeline| pipeline.back());
-        waiting.is_some_and(|wait| !wait.pending.is_empty())
+        waiting.is_some_and(|wait| !wait.pending.is_empty() && !wait.is_transactional)
             && 1 + pipeline.map_or(0, |pipeline| pipeline.len()) < MAX_PIPELINED_PRODUCES
-            && !matches!(last, Some(PipelinedProduce::Refused(..)))
+            && !matches!(last, Some(PipelinedProduce::Completed(..)))
             && !self.node.image.clients().has_quotas()
     }
 
@@ -151,7 +151,7 @@ fn respond_in_order(broker: &mut Broker, wait: &DelayedProduce) {
                     complete_or_delay_produce(broker, *wait),
                 )
             }
-            PipelinedProduce::Refused(context, result) => (*context, result),
+            PipelinedProduce::Completed(context, result) => (*context, result),
         };
         finish_request(broker, &context, result);
     }

@@ -31,12 +31,12 @@ impl LostLeaders {
         self.deadlines.entry(leader).or_insert(deadline);
     }
 
-    /// A fetch takes longer to time out than a session, so the controller can still reach a leader that leads by then.
+    /// A timeout is no sign of a dead leader: its session would have expired first.
     pub fn on_leader_fetch_timed_out(&mut self, now: Time, leader: BrokerId) {
         self.deadlines.entry(leader).or_insert(now);
     }
 
-    /// Returns whether that leader was lost.
+    /// Returns whether it had been marked as lost.
     pub fn on_leader_responded(&mut self, leader: BrokerId) -> bool {
         self.deadlines.remove(&leader).is_some()
     }

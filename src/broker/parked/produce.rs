@@ -13,6 +13,7 @@ use crate::txn_verification::TxnProducerInfo;
 pub(crate) struct DelayedProduce {
     pub context: RequestContext,
     pub acks: i16,
+    pub is_transactional: bool,
     pub response: ProduceResponse,
     /// The appends that are not replicated yet.
     pub pending: Vec<PendingAck>,
@@ -32,6 +33,7 @@ impl DelayedProduce {
         DelayedProduce {
             context: context.clone(),
             acks,
+            is_transactional: false,
             response,
             pending: Vec::new(),
             deadline: None,
@@ -52,7 +54,7 @@ pub(crate) enum PipelinedProduce {
     /// It has appended records. It begins to watch their partitions when its turn comes.
     Appended(Box<DelayedProduce>),
     /// It has appended nothing, and only its result must wait.
-    Refused(Box<RequestContext>, HandlerResult),
+    Completed(Box<RequestContext>, HandlerResult),
 }
 
 /// An append that all in-sync replicas must have before it is acknowledged.

@@ -500,7 +500,16 @@ impl TestCluster {
         let count = ids.len();
         for id in ids {
             self.wait_for("all brokers are live", |cluster| {
-                cluster.metadata(id, "none").brokers.len() == count
+                // External clients are still told of a leader that has just died.
+                let client = cluster.connect(id);
+                cluster.identify(client, ConnectionIdentity::OwnClient { user: None });
+                let request = MetadataRequest {
+                    topics: Some(Vec::new()),
+                    ..MetadataRequest::default()
+                };
+                let response: MetadataResponse =
+                    ask!(cluster, client, Metadata, 12, request, MetadataResponse);
+                response.brokers.len() == count
             });
         }
     }

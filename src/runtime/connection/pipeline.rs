@@ -20,7 +20,7 @@ type PendingRequests = VecDeque<Option<Box<RequestTrace>>>;
 impl ClientConnection<'_> {
     /// Writes the response to the request that the broker has just got, and to all that are pipelined behind it. Returns
     /// the bytes transferred since the task last yielded.
-    pub(super) async fn respond_in_order(
+    pub(super) async fn write_responses_in_order(
         &self,
         client: &mut ConnectedClient,
         reader: &mut FrameReader,
@@ -82,7 +82,7 @@ impl ClientConnection<'_> {
         read_error.map_or(Ok(transferred), |error| Err(error.into()))
     }
 
-    /// Passes a frame to the broker if that accepts it now, and otherwise returns it to the reader.
+    /// Passes a frame to the broker if that accepts it now, and otherwise puts it back. Returns whether it was accepted.
     fn pipeline(
         &self,
         client: &mut ConnectedClient,
@@ -93,7 +93,7 @@ impl ClientConnection<'_> {
         let id = client.connection;
         let is_token = self.slot.uses_sasl.get() && self.driver.before_sasl_frame(id);
         if is_token || !self.driver.can_pipeline(id, &frame) {
-            reader.put_back(&frame);
+            reader.put_back(frame, &self.driver.frames);
             return Ok(false);
         }
         client.on_request(&frame);

@@ -24,7 +24,7 @@ const OPEN_FILES: RangeInclusive<usize> = 8..=256;
 /// One disk uses at most one in this many of the process's file descriptors, which all brokers and connections share.
 const FD_LIMIT_DIVISOR: usize = 16;
 /// A full cache evicts one in this many of its entries at once, because finding the oldest visits them all.
-const EVICTED_SHARE: usize = 16;
+const EVICTION_DIVISOR: usize = 16;
 /// Files kept mapped. The kernel allows 65,530 maps per process.
 const MAX_MAPPED_FILES: usize = 512;
 /// Bytes of files kept mapped, besides the one read last: what was read of them counts as the program's memory.
@@ -89,7 +89,7 @@ impl<T> PathLru<T> {
 
     fn insert(&mut self, path: &Path, value: T, limit: usize) {
         while self.by_path.len() >= limit {
-            self.evict_oldest(limit.div_ceil(EVICTED_SHARE));
+            self.evict_oldest(limit.div_ceil(EVICTION_DIVISOR));
         }
         self.uses += 1;
         self.by_path.insert(path.to_owned(), (value, self.uses));
