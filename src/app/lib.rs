@@ -339,7 +339,7 @@ impl App {
             self.state.playback = self.state.playback.or(first.map(PlaybackPosition::at));
             return;
         }
-        self.history.observe(now, wall, snapshot);
+        self.history.observe_live(now, wall, snapshot);
         self.request_animations.observe(wall, snapshot);
         if self.state.playback.is_none() {
             // A lesson is suspended while the user looks at the past.

@@ -17,9 +17,12 @@ pub enum DeadLetterTopicFault<'a> {
 }
 
 impl<'a> DeadLetterTopicFault<'a> {
-    /// `None` if the topic can be used, or if no broker is running to report its settings.
+    /// `None` if the topic can be used, or if the settings that decide it are unknown, as they are for a remote cluster.
     pub fn find(snapshot: &'a ClusterSnapshot, topic: &str) -> Option<Self> {
-        let mut brokers = snapshot.brokers.iter();
+        let mut brokers = snapshot
+            .brokers
+            .iter()
+            .filter(|_| snapshot.remote.is_none());
         let broker = brokers.find(|one| one.state == BrokerState::Running)?;
         let setting = |key: &str| {
             let found = broker.settings.iter().find(|(known, ..)| known == key);

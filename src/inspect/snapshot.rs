@@ -304,7 +304,7 @@ pub enum WaitReason {
     Replicas,
     /// A disk sync or a quorum commit.
     Durability,
-    /// The controller, to which it was forwarded.
+    /// The controller, to which it was forwarded, or which is about to elect a leader.
     Controller,
     /// The other members of its group.
     Group,

@@ -21,7 +21,7 @@ pub fn perform(view: &mut ViewContext<'_>, consumer: AnyConsumer<'_>, act: Consu
         && let Some(ends) = ends
     {
         view.state.undo = Some(UndoOffer {
-            description: format!("Consumer {id} {ends}. Undo restarts it"),
+            description: format!("Consumer {id} {ends}. Undo replaces it"),
             command: again,
             expires_at: view.wall.plus_ms(undo::CONSUMER_MS),
             reset_rows: Vec::new(),

@@ -106,9 +106,17 @@ struct CurveBaseline {
 }
 
 impl MetricsHistory {
-    /// Records the newest snapshot. Call once per frame, even if it is unchanged: rates decay to zero when nothing new
-    /// arrives.
+    /// Records a snapshot of the past, or one that is drawn only once.
     pub fn observe(&mut self, now: Time, wall: Time, snapshot: &Arc<ClusterSnapshot>) {
+        self.observe_live(now, wall, snapshot);
+        while self.partition_stats.is_behind() {
+            self.partition_stats.observe(snapshot);
+        }
+    }
+
+    /// Records the newest snapshot. Call once per frame, even if it is unchanged: rates decay to zero when nothing new
+    /// arrives, and the totals of many partitions take several frames.
+    pub fn observe_live(&mut self, now: Time, wall: Time, snapshot: &Arc<ClusterSnapshot>) {
         let due = match self.samples.back() {
             None => true,
             Some(last) => wall.since_us(last.wall) >= SAMPLE_INTERVAL_US,

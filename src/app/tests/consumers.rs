@@ -267,7 +267,7 @@ fn buttons_pause_crash_and_remove() {
     }
     // A consumer that has ended can be started again.
     window
-        .get_by_label("Undo: Consumer 1 stopped. Undo restarts it")
+        .get_by_label("Undo: Consumer 1 stopped. Undo replaces it")
         .click();
     window.run();
     let again = Command::StartConsumer {

@@ -43,6 +43,10 @@ fn the_page_shows_what_is_reported_and_says_why_there_are_no_locks() {
     assert!(window.query_by_label("Archived").is_none());
     assert_eq!(fixture.visible_rows().groups, [GROUP]);
     assert_eq!(fixture.focus().lanes, []);
+    assert_eq!(
+        DeadLetterTopicFault::find(&fixture.latest(), "unlisted"),
+        None
+    );
 
     let (bare, leaks) = (unlocked(DetailLevel::Placement), leaks());
     let list = open(&bare, |state| state.go_to(ViewKey::Groups));

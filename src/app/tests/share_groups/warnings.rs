@@ -88,7 +88,7 @@ fn the_notice_of_a_crash_is_not_shortened() {
     assert!(!shortened.iter().any(|text| text.contains("crashed")));
     assert!(is_fully_visible(
         &window,
-        "Consumer 1 crashed. Undo restarts it"
+        "Consumer 1 crashed. Undo replaces it"
     ));
 }
 
