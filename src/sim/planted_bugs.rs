@@ -52,7 +52,7 @@ const fn case(
 pub const PLANTED_BUGS: &[PlantedBugCase] = &[
     case(PlantedBug::AcksUnreplicated, "ack-before-replication", "D1", "cluster", 20),
     case(PlantedBug::HighWatermarkIsMax, "high-watermark-is-max", "H3", "cluster", 20),
-    case(PlantedBug::AcksPipelinedEarly, "pipelined-ack-before-replication", "D1", "replicas", 200),
+    case(PlantedBug::AcksPipelinedEarly, "pipelined-ack-before-replication", "D1", "replicas", 40),
     case(PlantedBug::NoMaximalIsr, "no-maximal-isr", "H3", "replicas", 20),
     case(PlantedBug::IgnoresMinInsync, "ignores-min-insync", "H3", "replicas", 100),
     case(PlantedBug::NoEpochFence, "no-epoch-fence", "E4", "replicas", 60),
