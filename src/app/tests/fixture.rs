@@ -146,8 +146,7 @@ impl Fixture {
 
     /// The snapshot at a given time, without the data that the focus requests.
     pub fn at(&self, now_ms: i64) -> ClusterSnapshot {
-        let topics = self.inner.topics.borrow();
-        let topics: Vec<_> = topics.iter().map(|spec| topic(spec, now_ms)).collect();
+        let topics = build_topics(&self.inner.topics.borrow(), now_ms);
         let sum = |of: fn(&PartitionSnapshot) -> u64| {
             topics
                 .iter()
@@ -192,7 +191,7 @@ impl Fixture {
                 errors: 3,
                 failed_produces: 0,
             },
-            topics: topics.into_iter().map(Arc::new).collect(),
+            topics,
             groups: Vec::new(),
             connections: connections(),
             gone: Vec::new(),
@@ -252,6 +251,18 @@ impl Fixture {
         }
         snapshot
     }
+}
+
+/// Builds the topics on another thread, as a cluster does. If the window's thread allocated them, it would wait for the
+/// allocator's lock while old snapshots are freed in the background, and that would count as the cost of a frame.
+fn build_topics(specs: &[FakeTopic], now_ms: i64) -> Vec<Arc<TopicSnapshot>> {
+    let build = || {
+        specs
+            .iter()
+            .map(|spec| Arc::new(topic(spec, now_ms)))
+            .collect()
+    };
+    std::thread::scope(|scope| scope.spawn(build).join()).expect("the topics are valid")
 }
 
 impl SnapshotSource for Fixture {
