@@ -54,7 +54,7 @@ impl<'a> ClusterDiagram<'a> {
         };
         let internal = view.state.preferences.internal_topics;
         let rows = rows::rows_by_broker(topics, scope.filter, internal);
-        let logs = rows.values().flatten().map(heatmap::log_bytes);
+        let logs = rows.values().flatten().map(|row| row.log_bytes);
         let largest_log_bytes = logs.max().unwrap_or(0);
         ClusterDiagram {
             scope,

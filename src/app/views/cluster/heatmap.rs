@@ -26,13 +26,6 @@ const MAX_DESCRIBED_REPLICAS: usize = 24;
 /// How many of the broker's largest logs the accessibility text names.
 const MAX_DESCRIBED_LARGEST: usize = 3;
 
-/// The size of a replica's log on disk.
-pub fn log_bytes(row: &ReplicaRow<'_>) -> u64 {
-    // The partition's size is that of its leader's log.
-    let reported = row.replica.size.map(|size| size.bytes);
-    reported.unwrap_or(row.partition.bytes)
-}
-
 /// The number of replicas of each topic, in the order of the rows.
 pub fn replica_counts_by_topic(rows: &[ReplicaRow<'_>]) -> Vec<usize> {
     let topics = rows.chunk_by(ReplicaRow::has_same_topic);
@@ -87,7 +80,7 @@ pub fn draw(card: &BrokerCard<'_>, ui: &Ui, view: &mut ViewContext<'_>, grid: &T
                 Some(_) => {}
             }
         }
-        let share = log_bytes(row) as f64 / card.largest_log_bytes.max(1) as f64;
+        let share = row.log_bytes as f64 / card.largest_log_bytes.max(1) as f64;
         push_tile(&mut quads, tile_style(row), heat_level(share), *tile);
     }
     if let Some(nth) = hit {
@@ -105,7 +98,7 @@ pub fn draw(card: &BrokerCard<'_>, ui: &Ui, view: &mut ViewContext<'_>, grid: &T
         card.handle_row_input(view, row, &response);
         let mut text = row.describe(card.elapsed_ms);
         if row.replica.size.is_some() || !view.is_remote() {
-            text.push_str(&format!(", {} on disk", format::bytes(log_bytes(row))));
+            text.push_str(&format!(", {} on disk", format::bytes(row.log_bytes)));
         }
         response.on_hover_text_at_pointer(text);
     }
@@ -282,11 +275,9 @@ fn describe(broker: &BrokerSnapshot, rows: &[ReplicaRow<'_>], elapsed_ms: u64) -
         format::pluralize(replica_counts_by_topic(rows).len() as u64, "topic"),
         roles.join(", ")
     );
-    let mut largest: Vec<&ReplicaRow<'_>> = rows.iter().filter(|row| log_bytes(row) > 0).collect();
-    largest.sort_by_key(|row| std::cmp::Reverse(log_bytes(row)));
-    let largest = largest.iter().take(MAX_DESCRIBED_LARGEST);
-    let largest: Vec<String> = largest
-        .map(|row| format!("{} {}", row.name(), format::bytes(log_bytes(row))))
+    let largest: Vec<String> = largest_logs(rows)
+        .iter()
+        .map(|row| format!("{} {}", row.name(), format::bytes(row.log_bytes)))
         .collect();
     if !largest.is_empty() {
         text.push_str(&format!(" Largest on disk: {}.", largest.join(", ")));
@@ -305,6 +296,20 @@ fn describe(broker: &BrokerSnapshot, rows: &[ReplicaRow<'_>], elapsed_ms: u64) -
         text.push_str(&format!(" {}.", row.describe(elapsed_ms)));
     }
     text
+}
+
+/// The largest logs that are not empty, largest first. It takes one pass instead of a sort, because the accessibility
+/// text is built in every frame.
+fn largest_logs<'a>(rows: &[ReplicaRow<'a>]) -> Vec<ReplicaRow<'a>> {
+    let mut largest: Vec<ReplicaRow<'a>> = Vec::new();
+    for row in rows.iter().filter(|row| row.log_bytes > 0) {
+        let rank = largest.partition_point(|other| other.log_bytes >= row.log_bytes);
+        if rank < MAX_DESCRIBED_LARGEST {
+            largest.insert(rank, *row);
+            largest.truncate(MAX_DESCRIBED_LARGEST);
+        }
+    }
+    largest
 }
 
 /// Adds a sample tile for the legend. If the heatmap's tiles are small, it has the shape of a small tile.
@@ -335,6 +340,9 @@ pub fn push_legend_tile(
 
 #[cfg(test)]
 mod tests {
+    use klar_base::ids::{BrokerId, PartitionIndex};
+    use klar_inspect::{PartitionSnapshot, ReplicaSnapshot, TopicSnapshot};
+
     use super::*;
 
     /// The rectangles of a role's tile as numbers, without their colours.
@@ -369,6 +377,29 @@ mod tests {
                     );
                 }
             }
+        }
+    }
+
+    #[test]
+    fn the_largest_logs_come_first_and_equal_ones_keep_their_order() {
+        let topic = TopicSnapshot::default();
+        let replica = ReplicaSnapshot::unknown(BrokerId(1));
+        for (sizes, expected) in [
+            (&[5, 9, 0, 7, 9, 7, 1][..], &[1, 4, 3][..]),
+            (&[1, 2, 3, 4], &[3, 2, 1]),
+            (&[0, 2, 0], &[1]),
+        ] {
+            let partition = |(index, &bytes)| PartitionSnapshot {
+                index: PartitionIndex(index),
+                bytes,
+                ..PartitionSnapshot::default()
+            };
+            let partitions: Vec<_> = (0..).zip(sizes).map(partition).collect();
+            let row = |partition| ReplicaRow::new(&topic, partition, &replica);
+            let rows: Vec<_> = partitions.iter().map(row).collect();
+            let largest = largest_logs(&rows);
+            let indexes: Vec<_> = largest.iter().map(|row| row.partition.index.0).collect();
+            assert_eq!(indexes, expected, "{sizes:?}");
         }
     }
 

@@ -18,13 +18,15 @@ use crate::query::reported;
 const LAG_WARNING_MS: u64 = 1_000;
 
 /// One replica of one partition, on the card of the broker that holds it. Every frame makes one for each replica,
-/// so whatever only a drawn row needs is a method.
+/// so only what is read for all of them is a field, and the rest is a method.
 #[derive(Debug, Clone, Copy)]
 pub struct ReplicaRow<'a> {
     topic: &'a TopicSnapshot,
     pub partition: &'a PartitionSnapshot,
     pub replica: &'a ReplicaSnapshot,
     pub role: ReplicaDisplayRole,
+    /// The size of the log on disk: the replica's own if it has reported one, otherwise the leader's.
+    pub log_bytes: u64,
 }
 
 /// The replicas of every broker, by topic and partition. Only topics that match `filter` (lower case) are included, and
@@ -42,12 +44,8 @@ pub fn rows_by_broker<'a>(
     for topic in shown {
         for partition in &topic.partitions {
             for replica in &partition.replicas {
-                rows.entry(replica.broker).or_default().push(ReplicaRow {
-                    topic,
-                    partition,
-                    replica,
-                    role: ReplicaDisplayRole::of(partition, replica),
-                });
+                let row = ReplicaRow::new(topic, partition, replica);
+                rows.entry(replica.broker).or_default().push(row);
             }
         }
     }
@@ -66,6 +64,20 @@ pub enum NoteUrgency {
 }
 
 impl<'a> ReplicaRow<'a> {
+    pub fn new(
+        topic: &'a TopicSnapshot,
+        partition: &'a PartitionSnapshot,
+        replica: &'a ReplicaSnapshot,
+    ) -> ReplicaRow<'a> {
+        ReplicaRow {
+            topic,
+            partition,
+            replica,
+            role: ReplicaDisplayRole::of(partition, replica),
+            log_bytes: replica.size.map_or(partition.bytes, |size| size.bytes),
+        }
+    }
+
     pub fn topic_name(&self) -> &'a str {
         &self.topic.name
     }
@@ -319,12 +331,7 @@ mod tests {
     }
 
     fn row<'a>(partition: &'a PartitionSnapshot, replica: &'a ReplicaSnapshot) -> ReplicaRow<'a> {
-        ReplicaRow {
-            topic: &ORDERS,
-            partition,
-            replica,
-            role: ReplicaDisplayRole::of(partition, replica),
-        }
+        ReplicaRow::new(&ORDERS, partition, replica)
     }
 
     #[test]
