@@ -262,7 +262,7 @@ fn build_topics(specs: &[FakeTopic], now_ms: i64) -> Vec<Arc<TopicSnapshot>> {
             .map(|spec| Arc::new(topic(spec, now_ms)))
             .collect()
     };
-    std::thread::scope(|scope| scope.spawn(build).join()).expect("the topics are valid")
+    std::thread::scope(|scope| scope.spawn(build).join()).expect("building topics does not panic")
 }
 
 impl SnapshotSource for Fixture {

@@ -298,8 +298,8 @@ fn describe(broker: &BrokerSnapshot, rows: &[ReplicaRow<'_>], elapsed_ms: u64) -
     text
 }
 
-/// The largest logs that are not empty, largest first. It takes one pass instead of a sort, because the accessibility
-/// text is built in every frame.
+/// Returns up to [`MAX_DESCRIBED_LARGEST`] non-empty logs, largest first; equal sizes keep their order. It takes one pass
+/// instead of a sort, because the accessibility text is built in every frame.
 fn largest_logs<'a>(rows: &[ReplicaRow<'a>]) -> Vec<ReplicaRow<'a>> {
     let mut largest: Vec<ReplicaRow<'a>> = Vec::new();
     for row in rows.iter().filter(|row| row.log_bytes > 0) {

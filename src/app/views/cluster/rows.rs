@@ -18,7 +18,7 @@ use crate::query::reported;
 const LAG_WARNING_MS: u64 = 1_000;
 
 /// One replica of one partition, on the card of the broker that holds it. Every frame makes one for each replica,
-/// so only what is read for all of them is a field, and the rest is a method.
+/// so values that only drawn rows need are methods, not fields.
 #[derive(Debug, Clone, Copy)]
 pub struct ReplicaRow<'a> {
     topic: &'a TopicSnapshot,
