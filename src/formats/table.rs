@@ -162,6 +162,8 @@ pub fn named_separator(text: &str) -> Option<u8> {
 }
 
 /// The separator that splits the most rows into the same number of fields, with a note if commas would fit as well.
+///
+/// A candidate that occurs only between quotes comes last: the lines of one quoted field can look like a table too.
 pub fn find_separator(text: &str, is_whole: bool) -> (u8, Option<String>) {
     // A row that is cut has lost fields, and must not count against its separator.
     let is_whole = is_whole && text.len() <= SEPARATOR_BYTES;
@@ -173,12 +175,15 @@ pub fn find_separator(text: &str, is_whole: bool) -> (u8, Option<String>) {
             .iter()
             .map(DelimitedRow::width)
             .filter(|width| *width > 1);
-        most_frequent(widths).map_or(0, |(_, count)| count)
+        let (_, row_count) = most_frequent(widths)?;
+        let mut unquoted = text.split('"').step_by(2);
+        let occurs_unquoted = unquoted.any(|part| part.contains(char::from(separator)));
+        Some((occurs_unquoted, row_count))
     };
     // In a tie the last candidate wins: commas occur in text and numbers, tabs hardly ever.
     let candidates = [b',', b'|', b';', b'\t'].map(|separator| (score(separator), separator));
     match candidates.into_iter().max_by_key(|(score, _)| *score) {
-        None | Some((0, _)) => (b',', None),
+        None | Some((None, _)) => (b',', None),
         Some((score, separator)) => {
             let is_tie = score == candidates[0].0 && matches!(separator, b'|' | b';');
             let shown = char::from(separator);

@@ -185,6 +185,31 @@ fn the_row_that_the_sample_cuts_does_not_decide_the_separator() {
 }
 
 #[test]
+fn the_lines_of_a_quoted_field_do_not_decide_the_separator() {
+    let separators = [',', ';', '|', '\t'];
+    for (outer, inner) in separators
+        .into_iter()
+        .flat_map(|a| separators.map(|b| (a, b)))
+    {
+        let value = format!("a{inner}b\nc{inner}d\ne{inner}f\ng{inner}h\ni{inner}j");
+        let found = sampled("r.csv", format!("key{outer}value\nk{outer}\"{value}\"\n"));
+        assert_eq!(found.reading.separator, Some(outer), "{inner:?}");
+        assert_eq!(shown(&found), [format!("k = {value}")]);
+    }
+}
+
+#[test]
+fn a_quote_inside_a_field_does_not_hide_the_separator() {
+    for file in ["12\" pipe;5\n", "12\" pipe;5\n3\" pipe, red;6\nvalve;7\n"] {
+        assert_eq!(
+            sampled("r.csv", file).reading.separator,
+            Some(';'),
+            "{file}"
+        );
+    }
+}
+
+#[test]
 fn numbers_that_are_no_plausible_times_stay_in_the_record() {
     for (name, text, expected) in [
         (

@@ -114,6 +114,22 @@ proptest! {
 }
 
 #[test]
+fn a_record_with_line_breaks_and_other_separators_comes_back() {
+    let record = FileRecord {
+        key: Some(b"sep=;".to_vec()),
+        value: Some(b"\r".to_vec()),
+        headers: vec![(Vec::new(), Some(b"sep=;".to_vec()))],
+        partition: Some(PartitionIndex(0)),
+        ..FileRecord::default()
+    };
+    let (_, file) = written("r.csv", std::slice::from_ref(&record));
+    assert_eq!(
+        sampled("r.csv", file).records,
+        [FileRecord { line: 2, ..record }]
+    );
+}
+
+#[test]
 fn a_spreadsheet_finds_no_formula_in_an_exported_table() {
     let records = ODD.iter().map(|text| FileRecord {
         key: Some(text.as_bytes().to_vec()),
