@@ -2,6 +2,7 @@
 
 use klar_base::ids::Offset;
 use proptest::prelude::*;
+use proptest::test_runner::RngSeed;
 
 use super::*;
 
@@ -111,6 +112,12 @@ proptest! {
             prop_assert_eq!(found.collect::<Vec<_>>(), expected, "{}: {}", name, String::from_utf8_lossy(&file));
         }
     }
+}
+
+/// `.cargo/config.toml` sets the seed for the whole workspace. This test fails if proptest no longer reads it.
+#[test]
+fn property_tests_have_a_fixed_seed() {
+    assert_ne!(ProptestConfig::default().rng_seed, RngSeed::Random);
 }
 
 #[test]

@@ -7,7 +7,6 @@ use klar_wire::apis::api;
 use klar_wire::{ApiKey, RecordRanges};
 use proptest::prelude::*;
 use proptest::sample::Index;
-use proptest::test_runner::{Config, RngSeed};
 
 use crate::samples::{PLAIN, SHAPES, topic_name};
 use crate::{arm, hits, incoming, response_body, response_frame};
@@ -38,7 +37,7 @@ fn changes() -> impl Strategy<Value = Vec<(Index, u8)>> {
 }
 
 proptest! {
-    #![proptest_config(Config { cases: 1_000, rng_seed: RngSeed::Fixed(1), failure_persistence: None, ..Config::default() })]
+    #![proptest_config(ProptestConfig::with_cases(1_000))]
 
     #[test]
     fn damaged_frames_cause_no_panic(

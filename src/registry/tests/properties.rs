@@ -1,10 +1,10 @@
-//! Random sequences of requests, from fixed seeds.
+//! Random sequences of requests.
 
 use std::collections::BTreeMap;
 
 use proptest::prelude::*;
 use proptest::sample::select;
-use proptest::test_runner::{RngSeed, TestRunner};
+use proptest::test_runner::TestRunner;
 use serde_json::{Value, json};
 
 use crate::fixture::LoggedRegistry;
@@ -73,12 +73,7 @@ fn request() -> impl Strategy<Value = (String, Value)> {
 }
 
 fn runner(cases: u32) -> TestRunner {
-    TestRunner::new(ProptestConfig {
-        cases,
-        rng_seed: RngSeed::Fixed(35),
-        failure_persistence: None,
-        ..ProptestConfig::default()
-    })
+    TestRunner::new(ProptestConfig::with_cases(cases))
 }
 
 #[test]

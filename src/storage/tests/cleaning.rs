@@ -797,7 +797,7 @@ fn step() -> impl Strategy<Value = Step> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 60, failure_persistence: None, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig::with_cases(60))]
 
     #[test]
     fn compaction_preserves_the_latest_value_of_each_key(steps in prop::collection::vec(step(), 1..80)) {

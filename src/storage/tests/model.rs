@@ -235,7 +235,7 @@ impl LogAndModel {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 300, failure_persistence: None, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig::with_cases(300))]
 
     #[test]
     fn a_log_behaves_as_a_vector_of_batches(

@@ -453,7 +453,7 @@ impl LogAndModel {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 300, failure_persistence: None, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig::with_cases(300))]
 
     #[test]
     fn read_committed_matches_the_model_t1_t2(

@@ -10,7 +10,7 @@ use klar_wire::{ErrorCode, apis};
 use proptest::collection::vec;
 use proptest::prelude::*;
 use proptest::sample::{Index, select as one_of};
-use proptest::test_runner::{RngSeed, TestRunner};
+use proptest::test_runner::TestRunner;
 
 use crate::captures::{TestConnection, record_batch};
 use crate::pages::{push, select};
@@ -18,12 +18,7 @@ use crate::secrets::frames_with_secrets;
 use crate::summaries::{all_metadata, commit, join};
 
 fn for_each<S: Strategy>(cases: u32, strategy: S, check: impl Fn(S::Value)) {
-    let mut runner = TestRunner::new(ProptestConfig {
-        cases,
-        rng_seed: RngSeed::Fixed(36),
-        failure_persistence: None,
-        ..ProptestConfig::default()
-    });
+    let mut runner = TestRunner::new(ProptestConfig::with_cases(cases));
     let run = runner.run(&strategy, |value| {
         check(value);
         Ok(())
