@@ -1,7 +1,7 @@
 //! The cost of a frame: ui, layout and tessellation, without the painting.
 //!
-//! The tests print their figures, and judge them only in a release build or with `KLAR_JUDGE_COST` set:
-//! `cargo test --release -p klar-app --test window cost:: -- --nocapture`.
+//! A debug build only checks that each of these large clusters is drawn. A release build prints the figures and judges
+//! them: `cargo test --release -p klar-app --test window cost:: -- --nocapture`.
 
 use std::time::{Duration, Instant};
 
@@ -15,8 +15,9 @@ use crate::fixture::{Fixture, NOW_MS, fake_topic};
 
 /// What a frame may cost at its 99th percentile.
 const LIMIT: Duration = Duration::from_millis(8);
-/// Frames measured.
-const FRAMES: usize = 300;
+/// The timings of a debug build say nothing about the product.
+const IS_MEASURING: bool = !cfg!(debug_assertions);
+const FRAMES: usize = if IS_MEASURING { 300 } else { 20 };
 /// Milliseconds between two snapshots while records arrive.
 const SNAPSHOT_INTERVAL_MS: i64 = 33;
 
@@ -54,8 +55,8 @@ fn measure(fixture: &Fixture, setup: impl FnOnce(&mut UiState)) -> Vec<Duration>
 fn check_costs(name: &str, costs: &[Duration]) {
     let at = |share: f64| costs[((costs.len() - 1) as f64 * share) as usize];
     let (p50, p99) = (at(0.5), at(0.99));
-    println!("frame cost, {name}: p50 {p50:.2?}, p99 {p99:.2?}");
-    if !cfg!(debug_assertions) || std::env::var_os("KLAR_JUDGE_COST").is_some() {
+    if IS_MEASURING {
+        println!("frame cost, {name}: p50 {p50:.2?}, p99 {p99:.2?}");
         assert!(p99 <= LIMIT, "{name}: p99 {p99:?} is over {LIMIT:?}");
     }
 }
