@@ -15,6 +15,8 @@ const LAYOUT_ROWS: usize = 1000;
 const HEADER_ROWS: usize = 20;
 /// Bytes of text in which the separator is looked for.
 const SEPARATOR_BYTES: usize = 64 * 1024;
+/// The separators that can be detected. In a tie the later one wins: commas occur in text and numbers, tabs hardly ever.
+const SEPARATORS: [u8; 4] = [b',', b'|', b';', b'\t'];
 /// Labels of rows that add up the rows above.
 const TOTALS: &[&str] = &[
     "total",
@@ -163,7 +165,8 @@ pub fn named_separator(text: &str) -> Option<u8> {
 
 /// The separator that splits the most rows into the same number of fields, with a note if commas would fit as well.
 ///
-/// A candidate that occurs only between quotes comes last: the lines of one quoted field can look like a table too.
+/// A candidate that occurs only in quoted fields ranks below all others, because the lines of one such field can look
+/// like a table too.
 pub fn find_separator(text: &str, is_whole: bool) -> (u8, Option<String>) {
     // A row that is cut has lost fields, and must not count against its separator.
     let is_whole = is_whole && text.len() <= SEPARATOR_BYTES;
@@ -176,12 +179,9 @@ pub fn find_separator(text: &str, is_whole: bool) -> (u8, Option<String>) {
             .map(DelimitedRow::width)
             .filter(|width| *width > 1);
         let (_, row_count) = most_frequent(widths)?;
-        let mut unquoted = text.split('"').step_by(2);
-        let occurs_unquoted = unquoted.any(|part| part.contains(char::from(separator)));
-        Some((occurs_unquoted, row_count))
+        Some((occurs_unquoted(text, separator), row_count))
     };
-    // In a tie the last candidate wins: commas occur in text and numbers, tabs hardly ever.
-    let candidates = [b',', b'|', b';', b'\t'].map(|separator| (score(separator), separator));
+    let candidates = SEPARATORS.map(|separator| (score(separator), separator));
     match candidates.into_iter().max_by_key(|(score, _)| *score) {
         None | Some((None, _)) => (b',', None),
         Some((score, separator)) => {
@@ -192,6 +192,22 @@ pub fn find_separator(text: &str, is_whole: bool) -> (u8, Option<String>) {
             (separator, is_tie.then(note))
         }
     }
+}
+
+/// Whether a separator occurs outside of quoted fields. Unlike [`RowSplitter`], this does not know the file's separator,
+/// so a field can begin after any of them. A quote elsewhere, as in `12"`, is text.
+fn occurs_unquoted(text: &str, separator: u8) -> bool {
+    let (mut is_quoted, mut can_open) = (false, true);
+    for byte in text.bytes() {
+        match byte {
+            // `can_open` stays true between the quotes, so a doubled quote closes the field and opens it again.
+            b'"' if can_open => is_quoted = !is_quoted,
+            _ if is_quoted || byte == b' ' => {}
+            _ if byte == separator => return true,
+            _ => can_open = SEPARATORS.contains(&byte) || matches!(byte, b'\r' | b'\n'),
+        }
+    }
+    false
 }
 
 /// Whether the content looks like a table: all rows have the same width, and the first one names the columns.

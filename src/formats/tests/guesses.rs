@@ -200,7 +200,12 @@ fn the_lines_of_a_quoted_field_do_not_decide_the_separator() {
 
 #[test]
 fn a_quote_inside_a_field_does_not_hide_the_separator() {
-    for file in ["12\" pipe;5\n", "12\" pipe;5\n3\" pipe, red;6\nvalve;7\n"] {
+    for file in [
+        "12\" pipe;5\n",
+        "Pipe, 12\";5\nValve;7\nTap;9\n",
+        "Price list, pipes up to 2\"\nid;price\n1;5\n2;6\n",
+        "Monitors 27\"\nid;name\n1;\"Dell, black\"\n2;\"LG, white\"\n",
+    ] {
         assert_eq!(
             sampled("r.csv", file).reading.separator,
             Some(';'),
