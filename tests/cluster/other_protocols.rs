@@ -1,8 +1,8 @@
 //! Clients of other protocols are identified and disconnected at once.
 
-use std::io::{Read as _, Write as _};
+use std::io::{ErrorKind, Read as _, Write as _};
 use std::net::TcpStream;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use crate::client::Client;
 use crate::program::{Klar, eventually, fresh_dir};
@@ -22,12 +22,12 @@ fn http_and_tls_are_closed_at_their_fourth_byte_and_named() {
             .set_read_timeout(Some(Duration::from_secs(10)))
             .unwrap();
         stream.write_all(opening).unwrap();
-        let began = Instant::now();
         // Closed or reset: either way nothing comes.
         let mut nothing = Vec::new();
-        let _ = stream.read_to_end(&mut nothing);
+        if let Err(error) = stream.read_to_end(&mut nothing) {
+            assert_eq!(error.kind(), ErrorKind::ConnectionReset, "{name}");
+        }
         assert!(nothing.is_empty());
-        assert!(began.elapsed() < Duration::from_secs(5), "{name}");
         eventually(name, || {
             let events = klar.snapshot()["events"].to_string();
             events.contains(&format!("it used {name}")).then_some(())

@@ -15,7 +15,7 @@ use crate::fixture::{Fixture, NOW_MS, fake_topic};
 
 /// What a frame may cost at its 99th percentile.
 const LIMIT: Duration = Duration::from_millis(8);
-/// The timings of a debug build say nothing about the product.
+/// Only a release build measures, because debug timings are not representative.
 const IS_MEASURING: bool = !cfg!(debug_assertions);
 const FRAMES: usize = if IS_MEASURING { 300 } else { 20 };
 /// Milliseconds between two snapshots while records arrive.

@@ -5,14 +5,13 @@ use klar_inspect::{FieldPath, FieldTreeLimit, FormatChoice, RecordPart};
 use proptest::prelude::*;
 use proptest::sample::{Index, select};
 use proptest::strategy::ValueTree as _;
-use proptest::test_runner::{Config, RngAlgorithm, TestRng, TestRunner};
+use proptest::test_runner::TestRunner;
 
 use crate::fixture::*;
 use crate::{avro, filters, protobuf};
 
 fn for_each<S: Strategy>(cases: usize, strategy: S, mut check: impl FnMut(S::Value)) {
-    let rng = TestRng::deterministic_rng(RngAlgorithm::ChaCha);
-    let mut runner = TestRunner::new_with_rng(Config::default(), rng);
+    let mut runner = TestRunner::default();
     for _ in 0..cases {
         check(strategy.new_tree(&mut runner).unwrap().current());
     }
