@@ -190,9 +190,9 @@ impl DumpFormat {
         match (self, elements.first().and_then(|first| first.get(..1))) {
             // Names and values alternate.
             (DumpFormat::Kcat, Some("\"")) if elements.len() % 2 == 0 => {
-                for pair in elements.chunks_exact(2) {
-                    let name = json::payload(pair[0]).unwrap_or_default();
-                    headers.push((name, json::payload(pair[1])));
+                for [name, value] in elements.as_chunks().0 {
+                    let name = json::payload(name).unwrap_or_default();
+                    headers.push((name, json::payload(value)));
                 }
             }
             // Go writes bytes as base64.

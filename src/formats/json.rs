@@ -285,8 +285,8 @@ pub fn parts(text: &str) -> Vec<&str> {
 /// The names of an object, each with the text of its value.
 pub fn members(object: &str) -> Vec<(String, &str)> {
     let parts = parts(object);
-    let pairs = parts.chunks_exact(2);
-    pairs.map(|pair| (unquote(pair[0]), pair[1])).collect()
+    let pairs = parts.as_chunks().0.iter();
+    pairs.map(|&[name, value]| (unquote(name), value)).collect()
 }
 
 /// The value of an object's member; `None` also if the text is no object.

@@ -146,7 +146,7 @@ impl ArmedRule {
         let count_hit = |hits: u64| (hits < max_hits).then(|| hits + 1);
         is_due
             && (self.hits)
-                .fetch_update(Ordering::Release, Ordering::Relaxed, count_hit)
+                .try_update(Ordering::Release, Ordering::Relaxed, count_hit)
                 .is_ok()
     }
 

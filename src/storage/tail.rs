@@ -44,7 +44,7 @@ impl TailBudget {
     fn try_reserve(&self, bytes: usize) -> bool {
         let fits = |used: usize| used.checked_add(bytes).filter(|sum| *sum <= self.limit);
         let relaxed = Ordering::Relaxed;
-        self.used.fetch_update(relaxed, relaxed, fits).is_ok()
+        self.used.try_update(relaxed, relaxed, fits).is_ok()
     }
 
     fn release(&self, bytes: usize) {

@@ -95,7 +95,7 @@ impl RasterImage {
             limit(clip.max.x, self.width),
             limit(clip.max.y, self.height),
         ];
-        for triangle in mesh.indices.chunks_exact(3) {
+        for triangle in mesh.indices.as_chunks::<3>().0 {
             let corner = |index: usize| {
                 let mut vertex = mesh.vertices[triangle[index] as usize];
                 vertex.pos = (vertex.pos.to_vec2() * scale).to_pos2();
