@@ -4,6 +4,7 @@ use std::io;
 use std::sync::atomic::Ordering;
 
 use klar_client::BrokerAddress;
+use klar_system::connect_tcp;
 use klar_wire::ApiKey;
 use klar_wire::messages::metadata::MetadataRequest;
 use tokio::net::{TcpStream, lookup_host};
@@ -90,7 +91,7 @@ impl DialAttempt<'_> {
         for address in &found {
             self.stage = DialStage::Connect;
             let share = self.access.timeout / found.len() as u32;
-            let failed = match timeout(share, TcpStream::connect(address)).await {
+            let failed = match timeout(share, connect_tcp(*address)).await {
                 Ok(Ok(socket)) => return Ok(socket),
                 Ok(Err(error)) => DialFault::Io(error),
                 Err(_) => DialFault::TimedOut,

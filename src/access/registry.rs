@@ -11,6 +11,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use klar_client::BrokerAddress;
 use klar_inspect::{ClusterSnapshot, Failure, one_line};
+use klar_system::connect_tcp;
 use tokio::net::TcpStream;
 
 use super::settings::{ClientSettings, quote_safely};
@@ -169,7 +170,7 @@ impl RegistryAccess {
                     connect(SocketAddr::new(ip, *port)).await?,
                 ));
             }
-            let socket = TcpStream::connect((host.as_str(), *port)).await?;
+            let socket = connect_tcp((host.as_str(), *port)).await?;
             socket.set_nodelay(true)?;
             Ok(match &self.tls {
                 Some(tls) => MaybeTlsStream::Tls(Box::new(tls.connect(host, socket).await?)),

@@ -8,7 +8,7 @@ use std::process::{Command, ExitStatus, Stdio};
 use std::sync::mpsc::{Receiver, sync_channel};
 use std::time::{Duration, Instant};
 
-use klar_system::{ProcessTree, shell_command};
+use klar_system::{ProcessTree, program_command, shell_command};
 
 use crate::plan::CheckError;
 
@@ -52,7 +52,7 @@ impl RunEnvironment {
     pub fn program(&self, words: &[OsString]) -> Result<Command, CheckError> {
         let words: Result<Vec<_>, _> = words.iter().map(|word| self.expand(word)).collect();
         let mut words = words?.into_iter();
-        let mut command = Command::new(words.next().unwrap_or_default());
+        let mut command = program_command(&words.next().unwrap_or_default());
         command.args(words);
         Ok(self.with_variables(command))
     }

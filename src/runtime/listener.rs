@@ -258,6 +258,7 @@ fn bind_exact_range(
 }
 
 fn listen(address: SocketAddr) -> io::Result<std::net::TcpListener> {
+    klar_system::check_no_listener(address)?;
     let socket = bind_socket(address)?;
     socket.listen(LISTEN_BACKLOG)?;
     Ok(socket.into())

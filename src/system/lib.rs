@@ -8,6 +8,9 @@
 
 #[cfg(feature = "window")]
 mod keyring;
+#[cfg(any(windows, test))]
+mod program_search;
+mod tcp;
 #[cfg(unix)]
 mod unix;
 mod user_files;
@@ -16,6 +19,7 @@ mod windows;
 
 #[cfg(feature = "window")]
 pub use keyring::DesktopKeyring;
+pub use tcp::{check_no_listener, connect_tcp};
 pub use this::files::{
     MAPS_FILES, absolute, make_private_dir, owner, read_at, restrict_to_owner, retry_if_busy,
     sync_path, verbatim_path, volume, write_all_at,
@@ -26,10 +30,10 @@ pub use this::local::{
 #[cfg(feature = "window")]
 pub use this::pointer::ScreenPointer;
 pub use this::process::{
-    PORT_RESERVATION, StopSignals, bind, keep_freed_buffers, leave_own_console, open_files,
-    raise_open_files, shows_colours, without_console,
+    PORT_RESERVATION, StopSignals, bind, disable_connect_retries, keep_freed_buffers,
+    leave_own_console, open_files, raise_open_files, shows_colours, without_console,
 };
-pub use this::process_tree::{ProcessTree, shell_command};
+pub use this::process_tree::{ProcessTree, program_command, shell_command};
 #[cfg(unix)]
 use unix as this;
 pub use user_files::{AtomicFile, open_regular};

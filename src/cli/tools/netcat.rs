@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use clap::Parser;
 use klar_inspect::one_line;
-use tokio::net::TcpStream;
+use klar_system::connect_tcp;
 
 use super::connection::block_on;
 use super::{ToolError, exit_code, parse_or_exit};
@@ -47,7 +47,7 @@ pub fn run(line: &[OsString]) -> ExitCode {
 async fn probe(arguments: &NetcatArguments) -> Result<(), ToolError> {
     let (host, port) = (arguments.host.as_str(), arguments.port);
     let timeout = Duration::from_secs(arguments.timeout.into());
-    let connected = tokio::time::timeout(timeout, TcpStream::connect((host, port))).await;
+    let connected = tokio::time::timeout(timeout, connect_tcp((host, port))).await;
     if let Err(error) = connected.unwrap_or_else(|elapsed| Err(elapsed.into())) {
         let why = format!("connect to {host} port {port} (tcp) failed: {error}");
         return Err(ToolError::Failed(why));

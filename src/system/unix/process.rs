@@ -62,6 +62,9 @@ pub fn bind(socket: &Socket, address: &SockAddr) -> io::Result<()> {
     socket.bind(address)
 }
 
+/// Makes a refused connection fail at once. Use it only for a peer on this machine, where no packet is lost.
+pub fn disable_connect_retries(_socket: &Socket) {}
+
 /// The limit on this process's open files; `None` if it is unknown.
 pub fn open_files() -> Option<u64> {
     Resource::NOFILE.get_soft().ok()
@@ -78,9 +81,12 @@ pub fn raise_open_files(wanted: u64) -> Option<u64> {
 }
 
 /// Detaches from a console that was opened only for this program, because it was started by a click. Returns true if
-/// stderr then has no reader.
+/// it was started by a click and nobody sees its stderr.
 pub fn leave_own_console() -> bool {
-    false
+    // GLib's launchers and file managers name the process that they start. Its descendants, such as the commands in a
+    // terminal, inherit the variable but have other ids.
+    let launched = std::env::var("GIO_LAUNCHED_DESKTOP_FILE_PID");
+    launched.is_ok_and(|pid| pid.parse() == Ok(std::process::id())) && !io::stderr().is_terminal()
 }
 
 /// Makes a child process start without opening a console.

@@ -95,6 +95,11 @@ impl Drop for ProcessTree {
     }
 }
 
+/// A command that runs the program which a user's shell finds under this name.
+pub fn program_command(name: &OsStr) -> Command {
+    Command::new(name)
+}
+
 /// A command that runs this line in the system's shell.
 pub fn shell_command(line: &OsStr) -> Command {
     let mut command = Command::new("sh");

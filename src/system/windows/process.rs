@@ -4,12 +4,14 @@ use std::io::{self, IsTerminal as _};
 use std::os::windows::io::{AsRawHandle as _, AsRawSocket as _};
 use std::os::windows::process::CommandExt as _;
 use std::process::Command;
+use std::ptr::null_mut;
 use std::task::{Context, Poll};
 
 use socket2::{SockAddr, Socket};
 use tokio::signal::windows::{ctrl_break, ctrl_c, ctrl_close, ctrl_shutdown};
 use windows_sys::Win32::Networking::WinSock::{
-    SO_EXCLUSIVEADDRUSE, SOL_SOCKET, WSAEACCES, setsockopt,
+    SIO_TCP_INITIAL_RTO, SO_EXCLUSIVEADDRUSE, SOL_SOCKET, TCP_INITIAL_RTO_NO_SYN_RETRANSMISSIONS,
+    TCP_INITIAL_RTO_PARAMETERS, WSAEACCES, WSAIoctl, setsockopt,
 };
 use windows_sys::Win32::System::Console::{
     ENABLE_VIRTUAL_TERMINAL_PROCESSING, FreeConsole, GetConsoleMode, GetConsoleProcessList,
@@ -76,6 +78,31 @@ pub fn bind(socket: &Socket, address: &SockAddr) -> io::Result<()> {
         }
         bound => bound,
     }
+}
+
+/// Windows repeats a refused connection attempt for two seconds. A version that rejects this option keeps doing so.
+pub fn disable_connect_retries(socket: &Socket) {
+    const UNSPECIFIED_RTT: u16 = u16::MAX;
+    let parameters = TCP_INITIAL_RTO_PARAMETERS {
+        Rtt: UNSPECIFIED_RTT,
+        // The constant is -2, declared wider than its field.
+        MaxSynRetransmissions: TCP_INITIAL_RTO_NO_SYN_RETRANSMISSIONS as u8,
+    };
+    let mut returned_bytes = 0;
+    // SAFETY: the socket is open, the input has the stated size, and the call is not overlapped, so it keeps no pointer.
+    unsafe {
+        WSAIoctl(
+            socket.as_raw_socket() as usize,
+            SIO_TCP_INITIAL_RTO,
+            (&raw const parameters).cast(),
+            size_of_val(&parameters) as u32,
+            null_mut(),
+            0,
+            &mut returned_bytes,
+            null_mut(),
+            None,
+        )
+    };
 }
 
 /// There is no limit that sockets and files share.

@@ -13,6 +13,8 @@ use windows_sys::Win32::System::JobObjects::{
 };
 use windows_sys::Win32::System::Threading::CREATE_NEW_PROCESS_GROUP;
 
+use crate::program_search::find_program;
+
 /// The processes belong to a job object, and Windows kills them when its handle is closed.
 #[derive(Debug)]
 pub struct ProcessTree {
@@ -72,6 +74,15 @@ fn new_job() -> io::Result<OwnedHandle> {
         return Err(io::Error::last_os_error());
     }
     Ok(job)
+}
+
+/// The standard library runs a batch file through cmd and quotes its arguments. It also finds a name that has its extension.
+pub fn program_command(name: &OsStr) -> Command {
+    let path = std::env::var_os("PATH").unwrap_or_default();
+    let found = find_program(name, &path, std::env::var("PATHEXT").ok().as_deref());
+    // An absolute path has backslashes, which cmd needs.
+    let found = found.and_then(|file| std::path::absolute(file).ok());
+    Command::new(found.unwrap_or_else(|| name.into()))
 }
 
 pub fn shell_command(line: &OsStr) -> Command {
