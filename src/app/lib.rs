@@ -53,7 +53,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 pub use clusters::{ClusterConnectionConfig, MainWindow, SavedClusters};
-pub use desktop::run::{WindowOpenError, WindowOptions, run};
+pub use desktop::run::{WindowOpenError, WindowOptions, run, run_with_quit_handler};
 use jiff::tz::TimeZone;
 use klar_base::ids::Time;
 use klar_inspect::{

@@ -68,6 +68,10 @@ struct CliArguments {
     /// Replay a recording saved from klar's window; starts no broker
     #[arg(long, value_name = "FILE", conflicts_with_all = ["data_dir", "ephemeral", "brokers", "port", "listen", "advertise", "durability", "settings", "registry", "start", "racks", "secure"])]
     replay: Option<PathBuf>,
+    /// Show the reason for a failed start in a window; the desktop entry passes this
+    #[cfg(feature = "window")]
+    #[arg(long, hide = true)]
+    from_desktop: bool,
     #[command(subcommand)]
     command: Option<CliCommand>,
 }
@@ -259,35 +263,29 @@ pub fn main() -> ExitCode {
         Some(CliCommand::Sim(arguments)) => sim::run(&arguments),
         #[cfg(feature = "plants")]
         Some(CliCommand::Plant(arguments)) => plant::run(&arguments),
-        None => match &arguments.replay {
-            Some(file) => replay(file),
-            None => open_window(&arguments),
-        },
+        None => open_window(&arguments),
     }
 }
 
 #[cfg(feature = "window")]
 fn open_window(arguments: &CliArguments) -> ExitCode {
+    let reporter = window::StartupErrorReporter::new(arguments.from_desktop);
+    if let Some(file) = &arguments.replay {
+        return window::replay(file, reporter);
+    }
     if arguments.opens_remote_cluster() {
         let (connect, config) = (arguments.connect.as_deref(), arguments.config.as_deref());
-        return window::connect(&arguments.options, connect, config);
+        return window::connect(&arguments.options, connect, config, reporter);
     }
-    window::run(&arguments.options, arguments.lesson.as_deref())
-}
-
-#[cfg(feature = "window")]
-fn replay(file: &std::path::Path) -> ExitCode {
-    window::replay(file)
-}
-
-#[cfg(not(feature = "window"))]
-fn replay(_: &std::path::Path) -> ExitCode {
-    eprintln!("klar: this build has no window, which --replay needs.");
-    ExitCode::FAILURE
+    window::run(&arguments.options, arguments.lesson.as_deref(), reporter)
 }
 
 #[cfg(not(feature = "window"))]
 fn open_window(arguments: &CliArguments) -> ExitCode {
+    if arguments.replay.is_some() {
+        eprintln!("klar: this build has no window, which --replay needs.");
+        return ExitCode::FAILURE;
+    }
     if arguments.opens_remote_cluster() {
         eprintln!("klar: this build has no window, which --connect and --config need.");
         return ExitCode::FAILURE;
@@ -333,6 +331,16 @@ mod tests {
     #[test]
     fn the_arguments_are_consistent() {
         CliArguments::command().debug_assert();
+    }
+
+    #[cfg(feature = "window")]
+    #[test]
+    fn the_desktop_entry_asks_for_errors_in_a_window() {
+        let entry = include_str!("../../dist/klar.desktop");
+        let line = entry.lines().find_map(|line| line.strip_prefix("Exec="));
+        let parse = |line: &str| CliArguments::parse_and_validate(line.split(' ')).unwrap();
+        assert!(parse(line.unwrap()).from_desktop);
+        assert!(!parse("klar").from_desktop);
     }
 
     #[test]

@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use klar_access::ConnectionProfile;
-use klar_app::{SavedClusters, WindowOpenError, WindowOptions};
+use klar_app::{SavedClusters, WindowOpenError, WindowOptions, run_with_quit_handler};
 use klar_cluster::sources::{LiveSource, REMOTE_BACKEND};
 use klar_cluster::{Cluster, PortChoice};
 use klar_source::recorded::RecordedSource;
@@ -21,15 +21,23 @@ use super::options::GlobalOptions;
 use super::serve;
 
 const INTERRUPT_POLL_INTERVAL: Duration = Duration::from_millis(50);
+/// How long Cmd-Q holds the main thread. As after Ctrl-C, another thread ends the process once the cluster has stopped.
+const QUIT_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Reports why no window opened: on stderr, and in a message box if nobody sees stderr.
 #[derive(Clone, Copy)]
-struct StartupErrorReporter {
+pub struct StartupErrorReporter {
     /// Nobody sees stderr, because klar was started by a click.
     stderr_is_hidden: bool,
 }
 
 impl StartupErrorReporter {
+    /// Also closes a console that was opened only for klar.
+    pub fn new(from_desktop: bool) -> StartupErrorReporter {
+        let stderr_is_hidden = leave_own_console() || from_desktop;
+        StartupErrorReporter { stderr_is_hidden }
+    }
+
     fn report(self, why: &str) {
         eprintln!("klar: {why}");
         if self.stderr_is_hidden {
@@ -39,8 +47,7 @@ impl StartupErrorReporter {
 }
 
 /// Opens the window on a recording.
-pub fn replay(file: &Path) -> ExitCode {
-    let stderr_is_hidden = leave_own_console();
+pub fn replay(file: &Path, reporter: StartupErrorReporter) -> ExitCode {
     let shown =
         SnapshotRecording::open(file).map_err(|error| format!("{}: {error}", file.display()));
     let shown = shown.and_then(|recording| {
@@ -55,7 +62,7 @@ pub fn replay(file: &Path) -> ExitCode {
     match shown {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
-            StartupErrorReporter { stderr_is_hidden }.report(&error);
+            reporter.report(&error);
             ExitCode::FAILURE
         }
     }
@@ -83,9 +90,11 @@ fn find_lesson(wanted: &str) -> Result<Arc<Lesson>, String> {
 
 /// Opens the window. If none can open, says why and serves without one, unless a lesson was requested, which then
 /// fails.
-pub fn run(options: &GlobalOptions, lesson: Option<&str>) -> ExitCode {
-    let stderr_is_hidden = leave_own_console();
-    let reporter = StartupErrorReporter { stderr_is_hidden };
+pub fn run(
+    options: &GlobalOptions,
+    lesson: Option<&str>,
+    reporter: StartupErrorReporter,
+) -> ExitCode {
     let lesson = match lesson.map(find_lesson).transpose() {
         Ok(lesson) => lesson,
         Err(error) => {
@@ -121,10 +130,10 @@ pub fn run(options: &GlobalOptions, lesson: Option<&str>) -> ExitCode {
     match show(&cluster, options, window_options) {
         Ok(()) => cluster.link.stop("the window was closed"),
         // Without a visible console, nobody would know that klar is serving or how to stop it.
-        Err(error) if lesson.is_some() || stderr_is_hidden => {
-            reporter.report(&error.to_string());
+        Err(error) if lesson.is_some() || reporter.stderr_is_hidden => {
             cluster.link.stop("its window did not open");
             serve::wait_for_exit(cluster);
+            reporter.report(&error.to_string());
             return ExitCode::FAILURE;
         }
         Err(error) => {
@@ -139,15 +148,19 @@ pub fn run(options: &GlobalOptions, lesson: Option<&str>) -> ExitCode {
 }
 
 /// Opens the window on another cluster, with klar's own beside it.
-pub fn connect(options: &GlobalOptions, address: Option<&str>, config: Option<&Path>) -> ExitCode {
-    let stderr_is_hidden = leave_own_console();
+pub fn connect(
+    options: &GlobalOptions,
+    address: Option<&str>,
+    config: Option<&Path>,
+    reporter: StartupErrorReporter,
+) -> ExitCode {
     let profile = ConnectionProfile {
         connect: address.unwrap_or_default().to_owned(),
         file: config.map(|file| std::path::absolute(file).unwrap_or_else(|_| file.to_owned())),
         ..ConnectionProfile::default()
     };
     show_remote(options, profile).unwrap_or_else(|error| {
-        StartupErrorReporter { stderr_is_hidden }.report(&error);
+        reporter.report(&error);
         ExitCode::FAILURE
     })
 }
@@ -199,7 +212,11 @@ fn show(
     window.pending_command = apply.and_then(|command| cluster.link.send(command));
     window.data_dir = Some(cluster.facts.dir.clone());
     let source = LiveSource::new(cluster.link.clone());
-    klar_app::run(Box::new(source), REMOTE_BACKEND, window)
+    let on_quit = || {
+        cluster.link.stop("the application was quit");
+        std::thread::sleep(QUIT_TIMEOUT);
+    };
+    run_with_quit_handler(Box::new(source), REMOTE_BACKEND, window, &on_quit)
         .inspect_err(|_| cluster.return_when_stopped())
 }
 
@@ -224,14 +241,19 @@ pub fn watch_check(
                 std::thread::sleep(INTERRUPT_POLL_INTERVAL);
             }
             drop(cluster);
-            // After Ctrl-C, the main thread is still inside the window's loop.
+            // After Ctrl-C or Cmd-Q, the main thread is still inside the window's loop.
             if !is_closed.load(Ordering::Relaxed) {
                 std::process::exit(status.into());
             }
             status
         });
         let options = WindowOptions::for_this_user();
-        if let Err(error) = klar_app::run(Box::new(source), REMOTE_BACKEND, options) {
+        let on_quit = || {
+            interrupted.store(true, Ordering::Release);
+            std::thread::sleep(QUIT_TIMEOUT);
+        };
+        let shown = run_with_quit_handler(Box::new(source), REMOTE_BACKEND, options, &on_quit);
+        if let Err(error) = shown {
             eprintln!("klar: {error}");
         }
         is_closed.store(true, Ordering::Relaxed);

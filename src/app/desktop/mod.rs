@@ -7,5 +7,6 @@ pub mod export;
 pub mod file_picker;
 pub mod file_sample;
 pub mod message;
+mod placement;
 pub mod run;
 pub mod settings;

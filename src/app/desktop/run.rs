@@ -11,6 +11,7 @@ use klar_source::recording::SnapshotRecording;
 use klar_source::remote::RemoteBackend;
 use klar_system::{DesktopKeyring, ScreenPointer};
 
+use super::placement::fit_to_screen;
 use crate::input::file_drop;
 use crate::state::notices::NoticePolicy;
 use crate::theme::{self, size};
@@ -79,11 +80,33 @@ pub fn run(
     backend: RemoteBackend,
     options: WindowOptions,
 ) -> Result<(), WindowOpenError> {
+    run_with_quit_handler(source, backend, options, &|| {})
+}
+
+/// Runs a native window with klar's name, icon and theme until it is closed.
+pub(super) fn run_native<'a>(
+    viewport: egui::ViewportBuilder,
+    create: impl FnOnce(&eframe::CreationContext<'_>) -> Box<dyn eframe::App + 'a> + 'a,
+) -> Result<(), WindowOpenError> {
     if !has_display() {
         return Err(WindowOpenError::NoDisplay);
     }
+    let native = eframe::NativeOptions {
+        viewport: viewport
+            .with_title("klar")
+            .with_app_id("klar")
+            .with_icon(icon()),
+        renderer: eframe::Renderer::Glow,
+        ..eframe::NativeOptions::default()
+    };
+    let creator: eframe::AppCreator<'a> = Box::new(|creation| {
+        theme::install(&creation.egui_ctx);
+        Ok(create(creation))
+    });
     // winit panics when a library it loads at run time is missing.
-    let outcome = catch_unwind(AssertUnwindSafe(|| open(source, backend, options)));
+    let outcome = catch_unwind(AssertUnwindSafe(|| {
+        eframe::run_native("klar", native, creator)
+    }));
     match outcome {
         Ok(Ok(())) => Ok(()),
         Ok(Err(error)) => Err(classify(error.to_string())),
@@ -120,11 +143,14 @@ fn panic_message(panic: &(dyn std::any::Any + Send)) -> String {
         .unwrap_or_else(|| "it stopped without a message".to_owned())
 }
 
-fn open(
+/// Like [`run`], for a caller that has to clean up. After Cmd-Q or a logout on macOS neither function returns: `on_quit` is
+/// called instead, and the system ends the process when that returns.
+pub fn run_with_quit_handler(
     source: Box<dyn SnapshotSource>,
     backend: RemoteBackend,
     options: WindowOptions,
-) -> eframe::Result {
+    on_quit: &dyn Fn(),
+) -> Result<(), WindowOpenError> {
     let saved = SavedClusters::load_beside(options.settings.as_deref());
     let mut app = App::new(source, options.settings);
     app.state_mut().copies.data_dir = options.data_dir;
@@ -143,32 +169,25 @@ fn open(
         app.state_mut().begin_lesson(lesson);
     }
     let size = app.window_size();
-    let native = eframe::NativeOptions {
-        viewport: egui::ViewportBuilder::default()
-            .with_title("klar")
-            .with_app_id("klar")
-            .with_icon(icon())
-            .with_inner_size(size)
-            .with_min_inner_size(size::WINDOW_MIN),
-        renderer: eframe::Renderer::Glow,
-        ..eframe::NativeOptions::default()
-    };
-    eframe::run_native(
-        "klar",
-        native,
-        Box::new(move |creation| {
-            theme::install(&creation.egui_ctx);
-            let mut window = MainWindow::new(app, saved, DesktopKeyring::DESKTOP, backend);
-            window.wake(&creation.egui_ctx, repaint_delay(creation.gl.as_deref()));
-            if let Some((cluster, access)) = options.connect {
-                window.open_initial(&creation.egui_ctx, cluster, access);
-            }
-            Ok(Box::new(EframeApp {
-                window,
-                pointer: ScreenPointer::default(),
-            }))
-        }),
-    )
+    let viewport = egui::ViewportBuilder::default()
+        .with_inner_size(size)
+        .with_min_inner_size(size::WINDOW_MIN);
+    run_native(viewport, move |creation| {
+        if let Some(native) = creation.winit_window() {
+            fit_to_screen(native, size.into());
+        }
+        let mut window = MainWindow::new(app, saved, DesktopKeyring::DESKTOP, backend);
+        window.wake(&creation.egui_ctx, repaint_delay(creation.gl.as_deref()));
+        if let Some((cluster, access)) = options.connect {
+            window.open_initial(&creation.egui_ctx, cluster, access);
+        }
+        Box::new(EframeApp {
+            window,
+            pointer: ScreenPointer::default(),
+            on_quit,
+            is_close_requested: false,
+        })
+    })
 }
 
 /// How long updates wait for their frame under software rendering, where a frame costs tens of milliseconds on cores
@@ -203,14 +222,17 @@ fn icon() -> egui::IconData {
 }
 
 /// The application that eframe runs.
-struct EframeApp {
+struct EframeApp<'a> {
     window: MainWindow,
     pointer: ScreenPointer,
+    on_quit: &'a dyn Fn(),
+    is_close_requested: bool,
 }
 
-impl eframe::App for EframeApp {
+impl eframe::App for EframeApp<'_> {
     /// eframe calls this even while it draws no frames.
     fn logic(&mut self, ctx: &egui::Context, _frame: &mut eframe::Frame) {
+        self.is_close_requested |= ctx.input(|input| input.viewport().close_requested());
         if ctx.input(|input| input.viewport().visible()) == Some(false) {
             self.window.shown_mut().on_hidden();
         }
@@ -247,6 +269,9 @@ impl eframe::App for EframeApp {
 
     fn on_exit(&mut self, _gl: Option<&eframe::glow::Context>) {
         self.window.close();
+        if cfg!(target_os = "macos") && !self.is_close_requested {
+            (self.on_quit)();
+        }
     }
 }
 
