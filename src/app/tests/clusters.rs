@@ -9,7 +9,6 @@ const KEYS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/access/keys
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Mutex;
-use std::time::{Duration, Instant};
 use std::{fs, io};
 
 use egui::{Key, Modifiers, Role, UiBuilder, Vec2};
@@ -27,8 +26,6 @@ use crate::failover_story::LiveWindow;
 use crate::fixture::Fixture;
 use crate::harness;
 use crate::raster::CpuRasterizer;
-
-const TIMEOUT: Duration = Duration::from_secs(120);
 
 static SECRETS: Mutex<BTreeMap<String, Vec<u8>>> = Mutex::new(BTreeMap::new());
 const IN_MEMORY: DesktopKeyring = DesktopKeyring {
@@ -111,12 +108,13 @@ impl WindowDriver {
 
     #[track_caller]
     fn wait_until(&mut self, holds: impl Fn(&WindowDriver) -> bool) {
-        let begun = Instant::now();
-        while !holds(self) {
-            assert!(begun.elapsed() < TIMEOUT, "{:#?}", self.0);
-            std::thread::sleep(Duration::from_millis(10));
+        klar_testing::eventually_ok("the window", || {
+            if holds(self) {
+                return Ok(());
+            }
             self.0.step();
-        }
+            Err(harness::screen_text(&self.0))
+        });
         self.0.run_steps(2);
     }
 
@@ -294,13 +292,7 @@ fn the_saved_list_survives_a_second_window_and_a_later_version() {
 
 #[test]
 fn the_longest_form_keeps_its_buttons_and_its_failure_in_the_window() {
-    let all = harness::SIZES.into_iter().rev();
-    let all = all.flat_map(|size| [(size, true), (size, false)]);
-    for (size, dark) in all.take(if harness::screenshots_are_wanted() {
-        6
-    } else {
-        1
-    }) {
+    for (dark, size) in harness::themes_and_sizes() {
         let home = tempfile::tempdir().unwrap();
         let long = cluster_config(
             &"analytics-".repeat(8),

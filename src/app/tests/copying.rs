@@ -14,7 +14,7 @@ use klar_cluster::copying::{CopyEndpoint, CopyRequest, plan_copy};
 use klar_inspect::{Command, Compression, CopyPlan, CopyTopic};
 
 use crate::harness::{
-    SIZES, Window, save_screenshot, screenshots_are_wanted, step_until, step_until_text,
+    SIZES, Window, save_screenshot, screenshots_are_wanted, settle_on_text, step_until,
 };
 use crate::pinned_source::PinnedSource;
 
@@ -76,8 +76,7 @@ impl CopyTestSetup {
 
     #[track_caller]
     fn wait_for_text(&mut self, text: &str) {
-        step_until_text(&mut self.window, text);
-        self.window.run_steps(5);
+        settle_on_text(&mut self.window, text);
     }
 
     #[track_caller]

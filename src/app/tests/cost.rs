@@ -17,7 +17,13 @@ use crate::fixture::{Fixture, NOW_MS, fake_topic};
 const LIMIT: Duration = Duration::from_millis(8);
 /// Only a release build measures, because debug timings are not representative.
 const IS_MEASURING: bool = !cfg!(debug_assertions);
-const FRAMES: usize = if IS_MEASURING { 300 } else { 20 };
+/// The first frames build the fonts, and are not measured.
+const WARM_UP_FRAMES: usize = 5;
+const FRAMES: usize = if IS_MEASURING {
+    300
+} else {
+    WARM_UP_FRAMES + 1
+};
 /// Milliseconds between two snapshots while records arrive.
 const SNAPSHOT_INTERVAL_MS: i64 = 33;
 
@@ -46,8 +52,7 @@ fn measure(fixture: &Fixture, setup: impl FnOnce(&mut UiState)) -> Vec<Duration>
         assert!(!triangles.is_empty());
         output.drop_without_applying_deltas();
     }
-    // The first frames build the fonts.
-    costs.drain(..5);
+    costs.drain(..WARM_UP_FRAMES);
     costs.sort();
     costs
 }

@@ -21,7 +21,8 @@ use crate::cluster::{healthy_with, show};
 use crate::failover_story::{LiveWindow, orders_gen};
 use crate::fixture::{Fixture, NOW_MS, fake_topic};
 use crate::harness::{
-    Window, check_every_theme_and_size, open, save_and_check, save_screenshot, window_on,
+    Window, check_every_theme_and_size, open, save_and_check, save_screenshot, sizes_to_check,
+    window_on,
 };
 use crate::legibility::problems;
 
@@ -160,7 +161,7 @@ fn check_that_nothing_moves(brokers: u32, kills_controller: bool) {
     let every = failover.during.len().div_ceil(MAX_SHOWN_SNAPSHOTS);
     let shown = failover.during.iter().step_by(every);
     let shown: Vec<_> = shown.chain(failover.during.last()).collect();
-    for size in SIZES {
+    for size in sizes_to_check(&SIZES) {
         for is_presenting in [false, true] {
             let case = format!("{size:?}, presenting: {is_presenting}");
             let (mut window, source) = failover.open(size, true, is_presenting);

@@ -19,13 +19,11 @@ use klar_inspect::*;
 use klar_source::{SnapshotSource, SourceCapabilities};
 
 use crate::harness::{
-    SIZES, Window, save_screenshot, screen_text, screenshots_are_wanted, step_until,
-    step_until_text, window_on,
+    SIZES, Window, save_screenshot, screenshots_are_wanted, step_until, step_until_text,
+    themes_and_sizes, window_on,
 };
 use crate::pinned_source::PinnedSource;
 
-/// The timeout of every step; most take a second.
-const TIMEOUT: Duration = Duration::from_secs(90);
 pub const TOPIC: &str = "orders";
 
 /// A source whose snapshot never changes.
@@ -60,13 +58,17 @@ pub struct LiveWindow {
 
 impl LiveWindow {
     pub fn open(brokers: u32) -> LiveWindow {
+        LiveWindow::with_settings(brokers, Vec::new())
+    }
+
+    fn with_settings(brokers: u32, settings: Vec<(String, String)>) -> LiveWindow {
         LiveWindow::on(ClusterConfig {
             data_dir: None,
             listen: Ipv4Addr::LOCALHOST.into(),
             port: 0,
             brokers: Some(brokers),
             durability: Durability::Memory,
-            settings: Vec::new(),
+            settings,
             stay_after_crash: false,
         })
     }
@@ -87,21 +89,12 @@ impl LiveWindow {
     /// Steps the window until the snapshot passes the test.
     #[track_caller]
     pub fn wait_until(&mut self, what: &str, test: impl Fn(&ClusterSnapshot) -> bool) {
-        let begun = Instant::now();
-        loop {
-            self.window.step();
-            self.seen.push(self.source.latest());
-            if test(&self.source.latest()) {
-                break;
-            }
-            let state = self.source.latest().topics.clone();
-            assert!(
-                begun.elapsed() < TIMEOUT,
-                "{what} did not happen: {state:#?}\nThe window shows:\n{}",
-                screen_text(&self.window)
-            );
-            std::thread::sleep(Duration::from_millis(30));
-        }
+        self.window.step();
+        step_until(&mut self.window, what, |_| {
+            let snapshot = self.source.latest();
+            self.seen.push(Arc::clone(&snapshot));
+            test(&snapshot)
+        });
         // The snapshot's content appears in the next frame.
         self.window.step();
         self.window.step();
@@ -142,26 +135,24 @@ impl LiveWindow {
             return;
         }
         let snapshot = self.source.latest();
-        for dark in [true, false] {
-            for size in SIZES {
-                let mut app = App::new(Box::new(FixedSnapshotSource(Arc::clone(&snapshot))), None)
-                    .with_frozen_clock();
-                for seen in &self.seen {
-                    app.history_mut().observe(seen.time, seen.time, seen);
-                }
-                let state = app.state_mut();
-                state.go_to(ViewKey::Cluster);
-                state.select(selection.clone());
-                state.preferences.timeline_span_s = 60;
-                state.preferences.theme = if dark {
-                    ThemeChoice::Dark
-                } else {
-                    ThemeChoice::Light
-                };
-                let mut window = window_on(app, size, dark);
-                window.run();
-                save_screenshot(&mut window, &format!("story-{name}"), dark, size);
+        for (dark, size) in themes_and_sizes() {
+            let mut app = App::new(Box::new(FixedSnapshotSource(Arc::clone(&snapshot))), None)
+                .with_frozen_clock();
+            for seen in &self.seen {
+                app.history_mut().observe(seen.time, seen.time, seen);
             }
+            let state = app.state_mut();
+            state.go_to(ViewKey::Cluster);
+            state.select(selection.clone());
+            state.preferences.timeline_span_s = 60;
+            state.preferences.theme = if dark {
+                ThemeChoice::Dark
+            } else {
+                ThemeChoice::Light
+            };
+            let mut window = window_on(app, size, dark);
+            window.run();
+            save_screenshot(&mut window, &format!("story-{name}"), dark, size);
         }
     }
 
@@ -232,7 +223,7 @@ fn assert_steps_in_order(failover: &Failover) {
         .map(failover::GoverningSetting::describe);
     assert_eq!(
         governs.as_deref(),
-        Some("a third of broker.session.timeout.ms = 700")
+        Some("a third of broker.session.timeout.ms = 3000")
     );
 }
 
@@ -243,7 +234,9 @@ fn is_over(failover: &Failover) -> bool {
 
 #[test]
 fn killing_brokers_shows_failover_refused_writes_and_recovery() {
-    let mut stage = LiveWindow::open(5);
+    // With the default session, a busy machine could fence a broker that the story has not killed.
+    let session = ("broker.session.timeout.ms".into(), "3000".into());
+    let mut stage = LiveWindow::with_settings(5, vec![session]);
     let orders = SelectedItem::Partition(TOPIC.into(), PartitionIndex(0));
     stage.send(Command::CreateTopic {
         name: TOPIC.into(),

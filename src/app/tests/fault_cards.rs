@@ -12,6 +12,7 @@ use crate::cluster::{palette, show};
 use crate::fixture::{Fixture, NOW_MS};
 use crate::harness::{
     SIZES, Window, a_second_later, check_every_theme_and_size, double_click, open, save_screenshot,
+    themes_and_sizes,
 };
 use crate::legibility::problems_within;
 use crate::three_brokers::{log_of, shop_with};
@@ -91,10 +92,7 @@ fn card(window: &Window, began: &str) -> Rect {
 /// Draws the cluster in every theme and size, with the card's full text.
 fn check_readable(name: &str, began: &str, fixture: &Fixture) {
     let more = "Show the fault's details";
-    for (dark, size) in [true, false]
-        .into_iter()
-        .flat_map(|dark| SIZES.map(|size| (dark, size)))
-    {
+    for (dark, size) in themes_and_sizes() {
         let mut window = open(fixture, size, dark, |_| {});
         show(&mut window);
         save_screenshot(&mut window, name, dark, size);
@@ -225,15 +223,13 @@ fn lost_records_are_gaps_in_their_lanes_until_the_card_is_dismissed() {
         klar_app::format::signed(end - 14)
     );
     log_of(&mut window, "orders", SelectedItem::Nothing);
-    for dark in [true, false] {
-        for size in SIZES {
-            let mut window = open(&fixture, size, dark, |_| {});
-            log_of(&mut window, "orders", SelectedItem::Nothing);
-            save_screenshot(&mut window, "fault-card-log", dark, size);
-            let faults = problems_within(&window, middle(size));
-            let of_gaps = faults.iter().filter(|fault| fault.contains("lost"));
-            assert_eq!(of_gaps.count(), 0, "{size:?}: {faults:?}");
-        }
+    for (dark, size) in themes_and_sizes() {
+        let mut window = open(&fixture, size, dark, |_| {});
+        log_of(&mut window, "orders", SelectedItem::Nothing);
+        save_screenshot(&mut window, "fault-card-log", dark, size);
+        let faults = problems_within(&window, middle(size));
+        let of_gaps = faults.iter().filter(|fault| fault.contains("lost"));
+        assert_eq!(of_gaps.count(), 0, "{size:?}: {faults:?}");
     }
     let said = |window: &Window| window.query_by_label_contains(&words).is_some();
     assert!(said(&window));

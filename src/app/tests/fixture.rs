@@ -44,6 +44,7 @@ struct FixtureState {
     /// The queries of `TrafficCommand::Watch`, which is kept apart from the commands that a user causes.
     traffic_queries: RefCell<Vec<Option<TrafficQuery>>>,
     frozen: std::cell::Cell<bool>,
+    has_full_history: std::cell::Cell<bool>,
     /// Adds the groups and their events to a snapshot.
     groups: RefCell<MakeGroups>,
     cached: RefCell<Option<Arc<ClusterSnapshot>>>,
@@ -64,6 +65,7 @@ impl Fixture {
                 commands: RefCell::default(),
                 traffic_queries: RefCell::default(),
                 frozen: std::cell::Cell::default(),
+                has_full_history: std::cell::Cell::default(),
                 groups: RefCell::default(),
                 cached: RefCell::default(),
                 edit: RefCell::new(Box::new(|_| {})),
@@ -101,6 +103,16 @@ impl Fixture {
         *self.inner.groups.borrow_mut() = Some(Rc::new(make));
         self.inner.cached.take();
         self
+    }
+
+    /// Gives its windows every snapshot of the last five minutes, for tests of curves and of past rebalances. It is slow.
+    pub fn with_full_history(self) -> Fixture {
+        self.inner.has_full_history.set(true);
+        self
+    }
+
+    pub fn has_full_history(&self) -> bool {
+        self.inner.has_full_history.get()
     }
 
     /// The same cluster, with a snapshot that never changes again.
@@ -253,8 +265,8 @@ impl Fixture {
     }
 }
 
-/// Builds the topics on another thread, as a cluster does. If the window's thread allocated them, it would wait for the
-/// allocator's lock while old snapshots are freed in the background, and that would count as the cost of a frame.
+/// A release build measures frames, so it builds the topics on another thread, as a cluster does. If the window's thread
+/// allocated them, it would wait for the allocator's lock while old snapshots are freed in the background.
 fn build_topics(specs: &[FakeTopic], now_ms: i64) -> Vec<Arc<TopicSnapshot>> {
     let build = || {
         specs
@@ -262,6 +274,9 @@ fn build_topics(specs: &[FakeTopic], now_ms: i64) -> Vec<Arc<TopicSnapshot>> {
             .map(|spec| Arc::new(topic(spec, now_ms)))
             .collect()
     };
+    if cfg!(debug_assertions) {
+        return build();
+    }
     std::thread::scope(|scope| scope.spawn(build).join()).expect("building topics does not panic")
 }
 

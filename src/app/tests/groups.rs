@@ -176,7 +176,9 @@ pub fn shop() -> Fixture {
         fake_topic("payments", 2, 9_311, 12.0),
         fake_topic("clicks", 12, 98_400, 0.0),
     ];
-    Fixture::new(topics).with_groups(shop_groups)
+    Fixture::new(topics)
+        .with_groups(shop_groups)
+        .with_full_history()
 }
 
 /// `groups` groups of `members` members, each reading a topic with `partitions` partitions.

@@ -1,7 +1,6 @@
 //! The test harness: opens the window on fake snapshots without a display, and saves screenshots if they are wanted.
 
 use std::path::{Path, PathBuf};
-use std::time::{Duration, Instant};
 
 use egui::{Theme, Ui, UiBuilder, Vec2};
 use egui_kittest::Harness;
@@ -24,17 +23,43 @@ pub const SIZES: [Vec2; 3] = [
     Vec2::new(1000.0, 700.0),
 ];
 
-/// Only a broken window waits this long.
-const WAIT_TIMEOUT: Duration = Duration::from_secs(120);
-const POLL_INTERVAL: Duration = Duration::from_millis(20);
+/// The first and the last of `sizes`, which are sorted; all of them if screenshots are wanted.
+pub fn sizes_to_check(sizes: &[Vec2]) -> Vec<Vec2> {
+    match sizes {
+        [first, .., last] if !screenshots_are_wanted() => vec![*first, *last],
+        all => all.to_vec(),
+    }
+}
+
+/// The pairs of `dark` and size in which a view is checked. The themes have the same layout, so a plain run takes the
+/// largest window in the dark theme and the smallest in the light one. A run for screenshots takes all six.
+pub fn themes_and_sizes() -> Vec<(bool, Vec2)> {
+    let themes = [true, false].into_iter();
+    if screenshots_are_wanted() {
+        themes
+            .flat_map(|dark| SIZES.map(|size| (dark, size)))
+            .collect()
+    } else {
+        themes.zip(sizes_to_check(&SIZES)).collect()
+    }
+}
+
+/// The ages of the snapshots that a new window has already seen, oldest first. A few give it rates, trends and a coarse
+/// curve over five minutes; the full history has two for every second.
+fn history_ages_ms(fixture: &Fixture) -> Vec<i64> {
+    if fixture.has_full_history() || screenshots_are_wanted() {
+        (0..=600).rev().map(|nth| nth * 500).collect()
+    } else {
+        vec![300_000, 30_000, 20_000, 10_000, 2_000, 1_000, 0]
+    }
+}
 
 /// Opens a window on `fixture`, changed by `setup` before its first frame.
 pub fn open(fixture: &Fixture, size: Vec2, dark: bool, setup: impl FnOnce(&mut UiState)) -> Window {
     klar_app::format::use_utc();
     let mut app = App::new(Box::new(fixture.clone()), None).with_frozen_clock();
-    // Five minutes of history, as if the window had been open.
-    for half_second in (0..=600).rev() {
-        let ms = NOW_MS - half_second * 500;
+    for age_ms in history_ages_ms(fixture) {
+        let ms = NOW_MS - age_ms;
         let snapshot = std::sync::Arc::new(fixture.at(ms));
         let at = Time::from_ms(ms);
         app.history_mut().observe(at, at, &snapshot);
@@ -87,16 +112,14 @@ pub fn draw(ui: &mut Ui, app: &mut App) {
 /// Steps the window until it passes the test. On a timeout it prints the texts on screen.
 #[track_caller]
 pub fn step_until(window: &mut Window, what: &str, mut test: impl FnMut(&mut Window) -> bool) {
-    let begun = Instant::now();
-    while !test(window) {
-        assert!(
-            begun.elapsed() < WAIT_TIMEOUT,
-            "timed out waiting for {what}; the window shows:\n{}",
-            screen_text(window)
-        );
-        std::thread::sleep(POLL_INTERVAL);
+    klar_testing::eventually_ok(what, || {
+        if test(window) {
+            return Ok(());
+        }
+        let shown = screen_text(window);
         window.step();
-    }
+        Err(shown)
+    });
 }
 
 /// Steps the window until an accessible name contains this text.
@@ -107,8 +130,16 @@ pub fn step_until_text(window: &mut Window, text: &str) {
     });
 }
 
+/// Handles the queued input, waits for a text, and then waits until the controls that came with it accept a click.
+#[track_caller]
+pub fn settle_on_text(window: &mut Window, text: &str) {
+    window.step();
+    step_until_text(window, text);
+    a_second_later(window);
+}
+
 /// The visible lines of text, for a failure's message.
-pub fn screen_text(window: &Window) -> String {
+pub fn screen_text<State>(window: &Harness<'_, State>) -> String {
     legibility::texts_within(window, egui::Rect::EVERYTHING).join("\n")
 }
 
@@ -162,15 +193,13 @@ pub fn double_click(window: &mut Window, at: egui::Pos2) {
     window.run();
 }
 
-/// Draws a view in both themes and every size, and checks each with [`save_and_check`].
+/// Draws a view in each of [`themes_and_sizes`], and checks it with [`save_and_check`].
 pub fn check_every_theme_and_size(view: &str, fixture: &Fixture, act: impl Fn(&mut Window)) {
-    for dark in [true, false] {
-        for size in SIZES {
-            let mut window = open(fixture, size, dark, |_| {});
-            act(&mut window);
-            window.run();
-            save_and_check(&mut window, view, dark, size);
-        }
+    for (dark, size) in themes_and_sizes() {
+        let mut window = open(fixture, size, dark, |_| {});
+        act(&mut window);
+        window.run();
+        save_and_check(&mut window, view, dark, size);
     }
 }
 

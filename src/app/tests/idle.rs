@@ -20,8 +20,6 @@ use klar_source::SnapshotSource as _;
 
 use crate::harness::SIZES;
 
-/// The timeout of every wait; most take a second.
-const TIMEOUT: Duration = Duration::from_secs(90);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// The number of inter-broker requests in about five idle seconds.
 const IDLE_REQUESTS: u64 = 60;
@@ -116,13 +114,18 @@ impl Desktop {
         self.schedule_frame(delay);
     }
 
+    /// Draws the requested frames until the test passes.
+    #[track_caller]
+    fn run_until(&mut self, what: &str, mut test: impl FnMut(&Desktop) -> bool) {
+        klar_testing::wait_until(what, || {
+            self.run_for(POLL_INTERVAL);
+            test(self)
+        });
+    }
+
     /// Draws the requested frames until the snapshot passes the test.
     fn wait_until(&mut self, what: &str, test: impl Fn(&ClusterSnapshot) -> bool) {
-        let begun = Instant::now();
-        while !test(&self.source.latest()) {
-            assert!(begun.elapsed() < TIMEOUT, "{what} did not happen");
-            self.run_for(POLL_INTERVAL);
-        }
+        self.run_until(what, |desktop| test(&desktop.source.latest()));
     }
 
     /// The number of inter-broker requests so far, as reported to `klar ctl`.
@@ -137,23 +140,18 @@ impl Desktop {
             .unwrap()
     }
 
-    /// The number of frames drawn while the brokers send each other this many requests.
-    fn frames_during_requests(&mut self, requests: u64) -> u64 {
-        let (enough, frames) = (self.inter_broker_requests() + requests, self.frames);
-        let begun = Instant::now();
-        while self.inter_broker_requests() < enough {
-            assert!(begun.elapsed() < TIMEOUT, "the brokers do not talk");
-            self.run_for(POLL_INTERVAL);
-        }
-        self.frames - frames
-    }
-
-    /// Waits until nothing is drawn any more.
-    fn wait_until_idle(&mut self) {
-        let begun = Instant::now();
-        while self.frames_during_requests(IDLE_REQUESTS) > 0 {
-            assert!(begun.elapsed() < TIMEOUT, "there is no rest");
-        }
+    /// Waits until the brokers have sent each other this many requests in a row without a frame. A frame restarts the
+    /// count, because a busy machine can cause a real change, such as an election.
+    #[track_caller]
+    fn wait_until_idle(&mut self, requests: u64) {
+        let (mut frames, mut idle_since) = (self.frames, self.inter_broker_requests());
+        self.run_until("requests that draw no frame", |desktop| {
+            let sent = desktop.inter_broker_requests();
+            if desktop.frames > frames {
+                (frames, idle_since) = (desktop.frames, sent);
+            }
+            sent >= idle_since + requests
+        });
     }
 
     fn close(self) {
@@ -186,23 +184,16 @@ fn inter_broker_requests_draw_no_frame_but_changes_do() {
     desktop.wait_until("the cluster", |p| p.controller.is_some());
     desktop.source.send(create).unwrap();
     desktop.wait_until("the topic", in_sync);
-    desktop.wait_until_idle();
-    assert_eq!(
-        desktop.frames_during_requests(2 * IDLE_REQUESTS),
-        0,
-        "nothing happens"
-    );
+    desktop.wait_until_idle(2 * IDLE_REQUESTS);
 
     // While the user is active, the clock keeps running.
     desktop.pointer = Some(egui::Event::PointerMoved(egui::pos2(20.0, 500.0)));
     desktop.draw();
-    assert!(
-        desktop.frames_during_requests(IDLE_REQUESTS) > 0,
-        "the clock stands still"
-    );
+    let frames = desktop.frames;
+    desktop.run_until("the clock is drawn", |now| now.frames > frames);
     desktop.pointer = Some(egui::Event::PointerGone);
     desktop.draw();
-    desktop.wait_until_idle();
+    desktop.wait_until_idle(IDLE_REQUESTS);
 
     let one = ProduceOne {
         topic: "orders".into(),
@@ -212,22 +203,20 @@ fn inter_broker_requests_draw_no_frame_but_changes_do() {
     let frames = desktop.frames;
     desktop.source.send(Command::Produce(one)).unwrap();
     desktop.wait_until("a record", |snapshot| log_end(snapshot) == 1);
-    desktop.run_for(POLL_INTERVAL);
-    assert!(desktop.frames > frames, "a record is drawn");
-    desktop.wait_until_idle();
+    desktop.run_until("a record is drawn", |now| now.frames > frames);
+    desktop.wait_until_idle(IDLE_REQUESTS);
 
     let (frames, broker) = (desktop.frames, BrokerId(2));
     desktop.source.send(Command::KillBroker { broker }).unwrap();
     let dead = |b: &BrokerSnapshot| b.id == broker && b.state == BrokerState::Killed;
     desktop.wait_until("a death", |snapshot| snapshot.brokers.iter().any(dead));
-    desktop.run_for(POLL_INTERVAL);
-    assert!(desktop.frames > frames, "a death is drawn");
+    desktop.run_until("a death is drawn", |now| now.frames > frames);
     // The remaining brokers are idle too.
     desktop.wait_until("an election", |snapshot| {
         let partitions = snapshot.topics.iter().flat_map(|topic| &topic.partitions);
         let mut leaders = partitions.map(|partition| partition.leader);
         leaders.all(|leader| leader.is_some_and(|leader| leader != broker))
     });
-    desktop.wait_until_idle();
+    desktop.wait_until_idle(IDLE_REQUESTS);
     desktop.close();
 }

@@ -17,10 +17,11 @@ use crate::failover_story::{LiveWindow, TOPIC, in_sync, orders_gen};
 use crate::fixture::{Fixture, fake_topic};
 use crate::harness::{
     SIZES, Window, check_every_theme_and_size, open, screen_text, screenshot_path,
-    screenshots_are_wanted,
+    screenshots_are_wanted, step_until,
 };
 
-/// How often a test looks whether its export has finished, and how many times at most.
+/// How often a test looks whether its export has finished, and how many times at most. Drawing a GIF is a long
+/// computation, so it gets more time than other waits, and few frames compete with it.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 const MAX_POLLS: u32 = 3_000;
 const FRAMES_DURING_FAILOVER: usize = 60;
@@ -44,25 +45,16 @@ fn start_saving(window: &mut Window, kind: ImageKind, path: &Path) {
     window.step();
 }
 
-fn step_until(window: &mut Window, what: &str, test: impl Fn(&Window) -> bool) {
+fn wait_until_saved(window: &mut Window) {
     for _ in 0..MAX_POLLS {
         window.step();
-        if test(window) {
+        assert!(window.query_by_label("NOT_EXPORTED").is_none());
+        if window.query_by_label("File to write").is_none() {
             return;
         }
         std::thread::sleep(POLL_INTERVAL);
     }
-    panic!(
-        "{what} did not happen; the window shows:\n{}",
-        screen_text(window)
-    );
-}
-
-fn wait_until_saved(window: &mut Window) {
-    step_until(window, "saving", |window| {
-        assert!(window.query_by_label("NOT_EXPORTED").is_none());
-        window.query_by_label("File to write").is_none()
-    });
+    panic!("the image was not saved:\n{}", screen_text(window));
 }
 
 pub fn save_image(live: &mut LiveWindow, kind: ImageKind, path: &Path) {
@@ -133,6 +125,7 @@ fn a_path_that_cannot_be_written_is_reported_in_the_dialog() {
     ] {
         let mut window = open(&three_brokers(), SIZES[0], true, |_| {});
         start_saving(&mut window, ImageKind::Diagram, &path);
+        window.step();
         step_until(&mut window, advice, |window| {
             window.query_by_label_contains(advice).is_some()
         });

@@ -16,7 +16,7 @@ use klar_source::SnapshotSource as _;
 
 use crate::cluster::{healthy, palette, show};
 use crate::fixture::{Fixture, NOW_MS, fake_topic};
-use crate::harness::{SIZES, Window, a_second_later, open, save_screenshot};
+use crate::harness::{SIZES, Window, a_second_later, open, save_screenshot, themes_and_sizes};
 use crate::legibility::problems_within;
 use crate::three_brokers::log_of;
 use crate::{consumers, groups};
@@ -357,20 +357,18 @@ fn check_legible(window: &mut Window, name: &str, dark: bool, size: egui::Vec2) 
 
 #[test]
 fn keys_and_client_boxes_in_every_theme_and_size() {
-    for dark in [true, false] {
-        for size in SIZES {
-            let mut window = open(&cars(), size, dark, |_| {});
-            show(&mut window);
-            check_legible(&mut window, "keys-cluster", dark, size);
-            let key = RecordKey::from_bytes(b"bike-20");
-            window.state_mut().state_mut().key_palette.follow(key);
-            window.run();
-            check_legible(&mut window, "keys-followed", dark, size);
-            log_of(&mut window, "cars", SelectedItem::Nothing);
-            check_legible(&mut window, "keys-log-followed", dark, size);
-            window.key_press(Key::Escape);
-            window.run();
-            check_legible(&mut window, "keys-log", dark, size);
-        }
+    for (dark, size) in themes_and_sizes() {
+        let mut window = open(&cars(), size, dark, |_| {});
+        show(&mut window);
+        check_legible(&mut window, "keys-cluster", dark, size);
+        let key = RecordKey::from_bytes(b"bike-20");
+        window.state_mut().state_mut().key_palette.follow(key);
+        window.run();
+        check_legible(&mut window, "keys-followed", dark, size);
+        log_of(&mut window, "cars", SelectedItem::Nothing);
+        check_legible(&mut window, "keys-log-followed", dark, size);
+        window.key_press(Key::Escape);
+        window.run();
+        check_legible(&mut window, "keys-log", dark, size);
     }
 }

@@ -33,7 +33,7 @@ pub fn is_fully_visible(window: &Window, text: &str) -> bool {
 }
 
 /// The visible lines of text within a part of the window.
-pub fn texts_within(window: &Window, part: Rect) -> Vec<String> {
+pub fn texts_within<State>(window: &egui_kittest::Harness<'_, State>, part: Rect) -> Vec<String> {
     let lines = lines(window.output()).into_iter();
     let lines = lines.filter(|line| line.is_visible() && part.contains_rect(line.visible));
     lines.map(|line| line.text).collect()

@@ -21,7 +21,8 @@ use crate::failover_story::LiveWindow;
 use crate::fixture::{Fixture, NOW_MS, fake_topic};
 use crate::groups::group;
 use crate::harness::{
-    SIZES, Window, a_second_later, open, save_screenshot, step_until_text, type_over,
+    SIZES, Window, a_second_later, open, save_screenshot, step_until_text, themes_and_sizes,
+    type_over,
 };
 use crate::legibility::problems;
 
@@ -231,17 +232,15 @@ pub fn at_a_question(size: Vec2, dark: bool) -> Window {
 
 #[test]
 fn every_phase_in_every_theme_and_size() {
-    for dark in [true, false] {
-        for size in SIZES {
-            for (name, go, phase) in PHASE_SETUPS {
-                let scripted = ScriptedCluster::new();
-                let mut window = open(&scripted.fixture, size, dark, |_| {});
-                go(&scripted, &mut window);
-                assert_eq!(shown(&mut window), Some(phase), "{name}, {size:?}");
-                let place = format!("{name}, {size:?}");
-                save_screenshot(&mut window, &format!("lesson-{name}"), dark, size);
-                assert_eq!(problems(&window), Vec::<String>::new(), "{place}");
-            }
+    for (dark, size) in themes_and_sizes() {
+        for (name, go, phase) in PHASE_SETUPS {
+            let scripted = ScriptedCluster::new();
+            let mut window = open(&scripted.fixture, size, dark, |_| {});
+            go(&scripted, &mut window);
+            assert_eq!(shown(&mut window), Some(phase), "{name}, {size:?}");
+            let place = format!("{name}, {size:?}");
+            save_screenshot(&mut window, &format!("lesson-{name}"), dark, size);
+            assert_eq!(problems(&window), Vec::<String>::new(), "{place}");
         }
     }
 }

@@ -62,7 +62,7 @@ fn the_timeline_looks_as_it_did() {
 
 /// Three brokers, of which one was killed, in the smallest window.
 fn small(dark: bool) -> Window {
-    open(&shop(), SIZES[2], dark, |_| {})
+    open(&shop().with_full_history(), SIZES[2], dark, |_| {})
 }
 
 fn a_few_frames(window: &mut Window) {

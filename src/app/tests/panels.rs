@@ -12,10 +12,6 @@ use crate::fixture::{Fixture, NOW_MS, fake_topic};
 use crate::harness::{SIZES, Window, check_every_theme_and_size, click_at, open};
 use crate::legibility::is_fully_visible;
 
-/// The time limit for drawing a value of 860 KiB in an unoptimised build. It once took half a second per key press when
-/// optimised.
-const LONG_VALUE_FRAME_MS: u128 = 250;
-
 fn outcome(id: u64, result: Result<&str, Failure>) -> CommandOutcome {
     let result = result.map(|sentence| CommandSuccess {
         sentence: sentence.into(),
@@ -354,7 +350,7 @@ fn the_produce_button_keeps_what_is_typed_and_takes_the_topic() {
 }
 
 #[test]
-fn a_long_value_is_sent_unchanged_and_costs_no_long_frame() {
+fn a_long_value_is_sent_unchanged_and_is_not_laid_out() {
     let fixture = Fixture::shop();
     let long = "x".repeat(860 * 1024);
     let value = long.clone().into_bytes();
@@ -366,10 +362,20 @@ fn a_long_value_is_sent_unchanged_and_costs_no_long_frame() {
         });
     });
     window.get_by_label("860 KiB, sent unchanged");
-    let before = std::time::Instant::now();
-    window.step();
-    let took_ms = before.elapsed().as_millis();
-    assert!(took_ms < LONG_VALUE_FRAME_MS, "{took_ms} ms");
+    // Laying out the value would make every frame slow.
+    let painted_bytes = window
+        .output()
+        .shapes
+        .iter()
+        .map(|clipped| match &clipped.shape {
+            egui::Shape::Text(text) => text.galley.text().len(),
+            _ => 0,
+        });
+    let painted_bytes: usize = painted_bytes.sum();
+    assert!(
+        (1..long.len() / 10).contains(&painted_bytes),
+        "{painted_bytes} bytes"
+    );
     window.get_by_label("Replace the record value").click();
     window.run();
     window.get_by_label("Record value").focus();

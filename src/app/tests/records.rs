@@ -11,7 +11,7 @@ use klar_inspect::*;
 
 use crate::fixture::{Fixture, NOW_MS};
 use crate::harness::{
-    SIZES, Window, a_second_later, check_every_theme_and_size, open, step_until, step_until_text,
+    SIZES, Window, a_second_later, check_every_theme_and_size, open, settle_on_text, step_until,
     type_over,
 };
 
@@ -185,13 +185,6 @@ fn file(dir: &tempfile::TempDir, name: &str, text: &str) -> PathBuf {
 
 const ORDERS: &str = "id,sku,qty,time\n7,bike-17,2,2026-11-21 09:30\n8,bell-3,1,2026-11-21 09:31\n";
 
-#[track_caller]
-fn wait_for(window: &mut Window, text: &str) {
-    window.run();
-    step_until_text(window, text);
-    window.run();
-}
-
 /// A window with the dialog open on a file, for orders.
 fn importing(fixture: &Fixture, path: &Path) -> Window {
     let path = path.to_owned();
@@ -209,16 +202,16 @@ fn importing_in_every_theme_and_size() {
     check_every_theme_and_size("import-records", &Fixture::shop(), |window| {
         let dialog = DialogKind::ImportRecords(Some(path.clone()), Some("orders".into()));
         window.state_mut().state_mut().dialog = Some(dialog);
-        wait_for(window, "Line 4: key 7");
+        settle_on_text(window, "Line 4: key 7");
     });
     let wrong = "id,qty\n7,2\n8,many\n";
     let path = file(&dir, "wrong.csv", wrong);
     check_every_theme_and_size("import-wrong", &Fixture::shop(), |window| {
         let dialog = DialogKind::ImportRecords(Some(path.clone()), Some("returns".into()));
         window.state_mut().state_mut().dialog = Some(dialog);
-        wait_for(window, "Line 2: key 7");
+        settle_on_text(window, "Line 2: key 7");
         choose(window, "Use qty as: JSON string", "JSON number");
-        wait_for(window, "is not a number");
+        settle_on_text(window, "is not a number");
     });
     check_every_theme_and_size("import-empty", &Fixture::shop(), |window| {
         window.state_mut().state_mut().dialog = Some(DialogKind::ImportRecords(None, None));
@@ -243,7 +236,7 @@ fn a_file_dropped_on_a_topic_is_imported_into_it() {
     hover(&mut window, &path, at);
     window.get_by_label("Import orders.csv into payments");
     drop_at(&mut window, &path, at);
-    wait_for(&mut window, "Line 2: key 7");
+    settle_on_text(&mut window, "Line 2: key 7");
     assert_eq!(fixture.commands(), []);
     window.get_by_label("Import").click();
     window.run();
@@ -266,11 +259,11 @@ fn what_a_column_becomes_is_changed_and_shown_at_once() {
     let path = file(&dir, "orders.csv", ORDERS);
     let fixture = Fixture::shop();
     let mut window = importing(&fixture, &path);
-    wait_for(&mut window, r#""qty":"2""#);
+    settle_on_text(&mut window, r#""qty":"2""#);
     choose(&mut window, "Use qty as: JSON string", "JSON number");
-    wait_for(&mut window, r#""qty":2"#);
+    settle_on_text(&mut window, r#""qty":2"#);
     choose(&mut window, "Use sku as: JSON string", "Key");
-    wait_for(&mut window, "Line 2: key bike-17");
+    settle_on_text(&mut window, "Line 2: key bike-17");
     window.get_by_label("Use id as: JSON string");
     window.get_by_label("Import").click();
     window.run();
@@ -289,9 +282,9 @@ fn an_invalid_line_is_named_and_nothing_is_sent_until_it_is_skipped() {
     let path = file(&dir, "orders.csv", "id,qty\n7,2\n8,many\n9,3\n");
     let fixture = Fixture::shop();
     let mut window = importing(&fixture, &path);
-    wait_for(&mut window, "Line 2: key 7");
+    settle_on_text(&mut window, "Line 2: key 7");
     choose(&mut window, "Use qty as: JSON string", "JSON number");
-    wait_for(&mut window, "Line 3, column qty: many is not a number");
+    settle_on_text(&mut window, "Line 3, column qty: many is not a number");
     window.get_by_label("Import").click();
     window.run();
     assert_eq!(fixture.commands(), []);
@@ -312,10 +305,10 @@ fn a_file_corrected_in_another_program_is_read_again() {
     let dir = tempfile::tempdir().unwrap();
     let path = file(&dir, "orders.csv", "key,value,partition\n7,bike,x\n");
     let mut window = importing(&Fixture::shop(), &path);
-    wait_for(&mut window, "x is not a partition");
+    settle_on_text(&mut window, "x is not a partition");
     file(&dir, "orders.csv", "key,value,partition\n7,bike,0\n");
     window.event(egui::Event::WindowFocused(true));
-    wait_for(&mut window, "Line 2: key 7");
+    settle_on_text(&mut window, "Line 2: key 7");
     assert!(!shows(&window, "is not a partition"));
     // So is one that was corrected while the dialog was closed.
     window.state_mut().state_mut().dialog = None;
@@ -323,7 +316,7 @@ fn a_file_corrected_in_another_program_is_read_again() {
     file(&dir, "orders.csv", "key,value,partition\n8,bell,0\n");
     let dialog = DialogKind::ImportRecords(Some(path), Some("orders".into()));
     window.state_mut().state_mut().dialog = Some(dialog);
-    wait_for(&mut window, "Line 2: key 8");
+    settle_on_text(&mut window, "Line 2: key 8");
 }
 
 #[test]
@@ -337,7 +330,7 @@ fn a_new_topic_gets_the_partitions_that_the_imported_file_names() {
             Some("returns".into()),
         ));
     });
-    wait_for(&mut window, "Line 2: key 7");
+    settle_on_text(&mut window, "Line 2: key 7");
     window.get_by_label("Import").click();
     window.run();
     let sent = fixture.commands();
@@ -355,7 +348,7 @@ fn a_new_topic_is_created_before_records_are_written_to_it() {
     let mut window = open(&fixture, SIZES[0], true, |_| {});
     // That spot is not a drop target, so the dialog asks for the topic.
     drop_at(&mut window, &path, egui::pos2(700.0, 20.0));
-    wait_for(&mut window, "Line 2: key 7");
+    settle_on_text(&mut window, "Line 2: key 7");
     window.get_by_label("Choose a topic, or enter a new name.");
     assert!(window.get_by_label("Topic to write to").is_focused());
     window
@@ -463,7 +456,7 @@ fn an_existing_file_is_replaced_only_after_confirmation() {
     });
     type_over(&mut window, "Output file", path.to_str().unwrap());
     window.get_by_label("Export").click();
-    wait_for(&mut window, "orders.csv already exists.");
+    settle_on_text(&mut window, "orders.csv already exists.");
     assert_eq!(fixture.commands(), []);
     window.get_by_label("Replace it").click();
     window.run();
@@ -480,7 +473,7 @@ fn old_records_are_not_lost_to_retention() {
     let path = file(&dir, "orders.csv", &ORDERS.replace("2026-11", "2019-11"));
     let fixture = Fixture::shop();
     let mut window = importing(&fixture, &path);
-    wait_for(&mut window, "Retention will soon delete these records");
+    settle_on_text(&mut window, "Retention will soon delete these records");
     window.get_by_label("Keep them forever").click();
     window.run();
     window.get_by_label("Import").click();

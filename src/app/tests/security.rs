@@ -13,8 +13,7 @@ use klar_inspect::*;
 
 use crate::fixture::{Fixture, NOW_MS};
 use crate::harness::{
-    SIZES, Window, a_second_later, open, press_on_view, save_and_check, screenshots_are_wanted,
-    type_over,
+    SIZES, Window, a_second_later, open, press_on_view, save_and_check, themes_and_sizes, type_over,
 };
 use crate::remote::fake::make_remote;
 
@@ -273,24 +272,18 @@ fn every_screen_is_legible() {
         ("doctor", |state| state.clients_tab = ClientsTab::Doctor),
         ("rack", |state| state.open_broker(BrokerId(1))),
     ];
-    // The themes have the same layout, so the light one is only worth its time for screenshots.
-    for dark in [true, false]
-        .into_iter()
-        .filter(|dark| *dark || screenshots_are_wanted())
-    {
-        for size in SIZES {
-            let mut window = open(&secured_shop(), size, dark, |_| {});
-            for (name, show) in screens {
-                show(window.state_mut().state_mut());
-                window.run();
-                save_and_check(&mut window, &format!("security-{name}"), dark, size);
-            }
-            assert!(window.query_all_by_label("eu-west-1a").next().is_some());
-            let mut window = open(&Fixture::shop(), size, dark, |state| {
-                state.go_to(ViewKey::Security)
-            });
-            save_and_check(&mut window, "security-off", dark, size);
+    for (dark, size) in themes_and_sizes() {
+        let mut window = open(&secured_shop(), size, dark, |_| {});
+        for (name, show) in screens {
+            show(window.state_mut().state_mut());
+            window.run();
+            save_and_check(&mut window, &format!("security-{name}"), dark, size);
         }
+        assert!(window.query_all_by_label("eu-west-1a").next().is_some());
+        let mut window = open(&Fixture::shop(), size, dark, |state| {
+            state.go_to(ViewKey::Security)
+        });
+        save_and_check(&mut window, "security-off", dark, size);
     }
 }
 

@@ -2,7 +2,7 @@
 //!
 //! `make pictures ARGS='--ignored stage::every'` saves every step of every lesson.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use egui::accesskit::Role;
 use egui::{Key, Modifiers};
@@ -20,8 +20,6 @@ use crate::failover_story::LiveWindow;
 use crate::harness::{SIZES, save_screenshot, screen_text, screenshots_are_wanted};
 use crate::legibility::problems;
 use crate::lessons::first_answer;
-
-const TIMEOUT: Duration = Duration::from_secs(90);
 
 /// Something that the learner does during a task.
 #[derive(Clone, Copy)]
@@ -92,8 +90,7 @@ impl LessonTaker {
     }
 
     fn wait(&mut self, what: &str, mut is_there: impl FnMut(&mut LessonTaker) -> bool) {
-        let begun = Instant::now();
-        loop {
+        klar_testing::eventually_ok(what, || {
             self.live.window.step();
             let failure = self
                 .state()
@@ -102,15 +99,10 @@ impl LessonTaker {
                 .and_then(|active| active.run.failure());
             assert_eq!(failure, None);
             if is_there(self) {
-                return;
+                return Ok(());
             }
-            assert!(
-                begun.elapsed() < TIMEOUT,
-                "{what} did not happen; the window shows:\n{}",
-                screen_text(&self.live.window)
-            );
-            std::thread::sleep(Duration::from_millis(50));
-        }
+            Err(screen_text(&self.live.window))
+        });
     }
 
     fn wait_for_phase(&mut self, phase: LessonPhase) {

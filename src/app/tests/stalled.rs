@@ -17,8 +17,6 @@ use crate::numbers::{CheckedWindow, TOPIC, all_in_sync, partitions, producer, to
 const ACKED: i64 = 300;
 /// Changes of a link during the stall, each an event or more.
 const CHANGES: u32 = EVENTS_KEPT as u32 + 200;
-/// The longest time that a snapshot may take.
-const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Produces one record to a topic that nobody else writes to. The command finishes once all replicas have it.
 fn record(number: i64) -> Command {
@@ -50,7 +48,9 @@ fn quiet_topic(snapshot: &ClusterSnapshot) -> &PartitionSnapshot {
 #[test]
 fn a_window_that_stalls_is_shown_everything_at_once() {
     let dir = tempfile::tempdir().unwrap();
-    let mut watched = CheckedWindow::open(dir.path());
+    // A broker that a busy machine got fenced would lack records.
+    let session = ("broker.session.timeout.ms".into(), "60000".into());
+    let mut watched = CheckedWindow::with_settings(dir.path(), vec![session]);
     let made = Arc::new(AtomicUsize::new(0));
     let counted = Arc::clone(&made);
     watched.source.on_news(Box::new(move || {
@@ -87,11 +87,9 @@ fn a_window_that_stalls_is_shown_everything_at_once() {
 
     // The window resumes. Every read requests the next snapshot.
     watched.source.latest();
-    let begun = Instant::now();
-    while made.load(Ordering::Relaxed) == made_before + made_meanwhile {
-        assert!(begun.elapsed() < TIMEOUT, "no picture came");
-        std::thread::sleep(Duration::from_millis(1));
-    }
+    klar_testing::wait_until("a snapshot", || {
+        made.load(Ordering::Relaxed) > made_before + made_meanwhile
+    });
     let first = watched.source.latest();
     let json = watched.ctl_snapshot();
     assert_up_to_date(&first, &json);
@@ -162,9 +160,7 @@ fn acked_per_s(behavior: WindowBehavior) -> f64 {
         let acked = json.0["producers"][0]["acked"].as_u64().unwrap();
         (Instant::now(), acked)
     };
-    while acked(&watched).1 < 10_000 {
-        std::thread::sleep(Duration::from_millis(20));
-    }
+    klar_testing::wait_until("the warm-up", || acked(&watched).1 >= 10_000);
     if behavior == WindowBehavior::Stalled {
         watched.draw();
     }

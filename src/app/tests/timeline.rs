@@ -11,7 +11,7 @@ use klar_source::SnapshotSource as _;
 
 use crate::fixture::Fixture;
 use crate::harness::{
-    SIZES, Window, check_every_theme_and_size, double_click, open, step_until_text, type_over,
+    SIZES, Window, check_every_theme_and_size, double_click, open, settle_on_text, type_over,
 };
 use crate::three_brokers::{self, DEAD};
 
@@ -105,7 +105,7 @@ fn what_is_shown_is_exported_to_a_file() {
     window.run();
     name_file(&mut window, path.to_str().unwrap());
     window.get_by_label("Export").click();
-    wait_for(
+    settle_on_text(
         &mut window,
         &format!("2 events written to {}.", path.display()),
     );
@@ -124,7 +124,7 @@ fn a_file_that_cannot_be_written_is_named_with_the_cause() {
     window.run();
     name_file(&mut window, "/no/such/place/events.txt");
     window.get_by_label("Export").click();
-    wait_for(
+    settle_on_text(
         &mut window,
         "/no/such/place/events.txt: No such file or directory",
     );
@@ -132,13 +132,6 @@ fn a_file_that_cannot_be_written_is_named_with_the_cause() {
         window.state_mut().state_mut().dialog,
         Some(DialogKind::ExportEvents)
     );
-}
-
-#[track_caller]
-fn wait_for(window: &mut Window, text: &str) {
-    window.run();
-    step_until_text(window, text);
-    window.run();
 }
 
 #[test]

@@ -11,7 +11,7 @@ use klar_inspect::{
 };
 
 use crate::fixture::{Fixture, fake_topic};
-use crate::harness::{SIZES, Window, open, save_and_check};
+use crate::harness::{SIZES, Window, open, save_and_check, themes_and_sizes};
 
 /// The number of frames until requested data is in a snapshot and drawn.
 const FRAMES: usize = 4;
@@ -41,14 +41,12 @@ fn screenshots(
     setup: impl Fn(&mut UiState),
     act: impl Fn(&mut Window),
 ) {
-    for dark in [true, false] {
-        for size in SIZES {
-            let mut window = open(fixture, size, dark, &setup);
-            settle(&mut window);
-            act(&mut window);
-            settle(&mut window);
-            save_and_check(&mut window, view, dark, size);
-        }
+    for (dark, size) in themes_and_sizes() {
+        let mut window = open(fixture, size, dark, &setup);
+        settle(&mut window);
+        act(&mut window);
+        settle(&mut window);
+        save_and_check(&mut window, view, dark, size);
     }
 }
 

@@ -16,7 +16,9 @@ use klar_inspect::*;
 use crate::cluster::healthy_with;
 use crate::fixture::{Fixture, NOW_MS, fake_topic};
 use crate::groups::{commit, group, member};
-use crate::harness::{SIZES, Window, a_second_later, open, press_on_view, save_screenshot};
+use crate::harness::{
+    SIZES, Window, a_second_later, open, press_on_view, save_screenshot, themes_and_sizes,
+};
 use crate::legibility::problems;
 
 /// The batches and the marker of one transaction, as distances from the log's end.
@@ -270,16 +272,14 @@ fn screenshots(
     act: impl Fn(&mut Window),
 ) {
     let mut found = Vec::new();
-    for dark in [true, false] {
-        for size in SIZES {
-            let mut window = open(fixture, size, dark, &setup);
-            settle(&mut window);
-            act(&mut window);
-            settle(&mut window);
-            save_screenshot(&mut window, view, dark, size);
-            let here = problems(&window).into_iter();
-            found.extend(here.map(|fault| format!("{size:?}: {fault}")));
-        }
+    for (dark, size) in themes_and_sizes() {
+        let mut window = open(fixture, size, dark, &setup);
+        settle(&mut window);
+        act(&mut window);
+        settle(&mut window);
+        save_screenshot(&mut window, view, dark, size);
+        let here = problems(&window).into_iter();
+        found.extend(here.map(|fault| format!("{size:?}: {fault}")));
     }
     assert!(found.is_empty(), "{view}:\n{}", found.join("\n"));
 }

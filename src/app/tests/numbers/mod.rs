@@ -20,7 +20,6 @@ use std::net::Ipv4Addr;
 use std::os::unix::net::UnixStream;
 use std::path::Path;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
 
 use frame::FrameContent;
 use klar_app::App;
@@ -40,7 +39,6 @@ use crate::fixture::fake_topic;
 use crate::harness::{SIZES, Window, step_until, window_on};
 use crate::pinned_source::PinnedSource;
 
-const TIMEOUT: Duration = Duration::from_secs(90);
 /// The number of frames drawn at each stage of the faulty run after its condition holds.
 const EXTRA_FRAMES: usize = SCREENS.len();
 
@@ -111,13 +109,17 @@ pub struct CheckedWindow {
 
 impl CheckedWindow {
     pub fn open(dir: &Path) -> CheckedWindow {
+        CheckedWindow::with_settings(dir, Vec::new())
+    }
+
+    pub fn with_settings(dir: &Path, settings: Vec<(String, String)>) -> CheckedWindow {
         let cluster = Cluster::start(ClusterConfig {
             data_dir: Some(dir.to_path_buf()),
             listen: Ipv4Addr::LOCALHOST.into(),
             port: 0,
             brokers: Some(3),
             durability: Durability::Os,
-            settings: Vec::new(),
+            settings,
             stay_after_crash: false,
         })
         .unwrap();
@@ -174,10 +176,7 @@ impl CheckedWindow {
 
     /// Checks frame after frame until a snapshot passes the test, and then some more.
     pub fn check_until(&mut self, what: &str, test: impl Fn(&ClusterSnapshot) -> bool) {
-        let begun = Instant::now();
-        while !test(&self.check_frame()) {
-            assert!(begun.elapsed() < TIMEOUT, "{what} did not happen");
-        }
+        klar_testing::wait_until(what, || test(&self.check_frame()));
         for _ in 0..EXTRA_FRAMES {
             self.check_frame();
         }
@@ -186,9 +185,8 @@ impl CheckedWindow {
     /// Compares frames with what the `klar ctl` socket returns until one matches. On an idle cluster, the next one
     /// does.
     fn check_against_ctl(&mut self) {
-        let begun = Instant::now();
         let mut same = BTreeSet::new();
-        while same.len() < SCREENS.len() {
+        klar_testing::eventually_ok("every screen to match klar ctl", || {
             let json = self.ctl_snapshot();
             let (screen, frame) = self.draw();
             let number = self.pinned.drawn().event_number;
@@ -196,9 +194,11 @@ impl CheckedWindow {
             if verdict.mismatches.is_empty() && json.number("event_number") == number as i64 {
                 same.insert((self.frames - 1) % SCREENS.len());
             }
-            let faults = verdict.mismatches.join("\n");
-            assert!(begun.elapsed() < TIMEOUT, "{screen:?}:\n{faults}");
-        }
+            if same.len() == SCREENS.len() {
+                return Ok(());
+            }
+            Err(format!("{screen:?}:\n{}", verdict.mismatches.join("\n")))
+        });
     }
 
     /// Draws the current screen until it shows this text.

@@ -6,8 +6,8 @@ use klar_inspect::RegistryCommand;
 
 use super::shop::{order_id, order_json, order_schema};
 use super::*;
+use crate::harness::settle_on_text;
 use crate::pinned_source::PinnedSource;
-use crate::remote::live::wait_for;
 
 #[test]
 fn a_user_filters_avro_records_and_follows_one_through_all_topics() {
@@ -35,27 +35,27 @@ fn a_user_filters_avro_records_and_follows_one_through_all_topics() {
     let mut app = source.app().with_frozen_clock();
     app.state_mut().go_to(klar_app::state::ViewKey::Topics);
     let mut window = source.open_window(app, SIZES[0]);
-    wait_for(&mut window, "payments, 2, 1,");
+    settle_on_text(&mut window, "payments, 2, 1,");
     state(&mut window).open_tab("orders", TopicTab::Records);
-    wait_for(&mut window, "7 records · all 7 scanned");
-    wait_for(
+    settle_on_text(&mut window, "7 records · all 7 scanned");
+    settle_on_text(
         &mut window,
         "Cannot decode: schema id 41 is not in the registry.",
     );
-    wait_for(&mut window, "value: Avro, orders-value v1");
+    settle_on_text(&mut window, "value: Avro, orders-value v1");
 
     window.get_by_label(FILTER).focus();
     window.step();
     window.get_by_label(FILTER).type_text(OSLO);
     window.step();
     window.key_press(Key::Enter);
-    wait_for(&mut window, "2 matches · all 7 scanned");
-    wait_for(&mut window, "Skipped 1 record that cannot be decoded.");
+    settle_on_text(&mut window, "2 matches · all 7 scanned");
+    settle_on_text(&mut window, "Skipped 1 record that cannot be decoded.");
     window.get_by_label_contains(", o-89790, ").click();
-    wait_for(&mut window, "total, 249.90, decimal(9,2)");
+    settle_on_text(&mut window, "total, 249.90, decimal(9,2)");
 
     choose_from_menu(&mut window, "id, \"o-89790\"", "Find in all topics");
-    wait_for(&mut window, "2 matches · all 8 scanned");
+    settle_on_text(&mut window, "2 matches · all 8 scanned");
     window.get_by_label_contains(", payments, ").click();
-    wait_for(&mut window, "order, \"o-89790\", string");
+    settle_on_text(&mut window, "order, \"o-89790\", string");
 }

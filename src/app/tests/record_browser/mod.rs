@@ -14,7 +14,9 @@ use klar_app::state::{SelectedItem, TopicTab, UiState};
 use klar_inspect::{BrowseQuery, Command};
 
 use crate::fixture::Fixture;
-use crate::harness::{SIZES, Window, a_second_later, open, save_and_check, type_over};
+use crate::harness::{
+    SIZES, Window, a_second_later, open, save_and_check, themes_and_sizes, type_over,
+};
 
 const FILTER: &str = "Filter records";
 const OSLO: &str = r#"value.total > 100 && value.customer.city == "Oslo""#;
@@ -37,10 +39,9 @@ fn open_records(fixture: &Fixture) -> Window {
     open_records_in(fixture, SIZES[0], true)
 }
 
-/// Checks a state of the Records tab in every size, and in the light theme.
+/// Checks a state of the Records tab in each of [`themes_and_sizes`].
 fn check_sizes(view: &str, fixture: impl Fn() -> Fixture, act: impl Fn(&mut Window)) {
-    let dark = SIZES.map(|size| (size, true));
-    for (size, dark) in dark.into_iter().chain([(SIZES[1], false)]) {
+    for (dark, size) in themes_and_sizes() {
         let mut window = open_records_in(&fixture(), size, dark);
         act(&mut window);
         a_second_later(&mut window);

@@ -6,18 +6,12 @@ use klar_app::state::ViewKey;
 use klar_cluster::Cluster;
 use klar_cluster::sources::{RemoteClusterConfig, RemoteSource};
 
-use crate::harness::{SIZES, Window, a_second_later, step_until_text};
+use crate::harness::{SIZES, Window, a_second_later, settle_on_text};
 use crate::pinned_source::PinnedSource;
 
 #[track_caller]
-pub fn wait_for(window: &mut Window, label: &str) {
-    step_until_text(window, label);
-    a_second_later(window);
-}
-
-#[track_caller]
 fn click(window: &mut Window, label: &str) {
-    wait_for(window, label);
+    settle_on_text(window, label);
     window.get_by_label_contains(label).click_accesskit();
     a_second_later(window);
 }
@@ -43,14 +37,14 @@ fn a_user_reads_unlocks_and_deletes_a_topic() {
     for label in ["orders, 2, ≈ 3,", "Read-only Unlock", "Unlock for 60 min"] {
         click(&mut window, label);
     }
-    wait_for(&mut window, " Lock");
+    settle_on_text(&mut window, " Lock");
     click(&mut window, "More");
     click(&mut window, "Delete topic");
-    wait_for(&mut window, "Records: before ≈ 3, after none");
+    settle_on_text(&mut window, "Records: before ≈ 3, after none");
     assert!(cluster.snapshot().unwrap().topic("orders").is_some());
     window.get_by_label("Name to confirm").type_text("orders");
     a_second_later(&mut window);
     window.key_press(egui::Key::Enter);
-    wait_for(&mut window, "The cluster lists no topics");
+    settle_on_text(&mut window, "The cluster lists no topics");
     assert!(cluster.snapshot().unwrap().topic("orders").is_none());
 }

@@ -16,7 +16,9 @@ use klar_inspect::*;
 use klar_source::SnapshotSource as _;
 
 use crate::fixture::{Fixture, fake_topic};
-use crate::harness::{SIZES, Window, a_second_later, check_every_theme_and_size, open, type_over};
+use crate::harness::{
+    SIZES, Window, a_second_later, check_every_theme_and_size, open, settle_on_text, type_over,
+};
 
 const ID: &str = r#"{"name":"id","type":"string"}"#;
 const TOTAL: &str = r#"{"name":"total","type":"double"}"#;
@@ -353,7 +355,7 @@ fn only_visible_subjects_and_lines_are_laid_out() {
     let count = |window: &Window, text| window.query_all_by_label_contains(text).count();
     assert!((10..60).contains(&count(&window, "subject team-")));
     state(&mut window).open_subject("wide", None);
-    live::wait_for(&mut window, "\"f1\"");
+    settle_on_text(&mut window, "\"f1\"");
     assert!((2..60).contains(&count(&window, "\"name\"")));
     click(&mut window, "New version");
     assert!(shows(&window, "is too long to edit here"));

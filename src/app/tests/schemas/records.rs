@@ -3,8 +3,8 @@
 use klar_app::forms::produce::{FieldEncoding, ProduceMode};
 use klar_app::forms::subjects::latest_of;
 
-use super::live::wait_for;
 use super::*;
+use crate::harness::step_until;
 
 fn value_subject(choice: SubjectChoice) -> RecordSubjects {
     RecordSubjects {
@@ -111,7 +111,7 @@ fn import(window: &mut Window, dir: &tempfile::TempDir, lines: &str) {
     let path = dir.path().join("orders.jsonl");
     std::fs::write(&path, lines).unwrap();
     state(window).dialog = Some(DialogKind::ImportRecords(Some(path), Some("orders".into())));
-    wait_for(window, "Line 1: key");
+    settle_on_text(window, "Line 1: key");
 }
 
 #[test]
@@ -154,9 +154,10 @@ fn an_export_is_filtered_and_decoded_with_the_topics_formats() {
     type_over(&mut window, "Export filter", "value.total > 100");
     click(&mut window, "Decode keys and values");
     click(&mut window, "Export");
-    live::wait_until(&mut window, "the export", |_| {
+    step_until(&mut window, "the export", |_| {
         !fixture.commands().is_empty()
     });
+    a_second_later(&mut window);
     let [Command::ExportDecoded { plan, decoding, .. }] = &fixture.commands()[..] else {
         panic!("{:?}", fixture.commands());
     };

@@ -13,7 +13,7 @@ use klar_app::state::{ShareGroupTab, ThemeChoice, UiState};
 use klar_inspect::{Command, ShareCommand};
 
 use crate::fixture::Fixture;
-use crate::harness::{SIZES, Window, a_second_later, save_and_check, window_on};
+use crate::harness::{SIZES, Window, a_second_later, save_and_check, themes_and_sizes, window_on};
 
 fn open_as(
     fixture: &Fixture,
@@ -38,13 +38,11 @@ fn open(fixture: &Fixture, setup: impl Fn(&mut UiState)) -> Window {
     open_as(fixture, SIZES[0], true, setup)
 }
 
-/// Checks a screen in both themes and every size. It needs no history, which makes it faster than the harness's check.
+/// Checks a screen in each of [`themes_and_sizes`].
 fn check_screen(name: &str, fixture: &Fixture, setup: impl Fn(&mut UiState)) {
-    for dark in [true, false] {
-        for size in SIZES {
-            let mut window = open_as(fixture, size, dark, &setup);
-            save_and_check(&mut window, name, dark, size);
-        }
+    for (dark, size) in themes_and_sizes() {
+        let mut window = open_as(fixture, size, dark, &setup);
+        save_and_check(&mut window, name, dark, size);
     }
 }
 

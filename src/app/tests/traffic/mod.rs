@@ -379,7 +379,7 @@ fn a_capture_has_the_rows_that_were_listed_and_clear_forgets_them() {
     let path = dir.path().join("capture.jsonl");
     type_over(&mut window, "Output file", path.to_str().unwrap());
     window.get_by_label("Save").click();
-    crate::remote::live::wait_for(&mut window, "12 rows written to");
+    settle_on_text(&mut window, "12 rows written to");
     assert_ne!(state(&mut window).dialog, Some(DialogKind::SaveCapture));
     let text = std::fs::read_to_string(path).unwrap();
     let saved = text.lines().map(|line| serde_json::from_str(line).unwrap());
