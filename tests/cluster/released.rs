@@ -3,17 +3,22 @@
 //! `tests/released` has a folder for each release; `format-1` is that of 12957f8. Its `*.tar.gz` are data directories
 //! left by a clean stop; the `*.json` beside each says what must be read back. `ctl.json` lists commands of that
 //! release with their exit status and the JSON fields they printed: fields may be added, but none removed. The window's
-//! files are checked in `src/app/tests/released.rs`.
+//! files are checked in `src/app/tests/released.rs`. Each `library.rs` is a program, and runs here as a test.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::time::{Duration, Instant};
+use std::sync::Arc;
 
 use klar::inspect::EventKind;
 use klar::source::recording::SnapshotRecording;
+use klar_access::ClusterAccess;
+use klar_cluster::sources::LiveSource;
+use klar_source::SnapshotSource as _;
+use klar_source::lessons::{Lesson, LessonPhase, LessonRun};
+use klar_testing::{eventually, eventually_ok, wait_until};
 use klar_wire::ApiKey;
 use klar_wire::messages::fetch::FetchRequest;
 use klar_wire::records::RecordView;
@@ -22,10 +27,10 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use crate::client::{Client, fetch_request, request};
-use crate::program::{Klar, command, eventually, fresh_dir};
+use crate::http_call::fetch;
+use crate::program::{Klar, command, fresh_dir};
+use crate::tls::{address, dial};
 
-/// How long a command may take to produce the expected output.
-const TIMEOUT: Duration = Duration::from_secs(30);
 /// Disables retention, because a frozen directory eventually gets older than any retention time.
 const KEEP_ALL: [&str; 4] = [
     "--set",
@@ -33,6 +38,23 @@ const KEEP_ALL: [&str; 4] = [
     "--set",
     "offsets.retention.minutes=2147483647",
 ];
+
+macro_rules! library_program {
+    ($module:ident, $path:literal) => {
+        mod $module {
+            include!($path);
+
+            #[test]
+            fn still_works() {
+                main();
+            }
+        }
+    };
+}
+
+library_program!(program_of_format_1, "../released/format-1/library.rs");
+library_program!(program_of_732e46f, "../released/732e46f/library.rs");
+library_program!(program_of_cfde7d26, "../released/cfde7d26/library.rs");
 
 #[test]
 fn format_1_of_one_broker_opens_whole() {
@@ -54,6 +76,16 @@ fn three_brokers_of_732e46f_open_whole() {
     opens_whole("732e46f/three-brokers");
 }
 
+#[test]
+fn one_broker_of_cfde7d26_opens_whole() {
+    opens_whole("cfde7d26/one-broker");
+}
+
+#[test]
+fn three_brokers_of_cfde7d26_open_whole() {
+    opens_whole("cfde7d26/three-brokers");
+}
+
 /// `transfers` has 38 committed records; 22 more are in aborted transactions and in one that is open past its timeout.
 #[test]
 fn transactions_of_732e46f_keep_their_outcomes() {
@@ -65,11 +97,204 @@ fn transactions_of_732e46f_keep_their_outcomes() {
             let listed = String::from_utf8(listed).unwrap();
             listed.contains("CompleteAbort").then_some(())
         });
-        for (isolation, records) in [("read_committed", 38), ("read_uncommitted", 60)] {
-            let read = klar.ctl_ok(&["consume", "transfers", "--isolation", isolation]);
-            assert_eq!(read.lines().count(), records, "{name}, {isolation}");
+        expect_transfers(&klar);
+    }
+}
+
+fn expect_transfers(klar: &Klar) {
+    for (isolation, records) in [("read_uncommitted", 60), ("read_committed", 38)] {
+        let consume = format!("consume transfers --isolation {isolation}");
+        expect_lines(klar, &consume, &vec![json!({}); records]);
+    }
+}
+
+/// The directories hold what `later.toml` creates, and the share consumer has accepted all five jobs.
+#[test]
+fn schemas_security_and_share_groups_of_cfde7d26_are_kept() {
+    for name in ["cfde7d26/one-broker", "cfde7d26/three-brokers"] {
+        let dir = unpacked(name);
+        let klar = open_with(&dir.path().join("data"), &["--secure", "--registry", "0"]);
+        expect_transfers(&klar);
+        expect_schemas(&klar);
+        let acls = ["read", "write"].map(|operation| {
+            json!({ "resource_type": "topic", "resource_name": "private", "pattern_type": "literal",
+                    "principal": "User:shop", "host": "*", "operation": operation, "permission": "allow" })
+        });
+        expect_lines(&klar, "acls list --json", &acls);
+        let quota = json!({ "entity": { "user": "shop" }, "key": "producer_byte_rate", "value": 1_048_576.0 });
+        expect_lines(&klar, "quotas list --json", &[quota]);
+        let group = json!({ "partitions": [{ "topic": "jobs", "start_offset": 5, "lag": 0 }] });
+        expect_lines(&klar, "share-groups describe workers --json", &[group]);
+        for mechanism in ["SCRAM-SHA-256", "SCRAM-SHA-512"] {
+            let login = format!(
+                "security.protocol=SASL_SSL enable.ssl.certificate.verification=false sasl.mechanism={mechanism} \
+                 sasl.username=shop sasl.password=only-a-sample"
+            );
+            assert_eq!(dial(&address(&klar, 1), &login), "in", "{name}");
         }
     }
+}
+
+fn expect_schemas(klar: &Klar) {
+    let decoded =
+        [("Oslo", 1), ("Lima", 2)].map(|(city, n)| json!({ "value": { "city": city, "n": n } }));
+    expect_lines(klar, "consume typed --decode", &decoded);
+    let url = klar.ready.registry.as_ref().unwrap();
+    let start_file = fs::read_to_string(released("cfde7d26/later.toml")).unwrap();
+    let texts: Vec<&str> = start_file.split('\'').skip(1).step_by(2).collect();
+    for (subject, version, id, guid) in [
+        ("typed-value", 1, 1, "e040c347-0d54-9c49-508a-ea081bd62d73"),
+        ("typed-value", 2, 2, "96abac92-79ee-15db-bc32-99b8190aba92"),
+        ("proto-value", 1, 3, "d47b9d52-5092-9173-f8cb-07e494261954"),
+        ("json-value", 1, 4, "c85049f1-17c1-0057-a977-0930c8af1045"),
+    ] {
+        let found = fetch(url, &format!("GET /subjects/{subject}/versions/{version}"));
+        let expected = json!({ "id": id, "guid": guid, "schema": texts[id - 1] });
+        assert!(includes(&found, &expected), "{found}");
+    }
+    let config = fetch(url, "GET /config/typed-value");
+    assert_eq!(config["compatibilityLevel"], "FULL");
+}
+
+/// Waits until a `ctl` command prints these JSON lines, because coordinators load their state after the start.
+fn expect_lines(klar: &Klar, command: &str, expected: &[Value]) {
+    let arguments: Vec<&str> = command.split(' ').collect();
+    eventually_ok(command, || {
+        let output = klar.ctl(&arguments);
+        let lines = serde_json::Deserializer::from_slice(&output.stdout).into_iter::<Value>();
+        let found: Value = lines.map(Result::unwrap).collect();
+        let matches = output.status.success() && includes(&found, &json!(expected));
+        matches.then_some(()).ok_or_else(|| format!("{output:?}"))
+    });
+}
+
+/// Whether two values are equal, except for fields that only `found` has.
+fn includes(found: &Value, expected: &Value) -> bool {
+    match (found, expected) {
+        (Value::Object(found), Value::Object(expected)) => expected
+            .iter()
+            .all(|(name, value)| found.get(name).is_some_and(|found| includes(found, value))),
+        (Value::Array(found), Value::Array(expected)) => {
+            found.len() == expected.len() && found.iter().zip(expected).all(|(a, b)| includes(a, b))
+        }
+        _ => found == expected,
+    }
+}
+
+#[test]
+fn a_secure_directory_of_cfde7d26_admits_its_clients() {
+    let dir = unpacked("cfde7d26/secure");
+    let secure = dir.path().join("data/secure");
+    let old_config = dir.path().join("client.properties");
+    fs::copy(secure.join("client.properties"), &old_config).unwrap();
+    let password = fs::read(secure.join("password")).unwrap();
+    let klar = open_with(&dir.path().join("data"), &["--secure"]);
+    assert_eq!(fs::read(secure.join("password")).unwrap(), password);
+    let record = json!({ "key": "bike-17", "value": "sold" });
+    expect_lines(&klar, "consume orders", &[record]);
+
+    let log_in = |config: &Path| {
+        let access = ClusterAccess::open(Some(&address(&klar, 1)), Some(config));
+        access.unwrap().check().unwrap();
+    };
+    log_in(&secure.join("kcat.conf"));
+    // The old file contains the CA, which klar must replace if it is not valid yet or has less than two years left.
+    let today = jiff::Timestamp::now().to_string();
+    if ("2026-12-28".."2034-12-24").contains(&today.as_str()) {
+        log_in(&old_config);
+    }
+}
+
+#[test]
+fn the_recording_of_a_check_by_cfde7d26_opens_whole() {
+    let recording = SnapshotRecording::open(&released("cfde7d26/lost-response.klar")).unwrap();
+    assert_eq!((recording.len(), recording.damage()), (13, None));
+    assert!(recording.first_fault().is_some());
+    let last = recording.snapshot(12).unwrap();
+    let last = json!(*last);
+    let expected = json!({
+        "topics": [{ "name": "invoices", "partitions": [{ "log_end": 7 }] }],
+        "injections": [{ "rule": { "fault": "drop_response" }, "hits": 1 }],
+        "traffic": { "findings": [{ "kind": "retry-without-idempotence" }] },
+    });
+    assert!(includes(&last, &expected), "{last}");
+}
+
+/// `check.json` is the verdict on kcat, which retried the same six records as the program of `check/application.rs`.
+#[test]
+fn a_failed_check_keeps_the_json_of_cfde7d26() {
+    let dir = fresh_dir();
+    let start_file = r#"
+        settings = { "broker.session.timeout.ms" = 60000 }
+        topic = [{ name = "invoices", partitions = 1, replication_factor = 1 }]"#;
+    fs::write(dir.path().join("start.toml"), start_file).unwrap();
+    let check = "check --start start.toml --output invoices --guarantee exactly-once --only lost-response --timeout 5m --json --";
+    let output = command()
+        .args(check.split(' '))
+        .arg(std::env::current_exe().unwrap())
+        .args(["check::application::run", "--exact", "--ignored"])
+        .env("KLAR_TEST_BEHAVIOUR", "\"Retries\"")
+        .current_dir(dir.path())
+        .output()
+        .unwrap();
+    assert_eq!(output.status.code(), Some(1), "{output:?}");
+    let expected = fs::read(released("cfde7d26/check.json")).unwrap();
+    let [found, expected] = [output.stdout, expected].map(|bytes| {
+        let mut report = serde_json::from_slice(&bytes).unwrap();
+        blank_what_may_change(&mut report);
+        report
+    });
+    assert!(includes(&found, &expected), "{found:#}");
+}
+
+/// Reduces durations and sentences to their type, and gives paths the same separator on every system.
+fn blank_what_may_change(value: &mut Value) {
+    match value {
+        Value::String(text) if text.contains(' ') => text.clear(),
+        Value::String(text) => *text = text.replace('\\', "/"),
+        Value::Array(items) => items.iter_mut().for_each(blank_what_may_change),
+        Value::Object(fields) => {
+            fields.values_mut().for_each(blank_what_may_change);
+            if let Some(Value::Number(duration)) = fields.get_mut("duration_ms") {
+                *duration = 0.into();
+            }
+            if let Some(Value::Array(requests)) = fields.get_mut("requests") {
+                requests.dedup();
+            }
+        }
+        _ => {}
+    }
+}
+
+#[test]
+fn a_lesson_file_of_cfde7d26_runs_to_its_end() {
+    let text = fs::read_to_string(released("cfde7d26/lesson.toml")).unwrap();
+    let lesson = Arc::new(Lesson::parse(&text).unwrap());
+    let cluster = klar::Cluster::with_brokers(3).unwrap();
+    let source = LiveSource::new(cluster.link.clone());
+    let mut run = LessonRun::begin(Arc::clone(&lesson), &source.latest());
+    let advance_to = |run: &mut LessonRun, phase: LessonPhase| {
+        wait_until(&format!("{phase:?}"), || {
+            run.advance(&source.latest(), &mut |command| source.send(command));
+            assert!(run.failure().is_none(), "{:?}", run.failure());
+            run.phase() == phase && run.missing_broker().is_none()
+        });
+    };
+    for step in &lesson.steps {
+        advance_to(&mut run, LessonPhase::Asking);
+        match &step.form {
+            Some(record) => run.send_record(record.clone()),
+            None => run.guess(0),
+        }
+        advance_to(&mut run, LessonPhase::Answered);
+        assert!(!run.text(&step.answer).contains('{'));
+        run.next_step();
+    }
+    // The lesson would remove its topic with the next `advance`.
+    let records = cluster.records("cafe").unwrap();
+    let mut orders: Vec<_> = records.iter().map(|record| record.value_text()).collect();
+    orders.sort_unstable();
+    assert_eq!(orders, ["cake", "coffee", "juice", "tea"]);
 }
 
 /// The copy was killed after 1,150 of 2,000 records, with its last batch stored and not yet confirmed in the journal.
@@ -126,12 +351,13 @@ fn opens_whole(name: &str) {
     let expected: BTreeMap<String, Value> = serde_json::from_slice(&expected).unwrap();
     for _ in 0..2 {
         let mut klar = open(&dir.path().join("data"));
-        let found = contents(&klar);
-        let printed = serde_json::to_string(&found).unwrap();
-        assert!(
-            found == expected,
-            "{name}.json says otherwise than {printed}"
-        );
+        // Coordinators load their groups one by one, and a high watermark waits for the followers.
+        eventually_ok(&format!("the contents of {name}.json"), || {
+            let found = contents(&klar);
+            (found == expected)
+                .then_some(())
+                .ok_or_else(|| json!(found))
+        });
         // Superseded records are removed, and everything else is still there on the next start.
         klar.ctl_ok(&["topics", "compact"]);
         assert!(klar.terminate().success());
@@ -157,8 +383,13 @@ fn unpacked(name: &str) -> TempDir {
 }
 
 fn open(data: &Path) -> Klar {
+    open_with(data, &[])
+}
+
+fn open_with(data: &Path, options: &[&str]) -> Klar {
     let mut arguments = vec!["--port", "0", "--data-dir", data.to_str().unwrap()];
     arguments.extend(KEEP_ALL);
+    arguments.extend(options);
     Klar::with(&arguments)
 }
 
@@ -228,7 +459,9 @@ fn records(snapshot: &Value, topic: &str, partition: &Value, compacted: bool) ->
             _ => all.insert(key, text(record)),
         };
     });
-    read.expect("the leader serves it");
+    if read.is_none() {
+        return json!("the leader does not serve it");
+    }
     let checksum = all.values().fold(0, |sum, record| {
         crc32c::crc32c_append(sum, record.as_bytes())
     });
@@ -267,6 +500,11 @@ fn commands_of_732e46f_keep_their_output() {
     assert_output_is_compatible("732e46f", &["start.toml", "records.csv"]);
 }
 
+#[test]
+fn commands_of_cfde7d26_keep_their_output() {
+    assert_output_is_compatible("cfde7d26", &["start.toml", "records.csv", "later.toml"]);
+}
+
 /// Runs a release's commands in a data directory that has these of its files. `{other}` is another cluster's address.
 fn assert_output_is_compatible(release: &str, files: &[&str]) {
     let other = klar::Cluster::with_brokers(1).unwrap();
@@ -281,12 +519,8 @@ fn assert_output_is_compatible(release: &str, files: &[&str]) {
     let klar = Klar::with(&["--port", "0", "--brokers", "3", "--data-dir", path]);
     let mut visitors = Vec::new();
     for written in &script {
-        let began = Instant::now();
         // The cluster may still be busy with the command before.
-        while let Err(why) = written.try_on(&klar) {
-            assert!(began.elapsed() < TIMEOUT, "{}: {why}", written.command);
-            std::thread::sleep(Duration::from_millis(50));
-        }
+        eventually_ok(&written.command, || written.try_on(&klar));
         if written.command.starts_with("ctl topics create orders") {
             read_by_a_group(&klar);
             // One client has disconnected and one stays; both are shown.

@@ -1,6 +1,4 @@
-//! Written against klar as of 732e46f: every public name resolves, and a test's cluster does what docs/library.md says.
-
-#![allow(clippy::unwrap_used)]
+// Written against klar as of 732e46f: every public name resolves, and a test's cluster does what docs/library.md says.
 
 use klar::Cluster;
 use klar::ids::BrokerId;

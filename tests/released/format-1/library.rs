@@ -1,6 +1,4 @@
-//! Written against klar as of 12957f8: starts three brokers, writes, kills the leader, writes again, reads the picture.
-
-#![allow(clippy::unwrap_used)]
+// Written against klar as of 12957f8: starts three brokers, writes, kills the leader, writes again, reads the picture.
 
 use std::net::IpAddr;
 use std::sync::Arc;
