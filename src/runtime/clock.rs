@@ -254,9 +254,13 @@ mod tests {
         let (_turn, clock) = clock(ClockSpeed::Slowed(100), Duration::from_millis(200), 0);
         let began = clock.time_scale.get().at_us;
         let passed_us = clock.now().0 - began;
-        assert!((2_000..100_000).contains(&passed_us), "{passed_us}");
-        let wait = clock.instant_of(Time(clock.now().0 + 10_000)).unwrap() - Instant::now();
-        assert!(wait > Duration::from_millis(900), "{wait:?}");
+        let since = clock.time_scale.get().since;
+        assert!(
+            (2_000..=micros(since.elapsed()) / 100).contains(&passed_us),
+            "{passed_us}"
+        );
+        let wait = clock.instant_of(Time(began + 12_000)).unwrap() - since;
+        assert!(wait >= Duration::from_millis(1_200), "{wait:?}");
     }
 
     #[test]
@@ -271,15 +275,18 @@ mod tests {
     #[test]
     fn after_slow_motion_time_continues_from_where_it_was() {
         let (turn, clock) = clock(ClockSpeed::Slowed(1), Duration::from_millis(1), HOUR_US);
+        let began = Instant::now();
         let before = clock.now();
+        // Each reading is rounded to a microsecond.
+        let has_not_jumped = || clock.now().0 - before.0 <= micros(began.elapsed()) + 2;
         assert!(
             clock.behind_us() >= HOUR_US,
             "it does not jump to the system's time"
         );
         turn.send_replace(clock.with_speed(ClockSpeed::Paused));
-        assert!(clock.now().since_us(before) < 1_000_000);
+        assert!(has_not_jumped());
         turn.send_replace(clock.with_speed(ClockSpeed::Slowed(1)));
-        assert!(clock.now().since_us(before) < 1_000_000);
+        assert!(has_not_jumped());
         assert!(clock.behind_us() >= HOUR_US);
         assert!(clock.now() >= before);
     }
@@ -289,7 +296,7 @@ mod tests {
         let (turn, one) = clock(ClockSpeed::Slowed(1), Duration::ZERO, 0);
         turn.send_replace(one.with_speed(ClockSpeed::Slowed(1_000)));
         let other = ClusterClock::following(turn.subscribe());
-        let apart = one.now().0.abs_diff(other.now().0);
-        assert!(apart < 1_000, "{apart}");
+        let instant = Instant::now();
+        assert_eq!(one.read(instant), other.read(instant));
     }
 }

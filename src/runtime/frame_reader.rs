@@ -653,18 +653,16 @@ mod tests {
             }
         };
         let honest = async {
-            tokio::time::sleep(Duration::from_millis(300)).await;
-            assert!(
-                read_context.budget.is_under_pressure()
-                    || !BudgetLease::empty(&read_context.budget).try_grow_to(300_000)
-            );
-            let read = read_all(framed(&body(500_000)), 50_000, &read_context);
-            tokio::time::timeout(Duration::from_secs(5), read).await
+            let budget = &read_context.budget;
+            while !budget.is_under_pressure() && BudgetLease::empty(budget).try_grow_to(300_000) {
+                tokio::time::sleep(Duration::from_millis(10)).await;
+            }
+            read_all(framed(&body(500_000)), 50_000, &read_context).await
         };
         tokio::select! {
             _ = async { tokio::join!(stall(), stall(), stall()) } => unreachable!("they never end"),
-            read = honest => {
-                let (frames, _) = read.expect("it need not wait long");
+            read = tokio::time::timeout(klar_testing::TIMEOUT, honest) => {
+                let (frames, _) = read.expect("the stalled clients give way");
                 assert_eq!(frames.len(), 1);
             }
         }

@@ -6,15 +6,13 @@ use std::net::TcpStream;
 use klar_wire::ApiKey;
 use klar_wire::messages::produce::ProduceResponse;
 
-use crate::client::{Client, produce_request, request};
-use crate::program::{Klar, eventually, fresh_dir};
+use crate::client::{Client, produce_request, request, serving_leader};
+use crate::program::{Klar, LONGER_SESSION, eventually, fresh_dir};
 
 fn start_three_brokers(dir: &tempfile::TempDir) -> Klar {
     let path = dir.path().to_str().unwrap();
     let brokers = ["--port", "0", "--data-dir", path, "--brokers", "3"];
-    // A busy machine may delay a broker's heartbeats for a second, which is not what these tests are about.
-    let patient = ["--set", "broker.session.timeout.ms=3000"];
-    Klar::with(&[&brokers[..], &patient].concat())
+    Klar::with(&[&brokers[..], &[LONGER_SESSION]].concat())
 }
 
 /// Where each broker listens.
@@ -69,7 +67,7 @@ fn started_clean(klar: &Klar, broker: usize) -> bool {
 fn produce(klar: &Klar, by: &str, topic: &str, value: &[u8]) -> String {
     let mut client = Client::connect(by).unwrap();
     client.auto_create_topic(topic);
-    let leader = client.leader(topic);
+    let leader = serving_leader(by, topic);
     let mut client = Client::connect(&leader).unwrap();
     client.produce(topic, value).unwrap();
     assert!(addresses(klar).contains(&leader));
@@ -129,7 +127,7 @@ fn a_killed_broker_resets_its_connections_and_comes_back_where_it_was() {
     let recovery = klar.snapshot()["brokers"][number - 1]["recovery"].to_string();
     assert!(recovery.contains("Unclean shutdown"), "{recovery}");
     let read = eventually("the leader serves again", || {
-        let leader = Client::connect(&leader).unwrap().leader("kept");
+        let leader = Client::connect(&leader).unwrap().try_leader("kept")?;
         Client::connect(&leader).ok()?.try_read_all("kept")
     });
     assert_eq!(read, [(0, b"before".to_vec())]);
@@ -162,7 +160,7 @@ fn partition_is_reported_by_its_new_leader_after_a_kill() {
     let klar = start_three_brokers(&dir);
     klar.ctl_ok(&["topics", "create", "t", "--replication-factor", "3"]);
     let first = addresses(&klar)[0].clone();
-    let leader = Client::connect(&first).unwrap().leader("t");
+    let leader = serving_leader(&first, "t");
     let mut client = Client::connect(&leader).unwrap();
     client.produce("t", b"one").unwrap();
     let number = addresses(&klar).iter().position(|a| *a == leader).unwrap() + 1;
@@ -676,10 +674,7 @@ fn requests_that_are_sent_at_once_get_their_responses_in_order() {
         "--replication-factor",
         "3",
     ]);
-    let mut any = Client::connect(&addresses(&klar)[0]).unwrap();
-    let leader = eventually("it has a leader", || any.try_leader("t"));
-    let mut client = Client::connect(&leader).unwrap();
-    eventually("the leader knows it", || client.try_leader("t"));
+    let mut client = Client::connect(&serving_leader(&addresses(&klar)[0], "t")).unwrap();
     // Among the requests that can be pipelined are large ones, those without a response, and those of another API.
     let value = |n: i64| vec![n as u8; if n % 4 == 0 { 200_000 } else { 10 }];
     let acks = |n: i64| if n % 9 == 8 { 0 } else { -1 };

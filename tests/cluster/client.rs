@@ -2,9 +2,9 @@
 
 use std::io::{self, Read, Write};
 use std::net::TcpStream;
-use std::time::Duration;
 
 use bytes::Bytes;
+use klar_testing::{TIMEOUT, eventually, wait_until};
 use klar_wire::messages::fetch::{FetchPartition, FetchRequest, FetchResponse, FetchTopic};
 use klar_wire::messages::metadata::{MetadataRequest, MetadataRequestTopic, MetadataResponse};
 use klar_wire::messages::produce::{
@@ -22,7 +22,7 @@ impl Client {
     pub fn connect(bootstrap: &str) -> io::Result<Client> {
         let stream = TcpStream::connect(bootstrap)?;
         stream.set_nodelay(true)?;
-        stream.set_read_timeout(Some(Duration::from_secs(30)))?;
+        stream.set_read_timeout(Some(TIMEOUT))?;
         Ok(Client { stream })
     }
 }
@@ -52,7 +52,7 @@ impl<S: Read + Write> Client<S> {
 
     /// Auto-creates a topic by requesting its metadata.
     pub fn auto_create_topic(&mut self, topic: &str) {
-        loop {
+        wait_until("the topic is created", || {
             let request = MetadataRequest {
                 topics: Some(vec![MetadataRequestTopic {
                     name: Some(topic.to_owned()),
@@ -67,11 +67,8 @@ impl<S: Read + Write> Client<S> {
                 })
                 .unwrap();
             let answer = MetadataResponse::decode(&mut reader, 12).unwrap();
-            if answer.topics[0].error_code == 0 {
-                return;
-            }
-            std::thread::sleep(Duration::from_millis(20));
-        }
+            answer.topics[0].error_code == 0
+        });
     }
 
     /// Where the leader of a topic's partition 0 listens.
@@ -225,4 +222,14 @@ pub fn fetch_request(topic: &str, partition: i32, from: i64) -> FetchRequest {
         }],
         ..FetchRequest::default()
     }
+}
+
+/// Waits until the leader of a topic's partition 0 serves it, and returns its address. Another broker can name the leader
+/// before the leader itself has that metadata.
+pub fn serving_leader(bootstrap: &str, topic: &str) -> String {
+    eventually("the leader serves its partition", || {
+        let leader = Client::connect(bootstrap).ok()?.try_leader(topic)?;
+        Client::connect(&leader).ok()?.try_read_all(topic)?;
+        Some(leader)
+    })
 }

@@ -14,6 +14,8 @@ use crate::program::fresh_dir;
 
 /// `group.min.session.timeout.ms`: the shortest timeout that a coordinator accepts.
 const SHORT_SESSION_MS: i32 = 6_000;
+/// Records per second at which a poll of ten lasts long enough for a busy machine to interrupt it.
+const SLOW_RATE: f64 = 1.0;
 
 fn member(group: &str, commit: CommitWhen) -> MemberPlan {
     MemberPlan {
@@ -128,7 +130,7 @@ fn after_a_crash(commit: CommitWhen) -> (ConsumerSnapshot, Arc<ClusterSnapshot>)
     let live = LiveCluster::start();
     live.create("t", 1);
     live.write(10);
-    let slow = plan(member("g", commit), 4.0);
+    let slow = plan(member("g", commit), SLOW_RATE);
     let first = live.consume(&slow, 1)[0];
     live.wait_for_consumer("some records", first, |one| one.records >= 2);
     live.run(Command::CrashConsumer { id: first }).unwrap();
@@ -218,7 +220,7 @@ fn a_member_that_stops_within_a_poll_commits_what_it_processed() {
         let live = LiveCluster::start();
         live.create("t", 1);
         live.write(10);
-        let id = live.consume(&plan(member("g", commit), 4.0), 1)[0];
+        let id = live.consume(&plan(member("g", commit), SLOW_RATE), 1)[0];
         live.wait_for_consumer("a record", id, |one| one.records >= 1);
         live.run(Command::StopConsumer { id }).unwrap();
         let snapshot =
@@ -298,7 +300,7 @@ fn a_standalone_consumer_reads_a_partition_from_an_offset_and_all_from_their_sta
     // It starts at the log end, so earlier records do not count.
     let tail = live.consume(&reads(Some(full.index), ReadFrom::Latest), 1)[0];
     live.wait_for_consumer("its start", tail, |one| {
-        one.partitions[0].position == Some(Offset(10))
+        one.partitions.first().and_then(|p| p.position) == Some(Offset(10))
     });
     live.produce("t", "k", "new");
     live.wait_for_consumer("the new one", tail, |one| one.records == 1);

@@ -2,7 +2,7 @@
 
 use std::io::{self, Read as _, Write as _};
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use klar::Cluster;
 use klar::ids::Offset;
@@ -11,16 +11,18 @@ use klar_inspect::{
     RequestOrigin, TracedRequest, TrafficCommand, TrafficFilter, TrafficPage, TrafficQuery,
     WaitReason,
 };
+use klar_testing::eventually_ok;
 use klar_wire::messages::fetch::{FetchRequest, FetchResponse};
 use klar_wire::messages::produce::ProduceResponse;
 use klar_wire::{ApiKey, ErrorCode};
 
 use crate::client::{Client, fetch_request, produce_request, request};
+use crate::steady::steady_cluster;
 
 const TOPIC: &str = "orders";
 
 fn cluster_with_topic(brokers: u32) -> Cluster {
-    let cluster = Cluster::with_brokers(brokers).unwrap();
+    let cluster = steady_cluster(brokers);
     cluster.create_topic(TOPIC, 1).unwrap();
     cluster
 }
@@ -87,15 +89,14 @@ fn wait_for_page(
     filter: &TrafficFilter,
     is_complete: impl Fn(&TrafficPage) -> bool,
 ) -> Arc<TrafficPage> {
-    let deadline = Instant::now() + Duration::from_secs(30);
-    loop {
+    eventually_ok("the trace is complete", || {
         let page = read(cluster, filter);
         if is_complete(&page) {
-            return page;
+            Ok(page)
+        } else {
+            Err(format!("{page:?}"))
         }
-        assert!(Instant::now() < deadline, "{page:#?}");
-        std::thread::sleep(Duration::from_millis(10));
-    }
+    })
 }
 
 fn produce_filter() -> TrafficFilter {

@@ -1,13 +1,15 @@
 //! Several listeners over real sockets: clients of each work through it alone, whatever happens to the brokers.
 
 use std::net::TcpListener;
+use std::process::Stdio;
 
+use klar_testing::PortBlock;
 use klar_wire::ApiKey;
 use klar_wire::messages::metadata::{MetadataRequest, MetadataResponse};
 use klar_wire::messages::produce::ProduceResponse;
 
-use crate::client::{Client, produce_request};
-use crate::program::{Klar, command, eventually};
+use crate::client::{Client, produce_request, serving_leader};
+use crate::program::{Klar, LONGER_SESSION, command, eventually};
 
 /// What each client writes.
 const RECORDS: usize = 40;
@@ -93,7 +95,7 @@ fn two_clients_use_two_listeners_while_a_broker_dies_returns_and_another_joins()
                 "--set",
                 "advertised.listeners=PLAINTEXT://127.0.0.1:0,OTHER://localhost:0",
             ],
-            &["--set", "broker.session.timeout.ms=3000"],
+            &[LONGER_SESSION],
         ]
         .concat(),
     );
@@ -120,7 +122,7 @@ fn two_clients_use_two_listeners_while_a_broker_dies_returns_and_another_joins()
         through(first.clone(), "one"),
         through(second.clone(), "other"),
     ];
-    let leader = Client::connect(&first[0]).unwrap().leader("orders");
+    let leader = serving_leader(&first[0], "orders");
     let leader = first.iter().position(|at| *at == leader).unwrap();
     let broker = (leader + 1).to_string();
     klar.ctl_ok(&["kill", &broker]);
@@ -233,18 +235,17 @@ fn external_listener_advertises_its_host_and_fails_if_its_port_is_taken() {
 
 #[test]
 fn broker_is_not_added_if_its_ports_would_overlap() {
-    // These ports are below the system's ephemeral range.
-    let is_free = |port: u16| TcpListener::bind(("127.0.0.1", port)).is_ok();
-    let mut pairs = (20_000..30_000).step_by(2);
-    let first = pairs.find(|first| is_free(*first) && is_free(first + 1));
-    let first = first.expect("two free ports");
-    let listeners = format!(
-        "listeners=PLAINTEXT://127.0.0.1:{first},A://127.0.0.1:{}",
-        first + 1
-    );
-    let map = "listener.security.protocol.map=A:PLAINTEXT,PLAINTEXT:PLAINTEXT";
-    let settings = ["--brokers", "1", "--set", &listeners, "--set", map];
-    let klar = Klar::with(&[&EPHEMERAL[..], &settings].concat());
+    let start = |&PortBlock { first, .. }: &PortBlock| {
+        let second = first + 1;
+        let listeners = format!("listeners=PLAINTEXT://127.0.0.1:{first},A://127.0.0.1:{second}");
+        let map = "listener.security.protocol.map=A:PLAINTEXT,PLAINTEXT:PLAINTEXT";
+        let mut serve = command();
+        serve.arg("serve").args(EPHEMERAL).stderr(Stdio::piped());
+        Klar::try_from_command(serve.args(["--brokers", "1", "--set", &listeners, "--set", map]))
+    };
+    // An unrelated program may listen within a block.
+    let blocks = [(); 3].map(|()| PortBlock::claim());
+    let klar = blocks.iter().find_map(start).expect("klar starts");
     let output = klar.ctl(&["add-broker"]);
     assert!(!output.status.success());
     let said = String::from_utf8(output.stderr).unwrap();

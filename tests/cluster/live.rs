@@ -14,6 +14,7 @@ use klar::inspect::{
 };
 use klar::source::SnapshotSource as _;
 use klar::source::live::LiveSource;
+use klar_testing::{steady_settings, wait_until};
 
 use crate::program::eventually;
 
@@ -34,7 +35,7 @@ impl LiveCluster {
             port: 0,
             brokers: Some(1),
             durability,
-            settings: Vec::new(),
+            settings: steady_settings(),
             stay_after_crash: false,
         })
         .unwrap();
@@ -132,14 +133,13 @@ fn snapshots_are_published_on_change_and_wake_the_reader() {
         snapshot.connections.iter().all(|c| c.own),
         "only klar's own"
     );
-    assert!(woken.load(Ordering::Relaxed) > 0);
-    // Nothing changes any more, so after a few reads the snapshot stays the same allocation.
-    std::thread::sleep(std::time::Duration::from_millis(200));
-    live.source.latest();
-    std::thread::sleep(std::time::Duration::from_millis(200));
-    let still = live.source.latest();
-    std::thread::sleep(std::time::Duration::from_millis(200));
-    assert!(Arc::ptr_eq(&still, &live.source.latest()));
+    wait_until("the reader is woken", || woken.load(Ordering::Relaxed) > 0);
+    wait_until("an idle cluster publishes no snapshot", || {
+        let before = live.source.latest();
+        // This is several times the interval between two snapshots.
+        std::thread::sleep(std::time::Duration::from_millis(200));
+        Arc::ptr_eq(&before, &live.source.latest())
+    });
     live.stop();
 }
 
@@ -290,7 +290,7 @@ fn newest_first_holds_between_a_busy_and_a_quiet_partition() {
             },
             ..ProduceOne::default()
         };
-        live.run(Command::Produce(one)).unwrap();
+        live.cluster.run(Command::Produce(one)).unwrap();
     };
     // One partition has old records; the other has more new ones than a search reads in one window.
     let now_ms = live.source.latest().time.as_ms();

@@ -48,7 +48,7 @@ fn idle_connections_and_slow_senders_leave_an_active_client_alone() {
         let connections = &klar.snapshot()["brokers"][0]["connections"];
         (connections.as_u64() >= Some(crowd)).then_some(())
     });
-    let each = (memory_kib(klar.ready.pid) - before) as f64 / crowd as f64;
+    let each = memory_kib(klar.ready.pid).saturating_sub(before) as f64 / crowd as f64;
     println!("{crowd} idle connections: {each:.2} KiB each");
     serve_an_active_client(&klar, "idle-crowd");
 
@@ -70,7 +70,7 @@ fn idle_connections_and_slow_senders_leave_an_active_client_alone() {
     });
     serve_an_active_client(&klar, "slow-crowd");
     let slow = dribbling.join().unwrap();
-    let each = (memory_kib(klar.ready.pid) - before) as f64 / crowd as f64;
+    let each = memory_kib(klar.ready.pid).saturating_sub(before) as f64 / crowd as f64;
     println!("{crowd} slow senders: {each:.2} KiB each");
     drop(slow);
     eventually("the crowd is forgotten", || {

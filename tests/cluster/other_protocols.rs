@@ -2,7 +2,8 @@
 
 use std::io::{ErrorKind, Read as _, Write as _};
 use std::net::TcpStream;
-use std::time::Duration;
+
+use klar_testing::TIMEOUT;
 
 use crate::client::Client;
 use crate::program::{Klar, eventually, fresh_dir};
@@ -18,9 +19,7 @@ fn http_and_tls_are_closed_at_their_fourth_byte_and_named() {
         (b"SSH-", "SSH"),
     ] {
         let mut stream = TcpStream::connect(&klar.ready.bootstrap).unwrap();
-        stream
-            .set_read_timeout(Some(Duration::from_secs(10)))
-            .unwrap();
+        stream.set_read_timeout(Some(TIMEOUT)).unwrap();
         stream.write_all(opening).unwrap();
         // Closed or reset: either way nothing comes.
         let mut nothing = Vec::new();
@@ -44,12 +43,12 @@ fn absurd_length_closes_only_its_own_connection() {
     let klar = Klar::on(dir.path());
     for length in [-1i32, i32::MIN, i32::MAX, 200_000_000, 0] {
         let mut stream = TcpStream::connect(&klar.ready.bootstrap).unwrap();
-        stream
-            .set_read_timeout(Some(Duration::from_secs(10)))
-            .unwrap();
+        stream.set_read_timeout(Some(TIMEOUT)).unwrap();
         stream.write_all(&length.to_be_bytes()).unwrap();
         let mut nothing = Vec::new();
-        let _ = stream.read_to_end(&mut nothing);
+        if let Err(error) = stream.read_to_end(&mut nothing) {
+            assert_eq!(error.kind(), ErrorKind::ConnectionReset, "{length}");
+        }
         assert!(nothing.is_empty(), "{length}");
     }
     Client::connect(&klar.ready.bootstrap)

@@ -2,18 +2,16 @@
 
 use serde_json::Value;
 
-use crate::client::Client;
-use crate::program::{Klar, eventually, fresh_dir};
+use crate::client::{Client, serving_leader};
+use crate::program::{Klar, LONGER_SESSION, eventually, fresh_dir};
 
 fn start_three_brokers(dir: &tempfile::TempDir, durability: &str) -> Klar {
     let path = dir.path().to_str().unwrap();
     let brokers = ["--port", "0", "--data-dir", path, "--brokers", "3"];
-    // A busy machine may delay a broker's heartbeats for a second, which is not what these tests are about.
-    let patient = ["--set", "broker.session.timeout.ms=3000"];
     let durability = ["--durability", durability];
     // The test's client does not retry, so the first leader after the restart has to stay.
     let steady = ["--set", "auto.leader.rebalance.enable=false"];
-    Klar::with(&[&brokers[..], &patient, &steady, &durability].concat())
+    Klar::with(&[&brokers[..], &[LONGER_SESSION], &steady, &durability].concat())
 }
 
 fn events(klar: &Klar, kind: &str) -> Vec<Value> {
@@ -26,8 +24,7 @@ fn events(klar: &Klar, kind: &str) -> Vec<Value> {
 /// Writes records to the only partition, each acknowledged by all replicas in sync.
 fn produce(klar: &Klar, count: i64) {
     let any = klar.ready.bootstrap.split(',').next().unwrap();
-    let leader = Client::connect(any).unwrap().leader("t");
-    let mut client = Client::connect(&leader).unwrap();
+    let mut client = Client::connect(&serving_leader(any, "t")).unwrap();
     for n in 0..count {
         client
             .produce("t", format!("value {n}").as_bytes())
@@ -124,7 +121,14 @@ fn nothing_acknowledged_is_lost_where_an_ack_waits_for_the_disk() {
 
 #[test]
 fn memory_keeps_nothing() {
-    let ephemeral = ["--port", "0", "--ephemeral", "--brokers", "3"];
+    let ephemeral = [
+        "--port",
+        "0",
+        "--ephemeral",
+        "--brokers",
+        "3",
+        LONGER_SESSION,
+    ];
     let klar = Klar::with(&[&ephemeral[..], &["--durability", "memory"]].concat());
     klar.ctl_ok(&["topics", "create", "t", "--replication-factor", "3"]);
     produce(&klar, 10);

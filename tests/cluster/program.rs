@@ -2,17 +2,18 @@
 
 use std::io::{BufRead as _, BufReader, Read as _};
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, ExitStatus, Output, Stdio};
+use std::process::{Command, ExitStatus, Output, Stdio};
 use std::sync::mpsc;
-use std::time::{Duration, Instant};
 
 use klar::cluster::control::socket_path;
 use klar_system::{LocalClient, connect};
+pub use klar_testing::eventually;
+use klar_testing::{ServerProcess, TIMEOUT};
 use serde::Deserialize;
 use tempfile::TempDir;
 
-/// How long klar may take to become ready or to exit, on a busy machine.
-const TIMEOUT: Duration = Duration::from_secs(30);
+/// A session timeout for a test that kills brokers. A killed one is still fenced after a second, and a late one is not.
+pub const LONGER_SESSION: &str = "--set=broker.session.timeout.ms=3000";
 
 /// The line that says clients can connect.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
@@ -27,11 +28,10 @@ pub struct ReadyLine {
 }
 
 pub struct Klar {
-    child: Child,
+    process: ServerProcess,
     pub ready: ReadyLine,
     /// Everything that came on stdout after the ready line, once it has ended.
     rest: mpsc::Receiver<String>,
-    pub took: Duration,
 }
 
 pub fn fresh_dir() -> TempDir {
@@ -60,14 +60,18 @@ impl Klar {
             .arg("serve")
             .args(arguments)
             .envs(variables.iter().copied());
-        Klar::from_command(serve.stderr(Stdio::null()))
+        Klar::from_command(serve.stderr(Stdio::piped()))
     }
 
     /// Starts a command that runs `klar serve`, and waits for its ready line.
     pub fn from_command(serve: &mut Command) -> Klar {
-        let began = Instant::now();
-        let mut child = serve.stdout(Stdio::piped()).spawn().unwrap();
-        let mut stdout = BufReader::new(child.stdout.take().unwrap());
+        Klar::try_from_command(serve).expect("klar ended before it was ready")
+    }
+
+    /// As [`Klar::from_command`]; `None` if klar ends without a ready line.
+    pub fn try_from_command(serve: &mut Command) -> Option<Klar> {
+        let mut process = ServerProcess::new(serve.stdout(Stdio::piped()).spawn().unwrap());
+        let mut stdout = BufReader::new(process.child.stdout.take().unwrap());
         let (lines, first) = mpsc::channel();
         let (ends, rest) = mpsc::channel();
         std::thread::spawn(move || {
@@ -79,13 +83,15 @@ impl Klar {
             let _ = ends.send(more);
         });
         let line = first.recv_timeout(TIMEOUT).expect("a ready line");
+        if line.is_empty() {
+            return None;
+        }
         let ready = serde_json::from_str(&line).unwrap_or_else(|e| panic!("{line:?}: {e}"));
-        Klar {
-            child,
+        Some(Klar {
+            process,
             ready,
             rest,
-            took: began.elapsed(),
-        }
+        })
     }
 
     /// Stops klar as `kill PID` does, and waits. On Windows only a console or `klar ctl` can request that.
@@ -100,25 +106,18 @@ impl Klar {
 
     /// Kills the process, which it cannot prevent.
     pub fn kill(mut self) {
-        self.child.kill().unwrap();
-        self.child.wait().unwrap();
+        self.process.child.kill().unwrap();
+        self.process.child.wait().unwrap();
     }
 
     pub fn signal(&self, signal: &str) {
-        let pid = self.child.id().to_string();
+        let pid = self.process.child.id().to_string();
         let sent = Command::new("kill").args([signal, &pid]).status().unwrap();
         assert!(sent.success());
     }
 
     pub fn wait(&mut self) -> ExitStatus {
-        let began = Instant::now();
-        loop {
-            if let Some(status) = self.child.try_wait().unwrap() {
-                return status;
-            }
-            assert!(began.elapsed() < TIMEOUT, "it does not end");
-            std::thread::sleep(Duration::from_millis(5));
-        }
+        eventually("klar ends", || self.process.child.try_wait().unwrap())
     }
 
     /// What stdout held besides the ready line. Call after the end.
@@ -155,28 +154,9 @@ impl Klar {
     }
 }
 
-impl Drop for Klar {
-    fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
-    }
-}
-
 pub fn command() -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_klar"));
     // A window would open on a machine with a display.
     command.env_remove("DISPLAY").env_remove("WAYLAND_DISPLAY");
     command
-}
-
-/// Repeats `probe` until it gives something; panics when it never does.
-pub fn eventually<T>(what: &str, mut probe: impl FnMut() -> Option<T>) -> T {
-    let began = Instant::now();
-    loop {
-        if let Some(found) = probe() {
-            return found;
-        }
-        assert!(began.elapsed() < TIMEOUT, "never: {what}");
-        std::thread::sleep(Duration::from_millis(10));
-    }
 }

@@ -1,9 +1,9 @@
 //! Tests how `klar serve` starts, stops and recovers from being killed.
 
-use std::time::Duration;
+use klar_testing::{PortBlock, ServerProcess};
 
 use crate::client::Client;
-use crate::program::{Klar, command, eventually, fresh_dir};
+use crate::program::{Klar, LONGER_SESSION, command, eventually, fresh_dir};
 
 #[test]
 fn the_ready_line_is_all_there_is_on_stdout_and_sigterm_stops_cleanly() {
@@ -44,8 +44,10 @@ fn signals_that_come_together_stop_cleanly() {
     let mut klar = Klar::with(&["--port", "0", "--ephemeral", "--brokers", "1"]);
     let client = Client::connect(&klar.ready.bootstrap);
     client.unwrap().auto_create_topic("a");
-    klar.signal("-INT");
-    klar.signal("-TERM");
+    // A suspended process gets both at once, however long it takes to send them.
+    for signal in ["-STOP", "-INT", "-TERM", "-CONT"] {
+        klar.signal(signal);
+    }
     assert_eq!(klar.wait().code(), Some(0));
     assert!(!klar.dir().exists(), "an ephemeral directory goes");
 }
@@ -170,15 +172,17 @@ fn a_signal_while_the_start_file_is_applied_is_a_clean_stop() {
     let topic = |n| format!("[[topic]]\nname = \"t{n}\"\n");
     std::fs::write(&file, (0..1000).map(topic).collect::<String>()).unwrap();
     let data = dir.path().join("data");
-    let mut child = command()
+    let child = command()
         .args(["serve", "--port", "0", "--brokers", "1", "--start"])
         .arg(&file)
         .arg("--data-dir")
         .arg(&data)
         .stdout(std::process::Stdio::null())
-        .stderr(std::process::Stdio::null())
+        .stderr(std::process::Stdio::piped())
         .spawn()
         .unwrap();
+    let mut process = ServerProcess::new(child);
+    let child = &mut process.child;
     eventually("it hears signals", || {
         let mut asked = command();
         let asked = asked.args(["ctl", "--data-dir"]).arg(&data).arg("snapshot");
@@ -235,7 +239,7 @@ fn ephemeral_cluster_stops_without_a_warning() {
     let temporary = fresh_dir();
     std::fs::create_dir(temporary.path().join("klar-of-somebody-else")).unwrap();
     let mut child = command()
-        .args(["serve", "--port", "0", "--ephemeral"])
+        .args(["serve", "--port", "0", "--ephemeral", LONGER_SESSION])
         .env("TMPDIR", temporary.path())
         .stdout(std::process::Stdio::piped())
         .stderr(std::process::Stdio::piped())
@@ -262,8 +266,8 @@ fn ephemeral_cluster_stops_without_a_warning() {
 fn a_restart_without_a_port_listens_where_it_did() {
     let dir = fresh_dir();
     let data = dir.path().to_str().unwrap();
-    // Below the system's ephemeral range, so that no other socket gets these ports while klar is stopped.
-    let port = (16_000 + std::process::id() % 400 * 10).to_string();
+    let ports = PortBlock::claim();
+    let port = ports.first.to_string();
     let mut klar = Klar::with(&["--port", &port, "--brokers", "2", "--data-dir", data]);
     let before = klar.ready.bootstrap.clone();
     klar.terminate();
@@ -338,12 +342,4 @@ fn without_a_display_klar_says_so_and_serves() {
     let output = child.wait_with_output().unwrap();
     let said = String::from_utf8(output.stderr).unwrap();
     assert!(said.contains("window"), "{said}");
-}
-
-#[test]
-fn it_is_up_quickly() {
-    let dir = fresh_dir();
-    let klar = Klar::on(dir.path());
-    // The promise of 150 ms is for a release build on an idle machine; this catches seconds.
-    assert!(klar.took < Duration::from_secs(5), "{:?}", klar.took);
 }

@@ -4,16 +4,17 @@ use std::time::{Duration, Instant};
 
 use serde_json::Value;
 
-use crate::client::Client;
-use crate::program::{Klar, eventually, fresh_dir};
+use crate::client::{Client, serving_leader};
+use crate::program::{Klar, LONGER_SESSION, eventually, fresh_dir};
+
+/// Only the tests about the ISR use this, because a busy machine can make a follower lag for so long.
+const SHORT_LAG: &str = "--set=replica.lag.time.max.ms=1000";
 
 /// Starts three brokers that detect a failure after one second of cluster time.
-fn start_three_brokers(dir: &tempfile::TempDir) -> Klar {
+fn start_three_brokers(dir: &tempfile::TempDir, options: &[&str]) -> Klar {
     let path = dir.path().to_str().unwrap();
     let brokers = ["--port", "0", "--data-dir", path, "--brokers", "3"];
-    let settings = ["--set", "broker.session.timeout.ms=3000"];
-    let lag = ["--set", "replica.lag.time.max.ms=1000"];
-    Klar::with(&[&brokers[..], &settings, &lag].concat())
+    Klar::with(&[&brokers[..], &[LONGER_SESSION], options].concat())
 }
 
 /// Creates a topic with a replica on each broker. Returns its leader's address and id.
@@ -22,7 +23,7 @@ fn create_replicated_topic(klar: &Klar) -> (String, usize) {
     klar.ctl_ok(&all);
     let mut addresses = klar.ready.bootstrap.split(',');
     let first = addresses.clone().next().unwrap();
-    let leader = Client::connect(first).unwrap().leader("t");
+    let leader = serving_leader(first, "t");
     let number = addresses.position(|address| address == leader).unwrap() + 1;
     (leader, number)
 }
@@ -54,7 +55,7 @@ fn events(klar: &Klar, wanted: &[&str]) -> Vec<(String, Value, i64)> {
 #[test]
 fn in_slow_motion_only_the_dead_broker_is_fenced_and_events_are_in_order() {
     let dir = fresh_dir();
-    let klar = start_three_brokers(&dir);
+    let klar = start_three_brokers(&dir, &[]);
     let (_, dead) = create_replicated_topic(&klar);
     klar.ctl_ok(&["speed", "1/4"]);
     klar.ctl_ok(&["kill", &dead.to_string()]);
@@ -85,7 +86,7 @@ fn in_slow_motion_only_the_dead_broker_is_fenced_and_events_are_in_order() {
 #[test]
 fn while_time_is_paused_messages_are_released_one_by_one() {
     let dir = fresh_dir();
-    let klar = start_three_brokers(&dir);
+    let klar = start_three_brokers(&dir, &[SHORT_LAG]);
     let (leader, _) = create_replicated_topic(&klar);
     klar.ctl_ok(&["time", "pause"]);
     let again = klar.ctl(&["time", "pause"]);
@@ -130,7 +131,7 @@ fn while_time_is_paused_messages_are_released_one_by_one() {
 #[test]
 fn frozen_followers_leave_the_isr_and_catch_up_once_thawed() {
     let dir = fresh_dir();
-    let klar = start_three_brokers(&dir);
+    let klar = start_three_brokers(&dir, &[SHORT_LAG]);
     let (leader, _) = create_replicated_topic(&klar);
     klar.ctl_ok(&["replication", "freeze"]);
     let writer = std::thread::spawn(move || {
@@ -276,7 +277,7 @@ fn assert_recovers_at_full_speed(klar: &Klar, dead: usize) {
 #[test]
 fn the_end_of_a_failover_is_seen_step_by_step_at_a_hundredth() {
     let dir = fresh_dir();
-    let klar = start_three_brokers(&dir);
+    let klar = start_three_brokers(&dir, &[]);
     create_replicated_topic(&klar);
     start_producer(&klar);
     let mut watch = FailoverWatch::kill(&klar);
@@ -285,7 +286,7 @@ fn the_end_of_a_failover_is_seen_step_by_step_at_a_hundredth() {
     let passed_ms = || (klar.snapshot()["time"].as_i64().unwrap() - killed_us) / 1_000;
     // The broker is fenced a third of its session timeout after its connection was lost. At a hundredth of the speed
     // that would take a minute and a half, so the slow motion starts later.
-    for (speed, until_ms) in [("1", 600), ("1/4", 900)] {
+    for (speed, until_ms) in [("1", 600), ("1/4", 900), ("1/20", 970)] {
         klar.ctl_ok(&["speed", speed]);
         eventually("its session runs out", || {
             (watch.poll("broker_unheard") || passed_ms() > until_ms).then_some(())

@@ -6,7 +6,7 @@ use std::process::Stdio;
 use klar::inspect::{Command, ConsumerMode, ConsumerPlan, IsolatedPlan, Isolation, ReadFrom};
 use serde_json::Value;
 
-use crate::program::{Klar, command, eventually, fresh_dir};
+use crate::program::{Klar, LONGER_SESSION, command, eventually, fresh_dir};
 
 /// The values that `klar ctl consume` prints, in order.
 fn values(klar: &Klar, topic: &str, isolation: &str) -> Vec<String> {
@@ -156,7 +156,15 @@ fn a_file_is_committed_as_a_whole_or_not_at_all() {
 fn a_record_that_a_broker_refuses_in_mid_file_aborts_the_whole_file() {
     let dir = fresh_dir();
     let data_dir = dir.path().to_str().unwrap();
-    let brokers = ["--port", "0", "--brokers", "3", "--data-dir", data_dir];
+    let brokers = [
+        "--port",
+        "0",
+        "--brokers",
+        "3",
+        LONGER_SESSION,
+        "--data-dir",
+        data_dir,
+    ];
     let few = ["--set", "transaction.state.log.num.partitions=1"];
     let klar = Klar::with(&[&brokers[..], &few].concat());
     let create = ["topics", "create", "orders", "--partitions", "3"];
@@ -257,12 +265,19 @@ fn a_killed_broker_loses_and_doubles_nothing_that_was_committed() {
     let path = dir.path().to_str().unwrap();
     // On a busy machine brokers and voters are late and would lose their roles, which is not what this test is about.
     let patient = [
-        "broker.session.timeout.ms=3000",
         "controller.quorum.fetch.timeout.ms=2000",
         "controller.quorum.request.timeout.ms=2000",
         "transaction.state.log.num.partitions=5",
     ];
-    let brokers = ["--port", "0", "--brokers", "3", "--data-dir", path];
+    let brokers = [
+        "--port",
+        "0",
+        "--brokers",
+        "3",
+        LONGER_SESSION,
+        "--data-dir",
+        path,
+    ];
     let settings = patient.into_iter().flat_map(|setting| ["--set", setting]);
     let arguments: Vec<&str> = brokers.into_iter().chain(settings).collect();
     let klar = Klar::with(&arguments);

@@ -2,10 +2,11 @@
 
 use std::io::{self, Read, Write};
 use std::net::TcpStream;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::{SystemTime, UNIX_EPOCH};
 
 use bytes::Bytes;
 use klar::ids::{ProducerEpoch, ProducerId};
+use klar_testing::TIMEOUT;
 use klar_wire::messages::create_topics::{
     CreatableTopic, CreateTopicsRequest, CreateTopicsResponse,
 };
@@ -19,7 +20,6 @@ use klar_wire::request::RequestHeader;
 use klar_wire::{ApiKey, WireReader, WireWriter, response};
 
 const TOPIC: &str = "numbers";
-const TIMEOUT: Duration = Duration::from_secs(30);
 /// Versions that name topics, not ids: a restart must not need fresh metadata here.
 const PRODUCE: i16 = 8;
 const FETCH: i16 = 11;

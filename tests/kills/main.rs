@@ -9,18 +9,19 @@
 mod client;
 mod server;
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use client::Client;
+use klar_testing::wait_until;
 use server::Server;
 
 const KILLS: usize = 200;
 const PARTITIONS: i32 = 3;
-/// The longest time that a broker lives after it is ready. One in `KILLED_WHILE_STARTING` is killed before it is ready.
+/// The longest time that a broker lives under writes. One in `KILLED_WHILE_STARTING` is killed before it is ready.
 const MAX_LIFETIME: Duration = Duration::from_millis(60);
 const KILLED_WHILE_STARTING: u64 = 5;
+const MIN_BATCHES_PER_LIFETIME: u64 = 2;
 /// Numbers read again after each kill, below the last acknowledged one.
 const READ_AGAIN: u64 = 200;
 const MAX_RECORDS_PER_BATCH: u64 = 8;
@@ -50,12 +51,8 @@ struct NumberProducer {
 }
 
 impl NumberProducer {
-    /// Produces until the broker is dead, and returns how many batches were acknowledged.
-    fn run(&mut self, bootstrap: &str) -> u64 {
-        let Ok(mut client) = Client::connect(bootstrap) else {
-            return 0;
-        };
-        let mut batches = 0;
+    /// Produces until the broker is dead, and counts the acknowledged batches.
+    fn run(&mut self, mut client: Client, batches: &AtomicU64) {
         loop {
             let count = match self.pending {
                 Some(count) => count,
@@ -63,7 +60,7 @@ impl NumberProducer {
             };
             self.pending = Some(count);
             let sent = client.produce(self.partition, self.producer_id, self.acked, count);
-            let Ok(offset) = sent else { return batches };
+            let Ok(offset) = sent else { return };
             assert_eq!(
                 offset, self.acked,
                 "partition {}: an offset moved",
@@ -71,7 +68,7 @@ impl NumberProducer {
             );
             self.acked += count;
             self.pending = None;
-            batches += 1;
+            batches.fetch_add(1, Ordering::Relaxed);
         }
     }
 
@@ -168,12 +165,16 @@ fn write_until_killed(
     server: Server,
     wait: Duration,
 ) -> u64 {
-    let batches = Arc::new(AtomicU64::new(0));
+    let batches = &AtomicU64::new(0);
     std::thread::scope(|scope| {
         for writer in producers.iter_mut() {
-            let batches = batches.clone();
-            scope.spawn(move || batches.fetch_add(writer.run(bootstrap), Ordering::Relaxed));
+            // After the kill, the port may belong to another test.
+            let client = Client::connect(bootstrap).unwrap();
+            scope.spawn(move || writer.run(client, batches));
         }
+        wait_until("the producers are writing", || {
+            batches.load(Ordering::Relaxed) >= MIN_BATCHES_PER_LIFETIME
+        });
         std::thread::sleep(wait);
         server.kill();
     });

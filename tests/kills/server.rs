@@ -1,11 +1,13 @@
 //! klar as a process that is killed, not stopped.
 
-use std::io::{BufRead, BufReader, Read};
+use std::io::{BufRead, BufReader};
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
+
+use klar_testing::ServerProcess;
 
 pub struct Server {
-    child: Child,
+    process: ServerProcess,
     bootstrap: Option<String>,
 }
 
@@ -20,7 +22,7 @@ impl Server {
             .spawn()
             .unwrap();
         Server {
-            child,
+            process: ServerProcess::new(child),
             bootstrap: None,
         }
     }
@@ -31,14 +33,11 @@ impl Server {
             return bootstrap.clone();
         }
         let mut line = String::new();
-        BufReader::new(self.child.stdout.take().unwrap())
+        BufReader::new(self.process.child.stdout.take().unwrap())
             .read_line(&mut line)
             .unwrap();
-        let ready: serde_json::Value = serde_json::from_str(&line).unwrap_or_else(|_| {
-            let mut log = String::new();
-            let _ = self.child.stderr.take().unwrap().read_to_string(&mut log);
-            panic!("klar did not start again: {line}{log}");
-        });
+        let ready: serde_json::Value =
+            serde_json::from_str(&line).expect("klar starts and prints its ready line");
         let bootstrap = ready["bootstrap"].as_str().unwrap().to_string();
         self.bootstrap = Some(bootstrap.clone());
         bootstrap
@@ -46,14 +45,7 @@ impl Server {
 
     /// SIGKILL.
     pub fn kill(mut self) {
-        self.child.kill().unwrap();
-        self.child.wait().unwrap();
-    }
-}
-
-impl Drop for Server {
-    fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
+        self.process.child.kill().unwrap();
+        self.process.child.wait().unwrap();
     }
 }

@@ -201,9 +201,8 @@ mod tests {
     fn only_a_broker_whose_port_is_taken_gets_a_new_one() {
         let address = IpAddr::from(Ipv4Addr::LOCALHOST);
         let brokers = [BrokerId(1), BrokerId(2), BrokerId(3)];
-        // Below the system's ephemeral range, so that no other socket gets these ports while they are released.
-        let first = 12_000 + u16::try_from(std::process::id() % 400).unwrap() * 10;
-        let new = bind(address, &brokers[..2], &SavedPorts::default(), first).unwrap();
+        let block = klar_testing::PortBlock::claim();
+        let new = bind(address, &brokers[..2], &SavedPorts::default(), block.first).unwrap();
         let before = numbers(&new);
         assert_eq!(before[1], before[0] + 1);
         drop(new);

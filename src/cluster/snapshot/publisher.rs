@@ -204,13 +204,15 @@ mod tests {
         let (snapshots, _) = watch::channel(Arc::default());
         let mut publisher = SnapshotPublisher::new(snapshots, Arc::default());
         assert_eq!(publisher.due(), None, "nobody looks");
+        let timeout = Some(Instant::now() + BROKER_TIMEOUT);
         publisher.on_read(brokers.into_iter());
-        assert!(!is_due(&publisher), "nobody has answered");
+        assert!(publisher.due() >= timeout, "nobody has answered");
         publisher.on_broker_responded(brokers[0]);
-        assert!(!is_due(&publisher), "one has not");
+        assert!(publisher.due() >= timeout, "one has not");
         assert!(publisher.due() <= Some(Instant::now() + BROKER_TIMEOUT));
         publisher.on_broker_responded(brokers[1]);
         assert!(is_due(&publisher));
+        let next = Some(Instant::now() + SNAPSHOT_INTERVAL);
         publisher.publish(Arc::default());
         assert_eq!(
             publisher.due(),
@@ -220,6 +222,6 @@ mod tests {
         publisher.mark_changed();
         publisher.on_read(brokers[..1].iter().copied());
         publisher.on_broker_responded(brokers[0]);
-        assert!(publisher.due() > Some(Instant::now()), "not so soon");
+        assert!(publisher.due() >= next, "not so soon");
     }
 }

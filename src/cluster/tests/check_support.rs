@@ -9,6 +9,8 @@ use klar_inspect::{
     ClusterSnapshot, Command, EndTransaction, GroupMember, OneTransaction, ProduceOne, StartFrom,
 };
 
+use crate::steady::steady_cluster;
+
 fn apply(cluster: &Cluster, text: &str) -> Result<(), ClusterError> {
     let (name, text) = ("test".to_owned(), text.to_owned());
     let from = StartFrom::Text { name, text };
@@ -38,7 +40,7 @@ fn transact(cluster: &Cluster, value: &str, end: Option<EndTransaction>) {
 
 #[test]
 fn committed_records_leave_out_aborted_and_open_transactions() -> Result<(), ClusterError> {
-    let cluster = Cluster::with_brokers(3)?;
+    let cluster = steady_cluster(3);
     cluster.create_topic("orders", 1)?;
     assert_eq!(committed_values(&cluster), [""; 0]);
     // Markers take a while to reach the followers, and the commit is acknowledged before that.

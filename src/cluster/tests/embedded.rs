@@ -8,6 +8,7 @@ use klar_cluster::Cluster;
 use klar_cluster::ClusterConfig;
 use klar_cluster::ClusterError;
 use klar_inspect::{ClusterSnapshot, Command};
+use klar_testing::PortBlock;
 
 fn values(cluster: &Cluster, topic: &str) -> Vec<String> {
     let records = cluster.records(topic).unwrap();
@@ -140,8 +141,18 @@ fn error_names_the_action_the_cause_and_the_cluster_state() -> Result<(), Cluste
 
 #[test]
 fn a_dropped_cluster_leaves_no_brokers_and_no_directory() -> Result<(), ClusterError> {
-    let memory = Cluster::with_brokers(2)?;
-    let files = Cluster::start(ClusterConfig::default())?;
+    // Another test could get an ephemeral port as soon as it is closed.
+    let ports = [PortBlock::claim(), PortBlock::claim()];
+    let memory = Cluster::start(ClusterConfig {
+        port: ports[0].first,
+        brokers: Some(2),
+        durability: klar_inspect::Durability::Memory,
+        ..ClusterConfig::default()
+    })?;
+    let files = Cluster::start(ClusterConfig {
+        port: ports[1].first,
+        ..ClusterConfig::default()
+    })?;
     // Paused time does not delay the shutdown.
     files.run(Command::PauseTime)?;
     memory.pause(1)?;

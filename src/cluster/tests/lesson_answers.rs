@@ -161,13 +161,9 @@ pub fn share_groups(step: &CompletedStep<'_>) {
     let state = group.partition("emails", PartitionIndex(0)).unwrap();
     assert_eq!(step.written("emails"), [[5, 5, 6, 6, 7, 8][step.index()]]);
     let dead_letters = [0, 0, 0, 0, 1, 2][step.index()];
-    assert!(step.written("dlq.emails")[0] >= dead_letters);
     let workers = ["first", "second", "third"].map(|name| step.number(name));
     assert_eq!(BTreeSet::from(workers).len(), 3);
-    // An overloaded machine may elect another leader, which forgets the locks and what was counted, and may repeat a dead letter.
-    if step.partition().leader_epoch.0 > 0 {
-        return;
-    }
+    assert_eq!(step.partition().leader_epoch.0, 0, "the leader has changed");
     assert_eq!(step.written("dlq.emails"), [dead_letters]);
     let holder = |offset| match &state.range_at(Offset(offset))?.state {
         ShareRecordState::Acquired { member, .. } => {
@@ -176,16 +172,13 @@ pub fn share_groups(step: &CompletedStep<'_>) {
         }
         _ => None,
     };
-    // It may also be so slow that a lock expires before its step.
-    let expired = state.counts.expired;
     let last_archived = state.archived.last().map(|one| (one.offset.0, one.cause));
     match step.index() {
-        0 if expired == 0 => assert_eq!([0, 1, 2].map(holder), workers.map(Some)),
-        1 | 2 if expired == 0 => {
+        0 => assert_eq!([0, 1, 2].map(holder), workers.map(Some)),
+        1 | 2 => {
             assert_eq!(holder(0), Some(workers[0]));
             assert_eq!(state.counts.accepted, [4, 5][step.index() - 1]);
         }
-        0..=2 => {}
         3 => {
             assert!(step.number("k") >= 2);
             assert_ne!(holder(0), Some(workers[0]));

@@ -5,7 +5,7 @@
 
 use std::path::Path;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use klar_cluster::sources::LiveSource;
 use klar_cluster::{Cluster, ClusterConfig};
@@ -15,14 +15,19 @@ use klar_inspect::{
 };
 use klar_source::SnapshotSource;
 use klar_source::lessons::{ButtonPlace, Lesson, LessonPhase, LessonRecord, LessonRun};
+use klar_testing::{eventually_ok, steady_settings};
 
 use self::LearnerAction::{KillBroker, Press, Send};
 use crate::lesson_answers::{self as answers, CompletedStep};
 
-/// How long a step may take before the lesson counts as broken. It is not a performance check.
-const STEP_TIMEOUT: Duration = Duration::from_secs(90);
-/// Brokers build snapshots only as often as they are read.
-const POLL_INTERVAL: Duration = Duration::from_millis(20);
+/// These lessons stop brokers, so they need the default timeouts to detect that.
+const WITH_BROKER_FAILURES: [&str; 5] = [
+    "05-failover",
+    "06-acks",
+    "07-min-insync-replicas",
+    "08-power-cut",
+    "13-growing",
+];
 
 /// Checks the cluster and the measured values once a step is answered.
 type AnswerCheck = fn(&CompletedStep<'_>);
@@ -101,7 +106,7 @@ fn the_example_of_the_manual() {
 #[test]
 fn group_of_a_crashed_consumer_is_removed_on_leaving() {
     let lesson = Arc::new(read("09-commits"));
-    let cluster = Cluster::start(ClusterConfig::default()).unwrap();
+    let cluster = Cluster::start(config_for("09-commits")).unwrap();
     let source = LiveSource::new(cluster.link.clone());
     let first = source.latest();
     let mut run = LessonRun::begin(lesson, &first);
@@ -120,7 +125,7 @@ fn group_of_a_crashed_consumer_is_removed_on_leaving() {
 
 #[test]
 fn leaving_removes_the_lessons_injection_rules_and_no_others() {
-    let cluster = Cluster::start(ClusterConfig::default()).unwrap();
+    let cluster = Cluster::start(config_for("19-idempotence")).unwrap();
     let source = LiveSource::new(cluster.link.clone());
     let mut run = LessonRun::begin(Arc::new(read("19-idempotence")), &source.latest());
     let mut expected = ClusterSnapshot::clone(&source.latest());
@@ -159,10 +164,10 @@ fn a_lesson_injects_only_valid_faults_into_its_own_requests() {
 #[test]
 fn acls_on_a_cluster_that_denies_by_default() {
     let class = "org.apache.kafka.metadata.authorizer.StandardAuthorizer";
-    let config = ClusterConfig {
-        settings: vec![("authorizer.class.name".into(), class.into())],
-        ..ClusterConfig::default()
-    };
+    let mut config = config_for("20-acls");
+    config
+        .settings
+        .push(("authorizer.class.name".into(), class.into()));
     run_lesson_on(config, "20-acls", &[Press(1), Press(2)], |step| {
         assert!(
             !step
@@ -207,6 +212,14 @@ fn a_lesson_changes_only_the_acls_of_its_topic() {
     }
 }
 
+pub(crate) fn config_for(file: &str) -> ClusterConfig {
+    let mut config = ClusterConfig::default();
+    if !WITH_BROKER_FAILURES.contains(&file) {
+        config.settings = steady_settings();
+    }
+    config
+}
+
 fn dir() -> std::path::PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../source/lessons/files")
 }
@@ -222,30 +235,27 @@ pub(crate) fn until(
     run: &mut LessonRun,
     wanted: impl Fn(&LessonRun, &ClusterSnapshot) -> bool,
 ) -> Arc<ClusterSnapshot> {
-    let begun = Instant::now();
-    loop {
+    eventually_ok("the lesson goes on", || {
         let snapshot = source.latest();
         run.advance(&snapshot, &mut |command| source.send(command));
         if wanted(run, &snapshot) {
-            return snapshot;
+            return Ok(snapshot);
         }
         let at = run.step_index() + 1;
         if let Some(failure) = run.failure() {
             panic!("step {at}: {} {}", failure.name, failure.sentence());
         }
         let step = run.step();
-        assert!(
-            begun.elapsed() < STEP_TIMEOUT,
-            "step {at}: still {:?}, waiting for {}\n{:#?}\n{:#?}\n{:#?}\n{:#?}",
+        Err(format!(
+            "step {at}: still {:?}, waiting for {}\n{:?}\n{:?}\n{:?}\n{:?}",
             run.phase(),
             run.text(&step.waiting_for),
             snapshot.groups,
             snapshot.consumers,
             snapshot.share_groups,
             snapshot.share_consumers,
-        );
-        std::thread::sleep(POLL_INTERVAL);
-    }
+        ))
+    })
 }
 
 /// The state of a cluster that a lesson must restore.
@@ -297,12 +307,13 @@ fn baseline(snapshot: &ClusterSnapshot) -> BaselineState {
 pub(crate) fn leave(source: &LiveSource, run: &mut LessonRun, first: &ClusterSnapshot) {
     run.leave();
     until(source, run, |run, _| run.phase() == LessonPhase::Left);
-    let begun = Instant::now();
-    while baseline(&source.latest()) != baseline(first) {
-        let (is, was) = (baseline(&source.latest()), baseline(first));
-        assert!(begun.elapsed() < STEP_TIMEOUT, "{is:#?}, not {was:#?}");
-        std::thread::sleep(POLL_INTERVAL);
-    }
+    let was = baseline(first);
+    eventually_ok("the cluster is as it was", || {
+        let is = baseline(&source.latest());
+        (is == was)
+            .then_some(())
+            .ok_or_else(|| format!("{is:#?}, not {was:#?}"))
+    });
 }
 
 /// Does one thing as the learner would, once it is possible, and waits until the cluster has executed it.
@@ -341,7 +352,7 @@ fn perform(source: &LiveSource, run: &mut LessonRun, action: LearnerAction) {
 }
 
 fn run_lesson(file: &str, task: &[LearnerAction], check: AnswerCheck) {
-    run_lesson_on(ClusterConfig::default(), file, task, check);
+    run_lesson_on(config_for(file), file, task, check);
 }
 
 fn run_lesson_on(config: ClusterConfig, file: &str, task: &[LearnerAction], check: AnswerCheck) {

@@ -3,15 +3,15 @@
 
 use std::sync::Arc;
 
+use klar_cluster::Cluster;
 use klar_cluster::sources::LiveSource;
-use klar_cluster::{Cluster, ClusterConfig};
 use klar_inspect::{
     ClusterSnapshot, Command, EventKind, ShareBehaviour, ShareCommand, ShareConsumerPlan,
 };
 use klar_source::SnapshotSource;
 use klar_source::lessons::{LessonPhase, LessonRun};
 
-use crate::lessons::{leave, read, until};
+use crate::lessons::{config_for, leave, read, until};
 
 fn leave_when(file: &str, moment: fn(&ClusterSnapshot) -> bool) {
     leave_and_check(file, moment, |_, _| {});
@@ -23,7 +23,7 @@ fn leave_and_check(
     moment: fn(&ClusterSnapshot) -> bool,
     check: fn(&LiveSource, &mut LessonRun),
 ) {
-    let cluster = Cluster::start(ClusterConfig::default()).unwrap();
+    let cluster = Cluster::start(config_for(file)).unwrap();
     let source = LiveSource::new(cluster.link.clone());
     let first = source.latest();
     let mut run = LessonRun::begin(Arc::new(read(file)), &first);

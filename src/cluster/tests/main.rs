@@ -18,3 +18,4 @@ mod share_groups;
 mod start_file_schemas;
 mod start_file_security;
 mod start_file_share_groups;
+mod steady;

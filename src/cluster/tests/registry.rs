@@ -6,9 +6,11 @@ use std::sync::Arc;
 use klar_base::ids::{Offset, PartitionIndex};
 use klar_cluster::{Cluster, ClusterConfig, ClusterError};
 use klar_inspect::{ClusterSnapshot, Command, RegistryCommand, SCHEMAS_TOPIC};
+use klar_testing::{eventually, wait_until};
 use serde_json::{Value, json};
 
 use crate::http_call::{call, fetch, record_named, register};
+use crate::steady::steady_cluster;
 
 fn subjects(snapshot: &ClusterSnapshot) -> Vec<&str> {
     let subjects = snapshot
@@ -20,17 +22,16 @@ fn subjects(snapshot: &ClusterSnapshot) -> Vec<&str> {
 
 /// Repeats a registration that ended in doubt, as clients do.
 fn register_with_retries(url: &str, subject: &str) -> Value {
-    let attempt = |_| {
+    let attempt = || {
         call(
             url,
             &format!("POST /subjects/{subject}/versions"),
             &record_named(subject),
         )
     };
-    let (status, body) = (0..5)
-        .map(attempt)
-        .find(|(status, _)| *status != 500)
-        .unwrap();
+    let (status, body) = eventually("the registration has a result", || {
+        Some(attempt()).filter(|(status, _)| *status != 500)
+    });
     assert_eq!(status, 200, "{body}");
     body["id"].clone()
 }
@@ -43,7 +44,7 @@ fn alter_topic(cluster: &Cluster, name: &str, value: &str) -> Result<(), Cluster
 
 #[test]
 fn a_change_is_in_the_snapshot_before_its_response() -> Result<(), ClusterError> {
-    let cluster = Cluster::with_brokers(3)?;
+    let cluster = steady_cluster(3);
     let url = cluster.start_registry()?;
     assert_eq!(cluster.start_registry()?, url);
     register(&url, "a");
@@ -105,7 +106,7 @@ fn reads_need_no_broker_and_no_time() -> Result<(), ClusterError> {
 
 #[test]
 fn a_write_that_was_stored_but_not_acknowledged_keeps_its_id() -> Result<(), ClusterError> {
-    let cluster = Cluster::with_brokers(3)?;
+    let cluster = steady_cluster(3);
     let url = cluster.start_registry()?;
     register(&url, "first");
     let log_end = |snapshot: &ClusterSnapshot| {
@@ -228,12 +229,11 @@ fn an_idle_registry_causes_no_snapshots() -> Result<(), ClusterError> {
     register(&cluster.start_registry()?, "a");
     // The restarted broker must learn that the registry's connections are klar's own.
     cluster.restart(1)?;
-    let stays_the_same = |_| {
+    wait_until("no snapshot is published", || {
         let before = cluster.link.latest();
         // The registry polls its topic twice in this time.
         std::thread::sleep(std::time::Duration::from_millis(1_200));
         Arc::ptr_eq(&before, &cluster.link.latest())
-    };
-    assert!((0..25).any(stays_the_same));
+    });
     Ok(())
 }

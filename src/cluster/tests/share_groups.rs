@@ -6,6 +6,7 @@ use klar_base::ids::{Offset, PartitionIndex, Time};
 use klar_cluster::Cluster;
 use klar_inspect::*;
 use klar_source::recording::{SnapshotRecorder, SnapshotRecording};
+use klar_testing::TIMEOUT;
 
 const FIRST: PartitionIndex = PartitionIndex(0);
 
@@ -24,13 +25,15 @@ pub const SETTINGS: [(&str, &str); 9] = [
 
 pub fn start_cluster(brokers: u32) -> Cluster {
     let settings = SETTINGS.map(|(name, value)| (name.to_owned(), value.to_owned()));
+    // A broker that is fenced for a late heartbeat would lose its locks.
+    let session = ("broker.session.timeout.ms".to_owned(), "3000".to_owned());
     let config = klar_cluster::ClusterConfig {
         brokers: Some(brokers),
         durability: Durability::Memory,
-        settings: settings.into(),
+        settings: settings.into_iter().chain([session]).collect(),
         ..Default::default()
     };
-    Cluster::start(config).unwrap()
+    Cluster::start(config).unwrap().with_time_limit(TIMEOUT)
 }
 
 pub fn share(command: ShareCommand) -> Command {

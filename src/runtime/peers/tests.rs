@@ -7,6 +7,7 @@ use klar_base::links::{LinkEndpoint, LinkFaults};
 use klar_broker::{BrokerConfig, BrokerListener};
 use klar_inspect::{Durability, HeldMessage};
 use klar_storage::MemoryFiles;
+use klar_testing::{TIMEOUT, wait_until};
 use klar_wire::messages::api_versions::ApiVersionsRequest;
 use klar_wire::request::RequestHeader;
 use klar_wire::{ApiKey, WireWriter};
@@ -24,7 +25,6 @@ use crate::{
 };
 
 const PEER: BrokerId = BrokerId(2);
-const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The peer connections of broker 1, which know one address, and their events.
 struct PeerFixture {
@@ -172,7 +172,10 @@ fn requests_and_responses_stay_in_order_on_one_connection_per_channel() {
 #[test]
 fn a_lost_connection_is_reported_once_and_the_next_request_makes_another() {
     run(async {
-        let (listener, address) = listener().await;
+        // The port stays reserved, so that no other test listens on it at the end.
+        let (mut port, mut sockets) = ReservedPort::bind((Ipv4Addr::LOCALHOST, 0).into()).unwrap();
+        let listener = TcpListener::from_std(sockets.remove(0)).unwrap();
+        let address = port.address();
         let mut rig = PeerFixture::with_address(Some(address));
         rig.send(PeerChannel::Quorum, b"vote");
         let stream = accept_broker(&listener).await;
@@ -182,7 +185,8 @@ fn a_lost_connection_is_reported_once_and_the_next_request_makes_another() {
         let mut stream = accept_broker(&listener).await;
         assert_eq!(read(&mut stream).await, b"again");
         assert!(rig.events.try_recv().is_err());
-        drop((stream, listener));
+        drop((stream, listener, sockets));
+        port.hold();
         rig.lost().await;
         rig.send(PeerChannel::Quorum, b"nobody listens");
         assert!(rig.lost().await.contains("cannot connect"));
@@ -380,6 +384,14 @@ fn real_broker() -> (BrokerThread, mpsc::Receiver<BrokerReport>, ReservedPort) {
     )
 }
 
+/// Returns once the thread has taken the command, after which it handles nothing else.
+fn pause(broker: &mut BrokerThread) {
+    assert!(broker.pause());
+    wait_until("the broker pauses", || {
+        broker.commands.capacity() == broker.commands.max_capacity()
+    });
+}
+
 async fn wait_for_exit(report_receiver: &mut mpsc::Receiver<BrokerReport>) -> BrokerExit {
     loop {
         let report_receiver = timeout(TIMEOUT, report_receiver.recv())
@@ -419,9 +431,7 @@ fn a_real_broker_responds_pauses_resumes_and_is_killed() {
         rig.peers.send(PEER, PeerChannel::Control, api_versions());
         assert!(matches!(rig.next().await, PeerEvent::Frame(..)));
 
-        assert!(broker.pause());
-        // Give the thread time to pause; a request that came first would get a response.
-        tokio::time::sleep(Duration::from_millis(100)).await;
+        pause(&mut broker);
         rig.peers.send(PEER, PeerChannel::Control, api_versions());
         let silence = timeout(Duration::from_millis(200), rig.events.recv()).await;
         assert!(silence.is_err(), "{silence:?}");
@@ -447,8 +457,7 @@ fn a_real_broker_responds_pauses_resumes_and_is_killed() {
 fn a_paused_broker_can_be_killed() {
     run(async {
         let (mut broker, mut report_receiver, _) = real_broker();
-        assert!(broker.pause());
-        tokio::time::sleep(Duration::from_millis(50)).await;
+        pause(&mut broker);
         broker.kill();
         assert_eq!(
             wait_for_exit(&mut report_receiver).await,

@@ -414,7 +414,7 @@ mod scripts {
                 .unwrap()
                 .success()
         );
-        let script = "exec > pipe; ( (echo started; sleep 120) & wait) & wait";
+        let script = "exec > pipe; ( (echo started; sleep 600) & wait) & wait";
         let mut klar = dir.command(PRODUCER);
         klar.args(["--", "sh", "-c", script]);
         let klar = klar.stdout(Stdio::piped()).stderr(Stdio::piped());

@@ -22,6 +22,7 @@ use tempfile::TempDir;
 
 use crate::client::{Client, produce_request};
 use crate::program::{Klar, command, eventually, fresh_dir};
+use crate::steady::steady_cluster;
 
 /// In 2023, so topics of these tests need `retention.ms=-1`.
 const OLD_MS: i64 = 1_700_000_000_000;
@@ -39,7 +40,7 @@ impl ClusterPair {
     }
 
     fn with_target_of(brokers: u32, partitions: i32, settings: &[(&str, &str)]) -> ClusterPair {
-        let [source, target] = [1, brokers].map(|count| Cluster::with_brokers(count).unwrap());
+        let [source, target] = [1, brokers].map(steady_cluster);
         create(&source, partitions, settings);
         ClusterPair {
             source,

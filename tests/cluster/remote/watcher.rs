@@ -1,14 +1,12 @@
 //! A remote source as the window uses it. `tests/clients` shares this file.
 
 use std::sync::Arc;
-use std::time::{Duration, Instant};
 
 use klar::inspect::{ClusterSnapshot, Command, CommandSuccess, Failure};
 use klar::source::SnapshotSource as _;
 use klar_access::ClusterAccess;
 use klar_cluster::sources::{RemoteClusterConfig, RemoteSource};
-
-const TIMEOUT: Duration = Duration::from_secs(120);
+use klar_testing::eventually_ok;
 
 pub struct Watcher(pub RemoteSource);
 
@@ -27,19 +25,14 @@ impl Watcher {
         what: &str,
         holds: impl Fn(&ClusterSnapshot) -> bool,
     ) -> Arc<ClusterSnapshot> {
-        let begun = Instant::now();
-        loop {
+        eventually_ok(what, || {
             let snapshot = self.0.latest();
             if holds(&snapshot) {
-                return snapshot;
+                Ok(snapshot)
+            } else {
+                Err(format!("{:?}", snapshot.remote))
             }
-            assert!(
-                begun.elapsed() < TIMEOUT,
-                "never: {what}\n{:?}",
-                snapshot.remote
-            );
-            std::thread::sleep(Duration::from_millis(20));
-        }
+        })
     }
 
     pub fn run(&self, command: Command) -> Result<CommandSuccess, Failure> {
