@@ -11,13 +11,14 @@ use std::path::Path;
 use std::process::{Child, Command, Output, Stdio};
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU16, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
+
+use klar_testing::eventually_ok;
 
 use crate::broker::{ClusterUnderTest, klar, scratch};
 use crate::install;
 
 const DOCKER: &str = "/var/run/docker.sock";
-const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A container engine with the image `klar`, built from the klar under test.
 pub struct ContainerEngine {
@@ -172,15 +173,14 @@ impl RunningContainer {
 
     /// Waits until its health check succeeds, as `depends_on` of a compose file does.
     fn wait_until_healthy(&self) {
-        let began = Instant::now();
-        while !self
-            .exec(&["klar", "ctl", "topics", "list"])
-            .status
-            .success()
-        {
-            assert!(began.elapsed() < TIMEOUT, "not healthy:\n{}", self.log());
-            std::thread::sleep(Duration::from_millis(50));
-        }
+        eventually_ok("the container is healthy", || {
+            let check = self.exec(&["klar", "ctl", "topics", "list"]);
+            if check.status.success() {
+                Ok(())
+            } else {
+                Err(self.log())
+            }
+        });
     }
 }
 

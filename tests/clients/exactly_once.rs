@@ -10,7 +10,9 @@ use std::fs;
 use std::io::Write as _;
 use std::process::{Child, ChildStdin, Stdio};
 use std::sync::mpsc::{Receiver, channel};
-use std::time::{Duration, Instant};
+use std::time::Duration;
+
+use klar_testing::eventually_ok;
 
 use crate::broker::{self, BROKERS, ClusterUnderTest};
 use crate::driver::{ClientDriver, forward_lines};
@@ -29,9 +31,6 @@ const PROCESSES: usize = 2;
 /// A broker dies this often, and comes back this much later.
 const KILL_INTERVAL: Duration = Duration::from_secs(5);
 const DEAD_FOR: Duration = Duration::from_secs(2);
-/// How long everything may take to come through after the last kill. An abandoned transaction and the consumers' group
-/// have to time out first.
-pub const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(120);
 pub const SETTINGS: &[&str] = &[
     "leader.imbalance.check.interval.seconds=3",
     // These programs keep a machine busy, and a broker that waits for its turn is not dead.
@@ -167,16 +166,13 @@ impl ExactlyOnceRun {
         ends: &PartitionEnds,
         holds: impl Fn(&ClusterUnderTest) -> Result<(), String>,
     ) {
-        let began = Instant::now();
-        while let Err(missing) = holds(&self.klar) {
-            drain_output(&mut self.processes);
-            let troubles: Vec<_> = self.processes.iter().map(|one| &one.problems).collect();
-            assert!(
-                began.elapsed() < CATCH_UP_TIMEOUT,
-                "of {ends:?} {missing}; {troubles:#?}"
-            );
-            std::thread::sleep(Duration::from_millis(500));
-        }
+        eventually_ok("the processes catch up", || {
+            holds(&self.klar).map_err(|missing| {
+                drain_output(&mut self.processes);
+                let troubles: Vec<_> = self.processes.iter().map(|one| &one.problems).collect();
+                format!("of {ends:?} {missing}; {troubles:#?}")
+            })
+        });
     }
 
     /// Stops every process cleanly.

@@ -11,6 +11,8 @@ use std::path::Path;
 use std::process::Command;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
+use klar_testing::eventually_ok;
+
 use crate::broker::{self, BROKERS, ClusterUnderTest};
 use crate::driver::ClientDriver;
 use crate::install;
@@ -32,8 +34,6 @@ const CUTS: FaultSchedule = FaultSchedule {
 };
 /// No fault begins this shortly before the end.
 const QUIET_MS: u64 = 8_000;
-/// Longest until everything is in sync again after the last fault, on a busy machine.
-const RECOVERY_TIMEOUT: Duration = Duration::from_secs(60);
 
 #[test]
 fn nothing_acked_is_lost() {
@@ -356,21 +356,17 @@ pub fn partitions_of<'a>(snapshot: &'a serde_json::Value, topic: &str) -> &'a [s
 
 /// Waits until every replica of the topic is in sync.
 fn wait_until_in_sync(klar: &ClusterUnderTest) {
-    let began = Instant::now();
-    loop {
+    eventually_ok("all replicas are in sync", || {
         let snapshot = klar.snapshot();
         let partitions = partitions_of(&snapshot, TOPIC);
         let whole =
             |partition: &serde_json::Value| partition["isr"].as_array().unwrap().len() == BROKERS;
         if partitions.iter().all(whole) {
-            return;
+            Ok(())
+        } else {
+            Err(format!("{partitions:#?}"))
         }
-        assert!(
-            began.elapsed() < RECOVERY_TIMEOUT,
-            "not in sync: {partitions:#?}"
-        );
-        std::thread::sleep(Duration::from_millis(100));
-    }
+    });
 }
 
 /// Parses the load's log: the number of records sent, and the acks.

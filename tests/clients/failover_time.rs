@@ -9,6 +9,7 @@ use std::process::{Child, Stdio};
 use std::sync::mpsc::{Receiver, channel};
 use std::time::{Duration, Instant};
 
+use klar_testing::{TIMEOUT, eventually_ok};
 use serde_json::Value;
 
 use crate::broker::{BROKERS, ClusterUnderTest};
@@ -20,8 +21,6 @@ const TOPIC: &str = "failover-time";
 const CLIENTS: [&str; 3] = ["java", "confluent", "franz"];
 /// The clients forget the last failover in this time. franz-go asks for metadata at most every 5 s.
 const SETTLE_TIME: Duration = Duration::from_secs(6);
-/// The longest wait for an acknowledgement, or for the cluster to recover.
-const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Milliseconds, by who was killed and what was measured.
 type WaitSamples = BTreeMap<(&'static str, String), Vec<u64>>;
@@ -102,20 +101,19 @@ fn last_event_us(snapshot: &Value, kind: &str) -> u64 {
 }
 
 fn wait_for_preferred_leaders(klar: &ClusterUnderTest) {
-    let began = Instant::now();
     let is_restored = |partition: &Value| {
         partition["leader"] == partition["replicas"][0]["broker"]
             && partition["isr"].as_array().unwrap().len() == BROKERS
     };
-    loop {
+    eventually_ok("the preferred leaders are back", || {
         let snapshot = klar.snapshot();
         let partitions = partitions_of(&snapshot, TOPIC);
         if partitions.iter().all(is_restored) {
-            return;
+            Ok(())
+        } else {
+            Err(format!("{partitions:#?}"))
         }
-        assert!(began.elapsed() < TIMEOUT, "not restored: {partitions:#?}");
-        std::thread::sleep(Duration::from_millis(250));
-    }
+    });
 }
 
 /// An acknowledged record. Times are microseconds since the Unix epoch.

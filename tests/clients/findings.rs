@@ -5,15 +5,15 @@
 use std::io::Write;
 use std::process::{Child, Command, Stdio};
 use std::sync::mpsc::{Receiver, channel};
-use std::time::{Duration, Instant};
+use std::time::Instant;
+
+use klar_testing::{TIMEOUT, eventually_ok};
 
 use crate::broker::{BROKERS, ClusterUnderTest};
 use crate::driver::{ClientDriver, forward_lines};
 use crate::records::ProducedRecords;
 use crate::{READERS, install};
 
-/// The longest that any step may take on a busy machine.
-const STEP_TIMEOUT: Duration = Duration::from_secs(120);
 const RECORDS: usize = 600;
 
 /// Generates a test for each program of `drivers/findings/programs.py`, with the finding that it must get.
@@ -66,7 +66,7 @@ impl RunningClient {
 
     /// Waits for this many further lines that start with `prefix`.
     fn wait_for(&self, prefix: &str, count: usize) {
-        let deadline = Instant::now() + STEP_TIMEOUT;
+        let deadline = Instant::now() + TIMEOUT;
         for _ in 0..count {
             let left = || deadline.saturating_duration_since(Instant::now());
             let next = || self.lines.recv_timeout(left()).expect(prefix);
@@ -95,8 +95,7 @@ fn findings_after(klar: &ClusterUnderTest, program: &str, kind: &str) -> Vec<Str
         ctl(klar, "inject --api Produce --drop-response --times 1");
     }
     let _running = RunningClient::program(klar, program);
-    let began = Instant::now();
-    loop {
+    eventually_ok(kind, || {
         let snapshot = klar.snapshot();
         let findings = snapshot["traffic"]["findings"].as_array().unwrap();
         if findings.iter().any(|finding| finding["kind"] == kind) {
@@ -110,11 +109,10 @@ fn findings_after(klar: &ClusterUnderTest, program: &str, kind: &str) -> Vec<Str
                 );
                 format!("{} {}", text("kind"), text("client_id"))
             });
-            return lines.collect();
+            return Ok(lines.collect());
         }
-        assert!(began.elapsed() < STEP_TIMEOUT, "no {kind}: {findings:#?}");
-        std::thread::sleep(Duration::from_millis(500));
-    }
+        Err(format!("{findings:#?}"))
+    })
 }
 
 /// Three brokers that trace every request, because a rule is armed.

@@ -5,7 +5,8 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 use std::sync::OnceLock;
-use std::time::{Duration, Instant};
+
+use klar_testing::wait_until;
 
 use crate::broker::{self, BROKERS, ClusterUnderTest};
 use crate::driver::ClientDriver;
@@ -189,14 +190,9 @@ fn write(klar: &ClusterUnderTest, topic: &str, idempotent: bool, records: &[(&st
 
 /// Waits until a field of the topic's only partition has a value.
 fn wait_for(klar: &ClusterUnderTest, topic: &str, field: &str, value: i64) {
-    let deadline = Instant::now() + Duration::from_secs(60);
-    while partition_field(klar, topic, field) != Some(value) {
-        assert!(
-            Instant::now() < deadline,
-            "{field} of {topic} is not {value}"
-        );
-        std::thread::sleep(Duration::from_millis(20));
-    }
+    wait_until(&format!("{field} of {topic} is {value}"), || {
+        partition_field(klar, topic, field) == Some(value)
+    });
 }
 
 fn partition_field(klar: &ClusterUnderTest, topic: &str, field: &str) -> Option<i64> {

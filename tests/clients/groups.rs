@@ -8,7 +8,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io::Write;
 use std::process::{Child, ChildStdin, Stdio};
 use std::sync::mpsc::{Receiver, channel};
-use std::time::{Duration, Instant};
+
+use klar_testing::{eventually_ok, wait_until};
 
 use crate::broker::ClusterUnderTest;
 use crate::driver::{ClientDriver, forward_lines};
@@ -18,8 +19,6 @@ use crate::records::ProducedRecords;
 const PARTITIONS: i32 = 6;
 /// Records of each round.
 const ROUND: usize = 300;
-/// Longest any step may take on a busy machine; a session is 6 s.
-const STEP_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Generates a test for each group protocol and assignor that a client supports.
 macro_rules! members {
@@ -186,26 +185,23 @@ impl GroupUnderTest<'_> {
         members: &[&MemberProcess],
         holds: impl Fn(&MemberReports) -> bool,
     ) {
-        let began = Instant::now();
-        loop {
+        eventually_ok(what, || {
             for member in members {
                 self.drain_output(member);
             }
             if holds(&self.reports) {
-                return;
+                return Ok(());
             }
-            assert!(
-                began.elapsed() < STEP_TIMEOUT,
-                "{}: waited in vain: {what}; owned {:?}, read {}, committed {:?}, refused {:?}, shown {}",
+            Err(format!(
+                "{}: owned {:?}, read {}, committed {:?}, refused {:?}, shown {}",
                 self.name,
                 self.reports.owned,
                 self.reports.received.len(),
                 self.reports.committed,
                 self.reports.refused,
                 self.coordinator_view()
-            );
-            std::thread::sleep(Duration::from_millis(20));
-        }
+            ))
+        });
     }
 
     fn wait_for_shares(&mut self, members: &[&MemberProcess], least: usize) {
@@ -237,16 +233,10 @@ impl GroupUnderTest<'_> {
 
     fn close(&mut self, mut member: MemberProcess) {
         writeln!(member.commands, "close").unwrap();
-        let began = Instant::now();
-        while member.child.try_wait().unwrap().is_none() {
+        wait_until(&format!("{} closes", member.name), || {
             self.drain_output(&member);
-            assert!(
-                began.elapsed() < STEP_TIMEOUT,
-                "{} does not close",
-                member.name
-            );
-            std::thread::sleep(Duration::from_millis(20));
-        }
+            member.child.try_wait().unwrap().is_some()
+        });
         self.drain_output(&member);
         self.reports.owned.remove(&member.name);
     }
@@ -264,7 +254,7 @@ impl GroupUnderTest<'_> {
         let snapshot = self.broker.snapshot();
         let groups = snapshot["groups"].as_array().unwrap();
         let mut found = groups.iter().filter(|g| g["group"] == self.name.as_str());
-        found.next().expect("the group is shown").clone()
+        found.next().cloned().unwrap_or_default()
     }
 
     fn assert_coordinator_view(&self, state: &str, members: usize) {

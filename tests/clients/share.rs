@@ -7,13 +7,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io::Write as _;
 use std::process::{Command, Stdio};
 use std::sync::mpsc::{Receiver, channel};
-use std::time::{Duration, Instant};
+
+use klar_testing::eventually_ok;
 
 use crate::broker::ClusterUnderTest;
 use crate::driver::{ClientDriver, forward_lines};
-use crate::exactly_once::{
-    self, CATCH_UP_TIMEOUT, PARTITIONS, PartitionEnds, produce_under_kills, text_of,
-};
+use crate::exactly_once::{self, PARTITIONS, PartitionEnds, produce_under_kills, text_of};
 use crate::install;
 use crate::tools::{RunningTool, TOPICS, run_against};
 
@@ -147,7 +146,7 @@ fn consume_under_kills(
     name: &str,
     members: &mut ShareMembers,
 ) -> (PartitionEnds, usize) {
-    wait_until("every member has partitions", || {
+    eventually_ok("every member has partitions", || {
         members.assert_running();
         let rows = share_groups(klar, "--describe --members");
         let assigned = rows
@@ -162,7 +161,7 @@ fn consume_under_kills(
         .iter()
         .map(|(partition, end)| (*partition, (*end, 0)))
         .collect();
-    wait_until(&format!("the start offsets are {ends:?}"), || {
+    eventually_ok(&format!("the start offsets are {ends:?}"), || {
         members.assert_running();
         let offsets = offsets(klar);
         (offsets == wanted)
@@ -170,17 +169,6 @@ fn consume_under_kills(
             .ok_or(format!("{offsets:?}"))
     });
     (ends, kills)
-}
-
-fn wait_until(what: &str, mut check: impl FnMut() -> Result<(), String>) {
-    let began = Instant::now();
-    while let Err(found) = check() {
-        assert!(
-            began.elapsed() < CATCH_UP_TIMEOUT,
-            "waited in vain until {what}: {found}"
-        );
-        std::thread::sleep(Duration::from_millis(500));
-    }
 }
 
 fn positions(ends: &PartitionEnds) -> impl Iterator<Item = RecordPosition> {
@@ -341,7 +329,7 @@ fn printed_position(line: &str) -> Option<RecordPosition> {
 
 fn reset_and_delete(klar: &ClusterUnderTest, ends: &PartitionEnds, reading: &str) {
     let list = || run_tool(klar, SHARE_GROUPS, "--list --state");
-    wait_until("the group is empty", || {
+    eventually_ok("the group is empty", || {
         let listed = list();
         listed.contains("Empty").then_some(()).ok_or(listed)
     });
@@ -359,7 +347,7 @@ fn reset_and_delete(klar: &ClusterUnderTest, ends: &PartitionEnds, reading: &str
     );
     let rejected: BTreeSet<_> = rejected.lines().filter_map(printed_position).collect();
     assert_eq!(rejected.len(), 3);
-    wait_until(&format!("{rejected:?} are dead letters"), || {
+    eventually_ok(&format!("{rejected:?} are dead letters"), || {
         let found = dead_letters(klar);
         found
             .is_superset(&rejected)

@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::io::{BufRead as _, BufReader, Write};
 use std::process::{Child, Stdio};
-use std::time::{Duration, Instant};
+
+use klar_testing::{eventually_ok, wait_until};
 
 use crate::broker::{self, ClusterUnderTest};
 use crate::driver::ClientDriver;
@@ -16,7 +17,6 @@ const CONSOLE_CONSUMER: &str = "org.apache.kafka.tools.consumer.ConsoleConsumer"
 const CONSOLE_PRODUCER: &str = "org.apache.kafka.tools.ConsoleProducer";
 pub const TOPICS: &str = "org.apache.kafka.tools.TopicCommand";
 const TRANSACTIONS: &str = "org.apache.kafka.tools.TransactionsCommand";
-const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Runs a tool to completion and returns its output.
 fn run(class: &str, arguments: &[&str]) -> String {
@@ -144,18 +144,18 @@ fn a_live_group_is_described_with_its_members() {
         .stdout(Stdio::null())
         .spawn()
         .unwrap();
-    let began = Instant::now();
-    loop {
+    eventually_ok("the member has its partitions", || {
         let printed = run(
             GROUPS,
             &["--describe", "--group", group, "--members", "--verbose"],
         );
         let owns = |line: &str| line.contains("reader") && line.contains(&format!("{topic}:0,1,2"));
         if printed.lines().any(owns) {
-            break;
+            Ok(())
+        } else {
+            Err(printed)
         }
-        assert!(began.elapsed() < TIMEOUT, "{printed}");
-    }
+    });
     let state = run(GROUPS, &["--describe", "--group", group, "--state"]);
     assert!(
         state.contains("Stable") && state.contains("range"),
@@ -243,14 +243,6 @@ impl Drop for RunningTool {
     }
 }
 
-fn wait(what: &str, mut holds: impl FnMut() -> bool) {
-    let began = Instant::now();
-    while !holds() {
-        assert!(began.elapsed() < TIMEOUT, "waited in vain: {what}");
-        std::thread::sleep(Duration::from_millis(100));
-    }
-}
-
 #[test]
 fn connect_carries_a_file_through_a_topic_into_another() {
     let broker = ClusterUnderTest::get();
@@ -296,10 +288,10 @@ fn connect_carries_a_file_through_a_topic_into_another() {
             .spawn()
             .unwrap(),
     );
-    wait("the sink has every line", || {
+    wait_until("the sink has every line", || {
         fs::read_to_string(&to).is_ok_and(|text| text == lines)
     });
-    wait("the sink's group has committed them", || {
+    wait_until("the sink's group has committed them", || {
         let snapshot = broker.snapshot();
         let groups = snapshot["groups"].as_array().unwrap();
         let group = groups.iter().find(|group| group["group"] == "connect-to");
@@ -344,7 +336,7 @@ fn streams_counts_words_and_goes_on_after_a_restart() {
     let so_many = |word: &str, count: &str| (word.to_owned(), count.to_owned());
     write_lines(from, &["a b a".to_owned(), "b a".to_owned()]);
     let mut streams = start();
-    wait("words are counted", || {
+    wait_until("words are counted", || {
         counted() == BTreeMap::from([so_many("a", "3"), so_many("b", "2")])
     });
     // When stopped, it leaves its group and commits; the next instance continues from there.
@@ -352,7 +344,7 @@ fn streams_counts_words_and_goes_on_after_a_restart() {
     assert!(streams.0.wait().unwrap().success());
     write_lines(from, &["a c".to_owned()]);
     let _streams = start();
-    wait("counting goes on", || {
+    wait_until("counting goes on", || {
         counted() == BTreeMap::from([so_many("a", "4"), so_many("b", "2"), so_many("c", "1")])
     });
 }
