@@ -23,6 +23,7 @@ mod listeners;
 mod live;
 mod many_connections;
 mod other_protocols;
+mod packages;
 mod power_loss;
 mod program;
 mod registry;
@@ -34,6 +35,8 @@ mod security_commands;
 mod serve;
 mod share_groups;
 mod start_files;
+#[path = "../../src/cluster/tests/steady.rs"]
+mod steady;
 mod time_control;
 mod tls;
 mod traffic_commands;
