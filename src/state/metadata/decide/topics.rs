@@ -128,8 +128,11 @@ fn check_collision(context: DecisionContext, name: &str) -> Result<(), Controlle
     {
         return refuse(&other.name, "");
     }
+    if !context.case_insensitive_fs {
+        return Ok(());
+    }
     let mut names = context.image.topics_by_name().map(|topic| &topic.name);
-    match names.find(|other| context.case_insensitive_fs && other.eq_ignore_ascii_case(name)) {
+    match names.find(|other| other.eq_ignore_ascii_case(name)) {
         Some(other) => refuse(
             other,
             " (the file system of the data directory is case-insensitive)",
