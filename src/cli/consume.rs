@@ -13,7 +13,7 @@ use klar_inspect::{
     TopicFormats, one_line,
 };
 
-use super::control::{CtlError, next_line, send_request};
+use super::control::{CtlError, next_line, parse_response, send_request};
 use super::decoding::{explain_older_klar, parse_filter, parse_record_format};
 use super::print::EscapingWriter;
 use super::produce::parse_enum;
@@ -165,7 +165,7 @@ fn print(dir: &Path, request: &ControlRequest, is_json: bool) -> Result<(), CtlE
     let mut response = send_request(dir, request)?;
     loop {
         let line = next_line(&mut response)?;
-        match serde_json::from_str(&line).map_err(CtlError::InvalidResponse)? {
+        match parse_response(&line)? {
             ReceivedControlResponse::Text(text) => {
                 let text = text.trim_start_matches(BYTE_ORDER_MARK);
                 let written = out.write_all(text.as_bytes()).and_then(|()| out.flush());

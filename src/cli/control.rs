@@ -395,9 +395,14 @@ pub fn needs_confirmation(what: &str) -> CtlError {
     CtlError::Usage(format!("{what}; confirm with --yes"))
 }
 
+/// Parses from bytes, as recordings do, so that both share one compiled deserializer for each snapshot type.
+pub fn parse_response<T: serde::de::DeserializeOwned>(json: &str) -> Result<T, CtlError> {
+    serde_json::from_slice(json.as_bytes()).map_err(CtlError::InvalidResponse)
+}
+
 /// Fetches a snapshot from the running klar.
 pub fn fetch_snapshot(dir: &Path) -> Result<ClusterSnapshot, CtlError> {
-    serde_json::from_str(&snapshot_json(dir)?).map_err(CtlError::InvalidResponse)
+    parse_response(&snapshot_json(dir)?)
 }
 
 /// Fetches a snapshot exactly as the running klar wrote it, including fields that this version does not know.
@@ -438,7 +443,7 @@ fn list_files(dir: &Path, arguments: &FilesArguments) -> Result<(), CtlError> {
         broker: arguments.broker,
     };
     let (line, _) = round_trip(dir, &request)?;
-    match serde_json::from_str(&line).map_err(CtlError::InvalidResponse)? {
+    match parse_response(&line)? {
         ReceivedControlResponse::Files(found) => files::print(&found, arguments.json),
         ReceivedControlResponse::Text(text) => print_line(&text),
         ReceivedControlResponse::Done(done) => print_line(&done.sentence),
@@ -454,7 +459,7 @@ pub fn execute_and_print(dir: &Path, command: Command) -> Result<(), CtlError> {
 /// Executes a command in the running klar and returns its outcome.
 pub fn execute(dir: &Path, command: Command) -> Result<CommandSuccess, CtlError> {
     let (line, _) = round_trip(dir, &ControlRequest::Run { command })?;
-    match serde_json::from_str(&line).map_err(CtlError::InvalidResponse)? {
+    match parse_response(&line)? {
         ReceivedControlResponse::Done(done) => Ok(done),
         ReceivedControlResponse::Files(_) | ReceivedControlResponse::Text(_) => {
             let why = "the running klar sent an unexpected response";
@@ -521,7 +526,7 @@ fn stop(dir: &Path) -> Result<(), CtlError> {
 }
 
 fn response_text(line: &str) -> Result<String, CtlError> {
-    match serde_json::from_str(line).map_err(CtlError::InvalidResponse)? {
+    match parse_response(line)? {
         ReceivedControlResponse::Done(done) => Ok(done.sentence),
         ReceivedControlResponse::Files(files) => Ok(format!("{} files", files.count())),
         ReceivedControlResponse::Text(text) => Ok(text),

@@ -33,17 +33,15 @@ impl Lesson {
 
 #[cfg(test)]
 mod tests {
-    use klar_inspect::Command;
-    use serde::Deserialize as _;
-
     use super::*;
+    use crate::lessons::facts::LessonFacts;
 
     #[test]
     fn every_name_is_that_of_a_command() {
         for name in DISRUPTIVE_COMMANDS {
             let table: toml::Table = toml::from_str(&format!("command = \"{name}\"")).unwrap();
             // A command is recognized even without its `broker` field.
-            let read = Command::deserialize(toml::Value::Table(table));
+            let read = LessonFacts::default().fill_command(&table);
             let unknown = read.is_err_and(|error| error.to_string().contains("unknown variant"));
             assert!(!unknown, "{name}");
         }

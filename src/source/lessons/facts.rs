@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
+use klar_inspect::Command;
 use klar_inspect::amounts::count;
 
 /// A value measured from snapshots.
@@ -52,7 +53,7 @@ impl LessonFacts {
     }
 
     /// Replaces each `"{name}"` in a TOML value. Numbers stay numbers.
-    pub fn fill_value(&self, value: &toml::Value) -> toml::Value {
+    fn fill_value(&self, value: &toml::Value) -> toml::Value {
         match value {
             toml::Value::String(text) => {
                 let name = text
@@ -69,6 +70,12 @@ impl LessonFacts {
             toml::Value::Table(table) => toml::Value::Table(self.fill_table(table)),
             other => other.clone(),
         }
+    }
+
+    /// Reads a lesson's command with the facts filled in. It goes through JSON, because a second format would compile
+    /// the deserializers of all commands again.
+    pub(super) fn fill_command(&self, written: &toml::Table) -> serde_json::Result<Command> {
+        serde_json::from_value(serde_json::to_value(self.fill_table(written))?)
     }
 
     fn fill_table(&self, table: &toml::Table) -> toml::Table {

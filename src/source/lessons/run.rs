@@ -13,7 +13,6 @@ use klar_inspect::{
     OUTCOMES_KEPT, ProducerSnapshot, RegistryCommand, SchemaSource, ShareConsumerSnapshot,
     StartFrom,
 };
-use serde::Deserialize as _;
 
 use super::acls::{AccessAttempt, LessonAcls};
 use super::facts::{LessonFact, LessonFacts};
@@ -515,8 +514,8 @@ impl LessonRun {
                 self.acls.send(record, produce)
             }
             LessonAction::Run(command) | LessonAction::Repeat { run: command, .. } => {
-                let command = self.facts.fill_value(&toml::Value::Table(command));
-                let command = Command::deserialize(command).map_err(|error| error.to_string())?;
+                let command = self.facts.fill_command(&command);
+                let command = command.map_err(|error| error.to_string())?;
                 check_own_client(&command, &self.first)?;
                 self.changes.record(&command)?;
                 command

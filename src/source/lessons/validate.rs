@@ -7,7 +7,6 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use klar_inspect::{Command, InjectionRule, ShareCommand};
-use serde::Deserialize as _;
 
 use super::facts::{LessonFact, LessonFacts, placeholders};
 use super::file::{ButtonPlace, CLICKED, Lesson, LessonAction, LessonStep};
@@ -357,13 +356,12 @@ impl StepChecker<'_> {
         // The commands for share groups are named by their `action`.
         let action = text("action").filter(|_| text("command") == Some("share"));
         let name = action.or(text("command")).unwrap_or("run");
-        let filled = self.facts.fill_value(&toml::Value::Table(written.clone()));
-        let command = match Command::deserialize(filled) {
+        let command = match self.facts.fill_command(written) {
             Ok(command) => command,
-            Err(error) if error.message().starts_with("unknown variant") => {
+            Err(error) if error.to_string().starts_with("unknown variant") => {
                 return mistake(name, format!("there is no command `{name}`"));
             }
-            Err(error) => return mistake(name, format!("in `{name}`: {}", error.message())),
+            Err(error) => return mistake(name, format!("in `{name}`: {error}")),
         };
         if matches!(command, Command::ApplyStart { .. }) {
             return mistake(name, "use `make` to apply a start file");

@@ -128,8 +128,12 @@ struct StoredSnapshot {
 
 impl SnapshotRecording {
     /// Writes everything that is kept.
-    pub fn write(&self, to: impl Write) -> io::Result<()> {
-        let mut to = to;
+    pub fn write(&self, mut to: impl Write) -> io::Result<()> {
+        self.write_to(&mut to)
+    }
+
+    /// This is not generic, so that the serializers of all snapshot types are compiled once instead of in each caller.
+    fn write_to(&self, to: &mut dyn Write) -> io::Result<()> {
         to.write_all(MAGIC)?;
         to.write_all(&VERSION.to_le_bytes())?;
         let mut zstd = zstd::Encoder::new(to, LEVEL)?;
@@ -198,13 +202,13 @@ impl SnapshotRecording {
     }
 }
 
-struct RecordingLineWriter<W: Write> {
-    to: W,
+struct RecordingLineWriter<'a> {
+    to: io::BufWriter<zstd::Encoder<'static, &'a mut dyn Write>>,
 }
 
-impl<W: Write> RecordingLineWriter<W> {
+impl RecordingLineWriter<'_> {
     fn write(&mut self, line: &RecordingLine) -> io::Result<()> {
-        serde_json::to_writer(&mut self.to, line)?;
+        self.to.write_all(&serde_json::to_vec(line)?)?;
         self.to.write_all(b"\n")
     }
 }
@@ -220,11 +224,11 @@ struct PartIndex {
 
 impl PartIndex {
     /// Returns a part's index, and writes the part the first time.
-    fn index_of<T, W: Write>(
+    fn index_of<T>(
         &mut self,
         part: &Arc<T>,
         line: impl FnOnce(Arc<T>) -> RecordingLine,
-        lines: &mut RecordingLineWriter<W>,
+        lines: &mut RecordingLineWriter<'_>,
     ) -> io::Result<usize> {
         let address = Arc::as_ptr(part).addr();
         if let Some(number) = self.numbers.get(&address) {
@@ -238,31 +242,31 @@ impl PartIndex {
         Ok(number)
     }
 
-    fn index_all<T, W: Write>(
+    fn index_all<T>(
         &mut self,
         parts: &[Arc<T>],
         line: fn(Arc<T>) -> RecordingLine,
-        lines: &mut RecordingLineWriter<W>,
+        lines: &mut RecordingLineWriter<'_>,
     ) -> io::Result<Vec<usize>> {
         let numbers = parts.iter().map(|part| self.index_of(part, line, lines));
         numbers.collect()
     }
 
-    fn index_optional<T, W: Write>(
+    fn index_optional<T>(
         &mut self,
         part: &Option<Arc<T>>,
         line: fn(Arc<T>) -> RecordingLine,
-        lines: &mut RecordingLineWriter<W>,
+        lines: &mut RecordingLineWriter<'_>,
     ) -> io::Result<Option<usize>> {
         let part = part.as_ref();
         part.map(|part| self.index_of(part, line, lines))
             .transpose()
     }
 
-    fn index_share_group<W: Write>(
+    fn index_share_group(
         &mut self,
         group: &Arc<ShareGroupSnapshot>,
-        lines: &mut RecordingLineWriter<W>,
+        lines: &mut RecordingLineWriter<'_>,
     ) -> io::Result<usize> {
         let partitions = self.index_all(&group.partitions, RecordingLine::SharePartition, lines)?;
         let line = |group: Arc<ShareGroupSnapshot>| {
@@ -273,10 +277,10 @@ impl PartIndex {
         self.index_of(group, line, lines)
     }
 
-    fn index_snapshot<W: Write>(
+    fn index_snapshot(
         &mut self,
         frame: &RecordedFrame,
-        lines: &mut RecordingLineWriter<W>,
+        lines: &mut RecordingLineWriter<'_>,
     ) -> io::Result<StoredSnapshot> {
         let snapshot = &frame.snapshot;
         let before = std::mem::replace(&mut self.security_before, Arc::clone(&snapshot.security));
