@@ -9,12 +9,23 @@ BUILD_PACKAGES := 'gcc=cc' libc6-dev
 WINDOW_PACKAGES := libx11-6=libX11.so.6 libxcursor1=libXcursor.so.1 libxi6=libXi.so.6 libx11-xcb1=libX11-xcb.so.1 \
   libxkbcommon-x11-0=libxkbcommon-x11.so.0 libwayland-egl1=libwayland-egl.so.1 'libgl1=libGL.so.1|libegl1=libEGL.so.1' 'libgl1-mesa-dri=libGLX_mesa.so.0|libglx-nvidia0=libGLX_nvidia.so.0'
 HAS_DISPLAY := $(if $(DISPLAY)$(WAYLAND_DISPLAY),yes,)
+TARGET_DIR := $(abspath $(or $(CARGO_TARGET_DIR),target))
+OTHER_WORKSPACES := tests/bench tests/fuzz dist/appimage/runtime
 
-.PHONY: help run test pictures sim plant clients compare failover failover-time soak slow-motion resets bench frames fuzz manual looks screenshots dist windows licences cargo build-packages
+# Lints only warn, because each new Rust brings new ones. .ci/run denies them on the version that it pins.
+LINTS ?= --cap-lints=warn
+# One build serves all targets that run tests. Clippy lints klar during that build, so that dependencies are compiled once.
+# Incremental state and line tables would take most of its disk space, and a panic names its line without them.
+TEST_BUILD = RUSTC_WORKSPACE_WRAPPER=$$(cargo clippy --version >/dev/null 2>&1 && echo clippy-driver) CLIPPY_ARGS=$(LINTS) \
+  CARGO_INCREMENTAL=$(or $(CARGO_INCREMENTAL),0) CARGO_PROFILE_DEV_DEBUG=$(or $(CARGO_PROFILE_DEV_DEBUG),false)
+
+.PHONY: help run test check check-targets pictures sim plant clients compare failover failover-time soak slow-motion resets bench frames fuzz manual looks screenshots dist windows licences cargo build-packages
 
 help:
 	@echo 'make run      build klar and open the window (without a display: serve)'
 	@echo 'make test     formatting, clippy, tidy rules and every test'
+	@echo 'make check    type-check the headless build, planted bugs, benchmarks and fuzz targets, and package the crates'
+	@echo 'make check-targets  type-check klar for Windows and macOS'
 	@echo 'make pictures every view, panel and dialog in both themes and three sizes, as files in target/pictures'
 	@echo 'make sim      the simulator on 300 fresh seeds (SEEDS=5000 for more, FROM=1 for the same ones each time)'
 	@echo 'make plant    bugs planted in the code, each to be caught by the simulator within its budget'
@@ -29,7 +40,6 @@ help:
 	@echo 'make frames   what a frame of the window costs, in milliseconds'
 	@echo 'make fuzz     every fuzz target (SECONDS=600 each)'
 	@echo 'make dist     every package to download, checked, in target/dist (ARGS=deb for one of them)'
-	@echo 'make windows  see that klar still compiles for Windows'
 	@echo 'make licences check the licences and sources of all dependencies with cargo deny'
 	@echo 'make manual   write the tables of docs/ anew from the program'
 	@echo 'make looks    keep how the window looks now as what tests compare with'
@@ -48,13 +58,21 @@ run: build-packages
 	cargo run --profile quick --locked -- $(ARGS)
 
 test: build-packages
-	@cargo fmt --version >/dev/null 2>&1 && cargo clippy --version >/dev/null 2>&1 || rustup component add rustfmt clippy
-	cargo fmt --all --check
-	cargo fmt --manifest-path tests/bench/Cargo.toml --check
-	cargo fmt --manifest-path tests/fuzz/Cargo.toml --check
-	cargo fmt --manifest-path dist/appimage/runtime/Cargo.toml --check
-	@echo 'Clippy lints klar in the build of its tests, so that dependencies are built once.'
-	RUSTC_WORKSPACE_WRAPPER=clippy-driver CLIPPY_ARGS=-Dwarnings cargo test --locked --workspace --no-fail-fast
+	@cargo fmt --version >/dev/null 2>&1 && cargo clippy --version >/dev/null 2>&1 || rustup component add rustfmt clippy \
+	  || echo 'warning: rustfmt or clippy is missing, so only the tests run. Install them like the rest of your Rust.' >&2
+	@if cargo fmt --version >/dev/null 2>&1; then cargo fmt --all --check && for package in $(OTHER_WORKSPACES); do \
+	  cargo fmt --manifest-path $$package/Cargo.toml --check || exit; done; fi
+	@$(TEST_BUILD) .ci/test-workspace
+
+# What `make test` does not compile. A check needs neither librdkafka nor libFuzzer, so their C and C++ are not built.
+check: export CARGO_TARGET_DIR := $(TARGET_DIR)
+check: build-packages
+	$(TEST_BUILD) cargo check --locked --no-default-features
+	$(TEST_BUILD) cargo check --locked --no-default-features --features plants
+	$(TEST_BUILD) cargo check --locked --manifest-path tests/bench/Cargo.toml --all-targets \
+	  --config "target.$$(rustc --print host-tuple).rdkafka.rustc-link-lib=[]"
+	$(TEST_BUILD) CUSTOM_LIBFUZZER_PATH=/libunused.a cargo check --locked --manifest-path tests/fuzz/Cargo.toml
+	cargo package --locked --workspace --exclude klar-testing --no-verify --allow-dirty --quiet
 
 # ARGS names the tests whose pictures are wanted: ARGS=groups.
 pictures: build-packages
@@ -64,22 +82,22 @@ pictures: build-packages
 # Without FROM each run tries fresh seeds; its first line says which. A failing schedule is kept under target/ with the line that replays it.
 sim: build-packages
 	cargo build --locked --profile sim --no-default-features --bin klar
-	@mkdir -p "$(abspath $(or $(CARGO_TARGET_DIR),target))/seeds"; from=$(or $(FROM),$$(date +%s)000); echo "klar sim --from $$from"; \
-	  "$(abspath $(or $(CARGO_TARGET_DIR),target))/sim/klar" sim --seeds $(or $(SEEDS),300) --from $$from \
-	  --keep "$(abspath $(or $(CARGO_TARGET_DIR),target))/seeds" $(ARGS)
+	@mkdir -p "$(TARGET_DIR)/seeds"; from=$(or $(FROM),$$(date +%s)000); echo "klar sim --from $$from"; \
+	  "$(TARGET_DIR)/sim/klar" sim --seeds $(or $(SEEDS),300) --from $$from \
+	  --keep "$(TARGET_DIR)/seeds" $(ARGS)
 
 plant: build-packages
 	cargo run --locked --profile sim --no-default-features --features plants --bin klar -- plant $(ARGS)
 
 # Loads in real time want the machine for themselves. With `--workspace`, these reuse what `make test` has built.
 clients: build-packages
-	cargo test --locked --workspace --test clients -- $(or $(ARGS),--skip failover:: --skip soak:: --skip exactly_once:: --skip share::)
-	$(if $(ARGS),true,cargo test --locked --workspace --test clients -- failover:: soak:: exactly_once:: share:: --test-threads 1)
+	$(TEST_BUILD) cargo test --locked --workspace --test clients -- $(or $(ARGS),--skip failover:: --skip soak:: --skip exactly_once:: --skip share::)
+	$(if $(ARGS),true,$(TEST_BUILD) cargo test --locked --workspace --test clients -- failover:: soak:: exactly_once:: share:: --test-threads 1)
 
 # ARGS=fixed is the written sequences alone: nothing in it is left to chance.
 compare: build-packages
 	@.ci/packages default-jre-headless=java maven=mvn
-	KLAR_COMPARE=$(or $(MINUTES),3) cargo test --locked --workspace --test compare -- $(ARGS)
+	KLAR_COMPARE=$(or $(MINUTES),3) $(TEST_BUILD) cargo test --locked --workspace --test compare -- $(ARGS)
 
 failover: build-packages
 	KLAR_FAILOVER_SECONDS=$(or $(SECONDS),600) cargo test --release --locked --no-default-features --test clients \
@@ -103,7 +121,7 @@ resets: build-packages
 
 bench: build-packages
 	cargo build --release --locked --no-default-features --bin klar
-	KLAR_BIN="$(abspath $(or $(CARGO_TARGET_DIR),target))/release/klar" cargo run --release --locked --manifest-path tests/bench/Cargo.toml -- $(ARGS)
+	KLAR_BIN="$(TARGET_DIR)/release/klar" cargo run --release --locked --manifest-path tests/bench/Cargo.toml -- $(ARGS)
 
 frames: build-packages
 	cargo test --release --locked -p klar-app --test window frame_cost -- --ignored --nocapture --test-threads 1
@@ -112,11 +130,11 @@ fuzz: build-packages
 	tests/fuzz/run $(or $(SECONDS),600)
 
 manual: build-packages
-	KLAR_WRITE_MANUAL=1 cargo test --locked --workspace --test manual
-	KLAR_WRITE_MANUAL=1 cargo test --locked --workspace --test injection manual::
+	KLAR_WRITE_MANUAL=1 $(TEST_BUILD) cargo test --locked --workspace --test manual
+	KLAR_WRITE_MANUAL=1 $(TEST_BUILD) cargo test --locked --workspace --test injection manual::
 
 looks: build-packages
-	KLAR_WRITE_LOOKS=1 cargo test --locked --workspace --test window looks
+	KLAR_WRITE_LOOKS=1 $(TEST_BUILD) cargo test --locked --workspace --test window looks
 
 screenshots: build-packages
 	cargo test --profile sim --locked -p klar-app --test window screenshots:: -- --ignored --test-threads 1 --nocapture
@@ -124,19 +142,19 @@ screenshots: build-packages
 .PHONY: image
 image: build-packages
 	@.ci/packages busybox-static
-	@rm -rf "$(abspath $(or $(CARGO_TARGET_DIR),target))/image"
-	dist/image/assemble "$(abspath $(or $(CARGO_TARGET_DIR),target))/image"
-	dist/image/archive "$(abspath $(or $(CARGO_TARGET_DIR),target))/image" "$(abspath $(or $(CARGO_TARGET_DIR),target))/klar-image.tar"
+	@rm -rf "$(TARGET_DIR)/image"
+	dist/image/assemble "$(TARGET_DIR)/image"
+	dist/image/archive "$(TARGET_DIR)/image" "$(TARGET_DIR)/klar-image.tar"
 
 # KLAR_BIN=target/quick/klar packs a program that is there instead of building the release.
 dist: build-packages
 	dist/run $(ARGS)
 
-WINDOWS := x86_64-pc-windows-gnu
+check-targets: build-packages
+	.ci/check-targets $(ARGS)
+
 windows: build-packages
-	@.ci/packages gcc-mingw-w64-x86-64=x86_64-w64-mingw32-gcc
-	@rustup target list --installed | grep -q $(WINDOWS) || rustup target add $(WINDOWS)
-	cargo check --locked --target $(WINDOWS)
+	TARGETS=x86_64-pc-windows-gnu .ci/check-targets
 
 licences: build-packages
 	@cargo deny --version >/dev/null 2>&1 || cargo install --locked cargo-deny
