@@ -9,7 +9,7 @@ use tokio::net::{TcpSocket, TcpStream, ToSocketAddrs, lookup_host};
 
 use crate::disable_connect_retries;
 
-/// The kernel accepts or refuses a local connection at once, so this passes only if it drops the attempt.
+/// The kernel accepts or refuses a local connection at once, so this expires only if it drops the attempt.
 const PROBE_TIMEOUT: Duration = Duration::from_millis(100);
 
 /// Connects as [`TcpStream::connect`] does, but a closed loopback port fails at once on every system.

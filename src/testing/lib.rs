@@ -20,20 +20,33 @@ const PORTS_PER_BLOCK: usize = 20;
 const MIN_POLL_INTERVAL: Duration = Duration::from_millis(2);
 const MAX_POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// Polls until `probe` returns `Ok`. After [`TIMEOUT`] it panics with the last error, which describes the state instead.
-#[track_caller]
-pub fn eventually_ok<T, E: Display>(what: &str, mut probe: impl FnMut() -> Result<T, E>) -> T {
-    let deadline = Instant::now() + TIMEOUT;
+/// Polls until `probe` returns `Ok`, or returns its last error.
+fn poll<T, E>(timeout: Duration, mut probe: impl FnMut() -> Result<T, E>) -> Result<T, E> {
+    let deadline = Instant::now() + timeout;
     let mut interval = MIN_POLL_INTERVAL;
     loop {
         // The clock is read first, so that the last probe begins after the deadline.
         let expired = Instant::now() >= deadline;
-        match probe() {
-            Ok(value) => return value,
-            Err(state) => assert!(!expired, "timed out waiting for: {what}\n{state}"),
+        let result = probe();
+        if result.is_ok() || expired {
+            return result;
         }
         thread::sleep(interval);
         interval = MAX_POLL_INTERVAL.min(interval * 2);
+    }
+}
+
+/// Returns whether `condition` came true in time, for a caller that reports a timeout as a result.
+pub fn holds_within(timeout: Duration, mut condition: impl FnMut() -> bool) -> bool {
+    poll(timeout, || condition().then_some(()).ok_or(())).is_ok()
+}
+
+/// Polls until `probe` returns `Ok`. After [`TIMEOUT`] it panics with the last error, which should describe the current state.
+#[track_caller]
+pub fn eventually_ok<T, E: Display>(what: &str, probe: impl FnMut() -> Result<T, E>) -> T {
+    match poll(TIMEOUT, probe) {
+        Ok(value) => value,
+        Err(state) => panic!("timed out waiting for: {what}\n{state}"),
     }
 }
 

@@ -1,6 +1,6 @@
 //! Tests `klar ctl`, which has the same commands and snapshots as the window.
 
-use crate::program::{Klar, LONGER_SESSION, command, eventually, fresh_dir};
+use crate::program::{Klar, command, eventually, fresh_dir};
 
 #[test]
 fn topics_are_made_changed_and_removed() {
@@ -92,14 +92,7 @@ fn a_topic_is_compacted_at_once_when_asked_for() {
 
 #[test]
 fn compaction_and_retention_name_the_broker_that_took_no_part() {
-    let klar = Klar::with(&[
-        "--port",
-        "0",
-        "--ephemeral",
-        "--brokers",
-        "3",
-        LONGER_SESSION,
-    ]);
+    let klar = Klar::with_three_brokers(&["--ephemeral"]);
     let policy = "cleanup.policy=compact,delete";
     let settings = ["--replication-factor", "3", "--config", policy];
     klar.ctl_ok(&[&["topics", "create", "t"][..], &settings].concat());
@@ -252,15 +245,7 @@ const PLAN: &str = r#"{"command":"start_producer","name":"p","topic":"t","key":"
 fn the_files_of_a_broker_that_does_not_run_are_listed() {
     let dir = fresh_dir();
     let path = dir.path().to_str().unwrap();
-    let klar = Klar::with(&[
-        "--port",
-        "0",
-        "--brokers",
-        "3",
-        LONGER_SESSION,
-        "--data-dir",
-        path,
-    ]);
+    let klar = Klar::with_three_brokers(&["--data-dir", path]);
     klar.ctl_ok(&["topics", "create", "t", "--replication-factor", "3"]);
     klar.ctl_ok(&["produce", "t", "--value", "v"]);
     klar.ctl_ok(&["produce", "t", "--value", "w"]);

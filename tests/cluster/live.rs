@@ -136,9 +136,11 @@ fn snapshots_are_published_on_change_and_wake_the_reader() {
     wait_until("the reader is woken", || woken.load(Ordering::Relaxed) > 0);
     wait_until("an idle cluster publishes no snapshot", || {
         let before = live.source.latest();
-        // This is several times the interval between two snapshots.
-        std::thread::sleep(std::time::Duration::from_millis(200));
-        Arc::ptr_eq(&before, &live.source.latest())
+        // Each pause is several times the interval between two snapshots. A single one could be a stall of the machine.
+        (0..5).all(|_| {
+            std::thread::sleep(std::time::Duration::from_millis(200));
+            Arc::ptr_eq(&before, &live.source.latest())
+        })
     });
     live.stop();
 }

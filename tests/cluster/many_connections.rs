@@ -39,6 +39,8 @@ fn idle_connections_and_slow_senders_leave_an_active_client_alone() {
     let dir = fresh_dir();
     let klar = Klar::on(dir.path());
     let crowd = number("KLAR_CROWD", 300);
+    // A terminal on macOS allows 256 open files.
+    klar_system::raise_open_files(crowd as u64 + 1_024);
     let before = memory_kib(klar.ready.pid);
     let mut idle = Vec::new();
     for _ in 0..crowd {

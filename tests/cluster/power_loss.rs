@@ -121,15 +121,7 @@ fn nothing_acknowledged_is_lost_where_an_ack_waits_for_the_disk() {
 
 #[test]
 fn memory_keeps_nothing() {
-    let ephemeral = [
-        "--port",
-        "0",
-        "--ephemeral",
-        "--brokers",
-        "3",
-        LONGER_SESSION,
-    ];
-    let klar = Klar::with(&[&ephemeral[..], &["--durability", "memory"]].concat());
+    let klar = Klar::with_three_brokers(&["--ephemeral", "--durability", "memory"]);
     klar.ctl_ok(&["topics", "create", "t", "--replication-factor", "3"]);
     produce(&klar, 10);
     cut_power(&klar);

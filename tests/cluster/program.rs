@@ -42,6 +42,11 @@ pub fn fresh_dir() -> TempDir {
 }
 
 impl Klar {
+    /// Starts three brokers on free ports, with [`LONGER_SESSION`] and these options.
+    pub fn with_three_brokers(options: &[&str]) -> Klar {
+        Klar::with(&[&["--port", "0", "--brokers", "3", LONGER_SESSION], options].concat())
+    }
+
     /// Starts `klar serve` on a directory and a free port: the directory's brokers, or one in a new directory.
     pub fn on(dir: &Path) -> Klar {
         let dir = dir.to_str().unwrap();

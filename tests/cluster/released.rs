@@ -29,6 +29,7 @@ use tempfile::TempDir;
 use crate::client::{Client, fetch_request, request};
 use crate::http_call::fetch;
 use crate::program::{Klar, command, fresh_dir};
+use crate::steady::steady_cluster;
 use crate::tls::{address, dial};
 
 /// Disables retention, because a frozen directory eventually gets older than any retention time.
@@ -275,7 +276,7 @@ fn blank_what_may_change(value: &mut Value) {
 fn a_lesson_file_of_cfde7d26_runs_to_its_end() {
     let text = fs::read_to_string(released("cfde7d26/lesson.toml")).unwrap();
     let lesson = Arc::new(Lesson::parse(&text).unwrap());
-    let cluster = klar::Cluster::with_brokers(3).unwrap();
+    let cluster = steady_cluster(3);
     let source = LiveSource::new(cluster.link.clone());
     let mut run = LessonRun::begin(Arc::clone(&lesson), &source.latest());
     let advance_to = |run: &mut LessonRun, phase: LessonPhase| {
@@ -524,7 +525,7 @@ fn assert_output_is_compatible(release: &str, files: &[&str]) {
     let klar = Klar::with(&["--port", "0", "--brokers", "3", "--data-dir", path]);
     let mut visitors = Vec::new();
     for written in &script {
-        // Every release has this same slow command, and one run answers for all.
+        // Every release has this same slow command, so it runs once.
         if written.command == "sim --seeds 2 --from 1" && release != "format-1" {
             continue;
         }

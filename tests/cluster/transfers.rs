@@ -7,7 +7,7 @@ use std::process::{Child, Output, Stdio};
 use serde_json::Value;
 
 use crate::client::Client;
-use crate::program::{Klar, LONGER_SESSION, command, eventually, fresh_dir};
+use crate::program::{Klar, command, eventually, fresh_dir};
 
 /// Writes a file and returns its path.
 fn file(dir: &Path, name: &str, text: &str) -> String {
@@ -281,14 +281,7 @@ fn an_existing_file_stays_unless_it_is_to_be_replaced() {
 
 #[test]
 fn cancelled_import_reports_what_resuming_would_write_twice() {
-    let klar = Klar::with(&[
-        "--port",
-        "0",
-        "--ephemeral",
-        "--brokers",
-        "3",
-        LONGER_SESSION,
-    ]);
+    let klar = Klar::with_three_brokers(&["--ephemeral"]);
     klar.ctl_ok(&["topics", "create", "orders", "--partitions", "3"]);
     // One partition in three has its only replica there.
     klar.ctl_ok(&["kill", "3"]);
@@ -362,14 +355,7 @@ fn transfers_end_at_once_when_cancelled_or_klar_stops() {
 #[test]
 fn a_killed_broker_neither_loses_nor_doubles_nor_reorders_records() {
     const RECORDS: usize = 30_000;
-    let klar = Klar::with(&[
-        "--port",
-        "0",
-        "--ephemeral",
-        "--brokers",
-        "3",
-        LONGER_SESSION,
-    ]);
+    let klar = Klar::with_three_brokers(&["--ephemeral"]);
     let create = [
         "topics",
         "create",

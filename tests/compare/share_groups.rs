@@ -1,8 +1,9 @@
 //! What sequences about share groups need: waits for the work that brokers do after a response, and random requests that
 //! continue their sessions and avoid the known differences.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
+use klar_testing::holds_within;
 use serde_json::{Value, json};
 
 use crate::sequence::{RequestSequence, SequenceRequest, SequenceStep, StepAction};
@@ -37,16 +38,13 @@ pub fn wait_for_effects(server: &mut ComparedCluster, request: &SequenceRequest)
         "CreateTopics" | "CreatePartitions" | "DeleteTopics" | "IncrementalAlterConfigs" => {
             wait_for_metadata(server);
         }
-        "ShareGroupHeartbeat" => wait_until(|| is_initialized(server, &request.body["group_id"])),
+        "ShareGroupHeartbeat" => {
+            holds_within(EFFECT_TIMEOUT, || {
+                is_initialized(server, &request.body["group_id"])
+            });
+        }
         _ if request.body["share_session_epoch"] == -1 => std::thread::sleep(RELEASE_WAIT),
         _ => {}
-    }
-}
-
-fn wait_until(mut holds: impl FnMut() -> bool) {
-    let begun = Instant::now();
-    while !holds() && begun.elapsed() < EFFECT_TIMEOUT {
-        std::thread::sleep(Duration::from_millis(5));
     }
 }
 
@@ -58,7 +56,9 @@ fn wait_for_metadata(server: &mut ComparedCluster) {
         ("", false),
     ] {
         replace_settings(server, &marker, settings);
-        wait_until(|| groups_with_settings(server).contains(&marker) == is_listed);
+        holds_within(EFFECT_TIMEOUT, || {
+            groups_with_settings(server).contains(&marker) == is_listed
+        });
     }
 }
 
@@ -66,7 +66,7 @@ pub fn remove_group_settings(server: &mut ComparedCluster) {
     for group in groups_with_settings(server) {
         replace_settings(server, &group, "");
     }
-    wait_until(|| groups_with_settings(server).is_empty());
+    holds_within(EFFECT_TIMEOUT, || groups_with_settings(server).is_empty());
 }
 
 fn replace_settings(server: &mut ComparedCluster, group: &Value, settings: &str) {

@@ -21,7 +21,7 @@ const PARTITIONS: i32 = 3;
 /// The longest time that a broker lives under writes. One in `KILLED_WHILE_STARTING` is killed before it is ready.
 const MAX_LIFETIME: Duration = Duration::from_millis(60);
 const KILLED_WHILE_STARTING: u64 = 5;
-const MIN_BATCHES_PER_LIFETIME: u64 = 2;
+const MIN_BATCHES_PER_LIFETIME: u64 = 3;
 /// Numbers read again after each kill, below the last acknowledged one.
 const READ_AGAIN: u64 = 200;
 const MAX_RECORDS_PER_BATCH: u64 = 8;
@@ -172,9 +172,12 @@ fn write_until_killed(
             let client = Client::connect(bootstrap).unwrap();
             scope.spawn(move || writer.run(client, batches));
         }
-        wait_until("the producers are writing", || {
-            batches.load(Ordering::Relaxed) >= MIN_BATCHES_PER_LIFETIME
-        });
+        // The shortest lifetimes may end before the first acknowledgement. The others see writes however busy the machine is.
+        if wait > MAX_LIFETIME / 5 {
+            wait_until("the producers are writing", || {
+                batches.load(Ordering::Relaxed) >= MIN_BATCHES_PER_LIFETIME
+            });
+        }
         std::thread::sleep(wait);
         server.kill();
     });

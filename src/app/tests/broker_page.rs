@@ -9,7 +9,7 @@ use klar_source::SnapshotSource as _;
 
 use crate::cluster::{healthy, orders, palette, show, troubled};
 use crate::fixture::Fixture;
-use crate::harness::{SIZES, Window, check_every_theme_and_size, double_click, open};
+use crate::harness::{SIZES, Window, check_themes_and_sizes, double_click, open};
 use crate::numbers::CheckedWindow;
 use crate::three_brokers::{self, DEAD};
 
@@ -26,8 +26,8 @@ fn selected(window: &mut Window) -> SelectedItem {
 }
 
 #[test]
-fn a_controller_in_every_theme_and_size() {
-    check_every_theme_and_size("broker-page", &three_brokers::shop(), |window| {
+fn a_controller_across_themes_and_sizes() {
+    check_themes_and_sizes("broker-page", &three_brokers::shop(), |window| {
         let state = window.state_mut().state_mut();
         state.open_broker(BrokerId(1));
         state.select(SelectedItem::Partition("orders".into(), PartitionIndex(1)));
@@ -35,15 +35,15 @@ fn a_controller_in_every_theme_and_size() {
 }
 
 #[test]
-fn a_dead_broker_in_every_theme_and_size() {
-    check_every_theme_and_size("broker-page-dead", &three_brokers::shop(), |window| {
+fn a_dead_broker_across_themes_and_sizes() {
+    check_themes_and_sizes("broker-page-dead", &three_brokers::shop(), |window| {
         window.state_mut().state_mut().open_broker(DEAD);
     });
 }
 
 #[test]
-fn settings_in_every_theme_and_size() {
-    check_every_theme_and_size("broker-page-settings", &healthy(orders(), 3, 3), |window| {
+fn settings_across_themes_and_sizes() {
+    check_themes_and_sizes("broker-page-settings", &healthy(orders(), 3, 3), |window| {
         let state = window.state_mut().state_mut();
         state.open_broker(BrokerId(2));
         state.broker_tab = BrokerTab::Config;
@@ -51,8 +51,8 @@ fn settings_in_every_theme_and_size() {
 }
 
 #[test]
-fn connections_of_a_broker_with_faulty_links_in_every_theme_and_size() {
-    check_every_theme_and_size("broker-page-connections", &troubled(), |window| {
+fn connections_of_a_broker_with_faulty_links_across_themes_and_sizes() {
+    check_themes_and_sizes("broker-page-connections", &troubled(), |window| {
         let state = window.state_mut().state_mut();
         state.open_broker(BrokerId(1));
         state.broker_tab = BrokerTab::Connections;
@@ -60,15 +60,15 @@ fn connections_of_a_broker_with_faulty_links_in_every_theme_and_size() {
 }
 
 #[test]
-fn a_crash_in_every_theme_and_size() {
-    check_every_theme_and_size("broker-page-crashed", &troubled(), |window| {
+fn a_crash_across_themes_and_sizes() {
+    check_themes_and_sizes("broker-page-crashed", &troubled(), |window| {
         window.state_mut().state_mut().open_broker(BrokerId(6));
     });
 }
 
 #[test]
-fn one_broker_alone_in_every_theme_and_size() {
-    check_every_theme_and_size("broker-page-alone", &Fixture::shop(), |window| {
+fn one_broker_alone_across_themes_and_sizes() {
+    check_themes_and_sizes("broker-page-alone", &Fixture::shop(), |window| {
         window.state_mut().state_mut().open_broker(BrokerId(1));
     });
 }
@@ -261,8 +261,8 @@ fn show_files(window: &mut Window) {
 }
 
 #[test]
-fn files_of_a_dead_broker_in_every_theme_and_size() {
-    check_every_theme_and_size("broker-page-files", &shop_with_files(), show_files);
+fn files_of_a_dead_broker_across_themes_and_sizes() {
+    check_themes_and_sizes("broker-page-files", &shop_with_files(), show_files);
 }
 
 /// A window that lists the files whose name or directory name contains this text.

@@ -8,7 +8,7 @@ use klar_source::SnapshotSource as _;
 
 use crate::cluster::{healthy, orders, show};
 use crate::fixture::Fixture;
-use crate::harness::{SIZES, check_every_theme_and_size, open};
+use crate::harness::{SIZES, check_themes_and_sizes, open};
 
 const EXPLANATION: &str = "o11 is at invoices-2 offsets 4 and 5. The response to the first write was lost, and the \
                            producer sent it again without idempotence. Set enable.idempotence=true.";
@@ -32,9 +32,9 @@ fn with_status(phase: CheckPhase, headline: &str) -> Fixture {
 }
 
 #[test]
-fn a_verdict_is_legible_in_every_theme_and_size() {
+fn a_verdict_is_legible_across_themes_and_sizes() {
     let fixture = with_status(CheckPhase::Failed, "Check failed: Produce response lost");
-    check_every_theme_and_size("check-failed", &fixture, |window| {
+    check_themes_and_sizes("check-failed", &fixture, |window| {
         show(window);
         window.get_by_label("Check failed: Produce response lost");
         window.get_by_label(EXPLANATION);

@@ -9,7 +9,7 @@ use klar_base::ids::*;
 use klar_inspect::*;
 
 use crate::fixture::{Fixture, NOW_MS, fake_topic, scatter};
-use crate::harness::{SIZES, check_every_theme_and_size, open};
+use crate::harness::{SIZES, check_themes_and_sizes, open};
 
 /// The log is clean below this offset.
 const FIRST_DIRTY: Offset = Offset(700);
@@ -66,14 +66,14 @@ fn segments(state: &mut UiState) {
 }
 
 #[test]
-fn the_cleaner_in_every_theme_and_size() {
-    check_every_theme_and_size("cleaner", &cars(None), |window| {
+fn the_cleaner_across_themes_and_sizes() {
+    check_themes_and_sizes("cleaner", &cars(None), |window| {
         segments(window.state_mut().state_mut());
     });
-    check_every_theme_and_size("cleaner-at-work", &cars(Some(420)), |window| {
+    check_themes_and_sizes("cleaner-at-work", &cars(Some(420)), |window| {
         segments(window.state_mut().state_mut());
     });
-    check_every_theme_and_size("compacted-lanes", &cars(None), |window| {
+    check_themes_and_sizes("compacted-lanes", &cars(None), |window| {
         let state = window.state_mut().state_mut();
         state.open_topic("cars");
         state.select(SelectedItem::Record(
@@ -82,7 +82,7 @@ fn the_cleaner_in_every_theme_and_size() {
             Offset(640),
         ));
     });
-    check_every_theme_and_size("compact-now", &cars(None), |window| {
+    check_themes_and_sizes("compact-now", &cars(None), |window| {
         let state = window.state_mut().state_mut();
         state.open_topic("cars");
         state.dialog = Some(DialogKind::CompactNow("cars".into()));

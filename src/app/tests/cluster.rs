@@ -11,9 +11,7 @@ use klar_source::SnapshotSource as _;
 
 use crate::failover_story::LiveWindow;
 use crate::fixture::{Fixture, NOW_MS, fake_topic};
-use crate::harness::{
-    SIZES, Window, a_second_later, check_every_theme_and_size, open, press_on_view,
-};
+use crate::harness::{SIZES, Window, a_second_later, check_themes_and_sizes, open, press_on_view};
 use crate::three_brokers::{self, DEAD};
 
 pub fn show(window: &mut Window) {
@@ -155,7 +153,7 @@ fn the_window_opens_with_the_cluster() {
 
 #[test]
 fn a_healthy_cluster() {
-    check_every_theme_and_size("cluster", &healthy(orders(), 3, 3), |window| {
+    check_themes_and_sizes("cluster", &healthy(orders(), 3, 3), |window| {
         show(window);
         window
             .state_mut()
@@ -167,7 +165,7 @@ fn a_healthy_cluster() {
 #[test]
 fn a_killed_broker_a_laggard_and_faulty_links() {
     let fixture = three_brokers::shop();
-    check_every_theme_and_size("cluster-faults", &fixture, |window| {
+    check_themes_and_sizes("cluster-faults", &fixture, |window| {
         show(window);
         window
             .state_mut()
@@ -248,7 +246,7 @@ pub fn troubled() -> Fixture {
 
 #[test]
 fn six_brokers_in_every_state() {
-    check_every_theme_and_size("cluster-states", &troubled(), |window| {
+    check_themes_and_sizes("cluster-states", &troubled(), |window| {
         show(window);
         window
             .state_mut()
@@ -289,23 +287,23 @@ fn a_narrow_card_shows_its_brokers_state_in_whole_words() {
 #[test]
 fn ten_brokers_with_three_hundred_partitions() {
     let topics = vec![fake_topic("load", 300, 1_000_000, 50_000.0)];
-    check_every_theme_and_size("cluster-ten", &healthy(topics, 10, 3), show);
+    check_themes_and_sizes("cluster-ten", &healthy(topics, 10, 3), show);
 }
 
 #[test]
 fn bars_on_three_brokers() {
     let topics = vec![fake_topic("load", 36, 9_000, 5_000.0)];
-    check_every_theme_and_size("cluster-bars", &healthy(topics, 3, 3), show);
+    check_themes_and_sizes("cluster-bars", &healthy(topics, 3, 3), show);
 }
 
 #[test]
 fn one_broker_alone() {
-    check_every_theme_and_size("cluster-alone", &Fixture::shop(), show);
+    check_themes_and_sizes("cluster-alone", &Fixture::shop(), show);
 }
 
 #[test]
 fn a_cluster_without_topics() {
-    check_every_theme_and_size("cluster-empty", &healthy(Vec::new(), 3, 3), show);
+    check_themes_and_sizes("cluster-empty", &healthy(Vec::new(), 3, 3), show);
 }
 
 #[test]

@@ -7,7 +7,7 @@ use klar_base::ids::Time;
 use klar_inspect::{Failure, shell_word};
 
 use crate::groups;
-use crate::harness::{SIZES, Window, check_every_theme_and_size, open};
+use crate::harness::{SIZES, Window, check_themes_and_sizes, open};
 
 const DATA_DIR: &str = "/srv/team's data";
 
@@ -37,7 +37,7 @@ fn a_command_that_a_notice_suggests_names_the_data_directory() {
         what: "It was killed".into(),
         what_to_do: "Start it again: `klar ctl restart 2`".into(),
     };
-    check_every_theme_and_size("notice-command", &groups::shop(), |window: &mut Window| {
+    check_themes_and_sizes("notice-command", &groups::shop(), |window: &mut Window| {
         in_data_dir(window.state_mut().state_mut());
         let now = Time::from_ms(crate::fixture::NOW_MS);
         window.state_mut().notices_mut().show_failure(now, &failure);

@@ -7,7 +7,7 @@ use klar_app::state::{DialogKind, TopicTab};
 use klar_inspect::Command;
 
 use crate::fixture::Fixture;
-use crate::harness::{SIZES, Window, check_every_theme_and_size, open, type_over};
+use crate::harness::{SIZES, Window, check_themes_and_sizes, open, type_over};
 use crate::schemas::{choose, click};
 
 #[test]
@@ -137,8 +137,8 @@ fn a_new_topic_is_created_with_converted_values() {
 }
 
 #[test]
-fn settings_in_every_theme_and_size() {
+fn settings_across_themes_and_sizes() {
     let fixture = Fixture::shop();
-    check_every_theme_and_size("units-config", &fixture, |one| edit_retention(one, "36h"));
-    check_every_theme_and_size("units-create", &fixture, fill_new_topic);
+    check_themes_and_sizes("units-config", &fixture, |one| edit_retention(one, "36h"));
+    check_themes_and_sizes("units-create", &fixture, fill_new_topic);
 }

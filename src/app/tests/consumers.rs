@@ -14,7 +14,7 @@ use crate::cluster::palette;
 use crate::failover_story::LiveWindow;
 use crate::fixture::{Fixture, NOW_MS, fake_topic};
 use crate::groups;
-use crate::harness::{SIZES, Window, check_every_theme_and_size, open};
+use crate::harness::{SIZES, Window, check_themes_and_sizes, open};
 use crate::legibility::is_fully_visible;
 
 fn plan() -> ConsumerPlan {
@@ -139,8 +139,8 @@ fn open_running(window: &mut Window) {
 }
 
 #[test]
-fn the_empty_form_in_every_theme_and_size() {
-    check_every_theme_and_size("consume-form", &Fixture::shop(), |window| {
+fn the_empty_form_across_themes_and_sizes() {
+    check_themes_and_sizes("consume-form", &Fixture::shop(), |window| {
         window.state_mut().state_mut().open_topic("orders");
         window.run();
         window.key_press(Key::C);
@@ -149,14 +149,14 @@ fn the_empty_form_in_every_theme_and_size() {
 }
 
 #[test]
-fn three_members_in_every_theme_and_size() {
-    check_every_theme_and_size("consume-running", &running(), open_running);
+fn three_members_across_themes_and_sizes() {
+    check_themes_and_sizes("consume-running", &running(), open_running);
 }
 
 #[test]
-fn a_crashed_member_in_every_theme_and_size() {
+fn a_crashed_member_across_themes_and_sizes() {
     use ConsumerState::{Crashed, Paused, Running};
-    check_every_theme_and_size(
+    check_themes_and_sizes(
         "consume-crashed",
         &three([Running, Crashed, Paused]),
         open_running,
@@ -164,8 +164,8 @@ fn a_crashed_member_in_every_theme_and_size() {
 }
 
 #[test]
-fn a_consumer_in_the_inspector_in_every_theme_and_size() {
-    check_every_theme_and_size("consumer", &running(), |window| {
+fn a_consumer_in_the_inspector_across_themes_and_sizes() {
+    check_themes_and_sizes("consumer", &running(), |window| {
         let state = window.state_mut().state_mut();
         state.go_to(ViewKey::Clients);
         state.select(SelectedItem::Consumer(2));
@@ -173,8 +173,8 @@ fn a_consumer_in_the_inspector_in_every_theme_and_size() {
 }
 
 #[test]
-fn a_reset_stops_klars_own_members_in_every_theme_and_size() {
-    check_every_theme_and_size("group-reset-own", &running(), |window| {
+fn a_reset_stops_klars_own_members_across_themes_and_sizes() {
+    check_themes_and_sizes("group-reset-own", &running(), |window| {
         let state = window.state_mut().state_mut();
         state.open_group("billing");
         state.open_reset("billing");

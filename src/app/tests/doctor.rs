@@ -8,7 +8,7 @@ use klar_base::ids::*;
 use klar_inspect::*;
 
 use crate::fixture::{Fixture, NOW_MS};
-use crate::harness::{SIZES, Window, check_every_theme_and_size, open};
+use crate::harness::{SIZES, Window, check_themes_and_sizes, open};
 
 fn api(api: &'static str, version: i16, requests: u64) -> ApiUsage {
     ApiUsage {
@@ -98,8 +98,8 @@ fn show(window: &mut Window) {
 }
 
 #[test]
-fn the_doctor_in_every_theme_and_size() {
-    check_every_theme_and_size("clients-doctor", &clients_with_problems(), show);
+fn the_doctor_across_themes_and_sizes() {
+    check_themes_and_sizes("clients-doctor", &clients_with_problems(), show);
 }
 
 #[test]

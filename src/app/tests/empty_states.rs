@@ -13,7 +13,7 @@ use klar_inspect::*;
 use crate::cluster::{healthy, orders, show};
 use crate::fixture::{Fixture, fake_topic};
 use crate::groups::{commit, group, member};
-use crate::harness::{SIZES, Window, check_every_theme_and_size, open, type_over};
+use crate::harness::{SIZES, Window, check_themes_and_sizes, open, type_over};
 
 /// Every search has read all there is and found nothing.
 fn finds_nothing() -> Fixture {
@@ -219,12 +219,12 @@ fn a_group_that_has_read_everything_says_so() {
 }
 
 #[test]
-fn reasons_in_every_theme_and_size() {
-    check_every_theme_and_size("nothing-cluster", &healthy(orders(), 3, 3), |window| {
+fn reasons_across_themes_and_sizes() {
+    check_themes_and_sizes("nothing-cluster", &healthy(orders(), 3, 3), |window| {
         show(window);
         type_over(window, "Filter by topic", "zebra");
     });
-    check_every_theme_and_size("nothing-consumer", &idle(|_| {}), |window| {
+    check_themes_and_sizes("nothing-consumer", &idle(|_| {}), |window| {
         let state = window.state_mut().state_mut();
         state.open_group("billing");
         state.form_panel = Some(FormPanel::Consume);

@@ -16,7 +16,7 @@ use klar_source::SnapshotSource as _;
 use crate::cluster::palette;
 use crate::fixture::{Fixture, NOW_MS, fake_topic};
 use crate::groups::{commit, group, member};
-use crate::harness::{SIZES, Window, a_second_later, check_every_theme_and_size, open};
+use crate::harness::{SIZES, Window, a_second_later, check_themes_and_sizes, open};
 use crate::legibility::is_fully_visible;
 
 /// A producer whose transaction has been open for 8.2 seconds.
@@ -76,14 +76,14 @@ fn scroll_to(window: &mut Window, label: &str) {
 }
 
 #[test]
-fn transactions_in_every_theme_and_size() {
-    check_every_theme_and_size("produce-transactions", &Fixture::shop(), |window| {
+fn transactions_across_themes_and_sizes() {
+    check_themes_and_sizes("produce-transactions", &Fixture::shop(), |window| {
         at_a_rate(window.state_mut().state_mut());
         window.state_mut().state_mut().produce.transactions.enabled = true;
         window.run();
         scroll_to(window, "Aborted transactions");
     });
-    check_every_theme_and_size("produce-by-hand", &shop(), |window| {
+    check_themes_and_sizes("produce-by-hand", &shop(), |window| {
         let state = window.state_mut().state_mut();
         at_a_rate(state);
         state.produce.transactions.enabled = true;
@@ -91,12 +91,12 @@ fn transactions_in_every_theme_and_size() {
         window.run();
         scroll_to(window, "manual");
     });
-    check_every_theme_and_size("producer-transactional", &shop(), |window| {
+    check_themes_and_sizes("producer-transactional", &shop(), |window| {
         let state = window.state_mut().state_mut();
         state.open_topic("orders");
         state.select(SelectedItem::Producer(3));
     });
-    check_every_theme_and_size("consume-committed", &shop(), |window| {
+    check_themes_and_sizes("consume-committed", &shop(), |window| {
         let state = window.state_mut().state_mut();
         state.consume_from("orders");
         state.consume.group = "ledger".into();
@@ -222,9 +222,9 @@ fn offsets(state: &mut UiState) {
 }
 
 #[test]
-fn pending_offsets_in_every_theme_and_size() {
+fn pending_offsets_across_themes_and_sizes() {
     let fixture = Fixture::new(vec![fake_topic("orders", 3, 1_042, 50.0)]).with_groups(ledger);
-    check_every_theme_and_size("group-pending", &fixture, |window| {
+    check_themes_and_sizes("group-pending", &fixture, |window| {
         offsets(window.state_mut().state_mut());
     });
 }

@@ -21,7 +21,7 @@ use crate::cluster::{healthy_with, show};
 use crate::failover_story::{LiveWindow, orders_gen};
 use crate::fixture::{Fixture, NOW_MS, fake_topic};
 use crate::harness::{
-    Window, check_every_theme_and_size, open, save_and_check, save_screenshot, sizes_to_check,
+    Window, check_themes_and_sizes, open, save_and_check, save_screenshot, sizes_to_check,
     window_on,
 };
 use crate::legibility::problems;
@@ -285,7 +285,7 @@ fn lane_with(window: &Window, text: &str) -> String {
 #[test]
 fn the_card_counts_down_and_the_lanes_show_who_leads_next() {
     let fixture = counting_down(BrokerState::Killed);
-    check_every_theme_and_size("failover-countdown", &fixture, |window| {
+    check_themes_and_sizes("failover-countdown", &fixture, |window| {
         show(window);
         for said in [
             "orders-1 has no working leader. The controller waits 100 ms more before it declares broker 2 dead.",

@@ -11,7 +11,7 @@ use klar_inspect::*;
 use crate::cluster::{palette, show};
 use crate::fixture::{Fixture, NOW_MS};
 use crate::harness::{
-    SIZES, Window, a_second_later, check_every_theme_and_size, double_click, open, save_screenshot,
+    SIZES, Window, a_second_later, check_themes_and_sizes, double_click, open, save_screenshot,
     themes_and_sizes,
 };
 use crate::legibility::problems_within;
@@ -110,7 +110,7 @@ fn check_readable(name: &str, began: &str, fixture: &Fixture) {
 }
 
 #[test]
-fn a_fault_card_in_every_theme_and_size() {
+fn a_fault_card_across_themes_and_sizes() {
     check_readable("fault-card", "Broker 2 was killed.", &killed());
     check_readable("fault-card-lost", "lost power", &after_power_loss());
 }
@@ -133,7 +133,7 @@ fn brokers_scroll_rather_than_overlap_in_a_very_low_window() {
             of: 2,
         }];
     });
-    check_every_theme_and_size("cluster-squeezed", &fixture, show);
+    check_themes_and_sizes("cluster-squeezed", &fixture, show);
     let mut window = open(&fixture, Vec2::new(1000.0, 370.0), true, |_| {});
     show(&mut window);
     window.run();

@@ -14,7 +14,7 @@ use regex::Regex;
 use crate::cluster::{healthy, show};
 use crate::fixture::Fixture;
 use crate::groups::{commit, group, member};
-use crate::harness::{SIZES, Window, check_every_theme_and_size, open};
+use crate::harness::{SIZES, Window, check_themes_and_sizes, open};
 use crate::legibility::problems_within;
 use crate::three_brokers::shop_with;
 
@@ -366,16 +366,16 @@ fn terms_have_examples_in_a_cluster_that_is_used() {
 }
 
 #[test]
-fn words_in_every_theme_and_size() {
-    check_every_theme_and_size("word-start", &healthy(Vec::new(), 3, 3), |window| {
+fn words_across_themes_and_sizes() {
+    check_themes_and_sizes("word-start", &healthy(Vec::new(), 3, 3), |window| {
         window.state_mut().state_mut().go_to(ViewKey::Start);
     });
-    check_every_theme_and_size("word-label", &cluster(), |window| {
+    check_themes_and_sizes("word-label", &cluster(), |window| {
         show(window);
         on_partition(window);
         window.get_by_label("High watermark").click();
     });
-    check_every_theme_and_size("word-found", &cluster(), |window| {
+    check_themes_and_sizes("word-found", &cluster(), |window| {
         window.state_mut().state_mut().dialog = Some(DialogKind::Glossary("ISR"));
     });
     for size in SIZES {

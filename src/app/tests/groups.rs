@@ -12,7 +12,7 @@ use klar_source::SnapshotSource as _;
 
 use crate::cluster::palette;
 use crate::fixture::{Fixture, NOW_MS, fake_topic};
-use crate::harness::{SIZES, Window, check_every_theme_and_size, open};
+use crate::harness::{SIZES, Window, check_themes_and_sizes, open};
 
 /// How many milliseconds ago c2 left the group, and came back.
 const LEFT_MS: i64 = 126_000;
@@ -216,8 +216,8 @@ fn selected(window: &mut Window) -> SelectedItem {
 }
 
 #[test]
-fn the_list_in_every_theme_and_size() {
-    check_every_theme_and_size("groups", &shop(), |window| {
+fn the_list_across_themes_and_sizes() {
+    check_themes_and_sizes("groups", &shop(), |window| {
         let state = window.state_mut().state_mut();
         state.go_to(ViewKey::Groups);
         state.select(SelectedItem::Group("billing".into()));
@@ -225,15 +225,15 @@ fn the_list_in_every_theme_and_size() {
 }
 
 #[test]
-fn an_assignment_in_every_theme_and_size() {
-    check_every_theme_and_size("group-assignment", &shop(), |window| {
+fn an_assignment_across_themes_and_sizes() {
+    check_themes_and_sizes("group-assignment", &shop(), |window| {
         window.state_mut().state_mut().open_group("billing");
     });
 }
 
 #[test]
-fn offsets_in_every_theme_and_size() {
-    check_every_theme_and_size("group-offsets", &shop(), |window| {
+fn offsets_across_themes_and_sizes() {
+    check_themes_and_sizes("group-offsets", &shop(), |window| {
         let state = window.state_mut().state_mut();
         state.open_group("billing");
         state.group_tab = GroupTab::Offsets;
@@ -242,8 +242,8 @@ fn offsets_in_every_theme_and_size() {
 }
 
 #[test]
-fn rebalances_in_every_theme_and_size() {
-    check_every_theme_and_size("group-rebalances", &shop(), |window| {
+fn rebalances_across_themes_and_sizes() {
+    check_themes_and_sizes("group-rebalances", &shop(), |window| {
         let state = window.state_mut().state_mut();
         state.open_group("billing");
         state.group_tab = GroupTab::Rebalances;
@@ -251,22 +251,22 @@ fn rebalances_in_every_theme_and_size() {
 }
 
 #[test]
-fn a_hundred_partitions_as_bars_in_every_theme_and_size() {
-    check_every_theme_and_size("group-bars", &many(3, 100, 8), |window| {
+fn a_hundred_partitions_as_bars_across_themes_and_sizes() {
+    check_themes_and_sizes("group-bars", &many(3, 100, 8), |window| {
         window.state_mut().state_mut().open_group("group-001");
     });
 }
 
 #[test]
-fn twelve_partitions_scroll_in_every_theme_and_size() {
-    check_every_theme_and_size("group-scrolls", &many(3, 12, 5), |window| {
+fn twelve_partitions_scroll_across_themes_and_sizes() {
+    check_themes_and_sizes("group-scrolls", &many(3, 12, 5), |window| {
         window.state_mut().state_mut().open_group("group-001");
     });
 }
 
 #[test]
-fn no_groups_in_every_theme_and_size() {
-    check_every_theme_and_size("groups-empty", &Fixture::shop(), |window| {
+fn no_groups_across_themes_and_sizes() {
+    check_themes_and_sizes("groups-empty", &Fixture::shop(), |window| {
         window.state_mut().state_mut().go_to(ViewKey::Groups);
     });
 }
@@ -407,8 +407,8 @@ fn bands_show_who_owned_a_partition_when() {
 }
 
 #[test]
-fn flags_in_the_log_in_every_theme_and_size() {
-    check_every_theme_and_size("topic-log-flags", &shop(), |window| {
+fn flags_in_the_log_across_themes_and_sizes() {
+    check_themes_and_sizes("topic-log-flags", &shop(), |window| {
         window.state_mut().state_mut().open_topic("orders");
     });
 }
@@ -432,8 +432,8 @@ fn flags_have_accessibility_text() {
 }
 
 #[test]
-fn flags_on_the_cluster_in_every_theme_and_size() {
-    check_every_theme_and_size("cluster-flags", &shop(), |window| {
+fn flags_on_the_cluster_across_themes_and_sizes() {
+    check_themes_and_sizes("cluster-flags", &shop(), |window| {
         window.state_mut().state_mut().go_to(ViewKey::Cluster);
     });
 }
@@ -455,8 +455,8 @@ fn stopped() -> Fixture {
 }
 
 #[test]
-fn reset_of_a_group_with_members_in_every_theme_and_size() {
-    check_every_theme_and_size("group-reset-refused", &shop(), |window| {
+fn reset_of_a_group_with_members_across_themes_and_sizes() {
+    check_themes_and_sizes("group-reset-refused", &shop(), |window| {
         let state = window.state_mut().state_mut();
         state.open_group("billing");
         state.open_reset("billing");
@@ -464,8 +464,8 @@ fn reset_of_a_group_with_members_in_every_theme_and_size() {
 }
 
 #[test]
-fn reset_of_an_empty_group_in_every_theme_and_size() {
-    check_every_theme_and_size("group-reset", &stopped(), |window| {
+fn reset_of_an_empty_group_across_themes_and_sizes() {
+    check_themes_and_sizes("group-reset", &stopped(), |window| {
         let state = window.state_mut().state_mut();
         state.open_group("billing");
         state.open_reset("billing");
@@ -588,8 +588,8 @@ fn deleting_a_group_asks_first() {
 }
 
 #[test]
-fn clients_with_their_groups_in_every_theme_and_size() {
-    check_every_theme_and_size("clients-groups", &shop(), |window| {
+fn clients_with_their_groups_across_themes_and_sizes() {
+    check_themes_and_sizes("clients-groups", &shop(), |window| {
         window.state_mut().state_mut().go_to(ViewKey::Clients);
     });
 }

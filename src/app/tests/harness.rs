@@ -194,7 +194,7 @@ pub fn double_click(window: &mut Window, at: egui::Pos2) {
 }
 
 /// Draws a view in each of [`themes_and_sizes`], and checks it with [`save_and_check`].
-pub fn check_every_theme_and_size(view: &str, fixture: &Fixture, act: impl Fn(&mut Window)) {
+pub fn check_themes_and_sizes(view: &str, fixture: &Fixture, act: impl Fn(&mut Window)) {
     for (dark, size) in themes_and_sizes() {
         let mut window = open(fixture, size, dark, |_| {});
         act(&mut window);

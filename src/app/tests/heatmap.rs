@@ -12,7 +12,7 @@ use klar_source::SnapshotSource as _;
 
 use crate::cluster::{healthy, show};
 use crate::fixture::{Fixture, fake_topic};
-use crate::harness::{SIZES, Window, check_every_theme_and_size, click_at, open};
+use crate::harness::{SIZES, Window, check_themes_and_sizes, click_at, open};
 
 const DEAD: BrokerId = BrokerId(4);
 const BEHIND: BrokerId = BrokerId(7);
@@ -102,7 +102,7 @@ fn heatmap_of(window: &Window, broker: i32) -> Rect {
 
 #[test]
 fn ten_brokers_with_three_thousand_partitions() {
-    check_every_theme_and_size("cluster-heatmap", &thousands(), |window| {
+    check_themes_and_sizes("cluster-heatmap", &thousands(), |window| {
         show(window);
         let selected = SelectedItem::Partition("orders".into(), PartitionIndex(30));
         window.state_mut().state_mut().select(selected);
@@ -119,7 +119,7 @@ fn three_brokers_with_a_thousand_partitions() {
         ("views", 108),
     ];
     let fixture = uneven(&topics, 3, |_| 3);
-    check_every_theme_and_size("cluster-heatmap-three", &fixture, |window| {
+    check_themes_and_sizes("cluster-heatmap-three", &fixture, |window| {
         show(window);
         window.hover_at(heatmap_of(window, 1).left_top() + egui::vec2(90.0, 45.0));
         for _ in 0..4 {

@@ -16,7 +16,7 @@ use crate::cluster::{healthy, palette, show};
 use crate::failover_story::{LiveWindow, TOPIC, in_sync, orders_gen};
 use crate::fixture::{Fixture, fake_topic};
 use crate::harness::{
-    SIZES, Window, check_every_theme_and_size, open, screen_text, screenshot_path,
+    SIZES, Window, check_themes_and_sizes, open, screen_text, screenshot_path,
     screenshots_are_wanted, step_until,
 };
 
@@ -82,8 +82,8 @@ pub fn kill_a_leader(live: &mut LiveWindow) {
 }
 
 #[test]
-fn the_dialog_in_every_theme_and_size() {
-    check_every_theme_and_size("save-image", &three_brokers(), |window| {
+fn the_dialog_across_themes_and_sizes() {
+    check_themes_and_sizes("save-image", &three_brokers(), |window| {
         show(window);
         palette(window, "Save diagram as PNG");
         window.get_by_label_contains("1920 × 1080 pixels");

@@ -17,7 +17,7 @@ use klar_source::SnapshotSource as _;
 use crate::failover_story::{LiveWindow, orders_gen};
 use crate::fixture::{Fixture, NOW_MS};
 use crate::harness::{
-    SIZES, Window, a_second_later, check_every_theme_and_size, open, press_on_view, save_and_check,
+    SIZES, Window, a_second_later, check_themes_and_sizes, open, press_on_view, save_and_check,
     save_screenshot, type_over,
 };
 use crate::lessons::ScriptedCluster;
@@ -69,10 +69,10 @@ fn inject(rule: InjectionRule) -> Command {
 #[test]
 fn the_dialog_fits_every_theme_and_size() {
     let fixture = Fixture::shop();
-    check_every_theme_and_size("inject-preset", &fixture, |window| {
+    check_themes_and_sizes("inject-preset", &fixture, |window| {
         state(window).dialog = Some(DialogKind::Inject);
     });
-    check_every_theme_and_size("inject-custom", &fixture, |window| {
+    check_themes_and_sizes("inject-custom", &fixture, |window| {
         state(window).open_inject_dialog(&not_leader().client("shop").partition(1).times(3));
         window.run();
         assert!(legibility::is_fully_visible(window, "Arm rule"));
@@ -292,22 +292,22 @@ fn the_diagram_and_presenter_mode_show_a_chip_that_moves_nothing() {
 }
 
 #[test]
-fn armed_rules_are_legible_in_every_theme_and_size() {
+fn armed_rules_are_legible_across_themes_and_sizes() {
     let fixture = three_brokers::shop_with(|snapshot| {
         add_rules(snapshot);
         snapshot.pace.slowdown = 10;
     });
-    check_every_theme_and_size("rules-cluster", &fixture, |window| {
+    check_themes_and_sizes("rules-cluster", &fixture, |window| {
         state(window).go_to(ViewKey::Cluster)
     });
-    check_every_theme_and_size("rules-presenting", &fixture, |window| {
+    check_themes_and_sizes("rules-presenting", &fixture, |window| {
         state(window).go_to(ViewKey::Cluster);
         state(window).toggle_presenter_mode();
     });
-    check_every_theme_and_size("rules-tab", &with_rules(), |window| {
+    check_themes_and_sizes("rules-tab", &with_rules(), |window| {
         state(window).open_injections()
     });
-    check_every_theme_and_size("rules-empty", &Fixture::shop(), |window| {
+    check_themes_and_sizes("rules-empty", &Fixture::shop(), |window| {
         state(window).open_injections()
     });
 }

@@ -356,7 +356,7 @@ fn check_legible(window: &mut Window, name: &str, dark: bool, size: egui::Vec2) 
 }
 
 #[test]
-fn keys_and_client_boxes_in_every_theme_and_size() {
+fn keys_and_client_boxes_across_themes_and_sizes() {
     for (dark, size) in themes_and_sizes() {
         let mut window = open(&cars(), size, dark, |_| {});
         show(&mut window);

@@ -231,7 +231,7 @@ pub fn at_a_question(size: Vec2, dark: bool) -> Window {
 }
 
 #[test]
-fn every_phase_in_every_theme_and_size() {
+fn every_phase_across_themes_and_sizes() {
     for (dark, size) in themes_and_sizes() {
         for (name, go, phase) in PHASE_SETUPS {
             let scripted = ScriptedCluster::new();

@@ -10,7 +10,7 @@ use klar_source::SnapshotSource as _;
 use crate::cluster::{healthy_with, palette, show};
 use crate::failover_story::{LiveWindow, TOPIC, in_sync, orders_gen, partition};
 use crate::fixture::{Fixture, fake_topic};
-use crate::harness::{SIZES, check_every_theme_and_size, open};
+use crate::harness::{SIZES, check_themes_and_sizes, open};
 
 type SnapshotChange = fn(&mut ClusterSnapshot);
 
@@ -53,15 +53,15 @@ fn a_partition_counts_as_offline_before_the_controller_notices() {
 }
 
 #[test]
-fn the_spread_dialog_in_every_theme_and_size() {
-    check_every_theme_and_size("spread-replicas", &with_an_empty_broker(), |window| {
+fn the_spread_dialog_across_themes_and_sizes() {
+    check_themes_and_sizes("spread-replicas", &with_an_empty_broker(), |window| {
         show(window);
         window.state_mut().state_mut().dialog = Some(DialogKind::SpreadReplicas);
     });
 }
 
 #[test]
-fn the_offers_to_spread_and_rebalance_in_every_theme_and_size() {
+fn the_offers_to_spread_and_rebalance_across_themes_and_sizes() {
     let fixture = three_partitions(|snapshot| {
         snapshot.brokers.push(BrokerSnapshot::running(BrokerId(4)));
         let orders = snapshot.topics.iter_mut().find(|one| !one.internal);
@@ -69,7 +69,7 @@ fn the_offers_to_spread_and_rebalance_in_every_theme_and_size() {
             .replicas
             .rotate_left(1);
     });
-    check_every_theme_and_size("balance-offers", &fixture, |window| {
+    check_themes_and_sizes("balance-offers", &fixture, |window| {
         show(window);
         window.get_by_label("Rebalance leaders of 1 partition");
         window.get_by_label("Spread replicas to broker 4");

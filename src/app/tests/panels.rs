@@ -9,7 +9,7 @@ use klar_inspect::*;
 use klar_source::SnapshotSource as _;
 
 use crate::fixture::{Fixture, NOW_MS, fake_topic};
-use crate::harness::{SIZES, Window, check_every_theme_and_size, click_at, open};
+use crate::harness::{SIZES, Window, check_themes_and_sizes, click_at, open};
 use crate::legibility::is_fully_visible;
 
 fn outcome(id: u64, result: Result<&str, Failure>) -> CommandOutcome {
@@ -32,8 +32,8 @@ fn refused() -> Failure {
 }
 
 #[test]
-fn produce_panel_in_every_theme_and_size() {
-    check_every_theme_and_size("produce", &Fixture::shop(), |window| {
+fn produce_panel_across_themes_and_sizes() {
+    check_themes_and_sizes("produce", &Fixture::shop(), |window| {
         let state = window.state_mut().state_mut();
         state.open_topic("orders");
         state.open_produce_panel();
@@ -43,8 +43,8 @@ fn produce_panel_in_every_theme_and_size() {
 }
 
 #[test]
-fn producing_at_a_rate_in_every_theme_and_size() {
-    check_every_theme_and_size("produce-rate", &Fixture::shop(), |window| {
+fn producing_at_a_rate_across_themes_and_sizes() {
+    check_themes_and_sizes("produce-rate", &Fixture::shop(), |window| {
         let state = window.state_mut().state_mut();
         state.open_topic("orders");
         state.open_produce_panel();
@@ -55,22 +55,22 @@ fn producing_at_a_rate_in_every_theme_and_size() {
 }
 
 #[test]
-fn create_topic_in_every_theme_and_size() {
-    check_every_theme_and_size("create-topic", &Fixture::shop(), |window| {
+fn create_topic_across_themes_and_sizes() {
+    check_themes_and_sizes("create-topic", &Fixture::shop(), |window| {
         window.state_mut().state_mut().dialog = Some(DialogKind::CreateTopic);
     });
 }
 
 #[test]
-fn power_loss_dialog_in_every_theme_and_size() {
-    check_every_theme_and_size("pull-the-plug", &Fixture::shop(), |window| {
+fn power_loss_dialog_across_themes_and_sizes() {
+    check_themes_and_sizes("pull-the-plug", &Fixture::shop(), |window| {
         window.state_mut().state_mut().dialog = Some(DialogKind::PowerLoss);
     });
 }
 
 #[test]
-fn add_partitions_in_every_theme_and_size() {
-    check_every_theme_and_size("add-partitions", &Fixture::shop(), |window| {
+fn add_partitions_across_themes_and_sizes() {
+    check_themes_and_sizes("add-partitions", &Fixture::shop(), |window| {
         window.state_mut().state_mut().dialog = Some(DialogKind::AddPartitions("orders".into()));
     });
 }
@@ -109,17 +109,17 @@ fn type_a_new_topic(window: &mut Window) {
 }
 
 #[test]
-fn a_refused_topic_in_every_theme_and_size() {
+fn a_refused_topic_across_themes_and_sizes() {
     let fixture = Fixture::shop();
     fixture.edit(|snapshot| {
         snapshot.outcomes = (1..=8).map(|id| outcome(id, Err(refused()))).collect()
     });
-    check_every_theme_and_size("create-topic-refused", &fixture, type_a_new_topic);
+    check_themes_and_sizes("create-topic-refused", &fixture, type_a_new_topic);
 }
 
 #[test]
-fn a_long_value_in_every_theme_and_size() {
-    check_every_theme_and_size("produce-long", &Fixture::shop(), |window| {
+fn a_long_value_across_themes_and_sizes() {
+    check_themes_and_sizes("produce-long", &Fixture::shop(), |window| {
         let state = window.state_mut().state_mut();
         state.open_topic("orders");
         state.open_produce(ProduceOne {

@@ -11,9 +11,7 @@ use klar_inspect::{ClusterEvent, Command, CommandId, CommandOutcome, CommandSucc
 use klar_source::SnapshotSource as _;
 
 use crate::fixture::{Fixture, NOW_MS};
-use crate::harness::{
-    SIZES, Window, a_second_later, check_every_theme_and_size, open, press_on_view,
-};
+use crate::harness::{SIZES, Window, a_second_later, check_themes_and_sizes, open, press_on_view};
 use crate::legibility::texts_within;
 use crate::three_brokers;
 
@@ -41,8 +39,8 @@ fn the_timeline_is_one_line_until_it_is_expanded() {
 }
 
 #[test]
-fn the_expanded_timeline_in_every_theme_and_size() {
-    check_every_theme_and_size("timeline-expanded", &three_brokers::shop(), |window| {
+fn the_expanded_timeline_across_themes_and_sizes() {
+    check_themes_and_sizes("timeline-expanded", &three_brokers::shop(), |window| {
         window.state_mut().state_mut().preferences.toggle_timeline();
     });
 }

@@ -13,9 +13,7 @@ use klar_source::SnapshotSource as _;
 use crate::cluster::{healthy, palette, show};
 use crate::failover_story::{LiveWindow, TOPIC, in_sync, orders_gen, partition};
 use crate::fixture::{FakeTopic, Fixture, fake_topic};
-use crate::harness::{
-    SIZES, Window, a_second_later, check_every_theme_and_size, open, press_on_view,
-};
+use crate::harness::{SIZES, Window, a_second_later, check_themes_and_sizes, open, press_on_view};
 
 const FIRST: PartitionIndex = PartitionIndex(0);
 
@@ -322,20 +320,20 @@ fn a_real_replica_moves_and_comes_back() {
 
 #[test]
 fn screenshots_of_a_move() {
-    check_every_theme_and_size("move-preview", &four(), |window| {
+    check_themes_and_sizes("move-preview", &four(), |window| {
         show(window);
         let state = window.state_mut().state_mut();
         state.select(orders_0());
         let then = [4, 2, 3].map(BrokerId).to_vec();
         state.dialog = Some(DialogKind::Reassign("orders".into(), FIRST, then));
     });
-    check_every_theme_and_size("move-leader", &four(), |window| {
+    check_themes_and_sizes("move-leader", &four(), |window| {
         show(window);
         let state = window.state_mut().state_mut();
         state.select(orders_0());
         state.dialog = Some(DialogKind::MoveLeader("orders".into(), FIRST));
     });
-    check_every_theme_and_size("move-under-way", &moving(), |window| {
+    check_themes_and_sizes("move-under-way", &moving(), |window| {
         show(window);
         window.state_mut().state_mut().select(orders_0());
     });

@@ -11,7 +11,7 @@ use klar_inspect::*;
 
 use crate::fixture::{Fixture, NOW_MS};
 use crate::harness::{
-    SIZES, Window, a_second_later, check_every_theme_and_size, open, settle_on_text, step_until,
+    SIZES, Window, a_second_later, check_themes_and_sizes, open, settle_on_text, step_until,
     type_over,
 };
 
@@ -55,7 +55,7 @@ fn shows(window: &Window, text: &str) -> bool {
 }
 
 #[test]
-fn transfers_in_every_theme_and_size() {
+fn transfers_across_themes_and_sizes() {
     let fixture = shop_with(vec![
         transfer(
             1,
@@ -65,7 +65,7 @@ fn transfers_in_every_theme_and_size() {
         transfer(2, TransferDirection::Import, TransferState::Complete),
         transfer(3, TransferDirection::Export, TransferState::Running),
     ]);
-    check_every_theme_and_size("transfers", &fixture, |_| {});
+    check_themes_and_sizes("transfers", &fixture, |_| {});
 }
 
 #[test]
@@ -194,26 +194,26 @@ fn importing(fixture: &Fixture, path: &Path) -> Window {
 }
 
 #[test]
-fn importing_in_every_theme_and_size() {
+fn importing_across_themes_and_sizes() {
     let dir = tempfile::tempdir().unwrap();
     let text = "Orders of November\n\nid;sku;qty;time;note\n7;bike-17;2;21.11.2026 09:30;gift wrap\n\
                 8;bell-3;1;21.11.2026 09:31;\n9;lamp-9;x;21.11.2026 09:32;\n";
     let path = file(&dir, "orders.csv", text);
-    check_every_theme_and_size("import-records", &Fixture::shop(), |window| {
+    check_themes_and_sizes("import-records", &Fixture::shop(), |window| {
         let dialog = DialogKind::ImportRecords(Some(path.clone()), Some("orders".into()));
         window.state_mut().state_mut().dialog = Some(dialog);
         settle_on_text(window, "Line 4: key 7");
     });
     let wrong = "id,qty\n7,2\n8,many\n";
     let path = file(&dir, "wrong.csv", wrong);
-    check_every_theme_and_size("import-wrong", &Fixture::shop(), |window| {
+    check_themes_and_sizes("import-wrong", &Fixture::shop(), |window| {
         let dialog = DialogKind::ImportRecords(Some(path.clone()), Some("returns".into()));
         window.state_mut().state_mut().dialog = Some(dialog);
         settle_on_text(window, "Line 2: key 7");
         choose(window, "Use qty as: JSON string", "JSON number");
         settle_on_text(window, "is not a number");
     });
-    check_every_theme_and_size("import-empty", &Fixture::shop(), |window| {
+    check_themes_and_sizes("import-empty", &Fixture::shop(), |window| {
         window.state_mut().state_mut().dialog = Some(DialogKind::ImportRecords(None, None));
     });
 }
@@ -397,8 +397,8 @@ fn nothing_is_dropped_into_the_past_or_onto_an_internal_topic() {
 }
 
 #[test]
-fn exporting_in_every_theme_and_size() {
-    check_every_theme_and_size("export-records", &Fixture::shop(), |window| {
+fn exporting_across_themes_and_sizes() {
+    check_themes_and_sizes("export-records", &Fixture::shop(), |window| {
         let dialog = DialogKind::ExportRecords("orders".into(), None);
         window.state_mut().state_mut().dialog = Some(dialog);
         window.run();

@@ -17,7 +17,7 @@ use klar_source::recording::SnapshotRecording;
 use crate::cluster::{healthy, orders};
 use crate::fixture::{Fixture, NOW_MS};
 use crate::harness::{
-    SIZES, Window, a_second_later, check_every_theme_and_size, click_at, open, step_until_text,
+    SIZES, Window, a_second_later, check_themes_and_sizes, click_at, open, step_until_text,
     type_over, window_on,
 };
 use crate::legibility;
@@ -119,9 +119,9 @@ fn timeline_position(window: &Window, before_ms: i64) -> Pos2 {
 }
 
 #[test]
-fn the_past_in_every_theme_and_size() {
+fn the_past_across_themes_and_sizes() {
     let fixture = dying();
-    check_every_theme_and_size("past", &fixture, |window| {
+    check_themes_and_sizes("past", &fixture, |window| {
         fixture.set_now_ms(NOW_MS);
         let state = window.state_mut().state_mut();
         state.go_to(ViewKey::Cluster);
@@ -462,9 +462,9 @@ fn replay(recording: SnapshotRecording) -> Window {
 }
 
 #[test]
-fn saving_in_every_theme_and_size() {
+fn saving_across_themes_and_sizes() {
     let fixture = dying();
-    check_every_theme_and_size("past-save", &fixture, |window| {
+    check_themes_and_sizes("past-save", &fixture, |window| {
         fixture.set_now_ms(NOW_MS);
         window.step();
         run_for(window, &fixture, 2_000);

@@ -9,45 +9,45 @@ use klar_base::ids::{BrokerId, ConnectionId, PartitionIndex, Time};
 use klar_inspect::{Command, Failure, ListenerPort, ListenerSnapshot};
 
 use crate::fixture::{Fixture, NOW_MS};
-use crate::harness::{SIZES, Window, check_every_theme_and_size, open, press_on_view};
+use crate::harness::{SIZES, Window, check_themes_and_sizes, open, press_on_view};
 
 #[test]
-fn topics_in_every_theme_and_size() {
-    check_every_theme_and_size("topics", &Fixture::shop(), |window| {
+fn topics_across_themes_and_sizes() {
+    check_themes_and_sizes("topics", &Fixture::shop(), |window| {
         let state = window.state_mut().state_mut();
         state.select(SelectedItem::Partition("orders".into(), PartitionIndex(1)));
     });
 }
 
 #[test]
-fn nothing_yet_in_every_theme_and_size() {
-    check_every_theme_and_size("empty", &Fixture::fresh(), |_| {});
+fn nothing_yet_across_themes_and_sizes() {
+    check_themes_and_sizes("empty", &Fixture::fresh(), |_| {});
 }
 
 #[test]
-fn connect_card_in_every_theme_and_size() {
-    check_every_theme_and_size("connect", &Fixture::shop(), |window| {
+fn connect_card_across_themes_and_sizes() {
+    check_themes_and_sizes("connect", &Fixture::shop(), |window| {
         window.state_mut().state_mut().dialog = Some(DialogKind::Connect);
     });
 }
 
 #[test]
-fn palette_in_every_theme_and_size() {
-    check_every_theme_and_size("palette", &Fixture::shop(), |window| {
+fn palette_across_themes_and_sizes() {
+    check_themes_and_sizes("palette", &Fixture::shop(), |window| {
         window.state_mut().state_mut().dialog = Some(DialogKind::Palette);
     });
 }
 
 #[test]
-fn shortcut_sheet_in_every_theme_and_size() {
-    check_every_theme_and_size("shortcuts", &Fixture::shop(), |window| {
+fn shortcut_sheet_across_themes_and_sizes() {
+    check_themes_and_sizes("shortcuts", &Fixture::shop(), |window| {
         window.state_mut().state_mut().dialog = Some(DialogKind::Shortcuts);
     });
 }
 
 #[test]
 fn the_selected_broker_is_shown_in_the_inspector() {
-    check_every_theme_and_size("broker", &Fixture::shop(), |window| {
+    check_themes_and_sizes("broker", &Fixture::shop(), |window| {
         window
             .state_mut()
             .state_mut()
@@ -76,8 +76,8 @@ fn keys_open_and_close_what_they_say() {
 }
 
 #[test]
-fn clients_in_every_theme_and_size() {
-    check_every_theme_and_size("clients", &Fixture::shop(), |window| {
+fn clients_across_themes_and_sizes() {
+    check_themes_and_sizes("clients", &Fixture::shop(), |window| {
         let state = window.state_mut().state_mut();
         state.go_to(ViewKey::Clients);
         state.select(SelectedItem::Connection(BrokerId(1), ConnectionId(1)));
@@ -85,8 +85,8 @@ fn clients_in_every_theme_and_size() {
 }
 
 #[test]
-fn storage_in_every_theme_and_size() {
-    check_every_theme_and_size("storage", &Fixture::shop(), |window| {
+fn storage_across_themes_and_sizes() {
+    check_themes_and_sizes("storage", &Fixture::shop(), |window| {
         let state = window.state_mut().state_mut();
         state.go_to(ViewKey::Storage);
         state.select(SelectedItem::Partition("clicks".into(), PartitionIndex(3)));
@@ -94,8 +94,8 @@ fn storage_in_every_theme_and_size() {
 }
 
 #[test]
-fn timeline_in_every_theme_and_size() {
-    check_every_theme_and_size("timeline", &Fixture::shop(), |window| {
+fn timeline_across_themes_and_sizes() {
+    check_themes_and_sizes("timeline", &Fixture::shop(), |window| {
         let state = window.state_mut().state_mut();
         state.go_to(ViewKey::Timeline);
         state.select(SelectedItem::Event(5));
@@ -103,7 +103,7 @@ fn timeline_in_every_theme_and_size() {
 }
 
 #[test]
-fn notices_and_undo_in_every_theme_and_size() {
+fn notices_and_undo_across_themes_and_sizes() {
     let fixture = Fixture::shop();
     fixture.edit(|snapshot| {
         let goes = snapshot.time.plus_ms(7_400);
@@ -121,7 +121,7 @@ fn notices_and_undo_in_every_theme_and_size() {
             })
             .collect();
     });
-    check_every_theme_and_size("notices", &fixture, |window| {
+    check_themes_and_sizes("notices", &fixture, |window| {
         let now = Time::from_ms(NOW_MS);
         let notices = window.state_mut().notices_mut();
         notices.confirm(now, "Topic returns created with 6 partitions.");
@@ -314,7 +314,7 @@ fn network_exposure_is_shown_in_every_view() {
         snapshot.listens_beyond_loopback = true;
         snapshot.bootstrap = "192.168.178.20:9092".into();
     });
-    check_every_theme_and_size("open-to-network", &fixture, |window| {
+    check_themes_and_sizes("open-to-network", &fixture, |window| {
         window.get_by_label("Open to the network");
     });
 }
@@ -338,7 +338,7 @@ fn the_connect_card_has_each_listener_for_each_place() {
             }],
         });
     });
-    check_every_theme_and_size("connect-listeners", &fixture, |window| {
+    check_themes_and_sizes("connect-listeners", &fixture, |window| {
         window.get_by_label_contains("Open to the network");
         window.state_mut().state_mut().dialog = Some(DialogKind::Connect);
         window.run();

@@ -14,6 +14,7 @@ use klar_cluster::ClusterConfig;
 use klar_inspect::{Command, InjectionRule, SecurityCommand, ShareCommand, ShareConsumerPlan};
 use klar_source::SnapshotSource as _;
 use klar_source::lessons::LessonPhase;
+use klar_testing::steady_settings;
 
 use self::LearnerInput::{Click, Send};
 use crate::failover_story::LiveWindow;
@@ -64,8 +65,11 @@ struct LessonTaker {
 }
 
 impl LessonTaker {
-    fn new() -> LessonTaker {
-        let mut live = LiveWindow::on(ClusterConfig::default());
+    fn new(settings: Vec<(String, String)>) -> LessonTaker {
+        let mut live = LiveWindow::on(ClusterConfig {
+            settings,
+            ..ClusterConfig::default()
+        });
         live.wait_until("three brokers", |snapshot| {
             snapshot.brokers.iter().all(|one| one.is_in_use())
         });
@@ -74,7 +78,12 @@ impl LessonTaker {
     }
 
     fn at(lesson: &str) -> LessonTaker {
-        let mut learner = LessonTaker::new();
+        LessonTaker::with_settings(lesson, steady_settings())
+    }
+
+    /// A lesson that stops brokers needs the default settings, under which the controller notices that soon.
+    fn with_settings(lesson: &str, settings: Vec<(String, String)>) -> LessonTaker {
+        let mut learner = LessonTaker::new(settings);
         learner
             .state()
             .begin_lesson(&lessons::find(lesson).unwrap());
@@ -226,7 +235,7 @@ impl LessonTaker {
 
 #[test]
 fn a_beginner_writes_a_record_opens_it_and_goes_on_to_the_next_lesson() {
-    let mut learner = LessonTaker::new();
+    let mut learner = LessonTaker::new(steady_settings());
     learner.click("Start");
     learner.take_step();
     learner.sees("Partition 0, offset 2: car-4 93 km/h");
@@ -260,7 +269,7 @@ fn a_beginner_writes_a_record_opens_it_and_goes_on_to_the_next_lesson() {
 
 #[test]
 fn lost_records_stay_on_the_stage_with_their_labels() {
-    let mut learner = LessonTaker::at("acks");
+    let mut learner = LessonTaker::with_settings("acks", Vec::new());
     learner.wait_for_phase(LessonPhase::Asking);
     learner.sees("only on this broker");
     learner.take_step();
@@ -508,7 +517,7 @@ fn the_acls_of_an_interrupted_lesson_are_removed_before_the_next_one() {
 
 /// A window at the first answer of a lesson.
 pub fn at_first_answer(lesson: &str) -> LiveWindow {
-    let mut learner = LessonTaker::at(lesson);
+    let mut learner = LessonTaker::with_settings(lesson, Vec::new());
     learner.take_step();
     learner.live
 }
@@ -522,7 +531,7 @@ fn every_step_of_every_lesson() {
         if !wanted.is_empty() && !wanted.split(',').any(|one| one == number) {
             continue;
         }
-        let mut learner = LessonTaker::at(&number);
+        let mut learner = LessonTaker::with_settings(&number, Vec::new());
         learner.take_step();
         while !learner.active().is_last_step() {
             learner.click("Next");

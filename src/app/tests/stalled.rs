@@ -48,7 +48,7 @@ fn quiet_topic(snapshot: &ClusterSnapshot) -> &PartitionSnapshot {
 #[test]
 fn a_window_that_stalls_is_shown_everything_at_once() {
     let dir = tempfile::tempdir().unwrap();
-    // A broker that a busy machine got fenced would lack records.
+    // A broker that is fenced for a late heartbeat would lack records.
     let session = ("broker.session.timeout.ms".into(), "60000".into());
     let mut watched = CheckedWindow::with_settings(dir.path(), vec![session]);
     let made = Arc::new(AtomicUsize::new(0));

@@ -13,7 +13,7 @@ use crate::cluster::{healthy, orders};
 use crate::failover_story::LiveWindow;
 use crate::fixture::Fixture;
 use crate::harness::{
-    SIZES, Window, a_second_later, check_every_theme_and_size, open, type_over, window_on,
+    SIZES, Window, a_second_later, check_themes_and_sizes, open, type_over, window_on,
 };
 use crate::legibility::problems_within;
 
@@ -57,9 +57,9 @@ fn first_outcome(result: Result<CommandSuccess, Failure>) -> Vec<CommandOutcome>
 }
 
 #[test]
-fn start_in_every_theme_and_size() {
+fn start_across_themes_and_sizes() {
     for (name, fixture) in [("start", empty()), ("start-filled", filled())] {
-        check_every_theme_and_size(name, &fixture, |window| {
+        check_themes_and_sizes(name, &fixture, |window| {
             window.state_mut().state_mut().go_to(ViewKey::Start);
         });
         for size in SIZES {
@@ -176,12 +176,12 @@ fn a_cluster_is_saved_as_start_file_with_as_many_records_as_wished() {
 }
 
 #[test]
-fn start_file_dialogs_in_every_theme_and_size() {
+fn start_file_dialogs_across_themes_and_sizes() {
     for (name, dialog) in [
         ("start-open", DialogKind::OpenStartFile),
         ("start-save", DialogKind::SaveStartFile),
     ] {
-        check_every_theme_and_size(name, &empty(), |window| {
+        check_themes_and_sizes(name, &empty(), |window| {
             window.state_mut().state_mut().dialog = Some(dialog.clone());
         });
     }

@@ -10,7 +10,7 @@ use klar_inspect::*;
 use klar_source::SnapshotSource as _;
 
 use crate::fixture::{Fixture, NOW_MS};
-use crate::harness::{SIZES, Window, check_every_theme_and_size, open};
+use crate::harness::{SIZES, Window, check_themes_and_sizes, open};
 
 pub const DEAD: BrokerId = BrokerId(2);
 
@@ -281,7 +281,7 @@ fn orders_1() -> SelectedItem {
 
 #[test]
 fn topics_while_a_broker_is_dead() {
-    check_every_theme_and_size("cluster-topics", &shop(), |window| {
+    check_themes_and_sizes("cluster-topics", &shop(), |window| {
         window
             .state_mut()
             .state_mut()
@@ -291,14 +291,14 @@ fn topics_while_a_broker_is_dead() {
 
 #[test]
 fn log_lanes_with_replicas() {
-    check_every_theme_and_size("cluster-log", &shop(), |window| {
+    check_themes_and_sizes("cluster-log", &shop(), |window| {
         log_of(window, "orders", orders_1());
     });
 }
 
 #[test]
 fn log_lanes_of_a_follower_out_of_sync() {
-    check_every_theme_and_size("cluster-log-behind", &shop(), |window| {
+    check_themes_and_sizes("cluster-log-behind", &shop(), |window| {
         let selected = SelectedItem::Partition("payments".into(), PartitionIndex(0));
         log_of(window, "payments", selected);
     });
@@ -306,14 +306,14 @@ fn log_lanes_of_a_follower_out_of_sync() {
 
 #[test]
 fn a_topic_for_three_brokers_is_created() {
-    check_every_theme_and_size("cluster-create-topic", &shop(), |window| {
+    check_themes_and_sizes("cluster-create-topic", &shop(), |window| {
         window.state_mut().state_mut().dialog = Some(DialogKind::CreateTopic);
     });
 }
 
 #[test]
 fn bars_and_a_heatmap_with_partitions_without_leader() {
-    check_every_theme_and_size("cluster-log-bars", &shop(), |window| {
+    check_themes_and_sizes("cluster-log-bars", &shop(), |window| {
         let state = window.state_mut().state_mut();
         state.preferences.internal_topics = true;
         log_of(window, "__consumer_offsets", SelectedItem::Nothing);
@@ -322,7 +322,7 @@ fn bars_and_a_heatmap_with_partitions_without_leader() {
 
 #[test]
 fn the_timeline_names_failover() {
-    check_every_theme_and_size("cluster-timeline", &shop(), |window| {
+    check_themes_and_sizes("cluster-timeline", &shop(), |window| {
         let state = window.state_mut().state_mut();
         state.go_to(ViewKey::Timeline);
         state.select(orders_1());
@@ -366,7 +366,7 @@ fn a_coordinator_that_loads_is_shown_with_its_progress() {
             of: 10_000,
         }];
     });
-    check_every_theme_and_size("coordinator-loads", &fixture, |window| {
+    check_themes_and_sizes("coordinator-loads", &fixture, |window| {
         window.get_by_label("Broker 1 is loading __consumer_offsets-7");
         window.get_by_label_contains("41 % read: groups and transactions stored there wait");
     });

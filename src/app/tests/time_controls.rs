@@ -7,7 +7,7 @@ use klar_source::SnapshotSource as _;
 
 use crate::cluster::{healthy, orders, palette, show};
 use crate::fixture::Fixture;
-use crate::harness::{SIZES, a_second_later, check_every_theme_and_size, open};
+use crate::harness::{SIZES, a_second_later, check_themes_and_sizes, open};
 
 fn held() -> Vec<HeldMessage> {
     let fetch = |from, to, answer| HeldMessage {
@@ -42,7 +42,7 @@ fn screenshots_of_paused_time() {
         held: held(),
         ..PaceSnapshot::default()
     };
-    check_every_theme_and_size("cluster-paused", &at_pace(pace), show);
+    check_themes_and_sizes("cluster-paused", &at_pace(pace), show);
 }
 
 #[test]

@@ -11,7 +11,7 @@ use klar_source::SnapshotSource as _;
 
 use crate::fixture::Fixture;
 use crate::harness::{
-    SIZES, Window, check_every_theme_and_size, double_click, open, settle_on_text, type_over,
+    SIZES, Window, check_themes_and_sizes, double_click, open, settle_on_text, type_over,
 };
 use crate::three_brokers::{self, DEAD};
 
@@ -30,8 +30,8 @@ fn rows_containing(window: &Window, text: &str) -> usize {
 }
 
 #[test]
-fn a_narrowed_timeline_in_every_theme_and_size() {
-    check_every_theme_and_size("timeline-narrowed", &three_brokers::shop(), |window| {
+fn a_narrowed_timeline_across_themes_and_sizes() {
+    check_themes_and_sizes("timeline-narrowed", &three_brokers::shop(), |window| {
         let state = window.state_mut().state_mut();
         state.go_to(ViewKey::Timeline);
         state.timeline.groups = [
@@ -45,8 +45,8 @@ fn a_narrowed_timeline_in_every_theme_and_size() {
 }
 
 #[test]
-fn exporting_in_every_theme_and_size() {
-    check_every_theme_and_size("timeline-export", &three_brokers::shop(), |window| {
+fn exporting_across_themes_and_sizes() {
+    check_themes_and_sizes("timeline-export", &three_brokers::shop(), |window| {
         let state = window.state_mut().state_mut();
         state.go_to(ViewKey::Timeline);
         state.timeline.groups = [EventCategory::Elections].into();

@@ -77,12 +77,12 @@ fn lagging() -> Fixture {
 }
 
 #[test]
-fn the_list_in_every_theme_and_size() {
+fn the_list_across_themes_and_sizes() {
     screenshots("topics", &Fixture::shop(), |_| {}, |_| {});
 }
 
 #[test]
-fn log_lanes_in_every_theme_and_size() {
+fn log_lanes_across_themes_and_sizes() {
     screenshots(
         "topic-log",
         &lagging(),
@@ -118,7 +118,7 @@ fn twelve_lanes_and_many_bars_and_a_heatmap() {
 }
 
 #[test]
-fn an_empty_log_in_every_theme_and_size() {
+fn an_empty_log_across_themes_and_sizes() {
     let fixture = Fixture::new(vec![fake_topic("orders", 3, 0, 0.0)]);
     screenshots(
         "topic-log-empty",
@@ -129,7 +129,7 @@ fn an_empty_log_in_every_theme_and_size() {
 }
 
 #[test]
-fn records_in_every_theme_and_size() {
+fn records_across_themes_and_sizes() {
     screenshots(
         "topic-records",
         &Fixture::shop(),
@@ -143,7 +143,7 @@ fn records_in_every_theme_and_size() {
 }
 
 #[test]
-fn a_record_in_hex_in_every_theme_and_size() {
+fn a_record_in_hex_across_themes_and_sizes() {
     screenshots(
         "topic-record-hex",
         &Fixture::shop(),
@@ -156,7 +156,7 @@ fn a_record_in_hex_in_every_theme_and_size() {
 }
 
 #[test]
-fn segments_in_every_theme_and_size() {
+fn segments_across_themes_and_sizes() {
     screenshots(
         "topic-segments",
         &Fixture::shop(),
@@ -166,7 +166,7 @@ fn segments_in_every_theme_and_size() {
 }
 
 #[test]
-fn settings_in_every_theme_and_size() {
+fn settings_across_themes_and_sizes() {
     screenshots(
         "topic-config",
         &Fixture::shop(),

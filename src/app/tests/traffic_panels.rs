@@ -11,7 +11,7 @@ use klar_inspect::*;
 use klar_source::SnapshotSource as _;
 
 use crate::fixture::{Fixture, NOW_MS};
-use crate::harness::{SIZES, Window, check_every_theme_and_size, open};
+use crate::harness::{SIZES, Window, check_themes_and_sizes, open};
 use crate::legibility::texts_within;
 
 const CLIENT: &str = "checkout";
@@ -119,8 +119,8 @@ fn visible_apis(window: &Window) -> Vec<String> {
 }
 
 #[test]
-fn the_sequence_is_legible_in_every_theme_and_size() {
-    check_every_theme_and_size("sequence", &with_requests(conversation()), |window| {
+fn the_sequence_is_legible_across_themes_and_sizes() {
+    check_themes_and_sizes("sequence", &with_requests(conversation()), |window| {
         open_sequence(state(window))
     });
 }
@@ -245,12 +245,12 @@ fn with_findings() -> Fixture {
 }
 
 #[test]
-fn findings_are_legible_in_every_theme_and_size() {
+fn findings_are_legible_across_themes_and_sizes() {
     for (name, fixture) in [
         ("findings", with_findings()),
         ("findings-empty", Fixture::shop()),
     ] {
-        check_every_theme_and_size(name, &fixture, |window| {
+        check_themes_and_sizes(name, &fixture, |window| {
             state(window).open_traffic_tab(TrafficTab::Findings)
         });
     }

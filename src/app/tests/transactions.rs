@@ -293,7 +293,7 @@ fn shop_3() -> SelectedItem {
 }
 
 #[test]
-fn spans_over_the_lanes_in_every_theme_and_size() {
+fn spans_over_the_lanes_across_themes_and_sizes() {
     let setup = at(TopicTab::Log, LogPerspective::Everyone);
     screenshots("transactions-log", &store(), setup, select(shop_3()));
     let setup = at(TopicTab::Log, LogPerspective::ReadCommitted);
@@ -395,7 +395,7 @@ fn hanging() -> Fixture {
 }
 
 #[test]
-fn tables_and_dialogs_in_every_theme_and_size() {
+fn tables_and_dialogs_across_themes_and_sizes() {
     let tab = || at(TopicTab::Transactions, LogPerspective::Everyone);
     screenshots("transactions-tab", &store(), tab(), select(shop_3()));
     let stray = SelectedItem::OrphanedTransaction(ProducerId(9_000));

@@ -9,13 +9,13 @@ use klar_app::theme::size;
 use klar_inspect::EventKind;
 
 use crate::fixture::Fixture;
-use crate::harness::{Window, check_every_theme_and_size};
+use crate::harness::{Window, check_themes_and_sizes};
 use crate::legibility::{elided_within, is_fully_visible};
 use crate::{groups, three_brokers};
 
 /// Runs the usual checks, and also rejects an ellipsis anywhere right of the navigation.
 fn check_whole(name: &str, fixture: &Fixture, act: impl Fn(&mut Window)) {
-    check_every_theme_and_size(name, fixture, |window| {
+    check_themes_and_sizes(name, fixture, |window| {
         act(window);
         window.run();
         let part = Rect::from_min_max(pos2(size::NAV, 0.0), Rect::EVERYTHING.max);
@@ -67,7 +67,7 @@ fn segments_show_what_tells_their_files_apart() {
 
 #[test]
 fn connect_shows_every_line_of_every_language_for_three_brokers() {
-    check_every_theme_and_size("whole-connect", &three_brokers::shop(), |window| {
+    check_themes_and_sizes("whole-connect", &three_brokers::shop(), |window| {
         window.state_mut().state_mut().dialog = Some(DialogKind::Connect);
         window.run();
         let close = window.get_by_label("Close").rect();

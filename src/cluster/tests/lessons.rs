@@ -235,7 +235,7 @@ pub(crate) fn until(
     run: &mut LessonRun,
     wanted: impl Fn(&LessonRun, &ClusterSnapshot) -> bool,
 ) -> Arc<ClusterSnapshot> {
-    eventually_ok("the lesson goes on", || {
+    eventually_ok("the lesson advances", || {
         let snapshot = source.latest();
         run.advance(&snapshot, &mut |command| source.send(command));
         if wanted(run, &snapshot) {

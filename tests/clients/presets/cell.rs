@@ -5,8 +5,9 @@
 
 use std::process::Stdio;
 use std::sync::mpsc::channel;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
+use klar_testing::holds_within;
 use serde_json::Value;
 
 use super::{CellWorkload, ClientRow, FaultColumn};
@@ -19,7 +20,6 @@ use crate::records::ProducedRecords;
 const STEP_TIMEOUT: Duration = Duration::from_secs(120);
 /// How long a cell waits for something that need not happen, such as a retry.
 const GRACE_PERIOD: Duration = Duration::from_secs(10);
-const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// What the application learned about a send or a commit.
 #[derive(Debug, Clone, PartialEq)]
@@ -113,21 +113,6 @@ impl CellEvidence {
     }
 }
 
-/// Returns whether the condition came true in time.
-fn wait_until(timeout: Duration, mut condition: impl FnMut() -> bool) -> bool {
-    let deadline = Instant::now() + timeout;
-    loop {
-        let is_last_try = Instant::now() >= deadline;
-        if condition() {
-            return true;
-        }
-        if is_last_try {
-            return false;
-        }
-        std::thread::sleep(POLL_INTERVAL);
-    }
-}
-
 pub struct TableCell<'a> {
     cluster: &'a ClusterUnderTest,
     /// The name of its topic, group, client and transaction.
@@ -179,7 +164,7 @@ impl<'a> TableCell<'a> {
             assert_eq!(execute(command), ClientReport::Success, "{name}: {command}");
         }
         // With acks=0, the record could otherwise arrive after the rule.
-        let has_arrived = wait_until(STEP_TIMEOUT, || copies(&self.read_log(), "before") > 0);
+        let has_arrived = holds_within(STEP_TIMEOUT, || copies(&self.read_log(), "before") > 0);
         assert!(has_arrived, "{name}: the first record is not in the log");
 
         self.arm();
@@ -216,7 +201,7 @@ impl<'a> TableCell<'a> {
         let (sender, lines) = channel();
         forward_lines(&mut member, move |line| sender.send(line).is_ok());
         let mut report = ClientReport::Nothing;
-        wait_until(STEP_TIMEOUT, || {
+        holds_within(STEP_TIMEOUT, || {
             let first_report = lines
                 .try_iter()
                 .find_map(|line| match line.split(' ').next() {
@@ -233,13 +218,13 @@ impl<'a> TableCell<'a> {
                 .unwrap_or(ClientReport::Nothing);
             report != ClientReport::Nothing
         });
-        let is_committed = wait_until(GRACE_PERIOD, || self.is_committed());
+        let is_committed = holds_within(GRACE_PERIOD, || self.is_committed());
         let (hits, was_repeated) = self.disarm(&report);
         // Most members commit again after an error, and then the offset is no evidence about the commit that failed.
         let is_stored = is_committed && (report == ClientReport::Success || !was_repeated);
         // Without its stdin a member exits at once, and commits nothing more.
         drop(member.stdin.take());
-        wait_until(GRACE_PERIOD, || member.try_wait().unwrap().is_some());
+        holds_within(GRACE_PERIOD, || member.try_wait().unwrap().is_some());
         let _ = member.kill();
         member.wait().unwrap();
         let copies = usize::from(is_stored);
@@ -284,12 +269,12 @@ impl<'a> TableCell<'a> {
     fn disarm(&self, report: &ClientReport) -> (u64, bool) {
         let hits = |rule: &Value| rule["hits"].as_u64().unwrap();
         let mut rules = Vec::new();
-        wait_until(STEP_TIMEOUT, || {
+        holds_within(STEP_TIMEOUT, || {
             rules = self.rules();
             rules.len() == 2 && hits(&rules[0]) > 0
         });
         if *report == ClientReport::Success && hits(&rules[1]) == 0 {
-            wait_until(GRACE_PERIOD, || {
+            holds_within(GRACE_PERIOD, || {
                 rules = self.rules();
                 hits(&rules[1]) > 0
             });
@@ -321,11 +306,11 @@ impl<'a> TableCell<'a> {
     fn read_whole_log(&self, expects_last_record: bool) -> Vec<String> {
         if expects_last_record {
             // With acks=0, the last record can still be on its way.
-            wait_until(GRACE_PERIOD, || copies(&self.read_log(), "after") > 0);
+            holds_within(GRACE_PERIOD, || copies(&self.read_log(), "after") > 0);
         }
         self.append_marker();
         let mut log = Vec::new();
-        let is_complete = wait_until(STEP_TIMEOUT, || {
+        let is_complete = holds_within(STEP_TIMEOUT, || {
             log = self.read_log();
             log.iter().filter(|value| **value == log[0]).count() == 2
         });

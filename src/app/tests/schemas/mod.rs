@@ -17,7 +17,7 @@ use klar_source::SnapshotSource as _;
 
 use crate::fixture::{Fixture, fake_topic};
 use crate::harness::{
-    SIZES, Window, a_second_later, check_every_theme_and_size, open, settle_on_text, type_over,
+    SIZES, Window, a_second_later, check_themes_and_sizes, open, settle_on_text, type_over,
 };
 
 const ID: &str = r#"{"name":"id","type":"string"}"#;
@@ -396,22 +396,22 @@ fn the_registrys_terms_have_examples() {
 }
 
 #[test]
-fn the_view_in_every_theme_and_size() {
-    check_every_theme_and_size("schemas-off", &Fixture::shop(), |one| on_list(state(one)));
-    check_every_theme_and_size("schemas-list", &shop(), |one| on_list(state(one)));
-    check_every_theme_and_size("schemas-diff", &shop(), |window| {
+fn the_view_across_themes_and_sizes() {
+    check_themes_and_sizes("schemas-off", &Fixture::shop(), |one| on_list(state(one)));
+    check_themes_and_sizes("schemas-list", &shop(), |one| on_list(state(one)));
+    check_themes_and_sizes("schemas-diff", &shop(), |window| {
         on_orders(state(window));
         state(window).schemas.versions.compared = Some(1);
     });
 }
 
 #[test]
-fn the_editor_the_tab_and_the_connect_dialog_in_every_theme_and_size() {
-    check_every_theme_and_size("schemas-editor", &shop(), write_incompatible_version);
-    check_every_theme_and_size("schemas-tab", &shop(), |window| {
+fn the_editor_the_tab_and_the_connect_dialog_across_themes_and_sizes() {
+    check_themes_and_sizes("schemas-editor", &shop(), write_incompatible_version);
+    check_themes_and_sizes("schemas-tab", &shop(), |window| {
         state(window).open_tab("orders", TopicTab::Schema);
     });
-    check_every_theme_and_size("schemas-connect", &shop(), |window| {
+    check_themes_and_sizes("schemas-connect", &shop(), |window| {
         state(window).dialog = Some(DialogKind::Connect);
         window.run();
         window.get_by_label("schema.registry.url=http://127.0.0.1:8081");

@@ -170,14 +170,14 @@ fn an_export_is_filtered_and_decoded_with_the_topics_formats() {
 }
 
 #[test]
-fn encoding_in_every_theme_and_size() {
-    check_every_theme_and_size("schemas-produce", &shop(), |window| {
+fn encoding_across_themes_and_sizes() {
+    check_themes_and_sizes("schemas-produce", &shop(), |window| {
         state(window).produce_into("payments");
         window.run();
         click(window, "Insert example value");
     });
     let dir = tempfile::tempdir().unwrap();
-    check_every_theme_and_size("schemas-import", &shop(), |window| {
+    check_themes_and_sizes("schemas-import", &shop(), |window| {
         import(window, &dir, "{\"id\":\"a\",\"coupon\":7}\n");
     });
 }

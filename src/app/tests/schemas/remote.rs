@@ -129,11 +129,11 @@ fn a_subject_is_deleted_after_its_name_is_typed() {
 }
 
 #[test]
-fn the_question_and_a_failure_in_every_theme_and_size() {
+fn the_question_and_a_failure_across_themes_and_sizes() {
     let unconfirmed = remote_with(RegistryStatus::Unconfirmed);
-    check_every_theme_and_size("schemas-unconfirmed", &unconfirmed, |window| {
+    check_themes_and_sizes("schemas-unconfirmed", &unconfirmed, |window| {
         state(window).open_tab("orders", TopicTab::Records);
     });
     let failed = remote_with(RegistryStatus::Failed(unreachable()));
-    check_every_theme_and_size("schemas-failed", &failed, |one| on_list(state(one)));
+    check_themes_and_sizes("schemas-failed", &failed, |one| on_list(state(one)));
 }

@@ -15,7 +15,7 @@ fn new_share_group(state: &mut UiState) {
 }
 
 #[test]
-fn the_panel_and_the_inspector_are_legible_in_every_theme_and_size() {
+fn the_panel_and_the_inspector_are_legible_across_themes_and_sizes() {
     let fixture = fake::mailers();
     check_screen("share-consume", &fixture, new_share_group);
     check_screen("share-running", &fixture, |state| {

@@ -46,7 +46,7 @@ fn at_the_end(has_chosen_start: bool) -> Fixture {
 }
 
 #[test]
-fn every_tab_is_legible_in_every_theme_and_size() {
+fn every_tab_is_legible_across_themes_and_sizes() {
     use ShareGroupTab::*;
     let mailers = fake::mailers();
     for tab in [Records, Partitions, Members, Archived, Config] {

@@ -67,7 +67,7 @@ fn writer_of(offset: Offset) -> RequestSelection {
 
 #[test]
 fn every_theme_and_size() {
-    check_every_theme_and_size("traffic", &shop(), |window| {
+    check_themes_and_sizes("traffic", &shop(), |window| {
         show(window, FAILED);
         window
             .get_by_label("acks, -1, all in-sync replicas")
