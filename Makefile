@@ -12,14 +12,14 @@ HAS_DISPLAY := $(if $(DISPLAY)$(WAYLAND_DISPLAY),yes,)
 TARGET_DIR := $(abspath $(or $(CARGO_TARGET_DIR),target))
 OTHER_WORKSPACES := tests/bench tests/fuzz dist/appimage/runtime
 
-# Lints only warn, because each new Rust brings new ones. .ci/run denies them on the version that it pins.
-LINTS ?= --cap-lints=warn
+# Lints and formatting only warn, because they change with each Rust. .ci/run sets DENY_WARNINGS on the version that it pins.
+LINTS := $(if $(DENY_WARNINGS),-Dwarnings,--cap-lints=warn)
 # One build serves all targets that run tests. Clippy lints klar during that build, so that dependencies are compiled once.
 # Incremental state and line tables would take most of its disk space, and a panic names its line without them.
 TEST_BUILD = RUSTC_WORKSPACE_WRAPPER=$$(cargo clippy --version >/dev/null 2>&1 && echo clippy-driver) CLIPPY_ARGS=$(LINTS) \
   CARGO_INCREMENTAL=$(or $(CARGO_INCREMENTAL),0) CARGO_PROFILE_DEV_DEBUG=$(or $(CARGO_PROFILE_DEV_DEBUG),false)
 
-.PHONY: help run test check check-targets pictures sim plant clients compare failover failover-time soak slow-motion resets bench frames fuzz manual looks screenshots dist windows licences cargo build-packages
+.PHONY: help run test check check-targets pictures sim plant clients compare failover failover-time soak slow-motion resets bench frames fuzz manual looks screenshots dist licences cargo build-packages
 
 help:
 	@echo 'make run      build klar and open the window (without a display: serve)'
@@ -60,8 +60,8 @@ run: build-packages
 test: build-packages
 	@cargo fmt --version >/dev/null 2>&1 && cargo clippy --version >/dev/null 2>&1 || rustup component add rustfmt clippy \
 	  || echo 'warning: rustfmt or clippy is missing, so only the tests run. Install them like the rest of your Rust.' >&2
-	@if cargo fmt --version >/dev/null 2>&1; then cargo fmt --all --check && for package in $(OTHER_WORKSPACES); do \
-	  cargo fmt --manifest-path $$package/Cargo.toml --check || exit; done; fi
+	@for packages in --all $(OTHER_WORKSPACES:%=--manifest-path=%/Cargo.toml); do cargo fmt $$packages --check \
+	  || $(if $(DENY_WARNINGS),exit,echo "warning: cargo fmt $$packages --check failed" >&2); done
 	@$(TEST_BUILD) .ci/test-workspace
 
 # What `make test` does not compile. A check needs neither librdkafka nor libFuzzer, so their C and C++ are not built.
@@ -152,9 +152,6 @@ dist: build-packages
 
 check-targets: build-packages
 	.ci/check-targets $(ARGS)
-
-windows: build-packages
-	TARGETS=x86_64-pc-windows-gnu .ci/check-targets
 
 licences: build-packages
 	@cargo deny --version >/dev/null 2>&1 || cargo install --locked cargo-deny
