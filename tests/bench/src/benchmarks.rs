@@ -81,8 +81,10 @@ pub struct RecordLoad {
 
 pub type BenchResult = Result<(), String>;
 
+type BenchFunction = fn(&BenchConfig) -> BenchResult;
+
 /// Each benchmark's name on the command line, and the function that measures and prints it.
-const BENCHMARKS: &[(&str, fn(&BenchConfig) -> BenchResult)] = &[
+const BENCHMARKS: &[(&str, BenchFunction)] = &[
     ("produce and consume 1 KiB", |bench| {
         throughput(bench, "1 KiB", LARGE)
     }),

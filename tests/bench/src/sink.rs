@@ -49,6 +49,8 @@ const NO_COORDINATOR: i16 = 15;
 /// Bytes of the length in front of each frame.
 const PREFIX_BYTES: usize = 4;
 
+type SharedSinkLog = Arc<Mutex<SinkLog>>;
+
 struct SinkLog {
     file: File,
     map: Mmap,
@@ -65,7 +67,7 @@ struct IdealSink {
     ports: Vec<u16>,
     /// Where the others take frames that were appended here.
     followers: Vec<u16>,
-    logs: Arc<Mutex<BTreeMap<(String, i32), Arc<Mutex<SinkLog>>>>>,
+    logs: Arc<Mutex<BTreeMap<(String, i32), SharedSinkLog>>>,
 }
 
 /// Serves as `count` sinks until killed; prints the first one's port when clients can connect.
@@ -162,7 +164,7 @@ impl IdealSink {
         }
     }
 
-    fn log(&self, topic: &str, partition: i32) -> io::Result<Arc<Mutex<SinkLog>>> {
+    fn log(&self, topic: &str, partition: i32) -> io::Result<SharedSinkLog> {
         let mut logs = self.logs.lock().expect("no thread panics with it");
         let key = (topic.to_string(), partition);
         if let Some(log) = logs.get(&key) {
@@ -394,14 +396,14 @@ impl IdealSink {
 /// A fetch response: bytes of its own and ranges of the mapped files between them.
 struct FetchResponseParts {
     /// Bytes before the range, then the range.
-    pieces: Vec<(Vec<u8>, Arc<Mutex<SinkLog>>, usize, usize)>,
+    pieces: Vec<(Vec<u8>, SharedSinkLog, usize, usize)>,
     head: Vec<u8>,
 }
 
 impl FetchResponseParts {
     fn add(
         &mut self,
-        log: Arc<Mutex<SinkLog>>,
+        log: SharedSinkLog,
         partition: i32,
         offset: i64,
         max: usize,
