@@ -233,9 +233,10 @@ async fn forward_request(
             let (reply, snapshot) = oneshot::channel();
             // A cluster that has stopped drops the reply sender.
             let _ = requests.send(ClusterRequest::Snapshot(reply)).await;
-            return Ok(snapshot
-                .await
-                .map_or_else(|_| shutting_down(), ControlResponse::Snapshot));
+            return Ok(snapshot.await.map_or_else(
+                |_| shutting_down(),
+                |fresh| ControlResponse::Snapshot(fresh.snapshot),
+            ));
         }
         ControlRequest::Files { broker } => {
             let (reply, files) = oneshot::channel();

@@ -24,6 +24,7 @@ use super::connections::{
     deliver_event,
 };
 use super::link::{ClusterRequest, ConnectInfo, await_reply, call, stopping_failure};
+use super::snapshot::waiters::SNAPSHOT_TIMEOUT;
 
 /// How long a job waits for a condition that should hold soon.
 const WAIT_TIMEOUT: Duration = Duration::from_secs(15);
@@ -119,10 +120,17 @@ impl JobContext {
         RecordEncoders::new(subjects, results)
     }
 
-    /// Returns a fresh snapshot.
+    /// Returns a fresh snapshot. It fails if a broker is late, because a job would act on an outdated state.
     pub async fn snapshot(&self) -> Result<Arc<ClusterSnapshot>, Failure> {
-        let snapshot = call(&self.requests, ClusterRequest::Snapshot).await;
-        snapshot.ok_or_else(stopping_failure)
+        let fresh = call(&self.requests, ClusterRequest::Snapshot).await;
+        let fresh = fresh.ok_or_else(stopping_failure)?;
+        match fresh.late_broker {
+            None => Ok(fresh.snapshot),
+            Some(id) => Err(timeout_failure(
+                SNAPSHOT_TIMEOUT,
+                &format!("the state of broker {id}"),
+            )),
+        }
     }
 
     /// Waits for a snapshot in which `holds` is true.
@@ -138,14 +146,7 @@ impl JobContext {
                 return Ok(snapshot);
             }
             if begun.elapsed() > WAIT_TIMEOUT {
-                return Err(Failure {
-                    name: "TIMED_OUT".into(),
-                    what: format!(
-                        "timed out after {} s waiting for {what}",
-                        WAIT_TIMEOUT.as_secs()
-                    ),
-                    what_to_do: "Check what the brokers are doing: `klar ctl events`".into(),
-                });
+                return Err(timeout_failure(WAIT_TIMEOUT, what));
             }
             tokio::time::sleep(POLL_INTERVAL).await;
         }
@@ -165,6 +166,14 @@ impl JobContext {
         let connect_info = call(&self.requests, ClusterRequest::ConnectInfo).await;
         let connect_info = connect_info.ok_or_else(stopping_failure)?;
         Ok(ClientDriver::new(connect_info))
+    }
+}
+
+fn timeout_failure(waited: Duration, what: &str) -> Failure {
+    Failure {
+        name: "TIMED_OUT".into(),
+        what: format!("timed out after {} s waiting for {what}", waited.as_secs()),
+        what_to_do: "Check what the brokers are doing: `klar ctl events`".into(),
     }
 }
 

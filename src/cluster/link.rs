@@ -168,6 +168,16 @@ pub fn stopping_failure() -> Failure {
     }
 }
 
+pub type SnapshotReply = oneshot::Sender<FreshSnapshot>;
+
+/// The response to a request for a fresh snapshot.
+#[derive(Debug)]
+pub struct FreshSnapshot {
+    pub snapshot: Arc<ClusterSnapshot>,
+    /// A running broker that did not respond in time. Its part of the snapshot is older than the request.
+    pub late_broker: Option<BrokerId>,
+}
+
 /// A request to the cluster's thread.
 pub enum ClusterRequest {
     /// Runs a command; its outcome appears in a later snapshot.
@@ -199,7 +209,7 @@ pub enum ClusterRequest {
     Registry(RegistryMessage),
     Check(CheckRequest),
     /// Returns a fresh snapshot.
-    Snapshot(oneshot::Sender<Arc<ClusterSnapshot>>),
+    Snapshot(SnapshotReply),
     /// Installs handlers that forward stop signals to `requests`. `ack` is dropped once that is done.
     HandleSignals {
         requests: mpsc::Sender<ClusterRequest>,

@@ -397,6 +397,12 @@ impl BrokerSupervisor {
         self.members.iter().filter(running).map(|(id, _)| *id)
     }
 
+    /// Whether the broker is running, and neither stopping nor paused.
+    pub fn is_running(&self, id: BrokerId) -> bool {
+        let broker = self.members.get(&id);
+        broker.is_some_and(|broker| broker.state == BrokerState::Running)
+    }
+
     /// Whether every broker is running and has joined the cluster, or has timed out waiting to join.
     pub fn all_joined(&self) -> bool {
         let ready = |m: &ManagedBroker| m.joined && m.state == BrokerState::Running;

@@ -362,7 +362,7 @@ impl Cluster {
     ) -> Result<Arc<ClusterSnapshot>, ClusterError> {
         loop {
             let snapshot = match wait_until(deadline, self.link.call(ClusterRequest::Snapshot)) {
-                Some(Some(snapshot)) => snapshot,
+                Some(Some(fresh)) => fresh.snapshot,
                 Some(None) => {
                     return Err(ClusterError::new(
                         "get a snapshot of the cluster",
@@ -461,7 +461,7 @@ impl Cluster {
     fn timeout_error(&self, what: &str) -> ClusterError {
         let soon = Instant::now().checked_add(ERROR_SNAPSHOT_TIMEOUT);
         let snapshot = wait_until(soon, self.link.call(ClusterRequest::Snapshot)).flatten();
-        let snapshot = snapshot.unwrap_or_else(|| self.link.latest());
+        let snapshot = snapshot.map_or_else(|| self.link.latest(), |fresh| fresh.snapshot);
         ClusterError::timed_out(what, self.time_limit, &snapshot)
     }
 }

@@ -5,7 +5,6 @@
 //! does not know the new user or ACL yet.
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
 use std::time::Duration;
 
 use klar_base::ids::{BrokerId, Offset};
@@ -15,6 +14,7 @@ use tokio::time::Instant;
 
 use super::ClusterLoop;
 use crate::command_result::CommandResult;
+use crate::link::FreshSnapshot;
 
 /// How long a success waits for a broker that is slow or cut off.
 const PROPAGATION_TIMEOUT: Duration = Duration::from_secs(10);
@@ -37,7 +37,7 @@ struct PropagationWaiter {
 
 enum PropagationStep {
     RequestSnapshot(Instant),
-    AwaitSnapshot(oneshot::Receiver<Arc<ClusterSnapshot>>),
+    AwaitSnapshot(oneshot::Receiver<FreshSnapshot>),
 }
 
 impl PropagationWaiters {
@@ -89,7 +89,7 @@ impl ClusterLoop {
             PropagationStep::RequestSnapshot(_) => None,
             PropagationStep::AwaitSnapshot(snapshot) => snapshot.try_recv().ok(),
         };
-        let Some(snapshot) = snapshot else {
+        let Some(FreshSnapshot { snapshot, .. }) = snapshot else {
             return false;
         };
         let quorum = snapshot.quorum.as_ref();

@@ -7,8 +7,8 @@ use klar_inspect::ClusterSnapshot;
 use tokio::time::Instant;
 
 use super::ClusterLoop;
+use crate::link::{FreshSnapshot, SnapshotReply};
 use crate::snapshot::merge::{SnapshotExtras, merge_snapshots};
-use crate::snapshot::waiters::SnapshotReply;
 
 impl ClusterLoop {
     pub(super) fn on_broker_snapshot(&mut self, broker: BrokerId, sequence: u64) {
@@ -34,10 +34,14 @@ impl ClusterLoop {
 
     pub(super) fn reply_to_snapshot_waiters(&mut self) {
         let mut snapshot = None;
-        for reply in self.snapshot_waiters.take_due() {
+        let is_running = |id| self.brokers.is_running(id);
+        for (reply, late_broker) in self.snapshot_waiters.take_due(Instant::now(), is_running) {
             let snapshot = snapshot.get_or_insert_with(|| Arc::new(self.build_snapshot()));
             // The caller may have hung up.
-            let _ = reply.send(Arc::clone(snapshot));
+            let _ = reply.send(FreshSnapshot {
+                snapshot: Arc::clone(snapshot),
+                late_broker,
+            });
         }
     }
 

@@ -23,7 +23,7 @@ use crate::connections::{
     ClientConnections, ConnectionEvent, EVENT_QUEUE_CAPACITY, LinkEvent, OwnClientId, deliver_event,
 };
 use crate::encoder_queue::EncoderQueue;
-use crate::link::{ClusterRequest, ConnectInfo, stopping_failure};
+use crate::link::{ClusterRequest, ConnectInfo, FreshSnapshot, stopping_failure};
 use crate::routing::{RoutedCommand, route};
 use crate::schemas::SchemaService;
 use crate::snapshot::merge::EventLog;
@@ -252,7 +252,10 @@ impl RemoteLoop {
             ClusterRequest::ConnectInfo(reply) => {
                 drop(reply.send(ConnectInfo::from_access(self.remote.access.clone())))
             }
-            ClusterRequest::Snapshot(reply) => drop(reply.send(self.snapshot(now))),
+            ClusterRequest::Snapshot(reply) => drop(reply.send(FreshSnapshot {
+                snapshot: self.snapshot(now),
+                late_broker: None,
+            })),
             ClusterRequest::Transfer(id, update) => {
                 if let Some(result) = self.transfers.on_update(id, update) {
                     self.complete_command(now, result);

@@ -1,18 +1,15 @@
 //! The callers that wait for a snapshot which is newer than their request.
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
 use std::time::Duration;
 
 use klar_base::ids::BrokerId;
-use klar_inspect::ClusterSnapshot;
-use tokio::sync::oneshot;
 use tokio::time::Instant;
 
-/// How long a fresh snapshot waits for a busy broker.
-const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(1);
+use crate::link::SnapshotReply;
 
-pub type SnapshotReply = oneshot::Sender<Arc<ClusterSnapshot>>;
+/// How long a fresh snapshot waits for a busy broker. With thousands of partitions, building one takes seconds.
+pub const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(15);
 
 #[derive(Default)]
 pub struct SnapshotWaiters {
@@ -56,13 +53,43 @@ impl SnapshotWaiters {
         self.waiting.iter().map(|waiter| waiter.deadline).min()
     }
 
-    /// Removes the waiters that get the next snapshot.
-    pub fn take_due(&mut self) -> Vec<SnapshotReply> {
-        let now = Instant::now();
+    /// Removes the waiters that get the next snapshot, each with its late broker. Nobody waits for a broker that no
+    /// longer runs.
+    pub fn take_due(
+        &mut self,
+        now: Instant,
+        is_running: impl Fn(BrokerId) -> bool,
+    ) -> Vec<(SnapshotReply, Option<BrokerId>)> {
         let is_due = |waiter: &mut SnapshotWaiter| {
+            waiter.pending_brokers.retain(|id| is_running(*id));
             waiter.pending_brokers.is_empty() || waiter.deadline <= now
         };
         let due = self.waiting.extract_if(.., is_due);
-        due.map(|waiter| waiter.reply).collect()
+        due.map(|waiter| (waiter.reply, waiter.pending_brokers.first().copied()))
+            .collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::sync::oneshot;
+
+    use super::*;
+
+    #[test]
+    fn a_busy_broker_is_awaited_until_the_timeout_and_a_dead_one_is_not() {
+        for (waited, is_running, late_brokers) in [
+            (Duration::from_secs(5), true, vec![]),
+            (Duration::ZERO, false, vec![None]),
+            (SNAPSHOT_TIMEOUT, true, vec![Some(BrokerId(2))]),
+        ] {
+            let mut waiters = SnapshotWaiters::default();
+            let sequence = waiters.add(oneshot::channel().0, [1, 2].map(BrokerId).into_iter());
+            waiters.on_broker_snapshot(BrokerId(1), sequence);
+            let requested_at = waiters.next_deadline().unwrap() - SNAPSHOT_TIMEOUT;
+            let due = waiters.take_due(requested_at + waited, |_| is_running);
+            let found: Vec<_> = due.into_iter().map(|(_, late)| late).collect();
+            assert_eq!(found, late_brokers, "after {waited:?}");
+        }
     }
 }
