@@ -187,14 +187,16 @@ impl Log {
                 log.roll(disk, cause)?;
             }
             let begins = log.epochs.assign(header.leader_epoch, header.base_offset);
+            let mut written = Ok(());
             if begins || log.epoch_checkpoint_stale {
-                let written = log.write_epochs(disk);
-                if written.is_err() {
-                    log.epoch_checkpoint_stale |= log.epochs.truncate_from_end(header.base_offset);
-                }
-                written?;
+                written = log.write_epochs(disk);
             }
-            log.write_at_end(disk, batch)
+            let written = written.and_then(|()| log.write_at_end(disk, batch));
+            if written.is_err() {
+                // With an epoch that has no batch, this replica would be told forever to truncate to its own log end.
+                log.epoch_checkpoint_stale |= log.epochs.truncate_from_end(header.base_offset);
+            }
+            written
         })?;
         let interval = self.config.index_interval_bytes;
         self.segments

@@ -2,7 +2,7 @@
 
 use std::io::ErrorKind;
 
-use klar_base::ids::Offset;
+use klar_base::ids::{LeaderEpoch, Offset};
 use klar_base::wall_clock::WallTime;
 
 use super::support::*;
@@ -128,6 +128,29 @@ fn a_log_opens_on_a_full_disk_and_writes_its_indexes_once_there_is_room() {
     log.append(&mut disk, NOW, batch(1, b"x", 0), EPOCH)
         .unwrap();
     assert_eq!(log.problem_description(), None);
+}
+
+#[test]
+fn a_truncation_that_could_not_shorten_a_sealed_segment_is_completed_later() {
+    let (memory, mut log, stored) = filled(cold(), 30);
+    let (mut disk, plan) = on(&memory);
+    refuse(&plan, DiskOperation::Truncate, ".log", None);
+    refuse(&plan, DiskOperation::Rename, "", None);
+    assert!(log.truncate_to(&mut disk, NOW, Offset(6)).is_err());
+    plan.heal();
+    log.truncate_to(&mut disk, NOW, Offset(6)).unwrap();
+    assert_eq!(read_all(&mut disk, &mut log, Offset(0)), stored[..2]);
+}
+
+#[test]
+fn an_epoch_does_not_begin_with_a_batch_that_could_not_be_written() {
+    let (memory, mut log, _) = filled(cold(), 1);
+    let (mut disk, plan) = on(&memory);
+    refuse(&plan, DiskOperation::Write, ".log", Some(1));
+    let next_epoch = LeaderEpoch(EPOCH.0 + 1);
+    let refused = log.append(&mut disk, NOW, batch(1, b"x", 0), next_epoch);
+    assert!(refused.is_err());
+    assert_eq!(log.epochs().starts(), [(EPOCH, Offset(0))]);
 }
 
 #[test]
