@@ -116,7 +116,12 @@ const BENCHMARKS: &[(&str, BenchFunction)] = &[
     ("compaction", compaction::updates),
     ("compaction under kills", compaction::under_kills),
     ("filter", filter::records),
-    ("tracing", tracing::throughput),
+    ("tracing of single records", |bench| {
+        tracing::throughput(bench, &tracing::UNBATCHED)
+    }),
+    ("tracing of large batches", |bench| {
+        tracing::throughput(bench, &tracing::BATCHED)
+    }),
     ("TLS", tls::throughput),
 ];
 

@@ -1,12 +1,14 @@
-//! What tracing costs: throughput while nobody watches and while somebody does, over that with tracing switched off.
+//! What tracing costs: throughput and CPU time while nobody watches and while somebody does, over those with tracing
+//! switched off.
 //!
-//! Throughput varies by several percent between rounds, so the tracer thread's share of klar's CPU time is printed, too.
+//! Both vary by several percent between rounds, so the tracer thread's share of klar's CPU time is printed, too.
 
 use std::process::Stdio;
 use std::time::Duration;
 
 use crate::benchmarks::{
-    BenchConfig, BenchGoal, BenchResult, TOPIC, error_text, median, print_pair,
+    BenchConfig, BenchGoal, BenchResult, RecordLoad, TOPIC, error_text, median, print_pair,
+    warm_free_memory,
 };
 use crate::load;
 use crate::server::{BenchServer, ServerKind, ServerSpec, klar_command};
@@ -23,73 +25,83 @@ enum TracingMode {
     Watched,
 }
 
-struct ProduceLoad {
+pub struct ProduceLoad {
     name: &'static str,
-    records: u64,
-    record_bytes: usize,
+    records: RecordLoad,
     settings: &'static [(&'static str, &'static str)],
 }
 
-/// The worst case, which is a request for every record, and the best.
-const LOADS: [ProduceLoad; 2] = [
-    ProduceLoad {
-        name: "unbatched",
-        records: 100_000,
-        record_bytes: 100,
-        settings: &[("batch.num.messages", "1"), ("linger.ms", "0")],
+/// The worst case, which is a request for every record.
+pub const UNBATCHED: ProduceLoad = ProduceLoad {
+    name: "unbatched",
+    records: RecordLoad {
+        size: 100,
+        count: 100_000,
     },
-    ProduceLoad {
-        name: "batched",
-        records: 1_000_000,
-        record_bytes: 1024,
-        settings: &[],
-    },
-];
+    settings: &[("batch.num.messages", "1"), ("linger.ms", "0")],
+};
 
-pub fn throughput(bench: &BenchConfig) -> BenchResult {
+pub const BATCHED: ProduceLoad = ProduceLoad {
+    name: "batched",
+    records: RecordLoad {
+        size: 1024,
+        count: 1_000_000,
+    },
+    settings: &[],
+};
+
+struct RoundFigures {
+    records_per_second: f64,
+    cpu_ms: f64,
+    tracer_cpu_percent: f64,
+}
+
+pub fn throughput(bench: &BenchConfig, load: &ProduceLoad) -> BenchResult {
     let mut modes = [
         TracingMode::Off,
         TracingMode::Unwatched,
         TracingMode::Watched,
     ];
-    for load in &LOADS {
-        let mut rounds = Vec::new();
-        for _ in 0..bench.rounds {
-            for mode in modes {
-                rounds.push((mode, measure(bench, load, mode)?));
-            }
-            // No mode always follows the same other one.
-            modes.reverse();
+    // This warms the machine up.
+    measure(bench, load, TracingMode::Off)?;
+    let mut rounds = Vec::new();
+    for _ in 0..bench.rounds {
+        for mode in modes {
+            rounds.push((mode, measure(bench, load, mode)?));
         }
-        let medians = |wanted| {
-            let of_mode = rounds.iter().filter(|(mode, _)| *mode == wanted);
-            let (rates, shares) = of_mode.map(|(_, figures)| *figures).unzip();
-            (median(rates), median(shares))
+        // Each mode takes each place in a round equally often.
+        modes.rotate_left(1);
+    }
+    let median_of = |wanted, figure: fn(&RoundFigures) -> f64| {
+        let of_mode = rounds.iter().filter(|(mode, _)| *mode == wanted);
+        median(of_mode.map(|(_, figures)| figure(figures)).collect())
+    };
+    for (mode, name, goal) in [
+        (
+            TracingMode::Unwatched,
+            "unwatched",
+            BenchGoal::RatioAtLeast(0.99),
+        ),
+        (TracingMode::Watched, "watched", BenchGoal::Nothing),
+    ] {
+        let name = format!("{}, {name}", load.name);
+        let compare = |unit, figure, goal| {
+            let baseline = median_of(TracingMode::Off, figure);
+            print_pair(&name, unit, median_of(mode, figure), Some(baseline), goal);
         };
-        let (baseline, _) = medians(TracingMode::Off);
-        for (mode, name, goal) in [
-            (
-                TracingMode::Unwatched,
-                "unwatched",
-                BenchGoal::RatioAtLeast(0.99),
-            ),
-            (TracingMode::Watched, "watched", BenchGoal::Nothing),
-        ] {
-            let (rate, share) = medians(mode);
-            let name = format!("{}, {name}", load.name);
-            print_pair(&name, "records/s", rate, Some(baseline), goal);
-            print_pair(&name, "tracer % CPU", share, None, BenchGoal::Nothing);
-        }
+        compare("records/s", |round| round.records_per_second, goal);
+        compare("CPU ms", |round| round.cpu_ms, BenchGoal::Nothing);
+        let share = median_of(mode, |round| round.tracer_cpu_percent);
+        print_pair(&name, "tracer % CPU", share, None, BenchGoal::Nothing);
     }
     Ok(())
 }
 
-/// Returns the records per second, and the tracer thread's percentage of klar's CPU time.
 fn measure(
     bench: &BenchConfig,
     load: &ProduceLoad,
     mode: TracingMode,
-) -> Result<(f64, f64), String> {
+) -> Result<RoundFigures, String> {
     let setting = if mode == TracingMode::Off {
         "off"
     } else {
@@ -112,7 +124,11 @@ fn measure(
         std::thread::sleep(Duration::from_millis(300));
     }
     let target = server.target(TOPIC);
-    let taken = load::produce_with(&target, load.records, load.record_bytes, load.settings);
+    let RecordLoad { size, count } = load.records;
+    let warmed = warm_free_memory(load.records, 1);
+    let cpu_before = server.cpu().map_err(error_text);
+    let taken = warmed.and_then(|()| load::produce_with(&target, count, size, load.settings));
+    let cpu_after = server.cpu().map_err(error_text);
     let share = tracer_cpu_percent(&server).map_err(error_text);
     if let Some(mut watcher) = watcher {
         let ended_early = watcher.try_wait().map_err(error_text)?;
@@ -123,7 +139,11 @@ fn measure(
         }
     }
     server.discard();
-    Ok((load.records as f64 / taken?.as_secs_f64(), share?))
+    Ok(RoundFigures {
+        records_per_second: count as f64 / taken?.as_secs_f64(),
+        cpu_ms: (cpu_after? - cpu_before?).as_secs_f64() * 1000.0,
+        tracer_cpu_percent: share?,
+    })
 }
 
 fn tracer_cpu_percent(server: &BenchServer) -> std::io::Result<f64> {
