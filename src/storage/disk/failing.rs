@@ -204,6 +204,10 @@ impl Disk for FailingDisk {
         self.inner.volume_space(path)
     }
 
+    fn is_replaced(&mut self, dir: &Path) -> bool {
+        self.inner.is_replaced(dir)
+    }
+
     fn release_idle(&mut self) {
         self.inner.release_idle();
     }

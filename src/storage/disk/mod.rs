@@ -96,6 +96,11 @@ pub trait Disk {
         Ok(None)
     }
 
+    /// Whether another directory has taken the place of the one that the first call found at this path.
+    fn is_replaced(&mut self, _dir: &Path) -> bool {
+        false
+    }
+
     /// Whether the file system ignores case in names next to this path.
     fn is_case_insensitive(&mut self, _path: &Path) -> bool {
         false

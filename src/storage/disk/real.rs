@@ -13,7 +13,7 @@ use std::time::UNIX_EPOCH;
 
 use bytes::Bytes;
 use klar_base::wall_clock::WallTime;
-use klar_system::{retry_if_busy, verbatim_path};
+use klar_system::{HeldDirectory, retry_if_busy, verbatim_path};
 use memmap2::MmapOptions;
 
 use super::buffers::BufferPool;
@@ -44,6 +44,8 @@ pub struct RealDisk {
     use_mmap: bool,
     maps: PathLru<FileWindow>,
     buffers: BufferPool,
+    /// The directory that [`Disk::is_replaced`] was last asked about.
+    watched: Option<(PathBuf, HeldDirectory)>,
 }
 
 /// The bytes of a file from `start` on.
@@ -125,6 +127,7 @@ impl Default for RealDisk {
             use_mmap: klar_system::MAPS_FILES,
             maps: PathLru::default(),
             buffers: BufferPool::default(),
+            watched: None,
         }
     }
 }
@@ -332,6 +335,15 @@ impl Disk for RealDisk {
             total_bytes: volume.total,
             usable_bytes: volume.usable,
         }))
+    }
+
+    fn is_replaced(&mut self, dir: &Path) -> bool {
+        if let Some((_, held)) = self.watched.as_ref().filter(|(path, _)| path == dir) {
+            return held.is_replaced_at(dir);
+        }
+        let held = HeldDirectory::open(dir).ok();
+        self.watched = held.map(|held| (dir.to_owned(), held));
+        false
     }
 
     fn is_case_insensitive(&mut self, path: &Path) -> bool {

@@ -72,6 +72,8 @@ impl ReservingDisk {
             // This directory shows that the broker's files still exist: nothing creates it again.
             let made = disk.create_dir_all(&metadata_dir);
             made.map_err(StorageError::io("make", &metadata_dir))?;
+            // The first call notes which directory it is.
+            disk.is_replaced(&metadata_dir);
         }
         Ok(ReservingDisk {
             disk,
@@ -149,18 +151,18 @@ impl ReservingDisk {
         }
     }
 
-    /// Returns the free bytes, or notes that the directory is gone.
+    /// Returns the free bytes, or notes that the directory is gone or is another one.
     fn probe_volume(&mut self) -> Option<u64> {
         if !self.has_volume || self.condition == DiskCondition::Deleted {
             return None;
         }
-        match self.disk.volume_space(&self.metadata_dir) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => {
-                self.condition = DiskCondition::Deleted;
-                None
-            }
-            space => Some(space.ok().flatten().map_or(0, |space| space.usable_bytes)),
+        let space = self.disk.volume_space(&self.metadata_dir);
+        let is_missing = matches!(&space, Err(error) if error.kind() == io::ErrorKind::NotFound);
+        if is_missing || self.disk.is_replaced(&self.metadata_dir) {
+            self.condition = DiskCondition::Deleted;
+            return None;
         }
+        Some(space.ok().flatten().map_or(0, |space| space.usable_bytes))
     }
 
     fn reserve_bytes(&mut self) -> u64 {
@@ -433,5 +435,27 @@ mod tests {
         assert!(refused.contains("was deleted or moved"), "{refused}");
         disk.remove_dir_all(&dir).unwrap_err();
         assert!(!dir.join(RESERVE_FILE).exists());
+    }
+
+    #[test]
+    #[cfg(unix)]
+    fn a_directory_that_is_replaced_between_two_checks_counts_as_deleted() {
+        for is_moved in [false, true] {
+            let root = tempfile::tempdir().unwrap();
+            let dir = root.path().join("broker-1");
+            std::fs::create_dir(&dir).unwrap();
+            let mut disk = ReservingDisk::new(Box::new(RealDisk::new()), &dir, "metadata").unwrap();
+            disk.check(0);
+            assert_eq!(disk.problem(), None);
+            if is_moved {
+                std::fs::rename(&dir, root.path().join("moved")).unwrap();
+            } else {
+                std::fs::remove_dir_all(&dir).unwrap();
+            }
+            std::fs::create_dir_all(dir.join("metadata")).unwrap();
+            disk.check(0);
+            assert!(disk.problem().unwrap().contains("was deleted or moved"));
+            assert!(!dir.join(RESERVE_FILE).exists());
+        }
     }
 }

@@ -305,6 +305,10 @@ impl Disk for SyncTrackingDisk {
         self.disk.volume_space(path)
     }
 
+    fn is_replaced(&mut self, dir: &Path) -> bool {
+        self.disk.is_replaced(dir)
+    }
+
     fn is_case_insensitive(&mut self, path: &Path) -> bool {
         self.disk.is_case_insensitive(path)
     }

@@ -26,6 +26,24 @@ pub fn sync_path(path: &Path) -> io::Result<()> {
     File::open(path)?.sync_all()
 }
 
+/// A directory that is held open, so that no other one can get its identity.
+pub struct HeldDirectory(File);
+
+impl HeldDirectory {
+    pub fn open(path: &Path) -> io::Result<HeldDirectory> {
+        File::open(path).map(HeldDirectory)
+    }
+
+    /// Whether another directory is at `path`. Both identities are read now, because an overlay file system may change
+    /// that of a directory when it is first written.
+    pub fn is_replaced_at(&self, path: &Path) -> bool {
+        match (self.0.metadata(), fs::metadata(path)) {
+            (Ok(held), Ok(found)) => (held.dev(), held.ino()) != (found.dev(), found.ino()),
+            _ => false,
+        }
+    }
+}
+
 /// Returns the form of a path in which the system takes every component literally.
 pub fn verbatim_path(path: &Path) -> Cow<'_, Path> {
     Cow::Borrowed(path)

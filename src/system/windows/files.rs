@@ -58,6 +58,19 @@ pub fn sync_path(path: &Path) -> io::Result<()> {
     }
 }
 
+/// Windows has no stable interface in `std` for a directory's identity, so a replaced one is not recognized.
+pub struct HeldDirectory;
+
+impl HeldDirectory {
+    pub fn open(_path: &Path) -> io::Result<HeldDirectory> {
+        Ok(HeldDirectory)
+    }
+
+    pub fn is_replaced_at(&self, _path: &Path) -> bool {
+        false
+    }
+}
+
 /// Without the prefix added here, Windows takes `con.orders-0` for a device and drops dots at the end of a name.
 pub fn verbatim_path(path: &Path) -> Cow<'_, Path> {
     let Some(Component::Prefix(prefix)) = path.components().next() else {
