@@ -26,6 +26,8 @@ pub enum PartitionAvailability {
     UnreachableFollower(BrokerId),
     /// No follower fetches, so writes with acks=all wait.
     ReplicationFrozen,
+    /// The disk of this leader or in-sync follower is full or gone, so writes are rejected or wait.
+    UnwritableDisk(BrokerId),
 }
 
 impl PartitionAvailability {
@@ -42,6 +44,8 @@ impl PartitionAvailability {
 pub struct AvailabilityCheck {
     /// The brokers that handle no requests.
     down: BTreeSet<BrokerId>,
+    /// The brokers whose disk takes no records.
+    unwritable: BTreeSet<BrokerId>,
     /// The links that are cut in either direction, the lower id first.
     cut: BTreeSet<(BrokerId, BrokerId)>,
     stale_leaders: BTreeMap<String, BTreeMap<PartitionIndex, BrokerId>>,
@@ -57,9 +61,11 @@ impl AvailabilityCheck {
         let brokers = snapshot.brokers.iter();
         let down = brokers
             .filter(|one| !matches!(one.state, BrokerState::Running | BrokerState::Stopping));
+        let unwritable = (snapshot.brokers.iter()).filter(|one| one.disk_problem.is_some());
         let cut = snapshot.links.iter().filter(|link| link.cut);
         AvailabilityCheck {
             down: down.map(|broker| broker.id).collect(),
+            unwritable: unwritable.map(|broker| broker.id).collect(),
             cut: cut.map(|link| ordered(link.from, link.to)).collect(),
             stale_leaders: stale_leaders(snapshot),
             is_replication_frozen: snapshot.pace.replication_frozen,
@@ -98,7 +104,10 @@ impl AvailabilityCheck {
         };
         let cannot_fetch =
             |id: &&BrokerId| self.down.contains(id) || self.cut.contains(&ordered(leader, **id));
-        if partition.isr.len() < min_isr {
+        let mut writers = std::iter::once(&leader).chain(&partition.isr);
+        if let Some(broker) = writers.find(|id| self.unwritable.contains(id)) {
+            PartitionAvailability::UnwritableDisk(*broker)
+        } else if partition.isr.len() < min_isr {
             PartitionAvailability::UnderMinIsr
         } else if let Some(broker) = stale_leader {
             PartitionAvailability::StaleLeader(*broker)

@@ -414,6 +414,9 @@ impl EventKind {
             SnapshotDamaged { offset, cause } => {
                 format!("Ignored the damaged metadata snapshot at offset {offset}: {cause}.")
             }
+            StorageFailed { path, cause } if names_place(cause, path) => {
+                format!("Writing failed: {cause}.")
+            }
             StorageFailed { path, cause } => format!("Writing {path} failed: {cause}."),
             StorageHealed { path } => format!("Writes to {path} succeed again."),
             ConnectionRefused { peer, cause } => {
@@ -459,6 +462,12 @@ impl EventKind {
             LimitReached { what, limit } => format!("Reached the limit of {limit} {what}."),
         }
     }
+}
+
+/// Whether a text names the path or the directory that holds it.
+fn names_place(text: &str, path: &str) -> bool {
+    let parent = path.rsplit_once(['/', '\\']).map(|(parent, _)| parent);
+    text.contains(parent.filter(|parent| !parent.is_empty()).unwrap_or(path))
 }
 
 #[cfg(test)]
@@ -582,5 +591,18 @@ mod tests {
         );
         let unclean = elected(None, Some(3), true);
         assert!(unclean.contains("records may be lost"), "{unclean}");
+    }
+
+    #[test]
+    fn a_failed_write_names_its_place_once() {
+        let sentence = |cause: &str| {
+            let (path, cause) = ("/d/broker-1".into(), cause.into());
+            EventKind::StorageFailed { path, cause }.sentence()
+        };
+        assert_eq!(sentence("/d is full"), "Writing failed: /d is full.");
+        assert_eq!(
+            sentence("no space"),
+            "Writing /d/broker-1 failed: no space."
+        );
     }
 }

@@ -24,6 +24,7 @@ const HEALTH_WIDTH: f32 = 150.0;
 const BOOTSTRAP_CHROME_WIDTH: f32 = 132.0;
 /// The most damaged partitions that the health tooltip names.
 const MAX_NAMED_PARTITIONS: usize = 10;
+const CANNOT_WRITE: &str = "cannot write to disk";
 
 pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
     ui.with_layout(Layout::left_to_right(Align::Center), |ui| {
@@ -145,7 +146,7 @@ pub fn health(view: &ViewContext<'_>, theme: &ColorTheme) -> (Color32, String, S
         .any(|one| one.disk_problem.is_some());
     if cannot_write {
         // Its partitions would count as damaged, although nothing is lost.
-        summary.push("cannot write to disk".to_owned());
+        summary.push(CANNOT_WRITE.to_owned());
     } else if up == all {
         if all > 1 && lacks_controller {
             summary.push("no controller".to_owned());
@@ -224,7 +225,14 @@ fn health_chip(ui: &mut Ui, view: &mut ViewContext<'_>) {
             ui.allocate_exact_size(vec2(2.0 * size::DOT, size::CONTROL - 2.0), Sense::hover());
         ui.painter().circle_filled(rect.center(), size::DOT, color);
         let text = ColorTheme::of(ui).text;
-        let variants = widgets::fewer_phrases(&summary);
+        // The count of brokers alone would not explain the red dot.
+        let variants = if summary.ends_with(CANNOT_WRITE) {
+            [&summary, CANNOT_WRITE, "cannot write"]
+                .map(str::to_owned)
+                .into()
+        } else {
+            widgets::fewer_phrases(&summary)
+        };
         let line = widgets::first_that_fits(
             ui,
             &variants,

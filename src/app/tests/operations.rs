@@ -32,12 +32,17 @@ fn a_partition_counts_as_offline_before_the_controller_notices() {
             delay_ms: 0,
         });
     };
-    let cases: [(SnapshotChange, usize, usize); 5] = [
+    let cases: [(SnapshotChange, usize, usize); 6] = [
         (|_| {}, 0, 0),
         (|now| now.brokers[1].state = BrokerState::Killed, 1, 2),
         (|now| now.brokers[1].state = BrokerState::Paused, 1, 2),
         (cut, 0, 2),
         (|now| now.pace.replication_frozen = true, 0, 3),
+        (
+            |now| now.brokers[1].disk_problem = Some("full".into()),
+            0,
+            3,
+        ),
     ];
     let mut heights = Vec::new();
     for (change, offline, blocked) in cases {

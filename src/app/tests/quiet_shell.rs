@@ -174,6 +174,10 @@ fn an_idle_topic_has_no_number_in_the_sidebar_and_a_unit_in_the_list() {
 fn a_full_disk_is_in_the_top_bar() {
     let fixture = Fixture::shop();
     fixture.edit(|snapshot| snapshot.brokers[0].disk_problem = Some("the disk is full".into()));
-    open(&fixture, SIZES[0], true, |_| {})
-        .get_by_label("Health: 1 broker up · cannot write to disk");
+    for size in SIZES {
+        let window = open(&fixture, size, true, |_| {});
+        let chip = window.get_by_label("Health: 1 broker up · cannot write to disk");
+        let shown = texts_within(&window, chip.rect()).concat();
+        assert!(shown.contains("cannot write"), "{size}: {shown}");
+    }
 }

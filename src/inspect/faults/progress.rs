@@ -173,7 +173,9 @@ impl TrackedFault {
         let is_lasting = |one: &PartitionAvailability| {
             matches!(
                 one,
-                PartitionAvailability::UnderMinIsr | PartitionAvailability::StaleLeader(_)
+                PartitionAvailability::UnderMinIsr
+                    | PartitionAvailability::StaleLeader(_)
+                    | PartitionAvailability::UnwritableDisk(_)
             )
         };
         match (label, session) {

@@ -402,6 +402,9 @@ impl TrackedFault {
                 PartitionAvailability::UnreachableFollower(id) => {
                     format!("{writes} wait until broker {id} leaves the ISR.")
                 }
+                PartitionAvailability::UnwritableDisk(id) => {
+                    format!("{writes} are blocked: broker {id} cannot write to disk.")
+                }
                 PartitionAvailability::ReplicationFrozen => {
                     format!("{writes} wait while replication is frozen.")
                 }
