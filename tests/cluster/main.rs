@@ -44,3 +44,5 @@ mod tls;
 mod traffic_commands;
 mod transactions;
 mod transfers;
+#[cfg(unix)]
+mod unwritable_disk;

@@ -29,6 +29,8 @@ use super::{BrokerAddress, ClientConfig, ClientError, ClusterView};
 
 /// How long an operation is retried, in milliseconds.
 const OPERATION_TIMEOUT_MS: i64 = 15_000;
+/// How long a request that the broker's disk refuses is retried, in milliseconds. A deletion frees its space by then.
+const STORAGE_ERROR_TIMEOUT_MS: i64 = 3_000;
 /// How long to wait for a topic that does not exist, in milliseconds.
 const UNKNOWN_TOPIC_TIMEOUT_MS: i64 = 2_000;
 

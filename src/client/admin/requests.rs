@@ -22,6 +22,7 @@ use klar_wire::{ApiKey, DecodeError, EncodeError, ErrorCode, WireWriter};
 
 use super::{
     AdminClient, AdminRequest, AdminResponse, AdminTask, ConfigEntry, OperationId, ResponseStatus,
+    STORAGE_ERROR_TIMEOUT_MS,
 };
 use crate::admin_requests::{
     BROKER_RESOURCE, SOURCE_TOPIC, TOPIC_RESOURCE, create_topic, describe_configs,
@@ -170,9 +171,13 @@ impl AdminClient {
                 return;
             }
         };
+        let disk_stays_unwritable = status.0 == ErrorCode::KafkaStorageError.code()
+            && now >= operation.since.plus_ms(STORAGE_ERROR_TIMEOUT_MS);
         match (ErrorCode::from_code(status.0), status) {
             (Some(ErrorCode::None), _) => self.finish(id, Ok(done)),
-            (Some(error), _) if should_retry(error) => self.schedule_retry(now, id, error.name()),
+            (Some(error), _) if should_retry(error) && !disk_stays_unwritable => {
+                self.schedule_retry(now, id, error.name())
+            }
             (_, (code, message)) => self.finish(id, Err(ClientError::broker(code, message))),
         }
     }

@@ -108,13 +108,18 @@ fn name_disk(failure: &mut Failure, problems: &[String]) {
     let Some(problem) = problems.first() else {
         return;
     };
-    if failure.name == ClientError::TIMED_OUT_NAME {
-        // The disk need not be the cause, so the client's last error stays.
-        failure.what = format!("{}; {problem}", failure.what.trim_end_matches('.'));
-    } else if failure.name != failure_name(STORAGE_ERROR) {
+    let has_timed_out = failure.name == ClientError::TIMED_OUT_NAME;
+    if !has_timed_out && failure.name != failure_name(STORAGE_ERROR) {
         return;
-    } else if !problems.iter().any(|one| failure.what.contains(one)) {
-        failure.what.clone_from(problem);
+    }
+    // A start file's failure repeats those of its commands, which name the disk already.
+    if !problems.iter().any(|one| failure.what.contains(one)) {
+        failure.what = if has_timed_out {
+            // The disk need not be the cause, so the client's last error stays.
+            format!("{}; {problem}", failure.what.trim_end_matches('.'))
+        } else {
+            problem.clone()
+        };
     }
     // The problem ends with its own advice.
     failure.what_to_do.clear();
@@ -141,6 +146,9 @@ mod tests {
             explained(&timeout, &full).sentence(),
             format!("{}; the disk is full.", timeout.to_failure().what)
         );
+        let mut twice = explained(&timeout, &full);
+        name_disk(&mut twice, &full);
+        assert_eq!(twice, explained(&timeout, &full));
         assert_eq!(explained(&timeout, &[]), timeout.to_failure());
         assert_eq!(explained(&exists, &full), exists.to_failure());
     }

@@ -15,6 +15,7 @@ use std::time::Duration;
 use klar_base::ids::{LeaderEpoch, Offset, PartitionIndex, TopicId};
 use klar_client::{
     ClientConfig, Consumer, ConsumerConfig, OffsetSpec, Producer, ProducerConfig, ProducerRecord,
+    failure_name,
 };
 use klar_inspect::{
     Acks, ClusterSnapshot, Command, Failure, NamedPartition, PartitionSnapshot, ProducerSettings,
@@ -90,6 +91,11 @@ fn unavailable(why: impl std::fmt::Display) -> Failure {
     }
 }
 
+/// Whether a broker's disk has refused the request, although the client has retried it.
+fn is_refused_by_disk(failure: &Failure) -> bool {
+    failure.name == failure_name(ErrorCode::KafkaStorageError)
+}
+
 async fn within_step<T>(step: impl Future<Output = T>) -> Result<T, Failure> {
     let done = timeout(STEP_TIMEOUT, step).await;
     done.map_err(|_| unavailable(format!("no response within {STEP_TIMEOUT:?}")))
@@ -159,7 +165,7 @@ impl<'a> SchemaLog<'a> {
                 Ok(()) => unavailable("its leader lacks an acknowledged record"),
                 Err(failure) => failure,
             };
-            if Instant::now() >= deadline {
+            if Instant::now() >= deadline || is_refused_by_disk(&failure) {
                 return Err(failure);
             }
             self.reader = None;
@@ -306,7 +312,12 @@ impl<'a> SchemaLog<'a> {
                 .name
                 .starts_with(ErrorCode::TopicAlreadyExists.name())
         {
-            return Err(unavailable(failure.what));
+            let unavailable = unavailable(&failure.what);
+            if is_refused_by_disk(&failure) {
+                let what = unavailable.what;
+                return Err(Failure { what, ..failure });
+            }
+            return Err(unavailable);
         }
         let is_led = |snapshot: &ClusterSnapshot| {
             let partition = snapshot.partition(SCHEMAS_TOPIC, PartitionIndex(0));

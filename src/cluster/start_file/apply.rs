@@ -16,7 +16,9 @@ use super::report::StartFileReport;
 use super::schemas::apply::apply_registry;
 use super::security::SecuritySteps;
 use super::share_groups::{apply_share_groups, start_share_consumers};
-use super::write_records::{MissingRecords, encode_records, produce_records};
+use super::write_records::{
+    MissingRecords, encode_records, produce_records, wait_for_unwritable_disks,
+};
 use crate::job::JobContext;
 use crate::transfers::{TopicLimits, skipped_note};
 
@@ -244,7 +246,11 @@ async fn write_records(
     while let Some(compression) = missing.first().map(|topic| topic.limits.compression) {
         let alike = missing.extract_if(.., |topic| topic.limits.compression == compression);
         let alike: Vec<_> = alike.collect();
-        results.extend(produce_records(context.driver().await?, compression, &alike).await?);
+        let driver = context.driver().await?;
+        results.extend(tokio::select! {
+            written = produce_records(driver, compression, &alike) => written?,
+            failure = wait_for_unwritable_disks(context) => return Err(failure),
+        });
     }
     for (topic, loaded) in results {
         if loaded.written > 0 {

@@ -2,11 +2,13 @@
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use klar_client::{ClientError, Producer, ProducerConfig, ProducerRecord, SendError};
 use klar_formats::{FileRecord, SCHEMA_MISMATCH};
-use klar_inspect::{Acks, Compression, Failure, ProducerSettings, RecordSubjects};
+use klar_inspect::{Acks, BrokerState, Compression, Failure, ProducerSettings, RecordSubjects};
 use klar_runtime::ClusterClock;
+use klar_wire::ErrorCode;
 
 use super::CLIENT_ID;
 use super::format::{StartFile, StartTopic};
@@ -17,6 +19,8 @@ use crate::transfers::{MAX_RECORD_BYTES, TopicLimits, skipped_note};
 
 /// A batch of this size is sent without waiting.
 const BATCH_BYTES: usize = 256 * 1024;
+/// How often the disks are looked at while records are written. Space that has just returned is noticed by then.
+const DISK_CHECK_INTERVAL: Duration = Duration::from_secs(3);
 
 /// How many records of a topic were written, and why others failed.
 #[derive(Debug, Default)]
@@ -82,6 +86,23 @@ async fn encode_topic(
         .extend(note.map(|note| format!("{location}: {note}")));
     assign_partitions(&mut topic.records, topic.partitions, origin.skip_wrong)
         .map_err(|why| refusal("BAD_START_FILE", why))
+}
+
+/// Returns once no running broker can write to its disk. A producer would retry until its delivery timeout.
+pub async fn wait_for_unwritable_disks(context: &JobContext) -> Failure {
+    loop {
+        tokio::time::sleep(DISK_CHECK_INTERVAL).await;
+        let snapshot = match context.snapshot().await {
+            Ok(snapshot) => snapshot,
+            Err(failure) => return failure,
+        };
+        let running = (snapshot.brokers.iter()).filter(|one| one.state == BrokerState::Running);
+        let problems: Option<Vec<_>> = running.map(|one| one.disk_problem.as_ref()).collect();
+        if let Some(&problem) = problems.unwrap_or_default().first() {
+            let code = ErrorCode::KafkaStorageError.code();
+            return ClientError::broker(code, Some(problem.clone())).to_failure();
+        }
+    }
 }
 
 /// Writes records, each to its partition, and returns the results by topic.
