@@ -54,6 +54,15 @@ pub fn print(snapshot: &ClusterSnapshot) {
     }
 }
 
+/// The registry starts after the listeners, and a start file may turn it on.
+pub fn warn_of_open_registry(snapshot: &ClusterSnapshot) {
+    if let Some(open) = (snapshot.registry.as_ref()).and_then(|one| one.open_without_login()) {
+        warn_in_red(&format!(
+            "klar: open to other machines: {open}. There is no authentication: anyone who can connect can read, change and delete schemas."
+        ));
+    }
+}
+
 /// ACLs are stored, but the settings that enforce them are not.
 pub fn warn_of_unenforced_acls(snapshot: &ClusterSnapshot) {
     if snapshot.security.authorizer.is_none() && !snapshot.security.acls.is_empty() {

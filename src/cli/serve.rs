@@ -43,10 +43,14 @@ fn fail(error: &str) -> ExitCode {
 pub fn serve_until_stopped(options: &GlobalOptions, cluster: Cluster) -> ExitCode {
     match apply_start_file(options, &cluster) {
         Ok(true) => {
+            let snapshot = cluster.snapshot();
+            if let Ok(snapshot) = &snapshot {
+                listener_notices::warn_of_open_registry(snapshot);
+            }
             print_ready(&cluster);
             log_kafka_startup_lines(&cluster);
-            if let Ok(snapshot) = cluster.snapshot() {
-                listener_notices::warn_of_unenforced_acls(&snapshot);
+            if let Ok(snapshot) = &snapshot {
+                listener_notices::warn_of_unenforced_acls(snapshot);
             }
         }
         Ok(false) => {}

@@ -218,6 +218,10 @@ pub struct ResolvedSchema {
 pub struct RegistrySnapshot {
     /// Such as `http://127.0.0.1:8081`. It never contains credentials.
     pub url: String,
+    /// Where klar's own registry listens beyond loopback, such as `0.0.0.0:8081`.
+    pub open_addresses: Vec<String>,
+    /// Whether klar's own registry requires a password or a client certificate.
+    pub needs_login: bool,
     pub status: RegistryStatus,
     /// The level of subjects that have none of their own.
     pub compatibility: CompatibilityLevel,
@@ -254,6 +258,12 @@ pub struct SubjectVersion {
 }
 
 impl RegistrySnapshot {
+    /// What other machines can use without a login, such as `the schema registry on 0.0.0.0:8081`.
+    pub fn open_without_login(&self) -> Option<String> {
+        let is_open = !self.needs_login && !self.open_addresses.is_empty();
+        is_open.then(|| format!("the schema registry on {}", self.open_addresses.join(", ")))
+    }
+
     pub fn subject(&self, name: &str) -> Option<&Arc<SubjectSnapshot>> {
         let by_name = |subject: &Arc<SubjectSnapshot>| subject.name.as_str().cmp(name);
         self.subjects

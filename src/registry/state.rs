@@ -348,6 +348,8 @@ impl RegistryState {
         });
         RegistrySnapshot {
             url: previous.url.clone(),
+            open_addresses: previous.open_addresses.clone(),
+            needs_login: previous.needs_login,
             status: previous.status.clone(),
             compatibility: self.level(None),
             subjects: subjects.collect(),

@@ -180,3 +180,19 @@ fn a_configured_listener_without_a_login_stops_the_start() {
         );
     }
 }
+
+#[test]
+fn a_registry_beyond_loopback_is_named_with_its_address_and_its_login() {
+    for (option, login) in [("", "without"), (" --secure-only", "with")] {
+        let (klar, log) = start(&format!("--port 0 --listen 0.0.0.0 --registry 0{option}"));
+        let url = klar.ready.registry.clone().unwrap();
+        let address = format!("0.0.0.0:{}", url.rsplit(':').next().unwrap());
+        let started = klar.ctl_ok(&["registry", "on"]);
+        assert!(
+            started.contains(&format!("on {address}, {login} a login")),
+            "{started}"
+        );
+        let warning = format!("open to other machines: the schema registry on {address}.");
+        assert_eq!(log.contains(&warning), option.is_empty(), "{log}");
+    }
+}

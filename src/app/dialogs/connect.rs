@@ -154,7 +154,7 @@ fn draw_listeners(ui: &mut Ui, view: &mut ViewContext<'_>) {
             });
         }
     });
-    match open_without_login(&snapshot.listeners) {
+    match open_without_login(&snapshot) {
         Some(open) => {
             let color = ColorTheme::of(ui).bad;
             let text = format!(

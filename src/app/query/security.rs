@@ -160,10 +160,16 @@ pub fn is_authenticated(listener: &ListenerSnapshot) -> bool {
     listener.security.protocol.has_sasl() || listener.security.needs_client_certificate
 }
 
-/// The listeners that other machines can use without authentication, in words.
-pub fn open_without_login(listeners: &[ListenerSnapshot]) -> Option<String> {
-    let open = listeners.iter().filter(|one| !is_authenticated(one));
-    klar_inspect::open_to_others(&open.cloned().collect::<Vec<_>>())
+/// The listeners and the schema registry, as far as other machines can use them without authentication, in words.
+pub fn open_without_login(snapshot: &ClusterSnapshot) -> Option<String> {
+    let open = snapshot
+        .listeners
+        .iter()
+        .filter(|one| !is_authenticated(one));
+    let listeners = klar_inspect::open_to_others(&open.cloned().collect::<Vec<_>>());
+    let registry = (snapshot.registry.as_ref()).and_then(|one| one.open_without_login());
+    let open: Vec<String> = listeners.into_iter().chain(registry).collect();
+    (!open.is_empty()).then(|| open.join("; "))
 }
 
 /// Whether the cluster's bootstrap string leads to this listener.

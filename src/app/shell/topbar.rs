@@ -265,7 +265,7 @@ fn health_chip(ui: &mut Ui, view: &mut ViewContext<'_>) {
 fn exposure_warning_chip(ui: &mut Ui, view: &ViewContext<'_>) {
     let color = ColorTheme::of(ui).bad;
     let listeners = &view.snapshot.listeners;
-    let open = crate::query::security::open_without_login(listeners);
+    let open = crate::query::security::open_without_login(view.snapshot);
     if open.is_none() && listeners.iter().any(|one| one.beyond_loopback) {
         return;
     }

@@ -143,8 +143,7 @@ impl RegistryHost {
                     if running.snapshot.status != RegistryStatus::Ready {
                         break;
                     }
-                    let url = &running.snapshot.url;
-                    CommandResult::done(id, format!("The schema registry listens on {url}."))
+                    CommandResult::done(id, listening_sentence(&running.snapshot))
                 }
                 (RegistrySwitch::Stop, Some(running)) => {
                     running.reloads = None;
@@ -168,11 +167,16 @@ impl RegistryHost {
         let by_password = protection
             .as_ref()
             .is_some_and(|protection| protection.needs_password);
+        let needs_login = listeners
+            .iter()
+            .any(|one| one.security.protocol.has_sasl() || one.security.needs_client_certificate);
         let mut listeners = listeners.to_vec();
         listeners.retain(|one| !(by_password && one.security.needs_client_certificate));
         let ports = ports::bind(&listeners, port, tls)?;
         let snapshot = Arc::new(RegistrySnapshot {
             url: ports.url.clone(),
+            open_addresses: ports.open_addresses.clone(),
+            needs_login: needs_login && protection.is_some(),
             ..RegistrySnapshot::default()
         });
         let (reloads, queued_reloads) = mpsc::channel(1);
@@ -195,6 +199,21 @@ impl RegistryHost {
         });
         Ok(())
     }
+}
+
+fn listening_sentence(registry: &RegistrySnapshot) -> String {
+    let (url, open) = (&registry.url, registry.open_addresses.join(", "));
+    if open.is_empty() {
+        return format!("The schema registry listens on {url}.");
+    }
+    let login = if registry.needs_login {
+        "with"
+    } else {
+        "without"
+    };
+    format!(
+        "The schema registry listens on {open}, {login} a login. On this machine its URL is {url}."
+    )
 }
 
 fn internal_failure(why: impl std::fmt::Display) -> Failure {

@@ -16,6 +16,8 @@ pub struct RegistryPorts {
     pub hosts: AllowedHosts,
     /// Where programs on this machine reach the registry.
     pub url: String,
+    /// The bound addresses that other machines can connect to.
+    pub open_addresses: Vec<String>,
 }
 
 /// With `None`, the port is the default or the next free one after it. 0 is any free port.
@@ -26,6 +28,7 @@ pub fn bind(
 ) -> Result<RegistryPorts, Failure> {
     let mut sockets = ListenSockets::new();
     let mut first: Option<SocketAddr> = None;
+    let mut open_addresses = Vec::new();
     for ip in addresses(listeners) {
         let bound = match first.map(|first| first.port()).or(port) {
             Some(port @ 1..) => ReservedPort::bind(SocketAddr::new(ip, port))
@@ -41,6 +44,9 @@ pub fn bind(
         };
         for (reserved, listening) in bound {
             first.get_or_insert(reserved.address());
+            if !ip.is_loopback() {
+                open_addresses.push(reserved.address().to_string());
+            }
             sockets.extend(listening);
         }
     }
@@ -49,6 +55,7 @@ pub fn bind(
         .filter_map(|one| one.advertised_host.clone());
     Ok(RegistryPorts {
         sockets,
+        open_addresses,
         hosts: AllowedHosts {
             advertised: advertised.collect(),
             beyond_loopback: listeners.iter().any(|listener| listener.beyond_loopback),

@@ -71,6 +71,7 @@ pub fn registry() -> RegistrySnapshot {
         status: RegistryStatus::Ready,
         compatibility: CompatibilityLevel::Backward,
         subjects: subjects.map(Arc::new).into(),
+        ..RegistrySnapshot::default()
     }
 }
 
