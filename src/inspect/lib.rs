@@ -40,6 +40,7 @@ mod groups;
 mod injection;
 mod listeners;
 mod login_advice;
+mod pace_period;
 mod remote;
 mod replica_spread;
 mod reset;
@@ -85,6 +86,8 @@ pub use files::*;
 pub use groups::*;
 pub use injection::*;
 pub use listeners::*;
+#[doc(hidden)]
+pub use pace_period::PacePeriod;
 pub use remote::*;
 #[doc(hidden)]
 pub use replica_spread::{MAX_SPREAD_MOVES, ReplicaMove, ReplicaSpreadPlan};

@@ -411,6 +411,10 @@ pub struct PaceSnapshot {
     pub ahead_ms: u64,
     /// The held messages between brokers, in the order in which steps would release them.
     pub held: Vec<HeldMessage>,
+    /// The latest periods before the present speed, oldest first.
+    #[doc(hidden)]
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub earlier: Vec<crate::PacePeriod>,
 }
 
 impl PaceSnapshot {
@@ -429,6 +433,7 @@ impl Default for PaceSnapshot {
             replication_frozen: false,
             behind_ms: 0,
             ahead_ms: 0,
+            earlier: Vec::new(),
             held: Vec::new(),
         }
     }

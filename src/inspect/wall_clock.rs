@@ -1,7 +1,9 @@
 //! Relates a snapshot's cluster time to the wall clock.
 
+use klar_base::ids::Time;
 use klar_base::wall_clock::{WallOffset, WallTime};
 
+use super::pace_period::PacePeriod;
 use super::snapshot::{ClusterSnapshot, PaceSnapshot};
 
 impl ClusterSnapshot {
@@ -9,6 +11,24 @@ impl ClusterSnapshot {
     #[doc(hidden)]
     pub fn wall_time(&self) -> WallTime {
         self.pace.wall_offset().wall_time(self.time)
+    }
+
+    /// The cluster time at which the wall clock showed `wall`, with the slowdowns and pauses since then.
+    #[doc(hidden)]
+    pub fn cluster_time_at(&self, wall: WallTime) -> Time {
+        let present = PacePeriod {
+            ended: self.time,
+            wall_offset_ms: self.pace.wall_offset().as_ms(),
+            slowdown: (!self.pace.paused).then_some(self.pace.slowdown),
+        };
+        let end = |period: &PacePeriod| {
+            WallOffset::from_ms(period.wall_offset_ms).wall_time(period.ended)
+        };
+        let period = self.pace.earlier.iter().find(|period| wall <= end(period));
+        let period = period.unwrap_or(&present);
+        let wall_us = end(period).0.saturating_sub(wall.0);
+        let passed_us = (period.slowdown).map_or(0, |times| wall_us / i64::from(times.max(1)));
+        Time(period.ended.0.saturating_sub(passed_us))
     }
 }
 

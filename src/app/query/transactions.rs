@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use klar_base::ids::{Offset, PartitionIndex, ProducerEpoch, ProducerId, Time};
-use klar_base::wall_clock::{WallOffset, WallTime};
+use klar_base::wall_clock::WallTime;
 use klar_inspect::{
     ClusterSnapshot, FactKind, Isolation, OpenTransaction, PartitionSnapshot, RecordLane,
     TopicSnapshot, TransactionOutcome, TransactionSnapshot, TransactionSpan, TransactionState,
@@ -32,7 +32,7 @@ pub const MIN_NOTABLE_AGE_US: u64 = 1_000_000;
 #[derive(Debug, Clone, Default)]
 pub struct TransactionsByProducer<'a> {
     sorted: Vec<(ProducerId, &'a TransactionSnapshot)>,
-    wall_offset: WallOffset,
+    snapshot: Option<&'a ClusterSnapshot>,
 }
 
 impl<'a> TransactionsByProducer<'a> {
@@ -42,14 +42,14 @@ impl<'a> TransactionsByProducer<'a> {
         all.sort_unstable_by_key(|(id, _)| *id);
         TransactionsByProducer {
             sorted: all,
-            wall_offset: snapshot.pace.wall_offset(),
+            snapshot: Some(snapshot),
         }
     }
 
     /// When a transaction began or, if no coordinator knows it, when it last wrote to the partition.
     pub fn open_since(&self, id: ProducerId, open: Option<&OpenTransaction>) -> Option<Time> {
         let began = self.get(id).and_then(|known| known.began);
-        began.or(open.map(|open| last_write_time(self.wall_offset, open)))
+        began.or_else(|| Some(last_write_time(self.snapshot?, open?)))
     }
 
     /// The coordinator's state for the transactional id that this producer uses.
@@ -68,8 +68,8 @@ impl<'a> TransactionsByProducer<'a> {
 }
 
 /// The cluster time of a transaction's last write to a partition.
-fn last_write_time(wall_offset: WallOffset, open: &OpenTransaction) -> Time {
-    wall_offset.cluster_time(WallTime(open.last_written.0))
+fn last_write_time(snapshot: &ClusterSnapshot, open: &OpenTransaction) -> Time {
+    snapshot.cluster_time_at(WallTime(open.last_written.0))
 }
 
 /// A partition that belongs to a transaction.
@@ -268,7 +268,7 @@ pub fn open_transactions_in<'a>(
                     topic: &topic.name,
                     partition: partition.index,
                     open: Some(OpenTransaction {
-                        last_written: last_write_time(snapshot.pace.wall_offset(), open),
+                        last_written: last_write_time(snapshot, open),
                         ..*open
                     }),
                 };

@@ -5,8 +5,8 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use klar_base::ids::BrokerId;
-use klar_inspect::{EventKind, Failure, HeldMessage, MAX_SLOWDOWN, PaceSnapshot};
-use klar_runtime::{ClusterClock, HoldPolicy, TimeScale};
+use klar_inspect::{EventKind, Failure, HeldMessage, MAX_SLOWDOWN, PacePeriod, PaceSnapshot};
+use klar_runtime::{ClockSpeed, ClusterClock, HoldPolicy, TimeScale};
 use tokio::sync::watch;
 
 /// The latency of a message between brokers while time is slowed, in cluster time. It is typical of a network within
@@ -15,6 +15,8 @@ const TRANSIT_US: u64 = 500;
 /// The slowdown while a step waits for a message, whatever slowdown is configured. It is fast enough for a long poll to
 /// end soon, and slow enough to pause again shortly after a message is sent.
 const SEARCH_SLOWDOWN: u32 = 4;
+/// How many earlier speeds a snapshot has, for converting timestamps to cluster time.
+const MAX_EARLIER_PERIODS: usize = 32;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum TimeCommand {
@@ -46,6 +48,9 @@ pub struct TimeControl {
     /// The held messages in arrival order: at most one per peer connection and direction.
     held: VecDeque<HeldTicket>,
     released_tickets: BTreeMap<BrokerId, u64>,
+    /// The slowdown of the published time scale; `None` while it is paused.
+    published_slowdown: Option<u32>,
+    earlier: VecDeque<PacePeriod>,
 }
 
 /// A message held at the broker that is to send the request or receive the response.
@@ -69,6 +74,8 @@ impl TimeControl {
             replication_frozen: false,
             held: VecDeque::new(),
             released_tickets: BTreeMap::new(),
+            published_slowdown: Some(1),
+            earlier: VecDeque::new(),
         }
     }
 
@@ -99,6 +106,7 @@ impl TimeControl {
             searching: self.searching,
             replication_frozen: self.replication_frozen,
             held: self.held.iter().map(|held| held.message.clone()).collect(),
+            earlier: self.earlier.iter().copied().collect(),
             ..PaceSnapshot::with_wall_offset(self.clock.wall_offset())
         }
     }
@@ -263,11 +271,21 @@ impl TimeControl {
 
     /// Publishes the current speed to all clocks.
     fn publish_time_scale(&mut self) {
-        let pace = match (self.paused, self.searching) {
-            (false, _) => klar_runtime::ClockSpeed::Slowed(self.slowdown),
-            (true, true) => klar_runtime::ClockSpeed::Slowed(SEARCH_SLOWDOWN),
-            (true, false) => klar_runtime::ClockSpeed::Paused,
+        let slowdown = match (self.paused, self.searching) {
+            (false, _) => Some(self.slowdown),
+            (true, true) => Some(SEARCH_SLOWDOWN),
+            (true, false) => None,
         };
+        if self.earlier.len() == MAX_EARLIER_PERIODS {
+            self.earlier.pop_front();
+        }
+        let (ended, wall_offset) = self.clock.now_with_wall_offset();
+        self.earlier.push_back(PacePeriod {
+            ended,
+            wall_offset_ms: wall_offset.as_ms(),
+            slowdown: std::mem::replace(&mut self.published_slowdown, slowdown),
+        });
+        let pace = slowdown.map_or(ClockSpeed::Paused, ClockSpeed::Slowed);
         self.time_scale.send_replace(self.clock.with_speed(pace));
     }
 }
@@ -413,5 +431,19 @@ mod tests {
         assert_eq!(pace.hold_policy().transit_us, TRANSIT_US);
         pace.run(TimeCommand::Slow(1), none_paused, CAUSE).unwrap();
         assert_eq!(pace.hold_policy(), HoldPolicy::default());
+    }
+
+    #[test]
+    fn a_snapshot_has_the_earlier_speeds() {
+        let mut pace = TimeControl::new();
+        for command in [
+            TimeCommand::Slow(20),
+            TimeCommand::Pause,
+            TimeCommand::Resume,
+        ] {
+            pace.run(command, none_paused, CAUSE).unwrap();
+        }
+        let speeds = pace.snapshot().earlier.into_iter().map(|one| one.slowdown);
+        assert_eq!(speeds.collect::<Vec<_>>(), [Some(1), Some(20), None]);
     }
 }

@@ -299,6 +299,7 @@ fn baseline(snapshot: &ClusterSnapshot) -> BaselineState {
             behind_ms: 0,
             ahead_ms: 0,
             held: Vec::new(),
+            earlier: Vec::new(),
             ..snapshot.pace.clone()
         },
     }

@@ -5,7 +5,8 @@ use std::sync::Arc;
 use klar_base::ids::{BrokerId, LeaderEpoch};
 use klar_inspect::{
     CellKind, ConsumerMode, ConsumerPlan, ConsumerSnapshot, ConsumerState, GroupMember,
-    GroupOffset, GroupSnapshot, GroupType, PendingOffset, ReadFrom, RecordCell, TopicSnapshot,
+    GroupOffset, GroupSnapshot, GroupType, PacePeriod, PendingOffset, ReadFrom, RecordCell,
+    TopicSnapshot,
 };
 
 use super::*;
@@ -314,4 +315,23 @@ fn spans_with_the_same_epoch_are_one_transaction() {
     // An older client keeps its epoch: which belong together is unknown.
     picture.lanes[0] = lane(0, &[(2, 1_100, 1_105), (2, 1_150, 1_160)]);
     assert_eq!(listed(&picture), [(1, 3), (1, 10), (1, 5)]);
+}
+
+#[test]
+fn slow_motion_and_pauses_do_not_count_towards_hanging() {
+    // Time ran at full speed, stood still for 60 s, and has then taken 40 s for 2 s.
+    let period = |wall_offset_ms, slowdown| PacePeriod {
+        ended: ago(2),
+        wall_offset_ms,
+        slowdown,
+    };
+    // The wall clock at the last write, and that write's age in cluster time.
+    for (written, age_s) in [(ago(-78), 1), (ago(-30), 2), (ago(4), 4), (ago(5), 5)] {
+        let mut slowed = snapshot(vec![partition(0, &[(9, 700, written)])], Vec::new());
+        slowed.pace.earlier = vec![period(0, Some(1)), period(60_000, None)];
+        (slowed.pace.slowdown, slowed.pace.behind_ms) = (20, 98_000);
+        let open = &slowed.topics[0].partitions[0].open_transactions[0];
+        assert_eq!(last_write_time(&slowed, open), ago(age_s));
+        assert_eq!(listed(&slowed).len(), usize::from(age_s >= 5));
+    }
 }
