@@ -192,8 +192,8 @@ impl FieldSink for ValueSearch<'_> {
     fn close(&mut self) {}
 
     fn note(&mut self, note: ValueNote<'_>) -> bool {
-        if let ValueNote::Decimal(digits) = note {
-            self.is_found |= self.pattern.is_in(digits.as_bytes());
+        if let ValueNote::Decimal(text) | ValueNote::Branch(text) = note {
+            self.is_found |= self.pattern.is_in(text.as_bytes());
         }
         true
     }

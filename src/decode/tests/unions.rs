@@ -102,12 +102,15 @@ fn an_ambiguous_branch_is_named_and_a_filter_may_use_or_omit_the_name() {
         r#"value.seal == "AP8=" && "0x00FF" == value.seal && value.seal in ["AP8="]"#,
         "AP8=",
         "0x00ff",
+        "closed",
+        "/^Closed$/",
     ];
     let others = [
         "value.event.Opened.id == 1",
         r#"value.seal != "AP8=""#,
         r#"value.seal == "AP4=""#,
         "AP8",
+        "Opened",
     ];
     assert_verdicts(&mut decoder, &payload, &matching, &others);
     assert!(encoder.example().contains("\"Opened\""));
