@@ -225,6 +225,8 @@ pub struct RegistrySnapshot {
     pub status: RegistryStatus,
     /// The level of subjects that have none of their own.
     pub compatibility: CompatibilityLevel,
+    /// What applies to the first version of a subject.
+    pub rules: NewVersionRules,
     /// Sorted by name, without deleted subjects.
     pub subjects: Vec<Arc<SubjectSnapshot>>,
 }
@@ -245,9 +247,23 @@ pub enum RegistryStatus {
 pub struct SubjectSnapshot {
     pub name: String,
     pub compatibility: Option<CompatibilityLevel>,
+    pub rules: NewVersionRules,
     /// Oldest first, without deleted versions. For a remote registry it is empty until
     /// [`RegistryCommand::LoadSubject`].
     pub versions: Vec<SubjectVersion>,
+}
+
+/// What a registry's settings, other than the level, mean for a new version that brings no metadata. A remote registry
+/// has the defaults.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct NewVersionRules {
+    /// `compatibilityPolicy` is `LENIENT`.
+    pub is_lenient: bool,
+    /// `validateNewSchemas` is `false`.
+    pub allows_invalid_defaults: bool,
+    /// The versions that `compatibilityGroup` leaves out of the comparison, in ascending order.
+    pub ignored_versions: Vec<i32>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]

@@ -7,10 +7,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use klar_inspect::{
-    CompatibilityLevel, MAX_SCHEMA_BYTES, RegistrySnapshot, SchemaSource, SubjectSnapshot,
-    SubjectVersion,
+    CompatibilityLevel, MAX_SCHEMA_BYTES, NewVersionRules, RegistrySnapshot, SchemaSource,
+    SubjectSnapshot, SubjectVersion,
 };
-use klar_schema::format_uuid;
+use klar_schema::{CompatibilityPolicy, format_uuid};
 
 use crate::metadata::SchemaMetadata;
 use crate::records::{RegistryMode, RegistryRecord, SchemaValue, SubjectConfig};
@@ -324,6 +324,31 @@ impl RegistryState {
         }
     }
 
+    fn new_version_rules(&self, subject: Option<&str>) -> NewVersionRules {
+        let config = self.effective_config(subject);
+        let mut ignored_versions = Vec::new();
+        if let Some((subject, group)) = subject.zip(config.compatibility_group.as_ref()) {
+            // A version without metadata inherits that of the latest one.
+            let layers = [
+                config.override_metadata.as_ref(),
+                self.latest_schema(subject).map(|latest| &latest.metadata),
+                config.default_metadata.as_ref(),
+            ];
+            let own = layers
+                .into_iter()
+                .find_map(|layer| layer?.properties.get(group));
+            let others = self.versions(subject, false).filter(|(_, version)| {
+                self.schemas[&version.id].metadata.properties.get(group) != own
+            });
+            ignored_versions.extend(others.map(|(number, _)| number));
+        }
+        NewVersionRules {
+            is_lenient: config.policy() == CompatibilityPolicy::Lenient,
+            allows_invalid_defaults: config.validate_new_schemas == Some(false),
+            ignored_versions,
+        }
+    }
+
     /// Returns `previous` with today's subjects. Those that have not changed keep their allocation.
     pub fn snapshot(&self, previous: &RegistrySnapshot) -> RegistrySnapshot {
         let subjects = self.subjects.keys().filter_map(|name| {
@@ -338,6 +363,7 @@ impl RegistryState {
             let subject = SubjectSnapshot {
                 name: name.clone(),
                 compatibility: config.and_then(|config| config.compatibility_level),
+                rules: self.new_version_rules(Some(name)),
                 versions: versions.collect(),
             };
             match previous.subject(name) {
@@ -352,6 +378,7 @@ impl RegistryState {
             needs_login: previous.needs_login,
             status: previous.status.clone(),
             compatibility: self.level(None),
+            rules: self.new_version_rules(None),
             subjects: subjects.collect(),
         }
     }

@@ -9,7 +9,8 @@ use klar_inspect::{
     CompatibilityLevel, RegistrySnapshot, SchemaSource, SubjectVersion, one_line, plain_text,
 };
 use klar_schema::{
-    Incompatibility, LabelledSchema, ParsedSchema, check_compatibility, check_reader, pretty_text,
+    CompatibilityPolicy, Incompatibility, LabelledSchema, ParsedSchema, check_reader,
+    check_with_policy, pretty_text,
 };
 use similar::{ChangeTag, TextDiff};
 
@@ -249,8 +250,11 @@ pub fn check_new_version(
     source: &SchemaSource,
 ) -> CompatibilityVerdict {
     let refuse = |sentence| CompatibilityVerdict::bad(sentence, Vec::new());
+    let rules = (registry.subject(subject)).map_or(&registry.rules, |subject| &subject.rules);
     let checked = parse(registry, source).and_then(|schema| {
-        schema.check_new(true).map_err(|why| why.to_string())?;
+        schema
+            .check_new(!rules.allows_invalid_defaults)
+            .map_err(|why| why.to_string())?;
         Ok(schema)
     });
     let new = match checked {
@@ -264,13 +268,14 @@ pub fn check_new_version(
         return CompatibilityVerdict::good("The schema is valid.".into());
     };
     let level = subject.compatibility.unwrap_or(registry.compatibility);
-    let skipped = if level.is_transitive() {
-        0
-    } else {
-        subject.versions.len() - 1
-    };
-    let earlier = subject.versions.iter().skip(skipped);
-    let earlier = earlier.map(|version| parse_version(registry, version));
+    let mut compared: Vec<_> = subject.versions.iter().collect();
+    compared.retain(|one| rules.ignored_versions.binary_search(&one.version).is_err());
+    if !level.is_transitive() {
+        compared = compared.pop().into_iter().collect();
+    }
+    let earlier = compared
+        .iter()
+        .map(|version| parse_version(registry, version));
     let earlier = match earlier.collect::<Result<Vec<_>, _>>() {
         Ok(earlier) => earlier,
         // A remote registry may accept schemas that klar does not, so it gets to decide.
@@ -280,11 +285,16 @@ pub fn check_new_version(
         source.references == latest.schema.references
             && schema.canonical_form(false) == new.1.canonical_form(false)
     };
-    if earlier.last().is_some_and(is_same) {
+    if compared.last() == Some(&latest) && earlier.last().is_some_and(is_same) {
         return refuse(format!("No changes from version {} yet.", latest.version));
     }
     let earlier: Vec<_> = earlier.iter().map(labelled).collect();
-    let problems = check_compatibility(level, labelled(&new), &earlier);
+    let policy = if rules.is_lenient {
+        CompatibilityPolicy::Lenient
+    } else {
+        CompatibilityPolicy::Strict
+    };
+    let problems = check_with_policy(level, policy, labelled(&new), &earlier);
     let name = level.name();
     if level == CompatibilityLevel::None {
         CompatibilityVerdict::good(format!("The schema is valid. {name} requires no more."))

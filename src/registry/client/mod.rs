@@ -193,6 +193,7 @@ impl RegistryClient {
             name: name.to_owned(),
             compatibility: read_level(&mut connection, &config_path(Some(name))).await?,
             versions,
+            ..SubjectSnapshot::default()
         })
     }
 

@@ -145,6 +145,10 @@ fn every_setting_has_its_effect() {
     assert_eq!(registry.register("group", &major("string", 2)), 4);
     assert_eq!(registry.register("group", &major("string", 1)), 40901);
     assert_eq!(registry.register("group", &major("long", 1)), 5);
+    let snapshot = registry.registry.state().snapshot(&Default::default());
+    let rules = &snapshot.subject("group").unwrap().rules;
+    assert!(rules.is_lenient && !rules.allows_invalid_defaults);
+    assert_eq!(rules.ignored_versions, [2]);
 
     let config = json!({
         "defaultMetadata": {"properties": {"a": "default", "b": "default"}},

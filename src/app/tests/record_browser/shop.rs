@@ -208,6 +208,7 @@ fn registry() -> RegistrySnapshot {
     let subject = SubjectSnapshot {
         name: "orders-value".into(),
         compatibility: None,
+        rules: Default::default(),
         versions: vec![SubjectVersion {
             version: 3,
             id: 7,

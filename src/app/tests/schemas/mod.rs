@@ -10,7 +10,7 @@ use egui::{Key, Role};
 use egui_kittest::kittest::{NodeT as _, Queryable as _};
 use klar_app::App;
 use klar_app::query::glossary::{self, ExampleContext};
-use klar_app::query::schemas::{SchemaLineKind, list_version};
+use klar_app::query::schemas::{SchemaLineKind, check_new_version, list_version};
 use klar_app::state::{DialogKind, TopicTab, UiState, ViewKey};
 use klar_inspect::*;
 use klar_source::SnapshotSource as _;
@@ -44,6 +44,7 @@ fn subject(name: &str, schema_type: SchemaType, first_id: i32, texts: &[&str]) -
     SubjectSnapshot {
         name: name.into(),
         compatibility: None,
+        rules: NewVersionRules::default(),
         versions: texts.iter().zip(1..).map(version).collect(),
     }
 }
@@ -280,6 +281,60 @@ fn the_editor_registers_only_a_valid_and_compatible_version() {
         (&**subject, &*schema.text),
         ("orders-value", &*order(&[ID]))
     );
+}
+
+#[test]
+fn the_verdict_follows_the_registrys_other_settings() {
+    let object =
+        |name| format!(r#"{{"type":"object","properties":{{"{name}":{{"type":"string"}}}}}}"#);
+    let wrong_default = order(&[r#"{"name":"n","type":"int","default":"x"}"#]);
+    let strict = NewVersionRules::default;
+    for (schema_type, old, new, rules) in [
+        (
+            SchemaType::Json,
+            object("a"),
+            object("b"),
+            NewVersionRules {
+                is_lenient: true,
+                ..strict()
+            },
+        ),
+        (
+            SchemaType::Avro,
+            order(&[ID]),
+            wrong_default,
+            NewVersionRules {
+                allows_invalid_defaults: true,
+                ..strict()
+            },
+        ),
+        (
+            SchemaType::Avro,
+            order(&[ID]),
+            order(&[CITY]),
+            NewVersionRules {
+                ignored_versions: vec![1],
+                ..strict()
+            },
+        ),
+    ] {
+        let mut both = subject("s", schema_type, 1, &[&old, &new]);
+        let source = both.versions.pop().unwrap().schema;
+        for (rules, is_good) in [(strict(), false), (rules, true)] {
+            let registry = RegistrySnapshot {
+                subjects: vec![Arc::new(SubjectSnapshot {
+                    rules,
+                    ..both.clone()
+                })],
+                ..RegistrySnapshot::default()
+            };
+            assert_eq!(
+                check_new_version(&registry, "s", &source).is_good,
+                is_good,
+                "{new}"
+            );
+        }
+    }
 }
 
 #[test]
