@@ -10,12 +10,12 @@ use super::control::CtlError;
 
 /// Prints a line of tab-separated columns, with control characters escaped.
 pub fn print_line(line: &str) -> Result<(), CtlError> {
-    print(&plain_text(line))
+    print_unescaped(&plain_text(line))
 }
 
 /// Prints JSON on one line.
 pub fn print_json(json: &str) -> Result<(), CtlError> {
-    print(&plain_json(json))
+    print_unescaped(&plain_json(json))
 }
 
 /// Prints a value as JSON on one line.
@@ -24,7 +24,7 @@ pub fn print_as_json(value: &impl Serialize) -> Result<(), CtlError> {
 }
 
 /// Prints a line as it is. A closed pipe (`| head`) is not an error.
-fn print(line: &str) -> Result<(), CtlError> {
+pub fn print_unescaped(line: &str) -> Result<(), CtlError> {
     match writeln!(io::stdout().lock(), "{line}") {
         Err(error) if error.kind() != ErrorKind::BrokenPipe => Err(CtlError::Output(error)),
         _ => Ok(()),

@@ -19,6 +19,17 @@ use klar_sim::{
 };
 
 use super::interrupt;
+use super::print::print_unescaped;
+
+/// Like `println!`, which would panic on a closed pipe (`| head`).
+macro_rules! print_line {
+    ($($arguments:tt)*) => {
+        if let Err(error) = print_unescaped(&format!($($arguments)*)) {
+            eprintln!("klar: {error}");
+            std::process::exit(1);
+        }
+    };
+}
 
 /// One in this many seeds runs twice, to check determinism.
 const DETERMINISM_CHECK_EVERY: u64 = 100;
@@ -74,7 +85,7 @@ pub(super) fn parse_profile(name: &str) -> Result<SimProfile, String> {
 /// Runs what the arguments ask for.
 pub fn run(arguments: &SimArguments) -> ExitCode {
     if arguments.plan {
-        println!(
+        print_line!(
             "{}",
             klar_sim::plan(arguments.from, &arguments.profile).to_json()
         );
@@ -113,15 +124,15 @@ fn replay(file: &Path, arguments: &SimArguments) -> Result<bool, String> {
     if arguments.trace {
         watch.on_event = Some(Box::new(|number, time, line| {
             let ms = time.as_ms() % 1_000_000;
-            println!("{number:>8} {ms:>6} ms  {line}");
+            print_line!("{number:>8} {ms:>6} ms  {line}");
         }));
     }
     let report = klar_sim::run(&schedule, watch);
     for violation in &report.violations {
-        println!("{violation}");
+        print_line!("{violation}");
     }
     print_counts(&report.counters);
-    println!("{} events, hash {:016x}", report.events, report.hash);
+    print_line!("{} events, hash {:016x}", report.events, report.hash);
     Ok(report.passed())
 }
 
@@ -163,7 +174,7 @@ fn try_seeds(arguments: &SimArguments, interrupted: &AtomicBool) -> bool {
     totals.print(began.elapsed());
     let all = totals.seeds == arguments.seeds;
     if !all {
-        println!("ended early: {} seeds were asked for", arguments.seeds);
+        print_line!("ended early: {} seeds were asked for", arguments.seeds);
     }
     for (count, report) in totals.failures.values() {
         report_failure(arguments, *count, report, interrupted);
@@ -254,14 +265,14 @@ impl SimRunTotals {
         let seconds = took.as_secs_f64().max(0.001);
         let per_hour = self.seeds as f64 / seconds * 3_600.0;
         print_counts(&self.tally);
-        println!(
+        print_line!(
             "{} seeds ({} of them twice), {} events, {} virtual seconds in {seconds:.1} s: {per_hour:.0} seeds per hour",
             self.seeds,
             self.repeated_seeds,
             self.events,
             self.tally.get("simulated ms") / 1_000,
         );
-        println!("{} seeds with violations", self.failing());
+        print_line!("{} seeds with violations", self.failing());
     }
 
     /// Checks coverage: a counter that is still zero after many runs means that the generator never produces that
@@ -276,7 +287,7 @@ impl SimRunTotals {
             .filter(|name| self.tally.get(name) == 0)
             .collect();
         if !never.is_empty() {
-            println!("never happened: {}", never.join(", "));
+            print_line!("never happened: {}", never.join(", "));
         }
         never.is_empty()
     }
@@ -284,7 +295,7 @@ impl SimRunTotals {
 
 fn print_counts(tally: &SimCounters) {
     for (name, count) in tally.iter() {
-        println!("{count:>12}  {name}");
+        print_line!("{count:>12}  {name}");
     }
 }
 
@@ -297,12 +308,12 @@ fn report_failure(
     interrupted: &AtomicBool,
 ) {
     let kind = report.kind().unwrap_or_default().to_owned();
-    println!("\n{kind} in {count} seeds; seed {}:", report.seed);
+    print_line!("\n{kind} in {count} seeds; seed {}:", report.seed);
     for violation in &report.violations {
-        println!("  {violation}");
+        print_line!("  {violation}");
     }
     let Ok(schedule) = catch_unwind(|| klar_sim::plan(report.seed, &arguments.profile)) else {
-        println!("  its schedule cannot be generated");
+        print_line!("  its schedule cannot be generated");
         return;
     };
     let fails = |smaller: &SimSchedule| {
@@ -315,16 +326,16 @@ fn report_failure(
     let name = format!("klar-sim-{}-{}.json", arguments.profile.name, report.seed);
     let path = arguments.keep.join(name);
     if let Err(error) = std::fs::write(&path, small.to_json()) {
-        println!(
+        print_line!(
             "  its schedule could not be saved to {}: {error}",
             path.display()
         );
         return;
     }
     for violation in &again.violations {
-        println!("  after shrinking: {violation}");
+        print_line!("  after shrinking: {violation}");
     }
-    println!(
+    print_line!(
         "  klar sim --replay {} --until {} --trace",
         path.display(),
         again.events

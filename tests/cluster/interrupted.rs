@@ -1,4 +1,4 @@
-//! `klar sim` when the user interrupts it.
+//! `klar sim` when the user interrupts it or closes its output.
 
 use std::io::{BufRead as _, BufReader, Read as _};
 use std::process::{Command, Stdio};
@@ -29,4 +29,18 @@ fn interrupted_run_prints_what_it_found() {
     assert!(printed.contains("0 seeds with violations\n"), "{printed}");
     assert!(printed.contains("ended early"), "{printed}");
     assert!(keep.is_dir());
+}
+
+#[test]
+fn a_closed_stdout_is_no_error() {
+    let (reader, writer) = std::io::pipe().unwrap();
+    drop(reader);
+    let mut klar = Command::new(env!("CARGO_BIN_EXE_klar"));
+    let output = klar
+        .args(["sim", "--plan"])
+        .stdout(writer)
+        .output()
+        .unwrap();
+    assert_eq!(String::from_utf8_lossy(&output.stderr), "");
+    assert!(output.status.success());
 }
