@@ -385,9 +385,9 @@ mod tests {
                 text: topics.collect(),
             })
         };
-        assert_eq!(with_topics(1_000), None);
-        let warning = with_topics(1_001).unwrap();
-        let reason = "1001 topics: a start file has at most 1000";
+        assert_eq!(with_topics(10_000), None);
+        let warning = with_topics(10_001).unwrap();
+        let reason = "10001 topics: a start file has at most 10000";
         assert!(warning.contains(reason), "{warning}");
     }
 }

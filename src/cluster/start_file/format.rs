@@ -27,7 +27,7 @@ use super::share_tables::{
     RawShareConsumer, RawShareGroup, StartShareConsumers, StartShareGroup, add_share_tables,
 };
 use super::values::SettingValue;
-use super::{MAX_ENTRIES, reword_serde_error};
+use super::{MAX_ENTRIES, MAX_TOPICS, reword_serde_error};
 use crate::MAX_BROKERS;
 
 /// The maximum number of partitions that the brokers allow per topic.
@@ -281,16 +281,16 @@ impl RawStartFile {
     /// Checks the limits, before anything is read or allocated for the entries.
     fn check_counts(&self) -> Result<(), StartFileError> {
         let counts = [
-            ("topics", self.topic.len()),
-            ("schemas", self.schema.len()),
-            ("groups", self.group.len()),
-            ("share groups", self.share_group.len()),
-            ("producers", self.producer.len()),
-            ("users", self.user.len()),
-            ("quotas", self.quota.len()),
+            ("topics", self.topic.len(), MAX_TOPICS),
+            ("schemas", self.schema.len(), MAX_ENTRIES),
+            ("groups", self.group.len(), MAX_TOPICS),
+            ("share groups", self.share_group.len(), MAX_ENTRIES),
+            ("producers", self.producer.len(), MAX_ENTRIES),
+            ("users", self.user.len(), MAX_ENTRIES),
+            ("quotas", self.quota.len(), MAX_ENTRIES),
         ];
-        if let Some((kind, count)) = counts.iter().find(|(_, count)| *count > MAX_ENTRIES) {
-            let message = format!("{count} {kind}: a start file has at most {MAX_ENTRIES}");
+        if let Some((kind, count, limit)) = counts.iter().find(|(_, count, limit)| count > limit) {
+            let message = format!("{count} {kind}: a start file has at most {limit}");
             return Err(StartFileError {
                 span: 0..0,
                 message,

@@ -46,8 +46,10 @@ use super::job::{JobContext, spawn_job};
 use super::link::{ClusterRequest, CreatedSecurity, StartFileJobResult};
 
 /// The maximum size of a start file, not counting records in separate files.
-const MAX_FILE_BYTES: u64 = 1024 * 1024;
-/// The maximum number of topics in a start file, and likewise of schemas, groups, producers, users and quotas.
+const MAX_FILE_BYTES: u64 = 8 * 1024 * 1024;
+/// The maximum number of topics in a start file, and likewise of groups.
+const MAX_TOPICS: usize = 10_000;
+/// The maximum number of schemas in a start file, and likewise of share groups, producers, users and quotas.
 const MAX_ENTRIES: usize = 1_000;
 
 /// The client id for reading and writing a start file's records.

@@ -213,8 +213,8 @@ fn counts_are_checked_before_anything_is_allocated_for_them() {
             "a topic has at most 10000",
         ),
         (
-            "[[topic]]\nname = 'p'\nrecords = 'r'\n".repeat(1_001),
-            "1001 topics",
+            "[[topic]]\nname = 'p'\nrecords = 'r'\n".repeat(10_001),
+            "10001 topics",
         ),
     ] {
         let error = parse(&text, None).unwrap_err();
