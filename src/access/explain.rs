@@ -3,7 +3,7 @@
 use std::io::{self, ErrorKind};
 
 use klar_client::ClientError;
-use klar_inspect::{Failure, one_line};
+use klar_inspect::{Failure, FailureKind, one_line};
 use klar_wire::DecodeError;
 use rustls::AlertDescription as Alert;
 
@@ -287,7 +287,8 @@ fn client_certificate(dial: &DialAttempt) -> DialError {
 fn denied(dial: &DialAttempt, message: Option<String>) -> DialError {
     let credentials = dial.access.login.as_ref().map(|login| &login.credentials);
     let server_message = message.map_or(String::new(), |text| format!(": {}", truncated(&text)));
-    let (name, to) = ("SASL_AUTHENTICATION_FAILED (58)", display_address(dial));
+    let name = FailureKind::SaslAuthenticationFailed.name();
+    let to = display_address(dial);
     match credentials {
         Some(SaslCredentials::User { name: user, .. }) => permanent(
             name,

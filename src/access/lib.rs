@@ -51,9 +51,7 @@ pub use self::login::{MECHANISMS, TOKEN_URL};
 use self::login::{SaslCredentials, SaslLogin};
 pub use self::profile::{ConnectionProfile, PROTOCOLS, parse_addresses};
 pub use self::properties::parse_property_value;
-pub use self::registry::{
-    REGISTRY_UNREACHABLE, REGISTRY_URL_KEY, REGISTRY_USER_KEY, RegistryAccess,
-};
+pub use self::registry::{REGISTRY_URL_KEY, REGISTRY_USER_KEY, RegistryAccess};
 pub use self::renewal::SessionRenewal;
 pub use self::secret::{PasswordKind, Passwords, SecretString};
 pub use self::settings::{ClientConfigError, read_file};

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use klar_client::BrokerAddress;
-use klar_inspect::{ClusterSnapshot, Failure, one_line};
+use klar_inspect::{ClusterSnapshot, Failure, FailureKind, one_line};
 use klar_system::connect_tcp;
 use tokio::net::TcpStream;
 
@@ -26,8 +26,6 @@ use super::{
 pub const REGISTRY_URL_KEY: &str = "schema.registry.url";
 /// The key of `USER:PASSWORD` for a registry.
 pub const REGISTRY_USER_KEY: &str = "basic.auth.user.info";
-/// The name of the failure when a registry does not respond.
-pub const REGISTRY_UNREACHABLE: &str = "REGISTRY_UNREACHABLE";
 /// A registry's own TLS settings are those of brokers with this prefix.
 const KEY_PREFIX: &str = "schema.registry.";
 
@@ -202,7 +200,7 @@ impl RegistryAccess {
             ),
         };
         Failure {
-            name: REGISTRY_UNREACHABLE.into(),
+            name: FailureKind::RegistryUnreachable.name().into(),
             what: one_line(&what).into_owned(),
             what_to_do: what_to_do.into(),
         }

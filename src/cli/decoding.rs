@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use klar_decode::{FilterError, RecordFilter, SearchScope};
-use klar_inspect::{Failure, FormatChoice, one_line};
+use klar_inspect::{Failure, FailureKind, FormatChoice, one_line};
 
 use super::control::CtlError;
 use super::produce::parse_enum;
@@ -43,7 +43,7 @@ pub fn parse_record_format(text: &str) -> Result<FormatChoice, String> {
 /// Replaces the failure with which an earlier klar rejects the commands behind these options.
 pub fn explain_older_klar(error: CtlError, options: &str) -> CtlError {
     match error {
-        CtlError::Failed(failure) if failure.name == "NOT_UNDERSTOOD" => {
+        CtlError::Failed(failure) if failure.is(FailureKind::NotUnderstood) => {
             CtlError::Failed(Failure {
                 what: format!(
                     "the running klar is older than this program and does not support {options}"

@@ -1,8 +1,7 @@
 //! `KAFKA_CREATE_TOPICS` of the wurstmeister image: topics that exist when klar is ready.
 
-use klar_cluster::{Cluster, stopping_failure};
-use klar_inspect::{Command, one_line};
-use klar_wire::ErrorCode;
+use klar_cluster::Cluster;
+use klar_inspect::{Command, FailureKind, one_line};
 
 pub const CREATE_TOPICS: &str = "KAFKA_CREATE_TOPICS";
 const SYNTAX: &str = "write it as NAME:PARTITIONS:REPLICAS, or NAME:PARTITIONS:REPLICAS:POLICY";
@@ -66,15 +65,14 @@ pub fn create(cluster: &Cluster, topics: Vec<InitialTopic>) -> Result<(), String
             replication_factor: topic.replication_factor.min(brokers),
             configs: topic.configs,
         };
-        let exists = ErrorCode::TopicAlreadyExists.name();
         match cluster.link.run(command) {
             Ok(_) if topic.replication_factor > brokers => tracing::warn!(
                 "{CREATE_TOPICS}: created {name} with replication factor {brokers} instead of {}, because there are no more brokers",
                 topic.replication_factor
             ),
             Ok(_) => tracing::info!("{CREATE_TOPICS}: created {name}"),
-            Err(failure) if failure.name.starts_with(exists) => {}
-            Err(failure) if failure == stopping_failure() => break,
+            Err(failure) if failure.is(FailureKind::TopicAlreadyExists) => {}
+            Err(failure) if failure.is(FailureKind::Stopping) => break,
             Err(failure) => return Err(format!("{CREATE_TOPICS}: {name}: {}", failure.sentence())),
         }
     }

@@ -3,8 +3,8 @@
 use std::io::Write as _;
 use std::process::ExitCode;
 
-use klar_cluster::{Cluster, ClusterEnd, PortChoice, stopping_failure};
-use klar_inspect::{Command, RegistryCommand, SecurityCommand, one_line};
+use klar_cluster::{Cluster, ClusterEnd, PortChoice};
+use klar_inspect::{Command, FailureKind, RegistryCommand, SecurityCommand, one_line};
 use serde::Serialize;
 
 use super::initial_topics;
@@ -78,7 +78,7 @@ fn run_and_log(cluster: &Cluster, command: Command) -> Result<bool, String> {
             tracing::info!("{}", one_line(&done.sentence));
             Ok(true)
         }
-        Err(failure) if failure == stopping_failure() => Ok(false),
+        Err(failure) if failure.is(FailureKind::Stopping) => Ok(false),
         Err(failure) => Err(format!("{}: {}", failure.name, failure.sentence())),
     }
 }

@@ -10,11 +10,10 @@ use std::time::Duration;
 
 use clap::Args;
 use klar_base::ids::BrokerId;
-use klar_cluster::stopping_failure;
 use klar_inspect::amounts::pluralize;
 use klar_inspect::{
-    Command, MAX_TRAFFIC_ROWS, RequestSelection, TraceId, TracedRequest, TrafficCommand,
-    TrafficFilter, TrafficPage, plain_json,
+    Command, FailureKind, MAX_TRAFFIC_ROWS, RequestSelection, TraceId, TracedRequest,
+    TrafficCommand, TrafficFilter, TrafficPage, plain_json,
 };
 
 use super::control::{CtlError, execute, fetch_snapshot, parse_broker_id};
@@ -81,7 +80,7 @@ pub fn older_klar_error() -> CtlError {
 /// Replaces an older klar's complaint about a command, which lists every command that it knows.
 pub fn explain_older_klar(error: CtlError) -> CtlError {
     match error {
-        CtlError::Failed(failure) if failure.name == "NOT_UNDERSTOOD" => older_klar_error(),
+        CtlError::Failed(failure) if failure.is(FailureKind::NotUnderstood) => older_klar_error(),
         other => other,
     }
 }
@@ -227,7 +226,7 @@ impl TrafficPrinter<'_> {
 fn has_stopped(error: &CtlError) -> bool {
     match error {
         CtlError::NotRunning { .. } | CtlError::NoResponse(_) => true,
-        CtlError::Failed(failure) => *failure == stopping_failure(),
+        CtlError::Failed(failure) => failure.is(FailureKind::Stopping),
         // The process ended in the middle of a page.
         CtlError::InvalidResponse(error) => error.is_eof(),
         CtlError::Output(_) | CtlError::Usage(_) => false,

@@ -1,6 +1,6 @@
 //! The error type of the clients.
 
-use klar_inspect::Failure;
+use klar_inspect::{Failure, FailureKind};
 use klar_wire::ErrorCode;
 use thiserror::Error;
 
@@ -44,10 +44,6 @@ fn broker_error_text(code: i16, message: &Option<String>) -> String {
 }
 
 impl ClientError {
-    /// The [`ClientError::name`] of a timeout.
-    #[doc(hidden)]
-    pub const TIMED_OUT_NAME: &str = "timed out";
-
     /// An error from a broker's response.
     pub fn broker(code: i16, message: Option<String>) -> ClientError {
         ClientError::Broker { code, message }
@@ -89,7 +85,7 @@ impl ClientError {
                 Some(error) => failure_name(error),
                 None => format!("error {code}"),
             },
-            ClientError::TimedOut { .. } => ClientError::TIMED_OUT_NAME.to_owned(),
+            ClientError::TimedOut { .. } => FailureKind::ClientTimedOut.name().to_owned(),
             ClientError::Unsupported { .. } => "not supported by the broker".to_owned(),
             ClientError::NoOffset => "no committed offset".to_owned(),
             ClientError::Aborted => "transaction aborted".to_owned(),
@@ -180,6 +176,18 @@ impl ClientError {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn failure_kinds_are_read_back_and_those_of_kafka_match_the_protocol() {
+        for &kind in FailureKind::ALL {
+            assert_eq!(FailureKind::from_name(kind.name()), Some(kind));
+            if let Some((_, code)) = kind.name().split_once('(') {
+                let error = ClientError::broker(code.trim_end_matches(')').parse().unwrap(), None);
+                assert_eq!(error.to_failure().kind(), Some(kind));
+                assert_eq!(format!("{:?}", error.code().unwrap()), format!("{kind:?}"));
+            }
+        }
+    }
 
     #[test]
     fn a_timeout_after_storage_errors_blames_the_disk() {

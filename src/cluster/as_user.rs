@@ -1,6 +1,6 @@
 //! The user as whom one of klar's own producers or consumers acts (`Command::AsUser`).
 
-use klar_inspect::{Failure, one_line};
+use klar_inspect::{Failure, FailureKind, one_line};
 
 /// The longest name that fits into the proof with which klar's own clients connect.
 const MAX_USER_BYTES: usize = u8::MAX as usize;
@@ -33,17 +33,16 @@ pub fn cannot_act_as_user_failure() -> Failure {
 
 /// Says who was denied what. Kafka's authorization errors name neither. Other failures are returned unchanged.
 pub fn explain_denial(user: &ActingUser, topic_verb: &str, failure: Failure) -> Failure {
-    let (Some(user), Some((resource, _))) =
-        (user, failure.name.split_once("_AUTHORIZATION_FAILED"))
-    else {
+    let (Some(user), Some(kind)) = (user, failure.kind()) else {
         return failure;
     };
-    let denied = match resource {
-        "TOPIC" => format!("{topic_verb} this topic"),
-        "GROUP" => "use this group".to_owned(),
-        "TRANSACTIONAL_ID" => "use this transactional id".to_owned(),
+    let denied = match kind {
+        FailureKind::TopicAuthorizationFailed => format!("{topic_verb} this topic"),
+        FailureKind::GroupAuthorizationFailed => "use this group".to_owned(),
+        FailureKind::TransactionalIdAuthorizationFailed => "use this transactional id".to_owned(),
         // An idempotent producer gets no producer id unless it may write to some topic (KIP-679).
-        _ => "write to any topic".to_owned(),
+        FailureKind::ClusterAuthorizationFailed => "write to any topic".to_owned(),
+        _ => return failure,
     };
     Failure {
         what: format!("User:{} may not {denied}", one_line(user)),

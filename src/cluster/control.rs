@@ -11,7 +11,7 @@ use std::sync::Arc;
 use klar_base::ids::BrokerId;
 use klar_inspect::{
     BrokerFiles, ClusterSnapshot, Command, CommandSuccess, ExportDecoding, ExportPlan, Failure,
-    Isolation,
+    FailureKind, Isolation,
 };
 use klar_system::{LocalAcceptor, LocalListener, LocalStream, local_path};
 use serde::{Deserialize, Serialize};
@@ -297,7 +297,7 @@ fn shutting_down() -> ControlResponse {
 
 fn invalid_request(error: &serde_json::Error) -> ControlResponse {
     ControlResponse::Failed(Failure {
-        name: "NOT_UNDERSTOOD".into(),
+        name: FailureKind::NotUnderstood.name().into(),
         what: format!("Unknown command or invalid JSON: {error}"),
         what_to_do: "Use `klar ctl` from the same klar version.".into(),
     })

@@ -9,7 +9,8 @@ use std::time::Duration;
 use klar_base::ids::Time;
 use klar_inject::{ArmedRule, ArmedRules};
 use klar_inspect::{
-    CommandSuccess, EventKind, Failure, InjectionRule, InjectionSnapshot, MAX_INJECTIONS,
+    CommandSuccess, EventKind, Failure, FailureKind, InjectionRule, InjectionSnapshot,
+    MAX_INJECTIONS,
 };
 use klar_runtime::{InjectionRuleSet, RequestHolder};
 use tokio::sync::watch;
@@ -198,7 +199,7 @@ fn ended_event(state: &InjectionSnapshot, cause: &str) -> EventKind {
 
 fn unknown_rule_failure(id: u64) -> Failure {
     Failure {
-        name: "NO_SUCH_INJECTION".into(),
+        name: FailureKind::NoSuchInjection.name().into(),
         what: format!("there is no rule {id}"),
         what_to_do: "`klar ctl injections` lists them".into(),
     }

@@ -15,8 +15,8 @@ use klar_formats::RecordEncoders;
 use klar_inspect::{
     AclBinding, AuthorizerSettings, BrokerFiles, CheckStatus, ClusterSnapshot, Command, CommandId,
     CommandSuccess, CompatibilityLevel, CreatedResources, EventKind, ExportDecoding, ExportPlan,
-    Failure, Isolation, QuotaEntity, RegistrySnapshot, ResolvedSchema, SnapshotFocus, StartFrom,
-    SubjectSnapshot, TrafficSnapshot, VisibleRows,
+    Failure, FailureKind, Isolation, QuotaEntity, RegistrySnapshot, ResolvedSchema, SnapshotFocus,
+    StartFrom, SubjectSnapshot, TrafficSnapshot, VisibleRows,
 };
 use klar_registry::{RegistryClient, RegistryClientError};
 use klar_runtime::{ClusterClock, HeldRequest, RequestHolder, TimeScale, hold_channel};
@@ -162,7 +162,7 @@ pub enum TransferResult {
 /// The failure for a request that the cluster cannot serve because it is stopping.
 pub fn stopping_failure() -> Failure {
     Failure {
-        name: "STOPPING".into(),
+        name: FailureKind::Stopping.name().into(),
         what: "klar is shutting down and accepts no more commands".into(),
         what_to_do: "Restart klar and try again.".into(),
     }

@@ -32,6 +32,7 @@ mod event_phrases;
 mod event_severity;
 mod event_text;
 pub mod failover;
+mod failure_kind;
 pub mod faults;
 mod fields;
 mod files;
@@ -80,6 +81,8 @@ pub use event_filter::*;
 pub use event_lines::*;
 pub use event_phrases::share;
 pub use event_severity::EventSeverity;
+#[doc(hidden)]
+pub use failure_kind::FailureKind;
 #[doc(hidden)]
 pub use fields::*;
 pub use files::*;

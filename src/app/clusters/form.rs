@@ -2,7 +2,7 @@
 
 use egui::{Context, ScrollArea, Ui};
 use klar_access::{ClusterAccess, ConnectionProfile, PasswordKind, Passwords, parse_addresses};
-use klar_inspect::{Failure, one_line};
+use klar_inspect::{Failure, FailureKind, one_line};
 use klar_system::DesktopKeyring;
 
 use super::attempt::{ConnectAttempt, ConnectAttemptResult, open_failure};
@@ -143,7 +143,7 @@ impl ConnectionForm {
         fields.passwords = result.passwords;
         fields.has_unread_passwords = result.has_unread_passwords;
         let failure = result.access.as_ref().err();
-        let is_denied = failure.is_some_and(|one| one.name.starts_with("SASL_AUTHENTICATION"));
+        let is_denied = failure.is_some_and(|one| one.is(FailureKind::SaslAuthenticationFailed));
         let retypes = is_denied && fields.passwords.contains_key(&PasswordKind::Sasl);
         let wants = result
             .needed_password

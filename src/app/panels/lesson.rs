@@ -6,7 +6,7 @@ use egui::{
     Align, Color32, CornerRadius, Frame, Label, Layout, Margin, Rect, RichText, Role, ScrollArea,
     Sense, Stroke, StrokeKind, Ui, WidgetInfo, pos2, vec2,
 };
-use klar_inspect::{Command, Failure};
+use klar_inspect::{Command, Failure, FailureKind};
 use klar_source::lessons::{ButtonPlace, LessonPhase};
 
 use crate::query::lessons::LessonStall;
@@ -23,13 +23,6 @@ const PROGRESS_BAR_HEIGHT: f32 = 4.0;
 const DISABLED_HINT: &str = "Only while the experiment is running";
 /// The opacity of a tinted card's background.
 const TINT_OPACITY: f32 = 0.12;
-
-/// The name prefixes of errors that a retry cannot fix, because what the command refers to no longer exists.
-const NOT_FOUND_ERROR_PREFIXES: [&str; 3] = [
-    "NO_SUCH_",
-    "GROUP_ID_NOT_FOUND",
-    "UNKNOWN_TOPIC_OR_PARTITION",
-];
 
 /// Draws the current lesson.
 pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
@@ -422,7 +415,7 @@ fn draw_failure(ui: &mut Ui, view: &ViewContext<'_>, failure: &Failure) -> bool 
             &theme::body(),
             theme.text,
         );
-        if is_not_found(failure) {
+        if failure.kind().is_some_and(FailureKind::is_not_found) {
             widgets::paragraph(
                 ui,
                 "The experiment needs it. Press Start over to create it again.",
@@ -433,13 +426,6 @@ fn draw_failure(ui: &mut Ui, view: &ViewContext<'_>, failure: &Failure) -> bool 
         view.state.lessons.accepts(LessonInput::TryAgain)
             && widgets::button(ui, "Try again").clicked()
     })
-}
-
-/// Whether the failure is about something that no longer exists, so that only starting over helps.
-fn is_not_found(failure: &Failure) -> bool {
-    NOT_FOUND_ERROR_PREFIXES
-        .iter()
-        .any(|name| failure.name.starts_with(name))
 }
 
 /// Draws a card tinted in a colour that signals success, a warning or a failure.

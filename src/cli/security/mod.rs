@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 
 use clap::Subcommand;
 use klar_cluster::read_password;
-use klar_inspect::{Command, SecurityCommand, UserPassword, one_line};
+use klar_inspect::{Command, FailureKind, SecurityCommand, UserPassword, one_line};
 use serde::Serialize;
 
 use super::control::{CtlError, execute_and_print, fetch_snapshot};
@@ -89,7 +89,7 @@ fn password(user: &str, file: Option<&Path>) -> Result<UserPassword, String> {
 
 fn change(dir: &Path, command: SecurityCommand) -> Result<(), CtlError> {
     execute_and_print(dir, Command::Security(Box::new(command))).map_err(|error| match error {
-        CtlError::Failed(failure) if failure.name == "NOT_UNDERSTOOD" => CtlError::Usage(
+        CtlError::Failed(failure) if failure.is(FailureKind::NotUnderstood) => CtlError::Usage(
             "the running klar is an older version, which has no users, ACLs or quotas; restart it with this version".into(),
         ),
         other => other,

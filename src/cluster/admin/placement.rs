@@ -7,7 +7,7 @@ use std::fmt::Write as _;
 
 use klar_base::ids::{BrokerId, PartitionIndex};
 use klar_client::{AdminRequest, AdminResponse, ClientError, PartitionPlacement, PlacementRequest};
-use klar_inspect::Failure;
+use klar_inspect::{Failure, FailureKind};
 use klar_wire::ErrorCode;
 
 use super::batches::{BatchProgress, PartitionBatch};
@@ -195,7 +195,7 @@ impl LeaderElection {
         let Some(at) = all.find(|placed| placed.partition == self.target.partition) else {
             let what = format!("partition {} does not exist", self.target);
             return PlacementProgress::Failed(failure(
-                "NO_SUCH_PARTITION",
+                FailureKind::NoSuchPartition.name(),
                 what,
                 "Check the topic name and the partition number.",
             ));
@@ -203,7 +203,11 @@ impl LeaderElection {
         if !at.replicas.contains(&self.broker) {
             let what = format!("broker {} has no replica of {}", self.broker, self.target);
             let what_to_do = "Move a replica there first: `klar ctl move`.";
-            return PlacementProgress::Failed(failure("NO_SUCH_REPLICA", what, what_to_do));
+            return PlacementProgress::Failed(failure(
+                FailureKind::NoSuchReplica.name(),
+                what,
+                what_to_do,
+            ));
         }
         match at.leader {
             Some(leader) if !at.isr.contains(&self.broker) => {

@@ -4,7 +4,7 @@
 
 use klar_base::ids::BrokerId;
 use klar_base::links::{LinkEndpoint, LinkFaults};
-use klar_inspect::{BrokerState, CommandId, EventKind, Failure, MAX_LINK_DELAY_MS};
+use klar_inspect::{BrokerState, CommandId, EventKind, Failure, FailureKind, MAX_LINK_DELAY_MS};
 use klar_system::retry_if_busy;
 
 use super::ports::open_another;
@@ -320,7 +320,7 @@ impl BrokerSupervisor {
         let peers: Vec<BrokerId> = all.filter(|other| *other != id).collect();
         if peers.is_empty() {
             return Err(Failure {
-                name: "NO_SUCH_LINK".into(),
+                name: FailureKind::NoSuchLink.name().into(),
                 what: format!("broker {id} is the only broker, so it has no links"),
                 what_to_do: "Add one first: `klar ctl add-broker`.".into(),
             });
@@ -346,7 +346,7 @@ impl BrokerSupervisor {
         self.member(b)?;
         if a == b {
             Err(broker_failure(
-                "NO_SUCH_LINK",
+                FailureKind::NoSuchLink.name(),
                 format!("broker {a} has no link to itself"),
             ))
         } else {
@@ -439,7 +439,7 @@ impl BrokerSupervisor {
     pub(super) fn member(&mut self, id: BrokerId) -> Result<&mut ManagedBroker, Failure> {
         self.members.get_mut(&id).ok_or_else(|| {
             let what = format!("there is no broker {id}");
-            broker_failure("NO_SUCH_BROKER", what)
+            broker_failure(FailureKind::NoSuchBroker.name(), what)
         })
     }
 

@@ -14,8 +14,8 @@ use klar_base::ids::Time;
 use klar_client::{BrokerAddress, ClientConfig, ClientMachine};
 use klar_inspect::{
     AcknowledgeType, CommandId, CommandSuccess, ConsumerMode, ConsumerPlan, ConsumerState, Failure,
-    IsolatedPlan, Isolation, MAX_ENDED_CONSUMERS, MAX_RUNNING_CONSUMERS, ShareBehaviour,
-    ShareConsumerPlan, one_line,
+    FailureKind, IsolatedPlan, Isolation, MAX_ENDED_CONSUMERS, MAX_RUNNING_CONSUMERS,
+    ShareBehaviour, ShareConsumerPlan, one_line,
 };
 use own_consumer::{OwnConsumer, OwnConsumerSnapshot, OwnConsumerSnapshots};
 use share_worker::ShareWorker;
@@ -390,7 +390,7 @@ fn with_instance_suffix(plan: &ConsumerPlan, n: u32) -> ConsumerPlan {
 
 fn no_such_consumer(consumer: u64) -> Failure {
     Failure {
-        name: "NO_SUCH_CONSUMER".into(),
+        name: FailureKind::NoSuchConsumer.name().into(),
         what: format!("consumer {consumer} is not running"),
         what_to_do: "It may have already stopped.".into(),
     }

@@ -2,9 +2,7 @@
 //! that the target would reject.
 
 use klar_base::ids::{Offset, PartitionIndex};
-use klar_client::ClientError;
-use klar_inspect::{CopyState, Failure, FieldChange, FieldRule, RecordField};
-use klar_wire::ErrorCode;
+use klar_inspect::{CopyState, Failure, FailureKind, FieldChange, FieldRule, RecordField};
 
 use super::CopyJob;
 use super::journal::JournalTopic;
@@ -38,8 +36,7 @@ pub async fn check_record_format(
 
 /// Turns the failure to read an old record format into an obstacle, and passes every other one on.
 pub fn old_format_obstacle(mut failure: Failure) -> Result<String, Failure> {
-    let old_format = ClientError::broker(ErrorCode::UnsupportedForMessageFormat.code(), None);
-    if failure.name != old_format.name() {
+    if !failure.is(FailureKind::UnsupportedForMessageFormat) {
         return Err(failure);
     }
     failure.what_to_do = "Choose a time range without such records (--from-time)".into();

@@ -4,7 +4,9 @@ use std::fmt::{self, Write as _};
 use std::time::Duration;
 
 use klar_inspect::amounts::pluralize;
-use klar_inspect::{BrokerState, ClusterSnapshot, Failure, InjectionSnapshot, PartitionSnapshot};
+use klar_inspect::{
+    BrokerState, ClusterSnapshot, Failure, FailureKind, InjectionSnapshot, PartitionSnapshot,
+};
 
 use crate::StartError;
 
@@ -52,6 +54,10 @@ impl ClusterError {
     /// took too long.
     pub fn name(&self) -> &str {
         &self.name
+    }
+
+    pub(super) fn is(&self, kind: FailureKind) -> bool {
+        FailureKind::from_name(&self.name) == Some(kind)
     }
 }
 

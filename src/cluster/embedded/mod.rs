@@ -18,7 +18,7 @@ pub use injections::InjectionHandle;
 use klar_base::ids::{BrokerId, PartitionIndex};
 use klar_client::failure_name;
 use klar_inspect::{
-    ClusterSnapshot, Command, CommandSuccess, Durability, Failure, PartitionSnapshot,
+    ClusterSnapshot, Command, CommandSuccess, Durability, Failure, FailureKind, PartitionSnapshot,
     RegistryCommand, StartFrom,
 };
 use klar_wire::ErrorCode;
@@ -38,18 +38,15 @@ const POLL_INTERVAL: Duration = Duration::from_millis(2);
 /// A topic's replication factor, if there are enough brokers.
 const REPLICAS: usize = 3;
 
-const TOPIC_EXISTS_ERROR: &str = "TOPIC_ALREADY_EXISTS";
-const UNKNOWN_TOPIC_ERROR: &str = "UNKNOWN_TOPIC_OR_PARTITION";
-
 /// Treats the error `done_already` as success if there was work to do. A request whose response was lost in a
 /// controller change is retried, and then finds its own work done.
 fn ignore_retry_error(
     result: Result<CommandSuccess, ClusterError>,
-    done_already: &str,
+    done_already: FailureKind,
     was_to_do: bool,
 ) -> Result<(), ClusterError> {
     match result {
-        Err(error) if was_to_do && error.name().starts_with(done_already) => Ok(()),
+        Err(error) if was_to_do && error.is(done_already) => Ok(()),
         result => result.map(drop),
     }
 }
@@ -104,7 +101,8 @@ impl Cluster {
             configs: Vec::new(),
         };
         let created = self.run_described(&format!("create topic {name}"), create);
-        ignore_retry_error(created, TOPIC_EXISTS_ERROR, before.topic(name).is_none())?;
+        let is_new = before.topic(name).is_none();
+        ignore_retry_error(created, FailureKind::TopicAlreadyExists, is_new)?;
         let is_ready = |snapshot: &ClusterSnapshot| {
             let topic = snapshot.topic(name);
             topic.is_some_and(|topic| {
@@ -129,7 +127,8 @@ impl Cluster {
             now: true,
         };
         let deleted = self.run_described(&format!("delete topic {name}"), delete);
-        ignore_retry_error(deleted, UNKNOWN_TOPIC_ERROR, before.topic(name).is_some())
+        let existed = before.topic(name).is_some();
+        ignore_retry_error(deleted, FailureKind::UnknownTopicOrPartition, existed)
     }
 
     /// Waits until a partition has a leader, and returns it.
@@ -307,7 +306,7 @@ impl Cluster {
         let action = "reset the cluster";
         let to_file = self.run_described(action, Command::ResetToStart { from: None });
         match to_file {
-            Err(error) if error.name() == "NO_START_FILE" => {
+            Err(error) if error.is(FailureKind::NoStartFile) => {
                 let from = Some(StartFrom::Text {
                     name: "an empty cluster".into(),
                     text: String::new(),

@@ -8,8 +8,8 @@ use std::path::Path;
 use std::time::Duration;
 
 use klar_base::ids::BrokerId;
-use klar_client::{ClientError, failure_name};
-use klar_inspect::{CommandId, EventKind, Failure};
+use klar_client::ClientError;
+use klar_inspect::{CommandId, EventKind, Failure, FailureKind};
 use klar_wire::ErrorCode;
 use tokio::time::Instant;
 
@@ -22,7 +22,6 @@ use crate::producers::RecordSource;
 const HOLD_TIMEOUT: Duration = Duration::from_secs(3);
 /// Further records fail at once, so that none overtakes these.
 const MAX_HELD_RECORDS: usize = 256;
-const STORAGE_ERROR: ErrorCode = ErrorCode::KafkaStorageError;
 
 /// The commands to send one record that wait for space, oldest first.
 #[derive(Default)]
@@ -90,7 +89,7 @@ impl ClusterLoop {
     }
 
     fn fail_for_disk(&mut self, id: CommandId, problem: String) {
-        let error = ClientError::broker(STORAGE_ERROR.code(), Some(problem));
+        let error = ClientError::broker(ErrorCode::KafkaStorageError.code(), Some(problem));
         self.complete_command(CommandResult::failed(id, error.to_failure()));
     }
 
@@ -108,8 +107,8 @@ fn name_disk(failure: &mut Failure, problems: &[String]) {
     let Some(problem) = problems.first() else {
         return;
     };
-    let has_timed_out = failure.name == ClientError::TIMED_OUT_NAME;
-    if !has_timed_out && failure.name != failure_name(STORAGE_ERROR) {
+    let has_timed_out = failure.is(FailureKind::ClientTimedOut);
+    if !has_timed_out && !failure.is(FailureKind::KafkaStorageError) {
         return;
     }
     // A start file's failure repeats those of its commands, which name the disk already.

@@ -16,8 +16,8 @@ use klar_client::{
 };
 use klar_formats::RecordEncoders;
 use klar_inspect::{
-    CommandId, CommandSuccess, EndTransaction, Failure, OneTransaction, PartitionBy, ProduceOne,
-    ProducerPlan, ProducerSettings, ProducerSnapshot, TransactionalPlan, one_line,
+    CommandId, CommandSuccess, EndTransaction, Failure, FailureKind, OneTransaction, PartitionBy,
+    ProduceOne, ProducerPlan, ProducerSettings, ProducerSnapshot, TransactionalPlan, one_line,
     producer_client_id,
 };
 use worker::ProducerWorker;
@@ -265,7 +265,7 @@ impl RunningProducers {
     fn require_running(&mut self, id: CommandId, producer: u64) -> Option<&mut ProducerWorker> {
         if !self.workers.contains_key(&producer) {
             let failure = Failure {
-                name: "NO_SUCH_PRODUCER".into(),
+                name: FailureKind::NoSuchProducer.name().into(),
                 what: format!("producer {producer} is not running"),
                 what_to_do: "It may have already stopped.".into(),
             };

@@ -13,7 +13,7 @@ use std::time::Duration;
 use klar_access::{
     ClusterAccess, ConnectionProfile, PasswordKind, Passwords, SecretString, TlsServer, dial_error,
 };
-use klar_inspect::{BrokerState, ClusterSnapshot, Failure, ListenerSnapshot};
+use klar_inspect::{BrokerState, ClusterSnapshot, Failure, FailureKind, ListenerSnapshot};
 use klar_registry::{HttpsPolicy, PasswordCheck, RestError};
 use klar_runtime::{ProofTime, own_client_proof_bytes};
 use klar_security::ListenerSecurity;
@@ -283,7 +283,7 @@ async fn log_in(access: &ClusterAccess) -> Option<bool> {
             Ok(_) => return Some(true),
             Err(error)
                 if dial_error(&error).is_some_and(|error| {
-                    error.failure.name.starts_with("SASL_AUTHENTICATION_FAILED")
+                    error.failure.is(FailureKind::SaslAuthenticationFailed)
                 }) =>
             {
                 return Some(false);

@@ -15,11 +15,10 @@ use std::time::Duration;
 use klar_base::ids::{LeaderEpoch, Offset, PartitionIndex, TopicId};
 use klar_client::{
     ClientConfig, Consumer, ConsumerConfig, OffsetSpec, Producer, ProducerConfig, ProducerRecord,
-    failure_name,
 };
 use klar_inspect::{
-    Acks, ClusterSnapshot, Command, Failure, NamedPartition, PartitionSnapshot, ProducerSettings,
-    RegistrySnapshot, RegistryStatus, SCHEMAS_TOPIC,
+    Acks, ClusterSnapshot, Command, Failure, FailureKind, NamedPartition, PartitionSnapshot,
+    ProducerSettings, RegistrySnapshot, RegistryStatus, SCHEMAS_TOPIC,
 };
 use klar_registry::{EncodedRecord, MAX_RECORD_BYTES, SchemaRegistry};
 use klar_wire::ErrorCode;
@@ -93,7 +92,7 @@ fn unavailable(why: impl std::fmt::Display) -> Failure {
 
 /// Whether a broker's disk has refused the request, although the client has retried it.
 fn is_refused_by_disk(failure: &Failure) -> bool {
-    failure.name == failure_name(ErrorCode::KafkaStorageError)
+    failure.is(FailureKind::KafkaStorageError)
 }
 
 async fn within_step<T>(step: impl Future<Output = T>) -> Result<T, Failure> {
@@ -308,9 +307,7 @@ impl<'a> SchemaLog<'a> {
             ],
         };
         if let Err(failure) = self.context.run(create).await
-            && !failure
-                .name
-                .starts_with(ErrorCode::TopicAlreadyExists.name())
+            && !failure.is(FailureKind::TopicAlreadyExists)
         {
             let unavailable = unavailable(&failure.what);
             if is_refused_by_disk(&failure) {

@@ -16,7 +16,8 @@ use klar_access::RegistryAccess;
 use klar_broker::ConnectionIdentity;
 use klar_decode::SchemaLookup;
 use klar_inspect::{
-    ClusterSnapshot, CommandId, Failure, RegistryCommand, RegistrySnapshot, TopicFormats,
+    ClusterSnapshot, CommandId, Failure, FailureKind, RegistryCommand, RegistrySnapshot,
+    TopicFormats,
 };
 use klar_registry::{RegistryClient, describe_query};
 use klar_runtime::connect_internally;
@@ -260,7 +261,7 @@ impl RegistrySource {
     /// `needed_by` names what the registry is needed for, as the subject of the failure's sentence.
     fn client(&self, needed_by: &str) -> Result<RegistryClient, Failure> {
         let none = |problem: &str, what_to_do: &str| Failure {
-            name: "NO_REGISTRY".into(),
+            name: FailureKind::NoRegistry.name().into(),
             what: format!("{needed_by} needs {problem}"),
             what_to_do: what_to_do.into(),
         };

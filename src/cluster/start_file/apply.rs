@@ -5,9 +5,9 @@ use std::sync::Arc;
 
 use klar_base::ids::PartitionIndex;
 use klar_inspect::{
-    ClusterSnapshot, Command, CommandSuccess, Failure, IsolatedPlan, ReplicaState, TopicSnapshot,
+    ClusterSnapshot, Command, CommandSuccess, Failure, FailureKind, IsolatedPlan, ReplicaState,
+    TopicSnapshot,
 };
-use klar_wire::ErrorCode;
 
 use super::format::StartFile;
 use super::injections::missing_rules;
@@ -164,11 +164,7 @@ async fn accept_retried_creation(
     name: &str,
     result: Result<CommandSuccess, Failure>,
 ) -> Result<CommandSuccess, Failure> {
-    let is_there = |failure: &Failure| {
-        failure
-            .name
-            .starts_with(ErrorCode::TopicAlreadyExists.name())
-    };
+    let is_there = |failure: &Failure| failure.is(FailureKind::TopicAlreadyExists);
     let wanted = file.topics.iter().find(|topic| topic.name == name);
     let Some(wanted) = wanted.filter(|_| result.as_ref().is_err_and(is_there)) else {
         return result;

@@ -31,7 +31,7 @@ use std::time::Instant;
 pub use format::StartFile;
 pub use injections::{parse_delay_ms, parse_duration_ms};
 use klar_inspect::{
-    AuthorizerSettings, CommandId, CommandSuccess, CreatedResources, Failure,
+    AuthorizerSettings, CommandId, CommandSuccess, CreatedResources, Failure, FailureKind,
     MAX_APPLIED_START_FILES, MAX_INJECTIONS, StartFrom,
 };
 use klar_system::open_regular;
@@ -165,7 +165,7 @@ impl StartFileRunner {
             StartFileCommand::Reset(from) => {
                 let from = from.or_else(|| self.last_applied.clone());
                 let from = from.ok_or_else(|| Failure {
-                    name: "NO_START_FILE".into(),
+                    name: FailureKind::NoStartFile.name().into(),
                     what: "no start file has been applied since klar started".into(),
                     what_to_do: "Name the file to reset to".into(),
                 })?;

@@ -9,8 +9,8 @@ use klar_base::ids::{Offset, PartitionIndex};
 use klar_formats::FileRecord;
 use klar_inspect::{
     BrokerSnapshot, BrokerState, ClusterSnapshot, Command, ConsumerMode, ConsumerPlan,
-    CreatedResources, Failure, IsolatedPlan, Isolation, PartitionSnapshot, ProducerSnapshot,
-    TopicSnapshot,
+    CreatedResources, Failure, FailureKind, IsolatedPlan, Isolation, PartitionSnapshot,
+    ProducerSnapshot, TopicSnapshot,
 };
 
 use super::clients::StartProducer;
@@ -298,7 +298,7 @@ pub fn unknown_topics(file: &StartFile, snapshot: &ClusterSnapshot) -> Vec<Start
         .filter(|(_, topic)| !is_known(topic));
     let conflict = |(subject, topic): (String, &String)| {
         let failure = Failure {
-            name: "NO_SUCH_TOPIC".into(),
+            name: FailureKind::NoSuchTopic.name().into(),
             what: format!("topic {topic} does not exist"),
             what_to_do: "Add it to the file".into(),
         };

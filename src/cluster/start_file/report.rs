@@ -1,11 +1,8 @@
 //! Collects a job's successes and failures into its single result.
 
-use klar_inspect::{CommandSuccess, CreatedResources, Failure};
+use klar_inspect::{CommandSuccess, CreatedResources, Failure, FailureKind};
 
 use crate::link::CreatedSecurity;
-
-/// The errors that mean that a group or topic is already deleted.
-const ALREADY_DELETED_ERRORS: [&str; 2] = ["GROUP_ID_NOT_FOUND", "UNKNOWN_TOPIC_OR_PARTITION"];
 
 /// How many items a result lists by name; the rest are counted.
 const MAX_LISTED: usize = 8;
@@ -53,8 +50,8 @@ impl StartFileReport {
         result: Result<CommandSuccess, Failure>,
     ) -> bool {
         let was_gone = result.as_ref().is_err_and(|failure| {
-            let mut names = ALREADY_DELETED_ERRORS.iter();
-            names.any(|name| failure.name.starts_with(name))
+            failure.is(FailureKind::GroupIdNotFound)
+                || failure.is(FailureKind::UnknownTopicOrPartition)
         });
         was_gone || self.record(subject, "removed", result).is_some()
     }

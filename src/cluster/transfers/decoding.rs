@@ -15,7 +15,7 @@ use klar_decode::{
 };
 use klar_formats::FileRecord;
 use klar_inspect::amounts::pluralize;
-use klar_inspect::{Failure, ResolvedSchema, TopicFormats};
+use klar_inspect::{Failure, FailureKind, ResolvedSchema, TopicFormats};
 use klar_registry::{FetchedReferences, RegistryClient, RegistryClientError, describe_query};
 use tokio::sync::mpsc;
 
@@ -101,7 +101,7 @@ impl SchemaFinder {
         match found {
             Ok(schema) => Ok(Ok(schema)),
             Err(RegistryClientError::NotFound(why)) => Ok(Err(why)),
-            Err(RegistryClientError::Failed(failure)) if failure.name == "NO_REGISTRY" => {
+            Err(RegistryClientError::Failed(failure)) if failure.is(FailureKind::NoRegistry) => {
                 Ok(Err(failure.what))
             }
             Err(RegistryClientError::Failed(failure)) => Err(failure),

@@ -15,8 +15,9 @@ use klar_base::wall_clock::WallTime;
 use klar_client::{ClientError, Producer, ProducerConfig, ProducerRecord};
 use klar_formats::{FileEncoder, FileRecord, RecordEncoders, RecordFormatError, sample};
 use klar_inspect::amounts::{count, pluralize};
-use klar_inspect::{Acks, Command, CommandSuccess, Failure, ImportPlan, ProducerSettings};
-use klar_wire::ErrorCode;
+use klar_inspect::{
+    Acks, Command, CommandSuccess, Failure, FailureKind, ImportPlan, ProducerSettings,
+};
 use tokio::sync::mpsc;
 
 pub use self::check::{FileCheck, skipped_note};
@@ -155,13 +156,7 @@ async fn create_topic(context: &JobContext, name: &str, partitions: i32) -> Resu
     };
     match context.run(create).await {
         // Another client may have created the topic first. Each record's partition is checked again when it is sent.
-        Err(failure)
-            if !failure
-                .name
-                .starts_with(ErrorCode::TopicAlreadyExists.name()) =>
-        {
-            Err(failure)
-        }
+        Err(failure) if !failure.is(FailureKind::TopicAlreadyExists) => Err(failure),
         _ => Ok(()),
     }
 }

@@ -19,8 +19,8 @@ use std::time::{Duration, Instant};
 
 use klar_base::ids::Time;
 use klar_inspect::{
-    CommandId, Failure, ImportPlan, RecordSubjects, TransferDirection, TransferSnapshot,
-    TransferState,
+    CommandId, Failure, FailureKind, ImportPlan, RecordSubjects, TransferDirection,
+    TransferSnapshot, TransferState,
 };
 use tokio::sync::{mpsc, oneshot};
 
@@ -197,7 +197,7 @@ impl RunningTransfers {
 
     fn cancel(&mut self, id: u64) -> Result<String, Failure> {
         let running = self.running.get_mut(&id).ok_or_else(|| Failure {
-            name: "NO_SUCH_TRANSFER".into(),
+            name: FailureKind::NoSuchTransfer.name().into(),
             what: format!("transfer {id} is not running"),
             what_to_do: "It may have already finished".into(),
         })?;

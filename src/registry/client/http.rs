@@ -10,8 +10,8 @@ use hyper::client::conn::http1::{SendRequest, handshake};
 use hyper::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE, HOST, RETRY_AFTER};
 use hyper::{Method, Request, Response, StatusCode};
 use hyper_util::rt::TokioIo;
-use klar_access::{REGISTRY_UNREACHABLE, RegistryAccess};
-use klar_inspect::{Failure, one_line};
+use klar_access::RegistryAccess;
+use klar_inspect::{Failure, FailureKind, one_line};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
@@ -24,7 +24,6 @@ const MAX_THROTTLED_RETRIES: u32 = 7;
 const MAX_THROTTLED_WAIT: Duration = Duration::from_secs(60);
 /// The first wait if the registry names none. It doubles with each retry.
 const FIRST_THROTTLED_BACKOFF: Duration = Duration::from_millis(250);
-const REGISTRY_THROTTLED: &str = "REGISTRY_THROTTLED";
 const MAX_RESPONSE_BYTES: usize = 16 * 1024 * 1024;
 /// The most characters quoted from a registry's error message.
 const MAX_MESSAGE_CHARS: usize = 2_000;
@@ -50,7 +49,8 @@ impl RegistryClientError {
 
     /// Whether the registry did not respond at all, or went on refusing requests as too many.
     pub fn is_unavailable(&self) -> bool {
-        matches!(self, RegistryClientError::Failed(failure) if matches!(&*failure.name, REGISTRY_UNREACHABLE | REGISTRY_THROTTLED))
+        matches!(self, RegistryClientError::Failed(failure)
+            if failure.is(FailureKind::RegistryUnreachable) || failure.is(FailureKind::RegistryThrottled))
     }
 }
 
@@ -199,7 +199,7 @@ impl<'a> RegistryConnection<'a> {
 
     fn unreachable(&self, problem: &str) -> RegistryClientError {
         RegistryClientError::failed(
-            REGISTRY_UNREACHABLE,
+            FailureKind::RegistryUnreachable.name(),
             format!("the schema registry at {} {problem}", self.access.url()),
             "Check the address, including http or https, and that the registry is running.",
         )
@@ -207,7 +207,7 @@ impl<'a> RegistryConnection<'a> {
 
     fn throttled(&self) -> RegistryClientError {
         RegistryClientError::failed(
-            REGISTRY_THROTTLED,
+            FailureKind::RegistryThrottled.name(),
             format!(
                 "the schema registry at {} gets too many requests (HTTP 429)",
                 self.access.url()
@@ -258,7 +258,9 @@ impl<'a> RegistryConnection<'a> {
             (StatusCode::NOT_FOUND, Some(message)) => {
                 return RegistryClientError::NotFound(message);
             }
-            (StatusCode::CONFLICT, Some(message)) => ("INCOMPATIBLE_SCHEMA", message, ""),
+            (StatusCode::CONFLICT, Some(message)) => {
+                (FailureKind::IncompatibleSchema.name(), message, "")
+            }
             (StatusCode::UNPROCESSABLE_ENTITY, Some(message)) => ("REGISTRY_REFUSED", message, ""),
             (_, Some(message)) => ("REGISTRY_ERROR", message, "Try again."),
         };

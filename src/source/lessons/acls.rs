@@ -7,8 +7,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use klar_inspect::{
     AclAction, AclBinding, AclOperation, AclPatternType, AclResourceType, AuthorizerSettings,
-    ClusterSnapshot, Command, CommandOutcome, ConsumerMode, ConsumerPlan, Failure, ReadFrom,
-    SecurityCommand,
+    ClusterSnapshot, Command, CommandOutcome, ConsumerMode, ConsumerPlan, Failure, FailureKind,
+    ReadFrom, SecurityCommand,
 };
 
 use super::file::{Lesson, LessonAcl, LessonAction, LessonRecord, LessonStep};
@@ -292,7 +292,7 @@ fn start_reader(lesson: &Lesson) -> Command {
 }
 
 fn is_denial(failure: &Failure) -> bool {
-    failure.name.starts_with("TOPIC_AUTHORIZATION_FAILED")
+    failure.is(FailureKind::TopicAuthorizationFailed)
 }
 
 impl SnapshotPair<'_> {

@@ -1,8 +1,8 @@
 //! A lesson's use of the schema registry. It has one subject, turns the registry on if it is off, and undoes both.
 
 use klar_inspect::{
-    ClusterSnapshot, Command, CommandOutcome, RegistryCommand, RegistryStatus, SCHEMAS_TOPIC,
-    SchemaSource,
+    ClusterSnapshot, Command, CommandOutcome, FailureKind, RegistryCommand, RegistryStatus,
+    SCHEMAS_TOPIC, SchemaSource,
 };
 
 use super::file::Lesson;
@@ -99,7 +99,7 @@ fn is_refusal(outcome: &CommandOutcome) -> bool {
     outcome
         .result
         .as_ref()
-        .is_err_and(|failure| failure.name == "INCOMPATIBLE_SCHEMA")
+        .is_err_and(|failure| failure.is(FailureKind::IncompatibleSchema))
 }
 
 impl SnapshotPair<'_> {
