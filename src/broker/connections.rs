@@ -8,7 +8,7 @@ use klar_base::ids::{BrokerId, ConnectionId, Time};
 use klar_base::wall_clock::WallTime;
 use klar_inspect::{
     AdvertisedBrokers, ApiUsage, ConnectionEnd, ConnectionHistory, ConnectionSnapshot, Isolation,
-    LoginFailure, MAX_CLOSED_CONNECTIONS, UNKNOWN_TOPIC, one_line,
+    LoginFailure, MAX_CLOSED_CONNECTIONS, one_line,
 };
 use klar_security::{SaslRequestKind, SaslSession};
 use klar_wire::{ApiKey, ErrorCode};
@@ -253,10 +253,10 @@ impl ConnectionRecord {
             |stats: &&mut ApiUsage| (stats.api.as_ref(), stats.version) == (api.name(), version);
         if let Some(stats) = self.api_stats.iter_mut().find(same) {
             stats.errors += 1;
-            stats.last_error = match missing {
-                Some(topic) => Some(format!("{UNKNOWN_TOPIC}{topic}").into()),
-                None => (error != ErrorCode::None).then(|| error.name().into()),
-            };
+            match missing {
+                Some(topic) => stats.set_missing_topic(&topic),
+                None => stats.last_error = (error != ErrorCode::None).then(|| error.name().into()),
+            }
         }
     }
 

@@ -5,6 +5,7 @@
 
 use bytes::Bytes;
 use klar_base::ids::{ConnectionId, Time};
+use klar_inspect::CloseReason;
 use klar_wire::request::{RequestHeader, decode_header};
 use klar_wire::{ApiKey, WireReader};
 
@@ -77,10 +78,9 @@ pub(crate) fn dispatch_request(broker: &mut Broker, now: Time, id: ConnectionId,
     } else if context.api == ApiKey::ApiVersions {
         api_versions::handle_unsupported_version(broker, &context)
     } else {
-        let (name, version) = (context.api.name(), context.version);
-        Ok(Disposition::Close(format!(
-            "{name} has no version {version}"
-        )))
+        let (api, version) = (context.api.name(), context.version);
+        let reason = CloseReason::UnsupportedVersion { api, version };
+        Ok(Disposition::Close(reason.to_string()))
     };
     if is_pipelined && !matches!(result, Ok(Disposition::Parked)) {
         let completed = PipelinedProduce::Completed(Box::new(context), result);
@@ -126,8 +126,9 @@ fn run_handler(
     match handler_for(context.api as i16) {
         Some(handler) => handler.run(broker, context, reader),
         None => {
-            let why = format!("{} is not answered", context.api.name());
-            Ok(Disposition::Close(why))
+            let api = context.api.name();
+            let reason = CloseReason::UnsupportedApi { api };
+            Ok(Disposition::Close(reason.to_string()))
         }
     }
 }

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use klar_base::ids::{BrokerId, ConnectionId, Time};
 use klar_base::plants::{PlantedBug, is_planted};
 use klar_base::wall_clock::WallOffset;
-use klar_inspect::{AuthorizerSettings, EventKind, LoginFailure};
+use klar_inspect::{AuthorizerSettings, CloseReason, EventKind, LoginFailure};
 use klar_state::quorum::QuorumChannel;
 use klar_storage::CleanerRun;
 
@@ -30,7 +30,7 @@ impl Broker {
         let limit = self.node.config_number("max.connections");
         let limit = limit.min(MAX_CONNECTIONS);
         if i64::try_from(self.connections.count()).unwrap_or(i64::MAX) >= limit {
-            let cause = format!("max.connections = {limit} reached");
+            let cause = CloseReason::TooManyConnections { limit }.to_string();
             if let Some(cause) = self.connections.admit_close_event(now, &cause) {
                 let peer = facts.peer.to_string();
                 self.node

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use klar_base::ids::{Offset, Time};
 use klar_inspect::amounts::pluralize;
-use klar_inspect::{Durability, EventKind};
+use klar_inspect::{CloseReason, Durability, EventKind};
 
 use crate::api::delete_records::expire_delete_records;
 use crate::api::produce_acks::expire_produce;
@@ -247,7 +247,7 @@ fn close_idle_connections(broker: &mut Broker, now: Time) {
     }
     for id in broker.connections.idle_since(now.plus_ms(-idle_ms)) {
         if !broker.parked.is_parked(id) {
-            let reason = format!("connections.max.idle.ms = {idle_ms} exceeded");
+            let reason = CloseReason::Idle { limit_ms: idle_ms }.to_string();
             remove_connection(broker, now, id, &reason);
             broker
                 .node

@@ -16,7 +16,8 @@ use super::login_advice::{
 };
 use super::second_dial::remedy;
 use super::{
-    ClusterSnapshot, ConnectionSnapshot, Isolation, ListenerRequirements, ListenerSnapshot,
+    CloseReason, ClusterSnapshot, ConnectionSnapshot, ForeignProtocol, Isolation,
+    ListenerRequirements, ListenerSnapshot,
 };
 
 /// How many closed connections a broker remembers.
@@ -28,9 +29,6 @@ pub const SECOND_DIAL_TIMEOUT_MS: i64 = 5_000;
 
 /// The prefix of an error text that is followed by the name of the missing topic.
 pub const UNKNOWN_TOPIC: &str = "UNKNOWN_TOPIC_OR_PARTITION: ";
-
-/// Part of the close reason for a client whose API version is too old or too new.
-const NO_VERSION: &str = "has no version";
 
 /// The APIs that a client uses only to bootstrap. Any other request counts as real work.
 const BOOTSTRAP_APIS: &[&str] = &[
@@ -75,6 +73,18 @@ pub struct ApiUsage {
     pub last_error: Option<Cow<'static, str>>,
 }
 
+#[doc(hidden)]
+impl ApiUsage {
+    /// Records as the last error that this topic does not exist.
+    pub fn set_missing_topic(&mut self, topic: &str) {
+        self.last_error = Some(format!("{UNKNOWN_TOPIC}{topic}").into());
+    }
+
+    pub fn missing_topic(&self) -> Option<&str> {
+        self.last_error.as_ref()?.strip_prefix(UNKNOWN_TOPIC)
+    }
+}
+
 /// The broker addresses that a Metadata response advertised to a client.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AdvertisedBrokers {
@@ -92,11 +102,22 @@ pub struct ConnectionEnd {
     pub why: String,
 }
 
+#[doc(hidden)]
+impl ConnectionEnd {
+    pub fn reason(&self) -> CloseReason<'_> {
+        CloseReason::parse(&self.why)
+    }
+
+    pub fn is_by_client(&self) -> bool {
+        self.why.is_empty()
+    }
+}
+
 impl ConnectionSnapshot {
     /// Whether the broker closed it, a response had an error, or it sent no request.
     pub fn failed(&self) -> bool {
         let closed = self.contact.ended.as_ref();
-        closed.is_some_and(|end| !end.why.is_empty()) || self.errors > 0 || self.requests == 0
+        closed.is_some_and(|end| !end.is_by_client()) || self.errors > 0 || self.requests == 0
     }
 
     /// Whether this is probably another broker whose first request has not arrived yet: it comes from the broker's own
@@ -107,7 +128,7 @@ impl ConnectionSnapshot {
         self.requests == 0
             && self.client_id.is_empty()
             && self.host() == host
-            && ended.is_none_or(|end| end.why.is_empty())
+            && ended.is_none_or(ConnectionEnd::is_by_client)
     }
 
     /// Whether it cannot be another broker's, whatever its client id is. Brokers never log in or name their software,
@@ -335,8 +356,7 @@ fn missing_topics(
     exists: impl Fn(&str) -> bool,
 ) -> Vec<String> {
     let asked = connections.iter().flat_map(|c| &c.contact.asked);
-    let errors = asked.filter_map(|asked| asked.last_error.as_deref());
-    let topics = errors.filter_map(|error| error.strip_prefix(UNKNOWN_TOPIC));
+    let topics = asked.filter_map(ApiUsage::missing_topic);
     let missing: BTreeSet<&str> = topics.filter(|topic| !exists(topic)).collect();
     missing.into_iter().map(str::to_owned).collect()
 }
@@ -344,14 +364,16 @@ fn missing_topics(
 /// Whether the connection got a response to anything other than a bootstrap request.
 fn did_real_work(connection: &ConnectionSnapshot) -> bool {
     let ended = connection.contact.ended.as_ref();
-    let refused = |asked: &ApiUsage| {
-        let version = format!("{} has no version {}", asked.api, asked.version);
-        let api = format!("{} is not answered", asked.api);
-        u64::from(ended.is_some_and(|end| end.why == version || end.why == api))
+    let refused = |asked: &ApiUsage| match ended.map(ConnectionEnd::reason) {
+        Some(CloseReason::UnsupportedVersion { api, version }) => {
+            api == asked.api && version == asked.version
+        }
+        Some(CloseReason::UnsupportedApi { api }) => api == asked.api,
+        _ => false,
     };
     let mut asked = connection.contact.asked.iter();
     asked.any(|asked| {
-        !BOOTSTRAP_APIS.contains(&asked.api.as_ref()) && asked.requests > refused(asked)
+        !BOOTSTRAP_APIS.contains(&asked.api.as_ref()) && asked.requests > u64::from(refused(asked))
     })
 }
 
@@ -383,7 +405,7 @@ fn close_reasons(connections: &[&ConnectionSnapshot]) -> Vec<(String, usize)> {
     {
         match reasons.iter_mut().find(|(why, _)| *why == end.why) {
             Some((_, times)) => *times += 1,
-            None if end.why.is_empty() => {}
+            None if end.is_by_client() => {}
             None => reasons.push((end.why.clone(), 1)),
         }
     }
@@ -399,13 +421,18 @@ fn classify(
     if connections.iter().any(|c| did_real_work(c)) {
         let failed = diagnosis.asked.iter().any(|asked| asked.errors > 0);
         let closed = connections.last().and_then(|c| c.contact.ended.as_ref());
-        return match closed.is_some_and(|end| !end.why.is_empty()) && diagnosis.open == 0 {
+        return match closed.is_some_and(|end| !end.is_by_client()) && diagnosis.open == 0 {
             true => ClientFinding::Refused,
             false if failed => ClientFinding::Errors,
             false => ClientFinding::Fine,
         };
     }
-    let too_old = |(why, _): &(String, usize)| why.contains(NO_VERSION);
+    let too_old = |(why, _): &(String, usize)| {
+        matches!(
+            CloseReason::parse(why),
+            CloseReason::UnsupportedVersion { .. }
+        )
+    };
     if diagnosis.open == 0 && !diagnosis.closed.is_empty() || diagnosis.closed.iter().any(too_old) {
         return ClientFinding::Refused;
     }
@@ -455,7 +482,7 @@ fn explain(
         ),
         ClientFinding::Refused => {
             let why = diagnosis.closed.first().map_or("", |(why, _)| why.as_str());
-            (format!("{first} and was rejected: {why}."), remedy_for_close(why, needs, listeners))
+            (format!("{first} and was rejected: {why}."), remedy_for_close(CloseReason::parse(why), needs, listeners))
         }
         ClientFinding::MissingTopic => (
             format!(
@@ -504,11 +531,11 @@ fn advertised_addresses(diagnosis: &ClientDiagnosis) -> String {
 
 /// The remedy for a close reason.
 fn remedy_for_close(
-    why: &str,
+    reason: CloseReason<'_>,
     needs: &ListenerRequirements,
     listeners: &[ListenerSnapshot],
 ) -> String {
-    if why.contains("TLS") && !needs.protocol.has_tls() {
+    if reason == CloseReason::ForeignProtocol(ForeignProtocol::Tls) && !needs.protocol.has_tls() {
         let settings = required_settings(needs);
         let other = match listeners.iter().find(|one| one.security.protocol.has_tls()) {
             Some(listener) => format!(
@@ -520,18 +547,19 @@ fn remedy_for_close(
         };
         return format!("This listener has no TLS. {settings} Or connect to {other}.");
     }
-    let remedy = if why.contains("HTTP") {
-        "This is a browser or another HTTP client. This port serves only Kafka clients."
-    } else if why.contains(NO_VERSION) {
-        "Use a newer client. Like Apache Kafka 4, klar does not support clients older than 2.1."
-    } else if why.contains("is not answered") {
-        "Use a client that checks ApiVersions and sends only supported requests, or avoid that request."
-    } else if why.contains("max.connections") || why.contains("connections are open") {
-        "Close connections, or raise max.connections."
-    } else if why.contains("connections.max.idle.ms") {
-        "Nothing to fix: clients reconnect when they need to."
-    } else {
-        "Check that it uses the Kafka protocol, and that no proxy alters the traffic."
+    let remedy = match reason {
+        CloseReason::ForeignProtocol(ForeignProtocol::Http | ForeignProtocol::Http2) => {
+            "This is a browser or another HTTP client. This port serves only Kafka clients."
+        }
+        CloseReason::UnsupportedVersion { .. } => {
+            "Use a newer client. Like Apache Kafka 4, klar does not support clients older than 2.1."
+        }
+        CloseReason::UnsupportedApi { .. } => {
+            "Use a client that checks ApiVersions and sends only supported requests, or avoid that request."
+        }
+        CloseReason::TooManyConnections { .. } => "Close connections, or raise max.connections.",
+        CloseReason::Idle { .. } => "Nothing to fix: clients reconnect when they need to.",
+        _ => "Check that it uses the Kafka protocol, and that no proxy alters the traffic.",
     };
     remedy.to_owned()
 }
@@ -819,7 +847,7 @@ mod tests {
     #[test]
     fn a_missing_topic_is_named() {
         let mut one = connection(1, 1, 9_000, &["ApiVersions", "Metadata"]);
-        one.contact.asked[1].last_error = Some(format!("{UNKNOWN_TOPIC}ordres").into());
+        one.contact.asked[1].set_missing_topic("ordres");
         one.contact.asked[1].errors = 1;
         let diagnosis = check(vec![one.clone()], vec![]);
         assert_eq!(diagnosis.finding, ClientFinding::MissingTopic);

@@ -17,6 +17,7 @@ mod aliases;
 pub mod amounts;
 mod availability;
 mod check;
+mod close_reason;
 mod command;
 mod consumers;
 mod contents;
@@ -66,6 +67,8 @@ pub use aliases::*;
 pub use availability::{AvailabilityCheck, PartitionAvailability};
 #[doc(hidden)]
 pub use check::*;
+#[doc(hidden)]
+pub use close_reason::{CloseReason, ForeignProtocol};
 pub use command::*;
 pub use consumers::*;
 pub use contents::*;

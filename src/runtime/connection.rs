@@ -15,7 +15,7 @@ use bytes::Bytes;
 use klar_base::ids::ConnectionId;
 use klar_broker::ConnectionIdentity;
 use klar_inject::FaultAction;
-use klar_inspect::{LoginFailure, RequestEnding};
+use klar_inspect::{CloseReason, LoginFailure, RequestEnding};
 use tokio::time::timeout;
 
 use super::driver::{BrokerDown, BrokerDriver};
@@ -42,7 +42,7 @@ enum DisconnectReason {
     ClientLeft,
     #[error("writing the response failed: {0}")]
     Write(io::Error),
-    #[error("rule {0} closed the connection")]
+    #[error("{}", CloseReason::Injected { rule: *.0 })]
     Injected(u64),
     #[error("delayed requests already hold {} MiB", MAX_DELAYED_BYTES >> 20)]
     TooManyDelayed,

@@ -9,6 +9,7 @@ use std::io;
 use std::rc::Rc;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
+use klar_inspect::{CloseReason, ForeignProtocol};
 use tokio::time::Instant;
 
 use super::budget::{BudgetLease, FrameBudget};
@@ -49,8 +50,8 @@ pub enum FrameReadError {
     Closed,
     #[error("the client closed the connection in the middle of a request of {declared} bytes")]
     ClosedMidFrame { declared: usize },
-    #[error("it used {0}, but this port expects the Kafka protocol")]
-    ForeignProtocol(&'static str),
+    #[error("{}", CloseReason::ForeignProtocol(*.0))]
+    ForeignProtocol(ForeignProtocol),
     #[error("it declared a request of {declared} bytes, the limit is {limit}")]
     TooLong { declared: i64, limit: usize },
     #[error("it stalled in a request of {declared} bytes for {} s", FRAME_STALL_TIMEOUT.as_secs())]
@@ -254,8 +255,8 @@ impl FrameReader {
     ) -> Result<usize, FrameReadError> {
         let prefix = [bytes[0], bytes[1], bytes[2], bytes[3]];
         if !self.protocol_checked && read_context.kind == FrameKind::Requests {
-            if let Some(name) = foreign_protocol(prefix) {
-                return Err(FrameReadError::ForeignProtocol(name));
+            if let Some(protocol) = foreign_protocol(prefix) {
+                return Err(FrameReadError::ForeignProtocol(protocol));
             }
             self.protocol_checked = true;
         }

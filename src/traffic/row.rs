@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use klar_base::ids::{Offset, PartitionIndex};
 use klar_inspect::{
-    InjectedFault, MAX_TRACED_PARTITIONS, RequestEnding, TracedError, TracedPartition,
+    CloseReason, InjectedFault, MAX_TRACED_PARTITIONS, RequestEnding, TracedError, TracedPartition,
     TracedRequest,
 };
 use klar_wire::{ApiKey, ErrorCode};
@@ -106,8 +106,7 @@ pub(crate) fn is_closed_by_rule(row: &TracedRequest) -> bool {
     else {
         return false;
     };
-    // This is the runtime's `DisconnectReason::Injected`.
-    *reason == format!("rule {} closed the connection", hit.rule)
+    CloseReason::parse(reason) == CloseReason::Injected { rule: hit.rule }
 }
 
 /// Whether a rule put this error into the response.
