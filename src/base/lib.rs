@@ -3,10 +3,11 @@
 //! `ids` gives offsets, epochs, ids and times a type each, and `wall_clock` relates cluster time to the machine's clock.
 //! `links` describes network faults between brokers as data, and `typed_time` parses the times that users type. `plants`
 //! holds the planted bugs. They are enabled by a Cargo feature and never by configuration, so a build that serves clients
-//! cannot contain one.
+//! cannot contain one. `event_cause` has the causes that a log or the cluster reports and the window tells apart.
 
 #![deny(clippy::disallowed_methods, clippy::disallowed_types)]
 
+pub mod event_cause;
 pub mod ids;
 pub mod links;
 pub mod plants;

@@ -1,5 +1,6 @@
 //! The events that a cluster reports, each with its cause.
 
+use klar_base::event_cause::EventCause;
 use klar_base::ids::{
     BrokerEpoch, BrokerId, LeaderEpoch, Offset, PartitionIndex, ProducerEpoch, ProducerId, Time,
 };
@@ -8,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use super::snapshot::Durability;
 
 /// The cause of an [`EventKind::BrokerKilled`] that was part of a power loss of the whole cluster.
-pub const POWER_LOSS_CAUSE: &str = "the plug was pulled";
+pub const POWER_LOSS_CAUSE: &str = EventCause::POWER_LOSS_TEXT;
 
 /// One entry in the cluster's event log.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

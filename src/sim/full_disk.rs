@@ -8,7 +8,7 @@ use std::path::Path;
 
 use klar_base::ids::BrokerId;
 use klar_broker::FATAL_STOP_PREFIX;
-use klar_storage::{Disk as _, RESERVE_FILE};
+use klar_storage::{Disk as _, RESERVE_FILE, ReservingDisk};
 use rand::Rng as _;
 use rand::seq::IndexedRandom as _;
 
@@ -63,7 +63,7 @@ pub(super) fn plan(schedule: &mut SimSchedule, profile: &SimProfile, first_ms: i
 
 /// Whether a broker that panicked with this message was right to stop. A full disk is no reason.
 pub(super) fn is_justified_stop(message: &str) -> bool {
-    message.starts_with(FATAL_STOP_PREFIX) && !message.contains(" is full")
+    message.starts_with(FATAL_STOP_PREFIX) && !ReservingDisk::is_full_disk_message(message)
 }
 
 impl SimFault {

@@ -6,6 +6,7 @@
 
 use std::path::{Path, PathBuf};
 
+use klar_base::event_cause::EventCause;
 use klar_base::ids::Offset;
 use klar_base::plants::{PlantedBug, is_planted};
 use klar_base::wall_clock::WallTime;
@@ -204,9 +205,9 @@ impl SegmentList {
             let reason = if summary.end <= log_start && !last {
                 "below the log start".to_owned()
             } else if by_age && segment.is_older_than(cutoff_ms) {
-                format!("retention.ms = {} passed", config.retention_ms)
+                EventCause::RetentionTime(config.retention_ms).to_string()
             } else if by_size >= 0 && size >= by_size as u64 {
-                format!("retention.bytes = {by_size} reached")
+                EventCause::RetentionSize(by_size).to_string()
             } else {
                 break;
             };

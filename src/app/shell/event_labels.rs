@@ -1,5 +1,6 @@
 //! The labels of events on the expanded timeline. An event's full sentence comes from `klar-inspect`.
 
+use klar_base::event_cause::EventCause;
 use klar_base::ids::BrokerId;
 use klar_inspect::{ClusterEvent, EventKind};
 
@@ -77,7 +78,9 @@ pub fn short_label(event: &ClusterEvent) -> String {
         PartitionsAdded { to, .. } => format!("{place} has {to} partitions"),
         ConfigChanged { key, .. } => format!("{place} {key}"),
         SegmentRolled { .. } => format!("{place} new segment"),
-        SegmentsDeleted { cause, .. } if cause.contains("retention.") => {
+        SegmentsDeleted { cause, .. }
+            if EventCause::parse(cause).is_some_and(EventCause::is_retention) =>
+        {
             format!("{place} retention")
         }
         SegmentsDeleted { log_start, .. } => format!("{place} starts at {log_start}"),

@@ -454,7 +454,7 @@ fn events(now_ms: i64) -> Vec<Arc<ClusterEvent>> {
                 partition: PartitionIndex(1),
                 log_start: Offset(128),
                 bytes: 18_420,
-                cause: "older than retention.ms".into(),
+                cause: "retention.ms = 1000 passed".into(),
             },
         ),
         (

@@ -17,6 +17,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 pub use fault::{FaultKind, TrackedFault};
+use klar_base::event_cause::EventCause;
 use klar_base::ids::{BrokerId, Time};
 pub use losses::LostRange;
 pub use phrases::{format_elapsed, list};
@@ -36,7 +37,7 @@ pub use self::{
 };
 /// The earlier name of [`count`](super::amounts::count).
 pub use super::amounts::count as grouped;
-use super::{ClusterEvent, ClusterSnapshot, EventKind, POWER_LOSS_CAUSE};
+use super::{ClusterEvent, ClusterSnapshot, EventKind};
 
 /// The most faults that are kept. A new one replaces the oldest.
 pub const FAULTS_KEPT: usize = 16;
@@ -181,7 +182,9 @@ impl FaultTracker {
     ) -> Option<(FaultKind, BrokerId, Time)> {
         let own = |kind| Some((kind, event.broker?, event.time));
         match &event.kind {
-            EventKind::BrokerKilled { cause } if cause == POWER_LOSS_CAUSE => {
+            EventKind::BrokerKilled { cause }
+                if EventCause::parse(cause) == Some(EventCause::PowerLoss) =>
+            {
                 let last = self
                     .faults
                     .pop_back_if(|fault| fault.is_power_loss_in_progress());

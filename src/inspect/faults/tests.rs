@@ -5,8 +5,9 @@ use klar_base::ids::{BrokerEpoch, ConnectionId, LeaderEpoch, Offset, PartitionIn
 use super::*;
 use crate::{
     Acks, BrokerSnapshot, BrokerState, ConfigValue, Durability, InFlightRequest, LinkSnapshot,
-    PartitionSnapshot, ProducerPlan, ProducerSettings, ProducerSnapshot, QuorumReplica,
-    QuorumSnapshot, ReplicaSnapshot, ReplicaState, Requester, TopicSnapshot, WaitReason,
+    POWER_LOSS_CAUSE, PartitionSnapshot, ProducerPlan, ProducerSettings, ProducerSnapshot,
+    QuorumReplica, QuorumSnapshot, ReplicaSnapshot, ReplicaState, Requester, TopicSnapshot,
+    WaitReason,
 };
 
 const DEAD: i32 = 2;

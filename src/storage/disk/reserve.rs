@@ -109,6 +109,11 @@ impl ReservingDisk {
         }
     }
 
+    /// Whether a message quotes the [`ReservingDisk::problem`] of a full disk. A panic carries nothing but its text.
+    pub fn is_full_disk_message(message: &str) -> bool {
+        message.contains(" is full")
+    }
+
     /// Whether [`ReservingDisk::problem`] has changed since the last call.
     pub fn take_problem_changed(&mut self) -> bool {
         std::mem::replace(&mut self.reported_condition, self.condition) != self.condition
@@ -386,6 +391,7 @@ mod tests {
         assert_eq!(disk.reserve_bytes(), left);
         let refused = write(&mut disk, RECORDS, 1).unwrap_err().to_string();
         assert!(refused.starts_with("the disk that holds /d is full"));
+        assert!(ReservingDisk::is_full_disk_message(&refused));
         write(&mut disk, METADATA, left / 2 + 1).unwrap_err();
         assert_eq!(disk.reserve_bytes(), left, "a large write gets nothing");
     }

@@ -1,0 +1,64 @@
+//! The causes of events on which code decides.
+//!
+//! An event holds its cause as text, and may come from an older klar or a recording. `Display` writes that text and
+//! [`EventCause::parse`] reads it. When a wording changes, `parse` keeps the old one.
+
+use std::fmt;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum EventCause {
+    /// A broker was killed as part of a power loss of the whole cluster.
+    PowerLoss,
+    /// Segments were older than `retention.ms`.
+    RetentionTime(i64),
+    /// A log was larger than `retention.bytes`.
+    RetentionSize(i64),
+}
+
+impl fmt::Display for EventCause {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::PowerLoss => f.write_str(Self::POWER_LOSS_TEXT),
+            Self::RetentionTime(ms) => write!(f, "retention.ms = {ms} passed"),
+            Self::RetentionSize(bytes) => write!(f, "retention.bytes = {bytes} reached"),
+        }
+    }
+}
+
+impl EventCause {
+    /// The library exports this text.
+    pub const POWER_LOSS_TEXT: &str = "the plug was pulled";
+
+    /// `None` for a cause that is only shown.
+    pub fn parse(text: &str) -> Option<EventCause> {
+        match text.split(' ').collect::<Vec<_>>()[..] {
+            ["retention.ms", "=", ms, "passed"] => ms.parse().ok().map(Self::RetentionTime),
+            ["retention.bytes", "=", bytes, "reached"] => {
+                bytes.parse().ok().map(Self::RetentionSize)
+            }
+            _ => (text == Self::POWER_LOSS_TEXT).then_some(Self::PowerLoss),
+        }
+    }
+
+    pub fn is_retention(self) -> bool {
+        matches!(self, Self::RetentionTime(_) | Self::RetentionSize(_))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::EventCause::{self, *};
+
+    #[test]
+    fn the_released_texts_are_read_and_so_is_the_present_one() {
+        for (text, cause) in [
+            ("the plug was pulled", PowerLoss),
+            ("retention.ms = 1000 passed", RetentionTime(1_000)),
+            ("retention.bytes = 0 reached", RetentionSize(0)),
+        ] {
+            assert_eq!(EventCause::parse(text), Some(cause));
+            assert_eq!(EventCause::parse(&cause.to_string()), Some(cause));
+        }
+        assert_eq!(EventCause::parse("requested by retention.job"), None);
+    }
+}
