@@ -165,16 +165,11 @@ impl FileEncoder {
         }
         let (key, value, headers) = (&mut record.key, &mut record.value, &mut record.headers);
         let encoded = self.encoders.encode(key, value, headers);
-        encoded.map_err(|failure| RecordFormatError {
-            line: record.line,
-            column: None,
-            found: String::new(),
-            why: failure.what,
-            remedy: match self.table {
-                Some(_) => "correct it, or ignore a column that the schema lacks".into(),
-                None => "correct it".into(),
-            },
-        })
+        let remedy = match self.table {
+            Some(_) => "correct it, or ignore a column that the schema lacks",
+            None => "correct it",
+        };
+        encoded.map_err(|failure| RecordFormatError::new("", failure.what, remedy).at(record.line))
     }
 }
 

@@ -42,7 +42,7 @@ pub use encoders::{
 };
 pub use fields::FieldRules;
 use klar_base::ids::PartitionIndex;
-pub use mapping::{SINGLE_COLUMN_USES, UNKNOWN_KEY};
+pub use mapping::SINGLE_COLUMN_USES;
 pub use names::BASE64_SUFFIX;
 pub use options::{
     ColumnOptions, FileReadOptions, NamedFileFormat, parse_file_format, parse_separator,
@@ -95,24 +95,31 @@ pub struct RecordFormatError {
     pub line: u64,
     pub column: Option<String>,
     /// The text in question, shortened; may be empty.
-    pub found: String,
+    pub found: Box<str>,
     /// The text that follows `found` in the message, such as "is not a number".
     pub why: String,
     pub remedy: String,
+    /// Whether an object that must be exactly a record has another key.
+    pub is_unknown_key: bool,
 }
 
 impl RecordFormatError {
-    fn new(found: &str, why: impl Into<String>, remedy: impl Into<String>) -> RecordFormatError {
+    pub fn new(
+        found: &str,
+        why: impl Into<String>,
+        remedy: impl Into<String>,
+    ) -> RecordFormatError {
         RecordFormatError {
             line: 0,
             column: None,
-            found: excerpt(found),
+            found: excerpt(found).into(),
             why: why.into(),
             remedy: remedy.into(),
+            is_unknown_key: false,
         }
     }
 
-    fn at(mut self, line: u64) -> RecordFormatError {
+    pub fn at(mut self, line: u64) -> RecordFormatError {
         self.line = line;
         self
     }

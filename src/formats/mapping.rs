@@ -16,8 +16,6 @@ use super::{FileRecord, RecordFormatError, json, names};
 /// The roles that at most one column can have. A timestamp may be split into date and time columns.
 pub const SINGLE_COLUMN_USES: [ColumnUse; 3] =
     [ColumnUse::Key, ColumnUse::Value, ColumnUse::Partition];
-/// The beginning of the error about a member that a start file's records do not have.
-pub const UNKNOWN_KEY: &str = "unknown key";
 
 /// The name of a header, and its value.
 pub type RawHeader = (Vec<u8>, Option<Vec<u8>>);
@@ -211,9 +209,12 @@ impl ColumnMapping {
             return Ok(MappedColumn::new(name, ColumnUse::Ignored, true));
         }
         if self.is_exact {
-            let why = format!("{UNKNOWN_KEY} `{}`", super::excerpt(name));
+            let why = format!("unknown key `{}`", super::excerpt(name));
             let remedy = "a record has key, value, headers, partition and timestamp";
-            return Err(RecordFormatError::new("", why, remedy));
+            return Err(RecordFormatError {
+                is_unknown_key: true,
+                ..RecordFormatError::new("", why, remedy)
+            });
         }
         let is = match (self.has_value, self.dump) {
             (false, _) => Some(ColumnUse::Member),

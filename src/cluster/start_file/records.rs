@@ -4,8 +4,8 @@ use std::path::{Path, PathBuf};
 
 use klar_base::ids::{PartitionIndex, partition_for_key};
 use klar_formats::{
-    ColumnOptions, FileReadOptions, FileRecord, PreparedReader, RecordReader, UNKNOWN_KEY,
-    exact_record, reader_by_name,
+    ColumnOptions, FileReadOptions, FileRecord, PreparedReader, RecordReader, exact_record,
+    reader_by_name,
 };
 use klar_inspect::{Compression, DateOrder, FileReadSettings};
 use serde::Deserialize;
@@ -237,9 +237,7 @@ impl<'a> RecordsLoader<'a> {
             first_wrong = first_wrong.or(chunk.first_invalid);
             match chunk.end {
                 None => {}
-                Some(ReadEnd::InvalidRecord(refusal))
-                    if refusal.error.why.starts_with(UNKNOWN_KEY) =>
-                {
+                Some(ReadEnd::InvalidRecord(refusal)) if refusal.error.is_unknown_key => {
                     return Err(format!(
                         "{}. To import other objects, write records = {{ file = {name:?} }}",
                         refusal.error

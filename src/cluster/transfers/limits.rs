@@ -296,13 +296,7 @@ fn stored_codec(compression_type: &str) -> Option<CompressionCodec> {
 }
 
 fn rejection(name: &str, record: &FileRecord, why: String, remedy: String) -> RejectedRecord {
-    let error = RecordFormatError {
-        line: record.line,
-        column: None,
-        found: String::new(),
-        why,
-        remedy,
-    };
+    let error = RecordFormatError::new("", why, remedy).at(record.line);
     let name = name.into();
     RejectedRecord { name, error }
 }
