@@ -10,8 +10,8 @@ use std::sync::Arc;
 use klar_base::ids::Time;
 use klar_base::wall_clock::WallTime;
 use klar_inspect::{
-    ClusterSnapshot, Command, CommandId, ConnectionSnapshot, ConsumerSnapshot, ProducerSnapshot,
-    ShareCommand, SnapshotFocus, TopicSnapshot, VisibleRows, shell_word,
+    ClusterSnapshot, Command, CommandId, CommandProperty, ConnectionSnapshot, ConsumerSnapshot,
+    ProducerSnapshot, SnapshotFocus, TopicSnapshot, VisibleRows, shell_word,
 };
 use klar_source::SourceCapabilities;
 use klar_source::recording::SnapshotRecording;
@@ -85,48 +85,12 @@ impl<'a> ViewContext<'a> {
 impl ViewContext<'_> {
     /// Queues a command. Its outcome is shown as a notice; `None` (with a notice) when the queue is full.
     pub fn send(&mut self, command: Command) -> Option<CommandId> {
-        let unwrapped = match &command {
-            Command::Encode { records, .. } => records,
-            other => other,
-        };
         // A deletion that can be undone is confirmed by its undo chip.
-        let verbosity = match unwrapped {
-            Command::DeleteTopic { now: false, .. } if self.abilities.undo_delete => NoticePolicy::FailuresOnly,
-            // The consumer's state shows the result.
-            Command::PauseConsumer { .. }
-            | Command::ResumeConsumer { .. }
-            | Command::CrashConsumer { .. }
-            | Command::StopConsumer { .. }
-            // The producer's numbers show the result.
-            | Command::EndTransaction { .. } => NoticePolicy::FailuresOnly,
-            // The diagram and the consumer's state show the result.
-            Command::Share(share) if matches!(**share, ShareCommand::Acknowledge { .. } | ShareCommand::SetBehaviour { .. }) => NoticePolicy::FailuresOnly,
-            // The transfer's status line shows its progress.
-            Command::ImportRecords(_)
-            | Command::ImportTransaction { .. }
-            | Command::ExportRecords(_)
-            | Command::ExportIsolated { .. }
-            | Command::ExportDecoded { .. }
-            | Command::CancelTransfer { .. } => NoticePolicy::FailuresOnly,
-            // The broker's card and the fault's card show the result.
-            Command::KillBroker { .. }
-            | Command::StopBroker { .. }
-            | Command::RestartBroker { .. }
-            | Command::PauseBroker { .. }
-            | Command::ResumeBroker { .. }
-            | Command::CutLink { .. }
-            | Command::SlowLink { .. }
-            | Command::HealLink { .. }
-            | Command::HealLinks => NoticePolicy::FailuresOnly,
-            // The Traffic view shows the result, and the banner of armed rules.
-            Command::Traffic(_) | Command::RemoveInjection { .. } => NoticePolicy::FailuresOnly,
-            // The time banner shows the result, and the timeline shows which messages were released.
-            Command::SlowTime { .. }
-            | Command::PauseTime
-            | Command::ResumeTime
-            | Command::Step
-            | Command::FreezeReplication
-            | Command::ThawReplication => NoticePolicy::FailuresOnly,
+        let verbosity = match &command {
+            Command::DeleteTopic { now: false, .. } if self.abilities.undo_delete => {
+                NoticePolicy::FailuresOnly
+            }
+            quiet if quiet.is(CommandProperty::Quiet) => NoticePolicy::FailuresOnly,
             _ => NoticePolicy::Always,
         };
         if let Some(id) = self.duplicate_of(&command) {

@@ -19,6 +19,7 @@ mod availability;
 mod check;
 mod close_reason;
 mod command;
+mod command_table;
 mod consumers;
 mod contents;
 mod copying;
@@ -70,6 +71,8 @@ pub use check::*;
 #[doc(hidden)]
 pub use close_reason::{CloseReason, ForeignProtocol};
 pub use command::*;
+#[doc(hidden)]
+pub use command_table::{CommandEffect, CommandProperty};
 pub use consumers::*;
 pub use contents::*;
 #[doc(hidden)]

@@ -10,7 +10,7 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 
 use egui::accesskit::{Action, Role};
 use egui::{Context, Event, FullOutput, Id, LayerId, Plugin, Pos2, RawInput, Ui, UiBuilder, vec2};
-use klar_inspect::{AcknowledgeType, ClusterSnapshot, Command, CommandId, ShareCommand};
+use klar_inspect::{ClusterSnapshot, Command, CommandId, CommandProperty};
 
 /// How long after a click its position is guarded, in seconds.
 const GUARD_S: f64 = 1.0;
@@ -230,7 +230,7 @@ impl DuplicateCommandFilter {
 
     /// A copy of a command that is about to be sent, or `None` if every click should send it again.
     pub fn copy_to_remember(&self, command: &Command) -> Option<Command> {
-        (!is_repeatable(command)).then(|| command.clone())
+        (!command.is(CommandProperty::Repeatable)).then(|| command.clone())
     }
 
     /// Remembers what was sent.
@@ -239,28 +239,6 @@ impl DuplicateCommandFilter {
             self.newest = Some((command, id, now));
         }
     }
-}
-
-/// Whether every click should send the command again: one more record, step or page.
-fn is_repeatable(command: &Command) -> bool {
-    use Command::{BrowseMore, FindOffsets, ListMoves, PauseBrowse, Produce, SearchRecords, Step};
-    if let Command::Encode { records, .. } = command {
-        return is_repeatable(records);
-    }
-    if let Command::Share(share) = command {
-        // A rejected record is gone for good, so a double click rejects only one.
-        return matches!(**share, ShareCommand::Acknowledge { how, .. } if how != AcknowledgeType::Reject);
-    }
-    matches!(
-        command,
-        Produce(_)
-            | Step
-            | SearchRecords(_)
-            | BrowseMore
-            | PauseBrowse
-            | FindOffsets { .. }
-            | ListMoves
-    )
 }
 
 #[cfg(test)]

@@ -1,13 +1,16 @@
 //! What a command would destroy on a remote cluster: the name to type, and the state before and after.
 //!
-//! A command that is not listed as harmless counts as destructive, so a new one cannot slip through.
+//! A destructive command that has no preview of its own gets a general one, so a new one cannot slip through.
 
 mod schemas;
 mod security;
 mod share_groups;
 
 use klar_base::ids::{BrokerId, Offset, PartitionIndex};
-use klar_inspect::{ClusterSnapshot, Command, FactKind, PartitionSnapshot, ResetRow};
+use klar_inspect::{
+    ClusterSnapshot, Command, CommandProperty, FactKind, PartitionSnapshot, RegistryCommand,
+    ResetRow,
+};
 
 pub use self::schemas::SOFT_DELETE_WARNING;
 use super::any_group::AnyGroup;
@@ -55,7 +58,9 @@ pub enum ConfirmedResourceKind {
 pub fn preview(snapshot: &ClusterSnapshot, command: &Command) -> Option<DestructivePreview> {
     use Command::*;
     let cluster = &snapshot.remote.as_ref()?.name;
+    let registry = snapshot.registry.as_deref();
     Some(match command {
+        _ if !command.is(CommandProperty::Destructive) => return None,
         DeleteTopic { name, .. } => delete_topic(snapshot, name),
         EmptyTopic { name } => empty_topic(snapshot, name),
         AlterTopic { name, configs } => {
@@ -97,10 +102,16 @@ pub fn preview(snapshot: &ClusterSnapshot, command: &Command) -> Option<Destruct
             transactional_id, ..
         } => fence(snapshot, transactional_id),
         Encode { records, .. } => preview(snapshot, records)?,
-        Registry(command) => schemas::preview(snapshot.registry.as_deref(), cluster, command)?,
+        Registry(RegistryCommand::SetCompatibility { subject, level }) => {
+            schemas::weaken_level(registry, cluster, subject.as_deref(), *level)?
+        }
+        Registry(RegistryCommand::Delete {
+            subject,
+            version,
+            permanent,
+        }) => schemas::delete(registry, subject, *version, *permanent),
         Security(command) => security::preview(&snapshot.security, cluster, command)?,
         Share(command) => share_groups::preview(snapshot, command)?,
-        harmless if is_harmless(harmless) => return None,
         _ => DestructivePreview {
             action_label: "Change cluster",
             resource_kind: ConfirmedResourceKind::Cluster,
@@ -109,41 +120,6 @@ pub fn preview(snapshot: &ClusterSnapshot, command: &Command) -> Option<Destruct
             rows: Vec::new(),
         },
     })
-}
-
-/// Whether the command only reads, only adds, or concerns only klar's built-in clients.
-fn is_harmless(command: &Command) -> bool {
-    use Command::*;
-    matches!(
-        command,
-        Unlock { .. }
-            | Browse(_)
-            | SearchRecords(_)
-            | SetTopicFormats { .. }
-            | ExportDecoded { .. }
-            | BrowseMore
-            | PauseBrowse
-            | StopBrowse
-            | FindOffsets { .. }
-            | ListMoves
-            | Traffic(_)
-            | ExportRecords(_)
-            | ExportIsolated { .. }
-            | ImportRecords(_)
-            | CancelTransfer { .. }
-            | CreateTopic { .. }
-            | AddPartitions { .. }
-            | ElectLeader { unclean: false, .. }
-            | CancelMove { .. }
-            | Produce(_)
-            | StartProducer(_)
-            | EndTransaction { .. }
-            | StopProducer { .. }
-            | PauseConsumer { .. }
-            | ResumeConsumer { .. }
-            | CrashConsumer { .. }
-            | StopConsumer { .. }
-    )
 }
 
 fn row(what: impl Into<String>, before: Option<String>, after: impl Into<String>) -> [String; 3] {

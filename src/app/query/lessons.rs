@@ -60,7 +60,7 @@ impl LessonObstacle {
                 can_override: false,
             });
         }
-        let is_disruptive = lesson.is_disruptive();
+        let is_disruptive = lesson.is_disruptive;
         let running = available_brokers(snapshot);
         if lacks_brokers(snapshot) {
             let there = match running {

@@ -8,14 +8,16 @@ use klar_base::ids::Time;
 use klar_base::wall_clock::WallTime;
 use klar_client::ClientMachine as _;
 use klar_formats::RecordEncoders;
-use klar_inspect::{ClusterSnapshot, Command, CommandId, Failure, PaceSnapshot, RemoteState};
+use klar_inspect::{
+    ClusterSnapshot, Command, CommandEffect, CommandId, Failure, PaceSnapshot, RemoteState,
+};
 use klar_runtime::ClusterClock;
 use klar_survey::Survey;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 
 use super::RemoteClusterConfig;
-use super::lock::{CommandEffect, WriteLock, command_effect, local_only_failure};
+use super::lock::{WriteLock, local_only_failure};
 use crate::browse::{SearchPlan, TopicQueue};
 use crate::command_result::CommandResult;
 use crate::commands::{BrowseCommand, ClientCommand, CommandRunner};
@@ -282,7 +284,7 @@ impl RemoteLoop {
     }
 
     fn run_command(&mut self, now: Time, id: CommandId, mut command: Command) {
-        let effect = command_effect(&command);
+        let effect = command.effect();
         if let Err(failure) = self.check_is_open().and(self.lock.check(now, effect)) {
             return self.complete_command(now, CommandResult::failed(id, failure));
         }

@@ -1,17 +1,7 @@
 //! The write lock of a remote cluster. Every command that writes is rejected until the user unlocks the cluster.
 
 use klar_base::ids::Time;
-use klar_inspect::{Command, Failure, MAX_UNLOCKED_MIN, RegistryCommand, SecurityCommand};
-
-/// What a command does to a cluster.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum CommandEffect {
-    /// The command only reads, or stops something that klar started.
-    Reads,
-    Writes,
-    /// The command needs brokers that run inside this program.
-    LocalOnly,
-}
+use klar_inspect::{CommandEffect, Failure, MAX_UNLOCKED_MIN};
 
 #[derive(Default)]
 pub struct WriteLock {
@@ -62,107 +52,6 @@ pub fn local_only_failure() -> Failure {
         name: "NOT_KLARS_CLUSTER".into(),
         what: "this works only on brokers that klar runs itself".into(),
         what_to_do: "Try it on klar's own cluster.".into(),
-    }
-}
-
-fn registry_effect(command: &RegistryCommand) -> CommandEffect {
-    use RegistryCommand::*;
-    match command {
-        ConfirmAddress { .. } | Refresh | LoadSubject { .. } | FindSchema { .. } => {
-            CommandEffect::Reads
-        }
-        Register { .. } | SetCompatibility { .. } | Delete { .. } => CommandEffect::Writes,
-        Start { .. } | Stop => CommandEffect::LocalOnly,
-    }
-}
-
-/// Classifies a command. The match has no wildcard, so that every new command must be classified.
-#[expect(clippy::too_many_lines, reason = "a table: one row per command")]
-pub fn command_effect(command: &Command) -> CommandEffect {
-    use Command::*;
-    match command {
-        Registry(command) => registry_effect(command),
-        Security(change) if matches!(**change, SecurityCommand::SetAuthorizer { .. }) => {
- CommandEffect::LocalOnly }
-        Browse(_)
-        | SearchRecords(_)
-        | SetTopicFormats { .. }
-        | ExportDecoded { .. }
-        | BrowseMore
-        | PauseBrowse
-        | StopBrowse
-        | FindOffsets { .. }
-        | ListMoves
-        | ExportRecords(_)
-        | ExportIsolated { .. }
-        | CancelTransfer { .. }
-        | StopProducer { .. }
-        | PauseConsumer { .. }
-        | CrashConsumer { .. }
-        | StopConsumer { .. }
-        | Unlock { .. } => CommandEffect::Reads,
-        CreateTopic { .. }
-        | DeleteTopic { .. }
-        | EmptyTopic { .. }
-        | AddPartitions { .. }
-        | AlterTopic { .. }
-        | AlterBrokers { .. }
-        | Produce(_)
-        | Encode { .. }
-        | StartProducer(_)
-        | StartConsumer { .. }
-        | ResumeConsumer { .. }
-        | ElectLeader { .. }
-        | MoveReplicas { .. }
-        | CancelMove { .. }
-        | CommitOffsets { .. }
-        | DeleteOffsets { .. }
-        | DeleteGroup { .. }
-        | ImportRecords(_)
-        | ProduceTransaction(_)
-        | ImportTransaction { .. }
-        | StartTransactions(_)
-        | EndTransaction { .. }
-        | StartIsolated { .. }
-        | Security(_)
-        | Share(_)
-        | AbortTransaction { .. }
-        | AbortHanging { .. } => CommandEffect::Writes,
-        UndoDelete { .. }
-        | ApplyRetention { .. }
-        | KillBroker { .. }
-        | StopBroker { .. }
-        | RestartBroker { .. }
-        | PauseBroker { .. }
-        | ResumeBroker { .. }
-        | PullPlug
-        | CutLink { .. }
-        | SlowLink { .. }
-        | HealLink { .. }
-        | HealLinks
-        | IsolateBroker { .. }
-        | ReconnectBroker { .. }
-        // These two know neither racks nor throttles, which a production cluster needs.
-        | RebalanceLeaders
-        | ReassignPartitions { .. }
-        | SlowTime { .. }
-        | PauseTime
-        | ResumeTime
-        | Step
-        | FreezeReplication
-        | ThawReplication
-        | AddBroker
-        | RemoveBroker { .. }
-        | ApplyStart { .. }
-        | ResetToStart { .. }
-        | ExportStart { .. }
-        | RemoveMade { .. }
-        | CompactNow { .. }
-        | Inject(_)
-        | RemoveInjection { .. }
-        | Traffic(_)
-        | AsUser { .. }
-        | Stop => CommandEffect::LocalOnly,
     }
 }
 

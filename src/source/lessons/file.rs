@@ -41,6 +41,9 @@ pub struct Lesson {
     /// The names of its producers. Starting one stops a running producer of the same name.
     #[serde(skip)]
     pub producer_names: BTreeSet<String>,
+    /// Whether it breaks brokers or links or changes the clock, which affects every user of the cluster.
+    #[serde(skip)]
+    pub is_disruptive: bool,
     /// The file that it was read from; `None` for a built-in lesson.
     #[serde(skip)]
     pub path: Option<PathBuf>,

@@ -7,7 +7,6 @@
 //! undoes its changes when the user leaves.
 
 mod acls;
-mod disruption;
 mod facts;
 mod file;
 mod groups;

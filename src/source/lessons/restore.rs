@@ -3,7 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use klar_base::ids::BrokerId;
-use klar_inspect::{BrokerState, ClusterSnapshot, Command, CommandOutcome, ShareCommand};
+use klar_inspect::{
+    BrokerState, ClusterSnapshot, Command, CommandOutcome, CommandProperty, ShareCommand,
+};
 
 /// A group that remains after the lesson's resources were removed.
 pub enum LeftoverGroup {
@@ -126,28 +128,7 @@ impl LessonChanges {
             FreezeReplication | ThawReplication => self.replication = true,
             // The rule is recorded once the outcome has its id.
             Inject(_) => {}
-            Encode { records, .. } => return self.record(records),
-            // Consumers are stopped on leaving only if a start file started them.
-            Share(share) if !matches!(**share, ShareCommand::StartConsumers { .. }) => {}
-            // These affect only the lesson's own topics, groups and clients, which are removed anyway.
-            Produce(_)
-            | AlterTopic { .. }
-            | AddPartitions { .. }
-            | EmptyTopic { .. }
-            | ApplyRetention { name: Some(_) }
-            | CompactNow { name: Some(_) }
-            | EndTransaction { .. }
-            | ElectLeader { .. }
-            | MoveReplicas { .. }
-            | CancelMove { .. }
-            | CommitOffsets { .. }
-            | DeleteOffsets { .. }
-            | PauseConsumer { .. }
-            | ResumeConsumer { .. }
-            | CrashConsumer { .. }
-            | StopConsumer { .. }
-            | StopProducer { .. }
-            | ApplyStart { .. } => {}
+            scoped if scoped.is(CommandProperty::LessonScoped) => {}
             other => return Err(format!("a lesson may not do this: {other:?}")),
         }
         Ok(())

@@ -76,6 +76,14 @@ fn chapters_are_contiguous_and_numbers_are_unique() {
 }
 
 #[test]
+fn the_lessons_that_break_brokers_or_change_the_clock_are_disruptive() {
+    let disruptive = lessons().into_iter().filter(|one| one.is_disruptive);
+    let mut numbers: Vec<u32> = disruptive.filter_map(|one| one.number).collect();
+    numbers.sort_unstable();
+    assert_eq!(numbers, [5, 6, 7, 8, 9, 13, 21]);
+}
+
+#[test]
 fn a_mistake_is_reported_with_its_line_and_cause() {
     Lesson::parse(EXAMPLE).unwrap();
     let kill = r#"{ send = { key = "ben", value = "tea" } }"#;

@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use klar_inspect::{Command, InjectionRule, ShareCommand};
+use klar_inspect::{Command, CommandProperty, InjectionRule, ShareCommand};
 
 use super::facts::{LessonFact, LessonFacts, placeholders};
 use super::file::{ButtonPlace, CLICKED, Lesson, LessonAction, LessonStep};
@@ -96,11 +96,13 @@ impl Lesson {
         let mut checker = StepChecker {
             lesson: &lesson,
             facts: LessonFacts::default(),
+            is_disruptive: false,
         };
         for (step, position) in lesson.steps.iter().zip(&positions.step) {
             let checked = checker.check_step(step);
             checked.map_err(|mistake| mistake.locate(text, position.span().start))?;
         }
+        lesson.is_disruptive = checker.is_disruptive;
         Ok(lesson)
     }
 
@@ -221,6 +223,8 @@ struct StepChecker<'a> {
     lesson: &'a Lesson,
     /// A stand-in for each value that has been measured so far.
     facts: LessonFacts,
+    /// Whether one of the commands so far is disruptive.
+    is_disruptive: bool,
 }
 
 impl StepChecker<'_> {
@@ -348,7 +352,7 @@ impl StepChecker<'_> {
         Ok(())
     }
 
-    fn check_command(&self, written: &toml::Table) -> Result<(), LessonMistake> {
+    fn check_command(&mut self, written: &toml::Table) -> Result<(), LessonMistake> {
         let text = |key: &str| written.get(key).and_then(toml::Value::as_str);
         for value in written.values().filter_map(toml::Value::as_str) {
             self.check_text(value)?;
@@ -381,6 +385,7 @@ impl StepChecker<'_> {
                 format!("a lesson cannot run `{name}`, because klar could not undo it"),
             );
         }
+        self.is_disruptive |= command.is(CommandProperty::Disruptive);
         if let Command::Inject(rule) = &command {
             return self.check_injection(rule);
         }

@@ -1,37 +1,12 @@
 //! Which commands for a remote cluster's schema registry need a typed name, and what they change.
 
-use klar_inspect::{CompatibilityLevel, RegistryCommand, RegistrySnapshot};
+use klar_inspect::{CompatibilityLevel, RegistrySnapshot};
 
 use super::{ConfirmedResourceKind, DestructivePreview, row};
 use crate::format;
 
-/// `None` for a command that only reads, adds, or makes the registry stricter.
-pub(super) fn preview(
-    registry: Option<&RegistrySnapshot>,
-    cluster: &str,
-    command: &RegistryCommand,
-) -> Option<DestructivePreview> {
-    use RegistryCommand::*;
-    match command {
-        Start { .. }
-        | Stop
-        | ConfirmAddress { .. }
-        | Refresh
-        | LoadSubject { .. }
-        | FindSchema { .. }
-        | Register { .. } => None,
-        SetCompatibility { subject, level } => {
-            weaken_level(registry, cluster, subject.as_deref(), *level)
-        }
-        Delete {
-            subject,
-            version,
-            permanent,
-        } => Some(delete(registry, subject, *version, *permanent)),
-    }
-}
-
-fn weaken_level(
+/// `None` if the registry becomes no less strict.
+pub(super) fn weaken_level(
     registry: Option<&RegistrySnapshot>,
     cluster: &str,
     subject: Option<&str>,
@@ -68,7 +43,7 @@ fn weaken_level(
     })
 }
 
-fn delete(
+pub(super) fn delete(
     registry: Option<&RegistrySnapshot>,
     subject: &str,
     version: Option<i32>,

@@ -1,0 +1,175 @@
+//! What each [`Command`] changes, destroys or disturbs. A remote cluster's lock, the window and the lessons all ask here.
+//!
+//! The table has no wildcard, so a new command does not compile until it has a row.
+
+use super::{AcknowledgeType, Command, RegistryCommand, SecurityCommand, ShareCommand};
+
+/// What a command needs of a cluster.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum CommandEffect {
+    /// The command only reads, or stops something that klar started.
+    Reads,
+    Writes,
+    /// The command works only on brokers that klar runs.
+    LocalOnly,
+}
+
+/// What is true of some commands, whatever their [`CommandEffect`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum CommandProperty {
+    /// It may delete data, or take something away from an application. Whether it does can depend on the cluster's state.
+    Destructive,
+    /// It breaks brokers or links or changes the clock, which affects every user of the cluster.
+    Disruptive,
+    /// A lesson may send it to its own topics, groups and clients, because removing those undoes it.
+    LessonScoped,
+    /// The window shows its result in place, as on a broker's card, so its success needs no notice.
+    Quiet,
+    /// Sending it again asks for one more record, step or page, so a double click sends it twice.
+    Repeatable,
+}
+
+impl Command {
+    #[doc(hidden)]
+    pub fn effect(&self) -> CommandEffect {
+        row(self).0
+    }
+
+    #[doc(hidden)]
+    pub fn is(&self, property: CommandProperty) -> bool {
+        row(self).1.contains(&property)
+    }
+}
+
+#[rustfmt::skip]
+fn row(command: &Command) -> (CommandEffect, &'static [CommandProperty]) {
+    use {Command::*, CommandEffect::*, CommandProperty::*};
+    use {RegistryCommand as R, SecurityCommand as A, ShareCommand as S};
+
+    match command {
+        CreateTopic { .. } => (Writes, &[]),
+        AddPartitions { .. } => (Writes, &[LessonScoped]),
+        DeleteTopic { .. } | AlterBrokers { .. } => (Writes, &[Destructive]),
+        EmptyTopic { .. } | AlterTopic { .. } => (Writes, &[Destructive, LessonScoped]),
+        UndoDelete { .. } => (LocalOnly, &[Destructive]),
+        ApplyRetention { name: Some(_) } | CompactNow { name: Some(_) } => (LocalOnly, &[Destructive, LessonScoped]),
+        ApplyRetention { name: None } | CompactNow { name: None } => (LocalOnly, &[Destructive]),
+
+        ElectLeader { unclean: false, .. } | CancelMove { .. } => (Writes, &[LessonScoped]),
+        ElectLeader { unclean: true, .. } | MoveReplicas { .. } => (Writes, &[Destructive, LessonScoped]),
+        // These two know neither racks nor throttles, which a production cluster needs.
+        RebalanceLeaders => (LocalOnly, &[Destructive]),
+        ReassignPartitions { .. } => (LocalOnly, &[Destructive]),
+
+        CommitOffsets { .. } | DeleteOffsets { .. } => (Writes, &[Destructive, LessonScoped]),
+        DeleteGroup { .. } | AbortTransaction { .. } | AbortHanging { .. } => (Writes, &[Destructive]),
+
+        Produce(_) => (Writes, &[LessonScoped, Repeatable]),
+        StartProducer(_) => (Writes, &[]),
+        // A transactional producer fences the application that has its id.
+        ProduceTransaction(_) | StartTransactions(_) => (Writes, &[Destructive]),
+        EndTransaction { .. } => (Writes, &[LessonScoped, Quiet]),
+        StopProducer { .. } => (Reads, &[LessonScoped]),
+        Encode { records, .. } => (Writes, row(records).1),
+        AsUser { .. } => (LocalOnly, &[Destructive]),
+
+        // A consumer takes partitions from the application whose group it joins.
+        StartConsumer { .. } | StartIsolated { .. } => (Writes, &[Destructive]),
+        ResumeConsumer { .. } => (Writes, &[LessonScoped, Quiet]),
+        PauseConsumer { .. } | CrashConsumer { .. } | StopConsumer { .. } => (Reads, &[LessonScoped, Quiet]),
+
+        Browse(_) | StopBrowse | SetTopicFormats { .. } | Unlock { .. } => (Reads, &[]),
+        SearchRecords(_) | BrowseMore | PauseBrowse | FindOffsets { .. } | ListMoves => (Reads, &[Repeatable]),
+
+        ImportRecords(_) => (Writes, &[Quiet]),
+        ImportTransaction { .. } => (Writes, &[Destructive, Quiet]),
+        ExportRecords(_) | ExportIsolated { .. } | ExportDecoded { .. } | CancelTransfer { .. } => (Reads, &[Quiet]),
+
+        KillBroker { .. } | RestartBroker { .. } | PauseBroker { .. } => (LocalOnly, &[Destructive, Disruptive, Quiet]),
+        CutLink { .. } | SlowLink { .. } => (LocalOnly, &[Destructive, Disruptive, Quiet]),
+        StopBroker { .. } | ResumeBroker { .. } | HealLink { .. } | HealLinks => (LocalOnly, &[Destructive, Quiet]),
+        IsolateBroker { .. } | Stop => (LocalOnly, &[Destructive, Disruptive]),
+        ReconnectBroker { .. } | AddBroker | RemoveBroker { .. } => (LocalOnly, &[Destructive]),
+        PullPlug => (LocalOnly, &[Destructive, Disruptive]),
+
+        SlowTime { .. } | PauseTime | FreezeReplication => (LocalOnly, &[Destructive, Disruptive, Quiet]),
+        Step => (LocalOnly, &[Destructive, Disruptive, Quiet, Repeatable]),
+        ResumeTime | ThawReplication => (LocalOnly, &[Destructive, Quiet]),
+
+        ApplyStart { .. } => (LocalOnly, &[Destructive, LessonScoped]),
+        ResetToStart { .. } | RemoveMade { .. } => (LocalOnly, &[Destructive]),
+        ExportStart { .. } | Inject(_) => (LocalOnly, &[Destructive]),
+        RemoveInjection { .. } => (LocalOnly, &[Destructive, Quiet]),
+        Traffic(_) => (LocalOnly, &[Quiet]),
+
+        Registry(R::Start { .. } | R::Stop) => (LocalOnly, &[]),
+        Registry(R::ConfirmAddress { .. } | R::Refresh | R::LoadSubject { .. } | R::FindSchema { .. }) => (Reads, &[]),
+        Registry(R::Register { .. }) => (Writes, &[]),
+        Registry(R::SetCompatibility { .. } | R::Delete { .. }) => (Writes, &[Destructive]),
+
+        Security(command) => match **command {
+            A::CreateAcls { .. } | A::DeleteAcls { .. } | A::SetUser { .. } | A::DeleteUser { .. } | A::SetQuota { .. } =>
+                (Writes, &[Destructive]),
+            A::SetAuthorizer { .. } => (LocalOnly, &[]),
+        },
+        Share(command) => match **command {
+            S::StartConsumers { .. } => (Writes, &[Destructive]),
+            // A rejected record is gone for good, so a double click rejects only one.
+            S::Acknowledge { how: AcknowledgeType::Reject, .. } | S::SetBehaviour { .. } => (Writes, &[LessonScoped, Quiet]),
+            S::Acknowledge { .. } => (Writes, &[LessonScoped, Quiet, Repeatable]),
+            S::ResetOffsets { .. } | S::DeleteOffsets { .. } | S::AlterGroup { .. } => (Writes, &[Destructive, LessonScoped]),
+        },
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::CommandEffect::*;
+    use super::CommandProperty::*;
+    use super::*;
+    use crate::{ProduceOne, RecordSubjects};
+
+    #[test]
+    #[rustfmt::skip]
+    fn commands_are_classified_by_their_kind_and_their_fields() {
+        let elect = |unclean| json!({"command": "elect_leader", "topic": "t", "partition": 0, "broker": 1, "unclean": unclean});
+        let acknowledge = |how| json!(Command::Share(Box::new(ShareCommand::Acknowledge { id: 1, how })));
+        let registry = |command| json!(Command::Registry(command));
+        let security = |command| json!(Command::Security(Box::new(command)));
+        let produce = || Box::new(Command::Produce(ProduceOne::default()));
+        let encode = |records| json!(Command::Encode { subjects: RecordSubjects::default(), records });
+        let cases: &[(_, _, &[CommandProperty])] = &[
+            (json!({"command": "list_moves"}), Reads, &[Repeatable]),
+            (json!({"command": "unlock", "minutes": 5}), Reads, &[]),
+            (json!({"command": "stop_consumer", "id": 1}), Reads, &[LessonScoped, Quiet]),
+            (json!({"command": "resume_consumer", "id": 1}), Writes, &[LessonScoped, Quiet]),
+            (json!({"command": "delete_topic", "name": "t", "now": false}), Writes, &[Destructive]),
+            (json!({"command": "compact_now", "name": "t"}), LocalOnly, &[Destructive, LessonScoped]),
+            (json!({"command": "compact_now"}), LocalOnly, &[Destructive]),
+            (json!({"command": "pull_plug"}), LocalOnly, &[Destructive, Disruptive]),
+            (json!({"command": "stop_broker", "broker": 1}), LocalOnly, &[Destructive, Quiet]),
+            (json!({"command": "resume_time"}), LocalOnly, &[Destructive, Quiet]),
+            (elect(false), Writes, &[LessonScoped]),
+            (elect(true), Writes, &[Destructive, LessonScoped]),
+            (acknowledge(AcknowledgeType::Accept), Writes, &[LessonScoped, Quiet, Repeatable]),
+            (acknowledge(AcknowledgeType::Reject), Writes, &[LessonScoped, Quiet]),
+            (registry(RegistryCommand::Refresh), Reads, &[]),
+            (registry(RegistryCommand::SetCompatibility { subject: None, level: None }), Writes, &[Destructive]),
+            (registry(RegistryCommand::Stop), LocalOnly, &[]),
+            (security(SecurityCommand::DeleteUser { name: "ben".into() }), Writes, &[Destructive]),
+            (security(SecurityCommand::SetAuthorizer { settings: None }), LocalOnly, &[]),
+            (encode(produce()), Writes, &[LessonScoped, Repeatable]),
+            // A wrapper cannot carry a command past the lock.
+            (encode(Box::new(Command::StopBrowse)), Writes, &[]),
+            (json!(Command::AsUser { user: "ben".into(), run: produce() }), LocalOnly, &[Destructive]),
+        ];
+        for (written, effect, properties) in cases {
+            let command: Command = serde_json::from_value(written.clone()).unwrap();
+            let all = [Destructive, Disruptive, LessonScoped, Quiet, Repeatable];
+            let found: Vec<_> = all.into_iter().filter(|one| command.is(*one)).collect();
+            assert_eq!((command.effect(), &found[..]), (*effect, *properties), "{written}");
+        }
+    }
+}
