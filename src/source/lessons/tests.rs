@@ -84,6 +84,15 @@ fn the_lessons_that_break_brokers_or_change_the_clock_are_disruptive() {
 }
 
 #[test]
+fn a_lesson_that_stops_a_broker_is_disruptive() {
+    let send = r#"{ send = { key = "ben", value = "tea" } }"#;
+    let stop = r#"{ run = { command = "stop_broker", broker = 1 } }"#;
+    let is_disruptive = |text: &str| Lesson::parse(text).unwrap().is_disruptive;
+    assert!(!is_disruptive(EXAMPLE));
+    assert!(is_disruptive(&EXAMPLE.replacen(send, stop, 1)));
+}
+
+#[test]
 fn a_mistake_is_reported_with_its_line_and_cause() {
     Lesson::parse(EXAMPLE).unwrap();
     let kill = r#"{ send = { key = "ben", value = "tea" } }"#;
