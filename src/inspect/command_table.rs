@@ -51,14 +51,14 @@ fn row(command: &Command) -> (CommandEffect, &'static [CommandProperty]) {
         AddPartitions { .. } => (Writes, &[LessonScoped]),
         DeleteTopic { .. } | AlterBrokers { .. } => (Writes, &[Destructive]),
         EmptyTopic { .. } | AlterTopic { .. } => (Writes, &[Destructive, LessonScoped]),
-        UndoDelete { .. } => (LocalOnly, &[Destructive]),
+        UndoDelete { .. } => (LocalOnly, &[]),
         ApplyRetention { name: Some(_) } | CompactNow { name: Some(_) } => (LocalOnly, &[Destructive, LessonScoped]),
         ApplyRetention { name: None } | CompactNow { name: None } => (LocalOnly, &[Destructive]),
 
         ElectLeader { unclean: false, .. } | CancelMove { .. } => (Writes, &[LessonScoped]),
         ElectLeader { unclean: true, .. } | MoveReplicas { .. } => (Writes, &[Destructive, LessonScoped]),
         // These two know neither racks nor throttles, which a production cluster needs.
-        RebalanceLeaders => (LocalOnly, &[Destructive]),
+        RebalanceLeaders => (LocalOnly, &[]),
         ReassignPartitions { .. } => (LocalOnly, &[Destructive]),
 
         CommitOffsets { .. } | DeleteOffsets { .. } => (Writes, &[Destructive, LessonScoped]),
@@ -71,7 +71,7 @@ fn row(command: &Command) -> (CommandEffect, &'static [CommandProperty]) {
         EndTransaction { .. } => (Writes, &[LessonScoped, Quiet]),
         StopProducer { .. } => (Reads, &[LessonScoped]),
         Encode { records, .. } => (Writes, row(records).1),
-        AsUser { .. } => (LocalOnly, &[Destructive]),
+        AsUser { run, .. } => (LocalOnly, row(run).1),
 
         // A consumer takes partitions from the application whose group it joins.
         StartConsumer { .. } | StartIsolated { .. } => (Writes, &[Destructive]),
@@ -85,22 +85,21 @@ fn row(command: &Command) -> (CommandEffect, &'static [CommandProperty]) {
         ImportTransaction { .. } => (Writes, &[Destructive, Quiet]),
         ExportRecords(_) | ExportIsolated { .. } | ExportDecoded { .. } | CancelTransfer { .. } => (Reads, &[Quiet]),
 
-        KillBroker { .. } | StopBroker { .. } | RestartBroker { .. } | PauseBroker { .. } => (LocalOnly, &[Destructive, Disruptive, Quiet]),
-        CutLink { .. } | SlowLink { .. } => (LocalOnly, &[Destructive, Disruptive, Quiet]),
-        ResumeBroker { .. } | HealLink { .. } | HealLinks => (LocalOnly, &[Destructive, Quiet]),
-        IsolateBroker { .. } | Stop => (LocalOnly, &[Destructive, Disruptive]),
-        ReconnectBroker { .. } | AddBroker | RemoveBroker { .. } => (LocalOnly, &[Destructive]),
+        KillBroker { .. } | StopBroker { .. } | RestartBroker { .. } | PauseBroker { .. } => (LocalOnly, &[Disruptive, Quiet]),
+        CutLink { .. } | SlowLink { .. } => (LocalOnly, &[Disruptive, Quiet]),
+        ResumeBroker { .. } | HealLink { .. } | HealLinks => (LocalOnly, &[Quiet]),
+        IsolateBroker { .. } | Stop => (LocalOnly, &[Disruptive]),
+        ReconnectBroker { .. } | AddBroker | RemoveBroker { .. } => (LocalOnly, &[]),
         PullPlug => (LocalOnly, &[Destructive, Disruptive]),
 
-        SlowTime { .. } | PauseTime | FreezeReplication => (LocalOnly, &[Destructive, Disruptive, Quiet]),
-        Step => (LocalOnly, &[Destructive, Disruptive, Quiet, Repeatable]),
-        ResumeTime | ThawReplication => (LocalOnly, &[Destructive, Quiet]),
+        SlowTime { .. } | PauseTime | FreezeReplication => (LocalOnly, &[Disruptive, Quiet]),
+        Step => (LocalOnly, &[Disruptive, Quiet, Repeatable]),
+        ResumeTime | ThawReplication => (LocalOnly, &[Quiet]),
 
-        ApplyStart { .. } => (LocalOnly, &[Destructive, LessonScoped]),
+        ApplyStart { .. } => (LocalOnly, &[LessonScoped]),
         ResetToStart { .. } | RemoveMade { .. } => (LocalOnly, &[Destructive]),
-        ExportStart { .. } | Inject(_) => (LocalOnly, &[Destructive]),
-        RemoveInjection { .. } => (LocalOnly, &[Destructive, Quiet]),
-        Traffic(_) => (LocalOnly, &[Quiet]),
+        ExportStart { .. } | Inject(_) => (LocalOnly, &[]),
+        RemoveInjection { .. } | Traffic(_) => (LocalOnly, &[Quiet]),
 
         Registry(R::Start { .. } | R::Stop) => (LocalOnly, &[]),
         Registry(R::ConfirmAddress { .. } | R::Refresh | R::LoadSubject { .. } | R::FindSchema { .. }) => (Reads, &[]),
@@ -149,8 +148,8 @@ mod tests {
             (json!({"command": "compact_now", "name": "t"}), LocalOnly, &[Destructive, LessonScoped]),
             (json!({"command": "compact_now"}), LocalOnly, &[Destructive]),
             (json!({"command": "pull_plug"}), LocalOnly, &[Destructive, Disruptive]),
-            (json!({"command": "stop_broker", "broker": 1}), LocalOnly, &[Destructive, Disruptive, Quiet]),
-            (json!({"command": "resume_time"}), LocalOnly, &[Destructive, Quiet]),
+            (json!({"command": "stop_broker", "broker": 1}), LocalOnly, &[Disruptive, Quiet]),
+            (json!({"command": "resume_time"}), LocalOnly, &[Quiet]),
             (elect(false), Writes, &[LessonScoped]),
             (elect(true), Writes, &[Destructive, LessonScoped]),
             (acknowledge(AcknowledgeType::Accept), Writes, &[LessonScoped, Quiet, Repeatable]),
@@ -163,7 +162,7 @@ mod tests {
             (encode(produce()), Writes, &[LessonScoped, Repeatable]),
             // A wrapper cannot carry a command past the lock.
             (encode(Box::new(Command::StopBrowse)), Writes, &[]),
-            (json!(Command::AsUser { user: "ben".into(), run: produce() }), LocalOnly, &[Destructive]),
+            (json!(Command::AsUser { user: "ben".into(), run: produce() }), LocalOnly, &[LessonScoped, Repeatable]),
         ];
         for (written, effect, properties) in cases {
             let command: Command = serde_json::from_value(written.clone()).unwrap();
