@@ -42,6 +42,19 @@ const INDEPENDENT_MODULES: &[(&str, &[&str])] = &[
 /// Modules of the window that hold plain values, so that they can be tested without drawing.
 const WITHOUT_EGUI: &[&str] = &["app/format", "app/query", "app/forms", "app/history"];
 
+/// The files of the window that may see whether a cluster is remote: the two that turn this into what the source
+/// knows, and those about the connection, its lock and its budget.
+const REMOTE_CONNECTION_FILES: &[&str] = &[
+    "app/query/source_profile.rs",
+    "app/query/reported.rs",
+    "app/actions/remote.rs",
+    "app/dialogs/unlock.rs",
+    "app/shell/remote.rs",
+    "app/state/copies.rs",
+    "app/view_context/remote.rs",
+    "app/views/connection.rs",
+];
+
 /// Interfaces of a single operating system. Only the crate `system` may use them.
 const PLATFORM_INTERFACES: &[&str] = &[
     "std::os::",
@@ -365,6 +378,24 @@ fn the_plain_modules_of_the_window_do_not_use_egui() {
         broken.extend(users.map(|source| source.path.clone()));
     }
     fail_on(broken, "these files use egui:");
+}
+
+#[test]
+fn views_ask_what_their_source_can_do_and_not_whether_it_is_remote() {
+    let kind = Regex::new(r"\.remote\b|\bis_remote\b|\bRemote(Snapshot|State)\b").unwrap();
+    let mut broken = Vec::new();
+    for source in sources().iter().filter(|source| source.folder == "app") {
+        let is_listed = REMOTE_CONNECTION_FILES.contains(&source.path.as_str());
+        match (kind.find(&source.code), is_listed) {
+            (Some(found), false) => broken.push(format!("{}: `{}`", source.path, found.as_str())),
+            (None, true) => broken.push(format!("{}: need not be listed any more", source.path)),
+            (Some(_), true) | (None, false) => {}
+        }
+    }
+    fail_on(
+        broken,
+        "outside REMOTE_CONNECTION_FILES, ask `SourceProfile`:",
+    );
 }
 
 #[test]

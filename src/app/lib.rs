@@ -71,6 +71,7 @@ use self::playback::SnapshotPlayer;
 use self::query::internal_topics::SchemasTopicMarker;
 use self::query::replicas::has_session_countdown;
 use self::query::scenes;
+use self::query::source_profile::SourceProfile;
 use self::state::lessons::LessonInput;
 use self::state::notices::{NoticePolicy, NoticeQueue};
 use self::state::{DialogKind, PlaybackPosition, ThemeChoice, UiState, ViewKey};
@@ -366,7 +367,7 @@ impl App {
     /// Rolls back a lesson's changes and writes unsaved preferences. Call when the window closes.
     pub fn close(&mut self) {
         let snapshot = self.source.latest();
-        if !self.is_live || snapshot.remote.is_some() {
+        if !self.is_live || !SourceProfile::of(&snapshot).controls_brokers {
             // There is nothing to roll back in a recording or a remote cluster.
         } else if snapshot.data_dir.is_some() {
             self.roll_back_lesson(&snapshot.cluster_id);
@@ -398,7 +399,7 @@ impl App {
     /// Advances the running lesson with the snapshot. Its commands raise no notices.
     fn advance_lesson(&mut self, ctx: &egui::Context, wall: Time, snapshot: &Arc<ClusterSnapshot>) {
         // Lessons send commands without asking, so they never run on a remote cluster.
-        if snapshot.remote.is_some() {
+        if !SourceProfile::of(snapshot).controls_brokers {
             return;
         }
         let is_guarded = self.state.lessons.visible().is_some() && click_guard::is_guarding(ctx);
@@ -423,7 +424,10 @@ impl App {
     fn choose_initial_view(&mut self, snapshot: &ClusterSnapshot) {
         // A lesson's leftovers are still being removed.
         let has_traces = self.state.preferences.has_leftovers(&snapshot.cluster_id);
-        if snapshot.controller.is_none() || has_traces || snapshot.remote.is_some() {
+        if snapshot.controller.is_none()
+            || has_traces
+            || !SourceProfile::of(snapshot).controls_brokers
+        {
             return;
         }
         let opened_with = self.initial_view.take();
@@ -541,7 +545,7 @@ impl App {
         // While the pointer is in the window, keep the timeline and relative times ("3 s ago") current.
         let has_pointer = ctx.input(|input| input.pointer.has_pointer());
         // A remote cluster's lock counts down, and its rates fade between snapshots.
-        if (has_pointer || snapshot.remote.is_some()) && time_advances {
+        if (has_pointer || SourceProfile::of(&snapshot).guards_writes) && time_advances {
             ctx.request_repaint_after(Duration::from_millis(CLOCK_FRAME_MS));
         }
     }

@@ -20,6 +20,7 @@ pub use self::confirmation_gate::ConfirmationGate;
 use super::forms::sent_command::SentCommand;
 use super::history::request_animations::RequestAnimations;
 use super::history::{ClusterRates, MetricsHistory};
+use super::query::source_profile::SourceProfile;
 use super::state::UiState;
 use super::state::notices::{NoticePolicy, NoticeQueue};
 
@@ -74,6 +75,11 @@ impl<'a> ViewContext<'a> {
     /// This frame's time by the clock that timestamps have. Unlike `now`, it does not fall behind in slow motion.
     pub fn wall_time(&self) -> WallTime {
         self.snapshot.pace.wall_offset().wall_time(self.now)
+    }
+
+    /// What the source of the shown snapshot knows and can do.
+    pub fn profile(&self) -> SourceProfile {
+        SourceProfile::of(self.snapshot)
     }
 
     /// Whether a recording is shown, so that there is no cluster for clients to connect to.
@@ -160,7 +166,7 @@ impl ViewContext<'_> {
 
     /// A message of the cluster, with this window's data directory in the commands that it suggests.
     pub fn with_data_dir(&self, message: &str) -> String {
-        if self.is_remote() {
+        if !self.profile().is_reached_by_ctl {
             return message.to_owned();
         }
         message.replace("`klar ctl ", &format!("`{} ", self.ctl_command()))

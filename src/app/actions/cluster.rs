@@ -88,7 +88,7 @@ pub const ACTIONS: &[UiAction] = &[
         name: "Log directories tab",
         group: "Cluster",
         shortcut: None,
-        is_enabled: |view| view.is_remote() && view.state.open_broker.is_some(),
+        is_enabled: |view| !view.profile().knows_logs && view.state.open_broker.is_some(),
         run: |view| view.state.broker_tab = BrokerTab::Files,
     },
 ];
@@ -108,7 +108,7 @@ pub fn copy_fault(view: &mut ViewContext<'_>) {
 /// Whether the diagram of all brokers is visible and has at least one broker.
 fn shows_broker_diagram(view: &ViewContext<'_>) -> bool {
     // A remote cluster's tables handle the keys themselves.
-    let is_map = !view.is_remote() || view.state.cluster_tab == Some(ClusterTab::Map);
+    let is_map = !view.profile().may_be_large || view.state.cluster_tab == Some(ClusterTab::Map);
     is_map && view.state.open_broker.is_none() && !view.snapshot.brokers.is_empty()
 }
 
@@ -118,6 +118,7 @@ fn arrows_select_brokers(view: &ViewContext<'_>) -> bool {
 }
 
 fn has_tab(view: &ViewContext<'_>, tab: BrokerTab) -> bool {
-    let is_there = !view.is_remote() || matches!(tab, BrokerTab::Replicas | BrokerTab::Config);
+    let is_there =
+        view.profile().knows_logs || matches!(tab, BrokerTab::Replicas | BrokerTab::Config);
     view.state.open_broker.is_some() && is_there
 }

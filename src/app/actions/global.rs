@@ -78,14 +78,14 @@ pub const ACTIONS: &[UiAction] = &[
         name: "Reduce motion",
         group: "Window",
         shortcut: None,
-        is_enabled: |view| !view.state.preferences.reduce_motion && !view.is_remote(),
+        is_enabled: |view| !view.state.preferences.reduce_motion && view.profile().knows_requests,
         run: |view| view.state.preferences.reduce_motion = true,
     },
     UiAction {
         name: "Animate requests",
         group: "Window",
         shortcut: None,
-        is_enabled: |view| view.state.preferences.reduce_motion && !view.is_remote(),
+        is_enabled: |view| view.state.preferences.reduce_motion && view.profile().knows_requests,
         run: |view| view.state.preferences.reduce_motion = false,
     },
     UiAction {

@@ -165,7 +165,7 @@ fn shows_share_group(view: &ViewContext<'_>) -> bool {
 }
 
 fn shows_own_share_group(view: &ViewContext<'_>) -> bool {
-    shows_share_group(view) && !view.is_remote()
+    shows_share_group(view) && view.profile().knows_share_locks
 }
 
 /// The selected partition, if this group has committed something for it.

@@ -29,7 +29,7 @@ pub const ACTIONS: &[UiAction] = &[
 
 /// A remote cluster reports neither its records nor the times of a failover.
 pub fn can_save_images(view: &ViewContext<'_>) -> bool {
-    !view.is_remote()
+    view.profile().knows_events
 }
 
 pub fn open_save_diagram(view: &mut ViewContext<'_>) {

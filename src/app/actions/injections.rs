@@ -26,7 +26,7 @@ pub fn why_unavailable(view: &ViewContext<'_>) -> Option<&'static str> {
         None
     } else if view.is_recording() {
         Some("A recording cannot be changed. Start klar without --replay to make requests fail.")
-    } else if view.is_remote() {
+    } else if !view.profile().controls_brokers {
         Some(
             "Only requests to klar's own brokers can be made to fail. A remote cluster's requests do not pass through klar.",
         )

@@ -63,7 +63,7 @@ const fn tab_action(name: &'static str, run: fn(&mut ViewContext<'_>)) -> UiActi
         name,
         group: GROUP,
         shortcut: None,
-        is_enabled: |view| view.is_remote(),
+        is_enabled: |view| view.profile().may_be_large,
         run,
     }
 }

@@ -67,7 +67,7 @@ fn can_change(view: &ViewContext<'_>) -> bool {
 
 /// Whether klar's own registry can be turned on and off.
 pub fn can_switch(view: &ViewContext<'_>) -> bool {
-    view.abilities.change_topics && !view.is_remote()
+    view.abilities.change_topics && view.profile().controls_registry
 }
 
 /// Starts or stops klar's own registry, now and whenever the window opens.
@@ -92,7 +92,7 @@ pub fn copy_address(view: &mut ViewContext<'_>) {
 pub fn can_refresh(view: &ViewContext<'_>) -> bool {
     let status = view.registry().map(|registry| &registry.status);
     let is_confirmed = status.is_some_and(|status| *status != RegistryStatus::Unconfirmed);
-    is_confirmed && view.is_remote() && view.present.is_none()
+    is_confirmed && !view.profile().controls_registry && view.present.is_none()
 }
 
 pub fn refresh(view: &mut ViewContext<'_>) {

@@ -16,7 +16,7 @@ pub const ACTIONS: &[UiAction] = &[
     without_shortcut(
         GROUP,
         "Show denied requests",
-        |view| !view.is_remote(),
+        |view| view.profile().knows_requests,
         |view| {
             view.state.open_security(SecurityTab::Denials);
         },
@@ -74,7 +74,7 @@ pub fn has_authorizer(view: &ViewContext<'_>) -> bool {
 
 /// Whether the authorizer can be turned on and off, which only klar's own brokers allow.
 pub fn can_switch(view: &ViewContext<'_>) -> bool {
-    view.abilities.change_topics && !view.is_remote()
+    view.abilities.change_topics && view.profile().controls_brokers
 }
 
 /// Turns the authorizer on in a way that denies nothing until there is an ACL.

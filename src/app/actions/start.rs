@@ -27,7 +27,7 @@ pub fn remove(view: &mut ViewContext<'_>, start: &'static DemoScene) {
 
 /// Whether demo scenes can be loaded into the shown cluster.
 pub fn supports_scenes(view: &ViewContext<'_>) -> bool {
-    view.abilities.change_topics && view.abilities.produce && !view.is_remote()
+    view.abilities.change_topics && view.abilities.produce && view.profile().controls_brokers
 }
 
 /// Whether no demo scene is being loaded or removed.

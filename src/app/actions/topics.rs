@@ -105,14 +105,14 @@ pub const ACTIONS: &[UiAction] = &[
         name: "Partitions tab",
         group: GROUP,
         shortcut: None,
-        is_enabled: |view| shows_topic(view) && view.is_remote(),
+        is_enabled: |view| shows_topic(view) && !view.profile().knows_logs,
         run: |view| show_tab(view, TopicTab::Segments),
     },
     UiAction {
         name: "Segments tab",
         group: GROUP,
         shortcut: None,
-        is_enabled: |view| shows_topic(view) && !view.is_remote(),
+        is_enabled: |view| shows_topic(view) && view.profile().knows_logs,
         run: |view| show_tab(view, TopicTab::Segments),
     },
     UiAction {
@@ -136,7 +136,7 @@ fn shows_rows(view: &ViewContext<'_>) -> bool {
     match view.state.tab() {
         None | Some(TopicTab::Records) => true,
         // The partition table handles the keys itself.
-        Some(TopicTab::Segments) => !view.is_remote(),
+        Some(TopicTab::Segments) => view.profile().knows_logs,
         _ => false,
     }
 }

@@ -28,7 +28,7 @@ pub struct ConfirmDestructiveDialog {
 
 /// Replaces a dialog that only asks "are you sure?" with this one, so that the user is asked once.
 pub fn replace_simple_confirmation(view: &mut ViewContext<'_>) {
-    if !view.is_remote() || view.present.is_some() {
+    if !view.profile().guards_writes || view.present.is_some() {
         return;
     }
     let command = match view.state.dialog.clone() {

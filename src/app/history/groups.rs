@@ -13,6 +13,7 @@ use crate::query::any_group::AnyGroup;
 use crate::query::groups::{CommittedPartition, for_each_committed};
 use crate::query::reported;
 use crate::query::share_groups::share_lag;
+use crate::query::source_profile::SourceProfile;
 
 /// The interval between two samples of a group.
 const SAMPLE_INTERVAL_US: u64 = 1_000_000;
@@ -266,7 +267,7 @@ impl GroupLagHistory {
                 .as_ref()
                 .is_none_or(|names| names.iter().any(|name| name == group.name()))
         };
-        snapshot.remote.is_none()
+        !SourceProfile::of(snapshot).is_polled
             || reported::is_current(snapshot) && group.is_described(snapshot) && is_in_view()
     }
 

@@ -16,6 +16,7 @@ use klar_inspect::{
 
 use crate::query::partition_stats::PartitionStats;
 use crate::query::reported;
+use crate::query::source_profile::SourceProfile;
 
 mod groups;
 pub mod request_animations;
@@ -126,7 +127,7 @@ impl MetricsHistory {
             let topics = snapshot
                 .topics
                 .iter()
-                .take_while(|_| snapshot.remote.is_none());
+                .take_while(|_| !SourceProfile::of(snapshot).is_polled);
             self.samples.push_back(CounterSample {
                 wall,
                 totals: snapshot.totals,
@@ -145,12 +146,12 @@ impl MetricsHistory {
                 self.samples.pop_front();
             }
         }
-        if snapshot.remote.is_none() {
+        if !SourceProfile::of(snapshot).is_polled {
             self.extend_curve(now, wall, snapshot.totals);
         }
         self.groups.observe(now, snapshot);
         let is_new = self.partition_stats.observe(snapshot);
-        if snapshot.remote.is_some() && (is_new || due) {
+        if SourceProfile::of(snapshot).is_polled && (is_new || due) {
             let is_polled = |topic: &&Arc<TopicSnapshot>| {
                 reported::is_current(snapshot)
                     && self

@@ -18,7 +18,7 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, id: BrokerId) {
     let snapshot = view.snapshot.clone();
     let Some(broker) = snapshot.broker(id) else {
         let mut nodes = snapshot.quorum.iter().flat_map(|quorum| &quorum.replicas);
-        if view.is_remote() && nodes.any(|node| node.broker == id) {
+        if view.profile().is_polled && nodes.any(|node| node.broker == id) {
             let sentence = "This node is a member of the metadata quorum. The cluster does not list it as a broker.";
             return missing_item_panel(ui, &format!("Node {id}"), "node", sentence);
         }
@@ -34,7 +34,7 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, id: BrokerId) {
     let theme = ColorTheme::of(ui);
     let (state, color) = state_label(&broker.state, theme);
     click_guard::with_stable_height(ui, &name, |ui| {
-        if view.is_remote() {
+        if !view.profile().knows_broker_state {
             return super::remote::draw_broker_facts(ui, view, broker);
         }
         widgets::property_list(ui, |facts| {
@@ -65,7 +65,7 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, id: BrokerId) {
         (of_broker && event.about() == Some(id)) || event.kind.affected_brokers().contains(&id)
     });
     // The broker's page already shows these sections.
-    if !is_open && !view.is_remote() {
+    if !is_open && view.profile().knows_broker_state {
         draw_local_facts(ui, view, broker);
         draw_settings(ui, broker);
     }

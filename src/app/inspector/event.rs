@@ -28,7 +28,7 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, number: u64) {
     header(ui, &format!("Event {}", format::count(number)), "event");
     widgets::property_list(ui, |facts| {
         let when = format::moment(view.now, event.time.as_ms());
-        if view.is_remote() {
+        if !view.profile().knows_events {
             facts.mono("When", &format!("≈ {when}"));
             return facts.text("Source", "inferred by comparing two responses");
         }
@@ -38,7 +38,7 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, number: u64) {
     widgets::divider(ui);
     widgets::paragraph(ui, &event.kind.sentence());
     ui.add_space(space::S);
-    let can = !view.is_remote() && can_replay_from(view, event.time);
+    let can = view.profile().knows_events && can_replay_from(view, event.time);
     if can && widgets::button(ui, "Replay at 1/50 speed").clicked() {
         replay_from(view, event.time);
     }

@@ -25,7 +25,7 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, name: &str) {
     };
     header(ui, name, "group");
     widgets::property_list(ui, |facts| {
-        if view.is_remote() {
+        if !view.profile().knows_coordinator_state {
             return super::remote::add_group_facts(facts, view.snapshot, &group);
         }
         facts.text("Type", group_type_label(group.kind));
@@ -115,7 +115,7 @@ pub fn draw_member(ui: &mut Ui, view: &mut ViewContext<'_>, group: &str, id: &st
         }
         facts.text("Subscribed", &member.subscribed.join(", "));
         facts.mono("Owns", &groups::assignment_summary(member.owned()));
-        if view.is_remote() {
+        if !view.profile().knows_coordinator_state {
             if member.epoch >= 0 {
                 facts.mono("Generation", &member.epoch.to_string());
             }
@@ -131,10 +131,10 @@ pub fn draw_member(ui: &mut Ui, view: &mut ViewContext<'_>, group: &str, id: &st
         draw_own_consumer_state(ui, view, &own);
         return;
     }
-    let sentence = if view.is_remote() {
-        "The cluster does not report a member's timeouts, or its position between commits."
-    } else {
+    let sentence = if view.profile().knows_coordinator_state {
         "It must send a heartbeat within its session timeout, and rejoin within its rebalance timeout."
+    } else {
+        "The cluster does not report a member's timeouts, or its position between commits."
     };
     ui.add_space(crate::theme::space::S);
     widgets::paragraph(ui, sentence);

@@ -141,7 +141,7 @@ fn pinned_footer(ui: &mut Ui, actions: impl FnOnce(&mut Ui)) {
 }
 
 fn draw_no_selection(ui: &mut Ui, view: &mut ViewContext<'_>) {
-    if view.state.view == ViewKey::Start && !view.is_remote() {
+    if view.state.view == ViewKey::Start && view.profile().controls_brokers {
         basic_terms::draw(ui);
         return;
     }

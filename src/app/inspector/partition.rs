@@ -50,7 +50,7 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, topic_name: &str, index: Pa
         widgets::heading(ui, "Why writes are rejected");
         widgets::paragraph(ui, &rejection);
     }
-    if view.is_remote() {
+    if !view.profile().knows_logs {
         super::remote::draw_replicas(ui, view, partition);
     }
     let holders: Vec<BrokerId> = partition.replicas.iter().map(|r| r.broker).collect();
@@ -59,7 +59,7 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, topic_name: &str, index: Pa
         event.kind.topic() == Some((topic_name, Some(index)))
             || (affects_broker_availability(&event.kind) && event.about().is_some_and(holds))
     });
-    if !view.is_remote() {
+    if view.profile().knows_logs {
         draw_replicas(ui, view, partition);
         draw_leader_epochs(ui, partition);
         draw_log_facts(ui, view, partition);

@@ -27,7 +27,7 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, group: &ShareGroupSnapshot)
         let members = is_share_group_described(snapshot, group).then_some(members);
         facts.mono("Members", &reported::or_unknown(members));
         facts.mono("Lag", &reported::or_dash(share_lag_text(snapshot, group)));
-        if !view.is_remote() {
+        if view.profile().knows_share_locks {
             let locked = group.partitions.iter().map(|p| u64::from(p.locked_count));
             facts.mono("Locked", &format::pluralize(locked.sum(), "record"));
         }
@@ -77,7 +77,7 @@ pub fn draw_member(ui: &mut Ui, view: &ViewContext<'_>, group: &str, id: &str) {
         facts.mono("Host", member.host.trim_start_matches('/'));
         facts.text("Subscribed", &member.subscribed.join(", "));
         add_assignment(facts, &member.assigned);
-        if !view.is_remote() {
+        if view.profile().knows_share_locks {
             facts.mono("Holds", &format::pluralize(row.locked_count, "record"));
             add_counts(facts, &counts_text(&row.counts));
         }

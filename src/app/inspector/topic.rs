@@ -23,7 +23,7 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, name: &str) {
     widgets::property_list(ui, |facts| {
         facts.mono("Partitions", &format::count(topic.partitions.len() as u64));
         facts.mono("Replication", &topic.replication_factor.to_string());
-        if view.is_remote() {
+        if !view.profile().knows_logs {
             return super::remote::add_topic_facts(facts, view, &topic);
         }
         facts.mono("Records", &record_count_text(view.snapshot, &topic));

@@ -9,6 +9,7 @@ use crate::actions::transactions::{
     can_abort, confirm_abort, first_record_position, is_abortable, open_records,
 };
 use crate::query::groups::client_software;
+use crate::query::source_profile::SourceProfile;
 use crate::query::transactions::{
     OpenTransactionInfo, TransactionProblem, blocked_groups, pending_offsets_text, records_written,
     transaction_state_label,
@@ -91,7 +92,7 @@ fn draw_facts(
                     .map(|limit| format!(" of {}", format::duration_ms(limit)));
                 facts.mono("Open for", &format!("{age}{}", limit.unwrap_or_default()));
             }
-            None if view.is_remote() => {}
+            None if !view.profile().knows_coordinator_state => {}
             None => facts.mono("Since", &format::ago(view.now, one.since)),
         }
         let (id, epoch) = (one.producer_id, one.producer_epoch);
@@ -125,7 +126,7 @@ fn add_partition_facts(
         let text = match (records_written(snapshot, place), place.open) {
             (Some(records), _) => format!("{} in {name}", format::count(records)),
             (None, Some(open)) => format!("{name} from {}", format::signed(open.first.0)),
-            (None, None) if snapshot.remote.is_some() => name,
+            (None, None) if !SourceProfile::of(snapshot).knows_logs => name,
             (None, None) => format!("nothing in {name} yet"),
         };
         facts.mono(if nth == 0 { "Wrote" } else { "" }, &text);

@@ -87,7 +87,7 @@ fn draw_form(ui: &mut Ui, view: &mut ViewContext<'_>, form: &mut ProduceForm) {
 fn topic_field(ui: &mut Ui, view: &ViewContext<'_>, form: &mut ProduceForm) {
     let names = || view.snapshot.topics.iter().filter(|topic| !topic.internal);
     // On a remote cluster, the first topic by name is no safe default.
-    if form.topic.is_empty() && !view.is_remote() {
+    if form.topic.is_empty() && !view.profile().guards_writes {
         form.topic = names()
             .next()
             .map_or_else(String::new, |topic| topic.name.clone());
@@ -114,7 +114,7 @@ fn topic_field(ui: &mut Ui, view: &ViewContext<'_>, form: &mut ProduceForm) {
     if !form.topic.is_empty() && view.topic(&form.topic).is_none() {
         widgets::small(
             ui,
-            if view.is_remote() {
+            if view.profile().is_polled {
                 "The cluster lists no such topic."
             } else {
                 "This topic does not exist yet. Sending creates it."

@@ -18,6 +18,7 @@ use crate::query::consumers::{AnyConsumer, stoppable_members};
 use crate::query::groups::member_names;
 use crate::query::reported;
 use crate::query::share_groups::group_with_offsets;
+use crate::query::source_profile::SourceProfile;
 use crate::theme::{self, ColorTheme, size, space};
 use crate::view_context::ViewContext;
 use crate::{format, widgets};
@@ -279,7 +280,7 @@ fn describe_blocking_members(group: &GroupSnapshot, snapshot: &ClusterSnapshot) 
         Some(who) => format!(
             "{text} {who} have {how}, and stay members until their sessions time out, after at most {longest}."
         ),
-        None if others.is_empty() || snapshot.remote.is_some() => text,
+        None if others.is_empty() || !SourceProfile::of(snapshot).knows_coordinator_state => text,
         None => format!(
             "{text} A member that is killed stays until its session times out, after at most {longest}."
         ),
@@ -423,7 +424,7 @@ fn draw_buttons(
             form.sent = id.map(|id| (SentCommand::new(id), moved));
         }
         // `klar ctl` would reset the group of that name on klar's own cluster.
-        if !view.is_remote() && widgets::button(ui, "Copy as command").clicked() {
+        if view.profile().is_reached_by_ctl && widgets::button(ui, "Copy as command").clicked() {
             let kind = if is_share { "share-" } else { "" };
             let command = format!("{} {kind}{}", view.ctl_command(), ctl_arguments(form, rows));
             view.copy(command, "Command copied");

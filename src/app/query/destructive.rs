@@ -18,6 +18,7 @@ use super::reassignment::target_replicas;
 use super::replicas::brokers_text;
 use super::reported::{self, UNKNOWN, or_unknown};
 use super::share_groups::group_with_offsets;
+use super::source_profile::SourceProfile;
 use super::undo::GroupReset;
 use crate::format;
 
@@ -54,13 +55,15 @@ pub enum ConfirmedResourceKind {
     Cluster,
 }
 
-/// `None` for a harmless command, and for any command to klar's own cluster.
+/// `None` for a harmless command, and for any command to a cluster whose writes are not guarded.
 pub fn preview(snapshot: &ClusterSnapshot, command: &Command) -> Option<DestructivePreview> {
     use Command::*;
-    let cluster = &snapshot.remote.as_ref()?.name;
+    if !SourceProfile::of(snapshot).guards_writes || !command.is(CommandProperty::Destructive) {
+        return None;
+    }
+    let cluster = reported::cluster_name(snapshot);
     let registry = snapshot.registry.as_deref();
     Some(match command {
-        _ if !command.is(CommandProperty::Destructive) => return None,
         DeleteTopic { name, .. } => delete_topic(snapshot, name),
         EmptyTopic { name } => empty_topic(snapshot, name),
         AlterTopic { name, configs } => {
@@ -115,7 +118,7 @@ pub fn preview(snapshot: &ClusterSnapshot, command: &Command) -> Option<Destruct
         _ => DestructivePreview {
             action_label: "Change cluster",
             resource_kind: ConfirmedResourceKind::Cluster,
-            confirmation_name: cluster.clone(),
+            confirmation_name: cluster.to_owned(),
             warning: "klar cannot preview this change. It may delete records.",
             rows: Vec::new(),
         },

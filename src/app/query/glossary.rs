@@ -19,6 +19,7 @@ mod share_groups;
 mod transactions;
 
 pub use self::example_context::ExampleContext;
+use super::source_profile::SourceProfile;
 
 #[derive(Debug)]
 pub struct GlossaryEntry {
@@ -37,9 +38,10 @@ pub struct GlossaryEntry {
 impl GlossaryEntry {
     /// The live example as a sentence: `Here: cars-1 has 2 of 3 replicas in sync; broker 2 is out of sync.`
     pub fn example_sentence(&self, context: &ExampleContext<'_>) -> Option<String> {
-        let example = match context.snapshot.remote {
-            Some(_) => remote::example(self, context),
-            None => (self.example)(context),
+        let example = if SourceProfile::of(context.snapshot).is_polled {
+            remote::example(self, context)
+        } else {
+            (self.example)(context)
         };
         example.map(|example| format!("Here: {example}."))
     }

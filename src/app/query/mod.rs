@@ -33,6 +33,7 @@ pub mod schemas;
 pub mod security;
 pub mod share_groups;
 pub mod snippets;
+pub mod source_profile;
 pub mod time;
 pub mod time_control;
 pub mod transactions;

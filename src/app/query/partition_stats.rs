@@ -14,6 +14,7 @@ use super::internal_topics::ProblemsByTopicKind;
 use super::reassignment::{can_elect_preferred, is_reassigning};
 use super::replicas::{PartitionProblems, has_isr_countdown};
 use super::reported::has_offsets;
+use super::source_profile::SourceProfile;
 
 /// How many partitions of changed local topics one frame counts again. Each costs a few cache misses.
 const MAX_RECOUNTED_PARTITIONS: usize = 4_000;
@@ -89,10 +90,12 @@ impl PartitionStats {
 
     /// Carries the entries over to a new snapshot. New topics and changed remote ones are counted at once.
     fn match_topics(&mut self, snapshot: &Arc<ClusterSnapshot>) {
-        let is_remote = snapshot.remote.is_some();
+        let is_polled = SourceProfile::of(snapshot).is_polled;
         let availability = AvailabilityCheck::new(snapshot);
         // A fault changes the availability of topics that are otherwise unchanged.
-        if is_remote != self.snapshot.remote.is_some() || availability != self.availability {
+        if is_polled != SourceProfile::of(&self.snapshot).is_polled
+            || availability != self.availability
+        {
             *self = PartitionStats::default();
         }
         self.availability = availability;
@@ -102,7 +105,7 @@ impl PartitionStats {
         let mut old = before.topics.iter().zip(entries).peekable();
         for topic in &snapshot.topics {
             let is_kept = |(old, stats): &(&Arc<TopicSnapshot>, TopicStats)| {
-                Arc::ptr_eq(old, topic) || !is_remote && stats.id == topic.id
+                Arc::ptr_eq(old, topic) || !is_polled && stats.id == topic.id
             };
             while let Some((removed, _)) =
                 old.next_if(|old| !is_kept(old) && old.0.name <= topic.name)
@@ -114,7 +117,7 @@ impl PartitionStats {
                 stats
             } else {
                 self.count_replicas(topic, 1);
-                TopicStats::from_topic(topic, &self.availability, is_remote)
+                TopicStats::from_topic(topic, &self.availability, is_polled)
             };
             self.topic_stats.push(stats);
         }
@@ -190,7 +193,7 @@ impl PartitionStats {
 
     /// Adds a topic's replicas to their brokers' counts, or subtracts them if `sign` is −1.
     fn count_replicas(&mut self, topic: &TopicSnapshot, sign: i64) {
-        if self.snapshot.remote.is_none() {
+        if !SourceProfile::of(&self.snapshot).is_polled {
             return;
         }
         for partition in &topic.partitions {
@@ -205,7 +208,7 @@ impl PartitionStats {
 }
 
 impl TopicStats {
-    fn from_topic(topic: &TopicSnapshot, check: &AvailabilityCheck, is_remote: bool) -> TopicStats {
+    fn from_topic(topic: &TopicSnapshot, check: &AvailabilityCheck, is_polled: bool) -> TopicStats {
         let partitions = || topic.partitions.iter();
         let mut stats = TopicStats {
             problems: PartitionProblems::count(topic, check),
@@ -219,7 +222,7 @@ impl TopicStats {
             partitions: topic.partitions.len(),
             ..TopicStats::default()
         };
-        if is_remote {
+        if is_polled {
             let sizes = partitions()
                 .flat_map(|p| &p.replicas)
                 .filter_map(|one| one.size);

@@ -108,8 +108,24 @@ pub fn at_least(is_whole: bool, sum: String) -> String {
 
 /// Whether a group's members and offsets are known.
 pub fn is_described(snapshot: &ClusterSnapshot, group: &GroupSnapshot) -> bool {
+    described_groups(snapshot).is_none_or(|names| names.binary_search(&group.group).is_ok())
+}
+
+/// The sorted names of the groups whose members and offsets are known; `None` if that holds for all groups.
+pub fn described_groups(snapshot: &ClusterSnapshot) -> Option<&[String]> {
+    Some(&snapshot.remote.as_ref()?.described)
+}
+
+/// Whether the list of all topics has been read.
+pub fn has_topic_list(snapshot: &ClusterSnapshot) -> bool {
     let remote = snapshot.remote.as_ref();
-    remote.is_none_or(|remote| remote.described.binary_search(&group.group).is_ok())
+    remote.is_none_or(|remote| remote.listed.is_some())
+}
+
+/// What the user calls the cluster, or else its address.
+pub fn cluster_name(snapshot: &ClusterSnapshot) -> &str {
+    let remote = snapshot.remote.as_ref();
+    remote.map_or(&snapshot.bootstrap, |remote| &remote.name)
 }
 
 /// How many of a group's committed offsets have no known high watermark to compare with.

@@ -13,6 +13,7 @@ use klar_inspect::{
 
 use super::isolation::{self, DeliveryCounts, IsolationFilter};
 use super::reported;
+use super::source_profile::SourceProfile;
 use crate::format;
 
 const TRANSACTION_STATE_TOPIC: &str = "__transaction_state";
@@ -341,7 +342,7 @@ fn orphaned_transaction<'a>(
             .open
             .is_some_and(|open| now.since_us(open.last_written) < REMOTE_HANGING_THRESHOLD_US)
     };
-    let is_unsure = snapshot.remote.is_some()
+    let is_unsure = SourceProfile::of(snapshot).is_polled
         && (partitions.iter().any(is_recent)
             || reported::withheld_reason(snapshot, FactKind::Transactions).is_some());
     let kept = snapshot.topic(TRANSACTION_STATE_TOPIC);

@@ -22,8 +22,8 @@ const MAX_UNDO_BUTTONS: usize = 3;
 const MAX_NAMED_REASSIGNMENTS: usize = 8;
 
 pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
-    if let Some(remote) = view.remote() {
-        super::remote::draw_banners(ui, view, remote);
+    super::remote::draw_banners(ui, view);
+    if !view.profile().controls_brokers {
         return reassignments_banner(ui, view);
     }
     hidden_lesson_banner(ui, view);
@@ -246,7 +246,7 @@ fn reassignments_banner(ui: &mut Ui, view: &mut ViewContext<'_>) {
     ) {
         let first = SelectedItem::Partition((*topic).to_owned(), partition.index);
         view.state.select(first);
-        if view.is_remote() {
+        if view.profile().may_be_large {
             crate::actions::remote::show_tab(view, ClusterTab::Moves);
         }
     }

@@ -110,11 +110,8 @@ fn draw_central_area(
     context.state.has_inline_form = false;
     let drawn = CentralPanel::no_frame().frame(frame).show(ui, |ui| {
         above(ui, context);
-        if let Some(remote) = context
-            .remote()
-            .filter(|_| reported::has_never_connected(context.snapshot))
-        {
-            return connection::draw(ui, context, remote);
+        if reported::has_never_connected(context.snapshot) {
+            return connection::draw(ui, context);
         }
         let shown = context.state.view;
         for view in views {

@@ -99,7 +99,7 @@ fn draw_topics<'a>(ui: &mut Ui, view: &mut ViewContext<'a>, in_view: &mut Vec<&'
             ui.add_space(10.0);
             widgets::small(
                 ui,
-                if view.is_remote() {
+                if view.profile().is_polled {
                     "none listed"
                 } else {
                     "none yet"

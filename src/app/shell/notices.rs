@@ -36,7 +36,7 @@ pub fn draw_notices(ctx: &egui::Context, view: &mut ViewContext<'_>) {
         (true, _) => TIMELINE_HEIGHT,
         (false, _) => remembered.shown_timeline_height(),
     };
-    let has_fault_card = view.state.view == ViewKey::Cluster && !view.is_remote();
+    let has_fault_card = view.state.view == ViewKey::Cluster && view.profile().knows_events;
     let footer = if has_fault_card {
         theme::cluster::FAULT + space::S
     } else {

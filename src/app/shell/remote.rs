@@ -2,7 +2,7 @@
 
 use egui::{Button, Color32, RichText, Stroke, Ui, vec2};
 use klar_base::ids::BrokerId;
-use klar_inspect::{RemoteSnapshot, RemoteState};
+use klar_inspect::RemoteState;
 
 use super::banner::draw_banner;
 use crate::actions::remote::{self, can_unlock};
@@ -61,10 +61,10 @@ pub fn draw_lock(ui: &mut Ui, view: &mut ViewContext<'_>) {
 
 /// The health chip's colour, text and reason while the cluster is not responding.
 pub fn connection_health(
-    remote: &RemoteSnapshot,
+    view: &ViewContext<'_>,
     theme: &ColorTheme,
 ) -> Option<(Color32, String, String)> {
-    let (color, message, why) = match &remote.state {
+    let (color, message, why) = match &view.remote()?.state {
         RemoteState::Connected => return None,
         RemoteState::Connecting { trouble, .. } => (theme.warning, "connecting", trouble.as_ref()),
         RemoteState::Lost { why, .. } => (theme.bad, "connection lost", Some(why)),
@@ -78,7 +78,10 @@ pub fn connection_health(
 }
 
 /// Draws the load that klar puts on the cluster, against its budget.
-pub fn draw_budget(ui: &mut Ui, view: &mut ViewContext<'_>, remote: &RemoteSnapshot) {
+pub fn draw_budget(ui: &mut Ui, view: &mut ViewContext<'_>) {
+    let Some(remote) = view.remote() else {
+        return;
+    };
     let usage = remote.spent;
     let text = format!(
         "klar's load: {} of {} requests/s · {} of {}/s",
@@ -112,7 +115,10 @@ pub fn draw_throttling(ui: &mut Ui, view: &ViewContext<'_>) {
 }
 
 /// Draws a line for a lost connection, or for brokers that are offline or out of reach.
-pub fn draw_banners(ui: &mut Ui, view: &mut ViewContext<'_>, remote: &RemoteSnapshot) {
+pub fn draw_banners(ui: &mut Ui, view: &mut ViewContext<'_>) {
+    let Some(remote) = view.remote() else {
+        return;
+    };
     let (title, message) = match &remote.state {
         _ if has_never_connected(view.snapshot) => return,
         RemoteState::Connected | RemoteState::Connecting { .. } => {

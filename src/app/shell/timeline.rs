@@ -109,7 +109,7 @@ pub fn draw_strip(ui: &mut Ui, view: &mut ViewContext<'_>) {
         WidgetInfo::labeled(
             Role::Image,
             true,
-            if view.is_remote() {
+            if view.profile().is_polled {
                 format!("Timeline: {events} events")
             } else {
                 format!("Timeline: {events} events, {per_s} records written")
@@ -176,8 +176,8 @@ fn draw_header(ui: &mut Ui, view: &mut ViewContext<'_>) {
         }
         let rates = view.rates();
         ui.with_layout(Layout::right_to_left(Align::Center), |ui| {
-            if let Some(remote) = view.remote() {
-                return super::remote::draw_budget(ui, view, remote);
+            if view.profile().is_polled {
+                return super::remote::draw_budget(ui, view);
             }
             let color = ColorTheme::of(ui).muted;
             let mut number = |text: String| {

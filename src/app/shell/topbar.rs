@@ -114,16 +114,13 @@ fn bootstrap_chip(ui: &mut Ui, view: &mut ViewContext<'_>) {
 /// While a broker is down, the summary is only the count, because the Cluster view explains the consequences. Internal
 /// partitions appear only among the reasons.
 pub fn health(view: &ViewContext<'_>, theme: &ColorTheme) -> (Color32, String, String) {
-    if let Some(message) = view
-        .remote()
-        .and_then(|one| remote::connection_health(one, theme))
-    {
+    if let Some(message) = remote::connection_health(view, theme) {
         return message;
     }
     let snapshot = view.snapshot;
     // A remote cluster may not report its controller.
-    let lacks_controller =
-        snapshot.controller.is_none() && (snapshot.remote.is_none() || snapshot.quorum.is_some());
+    let lacks_controller = snapshot.controller.is_none()
+        && (view.profile().knows_broker_state || snapshot.quorum.is_some());
     let is_partial = snapshot
         .brokers
         .iter()
@@ -176,11 +173,14 @@ fn health_reasons(view: &ViewContext<'_>) -> String {
     for broker in &snapshot.brokers {
         let state = match &broker.state {
             BrokerState::Running
-                if view.is_remote() && !reported::is_unreachable(snapshot, broker) =>
+                if !view.profile().knows_broker_state
+                    && !reported::is_unreachable(snapshot, broker) =>
             {
                 continue;
             }
-            _ if view.is_remote() => reported::broker_status_label(snapshot, broker).to_owned(),
+            _ if !view.profile().knows_broker_state => {
+                reported::broker_status_label(snapshot, broker).to_owned()
+            }
             BrokerState::Running => format!(
                 "running since {}",
                 format::date_time(broker.started.as_ms())
@@ -213,7 +213,7 @@ fn health_chip(ui: &mut Ui, view: &mut ViewContext<'_>) {
     let (color, summary, reasons) = health(view, ColorTheme::of(ui));
     // The summary is shortened to make space for the speed slider; the tooltip has all of it.
     let free = ui.available_width() - BUTTONS_WIDTH;
-    let room = if view.is_remote() {
+    let room = if view.profile().guards_writes {
         free - remote::LOCK_WIDTH / 2.0
     } else if free - time_controls::FULL_WIDTH >= HEALTH_MIN_WIDTH {
         free - time_controls::FULL_WIDTH

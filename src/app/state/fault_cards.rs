@@ -9,6 +9,8 @@ use klar_base::ids::{PartitionIndex, Time};
 use klar_inspect::ClusterSnapshot;
 use klar_inspect::faults::{FaultTracker, LostRange, TrackedFault};
 
+use crate::query::source_profile::SourceProfile;
+
 /// The minimum cluster time between two stored states, unless there was a new event.
 const MIN_HISTORY_INTERVAL_US: u64 = 250_000;
 /// The number of stored states; beyond it the oldest is dropped.
@@ -44,7 +46,7 @@ impl FaultCards {
     /// Processes the newest snapshot, once per frame. A new fault becomes the visible one.
     pub fn observe(&mut self, snapshot: &Arc<ClusterSnapshot>) {
         // A card needs the brokers' own events.
-        if snapshot.remote.is_some() {
+        if !SourceProfile::of(snapshot).knows_events {
             return;
         }
         if self.faults.observe(snapshot) {

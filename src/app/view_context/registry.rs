@@ -24,7 +24,10 @@ impl<'a> ViewContext<'a> {
     /// Asks once for the versions of a remote subject that has none yet. Returns why they could not be loaded.
     pub fn load_subject(&mut self, name: &str) -> Option<Failure> {
         let subject = self.registry()?.subject(name)?;
-        if !subject.versions.is_empty() || !self.is_remote() || self.present.is_some() {
+        if !subject.versions.is_empty()
+            || self.profile().controls_registry
+            || self.present.is_some()
+        {
             return None;
         }
         if let Some(sent) = self.state.schemas.loads.get(name) {

@@ -13,13 +13,9 @@ use crate::query::transactions::{OpenTransactionInfo, open_transactions_in};
 const MAX_GROUPS_SEARCHED: usize = 20;
 
 impl<'a> ViewContext<'a> {
-    /// `None` for klar's own cluster.
+    /// The connection to a remote cluster, for the views of that connection. All others ask [`Self::profile`].
     pub fn remote(&self) -> Option<&'a RemoteSnapshot> {
         self.snapshot.remote.as_ref()
-    }
-
-    pub fn is_remote(&self) -> bool {
-        self.remote().is_some()
     }
 
     /// Totals over all partitions of the snapshot.
@@ -53,17 +49,17 @@ impl<'a> ViewContext<'a> {
 
     /// Whether replicas and leaders can be moved.
     pub fn can_reassign(&self) -> bool {
-        self.abilities.break_things || self.is_remote() && self.abilities.change_topics
+        self.abilities.break_things || self.profile().guards_writes && self.abilities.change_topics
     }
 
     /// Whether klar has snippets for clients, which it has only for the listeners of its own cluster.
     pub fn has_snippets(&self) -> bool {
-        !self.is_recording() && !self.is_remote()
+        !self.is_recording() && self.profile().is_reached_by_ctl
     }
 
     /// Records per second written to a topic: with `≈` on a remote cluster, and `None` until measured.
     pub fn write_rate_text(&self, topic: &Arc<TopicSnapshot>) -> Option<String> {
-        if !self.is_remote() {
+        if !self.profile().is_polled {
             return Some(format::rate(self.topic_rate(topic).0));
         }
         let rate = self.history.inferred_rate(self.rate_time, topic)?;
@@ -72,7 +68,7 @@ impl<'a> ViewContext<'a> {
 
     /// Requests data from a remote cluster for as long as frames show it.
     pub fn mark_visible(&mut self, update: impl FnOnce(&mut VisibleRows)) {
-        if self.is_remote() {
+        if self.profile().is_polled {
             update(self.visible_rows);
         }
     }

@@ -22,7 +22,7 @@ impl<'a> ViewContext<'a> {
 
     /// Whether the shown cluster traces requests right now. A remote cluster and the past do not.
     pub fn is_tracing(&self) -> bool {
-        !self.is_remote() && self.present.is_none()
+        self.profile().knows_requests && self.present.is_none()
     }
 
     /// The details of the selected request, or a sentence that says why there are none.

@@ -76,7 +76,7 @@ impl MainView for ClientsView {
     }
 
     fn nav_count(&self, view: &ViewContext<'_>) -> String {
-        if view.is_remote() {
+        if !view.profile().knows_requests {
             return String::new();
         }
         let snapshot = view.snapshot;
@@ -116,7 +116,7 @@ impl MainView for ClientsView {
         draw_producers(ui, view);
         draw_own_consumers(ui, view);
         share_consumers::draw(ui, view);
-        if view.is_remote() {
+        if !view.profile().knows_requests {
             let sentence = "Kafka's protocol does not list connections. Consumers appear as members of their groups.";
             if widgets::placeholder(ui, sentence, Some("Show groups")) {
                 view.state.go_to(ViewKey::Groups);
@@ -166,12 +166,12 @@ fn draw_tabs(ui: &mut Ui, view: &mut ViewContext<'_>) {
         (ClientsTab::Doctor, doctor),
     ];
     // The connection doctor needs data that only klar's own brokers record.
-    let all = if view.is_remote() {
-        &all[..2]
-    } else {
+    let all = if view.profile().knows_requests {
         &all[..]
+    } else {
+        &all[..2]
     };
-    if view.is_remote() && view.state.clients_tab == ClientsTab::Doctor {
+    if !view.profile().knows_requests && view.state.clients_tab == ClientsTab::Doctor {
         view.state.clients_tab = ClientsTab::Connections;
     }
     widgets::tabs(ui, &mut view.state.clients_tab, all);

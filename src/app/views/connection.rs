@@ -11,7 +11,10 @@ use crate::view_context::ViewContext;
 use crate::widgets;
 
 /// Draws the view. It also stands in for every other view until the cluster has answered.
-pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, remote: &RemoteSnapshot) {
+pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
+    let Some(remote) = view.remote() else {
+        return;
+    };
     widgets::title(ui, "Connection");
     ScrollArea::vertical()
         .auto_shrink([false, false])
@@ -24,6 +27,14 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, remote: &RemoteSnapshot) {
                 draw_missing_facts(ui, remote);
             }
         });
+}
+
+/// Stands in for the list of listeners.
+pub fn draw_listener(ui: &mut Ui, view: &ViewContext<'_>) {
+    if let Some(RemoteSnapshot { security, .. }) = view.remote() {
+        let text = format!("klar sees only the listener that it connects to:\n{security}");
+        widgets::placeholder(ui, &text, None);
+    }
 }
 
 fn draw_connection_problem(ui: &mut Ui, view: &mut ViewContext<'_>, remote: &RemoteSnapshot) {

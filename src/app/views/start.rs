@@ -38,15 +38,15 @@ impl MainView for StartView {
     }
 
     fn name_for_cluster(&self, view: &ViewContext<'_>) -> &'static str {
-        if view.is_remote() {
-            "Connection"
-        } else {
+        if view.profile().controls_brokers {
             self.name()
+        } else {
+            "Connection"
         }
     }
 
     fn nav_count(&self, view: &ViewContext<'_>) -> String {
-        if view.is_remote() {
+        if !view.profile().controls_brokers {
             return String::new();
         }
         if view.is_recording() {
@@ -60,8 +60,8 @@ impl MainView for StartView {
     }
 
     fn draw(&mut self, ui: &mut Ui, view: &mut ViewContext<'_>) {
-        if let Some(remote) = view.remote() {
-            return super::connection::draw(ui, view, remote);
+        if !view.profile().controls_brokers {
+            return super::connection::draw(ui, view);
         }
         if view.is_recording() {
             draw_recording_intro(ui, view);

@@ -26,7 +26,7 @@ const BAR_MIN_WIDTH: f32 = 56.0;
 #[derive(Default)]
 pub struct StorageView {
     filter: String,
-    remote: RemoteStorageView,
+    log_dirs: RemoteStorageView,
 }
 
 /// One partition's log.
@@ -56,7 +56,7 @@ impl MainView for StorageView {
     }
 
     fn nav_count(&self, view: &ViewContext<'_>) -> String {
-        if view.is_remote() {
+        if !view.profile().knows_logs {
             // Sizes are read only while this view is open.
             let total =
                 log_dirs::total_size_text(view.snapshot).filter(|_| view.state.view == self.key());
@@ -66,10 +66,10 @@ impl MainView for StorageView {
     }
 
     fn draw(&mut self, ui: &mut Ui, view: &mut ViewContext<'_>) {
-        let hint = if view.is_remote() {
-            "Filter by topic"
-        } else {
+        let hint = if view.profile().knows_logs {
             "Filter by partition"
+        } else {
+            "Filter by topic"
         };
         ui.horizontal(|ui| {
             widgets::title(ui, "Storage");
@@ -79,8 +79,8 @@ impl MainView for StorageView {
                 field.request_focus();
             }
         });
-        if view.is_remote() {
-            if self.remote.draw(ui, view, &self.filter) {
+        if !view.profile().knows_logs {
+            if self.log_dirs.draw(ui, view, &self.filter) {
                 self.filter.clear();
             }
             return;

@@ -5,6 +5,7 @@ use klar_base::ids::Time;
 use klar_inspect::{ClusterSnapshot, TransactionOutcome, TransactionSnapshot};
 
 use crate::format;
+use crate::query::source_profile::SourceProfile;
 use crate::query::transactions::{
     CompletedTransaction, OpenTransactionInfo, TransactionProblem, TransactionsByProducer,
     outcome_label, pending_offsets_text, transaction_state_label,
@@ -190,9 +191,10 @@ fn idle_cells(
     let muted = ColorTheme::of(ui).muted;
     let state = transaction_state_label(one.state);
     // A remote coordinator does not say when a transaction ended.
-    let ago = match snapshot.remote {
-        Some(_) => String::new(),
-        None => format::ago(now, one.since),
+    let ago = if SourceProfile::of(snapshot).knows_coordinator_state {
+        format::ago(now, one.since)
+    } else {
+        String::new()
     };
     let cells = [
         TableCell::text(&one.id),

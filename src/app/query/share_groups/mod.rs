@@ -23,7 +23,7 @@ pub use self::settings::{
 };
 use super::empty_state::{EmptyState, EmptyStateRemedy};
 use super::groups::state_label;
-use super::reported::{at_least, has_offsets};
+use super::reported::{at_least, described_groups, has_offsets};
 use crate::format;
 
 /// A partition that a group reads or has read.
@@ -86,8 +86,7 @@ pub fn shared_partitions<'a>(
 
 /// Whether a group's members and offsets are known. A remote cluster reports them only for the groups in view.
 pub fn is_share_group_described(snapshot: &ClusterSnapshot, group: &ShareGroupSnapshot) -> bool {
-    let remote = snapshot.remote.as_ref();
-    remote.is_none_or(|remote| remote.described.binary_search(&group.group).is_ok())
+    described_groups(snapshot).is_none_or(|names| names.binary_search(&group.group).is_ok())
         || !group.members.is_empty()
         || !group.partitions.is_empty()
 }

@@ -16,6 +16,8 @@ use klar_app::state::*;
 use klar_base::ids::{BrokerId, PartitionIndex, Time};
 use klar_inspect::{ClusterSnapshot, DetailLevel, FactKind, MissingFact, RemoteState, VisibleRows};
 use klar_source::SnapshotSource;
+use klar_source::recorded::RecordedSource;
+use klar_source::recording::SnapshotRecorder;
 
 use self::fake::{FIRST, blank, failure, large, shop};
 use crate::fixture::{Fixture, NOW_MS};
@@ -161,6 +163,27 @@ fn no_page_shows_an_unknown_number_or_a_kill_switch() {
         }) {
             assert_eq!(leaks.find(&example), None, "{example}");
         }
+    }
+}
+
+#[test]
+fn a_recording_of_a_remote_cluster_shows_only_what_that_cluster_reported() {
+    let snapshot = shop(DetailLevel::Sizes, |_| {}).latest();
+    let mut recorder = SnapshotRecorder::default();
+    recorder.observe(snapshot.time, 0, &snapshot, true);
+    let source = RecordedSource::new(snapshot);
+    let mut app = App::new(Box::new(source), None).with_frozen_clock();
+    app.replay(recorder.recording().clone());
+    let mut window = window_on(app, SIZES[0], true);
+    for (view, text) in [
+        (ViewKey::Start, "Connection"),
+        (ViewKey::Traffic, "Only klar's own brokers trace requests."),
+        (ViewKey::Clients, "does not list connections"),
+    ] {
+        window.state_mut().state_mut().go_to(view);
+        window.run();
+        window.get_by_label_contains("Recording at");
+        assert_shows(&window, text);
     }
 }
 

@@ -31,7 +31,7 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, wanted: &str) -> bool {
         .filter(|one| !one.state.is_under_way())
         .map(TransactionTableRow::Idle);
     let mut lines: Vec<TransactionTableRow<'_>> = ongoing.chain(idle).collect();
-    if lines.is_empty() && view.is_remote() {
+    if lines.is_empty() && view.profile().is_polled {
         return widgets::placeholder(
             ui,
             &reported::none_visible(&snapshot, FactKind::Transactions),

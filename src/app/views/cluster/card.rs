@@ -75,7 +75,7 @@ impl BrokerCard<'_> {
         // A dashed border also marks a broker that is down.
         let edge = match &self.broker.state {
             BrokerState::Killed | BrokerState::Crashed { .. } => theme.bad,
-            BrokerState::Stopped if view.is_remote() => theme.bad,
+            BrokerState::Stopped if !view.profile().knows_broker_state => theme.bad,
             BrokerState::Stopped => theme.faint,
             _ => theme.warning,
         };

@@ -14,6 +14,7 @@ use crate::inspector::remote::state_color;
 use crate::query::glossary;
 use crate::query::replicas::{ReplicaDisplayRole, broker_state_label, down_since, is_up};
 use crate::query::reported;
+use crate::query::source_profile::SourceProfile;
 use crate::state::SelectedItem;
 use crate::theme::{self, ColorTheme, cluster as measure, radius, size, space};
 use crate::view_context::ViewContext;
@@ -63,7 +64,7 @@ impl BrokerCard<'_> {
         widgets::heading(ui, &format!("Broker {}", broker.id));
         let port = egui::RichText::new(format!(":{}", broker.port)).font(theme::mono_small());
         if !self.is_narrow() {
-            if !view.is_remote() && !self.is_presenting {
+            if view.profile().knows_broker_state && !self.is_presenting {
                 ui.add(egui::Label::new(port.color(theme.muted)));
             }
             draw_controller_role(
@@ -153,7 +154,7 @@ fn state_text_variants(
     broker: &BrokerSnapshot,
     theme: &ColorTheme,
 ) -> ([String; 3], egui::Color32) {
-    if view.is_remote() {
+    if !view.profile().knows_broker_state {
         let word = reported::broker_status_label(view.snapshot, broker).to_owned();
         if !is_up(&broker.state) || reported::is_unreachable(view.snapshot, broker) {
             return (
@@ -230,7 +231,9 @@ fn describe(
     {
         parts.push(format::ago(now, time));
     }
-    if snapshot.remote.is_none() && broker.registration.is_some_and(|one| one.fenced) {
+    if SourceProfile::of(snapshot).knows_broker_state
+        && broker.registration.is_some_and(|one| one.fenced)
+    {
         parts.push("fenced".to_owned());
     }
     if snapshot.controller == Some(broker.id) {

@@ -21,6 +21,7 @@ use super::link_lines::{OccupiedAreas, draw_flight, draw_request_arrow};
 use super::rows::ReplicaRow;
 use super::{clients, groups};
 use crate::query::replicas::is_up;
+use crate::query::source_profile::SourceProfile;
 use crate::state::SelectedItem;
 use crate::theme::{self, ColorTheme, cluster as measure, radius, size, space};
 use crate::view_context::ViewContext;
@@ -71,9 +72,9 @@ pub struct BrokerCards<'a, 'p> {
 /// Divides the diagram between the brokers, the producers and the consumers. On klar's own cluster both sides are always
 /// reserved, because clients and groups disappear for a moment when their broker dies.
 pub fn diagram_columns(snapshot: &ClusterSnapshot, area: Rect) -> DiagramColumns {
-    let is_local = snapshot.remote.is_none();
-    let left = is_local || clients::has_any(snapshot, &groups::client_ids(snapshot));
-    let right = is_local || groups::has_any(snapshot);
+    let knows_clients = SourceProfile::of(snapshot).knows_requests;
+    let left = knows_clients || clients::has_any(snapshot, &groups::client_ids(snapshot));
+    let right = knows_clients || groups::has_any(snapshot);
     DiagramColumns::new(area, snapshot.brokers.len(), left, right)
 }
 

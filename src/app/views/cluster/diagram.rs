@@ -18,6 +18,7 @@ use super::link_lines::{self, OccupiedAreas};
 use super::rows::{self, ReplicaRow};
 use super::{drag, heatmap};
 use crate::query::replicas::ReplicaDisplayRole;
+use crate::query::source_profile::SourceProfile;
 use crate::state::SelectedItem;
 use crate::view_context::ViewContext;
 use crate::views::topics::step_index;
@@ -96,7 +97,7 @@ impl<'a> ClusterDiagram<'a> {
         let mut cards = self.rows.values();
         DiagramLegend {
             detail: layout.fit.detail,
-            is_remote: self.snapshot.remote.is_some(),
+            profile: SourceProfile::of(self.snapshot),
             has_multiple_brokers: self.snapshot.brokers.len() > 1,
             has_reassignment: shown.any(|row| row.role == ReplicaDisplayRole::Adding),
             largest_log_bytes: self.largest_log_bytes,
@@ -109,7 +110,7 @@ impl<'a> ClusterDiagram<'a> {
         let counts = brokers.iter().map(|broker| self.rows_of(broker.id));
         let counts: Vec<Vec<usize>> = counts.map(heatmap::replica_counts_by_topic).collect();
         let sides = client_boxes::diagram_columns(self.snapshot, available);
-        let layout = CardsLayout::new(sides.brokers, &counts, !view.is_remote());
+        let layout = CardsLayout::new(sides.brokers, &counts, view.profile().knows_requests);
         let columns = LaneColumns::new(ui, view, &self.rows, &layout, self.scope.is_presenting);
         let metrics = lane_paint::metrics(ui.ctx().pixels_per_point());
         let occupied = OccupiedAreas::new(&layout.cards, self.scope.is_presenting);
@@ -138,7 +139,7 @@ impl<'a> ClusterDiagram<'a> {
             };
             card.draw(ui, view);
         }
-        if !view.is_remote() {
+        if view.profile().knows_requests {
             link_lines::draw(ui, view, &layout, self.scope.is_presenting, &occupied);
         }
         drag::draw(ui, view, &layout);
@@ -157,7 +158,7 @@ impl<'a> ClusterDiagram<'a> {
         layout: &CardsLayout,
         columns: &LaneColumns,
     ) {
-        if view.is_remote() {
+        if view.profile().is_polled {
             let cards = self.rows.values();
             let names = cards.flat_map(|rows| rows.chunk_by(ReplicaRow::has_same_topic));
             match layout.fit.detail {

@@ -25,7 +25,10 @@ pub fn note(
 ) -> Option<(String, NoteUrgency)> {
     let (partition, broker) = (row.partition, Some(row.replica.broker));
     let fault = view.state.fault_cards.fault();
-    if view.is_remote() || partition.leader.is_none() || row.role == ReplicaDisplayRole::Failed {
+    if !view.profile().knows_events
+        || partition.leader.is_none()
+        || row.role == ReplicaDisplayRole::Failed
+    {
         return None;
     }
     if !availability.is_offline(partition) {

@@ -97,7 +97,7 @@ pub fn draw(card: &BrokerCard<'_>, ui: &Ui, view: &mut ViewContext<'_>, grid: &T
     if let Some(row) = hit.map(|nth| &card.rows[nth]) {
         card.handle_row_input(view, row, &response);
         let mut text = row.describe(card.elapsed_ms);
-        if row.replica.size.is_some() || !view.is_remote() {
+        if row.replica.size.is_some() || view.profile().knows_logs {
             text.push_str(&format!(", {} on disk", format::bytes(row.log_bytes)));
         }
         response.on_hover_text_at_pointer(text);

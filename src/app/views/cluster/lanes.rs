@@ -93,7 +93,7 @@ impl LaneColumns {
         let names = rows().map(|row| text_width(row.name(), name_font.clone()));
         let name = names.fold(0.0, f32::max).min(measure::NAME) + space::S;
         let mut number = measure::NUMBER;
-        if view.is_remote() {
+        if !view.profile().knows_logs {
             // A remote cluster's log ends have a `≈` and many digits.
             let furthest = rows().map(ReplicaRow::max_log_end).max().unwrap_or(0);
             let text = format!("≈ {}", format::signed(furthest));

@@ -8,6 +8,7 @@ use super::tiles::TileGrid;
 use super::{heatmap, lanes};
 use crate::format;
 use crate::query::replicas::ReplicaDisplayRole;
+use crate::query::source_profile::SourceProfile;
 use crate::theme::{self, ColorTheme, cluster as measure, space};
 use crate::widgets::lane_paint::{self, LegendSymbol};
 use crate::widgets::{small, small_term};
@@ -23,8 +24,7 @@ const HEAT_STEPS: usize = 5;
 /// The properties of the diagram that decide which legend entries are needed.
 pub struct DiagramLegend {
     pub detail: ReplicaDetailLevel,
-    /// A remote cluster shows neither requests nor records above the high watermark.
-    pub is_remote: bool,
+    pub profile: SourceProfile,
     pub has_multiple_brokers: bool,
     pub has_reassignment: bool,
     /// The size on disk of the largest visible log.
@@ -53,7 +53,11 @@ impl DiagramLegend {
             }
             self.draw_marks(ui);
             let has_room = ui.available_width() > 2.0 * measure::NOTE;
-            if !self.has_overflow && self.has_multiple_brokers && !self.is_remote && has_room {
+            if !self.has_overflow
+                && self.has_multiple_brokers
+                && self.profile.knows_requests
+                && has_room
+            {
                 draw_request_arrow(ui, false);
                 entry(ui, "request");
                 draw_request_arrow(ui, true);
@@ -103,7 +107,9 @@ impl DiagramLegend {
             ReplicaDetailLevel::Heatmap(_) => return self.draw_heat_scale(ui),
         };
         for (mark, text) in marks {
-            if self.is_remote && matches!(mark, LegendSymbol::Waiting | LegendSymbol::Hatched) {
+            if !self.profile.knows_logs
+                && matches!(mark, LegendSymbol::Waiting | LegendSymbol::Hatched)
+            {
                 continue;
             }
             if ui.available_width() < measure::NOTE + lane_paint::symbol_size(*mark).x {
@@ -124,7 +130,7 @@ impl DiagramLegend {
         if ui.available_width() < measure::TILE_LEGEND[0] * HEAT_STEPS as f32 + measure::NOTE {
             return;
         }
-        if self.is_remote && self.largest_log_bytes == 0 {
+        if !self.profile.knows_logs && self.largest_log_bytes == 0 {
             return entry(ui, "no sizes reported");
         }
         let theme = ColorTheme::of(ui);

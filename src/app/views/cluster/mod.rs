@@ -72,7 +72,7 @@ impl MainView for ClusterOverview {
     fn draw(&mut self, ui: &mut Ui, view: &mut ViewContext<'_>) {
         match open_broker(view) {
             Some(broker) => self.page.draw(ui, view, &broker),
-            None if view.is_remote() => self.draw_remote(ui, view),
+            None if view.profile().may_be_large => self.draw_remote(ui, view),
             None => self.draw_overview(ui, view),
         }
     }
@@ -118,8 +118,8 @@ fn draw_status_line(ui: &mut Ui, view: &mut ViewContext<'_>, line: Rect) -> bool
 impl ClusterOverview {
     /// Draws the overview of all brokers. Presenter mode leaves out the header, the metrics and the legend.
     fn draw_overview(&mut self, ui: &mut Ui, view: &mut ViewContext<'_>) {
-        let (is_presenting, is_local) = (view.state.presenter.is_on, !view.is_remote());
-        if is_local && !is_presenting {
+        let (is_presenting, profile) = (view.state.presenter.is_on, view.profile());
+        if !profile.may_be_large && !is_presenting {
             // The replay bar takes exactly the header's height, so that a replay begins without moving the diagram.
             let is_replay = view.present.is_some_and(|present| present.is_live);
             if !is_replay || self.is_filtering || view.state.focus_filter {
@@ -132,7 +132,7 @@ impl ClusterOverview {
         }
         let whole = ui.available_rect_before_wrap();
         let (mut available, card) = fault_card::split(whole);
-        if !is_local {
+        if !profile.knows_events {
             available = whole;
         }
         let legend = available.with_min_y(available.bottom() - LEGEND_HEIGHT);
@@ -155,7 +155,7 @@ impl ClusterOverview {
         if !is_presenting && !draw_status_line(ui, view, legend) {
             diagram.legend(&layout).draw(ui, legend);
         }
-        if is_local {
+        if profile.knows_events {
             fault_card::draw(ui, view, card, is_presenting);
         }
         ui.allocate_rect(whole, Sense::hover());

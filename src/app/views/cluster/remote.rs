@@ -62,7 +62,7 @@ impl ClusterOverview {
             self.filter.clear();
         }
         // The first tab depends on the cluster's size, which is known once its topics are listed.
-        if is_chosen || view.remote().is_some_and(|remote| remote.listed.is_some()) {
+        if is_chosen || reported::has_topic_list(view.snapshot) {
             view.state.cluster_tab = Some(tab);
         }
         let wanted = self.filter.trim().to_lowercase();

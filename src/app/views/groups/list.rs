@@ -51,7 +51,7 @@ static REMOTE_COLUMNS: [TableColumn; 6] = [
 const REMOTE_SORT_COLUMNS: [usize; 6] = [BY_NAME, 2, BY_MEMBERS, BY_LAG, BY_TREND, 7];
 
 fn columns(ui: &Ui, view: &ViewContext<'_>) -> &'static [TableColumn] {
-    if view.is_remote() {
+    if view.profile().is_polled {
         fitting_columns(
             &REMOTE_COLUMNS,
             ui.available_width() - theme::size::FIELD_NUMBER,
@@ -91,7 +91,7 @@ impl GroupList {
         self.reorder(ui, view);
         self.draw_header(ui, view);
         let count = AnyGroup::count(view.snapshot);
-        if count == 0 && view.is_remote() {
+        if count == 0 && view.profile().is_polled {
             placeholder(
                 ui,
                 &reported::none_visible(view.snapshot, FactKind::Groups),
@@ -107,9 +107,8 @@ impl GroupList {
             }
             return;
         }
-        let is_partial = view
-            .remote()
-            .is_some_and(|remote| remote.described.len() < count);
+        let is_partial =
+            reported::described_groups(view.snapshot).is_some_and(|names| names.len() < count);
         if is_partial && (BY_MEMBERS..=BY_TREND).contains(&self.sort) {
             small_wrapped(
                 ui,
@@ -118,11 +117,11 @@ impl GroupList {
         }
         let remote = REMOTE_SORT_COLUMNS
             .iter()
-            .position(|sort| view.is_remote() && *sort == self.sort);
+            .position(|sort| view.profile().is_polled && *sort == self.sort);
         let sorted_by = remote.unwrap_or(self.sort);
         let table = DataTable::ruled(columns(ui, view));
         if let Some(column) = table.sortable_header(ui, sorted_by, self.descending) {
-            let column = if view.is_remote() {
+            let column = if view.profile().is_polled {
                 REMOTE_SORT_COLUMNS[column]
             } else {
                 column
@@ -193,7 +192,7 @@ impl GroupList {
         let snapshot = Arc::clone(view.snapshot);
         let theme = ColorTheme::of(ui);
         let table = DataTable::ruled(columns(ui, view));
-        let shows_type = !view.is_remote() && table.shows_column(ui, BY_TYPE);
+        let shows_type = !view.profile().is_polled && table.shows_column(ui, BY_TYPE);
         let clicked = table.scrolling_rows(ui, "groups", &rows, |index| {
             let name = &self.sorted_names[index];
             view.mark_group_visible(name);
@@ -278,7 +277,7 @@ fn fill_row(
         AnyGroup::Share(_) if !shows_type => TableCell::text(group.name()).with_tag("share"),
         _ => TableCell::text(group.name()),
     }];
-    if !view.is_remote() {
+    if !view.profile().is_polled {
         cells.push(TableCell::text(group.type_label()).color(theme.muted));
     }
     let color = match group.state() {
@@ -293,7 +292,7 @@ fn fill_row(
         state_label(group.state())
     };
     cells.push(TableCell::text(state).color(color));
-    if !view.is_remote() {
+    if !view.profile().is_polled {
         cells.push(TableCell::text(group.assignor()).color(theme.muted));
     }
     let is_described = group.is_described(view.snapshot);

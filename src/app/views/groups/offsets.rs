@@ -83,9 +83,10 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, group: &Arc<GroupSnapshot>)
         selected = Some(next);
         select(view, &shown[next]);
     }
-    let transactional = !view.is_remote() && commits_in_transactions(ui, group);
+    let transactional =
+        view.profile().knows_coordinator_state && commits_in_transactions(ui, group);
     let columns: &[TableColumn] = match transactional {
-        _ if view.is_remote() => fitting_columns(
+        _ if !view.profile().knows_coordinator_state => fitting_columns(
             &REMOTE_COLUMNS,
             ui.available_width() - theme::size::FIELD_NUMBER,
         ),
@@ -173,7 +174,7 @@ fn fill_row(
     ]);
     match group.offset(lag.topic, lag.partition) {
         Some(offset) => {
-            if !view.is_remote() {
+            if view.profile().knows_coordinator_state {
                 let at = format::short_moment(view.now, offset.at.as_ms());
                 cells.push(TableCell::mono(at).color(theme.muted));
             }

@@ -30,10 +30,10 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, group: &Arc<GroupSnapshot>)
     let history = view.history.groups();
     let all: Vec<&RebalanceRecord> = history.rebalances(&group.group).collect();
     if all.is_empty() && history.owners(&group.group).next().is_none() {
-        let sentence = if view.is_remote() {
-            "No rebalances seen. klar polls this cluster, so it can miss short ones."
-        } else {
+        let sentence = if view.profile().knows_coordinator_state {
             "No recent rebalances. Adding a member causes one."
+        } else {
+            "No rebalances seen. klar polls this cluster, so it can miss short ones."
         };
         let can = view.abilities.produce && can_join(group);
         if widgets::placeholder(ui, sentence, can.then_some("Add a member to this group")) {
@@ -54,7 +54,7 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, group: &Arc<GroupSnapshot>)
     table.scrolling_rows(ui, ("rebalances", &group.group), &rows, |index| {
         // The newest first.
         let one = all[all.len() - 1 - index];
-        if view.is_remote() {
+        if !view.profile().knows_coordinator_state {
             return fill_remote_row(view, one, theme);
         }
         vec![

@@ -38,7 +38,7 @@ pub fn draw_unavailable(ui: &mut Ui, view: &mut ViewContext<'_>) {
 fn draw_absent(ui: &mut Ui, view: &mut ViewContext<'_>) {
     let state = if view.is_recording() {
         "A recording has no schemas."
-    } else if view.is_remote() {
+    } else if !view.profile().controls_registry {
         "This connection has no schema registry."
     } else {
         "klar's schema registry is off."
@@ -48,7 +48,7 @@ fn draw_absent(ui: &mut Ui, view: &mut ViewContext<'_>) {
         ui.set_width(ui.available_width().min(size::DIALOG));
         widgets::heading(ui, state);
         widgets::paragraph(ui, PURPOSE);
-        if view.is_remote() {
+        if !view.profile().controls_registry {
             draw_edit_connection_button(ui, view, widgets::primary_button);
         } else if can_switch(view) && widgets::primary_button(ui, "Turn on the registry").clicked()
         {

@@ -7,16 +7,12 @@ use crate::query::security::is_authenticated;
 use crate::state::DialogKind;
 use crate::theme::space;
 use crate::view_context::ViewContext;
+use crate::views::connection;
 use crate::widgets;
 
 pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
-    if let Some(remote) = view.remote() {
-        let text = format!(
-            "klar sees only the listener that it connects to:\n{}",
-            remote.security
-        );
-        widgets::placeholder(ui, &text, None);
-        return;
+    if !view.profile().knows_broker_state {
+        return connection::draw_listener(ui, view);
     }
     let listeners = &view.snapshot.listeners;
     ScrollArea::vertical().auto_shrink(false).show(ui, |ui| {

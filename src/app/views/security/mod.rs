@@ -134,7 +134,9 @@ impl SecurityView {
             (SecurityTab::Quotas, "Quotas", security.quotas.len()),
             (SecurityTab::Listeners, "Listeners", 0),
         ];
-        let shown = all.into_iter().skip(usize::from(view.is_remote()));
+        let shown = all
+            .into_iter()
+            .skip(usize::from(!view.profile().knows_requests));
         let labelled = shown.map(|(tab, name, count)| match count {
             0 => (tab, name.to_owned()),
             count => (tab, format!("{name} {}", format::count(count as u64))),

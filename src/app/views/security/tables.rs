@@ -183,7 +183,11 @@ impl SecurityTables {
     pub fn draw_acls(&mut self, ui: &mut Ui, view: &mut ViewContext<'_>, wanted: &str) -> bool {
         let security = &view.snapshot.security;
         // A remote cluster may not report the settings of its authorizer.
-        if let Some(settings) = security.authorizer.as_ref().filter(|_| !view.is_remote()) {
+        if let Some(settings) = security
+            .authorizer
+            .as_ref()
+            .filter(|_| view.profile().knows_broker_state)
+        {
             let whom = if settings.allows_everyone_if_no_acl {
                 "open to everybody"
             } else {

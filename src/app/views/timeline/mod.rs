@@ -153,7 +153,7 @@ impl TimelineView {
     fn draw_empty_state(&self, ui: &mut Ui, view: &mut ViewContext<'_>) {
         let filter = &view.state.timeline;
         let all = format::pluralize(view.snapshot.events.len() as u64, "event");
-        if view.snapshot.events.is_empty() && view.is_remote() {
+        if view.snapshot.events.is_empty() && !view.profile().knows_events {
             widgets::placeholder(ui, "No changes since this cluster was opened.", None);
             return;
         }
@@ -232,11 +232,14 @@ impl EventRowText {
             (format::date_time(ms), TIME_WIDTH[0])
         };
         // klar polls a remote cluster, so milliseconds would claim too much.
-        let time = match time.rsplit_once('.').filter(|_| view.is_remote()) {
+        let time = match time
+            .rsplit_once('.')
+            .filter(|_| !view.profile().knows_events)
+        {
             Some((seconds, _)) => format!("≈ {seconds}"),
             None => time,
         };
-        let several = view.snapshot.brokers.len() > 1 && !view.is_remote();
+        let several = view.snapshot.brokers.len() > 1 && view.profile().knows_events;
         EventRowText {
             time,
             time_width,

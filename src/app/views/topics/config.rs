@@ -58,7 +58,7 @@ fn matching_configs<'a>(
 impl ConfigTab {
     /// Draws the tab into the rest of the space.
     pub fn draw(&mut self, ui: &mut Ui, view: &mut ViewContext<'_>, topic: &Arc<TopicSnapshot>) {
-        if view.is_remote() && topic.configs.is_empty() {
+        if view.profile().is_polled && topic.configs.is_empty() {
             placeholder(
                 ui,
                 &reported::missing_reason(view.snapshot, FactKind::TopicSettings),

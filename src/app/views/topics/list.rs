@@ -52,7 +52,7 @@ const REMOTE_SORT_COLUMNS: [usize; 6] = [0, 1, 2, 3, 5, 7];
 const NAME_MIN_WIDTH: f32 = 150.0;
 
 fn columns(ui: &Ui, view: &ViewContext<'_>) -> &'static [TableColumn] {
-    if view.is_remote() {
+    if view.profile().is_polled {
         return fitting_columns(&REMOTE_COLUMNS, ui.available_width() - NAME_MIN_WIDTH);
     }
     if view.snapshot.brokers.len() > 1 {
@@ -214,7 +214,7 @@ impl TopicList {
             return;
         }
         match self.sort_column(view) {
-            2 | 3 if view.is_remote() => {
+            2 | 3 if view.profile().is_polled => {
                 small_wrapped(
                     ui,
                     "klar reads offsets only for topics in view. The others come last, by name.",
@@ -242,7 +242,7 @@ impl TopicList {
 
     /// The index in [`COLUMNS`] of the column to sort by.
     fn sort_column(&self, view: &ViewContext<'_>) -> usize {
-        if view.is_remote() {
+        if view.profile().is_polled {
             REMOTE_SORT_COLUMNS
                 .get(self.sort)
                 .copied()
@@ -370,7 +370,7 @@ impl TopicList {
         sort_rows(&mut rows, topics, query.sort, query.descending, |topic| {
             view.topic_rate(topic)
         });
-        if view.is_remote() && matches!(query.sort, 2 | 3 | 5) {
+        if view.profile().is_polled && matches!(query.sort, 2 | 3 | 5) {
             let tallies = view.partition_stats().topic_stats();
             let is_known = |row: &TopicListRow| {
                 tallies.get(row.index).is_some_and(|tally| {
@@ -400,7 +400,7 @@ fn row(view: &ViewContext<'_>, theme: &ColorTheme, topic: &Arc<TopicSnapshot>) -
         TableCell::mono(format::count(topic.partitions.len() as u64)),
     ];
     cells.extend(number(view, theme, topic));
-    if view.snapshot.brokers.len() != 1 || view.is_remote() {
+    if view.snapshot.brokers.len() != 1 || view.profile().is_polled {
         let (text, is_severe) = health_summary(topic, &view.partition_stats().availability);
         cells.push(TableCell::text(text).color(match is_severe {
             Some(true) => theme.bad,
@@ -420,7 +420,7 @@ fn number(
     let number = |has_value: bool, text: String| {
         TableCell::mono(text).color(if has_value { theme.text } else { theme.muted })
     };
-    if view.is_remote() {
+    if view.profile().is_polled {
         let texts = [
             reported::records(topic),
             view.write_rate_text(topic),

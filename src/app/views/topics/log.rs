@@ -319,9 +319,8 @@ impl LogTab {
             let seen_by = context.state.topic_options(&topic.name).seen_by;
             let seen_by = self.has_transactions.then_some(seen_by);
             let has_cards = lane_cards::shows_cards(viewport);
-            ui.scope(|ui| {
-                log_legend::draw(ui, detail, has_cards, topic, seen_by, context.is_remote())
-            });
+            let knows_logs = context.profile().knows_logs;
+            ui.scope(|ui| log_legend::draw(ui, detail, has_cards, topic, seen_by, knows_logs));
             if detail == LaneDetail::Heatmap {
                 return;
             }

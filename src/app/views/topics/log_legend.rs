@@ -32,7 +32,7 @@ pub fn draw(
     has_cards: bool,
     topic: &TopicSnapshot,
     seen_by: Option<LogPerspective>,
-    is_remote: bool,
+    knows_logs: bool,
 ) {
     let theme = ColorTheme::of(ui);
     let entries: &[(LegendSymbol, &str)] = match detail {
@@ -73,7 +73,7 @@ pub fn draw(
     let obsolete = (detail == LaneDetail::Cells && is_cleaned).then_some(OBSOLETE_ENTRY);
     for (mark, text) in obsolete.iter().chain(entries) {
         // A remote cluster shows nothing above the high watermark.
-        if is_remote && matches!(mark, LegendSymbol::Waiting | LegendSymbol::Hatched) {
+        if !knows_logs && matches!(mark, LegendSymbol::Waiting | LegendSymbol::Hatched) {
             continue;
         }
         // Nothing is withheld in the view that shows everything.

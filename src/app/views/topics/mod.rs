@@ -8,6 +8,7 @@ use egui::Ui;
 pub use page::step_index;
 
 use super::MainView;
+use crate::query::reported;
 use crate::state::ViewKey;
 use crate::view_context::ViewContext;
 
@@ -47,7 +48,7 @@ impl MainView for TopicsView {
     }
 
     fn nav_count(&self, view: &ViewContext<'_>) -> String {
-        if view.remote().is_some_and(|remote| remote.listed.is_none()) {
+        if !reported::has_topic_list(view.snapshot) {
             return String::new();
         }
         let internal = view.state.preferences.internal_topics;

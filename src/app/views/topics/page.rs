@@ -58,10 +58,10 @@ impl TopicPage {
             &self.records.format_phrases(topic, &formats),
         );
         let mut choices = view.state.topic_options(&topic.name);
-        let files = if view.is_remote() {
-            "Partitions"
-        } else {
+        let files = if view.profile().knows_logs {
             "Segments"
+        } else {
+            "Partitions"
         };
         let all = [
             (TopicTab::Records, "Records".to_owned()),
@@ -95,7 +95,7 @@ impl TopicPage {
                 self.records.draw(ui, view, topic);
             }
             TopicTab::Transactions => transactions::draw(ui, view, topic),
-            TopicTab::Segments if view.is_remote() => partitions::draw(
+            TopicTab::Segments if !view.profile().knows_logs => partitions::draw(
                 ui,
                 view,
                 PartitionTableKind::Logs,
@@ -183,7 +183,7 @@ fn records_summaries(
         topic.partitions.len() as u64,
         "partition",
     )];
-    if !view.is_remote() {
+    if view.profile().knows_logs {
         let noun = if offset_count(topic) == 1 {
             "record"
         } else {
@@ -369,11 +369,17 @@ fn draw_actions(ui: &mut Ui, view: &mut ViewContext<'_>, topic: &TopicSnapshot) 
             view.state.dialog = Some(DialogKind::ExportRecords(topic.name.clone(), None));
             ui.close();
         }
-        if !view.is_remote() && is_compacted(topic) && button(ui, "Compact now").clicked() {
+        if view.profile().controls_brokers
+            && is_compacted(topic)
+            && button(ui, "Compact now").clicked()
+        {
             view.state.dialog = Some(DialogKind::CompactNow(topic.name.clone()));
             ui.close();
         }
-        if !view.is_remote() && is_deleting(topic) && button(ui, "Apply retention").clicked() {
+        if view.profile().controls_brokers
+            && is_deleting(topic)
+            && button(ui, "Apply retention").clicked()
+        {
             view.state.dialog = Some(DialogKind::ApplyRetention(topic.name.clone()));
             ui.close();
         }

@@ -32,7 +32,7 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, topic: &TopicSnapshot) {
     let ended = completed_transactions(&snapshot, &topic.name, MAX_LISTED_ENDED).into_iter();
     let ended = ended.map(|one| TransactionTableRow::Ended(&topic.name, one));
     let lines: Vec<TransactionTableRow<'_>> = open.chain(ended).collect();
-    if lines.is_empty() && view.is_remote() {
+    if lines.is_empty() && view.profile().is_polled {
         let absent = [FactKind::Transactions, FactKind::Producers]
             .into_iter()
             .find_map(|fact| reported::withheld_reason(&snapshot, fact));

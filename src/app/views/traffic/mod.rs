@@ -32,14 +32,14 @@ impl MainView for TrafficView {
     }
 
     fn nav_count(&self, view: &ViewContext<'_>) -> String {
-        if view.is_remote() {
+        if !view.profile().knows_requests {
             return String::new();
         }
         format::rate(view.rates().requests)
     }
 
     fn draw(&mut self, ui: &mut Ui, view: &mut ViewContext<'_>) {
-        if view.is_remote() {
+        if !view.profile().knows_requests {
             widgets::title(ui, "Traffic");
             let why = "Only klar's own brokers trace requests. Kafka has no API that reports those of other clients.";
             widgets::placeholder(ui, why, None);

@@ -31,7 +31,7 @@ pub struct BrokerPage {
 impl BrokerPage {
     /// Draws the page of the open broker into the rest of the space.
     pub fn draw(&mut self, ui: &mut Ui, view: &mut ViewContext<'_>, broker: &BrokerSnapshot) {
-        if view.is_remote() {
+        if !view.profile().knows_logs {
             return self.draw_remote(ui, view, broker);
         }
         if !is_up(&broker.state) {
@@ -85,7 +85,7 @@ impl BrokerPage {
                 BrokerTab::Replicas => "Filter by topic",
                 BrokerTab::Config => "Filter configs",
                 BrokerTab::Connections => "Filter by client",
-                BrokerTab::Files if view.is_remote() => "Filter by path",
+                BrokerTab::Files if !view.profile().knows_logs => "Filter by path",
                 BrokerTab::Files => "Filter files",
             };
             ui.with_layout(Place::right_to_left(Align::Center), |ui| {

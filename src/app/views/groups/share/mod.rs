@@ -64,12 +64,12 @@ impl ShareGroupPage {
 
 /// Draws the tabs for which the cluster reports something.
 fn draw_tabs(ui: &mut Ui, view: &mut ViewContext<'_>, group: &ShareGroupSnapshot) {
-    let is_own = !view.is_remote();
+    let knows_locks = view.profile().knows_share_locks;
     let all = [
-        (ShareGroupTab::Records, "Records", is_own),
+        (ShareGroupTab::Records, "Records", knows_locks),
         (ShareGroupTab::Partitions, "Partitions", true),
         (ShareGroupTab::Members, "Members", true),
-        (ShareGroupTab::Archived, "Archived", is_own),
+        (ShareGroupTab::Archived, "Archived", knows_locks),
         (ShareGroupTab::Config, "Config", group.settings.is_some()),
     ];
     let shown = all.iter().filter(|(.., is_shown)| *is_shown);

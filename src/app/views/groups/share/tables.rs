@@ -129,7 +129,7 @@ pub fn draw_partitions(ui: &mut Ui, view: &mut ViewContext<'_>, group: &ShareGro
         return draw_no_partitions(ui, view, group);
     }
     let mut columns = PARTITION_COLUMNS;
-    if view.is_remote() {
+    if !view.profile().knows_share_locks {
         let sentence = "No locks are shown, because Kafka's protocol does not report which member holds which record.";
         widgets::small_wrapped(ui, sentence);
         columns = &columns[..columns.len() - 1];
@@ -158,7 +158,7 @@ pub fn draw_partitions(ui: &mut Ui, view: &mut ViewContext<'_>, group: &ShareGro
     };
     let one = partitions[index];
     choose(view, group, one);
-    if is_clicked && !view.is_remote() {
+    if is_clicked && view.profile().knows_share_locks {
         view.state.share.tab = ShareGroupTab::Records;
     } else {
         let selection = SelectedItem::Partition(one.topic.to_owned(), one.index);
@@ -179,18 +179,19 @@ pub fn draw_members(ui: &mut Ui, view: &mut ViewContext<'_>, group: &ShareGroupS
         SelectedItem::Member(_, id) => members.iter().position(|member| member.id == id),
         _ => None,
     };
-    let (is_remote, now, theme) = (view.is_remote(), view.now, ColorTheme::of(ui));
-    let columns = if is_remote {
-        REMOTE_MEMBER_COLUMNS
-    } else {
+    let knows_locks = view.profile().knows_share_locks;
+    let (now, theme) = (view.now, ColorTheme::of(ui));
+    let columns = if knows_locks {
         MEMBER_COLUMNS
+    } else {
+        REMOTE_MEMBER_COLUMNS
     };
     let chosen = draw_table(ui, view, columns, (members.len(), selected), |index| {
         let member = &members[index];
         let name = TableCell::text(&member.name);
         let assigned = member.listed.iter().flat_map(|listed| &listed.assigned);
         let assigned = TableCell::text(assignment_summary(assigned));
-        if is_remote {
+        if !knows_locks {
             let host = member.listed.map_or("", |listed| &listed.host);
             return vec![
                 name,
