@@ -11,10 +11,9 @@ use klar_wire::WireReader;
 use klar_wire::messages::consumer_protocol_assignment::ConsumerProtocolAssignment;
 use klar_wire::messages::consumer_protocol_subscription::ConsumerProtocolSubscription;
 
-use super::output::{GroupNotice, GroupOutput, GroupReply};
+use super::output::{GroupContext, GroupNotice, GroupOutput, GroupReply};
 use super::record::{ClassicRecord, GroupRecord, MemberRecord};
-use super::shard::GroupConfig;
-use super::timers::{GroupTimer, GroupTimers};
+use super::timers::GroupTimer;
 use super::{GroupError, deadline_after};
 
 /// The protocol type whose member metadata says which topics are subscribed to.
@@ -120,25 +119,6 @@ pub(super) struct InitialRebalanceDelay {
     pub member_added: bool,
 }
 
-/// What an operation on a classic group needs from its shard.
-pub(super) struct ClassicContext<'a> {
-    pub now: Time,
-    pub name: &'a str,
-    pub config: &'a GroupConfig,
-    pub timers: &'a mut GroupTimers,
-    pub output: &'a mut GroupOutput,
-}
-
-impl ClassicContext<'_> {
-    pub fn set_timer(&mut self, at: Time, timer: GroupTimer) {
-        self.timers.set(at, self.name, timer);
-    }
-
-    pub fn cancel_timer(&mut self, timer: &GroupTimer) {
-        self.timers.cancel(self.name, timer);
-    }
-}
-
 impl ClassicGroup {
     pub fn state(&self) -> ClassicState {
         self.state
@@ -197,7 +177,7 @@ impl ClassicGroup {
     }
 
     /// Changes the state and emits an event.
-    pub(super) fn transition_to(&mut self, context: &mut ClassicContext, state: ClassicState) {
+    pub(super) fn transition_to(&mut self, context: &mut GroupContext, state: ClassicState) {
         if state == self.state {
             return;
         }
@@ -342,7 +322,7 @@ impl ClassicGroup {
     }
 
     /// Starts the session timers after the group was loaded.
-    pub(super) fn resume(&mut self, context: &mut ClassicContext) {
+    pub(super) fn resume(&mut self, context: &mut GroupContext) {
         for (id, member) in &mut self.members {
             member.session_deadline = deadline_after(context.now, member.session_timeout_ms);
             context.set_timer(member.session_deadline, GroupTimer::Session(id.clone()));

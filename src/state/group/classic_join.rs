@@ -6,8 +6,8 @@
 use bytes::Bytes;
 use klar_wire::messages::join_group::JoinGroupRequest;
 
-use super::classic::{ClassicContext, ClassicGroup, ClassicMember, ClassicState, protocols_bytes};
-use super::output::{GroupCaller, GroupReply};
+use super::classic::{ClassicGroup, ClassicMember, ClassicState, protocols_bytes};
+use super::output::{GroupCaller, GroupContext, GroupReply};
 use super::timers::GroupTimer;
 use super::{GroupError, MAX_GROUP_BYTES, MAX_TEXT_BYTES, deadline_after};
 
@@ -132,7 +132,7 @@ impl ClassicGroup {
     /// Handles a join or rejoin. On success the reply follows when the rebalance completes.
     pub(super) fn join(
         &mut self,
-        context: &mut ClassicContext,
+        context: &mut GroupContext,
         attempt: &JoinAttempt,
     ) -> Result<(), JoinError> {
         let id = &attempt.request.member_id;
@@ -160,7 +160,7 @@ impl ClassicGroup {
         }
     }
 
-    fn is_full(&self, context: &ClassicContext, attempt: &JoinAttempt) -> bool {
+    fn is_full(&self, context: &GroupContext, attempt: &JoinAttempt) -> bool {
         let id = &attempt.request.member_id;
         let replaces = attempt
             .instance_id()
@@ -179,7 +179,7 @@ impl ClassicGroup {
 
     fn join_unknown(
         &mut self,
-        context: &mut ClassicContext,
+        context: &mut GroupContext,
         attempt: &JoinAttempt,
     ) -> Result<(), JoinError> {
         let id = attempt.new_member_id();
@@ -200,7 +200,7 @@ impl ClassicGroup {
         Ok(())
     }
 
-    fn new_member(&mut self, context: &ClassicContext, attempt: &JoinAttempt) -> ClassicMember {
+    fn new_member(&mut self, context: &GroupContext, attempt: &JoinAttempt) -> ClassicMember {
         self.last_join_order += 1;
         ClassicMember {
             instance_id: attempt.instance_id().map(str::to_owned),
@@ -219,7 +219,7 @@ impl ClassicGroup {
         }
     }
 
-    fn add_member(&mut self, context: &mut ClassicContext, attempt: &JoinAttempt, id: String) {
+    fn add_member(&mut self, context: &mut GroupContext, attempt: &JoinAttempt, id: String) {
         let member = self.new_member(context, attempt);
         self.protocol_type = Some(attempt.request.protocol_type.clone());
         context.set_timer(member.session_deadline, GroupTimer::Session(id.clone()));
@@ -234,7 +234,7 @@ impl ClassicGroup {
     /// A static member has started again under a new member id.
     fn replace_static_member(
         &mut self,
-        context: &mut ClassicContext,
+        context: &mut GroupContext,
         attempt: &JoinAttempt,
         before: &str,
         id: String,
@@ -278,7 +278,7 @@ impl ClassicGroup {
     /// Replies to a joining member with the current generation.
     fn reply_with_current_generation(
         &mut self,
-        context: &mut ClassicContext,
+        context: &mut GroupContext,
         id: &str,
         leader: Option<String>,
     ) {
@@ -301,7 +301,7 @@ impl ClassicGroup {
 
     fn rejoin(
         &mut self,
-        context: &mut ClassicContext,
+        context: &mut GroupContext,
         attempt: &JoinAttempt,
         id: &str,
     ) -> Result<(), JoinError> {

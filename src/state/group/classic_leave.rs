@@ -1,9 +1,9 @@
 //! LeaveGroup and session expiry in classic groups.
 
 use super::GroupError;
-use super::classic::{ClassicContext, ClassicGroup, ClassicState};
+use super::classic::{ClassicGroup, ClassicState};
 use super::classic_join::with_reason;
-use super::output::GroupReply;
+use super::output::{GroupContext, GroupReply};
 use super::timers::GroupTimer;
 
 /// A member to remove: by member id, or a static member by its instance id.
@@ -18,7 +18,7 @@ impl ClassicGroup {
     /// Removes members and returns one result for each.
     pub(super) fn leave(
         &mut self,
-        context: &mut ClassicContext,
+        context: &mut GroupContext,
         leaving_members: &[LeavingMember],
     ) -> Vec<Result<(), GroupError>> {
         let mut results = Vec::with_capacity(leaving_members.len());
@@ -30,7 +30,7 @@ impl ClassicGroup {
 
     fn leave_one(
         &mut self,
-        context: &mut ClassicContext,
+        context: &mut GroupContext,
         leaving: &LeavingMember,
     ) -> Result<(), GroupError> {
         if self.pending.remove(&leaving.member_id).is_some() {
@@ -68,12 +68,7 @@ impl ClassicGroup {
     }
 
     /// Removes a member and fails its pending requests with `error`.
-    pub(super) fn drop_member(
-        &mut self,
-        context: &mut ClassicContext,
-        id: &str,
-        error: GroupError,
-    ) {
+    pub(super) fn drop_member(&mut self, context: &mut GroupContext, id: &str, error: GroupError) {
         let Some(member) = self.members.remove(id) else {
             return;
         };
@@ -93,7 +88,7 @@ impl ClassicGroup {
     }
 
     /// Removes a member if its session has expired.
-    pub(super) fn on_session_timer(&mut self, context: &mut ClassicContext, id: &str) {
+    pub(super) fn on_session_timer(&mut self, context: &mut GroupContext, id: &str) {
         let Some(member) = self.members.get(id) else {
             return;
         };
@@ -118,7 +113,7 @@ impl ClassicGroup {
     }
 
     /// Forgets an issued member id if it has expired.
-    pub(super) fn on_pending_timer(&mut self, context: &mut ClassicContext, id: &str) {
+    pub(super) fn on_pending_timer(&mut self, context: &mut GroupContext, id: &str) {
         if self
             .pending
             .get(id)

@@ -4,21 +4,21 @@ use bytes::Bytes;
 use klar_base::plants::{PlantedBug, is_planted};
 
 use super::GroupError;
-use super::classic::{ClassicContext, ClassicGroup, ClassicState, InitialRebalanceDelay};
+use super::classic::{ClassicGroup, ClassicState, InitialRebalanceDelay};
 use super::deadline_after;
-use super::output::GroupReply;
+use super::output::{GroupContext, GroupReply};
 use super::timers::GroupTimer;
 
 impl ClassicGroup {
     /// Starts a rebalance, unless the group is already preparing one.
-    pub(super) fn rebalance(&mut self, context: &mut ClassicContext, reason: String) {
+    pub(super) fn rebalance(&mut self, context: &mut GroupContext, reason: String) {
         if self.state != ClassicState::PreparingRebalance {
             self.prepare_rebalance(context, reason);
         }
         self.try_complete_join(context);
     }
 
-    fn prepare_rebalance(&mut self, context: &mut ClassicContext, reason: String) {
+    fn prepare_rebalance(&mut self, context: &mut GroupContext, reason: String) {
         self.rebalance_reason = reason;
         let unassigned = self.state == ClassicState::CompletingRebalance;
         for member in self.members.values_mut() {
@@ -52,17 +52,13 @@ impl ClassicGroup {
         }
     }
 
-    fn set_rebalance_deadline(
-        &mut self,
-        context: &mut ClassicContext,
-        until: klar_base::ids::Time,
-    ) {
+    fn set_rebalance_deadline(&mut self, context: &mut GroupContext, until: klar_base::ids::Time) {
         self.rebalance_deadline = Some(until);
         context.set_timer(until, GroupTimer::Rebalance);
     }
 
     /// Begins the next generation if all members have joined.
-    pub(super) fn try_complete_join(&mut self, context: &mut ClassicContext) {
+    pub(super) fn try_complete_join(&mut self, context: &mut GroupContext) {
         let joined = self.members.values().all(|m| m.awaits_join.is_some());
         let waits = self.initial_delay.is_some() || !self.pending.is_empty();
         if self.state == ClassicState::PreparingRebalance && joined && !waits {
@@ -71,7 +67,7 @@ impl ClassicGroup {
     }
 
     /// Handles the timeout for joining or syncing.
-    pub(super) fn on_rebalance_timer(&mut self, context: &mut ClassicContext) {
+    pub(super) fn on_rebalance_timer(&mut self, context: &mut GroupContext) {
         let due = self.rebalance_deadline.is_some_and(|at| at <= context.now);
         if !due {
             return;
@@ -85,7 +81,7 @@ impl ClassicGroup {
         }
     }
 
-    fn on_join_timeout(&mut self, context: &mut ClassicContext) {
+    fn on_join_timeout(&mut self, context: &mut GroupContext) {
         if let Some(initial) = self.initial_delay.take() {
             let longer = deadline_after(context.now, context.config.initial_rebalance_delay_ms);
             let until = longer.min(initial.latest);
@@ -103,7 +99,7 @@ impl ClassicGroup {
     }
 
     /// Removes the members that have not synced in time.
-    fn on_sync_timeout(&mut self, context: &mut ClassicContext) {
+    fn on_sync_timeout(&mut self, context: &mut GroupContext) {
         self.rebalance_deadline = None;
         let late = self
             .members
@@ -125,7 +121,7 @@ impl ClassicGroup {
     }
 
     /// Begins the next generation with the members that have joined.
-    fn complete_join(&mut self, context: &mut ClassicContext) {
+    fn complete_join(&mut self, context: &mut GroupContext) {
         self.initial_delay = None;
         self.members.retain(|id, member| {
             let stays = member.awaits_join.is_some() || member.instance_id.is_some();
@@ -175,7 +171,7 @@ impl ClassicGroup {
         }
     }
 
-    pub(super) fn become_empty(&mut self, context: &mut ClassicContext) {
+    pub(super) fn become_empty(&mut self, context: &mut GroupContext) {
         self.generation = self.generation.wrapping_add(1).max(1);
         self.protocol = None;
         self.leader = None;
@@ -187,7 +183,7 @@ impl ClassicGroup {
     }
 
     /// Call after removing members: the others rejoin, if there are any.
-    pub(super) fn on_members_removed(&mut self, context: &mut ClassicContext, reason: String) {
+    pub(super) fn on_members_removed(&mut self, context: &mut GroupContext, reason: String) {
         match self.state {
             ClassicState::Empty | ClassicState::Dead => {}
             ClassicState::PreparingRebalance => self.try_complete_join(context),

@@ -6,8 +6,8 @@ use klar_base::plants::{PlantedBug, is_planted};
 use klar_wire::messages::heartbeat::HeartbeatRequest;
 use klar_wire::messages::sync_group::SyncGroupRequest;
 
-use super::classic::{ClassicContext, ClassicGroup, ClassicState};
-use super::output::{GroupCaller, GroupReply};
+use super::classic::{ClassicGroup, ClassicState};
+use super::output::{GroupCaller, GroupContext, GroupReply};
 use super::{GroupError, MAX_GROUP_BYTES};
 
 /// The result of a successful SyncGroup.
@@ -23,7 +23,7 @@ impl ClassicGroup {
     /// arrived.
     pub(super) fn sync(
         &mut self,
-        context: &mut ClassicContext,
+        context: &mut GroupContext,
         caller: &GroupCaller,
         request: &SyncGroupRequest,
     ) -> Result<(), GroupError> {
@@ -69,7 +69,7 @@ impl ClassicGroup {
     }
 
     /// Stores the leader's assignment. Members that it omits get an empty one.
-    fn assign(&mut self, context: &mut ClassicContext, request: &SyncGroupRequest) {
+    fn assign(&mut self, context: &mut GroupContext, request: &SyncGroupRequest) {
         for member in self.members.values_mut() {
             member.assignment = Bytes::new();
         }
@@ -93,7 +93,7 @@ impl ClassicGroup {
         context.output.records.push(self.to_record(context.name));
     }
 
-    fn complete_syncs(&mut self, context: &mut ClassicContext) {
+    fn complete_syncs(&mut self, context: &mut GroupContext) {
         for member in self.members.values_mut() {
             if let Some(to) = member.awaits_sync.take() {
                 member.synced = true;

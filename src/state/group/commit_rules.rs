@@ -6,10 +6,10 @@ use klar_base::plants::{PlantedBug, is_planted};
 use super::GroupError;
 use super::classic::{ClassicGroup, ClassicState};
 use super::consumer::ConsumerGroup;
-use super::kind::GroupKind;
+use super::kind::{GroupEntry, GroupKind};
 use super::offsets::PartitionCommit;
 use super::output::GroupCaller;
-use super::shard::{GroupShard, MAX_GROUPS};
+use super::shard::GroupShard;
 use crate::metadata::MetadataImage;
 
 /// The member identity in an offset commit.
@@ -28,54 +28,55 @@ impl CommitIdentity<'_> {
     fn is_anonymous(&self) -> bool {
         self.epoch < 0 && self.member_id.is_empty() && self.instance_id.is_none()
     }
+
+    /// Whether its commit may create the group.
+    pub(super) fn validate_group_creation(&self) -> Result<(), GroupError> {
+        match self.epoch {
+            ..0 => Ok(()),
+            // A group that does not exist has no members.
+            _ if self.supports_member_epochs => Err(GroupError::GroupNotFound),
+            _ => Err(GroupError::IllegalGeneration),
+        }
+    }
 }
 
-impl GroupShard {
+impl GroupEntry {
     /// Whether these offsets may be committed in the name of this member.
-    pub(super) fn validate_commit(
+    pub(super) fn validate_commit<'a>(
         &mut self,
         caller: &GroupCaller,
-        group: &str,
         identity: CommitIdentity,
-        offsets: &[PartitionCommit],
+        offsets: impl Iterator<Item = &'a PartitionCommit>,
     ) -> Result<(), GroupError> {
-        let max_metadata = self.config.offset_metadata_max_bytes;
-        let may_create = self.validate_group_creation(identity);
-        match self.groups.get_mut(group).map(|group| &mut group.kind) {
-            None => may_create,
-            Some(GroupKind::Share(_)) => Err(GroupError::GroupNotFound),
-            Some(GroupKind::Classic(classic)) => classic.validate_commit(caller.now, identity),
-            Some(GroupKind::Consumer(consumer)) => {
+        match &mut self.kind {
+            GroupKind::Share(_) => Err(GroupError::GroupNotFound),
+            GroupKind::Classic(classic) => classic.validate_commit(caller.now, identity),
+            GroupKind::Consumer(consumer) => {
                 if !identity.supports_member_epochs && consumer.uses_consumer_protocol(identity) {
                     return Err(GroupError::OldVersion);
                 }
-                let checked = offsets.iter().filter(|one| !one.is_too_long(max_metadata));
-                consumer.validate_commit(identity, checked, caller.topics)
+                consumer.validate_commit(identity, offsets, caller.topics)
             }
         }
     }
 
     /// Validates a transactional commit. A rebalance does not prevent it, only a newer generation does.
-    pub(super) fn validate_txn_commit(
+    pub(super) fn validate_txn_commit<'a>(
         &self,
         caller: &GroupCaller,
-        group: &str,
         identity: CommitIdentity,
-        offsets: &[PartitionCommit],
+        offsets: impl Iterator<Item = &'a PartitionCommit>,
     ) -> Result<(), GroupError> {
-        let max_metadata = self.config.offset_metadata_max_bytes;
-        match self.groups.get(group).map(|group| &group.kind) {
-            None => self.validate_group_creation(identity),
+        match &self.kind {
             // Kafka reports GROUP_ID_NOT_FOUND only to the versions that know it.
-            Some(GroupKind::Share(_)) if identity.supports_member_epochs => {
+            GroupKind::Share(_) if identity.supports_member_epochs => {
                 Err(GroupError::GroupNotFound)
             }
-            Some(GroupKind::Share(_)) => Err(GroupError::IllegalGeneration),
-            Some(_) if identity.is_anonymous() => Ok(()),
-            Some(GroupKind::Classic(classic)) => classic.validate_txn_commit(identity),
-            Some(GroupKind::Consumer(consumer)) => {
-                let checked = offsets.iter().filter(|one| !one.is_too_long(max_metadata));
-                match consumer.validate_commit(identity, checked, caller.topics) {
+            GroupKind::Share(_) => Err(GroupError::IllegalGeneration),
+            _ if identity.is_anonymous() => Ok(()),
+            GroupKind::Classic(classic) => classic.validate_txn_commit(identity),
+            GroupKind::Consumer(consumer) => {
+                match consumer.validate_commit(identity, offsets, caller.topics) {
                     Err(GroupError::StaleMemberEpoch) if !identity.supports_member_epochs => {
                         Err(GroupError::IllegalGeneration)
                     }
@@ -84,18 +85,9 @@ impl GroupShard {
             }
         }
     }
+}
 
-    /// Whether a commit may create the group.
-    fn validate_group_creation(&self, identity: CommitIdentity) -> Result<(), GroupError> {
-        match identity.epoch {
-            _ if self.groups.len() >= MAX_GROUPS => Err(GroupError::NotAvailable),
-            ..0 => Ok(()),
-            // A group that does not exist has no members.
-            _ if identity.supports_member_epochs => Err(GroupError::GroupNotFound),
-            _ => Err(GroupError::IllegalGeneration),
-        }
-    }
-
+impl GroupShard {
     /// Whether a member may fetch its group's offsets. Non-members always may.
     pub fn validate_offset_fetch(
         &self,

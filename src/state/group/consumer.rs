@@ -12,7 +12,9 @@ use super::consumer_record::{
     ConsumerMemberInfo, ConsumerPart, CurrentAssignment, GroupEpoch, ReconciliationState,
     ResolvedPattern,
 };
+use super::output::GroupContext;
 use super::partitions::PartitionSet;
+use super::record::GroupRecord;
 
 /// The member epoch of a static member that has left temporarily (KIP-345).
 pub(super) const STATIC_LEAVE_EPOCH: i32 = -2;
@@ -68,6 +70,8 @@ pub struct ConsumerGroup {
     pub(super) reported_state: ConsumerGroupState,
     pub(super) since_ms: i64,
     pub(super) rebalance_reason: String,
+    /// Set by an operation that leaves only classic members. The shard downgrades the group right after it.
+    pub(super) downgrade_reason: Option<String>,
 }
 
 /// The part of a group that is stored in records, and what is derived from it.
@@ -173,6 +177,16 @@ impl ConsumerGroup {
     pub(super) fn by_instance(&self, instance: &str) -> Option<(&String, &ConsumerMember)> {
         let mut members = self.stored.members.iter();
         members.find(|(_, m)| m.info.instance_id.as_deref() == Some(instance))
+    }
+
+    /// Applies a record, and has it appended.
+    pub(super) fn write(&mut self, context: &mut GroupContext, part: ConsumerPart) {
+        self.apply(&part);
+        let group = context.name.to_owned();
+        context
+            .output
+            .records
+            .push(GroupRecord::Consumer { group, part });
     }
 
     /// Applies one of its records.

@@ -7,7 +7,6 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
-use klar_base::ids::Time;
 use klar_wire::WireWriter;
 use klar_wire::messages::consumer_protocol_assignment::{
     ConsumerProtocolAssignment, TopicPartition,
@@ -23,46 +22,42 @@ use super::classic_sync::SyncGroupResult;
 use super::consumer::{ConsumerGroup, ConsumerMember};
 use super::consumer_heartbeat::ResolvedMember;
 use super::consumer_record::{ClassicMemberInfo, ConsumerMemberInfo, ReconciliationState};
-use super::output::{GroupCaller, GroupOutput, GroupReply};
+use super::output::{GroupCaller, GroupContext, GroupReply};
 use super::partitions::PartitionSet;
-use super::shard::GroupShard;
 use super::{GroupError, MAX_TEXT_BYTES, deadline_after};
 use crate::metadata::MetadataImage;
 
-impl GroupShard {
+impl ConsumerGroup {
     /// Handles JoinGroup for a consumer-protocol group that has members.
-    pub(super) fn join_consumer(
+    pub(super) fn join_classic(
         &mut self,
-        output: &mut GroupOutput,
+        context: &mut GroupContext,
         caller: &GroupCaller,
         attempt: &JoinAttempt,
     ) -> Result<(), JoinError> {
         let request = attempt.request;
-        let name = &request.group_id;
         let refuse = |error| (error, request.member_id.clone());
-        let (resolved, new) = self
+        let resolved = self
             .resolve_classic_member(caller, attempt)
+            .map_err(refuse)?;
+        self.check_member_count(context.config, &resolved)
             .map_err(refuse)?;
         if request.member_id.is_empty() && attempt.instance_id().is_none() && attempt.needs_id() {
             return Err((GroupError::MemberIdRequired, resolved.id));
         }
         let reported = parse_subscription(attempt).map_err(refuse)?;
         let owned = owned_partitions(&reported, caller.topics);
-        if new && !owned.is_empty() && !request.member_id.is_empty() {
+        if self.is_new_member(&resolved) && !owned.is_empty() && !request.member_id.is_empty() {
             // The member was removed and does not know it; its partitions may have another owner by now.
             return Err(refuse(GroupError::UnknownMember));
         }
         let info = updated_info(&resolved.before.info, caller, attempt, reported);
-        self.check_group_size(name, &resolved, &info)
-            .map_err(refuse)?;
+        self.check_group_size(&resolved, &info).map_err(refuse)?;
         // Nothing fails from here on, because records are written.
-        let current =
-            self.update_and_reconcile(output, caller, name, &resolved, info, Some(&owned));
-        self.report_consumer_state(output, caller.now, name);
-        if self.may_downgrade(name) {
+        let current = self.update_and_reconcile(context, caller, &resolved, info, Some(&owned));
+        if self.may_downgrade(context.config) {
             // It took the place of the last member of the new protocol.
-            let reason = attempt.rebalance_reason("joined", &resolved.id);
-            self.downgrade(output, caller.now, caller.topics, name, reason);
+            self.downgrade_reason = Some(attempt.rebalance_reason("joined", &resolved.id));
         }
         let joined = JoinGroupResult {
             generation: current.epoch,
@@ -73,46 +68,21 @@ impl GroupShard {
             skip_assignment: false,
             members: Vec::new(),
         };
-        output.reply(caller.connection, GroupReply::Joined(Box::new(joined)));
+        let reply = GroupReply::Joined(Box::new(joined));
+        context.output.reply(caller.connection, reply);
         Ok(())
     }
 
-    /// Finds or creates the member that a JoinGroup is from, and returns whether it is new.
-    fn resolve_classic_member(
-        &self,
-        caller: &GroupCaller,
-        attempt: &JoinAttempt,
-    ) -> Result<(ResolvedMember, bool), GroupError> {
-        attempt.check_name_lengths()?;
-        if attempt.request.member_id.len() > MAX_TEXT_BYTES {
-            return Err(GroupError::InvalidRequest(
-                "MemberId is longer than 32767 bytes.",
-            ));
-        }
-        let group = self.consumer_group(&attempt.request.group_id);
-        let group = group.ok_or(GroupError::UnknownMember)?;
-        if !group.supports_classic_protocols(attempt) {
-            return Err(GroupError::InconsistentProtocol);
-        }
-        let resolved = group.resolve_classic_member(caller, attempt)?;
-        let new = resolved.replaces.is_none() && !group.members().contains_key(&resolved.id);
-        if new && group.members().len() >= self.config.consumer_max_size {
-            Err(GroupError::GroupFull)
-        } else {
-            Ok((resolved, new))
-        }
-    }
-
     /// SyncGroup: what the member owns in its epoch.
-    pub(super) fn sync_consumer(
+    pub(super) fn sync_classic(
         &mut self,
-        caller: &GroupCaller,
+        context: &mut GroupContext,
+        topics: &MetadataImage,
         request: &SyncGroupRequest,
     ) -> Result<SyncGroupResult, GroupError> {
-        let (name, id) = (&request.group_id, &request.member_id);
-        let group = self.consumer_group(name).ok_or(GroupError::UnknownMember)?;
+        let id = &request.member_id;
         let instance = request.group_instance_id.as_deref();
-        let (member, classic_info) = group.classic_member(id, instance)?;
+        let (member, classic_info) = self.classic_member(id, instance)?;
         let protocol = classic_info.protocols.first().map(|(name, _)| name);
         let other_type = request
             .protocol_type
@@ -127,81 +97,73 @@ impl GroupShard {
             return Err(GroupError::IllegalGeneration);
         }
         let revokes = member.current.state == ReconciliationState::UnrevokedPartitions;
-        if group.epoch() > member.current.epoch && !revokes {
-            self.await_rejoin(caller.now, name, id);
+        if self.epoch() > member.current.epoch && !revokes {
+            self.await_rejoin(context, id);
             return Err(GroupError::RebalanceInProgress);
         }
         let synced = SyncGroupResult {
             protocol_type: Some(CONSUMER.to_owned()),
             protocol: protocol.cloned(),
-            assignment: encode_assignment(&member.current.assigned, caller.topics, classic_info),
+            assignment: encode_assignment(&member.current.assigned, topics, classic_info),
         };
-        self.set_rebalance_deadline(name, id, None);
-        self.renew_session(caller.now, name, id);
+        self.set_rebalance_deadline(context, id, None);
+        self.renew_session(context, id);
         Ok(synced)
     }
 
     /// Heartbeat: whether the member is to join again.
-    pub(super) fn heartbeat_consumer(
+    pub(super) fn heartbeat_classic(
         &mut self,
-        caller: &GroupCaller,
+        context: &mut GroupContext,
+        topics: &MetadataImage,
         request: &HeartbeatRequest,
     ) -> Result<(), GroupError> {
-        let now = caller.now;
-        let (name, id) = (&request.group_id, &request.member_id);
-        let group = self.consumer_group(name).ok_or(GroupError::UnknownMember)?;
+        let id = &request.member_id;
         let instance = request.group_instance_id.as_deref();
-        let (member, _) = group.classic_member(id, instance)?;
+        let (member, _) = self.classic_member(id, instance)?;
         if request.generation_id != member.current.epoch {
             return Err(GroupError::IllegalGeneration);
         }
         // With only classic members, nothing else would notice that the topics have changed.
-        let needs_rejoin = group.needs_rejoin(id, member)
-            || (group.checked_topics_version != self.topics_version
-                && group.have_topics_changed(caller.topics));
-        self.renew_session(now, name, id);
+        let needs_rejoin = self.needs_rejoin(id, member)
+            || (self.checked_topics_version != context.topics_version
+                && self.have_topics_changed(topics));
+        self.renew_session(context, id);
         if needs_rejoin {
-            self.await_rejoin(now, name, id);
+            self.await_rejoin(context, id);
             return Err(GroupError::RebalanceInProgress);
         }
         Ok(())
     }
 
     /// Starts the rebalance timeout when a member is first asked to rejoin.
-    fn await_rejoin(&mut self, now: Time, name: &str, id: &str) {
-        if self
-            .member_deadlines(name, id)
-            .is_some_and(|deadlines| deadlines.rebalance_deadline.is_some())
-        {
+    fn await_rejoin(&mut self, context: &mut GroupContext, id: &str) {
+        let deadlines = self.deadlines.get(id);
+        if deadlines.is_some_and(|deadlines| deadlines.rebalance_deadline.is_some()) {
             return;
         }
-        let group = self.consumer_group(name);
-        let member = group.and_then(|group| group.members().get(id));
+        let member = self.members().get(id);
         let timeout_ms = member.map_or(0, |member| member.info.rebalance_timeout_ms);
-        self.set_rebalance_deadline(name, id, Some(deadline_after(now, timeout_ms)));
+        let deadline = deadline_after(context.now, timeout_ms);
+        self.set_rebalance_deadline(context, id, Some(deadline));
     }
 
     /// LeaveGroup: one result for each.
-    pub(super) fn leave_consumer(
+    pub(super) fn leave_classic(
         &mut self,
-        output: &mut GroupOutput,
-        caller: &GroupCaller,
-        name: &str,
+        context: &mut GroupContext,
+        topics: &MetadataImage,
         leaving_members: &[LeavingMember],
     ) -> Vec<Result<(), GroupError>> {
         let mut removed: BTreeSet<String> = BTreeSet::new();
         let mut results = Vec::with_capacity(leaving_members.len());
         for leaving in leaving_members {
-            let found = self.consumer_group(name).ok_or(GroupError::UnknownMember);
-            let found = found.and_then(|group| group.leaving_member_id(leaving));
-            results.push(found.map(|id| {
+            results.push(self.leaving_member_id(leaving).map(|id| {
                 removed.insert(id);
             }));
         }
         if let Some(first) = removed.first() {
-            let member = self
-                .consumer_group(name)
-                .and_then(|group| group.members().get(first));
+            let member = self.members().get(first);
             let client_id = member.map_or("", |member| member.info.client_id.as_str());
             let first = super::display_name(client_id, first);
             let reason = match removed.len() {
@@ -209,14 +171,11 @@ impl GroupShard {
                 more => format!("{first} and {} more left", more - 1),
             };
             let ids: Vec<&String> = removed.iter().collect();
-            self.end_membership(output, caller.now, caller.topics, name, &ids, reason);
-            self.report_consumer_state(output, caller.now, name);
+            self.end_membership(context, topics, &ids, reason);
         }
         results
     }
-}
 
-impl ConsumerGroup {
     /// Whether a joining member shares a protocol with all other classic members.
     fn supports_classic_protocols(&self, attempt: &JoinAttempt) -> bool {
         let others = self.members().iter();
@@ -240,7 +199,16 @@ impl ConsumerGroup {
         caller: &GroupCaller,
         attempt: &JoinAttempt,
     ) -> Result<ResolvedMember, GroupError> {
+        attempt.check_name_lengths()?;
         let reported = &attempt.request.member_id;
+        if reported.len() > MAX_TEXT_BYTES {
+            return Err(GroupError::InvalidRequest(
+                "MemberId is longer than 32767 bytes.",
+            ));
+        }
+        if !self.supports_classic_protocols(attempt) {
+            return Err(GroupError::InconsistentProtocol);
+        }
         let id = if reported.is_empty() {
             caller.new_member_id()
         } else {

@@ -6,47 +6,33 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use klar_base::ids::{Time, TopicId};
+use klar_base::ids::TopicId;
 use klar_inspect::{AclOperation, AclResourceType};
 
 use super::assignor::{AssignorMember, ServerAssignor};
 use super::consumer::{ConsumerGroup, ConsumerMember};
 use super::consumer_record::{ConsumerPart, GroupEpoch, ResolvedPattern};
-use super::kind::GroupKind;
-use super::output::{GroupCaller, GroupNotice, GroupOutput};
+use super::output::{GroupCaller, GroupContext, GroupNotice};
 use super::partitions::PartitionSet;
-use super::shard::GroupShard;
 use super::topic_pattern::TopicPattern;
 use crate::metadata::MetadataImage;
 
-impl GroupShard {
-    /// Call when topics were created, changed or deleted. Each group checks its topics with its next heartbeat.
-    pub fn on_topics_changed(&mut self) {
-        self.topics_version += 1;
-    }
-
+impl ConsumerGroup {
     /// Bumps the group epoch if `reason` is given or the subscribed topics have changed.
     pub(super) fn maybe_bump_epoch(
         &mut self,
-        output: &mut GroupOutput,
+        context: &mut GroupContext,
         caller: &GroupCaller,
-        name: &str,
         reason: Option<String>,
     ) {
-        let version = self.topics_version;
-        let up_to_date = self
-            .consumer_group(name)
-            .is_some_and(|g| g.checked_topics_version == version);
+        let up_to_date = self.checked_topics_version == context.topics_version;
         if up_to_date && reason.is_none() {
             return;
         }
-        let matches_changed = self.resolve_patterns(output, caller, name, !up_to_date);
-        let Some(group) = self.consumer_group(name) else {
-            return;
-        };
-        let (epoch, before) = (group.epoch(), group.stored.topics_hash);
-        let undecided = epoch > group.target_epoch();
-        let topics_hash = hash_topics(&group.subscribed_topics(), caller.topics);
+        let matches_changed = self.resolve_patterns(context, caller, !up_to_date);
+        let (epoch, before) = (self.epoch(), self.stored.topics_hash);
+        let undecided = epoch > self.target_epoch();
+        let topics_hash = hash_topics(&self.subscribed_topics(), caller.topics);
         let topics_changed = matches_changed || topics_hash != before;
         let grows = reason.is_some() || (topics_changed && !undecided);
         if grows || topics_changed {
@@ -57,32 +43,26 @@ impl GroupShard {
                 epoch
             };
             let epoch = Some(GroupEpoch { epoch, topics_hash });
-            self.write_part(output, name, ConsumerPart::Group(epoch));
+            self.write(context, ConsumerPart::Group(epoch));
         }
-        if let Some(GroupKind::Consumer(group)) = self.groups.get_mut(name).map(|g| &mut g.kind) {
-            group.checked_topics_version = version;
-            if grows {
-                let topics = || "its subscribed topics changed".to_owned();
-                group.rebalance_reason = reason.unwrap_or_else(topics);
-            }
+        self.checked_topics_version = context.topics_version;
+        if grows {
+            let topics = || "its subscribed topics changed".to_owned();
+            self.rebalance_reason = reason.unwrap_or_else(topics);
         }
     }
 
     /// Resolves the new regular expressions, or all of them. Returns whether any matches different topics than before.
     fn resolve_patterns(
         &mut self,
-        output: &mut GroupOutput,
+        context: &mut GroupContext,
         caller: &GroupCaller,
-        name: &str,
         all: bool,
     ) -> bool {
-        self.drop_unused_patterns(output, name);
-        let Some(group) = self.consumer_group(name) else {
-            return false;
-        };
+        self.drop_unused_patterns(context);
         let mut changes = Vec::new();
-        for pattern in group.patterns_in_use() {
-            let before = group.stored.patterns.get(pattern);
+        for pattern in self.patterns_in_use() {
+            let before = self.stored.patterns.get(pattern);
             if before.is_some() && !all {
                 continue;
             }
@@ -97,83 +77,64 @@ impl GroupShard {
                 topics,
                 at_ms: caller.now.as_ms(),
             });
-            self.write_part(output, name, ConsumerPart::Pattern { pattern, resolved });
+            self.write(context, ConsumerPart::Pattern { pattern, resolved });
         }
         changed
     }
 
     /// Forgets regular expressions nobody subscribes to any more.
-    pub(super) fn drop_unused_patterns(&mut self, output: &mut GroupOutput, name: &str) {
-        let Some(group) = self.consumer_group(name) else {
-            return;
-        };
-        let used = group.patterns_in_use();
-        let known = group.stored.patterns.keys();
+    pub(super) fn drop_unused_patterns(&mut self, context: &mut GroupContext) {
+        let used = self.patterns_in_use();
+        let known = self.stored.patterns.keys();
         let unused: Vec<String> = known
             .filter(|p| !used.contains(p.as_str()))
             .cloned()
             .collect();
         for pattern in unused {
             let resolved = None;
-            self.write_part(output, name, ConsumerPart::Pattern { pattern, resolved });
+            self.write(context, ConsumerPart::Pattern { pattern, resolved });
         }
     }
 
     /// Computes the target assignment, unless this epoch has one.
     pub(super) fn update_target_assignment(
         &mut self,
-        output: &mut GroupOutput,
+        context: &mut GroupContext,
         image: &MetadataImage,
-        name: &str,
     ) {
-        let Some(group) = self.consumer_group(name) else {
-            return;
-        };
-        let epoch = group.epoch();
-        if epoch <= group.target_epoch() {
+        let epoch = self.epoch();
+        if epoch <= self.target_epoch() {
             return;
         }
-        let assignor = group.assignor(&self.config.assignors);
-        let targets = group.assign(assignor, image);
-        for (id, partitions) in targets {
+        let assignor = self.assignor(&context.config.assignors);
+        for (id, partitions) in self.assign(assignor, image) {
             let partitions = Some(partitions);
-            self.write_part(output, name, ConsumerPart::Target { id, partitions });
+            self.write(context, ConsumerPart::Target { id, partitions });
         }
-        self.write_part(output, name, ConsumerPart::TargetEpoch(Some(epoch)));
+        self.write(context, ConsumerPart::TargetEpoch(Some(epoch)));
     }
 
     /// Emits an event if the group's state has changed.
-    pub(super) fn report_consumer_state(
-        &mut self,
-        output: &mut GroupOutput,
-        now: Time,
-        name: &str,
-    ) {
-        if output.records.is_empty() {
+    pub(super) fn report_state(&mut self, context: &mut GroupContext) {
+        if context.output.records.is_empty() {
             return;
         }
-        let Some(GroupKind::Consumer(group)) = self.groups.get_mut(name).map(|g| &mut g.kind)
-        else {
-            return;
-        };
-        let (from, to) = (group.reported_state, group.state());
+        let (from, to) = (self.reported_state, self.state());
         if from == to {
             return;
         }
-        group.reported_state = to;
-        group.since_ms = now.as_ms();
-        output.events.push(GroupNotice::StateChanged {
-            group: name.to_owned(),
+        self.reported_state = to;
+        self.since_ms = context.now.as_ms();
+        context.output.events.push(GroupNotice::StateChanged {
+            group: context.name.to_owned(),
             from: from.name(),
             to: to.name(),
-            generation: group.epoch(),
-            members: group.members().len(),
-            reason: group.rebalance_reason.clone(),
+            generation: self.epoch(),
+            members: self.members().len(),
+            reason: self.rebalance_reason.clone(),
         });
     }
-}
 
-impl ConsumerGroup {
     /// Whether the subscribed topics have changed since the group epoch was set.
     pub(super) fn have_topics_changed(&self, topics: &MetadataImage) -> bool {
         hash_topics(&self.subscribed_topics(), topics) != self.stored.topics_hash

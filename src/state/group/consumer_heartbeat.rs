@@ -15,10 +15,9 @@ use super::consumer_record::{
     ConsumerMemberInfo, ConsumerPart, CurrentAssignment, ReconciliationState,
 };
 use super::deadline_after;
-use super::kind::GroupKind;
-use super::output::{GroupCaller, GroupOutput, GroupReply};
+use super::kind::{GroupEntry, GroupKind};
+use super::output::{GroupCaller, GroupContext, GroupOutput, GroupReply};
 use super::partitions::PartitionSet;
-use super::record::GroupRecord;
 use super::shard::{GroupConfig, GroupShard, MAX_GROUPS};
 use super::timers::GroupTimer;
 use super::topic_pattern::TopicPattern;
@@ -60,14 +59,16 @@ impl GroupShard {
         version: i16,
     ) -> GroupOutput {
         let mut output = GroupOutput::default();
+        let (now, topics, name) = (caller.now, caller.topics, &request.group_id);
         let result =
             validate(&self.config, request, version).and_then(|()| match request.member_epoch {
-                LEAVE_EPOCH | STATIC_LEAVE_EPOCH => {
-                    self.consumer_leave(&mut output, caller, request)
-                }
+                LEAVE_EPOCH | STATIC_LEAVE_EPOCH => self
+                    .with_consumer_group(now, topics, name, &mut output, |group, context| {
+                        group.leave(context, topics, request)
+                    })
+                    .unwrap_or(Err(GroupError::GroupNotFound)),
                 _ => self.handle_member_heartbeat(&mut output, caller, request),
             });
-        self.report_consumer_state(&mut output, caller.now, &request.group_id);
         output.reply(caller.connection, GroupReply::ConsumerHeartbeat(result));
         output
     }
@@ -79,9 +80,18 @@ impl GroupShard {
         group: &str,
         id: &str,
     ) -> GroupOutput {
-        self.renew_session(caller.now, group, id);
-        self.renew_share_session(caller.now, group, id);
-        GroupOutput::default()
+        let mut output = GroupOutput::default();
+        self.with_group(
+            caller.now,
+            group,
+            &mut output,
+            |group, context| match &mut group.kind {
+                GroupKind::Consumer(consumer) => consumer.renew_session(context, id),
+                GroupKind::Share(share) => share.renew_session(context, id),
+                GroupKind::Classic(_) => {}
+            },
+        );
+        output
     }
 
     fn handle_member_heartbeat(
@@ -90,28 +100,47 @@ impl GroupShard {
         caller: &GroupCaller,
         request: &ConsumerGroupHeartbeatRequest,
     ) -> Result<ConsumerHeartbeatResult, GroupError> {
-        let name = &request.group_id;
+        let (now, topics, name) = (caller.now, caller.topics, &request.group_id);
         let owned = request.topic_partitions.as_deref().map(to_partition_set);
-        if request.member_epoch == JOIN_EPOCH {
-            self.check_pattern(name, request.subscribed_topic_regex.as_deref())?;
+        let joins = request.member_epoch == JOIN_EPOCH;
+        let none = ConsumerGroup::default();
+        if joins {
+            let group = self.consumer_group(name).unwrap_or(&none);
+            group.check_pattern(request.subscribed_topic_regex.as_deref())?;
             let reported = ResolvedMember::default().updated_info(caller, request);
             let bytes = request.member_id.len() + reported.metadata_bytes();
-            self.upgrade_if_classic(output, caller, name, bytes)?;
+            let upgraded = self.with_group(now, name, output, |group, context| {
+                group.upgrade_if_classic(context, topics, bytes)
+            });
+            upgraded.transpose()?;
         }
-        let resolved = self.resolve_member(caller, request, owned.as_ref())?;
+        let group = match self.groups.get(name).map(|group| &group.kind) {
+            Some(GroupKind::Consumer(group)) => group,
+            Some(GroupKind::Classic(classic)) if joins && classic.members.is_empty() => &none,
+            None if joins && self.groups.len() < MAX_GROUPS => &none,
+            None if joins => return Err(GroupError::NotAvailable),
+            _ => return Err(GroupError::GroupNotFound),
+        };
+        let resolved = group.resolve_member(caller, request, owned.as_ref())?;
+        group.check_member_count(&self.config, &resolved)?;
         let info = resolved.updated_info(caller, request);
-        self.check_pattern(name, info.pattern.as_deref())?;
-        self.check_group_size(name, &resolved, &info)?;
+        group.check_pattern(info.pattern.as_deref())?;
+        group.check_group_size(&resolved, &info)?;
         // Nothing fails from here on, because records are written.
-        let current =
-            self.update_and_reconcile(output, caller, name, &resolved, info, owned.as_ref());
+        if self.consumer_group(name).is_none() {
+            self.groups.entry(name.clone()).or_default();
+            self.with_group(now, name, output, GroupEntry::empty_to_consumer);
+        }
+        let current = self.with_consumer_group(now, topics, name, output, |group, context| {
+            group.update_and_reconcile(context, caller, &resolved, info, owned.as_ref())
+        });
+        let current = current.expect("the group was put there");
         let is_full_request = request.rebalance_timeout_ms != -1
             && (request.subscribed_topic_names.is_some()
                 || request.subscribed_topic_regex.is_some())
             && owned.is_some();
-        let send_assignment = is_full_request
-            || request.member_epoch == JOIN_EPOCH
-            || current.assigned != resolved.before.current.assigned;
+        let send_assignment =
+            is_full_request || joins || current.assigned != resolved.before.current.assigned;
         Ok(ConsumerHeartbeatResult {
             member_id: resolved.id,
             epoch: current.epoch,
@@ -119,65 +148,52 @@ impl GroupShard {
             assignment: send_assignment.then_some(current.assigned),
         })
     }
+}
 
+impl ConsumerGroup {
     /// Stores a member's metadata, updates the group epoch and target assignment, and reconciles the member.
     pub(super) fn update_and_reconcile(
         &mut self,
-        output: &mut GroupOutput,
+        context: &mut GroupContext,
         caller: &GroupCaller,
-        name: &str,
         resolved: &ResolvedMember,
         info: ConsumerMemberInfo,
         owned: Option<&PartitionSet>,
     ) -> CurrentAssignment {
-        let reason = self.update_member(output, name, resolved, info);
-        self.maybe_bump_epoch(output, caller, name, reason);
-        self.update_target_assignment(output, caller.topics, name);
-        self.reconcile_member(output, caller, name, &resolved.id, owned)
+        let reason = self.update_member(context, resolved, info);
+        self.maybe_bump_epoch(context, caller, reason);
+        self.update_target_assignment(context, caller.topics);
+        let current = self.reconcile_member(context, caller, &resolved.id, owned);
+        self.report_state(context);
+        current
     }
 
-    /// Finds or creates the member that a request is from.
-    fn resolve_member(
+    pub(super) fn is_new_member(&self, resolved: &ResolvedMember) -> bool {
+        resolved.replaces.is_none() && !self.members().contains_key(&resolved.id)
+    }
+
+    /// Rejects a new member if the group is full.
+    pub(super) fn check_member_count(
         &self,
-        caller: &GroupCaller,
-        request: &ConsumerGroupHeartbeatRequest,
-        owned: Option<&PartitionSet>,
-    ) -> Result<ResolvedMember, GroupError> {
-        let joins = request.member_epoch == JOIN_EPOCH;
-        let none = ConsumerGroup::default();
-        let found = self.groups.get(&request.group_id);
-        let group = match found.map(|group| &group.kind) {
-            Some(GroupKind::Consumer(group)) => group,
-            Some(GroupKind::Classic(classic)) if joins && classic.members.is_empty() => &none,
-            None if joins && self.groups.len() < MAX_GROUPS => &none,
-            None if joins => return Err(GroupError::NotAvailable),
-            _ => return Err(GroupError::GroupNotFound),
-        };
-        let id = if request.member_id.is_empty() {
-            caller.new_member_id()
-        } else {
-            request.member_id.clone()
-        };
-        let resolved = group.resolve_member(id, request, owned)?;
-        let new = !group.members().contains_key(&resolved.id) && resolved.replaces.is_none();
-        if new && group.members().len() >= self.config.consumer_max_size {
+        config: &GroupConfig,
+        resolved: &ResolvedMember,
+    ) -> Result<(), GroupError> {
+        if self.is_new_member(resolved) && self.members().len() >= config.consumer_max_size {
             return Err(GroupError::GroupFull);
         }
-        Ok(resolved)
+        Ok(())
     }
 
     /// Rejects metadata that would take the group over its size limit.
     pub(super) fn check_group_size(
         &self,
-        name: &str,
         resolved: &ResolvedMember,
         info: &ConsumerMemberInfo,
     ) -> Result<(), GroupError> {
         if *info == resolved.before.info {
             return Ok(());
         }
-        let members = self.consumer_group(name).into_iter();
-        let members = members.flat_map(|group| group.members());
+        let members = self.members().iter();
         let others = members
             .filter(|(id, _)| **id != resolved.id && Some(*id) != resolved.replaces.as_ref());
         let others: usize = others
@@ -191,47 +207,38 @@ impl GroupShard {
     }
 
     /// Rejects a new regular expression if it is invalid or the group has too many.
-    fn check_pattern(&self, name: &str, pattern: Option<&str>) -> Result<(), GroupError> {
-        let group = self.consumer_group(name);
-        let patterns = group.map(|group| &group.stored.patterns);
-        let Some(pattern) = pattern else {
-            return Ok(());
-        };
-        if patterns.is_some_and(|patterns| patterns.contains_key(pattern)) {
-            return Ok(());
+    fn check_pattern(&self, pattern: Option<&str>) -> Result<(), GroupError> {
+        let patterns = &self.stored.patterns;
+        match pattern.filter(|pattern| !patterns.contains_key(*pattern)) {
+            None => Ok(()),
+            Some(_) if patterns.len() >= MAX_PATTERNS => Err(GroupError::InvalidRegularExpression),
+            Some(pattern) => TopicPattern::new(pattern).map(|_| ()),
         }
-        if patterns.is_some_and(|patterns| patterns.len() >= MAX_PATTERNS) {
-            return Err(GroupError::InvalidRegularExpression);
-        }
-        TopicPattern::new(pattern).map(|_| ())
     }
 
     /// Stores a member's metadata if it has changed. Returns the reason for a new group epoch, if there is one.
     fn update_member(
         &mut self,
-        output: &mut GroupOutput,
-        name: &str,
+        context: &mut GroupContext,
         resolved: &ResolvedMember,
         info: ConsumerMemberInfo,
     ) -> Option<String> {
         let id = &resolved.id;
-        self.empty_to_consumer(output, name);
         if let Some(before) = &resolved.replaces {
-            self.replace_member(output, name, before, resolved);
+            self.replace_member(context, before, resolved);
         }
-        let group = self.consumer_group(name);
-        let known = group.is_some_and(|group| group.members().contains_key(id));
-        let first = group.is_some_and(|group| group.epoch() == 0);
+        let known = self.members().contains_key(id);
+        let first = self.epoch() == 0;
         // Counting the votes walks all members, which a mere heartbeat must not do.
         let assignor_changed = info.assignor != resolved.before.info.assignor;
-        let assignor = assignor_changed.then(|| self.preferred_assignor(name));
+        let assignor = assignor_changed.then(|| self.assignor(&context.config.assignors));
         let same = info == resolved.before.info;
         let resubscribed = info.topics != resolved.before.info.topics
             || info.pattern != resolved.before.info.pattern;
         let who = super::display_name(&info.client_id, id).to_owned();
         if !known || !same {
             let (id, info) = (id.clone(), Some(info));
-            self.write_part(output, name, ConsumerPart::Member { id, info });
+            self.write(context, ConsumerPart::Member { id, info });
         }
         if first || (resubscribed && !known) {
             Some(format!("{who} joined"))
@@ -239,31 +246,21 @@ impl GroupShard {
             Some(format!("{who} changed its subscription"))
         } else {
             let before = assignor?;
-            let preferred = self.preferred_assignor(name);
+            let preferred = self.assignor(&context.config.assignors);
             (preferred != before)
                 .then(|| format!("{who} prefers the {} assignor", preferred.name()))
         }
     }
 
-    /// The assignor that the members of a group prefer.
-    fn preferred_assignor(&self, name: &str) -> ServerAssignor {
-        let none = ConsumerGroup::default();
-        self.assignor_of(self.consumer_group(name).unwrap_or(&none))
-    }
-
     /// A static member is back under another member id (KIP-345): it gets what the one before had.
     fn replace_member(
         &mut self,
-        output: &mut GroupOutput,
-        name: &str,
+        context: &mut GroupContext,
         before: &str,
         resolved: &ResolvedMember,
     ) {
-        let target = self
-            .consumer_group(name)
-            .and_then(|group| group.target(before));
-        let target = target.cloned();
-        self.remove_member(output, name, before);
+        let target = self.target(before).cloned();
+        self.remove_member(context, before);
         let id = || resolved.id.clone();
         let member = ConsumerPart::Member {
             id: id(),
@@ -278,21 +275,19 @@ impl GroupShard {
             current: Some(resolved.before.current.clone()),
         };
         for part in [member, target, current] {
-            self.write_part(output, name, part);
+            self.write(context, part);
         }
     }
 
     /// Moves a member one step towards its target assignment.
     fn reconcile_member(
         &mut self,
-        output: &mut GroupOutput,
+        context: &mut GroupContext,
         caller: &GroupCaller,
-        name: &str,
         id: &str,
         owned: Option<&PartitionSet>,
     ) -> CurrentAssignment {
-        let group = self.consumer_group(name).expect("its member was written");
-        let stored = &group.stored;
+        let stored = &self.stored;
         let member = stored.members.get(id).expect("it was written");
         let nothing = PartitionSet::default();
         let target = TargetAssignment {
@@ -302,7 +297,7 @@ impl GroupShard {
         let is_free = |topic, index| !stored.owners.contains_key(&(topic, index));
         let mut next = reconcile(&member.current, &target, is_free, owned);
         if next.state == ReconciliationState::UnrevokedPartitions {
-            let names = group.subscription(member);
+            let names = self.subscription(member);
             // The partitions of a deleted topic go with the next target.
             let topic = |id| caller.topics.topic(id);
             next = revoke_unsubscribed(next, |id| {
@@ -314,81 +309,62 @@ impl GroupShard {
         let is_classic = member.is_classic();
         if changed {
             let (id, current) = (id.to_owned(), Some(next.clone()));
-            self.write_part(output, name, ConsumerPart::Current { id, current });
+            self.write(context, ConsumerPart::Current { id, current });
         }
-        self.renew_session(caller.now, name, id);
+        self.renew_session(context, id);
         // A classic member has just joined and must sync next. Others must revoke their partitions in time.
         let waits = is_classic || next.state == ReconciliationState::UnrevokedPartitions;
         if changed || is_classic {
             let deadline = waits.then(|| deadline_after(caller.now, timeout_ms));
-            self.set_rebalance_deadline(name, id, deadline);
+            self.set_rebalance_deadline(context, id, deadline);
         }
         next
     }
 
     /// Renews a member's session.
-    pub(super) fn renew_session(&mut self, now: Time, name: &str, id: &str) {
-        let Some(GroupKind::Consumer(group)) = self.groups.get_mut(name).map(|g| &mut g.kind)
-        else {
+    pub(super) fn renew_session(&mut self, context: &mut GroupContext, id: &str) {
+        let Some(member) = self.stored.members.get(id) else {
             return;
         };
-        let Some(member) = group.stored.members.get(id) else {
-            return;
-        };
-        let until = deadline_after(now, self.config.session_timeout_ms(name, member));
-        let before = group
-            .deadlines
-            .get(id)
-            .map(|deadlines| deadlines.session_deadline);
-        group
-            .deadlines
-            .entry(id.to_owned())
-            .or_default()
-            .session_deadline = until;
+        let timeout_ms = context.config.session_timeout_ms(context.name, member);
+        let until = deadline_after(context.now, timeout_ms);
+        let before = self.deadlines.get(id).map(|known| known.session_deadline);
+        let deadlines = self.deadlines.entry(id.to_owned()).or_default();
+        deadlines.session_deadline = until;
         // An existing timer would fire too late.
         if before.is_none_or(|before| until < before) {
-            self.timers
-                .set(until, name, GroupTimer::Session(id.to_owned()));
+            context.set_timer(until, GroupTimer::Session(id.to_owned()));
         }
     }
 
     /// Sets or clears a member's rebalance deadline.
-    pub(super) fn set_rebalance_deadline(&mut self, name: &str, id: &str, deadline: Option<Time>) {
-        if let Some(deadlines) = self.member_deadlines(name, id) {
+    pub(super) fn set_rebalance_deadline(
+        &mut self,
+        context: &mut GroupContext,
+        id: &str,
+        deadline: Option<Time>,
+    ) {
+        if let Some(deadlines) = self.deadlines.get_mut(id) {
             deadlines.rebalance_deadline = deadline;
         }
         if let Some(deadline) = deadline {
-            self.timers
-                .set(deadline, name, GroupTimer::MemberRebalance(id.to_owned()));
+            context.set_timer(deadline, GroupTimer::MemberRebalance(id.to_owned()));
         }
     }
 
-    /// The group with this name, if it uses the consumer protocol.
-    pub(super) fn consumer_group(&self, name: &str) -> Option<&ConsumerGroup> {
-        match self.groups.get(name).map(|group| &group.kind) {
-            Some(GroupKind::Consumer(group)) => Some(group),
-            _ => None,
-        }
-    }
-
-    pub(super) fn write_part(&mut self, output: &mut GroupOutput, name: &str, part: ConsumerPart) {
-        let record = GroupRecord::Consumer {
-            group: name.to_owned(),
-            part,
-        };
-        self.apply(&record);
-        output.records.push(record);
-    }
-}
-
-impl ConsumerGroup {
+    /// Finds or creates the member that a request is from.
     fn resolve_member(
         &self,
-        id: String,
+        caller: &GroupCaller,
         request: &ConsumerGroupHeartbeatRequest,
         owned: Option<&PartitionSet>,
     ) -> Result<ResolvedMember, GroupError> {
         let joins = request.member_epoch == JOIN_EPOCH;
+        let id = if request.member_id.is_empty() {
+            caller.new_member_id()
+        } else {
+            request.member_id.clone()
+        };
         let mut existing = self.members().get(&id);
         if let Some(instance) = request.instance_id.as_deref() {
             // Searching by instance walks all members, which a mere heartbeat must not do.

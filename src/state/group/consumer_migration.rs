@@ -13,46 +13,44 @@ use klar_wire::messages::consumer_protocol_subscription::ConsumerProtocolSubscri
 use super::classic::{
     CONSUMER, ClassicGroup, ClassicMember, ClassicState, read_assignment, read_subscription,
 };
-use super::consumer::{ConsumerMember, FIRST_EPOCH};
+use super::consumer::{ConsumerGroup, ConsumerMember, FIRST_EPOCH};
 use super::consumer_classic::encode_assignment;
 use super::consumer_record::{
     AssignmentEpochs, ClassicMemberInfo, ConsumerMemberInfo, ConsumerPart, CurrentAssignment,
     GroupEpoch, ReconciliationState,
 };
-use super::kind::GroupKind;
-use super::output::{GroupCaller, GroupNotice, GroupOutput};
+use super::kind::{GroupEntry, GroupKind};
+use super::output::{GroupContext, GroupNotice};
 use super::partitions::PartitionSet;
 use super::record::{ClassicRecord, GroupRecord};
-use super::shard::GroupShard;
+use super::shard::GroupConfig;
 use super::timers::GroupTimer;
 use super::{GroupError, MAX_GROUP_BYTES};
 use crate::metadata::MetadataImage;
 
-impl GroupShard {
+impl GroupEntry {
     /// Upgrades a classic group with members, if allowed, before a consumer-protocol member joins.
     pub(super) fn upgrade_if_classic(
         &mut self,
-        output: &mut GroupOutput,
-        caller: &GroupCaller,
-        name: &str,
+        context: &mut GroupContext,
+        topics: &MetadataImage,
         joiner_bytes: usize,
     ) -> Result<(), GroupError> {
-        let Some(GroupKind::Classic(classic)) = self.groups.get_mut(name).map(|g| &mut g.kind)
-        else {
+        let GroupKind::Classic(classic) = &mut self.kind else {
             return Ok(());
         };
         if classic.members.is_empty() {
             return Ok(());
         }
-        if !self.config.migration.allows_upgrade() || classic.protocol_type() != Some(CONSUMER) {
+        if !context.config.migration.allows_upgrade() || classic.protocol_type() != Some(CONSUMER) {
             return Err(GroupError::GroupNotFound);
         }
-        match classic.members.len().cmp(&self.config.consumer_max_size) {
+        match classic.members.len().cmp(&context.config.consumer_max_size) {
             Ordering::Greater => return Err(GroupError::GroupNotFound),
             Ordering::Equal => return Err(GroupError::GroupFull),
             Ordering::Less => {}
         }
-        let parts = classic.to_consumer_parts(caller.topics);
+        let parts = classic.to_consumer_parts(topics);
         let parts = parts.ok_or(GroupError::GroupNotFound)?;
         let reported = parts.iter().map(|part| match part {
             ConsumerPart::Member { id, info } => {
@@ -65,33 +63,23 @@ impl GroupShard {
             return Err(GroupError::GroupFull);
         }
         // Members with pending requests rejoin and find the upgraded group.
-        classic.fail_pending_requests(GroupError::RebalanceInProgress, output);
+        classic.fail_pending_requests(GroupError::RebalanceInProgress, context.output);
         let from = classic.state().name();
-        let pending: Vec<String> = classic.pending.keys().cloned().collect();
-        self.timers.cancel(name, &GroupTimer::Rebalance);
-        for id in pending {
-            self.timers.cancel(name, &GroupTimer::Pending(id));
-        }
-        self.write_group_tombstone(output, name);
-        let mut ids = Vec::new();
+        context.cancel_timer(&GroupTimer::Rebalance);
+        self.write_tombstones(context);
+        let mut group = ConsumerGroup::default();
         for part in parts {
-            if let ConsumerPart::Member { id, .. } = &part {
-                ids.push(id.clone());
-            }
-            self.write_part(output, name, part);
+            group.write(context, part);
         }
+        let ids: Vec<String> = group.members().keys().cloned().collect();
         for id in &ids {
-            self.timers.cancel(name, &GroupTimer::Session(id.clone()));
-            self.renew_session(caller.now, name, id);
+            context.cancel_timer(&GroupTimer::Session(id.clone()));
+            group.renew_session(context, id);
         }
-        let Some(GroupKind::Consumer(group)) = self.groups.get_mut(name).map(|g| &mut g.kind)
-        else {
-            return Ok(());
-        };
         group.reported_state = group.state();
-        group.since_ms = caller.now.as_ms();
-        output.events.push(GroupNotice::StateChanged {
-            group: name.to_owned(),
+        group.since_ms = context.now.as_ms();
+        context.output.events.push(GroupNotice::StateChanged {
+            group: context.name.to_owned(),
             from,
             to: group.reported_state.name(),
             generation: group.epoch(),
@@ -99,72 +87,58 @@ impl GroupShard {
             reason: "a member with the consumer protocol joined, so the group was upgraded"
                 .to_owned(),
         });
+        self.kind = GroupKind::Consumer(group);
         Ok(())
     }
 
     /// Converts an empty classic group. Its epochs continue from its generation, so that no number is reused.
-    pub(super) fn empty_to_consumer(&mut self, output: &mut GroupOutput, name: &str) {
-        let Some(GroupKind::Classic(classic)) = self.groups.get(name).map(|g| &g.kind) else {
-            return;
-        };
-        if classic.is_simple() {
-            return;
+    pub(super) fn empty_to_consumer(&mut self, context: &mut GroupContext) {
+        let mut group = ConsumerGroup::default();
+        if let GroupKind::Classic(classic) = &self.kind
+            && !classic.is_simple()
+        {
+            let epoch = classic.generation().max(FIRST_EPOCH);
+            self.write_tombstones(context);
+            let topics_hash = 0;
+            let group_epoch = Some(GroupEpoch { epoch, topics_hash });
+            group.write(context, ConsumerPart::Group(group_epoch));
+            group.write(context, ConsumerPart::TargetEpoch(Some(epoch)));
         }
-        let epoch = classic.generation().max(FIRST_EPOCH);
-        self.write_group_tombstone(output, name);
-        let topics_hash = 0;
-        let group = Some(GroupEpoch { epoch, topics_hash });
-        self.write_part(output, name, ConsumerPart::Group(group));
-        self.write_part(output, name, ConsumerPart::TargetEpoch(Some(epoch)));
+        self.kind = GroupKind::Consumer(group);
     }
 
     /// Converts an empty consumer-protocol group to a classic one.
-    pub(super) fn empty_to_classic(&mut self, output: &mut GroupOutput, now: Time, name: &str) {
-        let generation = self.consumer_group(name).map_or(0, |group| group.epoch());
-        self.delete_consumer_group(output, name);
+    pub(super) fn empty_to_classic(&mut self, context: &mut GroupContext, generation: i32) {
+        self.write_tombstones(context);
         let state = Some(ClassicRecord {
             protocol_type: CONSUMER.to_owned(),
             generation,
             protocol: None,
             leader: None,
-            since_ms: now.as_ms(),
+            since_ms: context.now.as_ms(),
             members: Vec::new(),
         });
-        let group = name.to_owned();
-        let record = GroupRecord::Classic { group, state };
-        self.apply(&record);
-        output.records.push(record);
+        self.apply_classic(state.as_ref());
+        let group = context.name.to_owned();
+        context
+            .output
+            .records
+            .push(GroupRecord::Classic { group, state });
     }
 
-    /// Whether only classic members remain and the group may be downgraded.
-    pub(super) fn may_downgrade(&self, name: &str) -> bool {
-        let Some(group) = self.consumer_group(name) else {
-            return false;
+    /// Converts a group with a `downgrade_reason` to a classic group, which then rebalances.
+    pub(super) fn downgrade_if_due(&mut self, context: &mut GroupContext, topics: &MetadataImage) {
+        let GroupKind::Consumer(group) = &mut self.kind else {
+            return;
         };
-        let members = group.members();
-        self.config.migration.allows_downgrade()
-            && !members.is_empty()
-            && members.len() <= self.config.max_size
-            && members.values().all(ConsumerMember::is_classic)
-    }
-
-    /// Converts a group with only classic members to a classic group, which then rebalances.
-    pub(super) fn downgrade(
-        &mut self,
-        output: &mut GroupOutput,
-        now: Time,
-        topics: &MetadataImage,
-        name: &str,
-        reason: String,
-    ) {
-        let Some(group) = self.consumer_group(name) else {
+        let Some(reason) = group.downgrade_reason.take() else {
             return;
         };
         let from = group.state().name();
         let generation = group.epoch();
         let mut classic = ClassicGroup {
             state: ClassicState::Stable,
-            since_ms: now.as_ms(),
+            since_ms: context.now.as_ms(),
             generation,
             protocol_type: Some(CONSUMER.to_owned()),
             ..ClassicGroup::default()
@@ -177,25 +151,32 @@ impl GroupShard {
         }
         classic.protocol = classic.select_protocol();
         for id in &ids {
-            self.remove_member(output, name, id);
+            group.remove_member(context, id);
         }
-        self.delete_consumer_group(output, name);
+        self.write_tombstones(context);
         // The record has no leader, so a coordinator that loads it rebalances too.
-        output.records.push(classic.to_record(name));
-        let group = self.groups.entry(name.to_owned()).or_default();
-        group.kind = GroupKind::Classic(classic);
-        let reason = format!("{reason}; all remaining members use the classic protocol");
-        self.with_classic_group(now, name, output, |classic, context| {
-            context.output.events.push(GroupNotice::StateChanged {
-                group: context.name.to_owned(),
-                from,
-                to: classic.state().name(),
-                generation,
-                members: classic.members.len(),
-                reason: reason.clone(),
-            });
-            classic.resume(context);
+        context.output.records.push(classic.to_record(context.name));
+        context.output.events.push(GroupNotice::StateChanged {
+            group: context.name.to_owned(),
+            from,
+            to: classic.state().name(),
+            generation,
+            members: classic.members.len(),
+            reason: format!("{reason}; all remaining members use the classic protocol"),
         });
+        classic.resume(context);
+        self.kind = GroupKind::Classic(classic);
+    }
+}
+
+impl ConsumerGroup {
+    /// Whether only classic members remain and the group may be downgraded.
+    pub(super) fn may_downgrade(&self, config: &GroupConfig) -> bool {
+        let members = self.members();
+        config.migration.allows_downgrade()
+            && !members.is_empty()
+            && members.len() <= config.max_size
+            && members.values().all(ConsumerMember::is_classic)
     }
 }
 

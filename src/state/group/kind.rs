@@ -4,10 +4,12 @@ use super::classic::ClassicGroup;
 use super::consumer::ConsumerGroup;
 use super::consumer_record::ConsumerPart;
 use super::offsets::OffsetTable;
+use super::output::GroupContext;
 use super::pending::PendingOffsets;
-use super::record::ClassicRecord;
+use super::record::{ClassicRecord, GroupRecord};
 use super::share::ShareGroup;
 use super::share_record::ShareGroupPart;
+use super::timers::GroupTimer;
 
 /// One group of a shard.
 #[derive(Debug, Default)]
@@ -63,6 +65,32 @@ impl GroupEntry {
             GroupKind::Classic(classic) => classic.members.is_empty() && classic.pending.is_empty(),
             GroupKind::Consumer(consumer) => consumer.members().is_empty(),
             GroupKind::Share(share) => share.members.is_empty(),
+        }
+    }
+
+    /// Writes the group's tombstones, after which it has only its offsets.
+    pub(super) fn write_tombstones(&mut self, context: &mut GroupContext) {
+        match std::mem::take(&mut self.kind) {
+            GroupKind::Classic(classic) => {
+                for id in classic.pending.into_keys() {
+                    context.cancel_timer(&GroupTimer::Pending(id));
+                }
+                let (group, state) = (context.name.to_owned(), None);
+                context
+                    .output
+                    .records
+                    .push(GroupRecord::Classic { group, state });
+            }
+            GroupKind::Consumer(mut consumer) => {
+                consumer.drop_unused_patterns(context);
+                consumer.write(context, ConsumerPart::TargetEpoch(None));
+                consumer.write(context, ConsumerPart::Group(None));
+            }
+            GroupKind::Share(mut share) => {
+                share.write(context, ShareGroupPart::TargetEpoch(None));
+                share.write(context, ShareGroupPart::StatePartitions(None));
+                share.write(context, ShareGroupPart::Group(None));
+            }
         }
     }
 

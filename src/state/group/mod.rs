@@ -6,6 +6,9 @@
 //! records ([`GroupShard::apply`]) continues where this one left off: offsets, members and assignments are kept,
 //! rebalances in progress are not.
 //!
+//! The shard finds, creates and removes groups. What happens within one is a method of its `ClassicGroup`,
+//! `ConsumerGroup` or `ShareGroup`, and a change of protocol is a method of its `GroupEntry`.
+//!
 //! Offsets that a transaction commits are `pending` until its marker is written (KIP-98).
 //!
 //! Reading order: `record` (what is written), `shard`, `kind`, `offsets`, `pending`, `commit_rules`, `classic*`

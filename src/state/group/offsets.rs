@@ -9,7 +9,7 @@ use super::commit_rules::CommitIdentity;
 use super::kind::{GroupEntry, GroupKind};
 use super::output::{GroupCaller, GroupOutput, GroupReply, ProducerIdAndEpoch};
 use super::record::GroupRecord;
-use super::shard::GroupShard;
+use super::shard::{GroupShard, MAX_GROUPS};
 use super::{GroupError, MAX_TEXT_BYTES};
 
 /// The next offset a group wants to read of a partition.
@@ -156,9 +156,13 @@ impl GroupShard {
             ..GroupOutput::default()
         };
         let max_metadata = self.config.offset_metadata_max_bytes;
-        let allowed = match producer {
-            Some(_) => self.validate_txn_commit(caller, group, identity, &offsets),
-            None => self.validate_commit(caller, group, identity, &offsets),
+        let checked = offsets.iter().filter(|one| !one.is_too_long(max_metadata));
+        let is_full = self.groups.len() >= MAX_GROUPS;
+        let allowed = match (self.groups.get_mut(group), producer) {
+            (Some(group), Some(_)) => group.validate_txn_commit(caller, identity, checked),
+            (Some(group), None) => group.validate_commit(caller, identity, checked),
+            (None, _) if is_full => Err(GroupError::NotAvailable),
+            (None, _) => identity.validate_group_creation(),
         };
         let mut results = Vec::with_capacity(offsets.len());
         for one in offsets {
@@ -211,8 +215,7 @@ impl GroupShard {
                 partition,
                 committed: None,
             };
-            self.apply(&record);
-            output.records.push(record);
+            self.write(output, record);
         }
     }
 
@@ -295,43 +298,18 @@ impl GroupShard {
     /// Removes expired offsets, and groups that have neither members nor offsets.
     pub(super) fn expire_offsets(&mut self, now: Time) -> GroupOutput {
         let retention_ms = self.config.offsets_retention_ms;
-        let now_ms = now.as_ms();
-        let mut output = self.remove_selected_offsets(|group| {
-            if group.offsets.is_empty() {
-                return Vec::new();
-            }
-            let expiry = group.expiry();
-            let expired = |topic: &str, committed: &CommittedOffset| match (
-                expiry.retention_start(topic, committed),
-                committed.expires_ms,
-            ) {
-                (None, _) => false,
-                (Some(_), Some(expires_ms)) => now_ms >= expires_ms,
-                (Some(since_ms), None) => now_ms.saturating_sub(since_ms) >= retention_ms,
-            };
-            let committed = group.offsets.iter();
-            let expired = committed.filter(|(topic, partition, committed)| {
-                // What an open transaction is about to replace stays until it ends.
-                expired(topic, committed) && !group.pending.contains(topic, *partition)
-            });
-            expired
-                .map(|(topic, partition, _)| (topic, partition))
-                .collect()
-        });
-        self.delete_empty_groups(&mut output);
-        output
-    }
-
-    /// Deletes groups that have neither members nor offsets. Share groups stay until they are deleted, as in Kafka.
-    fn delete_empty_groups(&mut self, output: &mut GroupOutput) {
+        let mut output =
+            self.remove_selected_offsets(|group| group.expired_offsets(now.as_ms(), retention_ms));
+        // Share groups stay until they are deleted, as in Kafka.
         let empty = |group: &GroupEntry| {
             group.is_empty() && group.has_no_offsets() && !matches!(group.kind, GroupKind::Share(_))
         };
         let groups = self.groups.iter().filter(|(_, group)| empty(group));
         let names: Vec<String> = groups.map(|(name, _)| name.clone()).collect();
         for name in names {
-            self.write_group_tombstone(output, &name);
+            self.remove_group(&mut output, now, &name);
         }
+        output
     }
 
     /// Removes the offsets that `select` returns for each group.
@@ -379,6 +357,28 @@ impl OffsetExpiry {
 }
 
 impl GroupEntry {
+    fn expired_offsets(&self, now_ms: i64, retention_ms: i64) -> Vec<(&str, i32)> {
+        if self.offsets.is_empty() {
+            return Vec::new();
+        }
+        let expiry = self.expiry();
+        let expired = |topic: &str, committed: &CommittedOffset| match (
+            expiry.retention_start(topic, committed),
+            committed.expires_ms,
+        ) {
+            (None, _) => false,
+            (Some(_), Some(expires_ms)) => now_ms >= expires_ms,
+            (Some(since_ms), None) => now_ms.saturating_sub(since_ms) >= retention_ms,
+        };
+        let expired = self.offsets.iter().filter(|(topic, partition, committed)| {
+            // What an open transaction is about to replace stays until it ends.
+            expired(topic, committed) && !self.pending.contains(topic, *partition)
+        });
+        expired
+            .map(|(topic, partition, _)| (topic, partition))
+            .collect()
+    }
+
     fn expiry(&self) -> OffsetExpiry {
         let subscribed = || {
             self.subscribed_topics()

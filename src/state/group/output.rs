@@ -5,6 +5,8 @@ use klar_base::ids::{ConnectionId, ProducerEpoch, ProducerId, Time, TopicId};
 use super::classic_join::JoinGroupResult;
 use super::classic_sync::SyncGroupResult;
 use super::consumer_heartbeat::ConsumerHeartbeatResult;
+use super::shard::GroupConfig;
+use super::timers::{GroupTimer, GroupTimers};
 use super::{GroupError, GroupRecord};
 use crate::metadata::{ClientAccess, MetadataImage};
 
@@ -28,6 +30,27 @@ impl GroupCaller<'_> {
     /// A new member id for the consumer protocol: 16 bytes as 22 characters, like Kafka's other ids.
     pub(super) fn new_member_id(&self) -> String {
         TopicId(self.unique_id.to_be_bytes()).to_string()
+    }
+}
+
+/// What an operation on one group needs from its shard.
+pub(super) struct GroupContext<'a> {
+    pub now: Time,
+    pub name: &'a str,
+    pub config: &'a GroupConfig,
+    /// Grows with every change of topics.
+    pub topics_version: u64,
+    pub timers: &'a mut GroupTimers,
+    pub output: &'a mut GroupOutput,
+}
+
+impl GroupContext<'_> {
+    pub fn set_timer(&mut self, at: Time, timer: GroupTimer) {
+        self.timers.set(at, self.name, timer);
+    }
+
+    pub fn cancel_timer(&mut self, timer: &GroupTimer) {
+        self.timers.cancel(self.name, timer);
     }
 }
 

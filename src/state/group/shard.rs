@@ -10,13 +10,14 @@ use klar_wire::messages::sync_group::SyncGroupRequest;
 
 use super::GroupError;
 use super::assignor::ServerAssignor;
-use super::classic::{ClassicContext, ClassicGroup, ClassicState};
+use super::classic::{ClassicGroup, ClassicState};
 use super::classic_join::JoinAttempt;
 use super::classic_leave::LeavingMember;
-use super::consumer::ConsumerMember;
+use super::consumer::{ConsumerGroup, ConsumerMember};
 use super::kind::{GroupEntry, GroupKind};
-use super::output::{GroupCaller, GroupOutput, GroupReply};
+use super::output::{GroupCaller, GroupContext, GroupOutput, GroupReply};
 use super::record::GroupRecord;
+use super::share::ShareGroup;
 use super::share_heartbeat::ShareMembershipConfig;
 use super::timers::{GroupTimer, GroupTimers};
 use crate::metadata::MetadataImage;
@@ -130,7 +131,7 @@ pub struct GroupShard {
     /// The groups whose offsets open transactions will commit, by producer.
     pub(super) transactions: BTreeMap<ProducerId, BTreeSet<String>>,
     /// Grows with every change of topics. Groups that have not looked at them yet have seen 0.
-    pub(super) topics_version: u64,
+    topics_version: u64,
 }
 
 impl GroupShard {
@@ -149,6 +150,11 @@ impl GroupShard {
 
     pub fn set_config(&mut self, config: Arc<GroupConfig>) {
         self.config = config;
+    }
+
+    /// Call when topics were created, changed or deleted. Each group checks its topics with its next heartbeat.
+    pub fn on_topics_changed(&mut self) {
+        self.topics_version += 1;
     }
 
     /// Applies a record.
@@ -188,37 +194,30 @@ impl GroupShard {
         }
     }
 
+    /// Applies a record, and has it appended.
+    pub(super) fn write(&mut self, output: &mut GroupOutput, record: GroupRecord) {
+        self.apply(&record);
+        output.records.push(record);
+    }
+
     /// Starts coordinating, after all records were applied.
     pub fn activate(&mut self, now: Time) {
         self.revision += 1;
         let mut output = GroupOutput::default();
-        let (mut consumers, mut share_groups) = (Vec::new(), Vec::new());
         for (name, group) in &mut self.groups {
-            let classic = match &mut group.kind {
-                GroupKind::Classic(classic) => classic,
-                GroupKind::Consumer(_) => {
-                    consumers.push(name.clone());
-                    continue;
-                }
-                GroupKind::Share(_) => {
-                    share_groups.push(name.clone());
-                    continue;
-                }
-            };
-            let mut context = ClassicContext {
+            let context = &mut GroupContext {
                 now,
                 name,
                 config: &self.config,
+                topics_version: self.topics_version,
                 timers: &mut self.timers,
                 output: &mut output,
             };
-            classic.resume(&mut context);
-        }
-        for name in consumers {
-            self.resume_consumer(now, &name);
-        }
-        for name in share_groups {
-            self.resume_share_group(now, &name);
+            match &mut group.kind {
+                GroupKind::Classic(classic) => classic.resume(context),
+                GroupKind::Consumer(consumer) => consumer.resume(context),
+                GroupKind::Share(share) => share.resume(context),
+            }
         }
         self.next_expiry_check = Some(now.plus_ms(self.config.offsets_retention_check_ms));
     }
@@ -242,12 +241,16 @@ impl GroupShard {
         while let Some((name, timer)) = self.timers.take_due(now) {
             output.end_decision();
             if self.consumer_group(&name).is_some() {
-                self.on_consumer_timer(&mut output, now, topics, &name, timer);
+                self.with_consumer_group(now, topics, &name, &mut output, |group, context| {
+                    group.on_timer(context, topics, timer)
+                });
                 continue;
             }
             if self.share_group(&name).is_ok() {
                 if let GroupTimer::Session(id) = timer {
-                    self.on_share_session_timer(&mut output, now, topics, &name, id);
+                    self.with_share_group(now, &name, &mut output, |group, context| {
+                        group.on_session_timer(context, topics, id)
+                    });
                 }
                 continue;
             }
@@ -269,28 +272,89 @@ impl GroupShard {
         output
     }
 
-    /// Runs an operation on a classic group; `None` if there is none of that name.
-    pub(super) fn with_classic_group<T>(
+    /// The group with this name, if it uses the consumer protocol.
+    pub(super) fn consumer_group(&self, name: &str) -> Option<&ConsumerGroup> {
+        match self.groups.get(name).map(|group| &group.kind) {
+            Some(GroupKind::Consumer(group)) => Some(group),
+            _ => None,
+        }
+    }
+
+    /// Runs an operation on a group, which gets a new revision if records are written; `None` if there is no such group.
+    pub(super) fn with_group<T>(
         &mut self,
         now: Time,
         name: &str,
         output: &mut GroupOutput,
-        operation: impl FnOnce(&mut ClassicGroup, &mut ClassicContext) -> T,
+        operation: impl FnOnce(&mut GroupEntry, &mut GroupContext) -> T,
     ) -> Option<T> {
         let group = self.groups.get_mut(name)?;
-        let GroupKind::Classic(classic) = &mut group.kind else {
-            return None;
-        };
-        self.revision += 1;
-        group.revision = self.revision;
-        let mut context = ClassicContext {
+        let written_before = output.records.len();
+        let mut context = GroupContext {
             now,
             name,
             config: &self.config,
+            topics_version: self.topics_version,
             timers: &mut self.timers,
             output,
         };
-        Some(operation(classic, &mut context))
+        let result = operation(group, &mut context);
+        if output.records.len() > written_before {
+            self.revision += 1;
+            group.revision = self.revision;
+        }
+        Some(result)
+    }
+
+    /// Runs an operation on a classic group, which also changes without writing records.
+    fn with_classic_group<T>(
+        &mut self,
+        now: Time,
+        name: &str,
+        output: &mut GroupOutput,
+        operation: impl FnOnce(&mut ClassicGroup, &mut GroupContext) -> T,
+    ) -> Option<T> {
+        self.revision += 1;
+        let revision = self.revision;
+        self.with_group(now, name, output, |group, context| {
+            let GroupKind::Classic(classic) = &mut group.kind else {
+                return None;
+            };
+            group.revision = revision;
+            Some(operation(classic, context))
+        })?
+    }
+
+    /// Runs an operation on a group of the consumer protocol, and downgrades the group if the operation asks for that.
+    pub(super) fn with_consumer_group<T>(
+        &mut self,
+        now: Time,
+        topics: &MetadataImage,
+        name: &str,
+        output: &mut GroupOutput,
+        operation: impl FnOnce(&mut ConsumerGroup, &mut GroupContext) -> T,
+    ) -> Option<T> {
+        self.with_group(now, name, output, |group, context| {
+            let GroupKind::Consumer(consumer) = &mut group.kind else {
+                return None;
+            };
+            let result = operation(consumer, context);
+            group.downgrade_if_due(context, topics);
+            Some(result)
+        })?
+    }
+
+    pub(super) fn with_share_group<T>(
+        &mut self,
+        now: Time,
+        name: &str,
+        output: &mut GroupOutput,
+        operation: impl FnOnce(&mut ShareGroup, &mut GroupContext) -> T,
+    ) -> Option<T> {
+        self.with_group(now, name, output, |group, context| match &mut group.kind {
+            GroupKind::Share(share) => Some(operation(share, context)),
+            _ => None,
+        })?
     }
 
     /// Handles JoinGroup.
@@ -330,12 +394,22 @@ impl GroupShard {
         let attempt = JoinAttempt::new(caller, request, version);
         if let Some(consumer) = self.consumer_group(name) {
             if !consumer.members().is_empty() {
-                return self.join_consumer(output, caller, &attempt);
+                let joined = self.with_consumer_group(
+                    caller.now,
+                    caller.topics,
+                    name,
+                    output,
+                    |group, context| group.join_classic(context, caller, &attempt),
+                );
+                return joined.expect("the group was just found");
             }
             if !id.is_empty() {
                 return refuse(GroupError::UnknownMember);
             }
-            self.empty_to_classic(output, caller.now, name);
+            let generation = consumer.epoch();
+            self.with_group(caller.now, name, output, |group, context| {
+                group.empty_to_classic(context, generation)
+            });
         }
         if !self.groups.contains_key(name) {
             if !id.is_empty() {
@@ -354,17 +428,17 @@ impl GroupShard {
 
     pub fn sync(&mut self, caller: &GroupCaller, request: &SyncGroupRequest) -> GroupOutput {
         let mut output = GroupOutput::default();
-        if self.consumer_group(&request.group_id).is_some() {
-            let synced = self.sync_consumer(caller, request);
+        let (now, topics, name) = (caller.now, caller.topics, &request.group_id);
+        let synced = self.with_consumer_group(now, topics, name, &mut output, |group, context| {
+            group.sync_classic(context, topics, request)
+        });
+        if let Some(synced) = synced {
             output.reply(caller.connection, GroupReply::Synced(synced));
             return output;
         }
-        let synced = self.with_classic_group(
-            caller.now,
-            &request.group_id,
-            &mut output,
-            |group, context| group.sync(context, caller, request),
-        );
+        let synced = self.with_classic_group(now, name, &mut output, |group, context| {
+            group.sync(context, caller, request)
+        });
         if let Err(error) = synced.unwrap_or(Err(GroupError::UnknownMember)) {
             output.reply(caller.connection, GroupReply::Synced(Err(error)));
         }
@@ -373,12 +447,19 @@ impl GroupShard {
 
     pub fn heartbeat(&mut self, caller: &GroupCaller, request: &HeartbeatRequest) -> GroupOutput {
         let mut output = GroupOutput::default();
-        let group = self.groups.get_mut(&request.group_id);
-        let result = match group.map(|group| &mut group.kind) {
-            Some(GroupKind::Classic(classic)) => classic.heartbeat(caller.now, request),
-            Some(GroupKind::Consumer(_)) => self.heartbeat_consumer(caller, request),
-            Some(GroupKind::Share(_)) | None => Err(GroupError::UnknownMember),
-        };
+        let result = self.with_group(
+            caller.now,
+            &request.group_id,
+            &mut output,
+            |group, context| match &mut group.kind {
+                GroupKind::Classic(classic) => classic.heartbeat(caller.now, request),
+                GroupKind::Consumer(consumer) => {
+                    consumer.heartbeat_classic(context, caller.topics, request)
+                }
+                GroupKind::Share(_) => Err(GroupError::UnknownMember),
+            },
+        );
+        let result = result.unwrap_or(Err(GroupError::UnknownMember));
         output.reply(caller.connection, GroupReply::Heartbeat(result));
         output
     }
@@ -390,13 +471,14 @@ impl GroupShard {
         leaving_members: &[LeavingMember],
     ) -> GroupOutput {
         let mut output = GroupOutput::default();
-        if self.consumer_group(name).is_some() {
-            let left = self.leave_consumer(&mut output, caller, name, leaving_members);
-            output.reply(caller.connection, GroupReply::Left(left));
-            return output;
-        }
-        let left = self.with_classic_group(caller.now, name, &mut output, |group, context| {
-            group.leave(context, leaving_members)
+        let (now, topics) = (caller.now, caller.topics);
+        let left = self.with_consumer_group(now, topics, name, &mut output, |group, context| {
+            group.leave_classic(context, topics, leaving_members)
+        });
+        let left = left.or_else(|| {
+            self.with_classic_group(now, name, &mut output, |group, context| {
+                group.leave(context, leaving_members)
+            })
         });
         let nobody = || {
             leaving_members
@@ -412,18 +494,23 @@ impl GroupShard {
     /// DeleteGroups, for one of them. A share group's stored state must have been deleted before.
     pub fn delete(&mut self, caller: &GroupCaller, name: &str) -> GroupOutput {
         let mut output = GroupOutput::default();
-        let deleted = self.try_delete(&mut output, name);
+        let deleted = self.try_delete(&mut output, caller.now, name);
         output.reply(caller.connection, GroupReply::Deleted(deleted));
         output
     }
 
-    fn try_delete(&mut self, output: &mut GroupOutput, name: &str) -> Result<(), GroupError> {
+    fn try_delete(
+        &mut self,
+        output: &mut GroupOutput,
+        now: Time,
+        name: &str,
+    ) -> Result<(), GroupError> {
         let group = self.groups.get(name).ok_or(GroupError::GroupNotFound)?;
         // As in Kafka, a member that was only given its id counts only while a rebalance waits for it.
         let is_empty = match &group.kind {
             GroupKind::Classic(classic) => classic.state() == ClassicState::Empty,
             GroupKind::Consumer(consumer) => consumer.members().is_empty(),
-            GroupKind::Share(_) => return self.delete_share_group(output, name),
+            GroupKind::Share(share) => share.is_deletable(),
         };
         if !is_empty {
             return Err(GroupError::NonEmptyGroup);
@@ -432,27 +519,16 @@ impl GroupShard {
         let gone = known.map(|(topic, partition)| (topic.to_owned(), partition));
         let gone = gone.collect();
         self.remove_offsets(output, name, gone);
-        self.write_group_tombstone(output, name);
+        self.remove_group(output, now, name);
         Ok(())
     }
 
-    /// Writes a group's tombstones; its offsets stay.
-    pub(super) fn write_group_tombstone(&mut self, output: &mut GroupOutput, name: &str) {
-        if self.consumer_group(name).is_some() {
-            return self.delete_consumer_group(output, name);
+    /// Writes a group's tombstones, and forgets it unless it has offsets.
+    pub(super) fn remove_group(&mut self, output: &mut GroupOutput, now: Time, name: &str) {
+        self.with_group(now, name, output, GroupEntry::write_tombstones);
+        if self.groups.get(name).is_some_and(GroupEntry::is_removable) {
+            self.groups.remove(name);
         }
-        let group = self.groups.get(name).map(|group| &group.kind);
-        if let Some(GroupKind::Classic(classic)) = group {
-            for id in classic.pending.keys() {
-                self.timers.cancel(name, &GroupTimer::Pending(id.clone()));
-            }
-        }
-        let record = GroupRecord::Classic {
-            group: name.to_owned(),
-            state: None,
-        };
-        self.apply(&record);
-        output.records.push(record);
     }
 
     /// Stops coordinating and fails all pending requests with NOT_COORDINATOR.

@@ -6,7 +6,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use klar_base::ids::Time;
 
+use super::output::GroupContext;
 use super::partitions::PartitionSet;
+use super::record::GroupRecord;
 use super::share_record::{
     ShareGroupPart, ShareMemberAssignment, ShareMemberInfo, ShareStatePartitions,
 };
@@ -70,6 +72,16 @@ impl ShareGroup {
     pub(super) fn subscribed_topics(&self) -> BTreeSet<&str> {
         let topics = self.members.values().flat_map(|member| &member.info.topics);
         topics.map(String::as_str).collect()
+    }
+
+    /// Applies a record, and has it appended.
+    pub(super) fn write(&mut self, context: &mut GroupContext, part: ShareGroupPart) {
+        self.apply(&part);
+        let group = context.name.to_owned();
+        context
+            .output
+            .records
+            .push(GroupRecord::Share { group, part });
     }
 
     /// Applies a record. After compaction, the records of a member may come in any order.

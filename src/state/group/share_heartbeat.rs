@@ -5,7 +5,6 @@
 
 use std::collections::BTreeMap;
 
-use klar_base::ids::Time;
 use klar_wire::messages::share_group_heartbeat::ShareGroupHeartbeatRequest;
 
 use super::assignor::{AssignorMember, assign_shared};
@@ -13,11 +12,10 @@ use super::consumer_epoch::hash_topics;
 use super::consumer_heartbeat::ConsumerHeartbeatResult;
 use super::consumer_record::GroupEpoch;
 use super::kind::GroupKind;
-use super::output::{GroupCaller, GroupNotice, GroupOutput, GroupReply};
+use super::output::{GroupCaller, GroupContext, GroupNotice, GroupOutput, GroupReply};
 use super::partitions::PartitionSet;
-use super::record::GroupRecord;
 use super::shard::{GroupShard, MAX_GROUPS};
-use super::share::{ShareGroup, ShareGroupMember};
+use super::share::ShareGroup;
 use super::share_record::{ShareGroupPart, ShareMemberAssignment, ShareMemberInfo};
 use super::timers::GroupTimer;
 use super::{GroupError, MAX_GROUP_BYTES, deadline_after, display_name};
@@ -98,25 +96,6 @@ impl GroupShard {
         }
     }
 
-    pub(super) fn share_group_mut(&mut self, name: &str) -> Option<&mut ShareGroup> {
-        match &mut self.groups.get_mut(name)?.kind {
-            GroupKind::Share(group) => Some(group),
-            _ => None,
-        }
-    }
-
-    pub(super) fn write_share_part(
-        &mut self,
-        output: &mut GroupOutput,
-        name: &str,
-        part: ShareGroupPart,
-    ) {
-        let group = name.to_owned();
-        let record = GroupRecord::Share { group, part };
-        self.apply(&record);
-        output.records.push(record);
-    }
-
     /// Handles a ShareGroupHeartbeat that has passed [`validate_share_heartbeat`].
     pub fn share_heartbeat(
         &mut self,
@@ -124,49 +103,66 @@ impl GroupShard {
         request: &ShareGroupHeartbeatRequest,
     ) -> GroupOutput {
         let mut output = GroupOutput::default();
-        let (name, id) = (&request.group_id, &request.member_id);
-        let result = if request.member_epoch == LEAVE_EPOCH {
-            let left = self.remove_share_member(&mut output, caller.topics, name, id, "left");
-            left.map(|()| ConsumerHeartbeatResult {
-                member_id: id.clone(),
-                epoch: LEAVE_EPOCH,
-                heartbeat_interval_ms: 0,
-                assignment: None,
-            })
-        } else {
-            self.heartbeat_share_member(&mut output, caller, request)
-        };
+        let result = self.try_share_heartbeat(&mut output, caller, request);
         output.reply(caller.connection, GroupReply::ConsumerHeartbeat(result));
         output
     }
 
-    fn heartbeat_share_member(
+    fn try_share_heartbeat(
         &mut self,
         output: &mut GroupOutput,
         caller: &GroupCaller,
         request: &ShareGroupHeartbeatRequest,
     ) -> Result<ConsumerHeartbeatResult, GroupError> {
-        let (name, id) = (&request.group_id, &request.member_id);
-        let before = self.admit_share_member(request)?.map(|member| &member.info);
-        let info = updated_info(before, caller, request);
+        let name = &request.group_id;
+        if request.member_epoch == JOIN_EPOCH && self.share_group_if_exists(name)?.is_none() {
+            // A member that is refused creates no group.
+            let group = ShareGroup::default();
+            group.admit_member(&self.config.share, caller, request)?;
+            self.groups.entry(name.clone()).or_default().kind = GroupKind::Share(group);
+        }
+        self.share_group(name)?;
+        let result = self.with_share_group(caller.now, name, output, |group, context| {
+            group.heartbeat(context, caller, request)
+        });
+        result.expect("the group was just found")
+    }
+}
+
+impl ShareGroup {
+    fn heartbeat(
+        &mut self,
+        context: &mut GroupContext,
+        caller: &GroupCaller,
+        request: &ShareGroupHeartbeatRequest,
+    ) -> Result<ConsumerHeartbeatResult, GroupError> {
+        let id = &request.member_id;
+        if request.member_epoch == LEAVE_EPOCH {
+            self.remove_member(context, caller.topics, id, "left")?;
+            return Ok(ConsumerHeartbeatResult {
+                member_id: id.clone(),
+                epoch: LEAVE_EPOCH,
+                heartbeat_interval_ms: 0,
+                assignment: None,
+            });
+        }
+        let info = self.admit_member(&context.config.share, caller, request)?;
+        let before = self.members.get(id).map(|member| &member.info);
         let resubscribed = before.is_none_or(|before| before.topics != info.topics);
         let who = display_name(&info.client_id, id);
         let joined = before.is_none().then(|| format!("{who} joined"));
-        let state_before = self.share_group(name).map_or("Empty", |g| g.state_name());
+        let state_before = self.state_name();
+        // Nothing fails from here on, because records are written.
         if before != Some(&info) {
-            self.check_share_group_bytes(name, id, &info)?;
-            // Nothing fails from here on, because records are written.
-            self.write_share_part(output, name, ShareGroupPart::Member(id.clone(), Some(info)));
+            self.write(context, ShareGroupPart::Member(id.clone(), Some(info)));
         }
-        self.update_share_assignment(output, caller.topics, name, resubscribed);
-        self.renew_share_session(caller.now, name, id);
-        if let Some(group) = self.share_group_mut(name) {
-            group.expire_confirmations(caller.now);
-        }
-        let group = self.share_group(name)?;
-        let member = group.members.get(id).ok_or(GroupError::UnknownMember)?;
-        let mut heartbeat_interval_ms = self.config.share.timeouts_of(name).heartbeat_interval_ms;
-        if !group.partitions.initializing.is_empty() {
+        self.update_assignment(context, caller.topics, resubscribed);
+        self.renew_session(context, id);
+        self.expire_confirmations(caller.now);
+        let member = self.members.get(id).ok_or(GroupError::UnknownMember)?;
+        let timeouts = context.config.share.timeouts_of(context.name);
+        let mut heartbeat_interval_ms = timeouts.heartbeat_interval_ms;
+        if !self.partitions.initializing.is_empty() {
             heartbeat_interval_ms = heartbeat_interval_ms.min(INITIALIZING_HEARTBEAT_INTERVAL_MS);
         }
         // A member that reports its previous epoch has lost the response with its assignment.
@@ -175,61 +171,56 @@ impl GroupShard {
             || member.current.partitions != member.target;
         let result = ConsumerHeartbeatResult {
             member_id: id.clone(),
-            epoch: group.target_epoch,
+            epoch: self.target_epoch,
             heartbeat_interval_ms,
             assignment: sends_assignment.then(|| member.target.clone()),
         };
         if let Some(reason) = joined {
-            report_share_state(output, name, group, state_before, reason);
+            self.report_state(context, state_before, reason);
         }
-        if member.current.epoch != group.target_epoch {
+        if member.current.epoch != self.target_epoch {
             let next = ShareMemberAssignment {
-                epoch: group.target_epoch,
+                epoch: self.target_epoch,
                 previous_epoch: member.current.epoch,
                 partitions: member.target.clone(),
             };
             let part = ShareGroupPart::Current(id.clone(), Some(next));
-            self.write_share_part(output, name, part);
+            self.write(context, part);
         }
         Ok(result)
     }
 
-    /// The member that a heartbeat is from; `None` for a new one that may join.
-    fn admit_share_member(
+    /// Checks that a heartbeat is from a member, or from one that may join. Returns its new metadata.
+    fn admit_member(
         &self,
+        config: &ShareMembershipConfig,
+        caller: &GroupCaller,
         request: &ShareGroupHeartbeatRequest,
-    ) -> Result<Option<&ShareGroupMember>, GroupError> {
-        let (name, epoch) = (&request.group_id, request.member_epoch);
-        let group = match epoch {
-            JOIN_EPOCH => self.share_group_if_exists(name)?,
-            _ => Some(self.share_group(name)?),
-        };
-        let size = group.map_or(0, |group| group.members.len());
-        match group.and_then(|group| group.members.get(&request.member_id)) {
-            None if size >= self.config.share.max_size => Err(GroupError::GroupFull),
-            None if epoch == JOIN_EPOCH => Ok(None),
-            None => Err(GroupError::UnknownMember),
-            Some(member) => {
-                let current = &member.current;
-                let is_known = [JOIN_EPOCH, current.epoch, current.previous_epoch].contains(&epoch);
-                (is_known.then_some(Some(member))).ok_or(GroupError::FencedMemberEpoch)
-            }
+    ) -> Result<ShareMemberInfo, GroupError> {
+        let (id, epoch) = (&request.member_id, request.member_epoch);
+        let member = self.members.get(id);
+        match member.map(|member| &member.current) {
+            None if self.members.len() >= config.max_size => return Err(GroupError::GroupFull),
+            _ if epoch == JOIN_EPOCH => {}
+            None => return Err(GroupError::UnknownMember),
+            Some(current) if [current.epoch, current.previous_epoch].contains(&epoch) => {}
+            Some(_) => return Err(GroupError::FencedMemberEpoch),
         }
+        let before = member.map(|member| &member.info);
+        let info = updated_info(before, caller, request);
+        if before != Some(&info) {
+            self.check_group_size(id, &info)?;
+        }
+        Ok(info)
     }
 
     /// Rejects metadata that would take the group over its size limit.
-    fn check_share_group_bytes(
-        &self,
-        name: &str,
-        id: &str,
-        info: &ShareMemberInfo,
-    ) -> Result<(), GroupError> {
+    fn check_group_size(&self, id: &str, info: &ShareMemberInfo) -> Result<(), GroupError> {
         let bytes = |info: &ShareMemberInfo| {
             let texts = info.topics.iter().chain(&info.rack);
             texts.map(|text| text.len() + 1).sum::<usize>() + info.client_id.len()
         };
-        let members = self.share_group(name).into_iter().flat_map(|g| &g.members);
-        let others = members.filter(|(other, _)| *other != id);
+        let others = self.members.iter().filter(|(other, _)| *other != id);
         let others: usize = others.map(|(_, member)| bytes(&member.info)).sum();
         if others + bytes(info) > MAX_GROUP_BYTES {
             return Err(GroupError::GroupFull);
@@ -238,123 +229,119 @@ impl GroupShard {
     }
 
     /// Raises the group epoch if that is due, and computes the target assignment unless the epoch has one.
-    fn update_share_assignment(
+    fn update_assignment(
         &mut self,
-        output: &mut GroupOutput,
+        context: &mut GroupContext,
         topics: &MetadataImage,
-        name: &str,
         resubscribed: bool,
     ) {
-        let version = self.topics_version;
-        let is_current = |group: &ShareGroup| {
-            group.checked_topics_version == version && group.epoch == group.target_epoch
-        };
-        if !resubscribed && self.share_group(name).is_ok_and(is_current) {
+        let is_checked = self.checked_topics_version == context.topics_version;
+        if !resubscribed && is_checked && self.epoch == self.target_epoch {
             return;
         }
-        self.track_subscribed_partitions(output, topics, name);
-        let Some(group) = self.share_group_mut(name) else {
-            return;
-        };
-        group.checked_topics_version = version;
-        let subscribed = group.subscribed_topics();
+        self.track_subscribed_partitions(context, topics);
+        self.checked_topics_version = context.topics_version;
+        let subscribed = self.subscribed_topics();
         let topics_hash = hash_topics(&subscribed, topics);
-        let assignable = group.partitions.initialized.iter().filter(|(id, _)| {
+        let assignable = self.partitions.initialized.iter().filter(|(id, _)| {
             let topic = topics.topic(*id);
             topic.is_some_and(|topic| subscribed.contains(&*topic.name))
         });
         let assignable: PartitionSet = assignable.collect();
-        let assigned = group.members.values().flat_map(|m| m.target.iter());
+        let assigned = self.members.values().flat_map(|m| m.target.iter());
         let assigned: PartitionSet = assigned.collect();
-        let is_outdated = group.epoch == group.target_epoch && assigned != assignable;
-        let (mut epoch, mut parts) = (group.epoch, Vec::new());
-        if resubscribed || is_outdated || topics_hash != group.topics_hash {
+        let is_outdated = self.epoch == self.target_epoch && assigned != assignable;
+        let (mut epoch, mut parts) = (self.epoch, Vec::new());
+        if resubscribed || is_outdated || topics_hash != self.topics_hash {
             epoch = next_epoch(epoch);
             parts.push(ShareGroupPart::Group(Some(GroupEpoch {
                 epoch,
                 topics_hash,
             })));
         }
-        if epoch != group.target_epoch {
-            parts.extend(changed_targets(group, topics, &assignable));
+        if epoch != self.target_epoch {
+            parts.extend(changed_targets(self, topics, &assignable));
             parts.push(ShareGroupPart::TargetEpoch(Some(epoch)));
         }
         for part in parts {
-            self.write_share_part(output, name, part);
+            self.write(context, part);
         }
     }
 
     /// Removes a member. `why` completes a sentence that begins with its name.
-    fn remove_share_member(
+    fn remove_member(
         &mut self,
-        output: &mut GroupOutput,
+        context: &mut GroupContext,
         topics: &MetadataImage,
-        name: &str,
         id: &str,
         why: &str,
     ) -> Result<(), GroupError> {
-        let member = self.share_group(name)?.members.get(id);
-        let member = member.ok_or(GroupError::UnknownMember)?;
+        let member = self.members.get(id).ok_or(GroupError::UnknownMember)?;
         let reason = format!("{} {why}", display_name(&member.info.client_id, id));
-        self.timers
-            .cancel(name, &GroupTimer::Session(id.to_owned()));
-        self.write_share_part(output, name, ShareGroupPart::Current(id.to_owned(), None));
-        self.write_share_part(output, name, ShareGroupPart::Target(id.to_owned(), None));
-        self.write_share_part(output, name, ShareGroupPart::Member(id.to_owned(), None));
-        let group = self.share_group(name)?;
-        let (epoch, is_empty) = (next_epoch(group.epoch), group.members.is_empty());
-        let topics_hash = hash_topics(&group.subscribed_topics(), topics);
+        context.cancel_timer(&GroupTimer::Session(id.to_owned()));
+        self.write(context, ShareGroupPart::Current(id.to_owned(), None));
+        self.write(context, ShareGroupPart::Target(id.to_owned(), None));
+        self.write(context, ShareGroupPart::Member(id.to_owned(), None));
+        let epoch = next_epoch(self.epoch);
+        let topics_hash = hash_topics(&self.subscribed_topics(), topics);
         let part = ShareGroupPart::Group(Some(GroupEpoch { epoch, topics_hash }));
-        self.write_share_part(output, name, part);
-        if is_empty {
-            self.write_share_part(output, name, ShareGroupPart::TargetEpoch(Some(epoch)));
+        self.write(context, part);
+        if self.members.is_empty() {
+            self.write(context, ShareGroupPart::TargetEpoch(Some(epoch)));
         }
-        report_share_state(output, name, self.share_group(name)?, "Stable", reason);
+        self.report_state(context, "Stable", reason);
         Ok(())
     }
 
-    /// Renews the session of a share group's member, if there is such a member.
-    pub(super) fn renew_share_session(&mut self, now: Time, name: &str, id: &str) {
-        let until = deadline_after(now, self.config.share.timeouts_of(name).session_timeout_ms);
-        let group = self.share_group_mut(name);
-        let Some(group) = group.filter(|group| group.members.contains_key(id)) else {
+    /// Renews a member's session, if there is such a member.
+    pub(super) fn renew_session(&mut self, context: &mut GroupContext, id: &str) {
+        if !self.members.contains_key(id) {
             return;
-        };
-        let before = group.session_deadlines.insert(id.to_owned(), until);
+        }
+        let timeouts = context.config.share.timeouts_of(context.name);
+        let until = deadline_after(context.now, timeouts.session_timeout_ms);
+        let before = self.session_deadlines.insert(id.to_owned(), until);
         // An existing timer sets itself again, unless it would fire too late.
         if before.is_none_or(|before| until < before) {
-            let timer = GroupTimer::Session(id.to_owned());
-            self.timers.set(until, name, timer);
+            context.set_timer(until, GroupTimer::Session(id.to_owned()));
         }
     }
 
-    /// Gives every member of a loaded share group a new session.
-    pub(super) fn resume_share_group(&mut self, now: Time, name: &str) {
-        let members = self.share_group(name).into_iter().flat_map(|g| &g.members);
-        let ids: Vec<String> = members.map(|(id, _)| id.clone()).collect();
+    /// Gives every member a new session after the group was loaded.
+    pub(super) fn resume(&mut self, context: &mut GroupContext) {
+        let ids: Vec<String> = self.members.keys().cloned().collect();
         for id in ids {
-            self.renew_share_session(now, name, &id);
+            self.renew_session(context, &id);
         }
     }
 
-    pub(super) fn on_share_session_timer(
+    pub(super) fn on_session_timer(
         &mut self,
-        output: &mut GroupOutput,
-        now: Time,
+        context: &mut GroupContext,
         topics: &MetadataImage,
-        name: &str,
         id: String,
     ) {
-        let group = self.share_group(name).ok();
-        match group.and_then(|group| group.session_deadlines.get(&id).copied()) {
-            Some(until) if until > now => self.timers.set(until, name, GroupTimer::Session(id)),
+        match self.session_deadlines.get(&id).copied() {
+            Some(until) if until > context.now => context.set_timer(until, GroupTimer::Session(id)),
             Some(_) => {
                 let why = "sent no heartbeat within its session timeout";
-                let removed = self.remove_share_member(output, topics, name, &id, why);
+                let removed = self.remove_member(context, topics, &id, why);
                 debug_assert!(removed.is_ok(), "only members have deadlines");
             }
             None => {}
         }
+    }
+
+    /// Emits the event for a member that has joined or left. The state may be the same as before.
+    fn report_state(&self, context: &mut GroupContext, from: &'static str, reason: String) {
+        context.output.events.push(GroupNotice::StateChanged {
+            group: context.name.to_owned(),
+            from,
+            to: self.state_name(),
+            generation: self.epoch,
+            members: self.members.len(),
+            reason,
+        });
     }
 }
 
@@ -402,24 +389,6 @@ fn changed_targets(
     changed
         .map(|(member, target)| ShareGroupPart::Target(member.id.to_owned(), Some(target)))
         .collect()
-}
-
-/// Emits the event for a member that has joined or left. The state may be the same as before.
-fn report_share_state(
-    output: &mut GroupOutput,
-    name: &str,
-    group: &ShareGroup,
-    from: &'static str,
-    reason: String,
-) {
-    output.events.push(GroupNotice::StateChanged {
-        group: name.to_owned(),
-        from,
-        to: group.state_name(),
-        generation: group.epoch,
-        members: group.members.len(),
-        reason,
-    });
 }
 
 /// Whether Kafka accepts this as the id of a share group's member.

@@ -13,8 +13,10 @@ use klar_base::ids::{Offset, Time, TopicId};
 
 use super::GroupError;
 use super::consumer_record::GroupEpoch;
-use super::output::GroupOutput;
+use super::kind::GroupKind;
+use super::output::{GroupContext, GroupOutput};
 use super::partitions::PartitionSet;
+use super::record::GroupRecord;
 use super::shard::GroupShard;
 use super::share::ShareGroup;
 use super::share_record::{ShareGroupPart, ShareStatePartitions};
@@ -56,6 +58,50 @@ impl ShareGroup {
             Err(GroupError::NonEmptyGroup)
         }
     }
+
+    /// Whether it has neither members nor state. A member may have joined and left while the state was being deleted.
+    pub(super) fn is_deletable(&self) -> bool {
+        let partitions = &self.partitions;
+        self.members.is_empty()
+            && partitions.initializing.is_empty()
+            && partitions.initialized.is_empty()
+    }
+
+    /// Begins to initialize the subscribed partitions that have no state yet.
+    pub(super) fn track_subscribed_partitions(
+        &mut self,
+        context: &mut GroupContext,
+        topics: &MetadataImage,
+    ) {
+        let edited = self.edited_partitions(topics, |group, next| {
+            let subscribed = group.subscribed_topics().into_iter();
+            for topic in subscribed.filter_map(|name| topics.topic_by_name(name)) {
+                for (index, _) in (0..).zip(&topic.partitions) {
+                    next.add_unless_initialized(topic.id, index);
+                }
+            }
+        });
+        if let Some(part) = edited {
+            self.write(context, part);
+        }
+    }
+
+    /// The record of its list of partitions after an edit and without deleted topics; `None` if that is unchanged.
+    fn edited_partitions(
+        &self,
+        topics: &MetadataImage,
+        edit: impl FnOnce(&ShareGroup, &mut ShareStatePartitions),
+    ) -> Option<ShareGroupPart> {
+        let mut next = self.partitions.clone();
+        edit(self, &mut next);
+        next.retain_partitions(|id| topics.topic(id).is_some());
+        next.deleting.retain(|id| topics.topic(*id).is_some());
+        let ids = next.initializing.topics().chain(next.initialized.topics());
+        let ids = ids.map(|(id, _)| id).chain(next.deleting.iter().copied());
+        let names = ids.filter_map(|id| Some((id, topics.topic(id)?.name.clone())));
+        next.names = names.collect();
+        (next != self.partitions).then_some(ShareGroupPart::StatePartitions(Some(next)))
+    }
 }
 
 impl ShareStatePartitions {
@@ -82,37 +128,11 @@ impl GroupShard {
         name: &str,
         edit: impl FnOnce(&ShareGroup, &mut ShareStatePartitions),
     ) {
-        let Ok(group) = self.share_group(name) else {
-            return;
-        };
-        let mut next = group.partitions.clone();
-        edit(group, &mut next);
-        next.retain_partitions(|id| topics.topic(id).is_some());
-        next.deleting.retain(|id| topics.topic(*id).is_some());
-        let ids = next.initializing.topics().chain(next.initialized.topics());
-        let ids = ids.map(|(id, _)| id).chain(next.deleting.iter().copied());
-        let names = ids.filter_map(|id| Some((id, topics.topic(id)?.name.clone())));
-        next.names = names.collect();
-        if next != group.partitions {
-            self.write_share_part(output, name, ShareGroupPart::StatePartitions(Some(next)));
+        let group = self.share_group(name).ok();
+        if let Some(part) = group.and_then(|group| group.edited_partitions(topics, edit)) {
+            let group = name.to_owned();
+            self.write(output, GroupRecord::Share { group, part });
         }
-    }
-
-    /// Begins to initialize the subscribed partitions that have no state yet.
-    pub(super) fn track_subscribed_partitions(
-        &mut self,
-        output: &mut GroupOutput,
-        topics: &MetadataImage,
-        name: &str,
-    ) {
-        self.edit_state_partitions(output, topics, name, |group, next| {
-            let subscribed = group.subscribed_topics().into_iter();
-            for topic in subscribed.filter_map(|name| topics.topic_by_name(name)) {
-                for (index, _) in (0..).zip(&topic.partitions) {
-                    next.add_unless_initialized(topic.id, index);
-                }
-            }
-        });
     }
 
     /// Records that the state of these partitions exists.
@@ -123,7 +143,7 @@ impl GroupShard {
         confirmed: &PartitionSet,
     ) -> GroupOutput {
         let mut output = GroupOutput::default();
-        if let Some(group) = self.share_group_mut(name) {
+        if let Some(GroupKind::Share(group)) = self.groups.get_mut(name).map(|one| &mut one.kind) {
             for (topic, index) in confirmed.iter() {
                 group.unconfirmed.remove(topic, index);
             }
@@ -162,7 +182,8 @@ impl GroupShard {
                     epoch: ShareGroup::default().epoch,
                     topics_hash: 0,
                 };
-                self.write_share_part(&mut output, name, ShareGroupPart::Group(Some(epoch)));
+                let (group, part) = (name.to_owned(), ShareGroupPart::Group(Some(epoch)));
+                self.write(&mut output, GroupRecord::Share { group, part });
             }
         }
         self.edit_state_partitions(&mut output, topics, name, |_, next| {
@@ -200,27 +221,5 @@ impl GroupShard {
             next.deleting.retain(|id| !deleted.contains(id));
         });
         output
-    }
-
-    /// Writes the tombstones of a share group whose state was deleted.
-    pub(super) fn delete_share_group(
-        &mut self,
-        output: &mut GroupOutput,
-        name: &str,
-    ) -> Result<(), GroupError> {
-        let group = self.share_group(name)?;
-        group.check_is_empty()?;
-        // A member has joined and left while the state was being deleted.
-        if !group.partitions.initializing.is_empty() || !group.partitions.initialized.is_empty() {
-            return Err(GroupError::NonEmptyGroup);
-        }
-        for part in [
-            ShareGroupPart::TargetEpoch(None),
-            ShareGroupPart::StatePartitions(None),
-            ShareGroupPart::Group(None),
-        ] {
-            self.write_share_part(output, name, part);
-        }
-        Ok(())
     }
 }
