@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use klar_base::ids::Offset;
+use klar_base::word_lists::join_with_and;
 
 use crate::diagnosis::{RecordDiagnosis, RecordHistory, WriteAttempt};
 use crate::history::RunHistory;
@@ -236,8 +237,5 @@ pub fn list_text(items: impl Iterator<Item = String>, count: usize) -> String {
     if count > named {
         items.push(format!("{} more", count - named));
     }
-    match items.split_last() {
-        Some((last, rest)) if !rest.is_empty() => format!("{} and {last}", rest.join(", ")),
-        _ => items.concat(),
-    }
+    join_with_and(items)
 }

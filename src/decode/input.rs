@@ -5,6 +5,7 @@ use std::ops::RangeInclusive;
 use apache_avro::BigDecimal;
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD_NO_PAD;
+use klar_base::word_lists::join_with_or;
 use klar_schema::shortened;
 
 use crate::arena::ArenaNode;
@@ -139,8 +140,7 @@ pub fn alternatives(names: impl Iterator<Item = impl AsRef<str>>) -> String {
     let names: Vec<_> = shown.map(|name| name.as_ref().to_owned()).collect();
     match names.split_last() {
         Some((_, first)) if first.len() == SHOWN_NAMES => format!("{}, …", first.join(", ")),
-        Some((last, first @ [_, ..])) => format!("{} or {last}", first.join(", ")),
-        _ => names.concat(),
+        _ => join_with_or(&names),
     }
 }
 

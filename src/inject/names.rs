@@ -2,6 +2,7 @@
 //!
 //! Case, hyphens and underscores do not matter, so `NotLeaderOrFollower` finds NOT_LEADER_OR_FOLLOWER.
 
+use klar_base::word_lists::{join_with_and, join_with_or};
 use klar_inspect::{Failure, one_line};
 use klar_wire::apis::APIS;
 use klar_wire::errors::ERRORS;
@@ -44,7 +45,7 @@ pub(crate) fn error_by_name(name: &str) -> Result<ErrorCode, Option<String>> {
 pub(crate) fn preset_by_name(name: &str) -> Result<&'static InjectionPreset, Failure> {
     let known = PRESETS.iter().map(|preset| (preset.name, preset));
     find_by_name(name, known).map_err(|suggestion| {
-        let all = listed(PRESETS.iter().map(|preset| preset.name), "and");
+        let all = join_with_and(PRESETS.iter().map(|preset| preset.name));
         Failure {
             name: "UNKNOWN_PRESET".to_owned(),
             what: format!("There is no preset named {}.", quoted(name)),
@@ -71,7 +72,7 @@ fn find_by_name<T>(
     }
     near.sort_by(|left, right| right.0.total_cmp(&left.0));
     let names = near.iter().take(MAX_SUGGESTIONS).map(|(_, name)| *name);
-    Err((!near.is_empty()).then(|| format!("Did you mean {}?", listed(names, "or"))))
+    Err((!near.is_empty()).then(|| format!("Did you mean {}?", join_with_or(names))))
 }
 
 fn normalized(name: &str) -> String {
@@ -92,13 +93,4 @@ pub(crate) fn quoted(text: &str) -> String {
     let shown: String = text.chars().take(MAX_NAME_CHARS).collect();
     let ellipsis = if shown.len() < text.len() { "…" } else { "" };
     format!("\"{}{ellipsis}\"", one_line(&shown))
-}
-
-/// Such as `A, B or C`.
-pub(crate) fn listed(names: impl Iterator<Item = &'static str>, conjunction: &str) -> String {
-    let names: Vec<&str> = names.collect();
-    match names.split_last() {
-        Some((last, first @ [_, ..])) => format!("{} {conjunction} {last}", first.join(", ")),
-        _ => names.concat(),
-    }
 }

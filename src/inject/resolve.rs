@@ -2,6 +2,7 @@
 //!
 //! The failures are shown by the command line, the window, start files and the library, so they name no options.
 
+use klar_base::word_lists::{join_with_and, join_with_or};
 use klar_inspect::{
     Failure, InjectedFault, InjectionRule, InjectionSchedule, MAX_INJECTED_DELAY_MS,
     RequestSelector,
@@ -11,7 +12,7 @@ use klar_wire::{ApiKey, ErrorCode};
 
 use crate::error_spec::{ApiErrors, RequestCondition};
 use crate::error_table::{API_ERRORS, api_errors, possible_errors};
-use crate::names::{after_suggestion, api_by_name, error_by_name, listed, preset_by_name, quoted};
+use crate::names::{after_suggestion, api_by_name, error_by_name, preset_by_name, quoted};
 use crate::presets::InjectionPreset;
 use crate::resources::{FieldRole, MAX_TOPIC_BYTES, api_names_any};
 
@@ -234,8 +235,8 @@ fn fitting_apis(
         return Ok(fitting);
     }
     let selected = selected_resources(selector).into_iter();
-    let selected = listed(selected.map(|(name, _)| name), "and");
-    let apis = listed(candidates.iter().map(|row| row.api.name()), "and");
+    let selected = join_with_and(selected.map(|(name, _)| name));
+    let apis = join_with_and(candidates.iter().map(|row| row.api.name()));
     let advice = format!("Select only what one of these APIs names: {apis}.");
     Err(match fault {
         CheckedFault::Error(error) if candidates.is_empty() => {
@@ -289,7 +290,7 @@ fn check_api(
     // An entry of these APIs is about one resource, whose type decides which errors it can have.
     let typed_names = [FieldRole::CoordinatorKey, FieldRole::ConfigResource];
     let has_typed_entries = api_names_any(row.api, &typed_names);
-    let names = listed(selected.iter().map(|(name, _)| *name), "and");
+    let names = join_with_and(selected.iter().map(|(name, _)| *name));
     if has_typed_entries && selected.len() > 1 {
         let what = format!("No entry of a {api_name} request names {names}.");
         return Err(invalid(what, "Select only one of them."));
@@ -339,6 +340,6 @@ fn fitting_errors(api: ApiKey) -> String {
     if errors.is_empty() {
         return format!("{} can only be delayed or cut off.", api.name());
     }
-    let names = listed(errors.iter().map(|found| found.error.name()), "or");
+    let names = join_with_or(errors.iter().map(|found| found.error.name()));
     format!("{} can fail with {names}.", api.name())
 }

@@ -1,6 +1,7 @@
 //! The longer parts of the sentences in `event_text`.
 
 use klar_base::ids::{BrokerId, Offset, PartitionIndex, ProducerEpoch};
+use klar_base::word_lists::join_with_and;
 
 use super::amounts::pluralize;
 use super::{ArchiveCause, Durability};
@@ -38,11 +39,10 @@ pub(crate) fn broker_list(brokers: &[BrokerId]) -> String {
 
 /// Formats "Port 9092 is" or "Ports 9092 and 9094 are".
 pub(crate) fn ports_are(ports: &[u16]) -> String {
-    let numbers: Vec<String> = ports.iter().map(u16::to_string).collect();
-    match numbers.as_slice() {
-        [one] => format!("Port {one} is"),
-        [rest @ .., last] => format!("Ports {} and {last} are", rest.join(", ")),
+    match ports {
         [] => "Ports are".to_owned(),
+        [one] => format!("Port {one} is"),
+        _ => format!("Ports {} are", join_with_and(ports)),
     }
 }
 

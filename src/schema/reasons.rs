@@ -111,18 +111,7 @@ pub fn place(path: &str) -> String {
 }
 
 /// A few of the items, as in `A, B and 7 more`.
-pub fn listed(items: &[impl ToString]) -> String {
+pub fn listed(items: &[impl std::fmt::Display]) -> String {
     const MAX_LISTED: usize = 5;
-    let mut texts: Vec<String> = items
-        .iter()
-        .take(MAX_LISTED)
-        .map(ToString::to_string)
-        .collect();
-    if items.len() > MAX_LISTED {
-        texts.push(format!("{} more", items.len() - MAX_LISTED));
-    }
-    match texts.pop() {
-        Some(last) if !texts.is_empty() => format!("{} and {last}", texts.join(", ")),
-        last => last.unwrap_or_default(),
-    }
+    klar_base::word_lists::join_at_most(items, MAX_LISTED)
 }

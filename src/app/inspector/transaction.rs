@@ -2,6 +2,7 @@
 
 use egui::{CornerRadius, Rect, Role, Sense, Ui, WidgetInfo, vec2};
 use klar_base::ids::ProducerId;
+use klar_base::word_lists::join_with_and;
 use klar_inspect::{ClusterSnapshot, TransactionSnapshot, TransactionState};
 
 use super::{draw_recent_events, header, missing_item_panel};
@@ -193,11 +194,7 @@ fn draw_blocked_groups(
     widgets::divider(ui);
     widgets::heading(ui, "Blocked groups");
     for one in all {
-        let places = match &one.partitions[..] {
-            [place] => place.clone(),
-            [most @ .., last] => format!("{} and {last}", most.join(", ")),
-            [] => String::new(),
-        };
+        let places = join_with_and(&one.partitions);
         let offsets = format::pluralize(one.lag.unsigned_abs(), "offset");
         ui.horizontal_wrapped(|ui| {
             ui.spacing_mut().item_spacing.x = 0.0;

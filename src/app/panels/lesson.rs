@@ -6,6 +6,7 @@ use egui::{
     Align, Color32, CornerRadius, Frame, Label, Layout, Margin, Rect, RichText, Role, ScrollArea,
     Sense, Stroke, StrokeKind, Ui, WidgetInfo, pos2, vec2,
 };
+use klar_base::word_lists::join_with_or;
 use klar_inspect::{Command, Failure, FailureKind};
 use klar_source::lessons::{ButtonPlace, LessonPhase};
 
@@ -376,16 +377,10 @@ fn draw_code_link(ui: &mut Ui, active: &ActiveLesson) -> bool {
         .map(|(client, _)| client)
         .collect();
     let is_at_end = active.run.is_hands_on() || active.shown_phase == LessonPhase::Answered;
-    let Some((last, others)) = clients
-        .split_last()
-        .filter(|_| active.is_last_step() && is_at_end)
-    else {
+    if clients.is_empty() || !active.is_last_step() || !is_at_end {
         return false;
-    };
-    let names = match others {
-        [] => (*last).to_owned(),
-        _ => format!("{} or {last}", others.join(", ")),
-    };
+    }
+    let names = join_with_or(clients);
     ui.add_space(space::XS);
     widgets::link(ui, &format!("Do this with {names}")).clicked()
 }

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use egui::{ComboBox, Frame, Label, Panel, RichText, Role, ScrollArea, Ui, WidgetInfo, vec2};
 use klar_base::ids::Offset;
 use klar_base::typed_time::INVALID_TIME;
+use klar_base::word_lists::join_at_most;
 use klar_inspect::{
     ClusterSnapshot, Command, ConsumerState, Failure, GroupSnapshot, NamedPartition, ResetRow,
     reset_effect, shell_word,
@@ -288,18 +289,7 @@ fn describe_blocking_members(group: &GroupSnapshot, snapshot: &ClusterSnapshot) 
 }
 
 fn list_names(names: &[&str]) -> Option<String> {
-    Some(match names {
-        [] => return None,
-        [one] => (*one).to_owned(),
-        [most @ .., last] if names.len() <= MAX_NAMED_MEMBERS => {
-            format!("{} and {last}", most.join(", "))
-        }
-        _ => format!(
-            "{} and {} more",
-            names[..MAX_NAMED_MEMBERS].join(", "),
-            names.len() - MAX_NAMED_MEMBERS
-        ),
-    })
+    (!names.is_empty()).then(|| join_at_most(names, MAX_NAMED_MEMBERS))
 }
 
 /// Draws each partition on two lines: its name, and its offset before and after the reset.

@@ -5,6 +5,7 @@
 use std::sync::Arc;
 
 use klar_base::ids::{BrokerId, Offset, Time};
+use klar_base::word_lists::join_with_and;
 use klar_inspect::{
     AvailabilityCheck, BrokerSnapshot, BrokerState, ClusterEvent, ClusterSnapshot,
     ConnectionSnapshot, EventKind, PartitionAvailability, PartitionSnapshot, ReplicaSnapshot,
@@ -180,11 +181,10 @@ pub fn lagging_isr_followers(partition: &PartitionSnapshot) -> Vec<BrokerId> {
 
 /// Lists brokers in prose: `broker 2`, `brokers 2 and 3`.
 pub fn brokers_text(ids: &[BrokerId]) -> String {
-    let names: Vec<String> = ids.iter().map(BrokerId::to_string).collect();
-    match &names[..] {
+    match ids {
         [] => "no broker".to_owned(),
         [one] => format!("broker {one}"),
-        [most @ .., last] => format!("brokers {} and {last}", most.join(", ")),
+        _ => format!("brokers {}", join_with_and(ids)),
     }
 }
 

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 
 use egui::{Align2, Rect, pos2};
 use klar_base::ids::{Offset, PartitionIndex};
+use klar_base::word_lists::comma_list_at_most;
 use klar_inspect::ClusterSnapshot;
 
 use super::lane::{ColorRole, LabelStyle, LaneLayout, LaneMetrics, QuadStyle};
@@ -153,11 +154,9 @@ pub fn describe(flags: &[CommitFlag<'_>]) -> String {
     if flags.is_empty() {
         return String::new();
     }
-    let named = flags.iter().take(MAX_DESCRIBED_FLAGS);
-    let named = named.map(|flag| format!("{} {}", flag.group, signed(flag.offset.0)));
-    let named: Vec<String> = named.collect();
-    match flags.len().saturating_sub(MAX_DESCRIBED_FLAGS) {
-        0 => format!("committed by {}", named.join(", ")),
-        more => format!("committed by {} and {more} more", named.join(", ")),
-    }
+    let named = flags
+        .iter()
+        .map(|flag| format!("{} {}", flag.group, signed(flag.offset.0)));
+    let named = comma_list_at_most(&named.collect::<Vec<_>>(), MAX_DESCRIBED_FLAGS);
+    format!("committed by {named}")
 }

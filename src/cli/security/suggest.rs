@@ -5,6 +5,7 @@
 use std::collections::BTreeSet;
 
 use clap::{Args, ValueEnum};
+use klar_base::word_lists::comma_list_at_most;
 use klar_cluster::{acl_resource_key, acls_to_toml};
 use klar_inspect::{
     ACL_WILDCARD, AclAction, AclBinding, AclOperation, AclPatternType, AclResourceType,
@@ -194,12 +195,6 @@ fn denied_note(security: &SecuritySnapshot, principal: &str) -> Option<String> {
 }
 
 /// `None` for an empty list.
-fn name_some(mut names: Vec<String>) -> Option<String> {
-    let more = names.len().saturating_sub(MAX_NAMED);
-    names.truncate(MAX_NAMED);
-    match more {
-        _ if names.is_empty() => None,
-        0 => Some(names.join(", ")),
-        more => Some(format!("{} and {more} more", names.join(", "))),
-    }
+fn name_some(names: Vec<String>) -> Option<String> {
+    (!names.is_empty()).then(|| comma_list_at_most(&names, MAX_NAMED))
 }

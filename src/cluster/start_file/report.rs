@@ -1,5 +1,6 @@
 //! Collects a job's successes and failures into its single result.
 
+use klar_base::word_lists::comma_list_at_most;
 use klar_inspect::{CommandSuccess, CreatedResources, Failure, FailureKind};
 
 use crate::link::CreatedSecurity;
@@ -75,7 +76,7 @@ impl StartFileReport {
 
     /// Summarises the job in one sentence, which begins with `headline` on success. A failure also lists what was done.
     pub fn to_result(&self, headline: &str) -> Result<CommandSuccess, Failure> {
-        let done = format_list(&self.done);
+        let done = comma_list_at_most(&self.done, MAX_LISTED);
         let Some((subject, first)) = self.failed.first() else {
             let mut sentence = format!("{headline}: {done}.");
             for note in &self.notes {
@@ -91,7 +92,8 @@ impl StartFileReport {
             many => {
                 let others = self.failed[1..].iter();
                 let others: Vec<String> = others.map(|(subject, _)| subject.clone()).collect();
-                format!(" ({many} failures, including {})", format_list(&others))
+                let others = comma_list_at_most(&others, MAX_LISTED);
+                format!(" ({many} failures, including {others})")
             }
         };
         let what_to_do = first.what_to_do.trim_end_matches('.');
@@ -105,15 +107,6 @@ impl StartFileReport {
             what: format!("{subject}: {}{others}", first.what.trim_end_matches('.')),
             what_to_do: format!("{what_to_do}. {already}."),
         })
-    }
-}
-
-/// Formats a list as `a, b, c and 4 more`.
-fn format_list(all: &[String]) -> String {
-    let shown = all[..all.len().min(MAX_LISTED)].join(", ");
-    match all.len().saturating_sub(MAX_LISTED) {
-        0 => shown,
-        more => format!("{shown} and {more} more"),
     }
 }
 

@@ -1,6 +1,7 @@
 //! Formats broker lists and durations for fault reports.
 
 use klar_base::ids::BrokerId;
+use klar_base::word_lists::join_with_and;
 
 /// `broker 2`, `brokers 1 and 3`.
 pub fn brokers(ids: &[BrokerId]) -> String {
@@ -16,11 +17,9 @@ pub fn brokers_capitalized(ids: &[BrokerId]) -> String {
 
 /// `a`, `a and b`, `a, b and c`.
 pub fn list<T: AsRef<str>>(names: &[T]) -> String {
-    let names: Vec<&str> = names.iter().map(AsRef::as_ref).collect();
-    match names.as_slice() {
+    match names {
         [] => "none".to_owned(),
-        [one] => (*one).to_owned(),
-        [all @ .., last] => format!("{} and {last}", all.join(", ")),
+        _ => join_with_and(names.iter().map(AsRef::<str>::as_ref)),
     }
 }
 
