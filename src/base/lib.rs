@@ -1,10 +1,10 @@
 //! The types that every other crate of klar uses. *Pure.*
 //!
 //! `ids` gives offsets, epochs, ids and times a type each, and `wall_clock` relates cluster time to the machine's clock.
-//! `links` describes network faults between brokers as data, `typed_time` parses the times that users type, and
-//! `word_lists` joins the lists in messages. `event_cause` has the causes that a log or the cluster reports and the window
-//! tells apart. `plants` holds the planted bugs. They are enabled by a Cargo feature and never by configuration, so a build
-//! that serves clients cannot contain one.
+//! `links` describes network faults between brokers as data. `typed_time` and `typed_amounts` parse the times and
+//! durations that users type, and `word_lists` joins the lists in messages. `event_cause` has the causes that a log or the
+//! cluster reports and the window tells apart. `plants` holds the planted bugs. They are enabled by a Cargo feature and never
+//! by configuration, so a build that serves clients cannot contain one.
 
 #![deny(clippy::disallowed_methods, clippy::disallowed_types)]
 
@@ -12,6 +12,7 @@ pub mod event_cause;
 pub mod ids;
 pub mod links;
 pub mod plants;
+pub mod typed_amounts;
 pub mod typed_time;
 pub mod wall_clock;
 pub mod word_lists;

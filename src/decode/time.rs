@@ -5,6 +5,7 @@ use std::ops::RangeInclusive;
 use jiff::SignedDuration;
 use jiff::civil::{DateTime, Time};
 use jiff::fmt::temporal::Pieces;
+use klar_base::typed_amounts::parse_duration_ns;
 
 pub const MICROSECOND_NANOS: i64 = 1_000;
 pub const MILLISECOND_NANOS: i64 = 1_000_000;
@@ -77,7 +78,7 @@ pub fn format_duration(nanos: i128) -> String {
     format!("{sign}{seconds}{}s", fraction(fraction_nanos))
 }
 
-/// Parses durations such as `1.5s` and `1h30m`.
+/// Parses durations such as `1.5s` and `1h30m`, whose seconds fit into 64 bits.
 pub fn parse_duration(text: &str) -> Option<i128> {
-    Some(text.parse::<SignedDuration>().ok()?.as_nanos())
+    parse_duration_ns(text).filter(|nanos| i64::try_from(nanos / i128::from(SECOND_NANOS)).is_ok())
 }

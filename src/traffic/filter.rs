@@ -1,6 +1,7 @@
 //! The filter's text form, and which rows a filter selects.
 
 use klar_base::ids::BrokerId;
+use klar_base::typed_amounts::parse_plain_duration_ns;
 use klar_inject::api_by_name;
 use klar_inspect::{Failure, TracedRequest, TrafficFilter};
 use klar_wire::errors::ERRORS;
@@ -9,8 +10,8 @@ use crate::text::shown_name;
 
 const MAX_FILTER_BYTES: usize = 4 * 1024;
 const KEYS: [&str; 6] = ["api", "client", "topic", "group", "broker", "error"];
-/// The units of a duration in microseconds, the largest first.
-const UNITS: [(&str, u64); 4] = [("s", 1_000_000), ("ms", 1_000), ("us", 1), ("µs", 1)];
+/// The units in which a duration is written, in microseconds, the largest first.
+const UNITS: [(&str, u64); 3] = [("s", 1_000_000), ("ms", 1_000), ("us", 1)];
 
 /// Parses the text of the Traffic view's filter, such as `api:Produce client:billing error:any >5ms`. The keys are `api`,
 /// `client`, `topic`, `group`, `broker` and `error`; a value with spaces stands in double quotes.
@@ -129,15 +130,9 @@ fn parse_error_name(text: &str) -> Result<String, Failure> {
 }
 
 fn parse_duration_us(text: &str) -> Result<u64, Failure> {
-    let in_unit = |(unit, unit_us): &(&str, u64)| {
-        let number = text.strip_suffix(unit)?;
-        if let Ok(whole) = number.parse::<u64>() {
-            return Some(whole.saturating_mul(*unit_us));
-        }
-        let number: f64 = number.parse().ok()?;
-        (number.is_finite() && number >= 0.0).then(|| (number * *unit_us as f64).round() as u64)
-    };
-    UNITS.iter().find_map(in_unit).ok_or_else(|| {
+    let rounded = parse_plain_duration_ns(text).map(|ns| ns.saturating_add(500) / 1_000);
+    let us = rounded.map(|us| u64::try_from(us).unwrap_or(u64::MAX));
+    us.ok_or_else(|| {
         invalid(
             format!(">{} is not a duration.", shown_name(text)),
             "Write a number with us, ms or s, such as >5ms.",

@@ -2,22 +2,23 @@
 //!
 //! Ranges are not checked here, because they differ between the versions of Kafka that a remote cluster may run.
 
+use klar_base::typed_amounts::{
+    AmountUnit, MILLISECOND_NS, parse_plain_duration_ns, sum_of_amounts,
+};
 use klar_state::metadata::configs::{ConfigConstraint, ConfigType, topic_config_def};
 
 use crate::query::share_groups::setting_choices;
 
-/// A unit's size in milliseconds or bytes, and its spellings. The first spelling is the one that klar shows.
-type ConfigUnit = (u64, &'static [&'static str]);
-
-const TIME_UNITS: &[ConfigUnit] = &[
-    (1, &["ms", "millis", "millisecond", "milliseconds"]),
-    (1_000, &["s", "sec", "second", "seconds"]),
-    (60_000, &["min", "m", "mins", "minute", "minutes"]),
-    (3_600_000, &["h", "hour", "hours"]),
-    (86_400_000, &["d", "day", "days"]),
-    (604_800_000, &["w", "week", "weeks"]),
+/// The units in which klar shows milliseconds.
+const TIME_UNITS: &[AmountUnit] = &[
+    (1, &["ms"]),
+    (1_000, &["s"]),
+    (60_000, &["min"]),
+    (3_600_000, &["h"]),
+    (86_400_000, &["d"]),
 ];
-const SIZE_UNITS: &[ConfigUnit] = &[
+/// The first spelling of each is the one that klar shows.
+const SIZE_UNITS: &[AmountUnit] = &[
     (1, &["B", "byte", "bytes"]),
     (1 << 10, &["KiB", "K"]),
     (1 << 20, &["MiB", "M"]),
@@ -28,12 +29,12 @@ const SIZE_UNITS: &[ConfigUnit] = &[
     (1_000_000_000, &["GB"]),
     (1_000_000_000_000, &["TB"]),
 ];
-/// klar shows values only in this many units of each table: no weeks, and no decimal sizes.
+/// klar shows values only in this many units of each table: no decimal sizes.
 const SHOWN_UNITS: usize = 5;
 
 const NO_LIMIT_WORDS: [&str; 3] = ["forever", "unlimited", "infinite"];
 
-fn units(name: &str) -> &'static [ConfigUnit] {
+fn units(name: &str) -> &'static [AmountUnit] {
     match name.rsplit('.').next() {
         Some("ms") => TIME_UNITS,
         Some("bytes") => SIZE_UNITS,
@@ -112,35 +113,17 @@ pub fn value_to_send(name: &str, typed: &str) -> Result<String, String> {
     let Some(examples) = unit_examples(name).filter(|_| typed.parse::<i64>().is_err()) else {
         return Ok(typed.to_owned());
     };
-    match sum_of_amounts(typed, units(name)) {
+    let total = if name.ends_with(".ms") {
+        // Less than a millisecond must not become 0.
+        let ns = parse_plain_duration_ns(typed).filter(|ns| !(1..MILLISECOND_NS).contains(ns));
+        ns.map(|ns| ns / MILLISECOND_NS)
+    } else {
+        sum_of_amounts(typed, units(name))
+    };
+    match total.and_then(|total| i64::try_from(total).ok()) {
         Some(total) => Ok(total.to_string()),
         None => Err(format!(
             "{name} takes a whole number, or a value such as {examples}."
         )),
-    }
-}
-
-/// Adds up amounts such as `1h 30min` or `1.5 GiB`. `None` if the text is malformed or the sum exceeds 64 bits.
-fn sum_of_amounts(text: &str, units: &[ConfigUnit]) -> Option<i64> {
-    let is_numeric = |c: char| c.is_ascii_digit() || c == '.';
-    let (mut rest, mut total) = (text, 0_i64);
-    loop {
-        let (number, after) = rest.split_at(rest.find(|c| !is_numeric(c))?);
-        let (unit, after) = after.split_at(after.find(is_numeric).unwrap_or(after.len()));
-        let is_unit = |spelling: &&str| spelling.eq_ignore_ascii_case(unit.trim());
-        let (size, _) = units.iter().find(|(_, all)| all.iter().any(is_unit))?;
-        let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
-        let digits: u128 = format!("{whole}{fraction}").parse().ok()?;
-        let scale = 10_u128.checked_pow(u32::try_from(fraction.len()).ok()?)?;
-        let scaled = digits.checked_mul(u128::from(*size))?;
-        // `0.1 GiB` is not a whole number of bytes, so it is rounded down, but never to zero.
-        if scaled > 0 && scaled < scale {
-            return None;
-        }
-        total = total.checked_add(i64::try_from(scaled / scale).ok()?)?;
-        if after.is_empty() {
-            return Some(total);
-        }
-        rest = after;
     }
 }

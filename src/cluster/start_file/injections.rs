@@ -1,7 +1,7 @@
 //! The `[[injection]]` tables of a start file. Their keys are the options of `klar ctl inject`, with underscores.
 
-use jiff::SignedDuration;
 use klar_base::ids::{BrokerId, PartitionIndex};
+use klar_base::typed_amounts::{MILLISECOND_NS, parse_duration_ns};
 use klar_inject::resolve_rule;
 use klar_inspect::{
     ClusterSnapshot, InjectedFault, InjectionRule, InjectionSchedule, RequestSelector,
@@ -43,8 +43,7 @@ pub struct RawInjection {
 /// # Errors
 /// The text is not a duration of at least a millisecond.
 pub fn parse_duration_ms(text: &str) -> Result<u64, &'static str> {
-    let duration = text.trim().parse::<SignedDuration>().ok();
-    let ms = duration.and_then(|duration| u64::try_from(duration.as_millis()).ok());
+    let ms = parse_duration_ns(text).and_then(|ns| u64::try_from(ns / MILLISECOND_NS).ok());
     ms.filter(|ms| *ms > 0)
         .ok_or("write a duration above 0 with its unit, such as 500ms, 30s, 5m or 2h")
 }
