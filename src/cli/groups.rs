@@ -7,9 +7,8 @@ use std::path::Path;
 use clap::{Args, Subcommand};
 use klar_base::ids::{Offset, PartitionIndex};
 use klar_inspect::{
-    ClusterSnapshot, Command, GroupOffset, GroupSnapshot, GroupType, NamedPartition,
-    PartitionSnapshot, ResetRow, ResetTo, ShareGroupSnapshot, TopicSnapshot, one_line,
-    reset_effect,
+    ClusterSnapshot, Command, GroupLag, GroupOffset, GroupSnapshot, GroupType, NamedPartition,
+    ResetRow, ResetTo, ShareGroupSnapshot, TopicSnapshot, one_line, reset_effect,
 };
 
 use super::control::{CtlError, execute, fetch_snapshot, parse_topic_partition};
@@ -167,10 +166,6 @@ fn topic_partitions(topic: &TopicSnapshot) -> impl Iterator<Item = NamedPartitio
     partitions.map(|partition| (topic.name.clone(), partition.index))
 }
 
-fn lag(committed: Offset, partition: &PartitionSnapshot) -> i64 {
-    (partition.high_watermark - committed).max(0)
-}
-
 fn protocol_name(protocol: GroupType) -> &'static str {
     match protocol {
         GroupType::Classic => "classic",
@@ -181,8 +176,10 @@ fn protocol_name(protocol: GroupType) -> &'static str {
 fn list(snapshot: &ClusterSnapshot) -> Result<(), CtlError> {
     for group in &snapshot.groups {
         let committed = group.offsets.iter();
-        let lags = committed
-            .filter_map(|o| Some(lag(o.committed, snapshot.partition(&o.topic, o.partition)?)));
+        let lags = committed.filter_map(|o| {
+            let partition = snapshot.partition(&o.topic, o.partition)?;
+            GroupLag::new(&o.topic, partition, Some(o.committed)).lag()
+        });
         let line = format!(
             "{}\t{}\t{}\t{} members\tlag {}\tbroker {}",
             one_line(&group.group),
@@ -228,28 +225,27 @@ fn describe(snapshot: &ClusterSnapshot, group: &GroupSnapshot) -> Result<(), Ctl
         };
         let owner = group.owner(&topic, index);
         let committed = group.offset(&topic, index).map(|offset| offset.committed);
+        let lag = GroupLag::new(&topic, partition, committed);
         print_line(&format!(
             "{topic}-{index}\tcommitted {}\tend {}\tlag {}\t{}\t{}",
             or_dash(committed),
             partition.high_watermark,
-            or_dash(committed.map(|committed| lag(committed, partition))),
+            or_dash(lag.lag()),
             one_line(owner.map_or("-", |member| &member.client_id)),
-            to_receive_text(committed, partition),
+            to_receive_text(&lag),
         ))?;
     }
     Ok(())
 }
 
 /// Describes how many records a group will receive from a partition.
-fn to_receive_text(committed: Option<Offset>, partition: &PartitionSnapshot) -> String {
-    let (start, end) = (partition.log_start, partition.high_watermark);
-    let Some(committed) = committed else {
-        let all = (end - start).max(0);
+fn to_receive_text(lag: &GroupLag<'_>) -> String {
+    let Some(up_to) = lag.to_receive() else {
+        let all = (lag.end - lag.log_start).max(0);
         return format!("no committed offset: up to {all} if auto.offset.reset is earliest");
     };
-    let up_to = (end - committed.max(start)).max(0);
-    match start - committed {
-        deleted if deleted > 0 => {
+    match lag.deleted() {
+        Some(deleted @ 1..) => {
             format!("receives up to {up_to}, {deleted} were deleted before they were read")
         }
         _ => format!("receives up to {up_to}"),
@@ -443,6 +439,7 @@ mod tests {
     use std::sync::Arc;
 
     use clap::Parser as _;
+    use klar_inspect::PartitionSnapshot;
     use serde_json::{Value, json};
 
     use super::*;
@@ -493,7 +490,8 @@ mod tests {
                 "no committed offset: up to 1000 if auto.offset.reset is earliest",
             ),
         ] {
-            assert_eq!(to_receive_text(committed.map(Offset), &partition), said);
+            let lag = GroupLag::new("t", &partition, committed.map(Offset));
+            assert_eq!(to_receive_text(&lag), said);
         }
     }
 

@@ -3,7 +3,7 @@
 use klar_base::ids::{BrokerId, LeaderEpoch, Offset, PartitionIndex, Time};
 use serde::{Deserialize, Serialize};
 
-use super::{ClusterSnapshot, DetailLevel};
+use super::{ClusterSnapshot, DetailLevel, PartitionSnapshot};
 
 /// The rebalance protocol of a group.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -135,7 +135,24 @@ pub struct GroupLag<'a> {
     pub end: Offset,
 }
 
-impl GroupLag<'_> {
+impl<'a> GroupLag<'a> {
+    /// The lag of an offset in a partition, without an owner.
+    #[doc(hidden)]
+    pub fn new(
+        topic: &'a str,
+        partition: &PartitionSnapshot,
+        committed: Option<Offset>,
+    ) -> GroupLag<'a> {
+        GroupLag {
+            topic,
+            partition: partition.index,
+            owner: None,
+            committed,
+            log_start: partition.log_start,
+            end: partition.high_watermark,
+        }
+    }
+
     /// The high watermark minus the committed offset, as Kafka's tools compute lag. `None` without a committed offset.
     pub fn lag(&self) -> Option<i64> {
         Some((self.end - self.committed?).max(0))
@@ -208,12 +225,8 @@ impl GroupSnapshot {
                 .partition(topic, partition)
                 .filter(|shown| shown.reported > DetailLevel::Placement)?;
             Some(GroupLag {
-                topic,
-                partition,
                 owner: owners.get(&(topic, partition)).copied(),
-                committed: committed.get(&(topic, partition)).copied(),
-                log_start: shown.log_start,
-                end: shown.high_watermark,
+                ..GroupLag::new(topic, shown, committed.get(&(topic, partition)).copied())
             })
         };
         keys.into_iter().filter_map(one).collect()

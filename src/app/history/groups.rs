@@ -10,7 +10,7 @@ use klar_base::ids::{PartitionIndex, Time};
 use klar_inspect::{ClusterSnapshot, EventKind, GroupSnapshot};
 
 use crate::query::any_group::AnyGroup;
-use crate::query::groups::{CommittedPartition, for_each_committed};
+use crate::query::groups::committed_lags;
 use crate::query::reported;
 use crate::query::share_groups::share_lag;
 use crate::query::source_profile::SourceProfile;
@@ -227,12 +227,15 @@ impl GroupLagHistory {
             end: 0,
             lag: 0,
         };
-        for_each_committed(group, snapshot, |progress: CommittedPartition<'_>| {
+        for progress in committed_lags(group, snapshot) {
+            let (Some(committed), Some(lag)) = (progress.committed, progress.lag()) else {
+                continue;
+            };
             let sample = LagSample {
                 time: now,
-                committed: progress.committed.0,
+                committed: committed.0,
                 end: progress.end.0,
-                lag: progress.lag(),
+                lag,
             };
             sum.committed += sample.committed;
             sum.end += sample.end;
@@ -248,7 +251,7 @@ impl GroupLagHistory {
                 });
                 series.push(sample, limit);
             }
-        });
+        }
         if reported::has_lag(snapshot, group) {
             kept.total.push(sum, limit);
         }

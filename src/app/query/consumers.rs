@@ -3,7 +3,7 @@
 use klar_base::ids::Time;
 use klar_inspect::{
     ClusterSnapshot, Command, ConsumerMode, ConsumerPlan, ConsumerSnapshot, ConsumerState, Failure,
-    IsolatedPlan, Isolation, MemberProtocol, ShareCommand, ShareConsumerSnapshot,
+    GroupLag, IsolatedPlan, Isolation, MemberProtocol, ShareCommand, ShareConsumerSnapshot,
 };
 
 use super::reported::has_offsets;
@@ -253,11 +253,9 @@ pub fn assignment_text(consumer: &ConsumerSnapshot) -> String {
 /// Records between its positions and the high watermarks of its partitions; `None` if that is unknown for all of them.
 pub fn lag(consumer: &ConsumerSnapshot, snapshot: &ClusterSnapshot) -> Option<i64> {
     let one = |shown: &klar_inspect::ConsumedPartition| {
-        let topic = snapshot.topic(&shown.topic)?;
-        let index = usize::try_from(shown.partition.0).ok()?;
-        let partition = topic.partitions.get(index).filter(|p| has_offsets(p))?;
-        let from = shown.position?.max(partition.log_start);
-        Some((partition.high_watermark - from).max(0))
+        let partition = snapshot.partition(&shown.topic, shown.partition);
+        let partition = partition.filter(|p| has_offsets(p))?;
+        GroupLag::new(&shown.topic, partition, shown.position).to_receive()
     };
     let known: Vec<i64> = consumer.partitions.iter().filter_map(one).collect();
     (!known.is_empty()).then(|| known.iter().sum())

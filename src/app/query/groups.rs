@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use klar_base::ids::{Offset, PartitionIndex, ProducerId};
+use klar_base::ids::ProducerId;
 use klar_inspect::{
     ClusterSnapshot, ConsumerState, GroupLag, GroupMember, GroupSnapshot, GroupType,
     TopicPartitions,
@@ -12,57 +12,26 @@ use super::consumers;
 use super::reported::{UNKNOWN, has_offsets};
 use crate::format;
 
-/// A partition for which a group has committed an offset.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct CommittedPartition<'a> {
-    pub topic: &'a str,
-    pub partition: PartitionIndex,
-    pub committed: Offset,
-    pub log_start: Offset,
-    /// The high watermark.
-    pub end: Offset,
-}
-
-impl CommittedPartition<'_> {
-    /// As [`GroupLag::lag`].
-    pub fn lag(&self) -> i64 {
-        (self.end - self.committed).max(0)
-    }
-
-    /// As [`GroupLag::to_receive`].
-    pub fn to_receive(&self) -> i64 {
-        (self.end - self.committed.max(self.log_start)).max(0)
-    }
-}
-
-/// Calls `each` for every committed offset of an existing partition, ordered by topic and partition. Cheaper than
+/// The lag of every committed offset of an existing partition, ordered by topic and partition. Cheaper than
 /// [`GroupSnapshot::lags`]: each topic is looked up once, and owners are not resolved.
-pub fn for_each_committed<'a>(
+pub fn committed_lags<'a>(
     group: &'a GroupSnapshot,
-    snapshot: &ClusterSnapshot,
-    mut each: impl FnMut(CommittedPartition<'a>),
-) {
-    let mut found = None;
-    for offset in &group.offsets {
-        if !matches!(found, Some((topic, _)) if topic == offset.topic.as_str()) {
-            let topic = snapshot.topic(&offset.topic);
-            found = Some((offset.topic.as_str(), topic));
-        }
-        let Some((topic, Some(shown))) = found else {
-            continue;
-        };
-        let index = usize::try_from(offset.partition.0).unwrap_or(usize::MAX);
-        let Some(partition) = shown.partitions.get(index).filter(|p| has_offsets(p)) else {
-            continue;
-        };
-        each(CommittedPartition {
-            topic,
-            partition: offset.partition,
-            committed: offset.committed,
-            log_start: partition.log_start,
-            end: partition.high_watermark,
-        });
-    }
+    snapshot: &'a ClusterSnapshot,
+) -> impl Iterator<Item = GroupLag<'a>> {
+    let by_topic = group.offsets.chunk_by(|a, b| a.topic == b.topic);
+    by_topic.flat_map(move |offsets| {
+        let topic = snapshot.topic(&offsets[0].topic);
+        offsets.iter().filter_map(move |offset| {
+            let partition = topic?
+                .partition(offset.partition)
+                .filter(|p| has_offsets(p))?;
+            Some(GroupLag::new(
+                &offset.topic,
+                partition,
+                Some(offset.committed),
+            ))
+        })
+    })
 }
 
 /// The transactional id of a producer, or its producer id if no coordinator has reported one.
@@ -74,20 +43,14 @@ pub fn transactional_id_label(snapshot: &ClusterSnapshot, producer: ProducerId) 
 
 /// A group's lag, summed over all partitions with a committed offset.
 pub fn total_lag(group: &GroupSnapshot, snapshot: &ClusterSnapshot) -> i64 {
-    let mut total = 0;
-    for_each_committed(group, snapshot, |partition_offsets| {
-        total += partition_offsets.lag()
-    });
-    total
+    let lags = committed_lags(group, snapshot);
+    lags.filter_map(|one| one.lag()).sum()
 }
 
 /// An upper bound on the records the group has yet to receive, over all partitions with a committed offset.
 pub fn total_to_receive(group: &GroupSnapshot, snapshot: &ClusterSnapshot) -> i64 {
-    let mut total = 0;
-    for_each_committed(group, snapshot, |partition_offsets| {
-        total += partition_offsets.to_receive()
-    });
-    total
+    let lags = committed_lags(group, snapshot);
+    lags.filter_map(|one| one.to_receive()).sum()
 }
 
 /// Every partition that a group consumes or has committed, plus the unassigned partitions of its subscribed topics.

@@ -5,7 +5,7 @@ use klar_inspect::{GroupMember, GroupType};
 use super::GlossaryEntry;
 use crate::format;
 use crate::query::groups::{
-    for_each_committed, group_type_label, state_label, total_lag, total_to_receive,
+    committed_lags, group_type_label, state_label, total_lag, total_to_receive,
 };
 
 pub const ENTRIES: &[GlossaryEntry] = &[
@@ -279,16 +279,9 @@ pub const ENTRIES: &[GlossaryEntry] = &[
         ],
         example: |context| {
             let group = context.group()?;
-            let mut first = None;
-            for_each_committed(group, context.snapshot, |committed_partition| {
-                first.get_or_insert((
-                    committed_partition.topic,
-                    committed_partition.partition,
-                    committed_partition.committed,
-                ));
-            });
-            let (topic, partition, committed) = first?;
-            let committed = format::signed(committed.0);
+            let first = committed_lags(group, context.snapshot).next()?;
+            let (topic, partition) = (first.topic, first.partition);
+            let committed = format::signed(first.committed?.0);
             Some(format!(
                 "{} has committed offset {committed} in {topic}-{partition}",
                 group.group
