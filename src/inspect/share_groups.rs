@@ -266,12 +266,13 @@ impl SharePartitionSnapshot {
     }
 
     /// The offsets up to the high watermark that are neither accepted nor archived, as Kafka's tools compute lag
-    /// (KIP-1226). `None` without a start offset.
+    /// (KIP-1226). `None` without a start offset, and while a remote cluster has not reported the high watermark.
     pub fn lag(&self, snapshot: &ClusterSnapshot) -> Option<i64> {
         if self.reported_lag.is_some() {
             return self.reported_lag;
         }
-        let log = snapshot.partition(&self.topic, self.partition)?;
+        let log = snapshot.partition(&self.topic, self.partition);
+        let log = log.filter(|log| log.reported >= super::DetailLevel::Offsets)?;
         Some((log.high_watermark - self.start_offset? - self.completed_count).max(0))
     }
 }

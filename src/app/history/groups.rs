@@ -12,7 +12,6 @@ use klar_inspect::{ClusterSnapshot, EventKind, GroupSnapshot};
 use crate::query::any_group::AnyGroup;
 use crate::query::groups::committed_lags;
 use crate::query::reported;
-use crate::query::share_groups::share_lag;
 use crate::query::source_profile::SourceProfile;
 
 /// The interval between two samples of a group.
@@ -186,7 +185,7 @@ impl GroupLagHistory {
             let kept = self.groups.entry(group.group.clone()).or_default();
             kept.last_sampled_at = Some(now);
             sampled_partitions += group.partitions.len();
-            if let Some(lag) = share_lag(snapshot, group) {
+            if let Some(lag) = group.lag(snapshot) {
                 let sample = LagSample {
                     time: now,
                     committed: 0,

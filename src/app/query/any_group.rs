@@ -5,7 +5,7 @@ use klar_inspect::{ClusterSnapshot, GroupSnapshot, ShareGroupSnapshot};
 
 use super::groups::{can_join, group_type_label, total_lag};
 use super::reported;
-use super::share_groups::{is_share_group_described, share_lag, share_lag_text};
+use super::share_groups::{is_share_group_described, share_lag_text};
 
 #[derive(Debug, Clone, Copy)]
 pub enum AnyGroup<'a> {
@@ -112,7 +112,7 @@ impl<'a> AnyGroup<'a> {
     pub fn lag(self, snapshot: &ClusterSnapshot) -> i64 {
         match self {
             AnyGroup::Consumer(group) => total_lag(group, snapshot),
-            AnyGroup::Share(group) => share_lag(snapshot, group).unwrap_or(0),
+            AnyGroup::Share(group) => group.lag(snapshot).unwrap_or(0),
         }
     }
 

@@ -45,15 +45,8 @@ impl SharedPartition<'_> {
     }
 
     pub fn lag(&self, snapshot: &ClusterSnapshot) -> Option<i64> {
-        partition_lag(snapshot, self.state?)
+        self.state?.lag(snapshot)
     }
-}
-
-/// A partition's lag, unless it would be computed from a high watermark that is not reported.
-fn partition_lag(snapshot: &ClusterSnapshot, state: &SharePartitionSnapshot) -> Option<i64> {
-    let log = snapshot.partition(&state.topic, state.partition);
-    let is_known = state.reported_lag.is_some() || log.is_some_and(has_offsets);
-    state.lag(snapshot).filter(|_| is_known)
 }
 
 /// The topics that the members subscribe to, or in which the group has state.
@@ -91,18 +84,11 @@ pub fn is_share_group_described(snapshot: &ClusterSnapshot, group: &ShareGroupSn
         || !group.partitions.is_empty()
 }
 
-/// The sum of the lags that are known; `None` if none is.
-pub fn share_lag(snapshot: &ClusterSnapshot, group: &ShareGroupSnapshot) -> Option<i64> {
-    let states = group.partitions.iter();
-    let lags = states.filter_map(|state| partition_lag(snapshot, state));
-    lags.reduce(i64::saturating_add)
-}
-
-/// [`share_lag`] as text, with `≥` while a remote cluster has not reported it for every start offset.
+/// A group's lag as text, with `≥` while a remote cluster has not reported it for every start offset.
 pub fn share_lag_text(snapshot: &ClusterSnapshot, group: &ShareGroupSnapshot) -> Option<String> {
-    let lag = share_lag(snapshot, group)?;
+    let lag = group.lag(snapshot)?;
     let mut started = group.partitions.iter().filter(|p| p.start_offset.is_some());
-    let is_whole = started.all(|state| partition_lag(snapshot, state).is_some());
+    let is_whole = started.all(|state| state.lag(snapshot).is_some());
     Some(at_least(is_whole, format::signed(lag)))
 }
 

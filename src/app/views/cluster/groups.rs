@@ -15,7 +15,7 @@ use crate::query::consumers;
 use crate::query::groups::state_label;
 use crate::query::replicas::brokers_text;
 use crate::query::reported;
-use crate::query::share_groups::{share_lag, shared_topics};
+use crate::query::share_groups::shared_topics;
 use crate::state::SelectedItem;
 use crate::theme::ColorTheme;
 use crate::view_context::ViewContext;
@@ -241,7 +241,7 @@ fn connectors_to_leaders<'a>(
 fn whole_lag(snapshot: &ClusterSnapshot, group: AnyGroup<'_>) -> Option<i64> {
     match group {
         AnyGroup::Consumer(one) => reported::has_lag(snapshot, one).then(|| group.lag(snapshot)),
-        AnyGroup::Share(one) => share_lag(snapshot, one),
+        AnyGroup::Share(one) => one.lag(snapshot),
     }
 }
 
