@@ -124,7 +124,7 @@ bench: build-packages
 	KLAR_BIN="$(TARGET_DIR)/release/klar" cargo run --release --locked --manifest-path tests/bench/Cargo.toml -- $(ARGS)
 
 frames: build-packages
-	cargo test --release --locked -p klar-app --test window frame_cost -- --ignored --nocapture --test-threads 1
+	cargo test --release --locked -p klar-app --test window frame_cost -- --include-ignored --nocapture --test-threads 1
 
 fuzz: build-packages
 	tests/fuzz/run $(or $(SECONDS),600)

@@ -16,7 +16,6 @@ mod commands;
 mod config_units;
 mod consumers;
 mod copying;
-mod cost;
 mod doctor;
 mod empty_states;
 mod enter_key;

@@ -1,14 +1,16 @@
 //! What a frame of the window costs: ui, layout and tessellation, without rasterising.
 //!
-//! Prints a line per scenario; `make frames` runs it optimised. The goal is 8 ms at the 99th percentile.
+//! `make frames` runs it optimised, and prints a line per scenario. The goal is 8 ms at the 99th percentile. A debug build only
+//! checks that the scenarios that are not ignored can be drawn.
 
 use std::sync::Arc;
 use std::time::Instant;
 
 use egui::{Event, MouseWheelUnit, Pos2, RawInput, Rect, Vec2};
+use klar_app::query::isolation::LogPerspective;
 use klar_app::state::{
-    RecordsRequest, SelectedItem, ShareGroupTab, TopicTab, TopicViewOptions, UiState, ValueFormat,
-    ViewKey,
+    GroupTab, RecordsRequest, SecurityTab, SelectedItem, ShareGroupTab, TopicTab, UiState,
+    ValueFormat, ViewKey,
 };
 use klar_app::{App, theme};
 use klar_base::ids::{Offset, PartitionIndex};
@@ -19,11 +21,12 @@ use crate::fixture::{Fixture, NOW_MS, fake_topic};
 use crate::record_browser::shop;
 use crate::remote;
 use crate::share_groups::fake as share_fake;
+use crate::topics::at;
 use crate::traffic::fake::FAILED;
 
 /// Frames measured, after those that fill caches.
-const FRAMES: usize = 300;
-const WARM_UP: usize = 20;
+const FRAMES: usize = if cfg!(debug_assertions) { 1 } else { 300 };
+const WARM_UP: usize = if cfg!(debug_assertions) { 5 } else { 20 };
 /// Milliseconds between two frames.
 const FRAME_MS: i64 = 33;
 const SIZE: Vec2 = Vec2::new(1440.0, 900.0);
@@ -86,19 +89,7 @@ fn input(frame: usize) -> RawInput {
     }
 }
 
-fn at(topic: &'static str, tab: TopicTab) -> impl FnOnce(&mut UiState) {
-    move |state| {
-        state.open_topic(topic);
-        let choices = TopicViewOptions {
-            tab,
-            ..TopicViewOptions::default()
-        };
-        state.set_topic_options(topic, choices);
-    }
-}
-
 #[test]
-#[ignore = "prints figures, which are not tests: make frames runs it optimised"]
 fn frame_cost_while_100_000_records_a_second_arrive_on_50_partitions() {
     let busy = || Fixture::new(vec![fake_topic("orders", 50, 90_000, 100_000.0)]);
     measure(
@@ -106,6 +97,10 @@ fn frame_cost_while_100_000_records_a_second_arrive_on_50_partitions() {
         &busy(),
         at("orders", TopicTab::Log),
     );
+    measure("the same with a partition selected", &busy(), |state| {
+        at("orders", TopicTab::Log)(state);
+        state.select(SelectedItem::Partition("orders".into(), PartitionIndex(7)));
+    });
     measure(
         "100,000 records/s, records",
         &busy(),
@@ -222,7 +217,6 @@ fn frame_cost_of_a_share_group() {
 }
 
 #[test]
-#[ignore = "prints figures, which are not tests: make frames runs it optimised"]
 fn frame_cost_of_the_cluster() {
     for (brokers, partitions) in [(3, 9), (3, 40), (10, 300), (10, 3_000)] {
         let load = vec![fake_topic("load", partitions, 1_000_000, 50_000.0)];
@@ -230,6 +224,72 @@ fn frame_cost_of_the_cluster() {
         let name = format!("{brokers} brokers, {partitions} partitions, 50,000 records/s");
         measure(&name, &fixture, |state| state.go_to(ViewKey::Cluster));
     }
+    let heatmap = crate::heatmap::thousands();
+    measure("a heatmap with a topic selected", &heatmap, |state| {
+        state.go_to(ViewKey::Cluster);
+        state.select(SelectedItem::Topic("events".into()));
+    });
+}
+
+#[test]
+fn frame_cost_of_10_000_topics_that_do_not_change() {
+    let topics = (0..10_000).map(|n| fake_topic(&format!("topic-{n:05}"), 1, 40, 1.0));
+    let fixture = Fixture::new(topics.collect()).frozen();
+    for view in [ViewKey::Topics, ViewKey::Cluster] {
+        let name = format!("10,000 idle topics, {view:?}");
+        measure(&name, &fixture, |state| state.go_to(view));
+    }
+}
+
+#[test]
+fn frame_cost_of_a_sequence_diagram() {
+    let fixture = crate::traffic_panels::with_a_full_page();
+    let name = "a sequence diagram of 2,000 requests";
+    measure(name, &fixture, crate::traffic_panels::open_sequence);
+}
+
+#[test]
+fn frame_cost_of_100_groups_that_read_100_partitions_each() {
+    use GroupTab::{Assignment, Offsets, Rebalances};
+    let fixture = crate::groups::many(100, 100, 8);
+    measure("100 groups of 100 partitions", &fixture, |state| {
+        state.go_to(ViewKey::Groups)
+    });
+    for tab in [Assignment, Offsets, Rebalances] {
+        measure(&format!("one of them, {tab:?}"), &fixture, |state| {
+            state.open_group("group-042");
+            state.group_tab = tab;
+        });
+    }
+}
+
+#[test]
+fn frame_cost_of_lanes_full_of_transactions() {
+    let fixture = crate::transactions::twelve(crate::transactions::short);
+    measure("12 partitions full of transactions", &fixture, |state| {
+        state.open_topic("payments");
+        let mut choices = state.topic_options("payments");
+        choices.seen_by = LogPerspective::ReadCommitted;
+        state.set_topic_options("payments", choices);
+    });
+}
+
+#[test]
+fn frame_cost_of_10_000_subjects_and_a_long_schema() {
+    let fixture = crate::schemas::large_shop();
+    measure("10,000 subjects", &fixture, |state| {
+        state.go_to(ViewKey::Schemas)
+    });
+    measure("a schema of 56,000 lines", &fixture, |state| {
+        state.open_subject("wide", None)
+    });
+}
+
+#[test]
+fn frame_cost_of_10_000_acls() {
+    measure("10,000 ACLs", &crate::security::large_shop(), |state| {
+        state.open_security(SecurityTab::Acls)
+    });
 }
 
 #[test]

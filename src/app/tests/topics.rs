@@ -23,7 +23,7 @@ fn settle(window: &mut Window) {
 }
 
 /// Opens a topic's tab before the first frame.
-fn at(topic: &'static str, tab: TopicTab) -> impl Fn(&mut UiState) {
+pub fn at(topic: &'static str, tab: TopicTab) -> impl Fn(&mut UiState) {
     move |state| {
         state.open_topic(topic);
         let choices = TopicViewOptions {
