@@ -8,7 +8,7 @@ use std::path::Path;
 
 use klar_base::ids::BrokerId;
 use klar_broker::FATAL_STOP_PREFIX;
-use klar_storage::{Disk as _, RESERVE_FILE, ReservingDisk};
+use klar_storage::{BrokerDir, Disk as _, RESERVE_FILE, ReservingDisk};
 use rand::Rng as _;
 use rand::seq::IndexedRandom as _;
 
@@ -95,7 +95,7 @@ impl SimWorld {
             unreachable!("fault {number} fills no disk");
         };
         let mut disk = self.nodes[&broker].disk.clone();
-        let dir = Path::new(DATA_DIR).join(format!("broker-{broker}"));
+        let dir = Path::new(DATA_DIR).join(BrokerDir::name_for(broker));
         if without_reserve && disk.remove(&dir.join(RESERVE_FILE)).is_ok() {
             self.counters.count("reserve used up");
         }

@@ -171,6 +171,11 @@ impl LastRun {
 }
 
 impl BrokerDir {
+    /// The name of a broker's directory in the data directory.
+    pub fn name_for(broker: BrokerId) -> String {
+        format!("broker-{broker}")
+    }
+
     /// Opens a broker's directory under `root`, finds out how the last run ended, and finishes deletions
     /// it began.
     pub fn open(
@@ -178,7 +183,7 @@ impl BrokerDir {
         root: &Path,
         broker: BrokerId,
     ) -> Result<(BrokerDir, LastRun), StorageError> {
-        let dir = root.join(format!("broker-{broker}"));
+        let dir = root.join(BrokerDir::name_for(broker));
         disk.create_dir_all(&dir)
             .map_err(StorageError::io("make", &dir))?;
         let mut broker_dir = BrokerDir {

@@ -163,9 +163,11 @@ fn begin_fetch(
         // The follower's position in these has changed. An unknown one gets its error from a sweep.
         for requested in &named {
             let id = resolve_fetch_topic(&broker.node, &broker.replicas, &requested.topic);
-            if !id
-                .is_ok_and(|id| mark_busy_if_known(&mut broker.replicas, (id, requested.partition)))
-            {
+            if !id.is_ok_and(|id| {
+                broker
+                    .replicas
+                    .mark_busy_if_known((id, requested.partition))
+            }) {
                 session.sweep_interval_ms = None;
             }
         }
@@ -178,15 +180,6 @@ fn begin_fetch(
         partitions = sessions.busy_partitions(fetch_context, broker.replicas.busy.busy_keys());
     }
     Ok((fetch_context, partitions))
-}
-
-/// Returns whether the partition exists. Others are not marked, so that requests cannot make the set grow without limit.
-fn mark_busy_if_known(replicas: &mut ReplicaManager, key: PartitionKey) -> bool {
-    let is_known = replicas.partition(key).is_some();
-    if is_known {
-        replicas.mark_partition_busy(key);
-    }
-    is_known
 }
 
 fn session_request(
@@ -394,7 +387,7 @@ pub(super) fn read_fetch_partitions(
         if let (Ok(id), Some(_)) = (id, replica)
             && (result.needs_immediate_response() || result.readable_end.0 > requested.fetch_offset)
         {
-            mark_busy_if_known(replicas, (id, requested.partition));
+            replicas.mark_busy_if_known((id, requested.partition));
         }
         bytes += result.records.len();
         results.push(result);

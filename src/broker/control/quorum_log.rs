@@ -18,6 +18,7 @@ use klar_state::quorum::{
     ElectionState, LogView, MAX_FETCH_BYTES, QuorumFetchDecision, QuorumNode, QuorumRequest,
     QuorumView,
 };
+use klar_storage::StorageError;
 use klar_wire::RecordRanges;
 use klar_wire::messages::fetch::FetchResponse;
 
@@ -53,17 +54,23 @@ impl ControlPlane {
     }
 
     pub(crate) fn persist_quorum_state(&mut self, node: &mut BrokerNode, state: ElectionState) {
-        let bytes = state.encode();
-        let written = node
-            .dir
-            .write_file(&mut *node.disk, QUORUM_STATE_FILE, &bytes);
+        self.unwritten_vote = Some(state);
+        let written = self.write_pending_vote(node);
         // No other broker relies on a standalone broker's vote yet. It is written before one joins.
         let may_wait = self.is_standalone || node.disk.problem().is_some();
-        match written {
-            Ok(()) => self.unwritten_vote = None,
-            Err(_) if may_wait => self.unwritten_vote = Some(state),
-            Err(error) => panic!("{FATAL_STOP_PREFIX}its vote cannot be written to disk: {error}"),
+        if let (Err(error), false) = (written, may_wait) {
+            panic!("{FATAL_STOP_PREFIX}its vote cannot be written to disk: {error}");
         }
+    }
+
+    /// Writes the vote, unless it is on the disk already.
+    pub(crate) fn write_pending_vote(&mut self, node: &mut BrokerNode) -> Result<(), StorageError> {
+        if let Some(state) = self.unwritten_vote {
+            let (disk, bytes) = (&mut *node.disk, state.encode());
+            node.dir.write_file(disk, QUORUM_STATE_FILE, &bytes)?;
+            self.unwritten_vote = None;
+        }
+        Ok(())
     }
 
     /// Whether a restart would forget this broker's epoch or vote. Nobody may rely on them then, so it sends no quorum
@@ -74,11 +81,9 @@ impl ControlPlane {
 
     /// Tries again to write the vote that keeps this broker silent.
     pub(crate) fn retry_unwritten_vote(&mut self, node: &mut BrokerNode) {
-        if let Some(state) = self.unwritten_vote.filter(|_| self.is_silent_in_quorum()) {
-            let (disk, bytes) = (&mut *node.disk, state.encode());
-            if node.dir.write_file(disk, QUORUM_STATE_FILE, &bytes).is_ok() {
-                self.unwritten_vote = None;
-            }
+        if self.is_silent_in_quorum() {
+            // After a failure it stays silent, and the next check of the disk tries again.
+            let _ = self.write_pending_vote(node);
         }
     }
 

@@ -18,7 +18,6 @@ use super::quorum_log::with_quorum;
 use super::replica_reports::{send_isr_proposals, send_lost_replicas};
 use crate::control::ControlPlane;
 use crate::control::controller::MetadataChangeError;
-use crate::control::quorum_log::QUORUM_STATE_FILE;
 use crate::control::registration::RETRY_BACKOFF_MS;
 use crate::peers::{PeerRequestPurpose, PeerResponse};
 use crate::replicas::ReplicaManager;
@@ -140,16 +139,10 @@ pub(super) fn leave_standalone_mode(broker: &mut Broker, now: Time) -> Result<()
     if !broker.control.is_standalone {
         return Ok(());
     }
-    let disk = &mut *broker.node.disk;
-    if let Some(vote) = broker.control.unwritten_vote {
-        let written = broker
-            .node
-            .dir
-            .write_file(disk, QUORUM_STATE_FILE, &vote.encode());
-        written.map_err(|error| error.to_string())?;
-        broker.control.unwritten_vote = None;
-    }
+    let written = broker.control.write_pending_vote(&mut broker.node);
+    written.map_err(|error| error.to_string())?;
     if broker.node.config.durability != Durability::Memory {
+        let disk = &mut *broker.node.disk;
         let synced = broker.control.metadata_log.log_mut().sync_now(disk);
         synced.map_err(|error| error.to_string())?;
     }

@@ -10,6 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use klar_base::ids::{ConnectionId, Time};
 
 use super::ReplicaManager;
+use super::partition::PartitionRole;
 use crate::partition_key::PartitionKey;
 
 /// Kafka's default `replica.fetch.wait.max.ms`, at which the followers of an idle cluster fetch anyway.
@@ -48,5 +49,23 @@ impl ReplicaManager {
             let skipping = &mut self.busy.partial_fetches;
             self.pending_wakeups.fetches.append(skipping);
         }
+    }
+
+    /// Only a leader with followers counts, because their fetches are what expires the mark.
+    pub(crate) fn mark_busy_if_followed(&mut self, key: PartitionKey) {
+        if let Some(PartitionRole::Leader(leader)) = self.partition(key).map(|p| &p.role)
+            && leader.followers().next().is_some()
+        {
+            self.mark_partition_busy(key);
+        }
+    }
+
+    /// Returns whether the partition exists. Others are not marked, so that requests cannot make the set grow without limit.
+    pub(crate) fn mark_busy_if_known(&mut self, key: PartitionKey) -> bool {
+        let is_known = self.partition(key).is_some();
+        if is_known {
+            self.mark_partition_busy(key);
+        }
+        is_known
     }
 }

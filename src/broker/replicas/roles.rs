@@ -54,15 +54,6 @@ impl ReplicaManager {
         self.pending_wakeups.leadership_changed = true;
     }
 
-    /// Only a leader with followers counts, because their fetches are what expires the mark.
-    pub(crate) fn mark_busy_if_followed(&mut self, key: PartitionKey) {
-        if let Some(PartitionRole::Leader(leader)) = self.partition(key).map(|p| &p.role)
-            && leader.followers().next().is_some()
-        {
-            self.mark_partition_busy(key);
-        }
-    }
-
     /// Drops the last run's record of a log whose replica has been reassigned.
     fn drop_last_run_entry(&mut self, key: PartitionKey) {
         if let Some(topic) = self.topics.get(&key.0) {

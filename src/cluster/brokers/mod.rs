@@ -40,7 +40,7 @@ use klar_runtime::{
     BrokerExit, BrokerReport, BrokerThread, BrokerThreadCommand, BrokerThreadConfig,
     BrokerThreadEvent, ListenSockets, PeerDirectory, ReservedPort, StallBoard, TimeScale,
 };
-use klar_storage::{RealDisk, SavedPorts, StorageError};
+use klar_storage::{BrokerDir, RealDisk, SavedPorts, StorageError};
 use member::{BrokerView, ManagedBroker, bootstrap, connect_address};
 use offline_logs::{BackgroundResult, spawn_file_listing, spawn_log_scan};
 use power_loss::PendingPowerLoss;
@@ -287,7 +287,7 @@ impl BrokerSupervisor {
     /// The broker is running, does not exist, or stores its data in memory.
     pub fn list_files(&mut self, id: BrokerId) -> Result<oneshot::Receiver<BrokerFiles>, Failure> {
         let durability = self.config.durability;
-        let dir = self.config.dir.join(format!("broker-{id}"));
+        let dir = self.broker_dir(id);
         if self.member(id)?.is_alive() {
             return Err(broker_running_failure(id));
         }
@@ -514,7 +514,7 @@ impl BrokerSupervisor {
     }
 
     fn broker_dir(&self, id: BrokerId) -> PathBuf {
-        self.config.dir.join(format!("broker-{id}"))
+        self.config.dir.join(BrokerDir::name_for(id))
     }
 
     /// Restarts a stopped broker with its previous directory and ports. `together` is the number of brokers that start

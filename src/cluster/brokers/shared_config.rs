@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use klar_base::ids::BrokerId;
 use klar_inspect::Durability;
 use klar_runtime::{InterceptorLink, StorageMode};
-use klar_storage::{BrokerRoster, MemoryFiles, UnsyncedFiles};
+use klar_storage::{BrokerDir, BrokerRoster, MemoryFiles, UnsyncedFiles};
 use klar_system::{make_private_dir, restrict_to_owner};
 
 use crate::listeners::ListenerPlan;
@@ -28,7 +28,7 @@ pub struct SharedBrokerConfig {
 impl SharedBrokerConfig {
     /// The metadata log holds SCRAM keys, and the data directory may be one that other users can read.
     pub(super) fn restrict_broker_dir(&self, id: BrokerId) {
-        let dir = self.dir.join(format!("broker-{id}"));
+        let dir = self.dir.join(BrokerDir::name_for(id));
         if self.durability != Durability::Memory
             && let Err(error) = make_private_dir(&dir).and_then(|()| restrict_to_owner(&dir))
         {

@@ -10,6 +10,7 @@ use std::time::Duration;
 use klar_base::ids::BrokerId;
 use klar_client::ClientError;
 use klar_inspect::{CommandId, EventKind, Failure, FailureKind};
+use klar_storage::BrokerDir;
 use klar_wire::ErrorCode;
 use tokio::time::Instant;
 
@@ -52,7 +53,7 @@ impl ClusterLoop {
     /// Fetches the snapshot that has the new state of a broker's disk. Without a window, nobody else would.
     pub(super) fn follow_disk_event(&self, broker: BrokerId, kind: &EventKind) {
         if let EventKind::StorageFailed { path, .. } | EventKind::StorageHealed { path } = kind
-            && Path::new(path).ends_with(format!("broker-{broker}"))
+            && Path::new(path).ends_with(BrokerDir::name_for(broker))
         {
             self.brokers.request_snapshot(broker, None, None);
         }
