@@ -58,7 +58,7 @@ pub use self::settings::{ClientConfigError, read_file};
 pub use self::stream::MaybeTlsStream;
 pub use self::subject::certificate_subject;
 use self::tls::TlsClient;
-pub use self::tls_server::{TlsServer, explain_client_certificate};
+pub use self::tls_server::{TLS_HANDSHAKE_RECORD, TlsServer, explain_client_certificate};
 use self::trust::CertificateChecks;
 
 /// The parsers that the fuzz target `key_stores` calls.

@@ -1,16 +1,16 @@
 //! A client's settings by key, and errors that say where a setting came from.
 
 use std::collections::BTreeMap;
-use std::io::{self, Read as _};
+use std::io;
 use std::path::{Path, PathBuf};
 
 use klar_inspect::one_line;
-use klar_system::open_regular;
+use klar_system::read_regular;
 
 use super::{ConnectionProfile, PasswordKind, Passwords, SecretString, properties};
 
 /// The maximum size of a configuration, key store or token file.
-const MAX_FILE_BYTES: u64 = 4 * 1024 * 1024;
+const MAX_FILE_BYTES: usize = 4 * 1024 * 1024;
 /// The maximum number of characters of a value that an error quotes.
 const MAX_SHOWN_CHARS: usize = 200;
 
@@ -183,11 +183,5 @@ fn expand_home(path: &Path) -> PathBuf {
 }
 
 pub fn read_file(path: &Path) -> io::Result<Vec<u8>> {
-    let mut bytes = Vec::new();
-    let mut file = open_regular(path)?.take(MAX_FILE_BYTES + 1);
-    if file.read_to_end(&mut bytes)? as u64 > MAX_FILE_BYTES {
-        let limit = MAX_FILE_BYTES >> 20;
-        return Err(io::Error::other(format!("it is larger than {limit} MiB")));
-    }
-    Ok(bytes)
+    read_regular(path, MAX_FILE_BYTES)
 }

@@ -26,6 +26,9 @@ use crate::stores::{KeyStoreContents, KeyStoreError, StorePasswords};
 use crate::tls::{enabled_versions, provider};
 use crate::trust::{BrokerCertVerifier, CertificateChecks, CertificateRole, UntrustedCertificate};
 
+/// The first byte of a TLS handshake.
+pub const TLS_HANDSHAKE_RECORD: u8 = 0x16;
+
 const CLIENT_AUTH: &str = "ssl.client.auth";
 const KEY_PASSWORD: &str = "ssl.key.password";
 

@@ -9,8 +9,7 @@ pub fn print(snapshot: &ClusterSnapshot) {
     let open_where = |has_login: bool, has_tls: &[bool]| {
         let fits = |listener: &&ListenerSnapshot| {
             let security = &listener.security;
-            has_login == (security.protocol.has_sasl() || security.needs_client_certificate)
-                && has_tls.contains(&security.protocol.has_tls())
+            has_login == security.authenticates() && has_tls.contains(&security.protocol.has_tls())
         };
         let fitting: Vec<_> = snapshot.listeners.iter().filter(fits).cloned().collect();
         open_to_others(&fitting).map(|open| format!("klar: open to other machines: {open}."))

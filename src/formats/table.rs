@@ -16,7 +16,7 @@ const HEADER_ROWS: usize = 20;
 /// Bytes of text in which the separator is looked for.
 const SEPARATOR_BYTES: usize = 64 * 1024;
 /// The separators that can be detected. In a tie the later one wins: commas occur in text and numbers, tabs hardly ever.
-const SEPARATORS: [u8; 4] = *b",|;\t";
+pub(crate) const SEPARATORS: [u8; 4] = *b",|;\t";
 /// Labels of rows that add up the rows above.
 const TOTALS: &[&str] = &[
     "total",

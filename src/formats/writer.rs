@@ -6,6 +6,7 @@ use klar_base::ids::{Offset, Time};
 use klar_inspect::FileFormat;
 
 use super::field_columns::{FieldColumns, needs_apostrophe};
+use super::table::SEPARATORS;
 use super::{FileRecord, json, lines, names};
 
 /// Excel reads a table as UTF-8 only if it begins with a byte-order mark.
@@ -216,7 +217,8 @@ impl RecordWriter {
 
     /// Quotes a field if it contains anything that a program opening the file might interpret.
     fn quoted(&self, field: String) -> String {
-        let needs = |c: char| "\",;|\t\r\n".contains(c) || c == self.separator;
+        let is_separator = |c: char| SEPARATORS.map(char::from).contains(&c) || c == self.separator;
+        let needs = |c: char| "\"\r\n".contains(c) || is_separator(c);
         let has_edge = |c: char| c.is_whitespace() || c.is_control();
         if field.contains(needs) || field.starts_with(has_edge) || field.ends_with(has_edge) {
             format!("\"{}\"", field.replace('"', "\"\""))

@@ -33,6 +33,9 @@ pub use names::api_by_name;
 pub use partial::{FailedEntries, PartialRequest};
 pub use presets::{InjectionPreset, presets};
 pub use resolve::resolve_rule;
-pub use resources::{EntryScope, RequestResources, TopicNameLookup, is_partition_field};
+pub use resources::{
+    EntryScope, KEY_TYPE_GROUP, KEY_TYPE_TRANSACTION, RequestResources, TopicNameLookup,
+    is_partition_field,
+};
 pub use split::{ErrorResponseBuilder, MessageEntry};
 pub use throttle_time::{throttle_time_ms, with_throttle_time};

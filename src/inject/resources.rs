@@ -19,8 +19,9 @@ pub type TopicNameLookup<'a> = &'a dyn Fn(TopicId) -> Option<String>;
 const IGNORED_ARRAYS: &[&str] = &["forgotten_topics_data", "assignments"];
 /// Kafka's limit on the name of a topic.
 pub(crate) const MAX_TOPIC_BYTES: usize = 249;
-const KEY_TYPE_GROUP: i64 = 0;
-const KEY_TYPE_TRANSACTION: i64 = 1;
+/// The key types of FindCoordinator.
+pub const KEY_TYPE_GROUP: i64 = 0;
+pub const KEY_TYPE_TRANSACTION: i64 = 1;
 const CONFIG_RESOURCE_TOPIC: i64 = 2;
 const CONFIG_RESOURCE_GROUP: i64 = 32;
 

@@ -100,6 +100,15 @@ impl BrokerSnapshot {
 }
 
 impl TopicSnapshot {
+    /// The number of offsets in all of its logs.
+    #[doc(hidden)]
+    pub fn offset_count(&self) -> u64 {
+        let counts = self.partitions.iter().map(|p| p.log_end - p.log_start);
+        counts.fold(0, |sum, count| {
+            sum.saturating_add(count.max(0).unsigned_abs())
+        })
+    }
+
     /// The partition with this number.
     pub fn partition(&self, index: PartitionIndex) -> Option<&PartitionSnapshot> {
         let by_index = |partition: &PartitionSnapshot| partition.index;

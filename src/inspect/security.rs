@@ -76,6 +76,14 @@ pub struct ListenerRequirements {
     pub client_files: Option<SecureClientFiles>,
 }
 
+impl ListenerRequirements {
+    /// Whether only clients with a login or a certificate are let in.
+    #[doc(hidden)]
+    pub fn authenticates(&self) -> bool {
+        self.protocol.has_sasl() || self.needs_client_certificate
+    }
+}
+
 /// The files that `--secure` wrote for clients. The password is only in them.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(default)]

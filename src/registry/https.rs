@@ -11,15 +11,13 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use hyper::HeaderMap;
 use hyper::header::AUTHORIZATION;
-use klar_access::{SecretString, TlsServer, certificate_subject};
+use klar_access::{SecretString, TLS_HANDSHAKE_RECORD, TlsServer, certificate_subject};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsAcceptor;
 
 use crate::rest::RestError;
 
-/// The first byte of a TLS handshake.
-const TLS_HANDSHAKE_RECORD: u8 = 0x16;
 /// More than the proof of one of klar's own clients has.
 const MAX_PEEKED_BYTES: usize = 512;
 /// The most bytes of `USER:PASSWORD`.

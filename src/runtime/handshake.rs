@@ -4,15 +4,12 @@ use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use klar_access::{TlsServer, certificate_subject};
+use klar_access::{TLS_HANDSHAKE_RECORD, TlsServer, certificate_subject};
 use klar_broker::ConnectionIdentity;
 use klar_inspect::LoginFailure;
 
 use super::identity_proof::{MAX_PROOF_BYTES, PROOF_MAGIC, ProofTime, verify_proof};
 use super::transport::Transport;
-
-/// The first byte of a TLS handshake.
-const TLS_HANDSHAKE_RECORD: u8 = 0x16;
 
 /// What the connections of one listener must do before their first request.
 #[derive(Debug)]

@@ -36,7 +36,7 @@ pub use this::process::{
 pub use this::process_tree::{ProcessTree, program_command, shell_command};
 #[cfg(unix)]
 use unix as this;
-pub use user_files::{AtomicFile, open_regular};
+pub use user_files::{AtomicFile, open_regular, read_regular};
 #[cfg(windows)]
 use windows as this;
 

@@ -3,7 +3,7 @@
 
 use std::ffi::OsString;
 use std::fs::{self, File};
-use std::io::{self, ErrorKind, Write};
+use std::io::{self, ErrorKind, Read as _, Write};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -14,6 +14,19 @@ pub fn open_regular(path: &Path) -> io::Result<File> {
     } else {
         Err(io::Error::other("it is not a regular file"))
     }
+}
+
+/// Reads a regular file that has at most `max_bytes`, a multiple of 1 KiB.
+pub fn read_regular(path: &Path, max_bytes: usize) -> io::Result<Vec<u8>> {
+    let mut bytes = Vec::new();
+    let mut file = open_regular(path)?.take(max_bytes as u64 + 1);
+    if file.read_to_end(&mut bytes)? <= max_bytes {
+        return Ok(bytes);
+    }
+    Err(io::Error::other(match max_bytes / 1024 {
+        kib if kib.is_multiple_of(1024) => format!("it is larger than {} MiB", kib / 1024),
+        kib => format!("it is larger than {kib} KiB"),
+    }))
 }
 
 /// A file that appears under its name on [`AtomicFile::finish`]. If it is dropped earlier, it leaves nothing behind.

@@ -4,22 +4,15 @@
 //! up offsets, and the count is then shown as an upper bound.
 
 use klar_inspect::{ClusterSnapshot, TopicSnapshot};
+use klar_state::txn::TRANSACTION_STATE_TOPIC;
 
 use super::compaction::is_compacted;
 use crate::format;
 
-/// This topic exists from the cluster's first transaction on.
-const TRANSACTION_STATE_TOPIC: &str = "__transaction_state";
-
-/// The number of offsets in all of a topic's logs.
-pub fn offset_count(topic: &TopicSnapshot) -> u64 {
-    let offsets = topic.partitions.iter().map(|p| p.log_end - p.log_start);
-    offsets.map(|offsets| offsets.max(0).unsigned_abs()).sum()
-}
-
 /// `42`, or `≤ 42` if some offsets may hold no record.
 pub fn record_count_text(snapshot: &ClusterSnapshot, topic: &TopicSnapshot) -> String {
-    let offsets = offset_count(topic);
+    let offsets = topic.offset_count();
+    // This topic exists from the cluster's first transaction on.
     let may_have_markers = snapshot.topic(TRANSACTION_STATE_TOPIC).is_some();
     if offsets > 0 && (may_have_markers || is_compacted(topic)) {
         format!("≤ {}", format::count(offsets))

@@ -155,17 +155,12 @@ pub fn principal_of(connection: &ConnectionSnapshot) -> Option<&str> {
     named.or((!connection.own).then_some(ANONYMOUS_PRINCIPAL))
 }
 
-/// Whether a listener lets in only clients with a login or a certificate.
-pub fn is_authenticated(listener: &ListenerSnapshot) -> bool {
-    listener.security.protocol.has_sasl() || listener.security.needs_client_certificate
-}
-
 /// The listeners and the schema registry, as far as other machines can use them without authentication, in words.
 pub fn open_without_login(snapshot: &ClusterSnapshot) -> Option<String> {
     let open = snapshot
         .listeners
         .iter()
-        .filter(|one| !is_authenticated(one));
+        .filter(|one| !one.security.authenticates());
     let listeners = klar_inspect::open_to_others(&open.cloned().collect::<Vec<_>>());
     let registry = (snapshot.registry.as_ref()).and_then(|one| one.open_without_login());
     let open: Vec<String> = listeners.into_iter().chain(registry).collect();

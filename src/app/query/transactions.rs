@@ -10,14 +10,14 @@ use klar_inspect::{
     ClusterSnapshot, FactKind, Isolation, OpenTransaction, PartitionSnapshot, RecordLane,
     TopicSnapshot, TransactionOutcome, TransactionSnapshot, TransactionSpan, TransactionState,
 };
+use klar_state::group::OFFSETS_TOPIC;
+use klar_state::txn::TRANSACTION_STATE_TOPIC;
 
 use super::isolation::{self, DeliveryCounts, IsolationFilter};
 use super::reported;
 use super::source_profile::SourceProfile;
 use crate::format;
 
-const TRANSACTION_STATE_TOPIC: &str = "__transaction_state";
-const OFFSETS_TOPIC: &str = "__consumer_offsets";
 /// How long no coordinator may know of an open transaction before it counts as hanging. This allows for brokers
 /// reporting at different moments.
 const HANGING_THRESHOLD_US: u64 = 5_000_000;

@@ -3,7 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use klar_base::ids::TopicId;
-use klar_inject::{EntryScope, ErrorLevel, MessageStruct, MessageValue};
+use klar_inject::{
+    EntryScope, ErrorLevel, KEY_TYPE_GROUP, KEY_TYPE_TRANSACTION, MessageStruct, MessageValue,
+};
 use klar_inspect::AclOperation::{
     ClusterAction, Describe, IdempotentWrite, Read, TwoPhaseCommit, Write,
 };
@@ -19,8 +21,6 @@ use super::check::{RequestCheck, mask_operations, retain_describable};
 use super::{AclRule, CheckResult};
 use crate::state::Broker;
 
-const KEY_TYPE_GROUP: i64 = 0;
-const KEY_TYPE_TRANSACTION: i64 = 1;
 /// The first version of AddPartitionsToTxn that only brokers send (KIP-890).
 const FIRST_VERSION_FOR_BROKERS: i16 = 4;
 /// The first version of OffsetFetch whose response names topics by id.

@@ -7,7 +7,8 @@ use std::collections::VecDeque;
 use klar_base::ids::{BrokerId, PartitionIndex};
 use klar_client::{ClientError, PartitionPlacement, PlacementRequest};
 use klar_inspect::amounts::pluralize;
-use klar_inspect::{Failure, NamedPartition, SHARE_STATE_TOPIC};
+use klar_inspect::{Failure, NamedPartition};
+use klar_state::metadata::decide::is_internal;
 use klar_wire::ErrorCode;
 
 /// What a batch does after a response.
@@ -54,7 +55,7 @@ impl PartitionBatch {
         let all = partitions.into_iter();
         let imbalanced = all.filter(|one| one.leader != one.replicas.first().copied());
         let election = |one: PartitionPlacement| PartitionRequest {
-            is_internal: is_internal_topic(&one.topic),
+            is_internal: is_internal(&one.topic),
             partition: (one.topic.clone(), one.partition),
             request: PlacementRequest::Elect {
                 topic: one.topic,
@@ -158,11 +159,4 @@ impl BatchQueue {
             _ => format!("{elected} {skipped}"),
         }
     }
-}
-
-fn is_internal_topic(name: &str) -> bool {
-    matches!(
-        name,
-        "__consumer_offsets" | "__transaction_state" | SHARE_STATE_TOPIC
-    )
 }

@@ -1,7 +1,7 @@
 //! The topics that a search of all topics has yet to read, and those that it could not read.
 
 use klar_inspect::amounts::pluralize;
-use klar_inspect::{ClusterSnapshot, Failure, SCHEMAS_TOPIC, TopicSnapshot};
+use klar_inspect::{ClusterSnapshot, Failure, SCHEMAS_TOPIC};
 
 /// Topics are read one after the other, which keeps the load on a remote cluster low.
 #[derive(Default)]
@@ -22,7 +22,7 @@ impl TopicQueue {
             .iter()
             .filter(|topic| !topic.internal && topic.name != SCHEMAS_TOPIC);
         let mut queued: Vec<_> = topics
-            .map(|topic| (topic.name.clone(), offset_count(topic)))
+            .map(|topic| (topic.name.clone(), topic.offset_count()))
             .collect();
         // Topics that seem empty come last. They are still read, because a remote cluster's sizes may be unknown.
         queued.sort_by_key(|(_, records)| std::cmp::Reverse((*records == 0, *records)));
@@ -60,14 +60,4 @@ impl TopicQueue {
             ..first.clone()
         })
     }
-}
-
-fn offset_count(topic: &TopicSnapshot) -> u64 {
-    let counts = topic
-        .partitions
-        .iter()
-        .map(|partition| partition.log_end - partition.log_start);
-    counts
-        .map(|count| u64::try_from(count).unwrap_or(0))
-        .fold(0, u64::saturating_add)
 }

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use klar_base::ids::{ProducerEpoch, ProducerId};
 use klar_inspect::amounts::{count, pluralize};
 use klar_inspect::{CopyForecast, CopyTopic, Failure, SCHEMAS_TOPIC, TopicForecast};
+use klar_state::metadata::decide::is_internal;
 use ring::rand::{SecureRandom as _, SystemRandom};
 
 use super::journal::{CopyJournal, JournalFile, JournalPartition, JournalTopic, read_journals};
@@ -13,12 +14,6 @@ use crate::transfers::reading::span_length;
 
 /// The maximum number of partitions in one copy, because the whole journal is rewritten for every round of batches.
 const MAX_PARTITIONS: usize = 10_000;
-/// Brokers create these when they first need them, so a target may not have them yet.
-const INTERNAL_TOPICS: [&str; 3] = [
-    "__consumer_offsets",
-    "__transaction_state",
-    "__share_group_state",
-];
 
 pub async fn plan(
     job: &mut CopyJob<'_>,
@@ -163,7 +158,8 @@ async fn plan_topic(
     };
     let target = job.target.topic(&names.to).await?;
     if source.is_internal
-        || INTERNAL_TOPICS.contains(&names.to.as_str())
+        // Brokers create theirs when they first need them, so a target may not have them yet.
+        || is_internal(&names.to)
         || target.as_ref().is_some_and(|topic| topic.is_internal)
     {
         obstacles.push(format!("{names}: internal topics cannot be copied."));

@@ -1,7 +1,7 @@
 //! The requests that each registry command makes.
 
 use std::collections::BTreeSet;
-use std::io::{self, Read as _};
+use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -88,15 +88,7 @@ pub async fn find(
 
 /// Reads a regular file that is no larger than a schema may be.
 pub fn read_schema_file(path: &Path) -> io::Result<Vec<u8>> {
-    let mut bytes = Vec::new();
-    let mut file = klar_system::open_regular(path)?.take(MAX_SCHEMA_BYTES as u64 + 1);
-    if file.read_to_end(&mut bytes)? > MAX_SCHEMA_BYTES {
-        return Err(io::Error::other(format!(
-            "it is larger than {} KiB",
-            MAX_SCHEMA_BYTES / 1024
-        )));
-    }
-    Ok(bytes)
+    klar_system::read_regular(path, MAX_SCHEMA_BYTES)
 }
 
 /// Runs a command that changes the registry. Returns its result and the subject that it has changed.

@@ -3,7 +3,6 @@
 use egui::{ScrollArea, Ui};
 use klar_inspect::{ListenerSnapshot, one_line};
 
-use crate::query::security::is_authenticated;
 use crate::state::DialogKind;
 use crate::theme::space;
 use crate::view_context::ViewContext;
@@ -20,7 +19,7 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
         for listener in listeners {
             widgets::card(ui, |ui| draw_listener(ui, view, listener));
         }
-        if view.has_snippets() && !listeners.iter().any(is_authenticated) {
+        if view.has_snippets() && !listeners.iter().any(|one| one.security.authenticates()) {
             widgets::paragraph(ui, "`klar --secure` adds a listener with TLS and a login.");
         }
     });
@@ -57,7 +56,7 @@ fn draw_listener(ui: &mut Ui, view: &mut ViewContext<'_>, listener: &ListenerSna
         if needs.protocol.has_sasl() {
             facts.text("SASL", &needs.mechanisms.join(", "));
         }
-        if !is_authenticated(listener) {
+        if !listener.security.authenticates() {
             facts.text("Principal", "User:ANONYMOUS, without a login");
         }
         if let Some(files) = &needs.client_files {

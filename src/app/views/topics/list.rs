@@ -13,7 +13,7 @@ use klar_inspect::TopicSnapshot;
 use crate::actions::transfers::can_import;
 use crate::format;
 use crate::query::empty_state as reasons;
-use crate::query::record_count::{offset_count, record_count_text};
+use crate::query::record_count::record_count_text;
 use crate::query::replicas::{PartitionProblems, health_summary};
 use crate::query::reported;
 use crate::state::{DialogKind, SelectedItem};
@@ -155,7 +155,7 @@ fn sort_rows(
             let topic = &topics[row.index];
             let key = match sort {
                 1 => topic.partitions.len() as f64,
-                2 => offset_count(topic) as f64,
+                2 => topic.offset_count() as f64,
                 3 => rate(topic).0,
                 4 => rate(topic).1,
                 5 => topic_totals(topic).bytes as f64,
