@@ -276,49 +276,6 @@ pub fn milliseconds(us: u64) -> String {
     }
 }
 
-/// Bytes as text if they are UTF-8 without control characters, else as `0x` and hex digits, cut after
-/// `limit` characters with `…`.
-pub fn text_or_hex(bytes: &[u8], limit: usize) -> String {
-    let valid = match std::str::from_utf8(bytes) {
-        Ok(text) => Some(text),
-        // A preview may end inside a character.
-        Err(error) if error.error_len().is_none() && error.valid_up_to() > 0 => {
-            std::str::from_utf8(&bytes[..error.valid_up_to()]).ok()
-        }
-        Err(_) => None,
-    };
-    let readable = valid.filter(|text| {
-        !text
-            .chars()
-            .take(limit)
-            .any(|c| c.is_control() && !matches!(c, '\n' | '\r' | '\t'))
-    });
-    match readable {
-        Some(text) => {
-            let mut cut: String = text
-                .chars()
-                .take(limit)
-                .map(|c| if c.is_control() { ' ' } else { c })
-                .collect();
-            if text.chars().nth(limit).is_some() {
-                cut.push('…');
-            }
-            cut
-        }
-        None => {
-            let shown = bytes.len().min(limit.saturating_sub(2) / 2);
-            let mut hex = String::from("0x");
-            for byte in &bytes[..shown] {
-                hex.push_str(&format!("{byte:02x}"));
-            }
-            if shown < bytes.len() {
-                hex.push('…');
-            }
-            hex
-        }
-    }
-}
-
 /// A human-readable form of a duration or size config value, if that differs from the plain number.
 pub fn humanized_config_value(name: &str, value: &str) -> Option<String> {
     let number: u64 = value.parse().ok()?;
@@ -423,16 +380,5 @@ mod tests {
         assert_eq!(rate(0.4), "0.4/s");
         assert_eq!(rate(9.96), "10/s");
         assert_eq!(rate(12_400.0), "12,400/s");
-    }
-
-    #[test]
-    fn bytes_that_are_not_text_become_hex() {
-        assert_eq!(text_or_hex(b"bike-17", 20), "bike-17");
-        assert_eq!(text_or_hex("äöü".as_bytes(), 2), "äö…");
-        assert_eq!(text_or_hex(&[0, 1, 0xff], 20), "0x0001ff");
-        assert_eq!(text_or_hex(&[0xff; 100], 10), "0xffffffff…");
-        // A character cut in two by the preview's limit is left out, not shown as hex.
-        assert_eq!(text_or_hex(&[b'a', 0xc3], 10), "a");
-        assert_eq!(text_or_hex(b"", 10), "");
     }
 }

@@ -101,17 +101,6 @@ impl LinkTable {
         }
     }
 
-    /// Changes both directions.
-    pub fn change_both(
-        &mut self,
-        a: LinkEndpoint,
-        b: LinkEndpoint,
-        change: impl Fn(&mut LinkFaults),
-    ) {
-        self.change(a, b, &change);
-        self.change(b, a, &change);
-    }
-
     /// Makes every link perfect again.
     pub fn heal(&mut self) {
         self.faulty.clear();
@@ -148,9 +137,10 @@ mod tests {
             links.link(B, A).delivery((0, 0)),
             DeliveryOutcome::Arrives { after_us: 0 }
         );
-        links.change_both(A, B, |link| link.cut = false);
+        links.change(A, B, |link| link.cut = false);
         assert_eq!(links.faulty().count(), 0, "perfect wires are not kept");
-        links.change_both(A, LinkEndpoint::Clients, |link| link.delay_us = 7);
+        links.change(A, LinkEndpoint::Clients, |link| link.delay_us = 7);
+        links.change(LinkEndpoint::Clients, A, |link| link.delay_us = 7);
         assert_eq!(links.faulty().count(), 2);
         links.heal();
         assert_eq!(links, LinkTable::default());

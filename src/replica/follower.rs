@@ -99,8 +99,6 @@ pub struct PartitionFollower {
     /// The last value from the leader; −1 before its first response.
     leader_high_watermark: Offset,
     leader_log_start: Offset,
-    /// When the leader last responded without an error.
-    last_success: Option<Time>,
     failures: u32,
     retry_at: Option<Time>,
     error: Option<FollowerError>,
@@ -120,7 +118,6 @@ impl PartitionFollower {
             high_watermark: high_watermark.min(log.end),
             leader_high_watermark: Offset::NONE,
             leader_log_start: Offset::NONE,
-            last_success: None,
             failures: 0,
             retry_at: None,
             error: None,
@@ -175,7 +172,6 @@ impl PartitionFollower {
         {
             return self.fail(now, FollowerError::InvalidRecords(invalid.to_string()));
         }
-        self.last_success = Some(now);
         self.failures = 0;
         self.retry_at = None;
         self.error = None;
@@ -215,11 +211,6 @@ impl PartitionFollower {
     /// The end of this log's committed records, as far as the follower knows.
     pub fn high_watermark(&self) -> Offset {
         self.high_watermark
-    }
-
-    /// When the leader last responded without an error.
-    pub fn last_success(&self) -> Option<Time> {
-        self.last_success
     }
 
     /// Why the follower is backing off, if it is.

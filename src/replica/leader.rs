@@ -357,11 +357,6 @@ impl PartitionLeader {
         self.log_end
     }
 
-    /// The log end when this broker became leader.
-    pub fn epoch_start(&self) -> Offset {
-        self.epoch_start
-    }
-
     /// The ISR as last confirmed by the controller, this broker first.
     pub fn isr(&self) -> impl Iterator<Item = BrokerId> {
         let followers = self.followers.iter().filter(|f| f.in_isr);

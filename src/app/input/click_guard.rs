@@ -2,8 +2,7 @@
 //!
 //! A press at the position of the last click counts only if the same widget is still there, so a double click on *Kill*
 //! never reaches the *Restart* that replaced it ([`ClickGuard`]). During that second, a widget above others keeps its
-//! height ([`with_stable_height`]), and so does a bottom panel ([`stable_bottom_height`]). A double click sends its
-//! command only once ([`DuplicateCommandFilter`]).
+//! height ([`with_stable_height`]). A double click sends its command only once ([`DuplicateCommandFilter`]).
 
 use std::collections::HashMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -174,22 +173,6 @@ pub fn with_stable_height(ui: &mut Ui, name: &str, content: impl FnOnce(&mut Ui)
     }
     ui.add_space(height);
     ui.data_mut(|data| data.insert_temp(id, LastFrameHeight { height, frame }));
-}
-
-/// The height to give a bottom panel. It does not change within a second of a click, so that nothing above it moves.
-pub fn stable_bottom_height(ctx: &Context, name: &'static str, wanted: f32) -> f32 {
-    let id = Id::unique(("steady room", name));
-    let frame = ctx.cumulative_pass_nr();
-    let remaining_s = remaining_guard_s(ctx);
-    let before = ctx.data(|data| data.get_temp::<LastFrameHeight>(id));
-    let before = before.filter(|below| below.frame + 1 >= frame && remaining_s > 0.0);
-    let height = before.map_or(wanted, |below| below.height);
-    if wanted != height {
-        let rest = std::time::Duration::from_secs_f64(remaining_s);
-        ctx.request_repaint_after(rest);
-    }
-    ctx.data_mut(|data| data.insert_temp(id, LastFrameHeight { height, frame }));
-    height
 }
 
 /// Repeats this frame's layout if a panel's footer changed its height; otherwise its buttons would be misplaced for one

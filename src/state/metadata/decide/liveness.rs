@@ -222,11 +222,6 @@ impl BrokerSessions {
         self.brokers.get(&broker)?.last_contact
     }
 
-    /// The last metadata record that a broker reported as applied; [`Offset::NONE`] before its first heartbeat.
-    pub fn metadata_offset(&self, broker: BrokerId) -> Option<Offset> {
-        Some(self.brokers.get(&broker)?.metadata_offset)
-    }
-
     /// Whether every live broker knows that this one is stopping. A controller that took over since asks for
     /// all it knows itself at the broker's next heartbeat.
     pub(super) fn shutdown_is_known(&self, image: &MetadataImage, stopping: BrokerId) -> bool {

@@ -75,14 +75,6 @@ pub struct DecisionContext<'a> {
     pub case_insensitive_fs: bool,
 }
 
-impl<'a> DecisionContext<'a> {
-    /// Brokers that are registered, unfenced and not stopping, in the order of their ids.
-    pub fn live_brokers(self) -> impl Iterator<Item = BrokerId> + 'a {
-        let live = self.image.brokers().filter(|broker| broker.is_live());
-        live.map(|broker| broker.id)
-    }
-}
-
 /// Why the controller rejects a request, with the message that Kafka's controller gives. `broker::api` maps it to an
 /// error code.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

@@ -46,7 +46,8 @@ fn a_broker_registers_fenced_and_is_unfenced_once_it_knows_of_its_registration()
     let decided = beat(&mut rig, &mut sessions, at(0), &caught_up);
     assert!(!decided.is_fenced && decided.is_caught_up);
     assert!(rig.image().is_live(id(1)));
-    assert_eq!(rig.context().live_brokers().collect::<Vec<_>>(), ids(&[1]));
+    let live = rig.image().brokers().filter(|broker| broker.is_live());
+    assert_eq!(live.map(|broker| broker.id).collect::<Vec<_>>(), ids(&[1]));
 }
 
 #[test]
