@@ -41,7 +41,7 @@ pub struct CheckContext<'a> {
 
 /// A dangerous point at which requests are held.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Breakpoint {
+pub enum RequestBreakpoint {
     /// Before the broker appends output.
     Write,
     /// After it has appended output, before the program knows.
@@ -109,7 +109,7 @@ pub struct ScenarioRun<'a> {
     began: Instant,
     last_progress: Duration,
     requests: Receiver<HeldRequest>,
-    breakpoint: Option<Breakpoint>,
+    breakpoint: Option<RequestBreakpoint>,
     /// The requests at the breakpoint, with their entries in the history.
     held: Vec<(HeldRequest, Range<usize>)>,
     seeded_groups: BTreeSet<String>,
@@ -264,7 +264,7 @@ impl<'a> ScenarioRun<'a> {
     }
 
     /// Holds every request that reaches this point from now on.
-    pub fn set_breakpoint(&mut self, breakpoint: Breakpoint) {
+    pub fn set_breakpoint(&mut self, breakpoint: RequestBreakpoint) {
         self.breakpoint = Some(breakpoint);
     }
 
@@ -388,14 +388,18 @@ impl<'a> ScenarioRun<'a> {
         let is_before = point == HoldPoint::Arrived;
         let is_after = !is_before && entry.outcome == RequestOutcome::Succeeded;
         match breakpoint {
-            Breakpoint::Write => is_before && entry.write().is_some() && has_sent_enough,
-            Breakpoint::WriteResponse => is_after && entry.write().is_some() && has_sent_enough,
-            Breakpoint::ReadResponse => matches!(entry.event, HistoryEvent::Read { .. }),
-            Breakpoint::Acquisition => entry.delivery_count().is_some(),
-            Breakpoint::Offsets => is_before && entry.commit().is_some() && has_committed_enough,
-            Breakpoint::Commit => is_before && is_commit && has_committed_enough,
-            Breakpoint::CommitResponse => is_after && is_commit && has_committed_enough,
-            Breakpoint::TransactionCommit => {
+            RequestBreakpoint::Write => is_before && entry.write().is_some() && has_sent_enough,
+            RequestBreakpoint::WriteResponse => {
+                is_after && entry.write().is_some() && has_sent_enough
+            }
+            RequestBreakpoint::ReadResponse => matches!(entry.event, HistoryEvent::Read { .. }),
+            RequestBreakpoint::Acquisition => entry.delivery_count().is_some(),
+            RequestBreakpoint::Offsets => {
+                is_before && entry.commit().is_some() && has_committed_enough
+            }
+            RequestBreakpoint::Commit => is_before && is_commit && has_committed_enough,
+            RequestBreakpoint::CommitResponse => is_after && is_commit && has_committed_enough,
+            RequestBreakpoint::TransactionCommit => {
                 is_before && entry.is_transaction_commit() && has_sent_enough
             }
         }

@@ -11,7 +11,7 @@ use crate::baseline::BaselineRun;
 use crate::ending::{EndDetector, RunEnding};
 use crate::history::{ACKS_ALL, HistoryEntry, HistoryEvent, RequestOutcome};
 use crate::plan::CheckError;
-use crate::run::{Breakpoint, ScenarioRun};
+use crate::run::{RequestBreakpoint, ScenarioRun};
 use crate::supervisor::{crash_program, evict_members, is_input_committed};
 
 /// How long the faults last that repeat.
@@ -256,7 +256,7 @@ impl ScenarioScript<'_, '_> {
     }
 
     /// Waits until a request is held at this point. Returns its broker and its index in the history.
-    fn hold(&mut self, breakpoint: Breakpoint) -> Result<(BrokerId, usize), ScriptStop> {
+    fn hold(&mut self, breakpoint: RequestBreakpoint) -> Result<(BrokerId, usize), ScriptStop> {
         self.run.set_breakpoint(breakpoint);
         self.wait_for(|run| {
             let (request, index) = run.first_held()?;
@@ -314,12 +314,12 @@ impl ScenarioScript<'_, '_> {
 }
 
 fn lose_response(script: &mut ScenarioScript<'_, '_>) -> Result<(), ScriptStop> {
-    script.hold(Breakpoint::Write)?;
+    script.hold(RequestBreakpoint::Write)?;
     script.release_into(script.on_output(InjectionRule::drop_response().times(1)))
 }
 
 fn kill_leader(script: &mut ScenarioScript<'_, '_>) -> Result<(), ScriptStop> {
-    let (leader, index) = script.hold(Breakpoint::Write)?;
+    let (leader, index) = script.hold(RequestBreakpoint::Write)?;
     let run = &mut *script.run;
     run.command(Command::FreezeReplication)?;
     run.release();
@@ -345,13 +345,13 @@ fn awaits_followers(entry: &HistoryEntry, snapshot: &ClusterSnapshot) -> bool {
 }
 
 fn fail_writes(script: &mut ScenarioScript<'_, '_>) -> Result<(), ScriptStop> {
-    script.hold(Breakpoint::Write)?;
+    script.hold(RequestBreakpoint::Write)?;
     let rule = InjectionRule::error(RETRIABLE_ERROR).lasting(FAULT_DURATION);
     script.release_into(script.on_output(rule))
 }
 
 fn fail_one_write(script: &mut ScenarioScript<'_, '_>) -> Result<(), ScriptStop> {
-    let (leader, _) = script.hold(Breakpoint::Write)?;
+    let (leader, _) = script.hold(RequestBreakpoint::Write)?;
     script.run.step_until(REACTION_TIME, |_| false)?;
     let rule = InjectionRule::error(RETRIABLE_ERROR).broker(leader.0);
     script.release_into(script.on_output(rule.times(1)))
@@ -360,16 +360,16 @@ fn fail_one_write(script: &mut ScenarioScript<'_, '_>) -> Result<(), ScriptStop>
 fn kill_coordinator(script: &mut ScenarioScript<'_, '_>) -> Result<(), ScriptStop> {
     let (broker, index) =
         script.hold(if script.has(|baseline| baseline.committed_records > 0) {
-            Breakpoint::Commit
+            RequestBreakpoint::Commit
         } else {
-            Breakpoint::TransactionCommit
+            RequestBreakpoint::TransactionCommit
         })?;
     // An acknowledgement goes to the partition's leader, which stores it with the share coordinator.
     script.fail_over(shares::share_coordinator(script.run, index).unwrap_or(broker))
 }
 
 fn rebalance(script: &mut ScenarioScript<'_, '_>) -> Result<(), ScriptStop> {
-    script.hold(Breakpoint::Offsets)?;
+    script.hold(RequestBreakpoint::Offsets)?;
     let run = &mut *script.run;
     run.log_step("Removed the program from its group.", true);
     run.tracker
@@ -381,7 +381,7 @@ fn rebalance(script: &mut ScenarioScript<'_, '_>) -> Result<(), ScriptStop> {
 }
 
 fn crash_before_output(script: &mut ScenarioScript<'_, '_>) -> Result<(), ScriptStop> {
-    script.hold(Breakpoint::Write)?;
+    script.hold(RequestBreakpoint::Write)?;
     let is_long = script.has(|baseline| baseline.may_commit_on_timer);
     let limit = if is_long { LONG_HOLD } else { SHORT_HOLD };
     script.run.step_until(limit, is_input_committed)?;
@@ -390,20 +390,20 @@ fn crash_before_output(script: &mut ScenarioScript<'_, '_>) -> Result<(), Script
 
 fn crash_before_commit(script: &mut ScenarioScript<'_, '_>) -> Result<(), ScriptStop> {
     script.hold(if script.has(|baseline| baseline.committed_records > 0) {
-        Breakpoint::Commit
+        RequestBreakpoint::Commit
     } else {
-        Breakpoint::WriteResponse
+        RequestBreakpoint::WriteResponse
     })?;
     Ok(crash_program(script.run)?)
 }
 
 fn crash_after_commit(script: &mut ScenarioScript<'_, '_>) -> Result<(), ScriptStop> {
-    script.hold(Breakpoint::CommitResponse)?;
+    script.hold(RequestBreakpoint::CommitResponse)?;
     Ok(crash_program(script.run)?)
 }
 
 fn hide_transaction_outcome(script: &mut ScenarioScript<'_, '_>) -> Result<(), ScriptStop> {
-    script.hold(Breakpoint::TransactionCommit)?;
+    script.hold(RequestBreakpoint::TransactionCommit)?;
     script.release_into(
         InjectionRule::drop_response()
             .api("EndTxn")
@@ -413,11 +413,11 @@ fn hide_transaction_outcome(script: &mut ScenarioScript<'_, '_>) -> Result<(), S
 
 fn restart_cluster(script: &mut ScenarioScript<'_, '_>) -> Result<(), ScriptStop> {
     script.hold(if script.has(|baseline| baseline.sent_records > 0) {
-        Breakpoint::Write
+        RequestBreakpoint::Write
     } else if script.has(|baseline| baseline.committed_records > 0) {
-        Breakpoint::Commit
+        RequestBreakpoint::Commit
     } else {
-        Breakpoint::ReadResponse
+        RequestBreakpoint::ReadResponse
     })?;
     let brokers: Vec<BrokerId> = script
         .run

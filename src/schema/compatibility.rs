@@ -3,7 +3,7 @@
 use klar_inspect::CompatibilityLevel;
 
 use crate::limits::MAX_REASONS;
-use crate::reasons::{Incompatibility, NewSchema, ReasonList};
+use crate::reasons::{NewSchema, ReasonList, SchemaIncompatibility};
 use crate::{ParsedSchema, SchemaModel, avro, json, protobuf};
 
 /// A schema with what messages call it, such as `version 2` or `the new schema`.
@@ -25,7 +25,7 @@ pub enum CompatibilityPolicy {
 pub fn check_reader(
     reader: LabelledSchema<'_>,
     writer: LabelledSchema<'_>,
-) -> Vec<Incompatibility> {
+) -> Vec<SchemaIncompatibility> {
     compare(
         reader,
         writer,
@@ -40,7 +40,7 @@ pub fn check_compatibility(
     level: CompatibilityLevel,
     new: LabelledSchema<'_>,
     earlier: &[LabelledSchema<'_>],
-) -> Vec<Incompatibility> {
+) -> Vec<SchemaIncompatibility> {
     check_with_policy(level, CompatibilityPolicy::Strict, new, earlier)
 }
 
@@ -50,7 +50,7 @@ pub fn check_with_policy(
     policy: CompatibilityPolicy,
     new: LabelledSchema<'_>,
     earlier: &[LabelledSchema<'_>],
-) -> Vec<Incompatibility> {
+) -> Vec<SchemaIncompatibility> {
     let versions = if level.is_transitive() {
         earlier.len()
     } else {
@@ -77,7 +77,7 @@ fn compare(
     writer: LabelledSchema<'_>,
     new: NewSchema,
     policy: CompatibilityPolicy,
-) -> Vec<Incompatibility> {
+) -> Vec<SchemaIncompatibility> {
     let mut reasons = ReasonList::new(reader.label, writer.label, new);
     match (reader.schema.model(), writer.schema.model()) {
         (SchemaModel::Avro(reader), SchemaModel::Avro(writer)) => {

@@ -27,7 +27,7 @@ pub use json::{JsonSchema, JsonViolation};
 pub use limits::MAX_REASONS;
 use limits::{MAX_BUNDLE_BYTES, MAX_MESSAGE_CHARS, MAX_NAME_BYTES};
 pub use protobuf::{decode_text, load_proto_file};
-pub use reasons::Incompatibility;
+pub use reasons::SchemaIncompatibility;
 
 /// Why a schema is invalid.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

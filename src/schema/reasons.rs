@@ -5,7 +5,7 @@ use crate::shortened;
 
 /// One reason why a consumer with one schema cannot read records written with another.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Incompatibility {
+pub struct SchemaIncompatibility {
     /// The field, such as `customer.city`; empty for the whole schema.
     pub field: String,
     /// A sentence that names both schemas by their labels.
@@ -26,7 +26,7 @@ pub struct ReasonList<'a> {
     pub reader: &'a str,
     pub writer: &'a str,
     new: NewSchema,
-    found: Vec<Incompatibility>,
+    found: Vec<SchemaIncompatibility>,
     steps: usize,
 }
 
@@ -53,7 +53,7 @@ impl<'a> ReasonList<'a> {
         if let Some(first) = reason.get_mut(..1) {
             first.make_ascii_uppercase();
         }
-        let found = Incompatibility {
+        let found = SchemaIncompatibility {
             field: field.to_owned(),
             reason: shortened(&reason, MAX_MESSAGE_CHARS),
             remedy: shortened(remedy, MAX_MESSAGE_CHARS),
@@ -70,7 +70,7 @@ impl<'a> ReasonList<'a> {
     }
 
     /// A comparison that was cut short counts as incompatible, because nothing has shown that it is safe.
-    pub fn finish(mut self) -> Vec<Incompatibility> {
+    pub fn finish(mut self) -> Vec<SchemaIncompatibility> {
         if self.steps > MAX_COMPARISON_STEPS {
             let reason = format!(
                 "{} and {} are too complex to compare.",

@@ -11,7 +11,7 @@ use super::record_fields::{self, InspectedRecord};
 use super::{header, record_writer};
 use crate::query::key_colours::key_of;
 use crate::query::record_fields::{clipboard_text, is_stored_as_text};
-use crate::query::share_groups::SharedRecord;
+use crate::query::share_groups::ShareGroupRecord;
 use crate::query::source_profile::SourceProfile;
 use crate::theme::{self, ColorTheme, size, space};
 use crate::view_context::ViewContext;
@@ -138,7 +138,7 @@ fn draw_consumer_groups(ui: &mut Ui, view: &mut ViewContext<'_>, record: &Record
     let share_groups = snapshot.share_groups.iter().filter_map(|group| {
         let state = group.partition(&record.topic, record.partition)?;
         let start = state.start_offset?;
-        let text = match SharedRecord::at(Some(state), record.offset).phase {
+        let text = match ShareGroupRecord::at(Some(state), record.offset).phase {
             _ if !SourceProfile::of(snapshot).knows_share_locks => {
                 format!("has its start offset at {}", format::signed(start.0))
             }

@@ -9,7 +9,7 @@ use klar_inspect::{
     CompatibilityLevel, RegistrySnapshot, SchemaSource, SubjectVersion, one_line, plain_text,
 };
 use klar_schema::{
-    CompatibilityPolicy, Incompatibility, LabelledSchema, ParsedSchema, check_reader,
+    CompatibilityPolicy, LabelledSchema, ParsedSchema, SchemaIncompatibility, check_reader,
     check_with_policy, pretty_text,
 };
 use similar::{ChangeTag, TextDiff};
@@ -47,7 +47,7 @@ pub struct SchemaLine {
 pub struct CompatibilityVerdict {
     pub is_good: bool,
     pub sentence: String,
-    pub problems: Vec<Incompatibility>,
+    pub problems: Vec<SchemaIncompatibility>,
 }
 
 impl CompatibilityVerdict {
@@ -58,7 +58,7 @@ impl CompatibilityVerdict {
         }
     }
 
-    pub fn bad(sentence: String, problems: Vec<Incompatibility>) -> CompatibilityVerdict {
+    pub fn bad(sentence: String, problems: Vec<SchemaIncompatibility>) -> CompatibilityVerdict {
         CompatibilityVerdict {
             is_good: false,
             sentence,

@@ -11,7 +11,7 @@ use klar_state::share_state::SharePartitionKey;
 
 use super::{ScenarioScript, ScriptStop};
 use crate::history::HistoryEvent;
-use crate::run::{Breakpoint, ScenarioRun};
+use crate::run::{RequestBreakpoint, ScenarioRun};
 use crate::supervisor::share_partition;
 
 const LOCK_SETTING: &str = "share.record.lock.duration.ms";
@@ -37,7 +37,7 @@ pub(super) fn expire_locks(script: &mut ScenarioScript<'_, '_>) -> Result<(), Sc
     for group in groups {
         set_lock_duration(script.run, group, Some(SHORT_LOCK_MS.to_owned()));
     }
-    let (_, index) = script.hold(Breakpoint::Acquisition)?;
+    let (_, index) = script.hold(RequestBreakpoint::Acquisition)?;
     // One stale offset fails all acknowledgements of its partition, so the run may have to wait for a later lock, too.
     let later =
         baseline.map(|one| (one.share_work_duration * LATER_LOCK_FACTOR).max(MIN_LATER_LOCK));
@@ -83,7 +83,7 @@ fn set_lock_duration(run: &ScenarioRun<'_>, group: &str, duration_ms: Option<Str
 }
 
 pub(super) fn fail_acknowledgement(script: &mut ScenarioScript<'_, '_>) -> Result<(), ScriptStop> {
-    script.hold(Breakpoint::Commit)?;
+    script.hold(RequestBreakpoint::Commit)?;
     let run = &mut *script.run;
     run.log_step("Closed the connection of an acknowledgement.", true);
     run.discard_held();
@@ -93,7 +93,7 @@ pub(super) fn fail_acknowledgement(script: &mut ScenarioScript<'_, '_>) -> Resul
 pub(super) fn lose_acknowledgement_response(
     script: &mut ScenarioScript<'_, '_>,
 ) -> Result<(), ScriptStop> {
-    let (leader, index) = script.hold(Breakpoint::Commit)?;
+    let (leader, index) = script.hold(RequestBreakpoint::Commit)?;
     let mut rule = InjectionRule::drop_response().broker(leader.0).times(1);
     if let Some(sent) = script.run.tracker.history.entries[index].acknowledgement() {
         rule = rule
@@ -105,7 +105,7 @@ pub(super) fn lose_acknowledgement_response(
 }
 
 pub(super) fn kill_input_leader(script: &mut ScenarioScript<'_, '_>) -> Result<(), ScriptStop> {
-    let (leader, _) = script.hold(Breakpoint::Commit)?;
+    let (leader, _) = script.hold(RequestBreakpoint::Commit)?;
     script.fail_over(leader)
 }
 

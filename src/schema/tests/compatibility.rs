@@ -3,7 +3,7 @@
 use klar_inspect::SchemaType::{Avro, Json, Protobuf};
 use klar_inspect::{CompatibilityLevel, SchemaType};
 use klar_schema::{
-    Incompatibility, LabelledSchema, ParsedSchema, check_compatibility, check_reader,
+    LabelledSchema, ParsedSchema, SchemaIncompatibility, check_compatibility, check_reader,
 };
 use serde_json::{Value, json};
 
@@ -14,7 +14,7 @@ pub fn check(
     level: CompatibilityLevel,
     old: &ParsedSchema,
     new: &ParsedSchema,
-) -> Vec<Incompatibility> {
+) -> Vec<SchemaIncompatibility> {
     let labelled = |label, schema| LabelledSchema { label, schema };
     check_compatibility(
         level,
@@ -47,7 +47,7 @@ fn every_pair_has_its_verdict() {
             if reasons.is_empty() != ["FULL", level.name()].contains(&words[1]) {
                 wrong.push(format!("{} under {}: {reasons:?}", lines[0], level.name()));
             }
-            for Incompatibility { reason, remedy, .. } in reasons {
+            for SchemaIncompatibility { reason, remedy, .. } in reasons {
                 let lower = reason.to_lowercase();
                 assert!(
                     lower.contains("version 1") && lower.contains("the new schema"),

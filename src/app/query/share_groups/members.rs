@@ -11,7 +11,7 @@ use klar_inspect::{
     ShareDeliveryCounts, ShareGroupSnapshot, ShareMemberSnapshot, SharePartitionSnapshot,
 };
 
-use super::records::{RecordLock, RecordPhase, SharedRecord};
+use super::records::{RecordLock, RecordPhase, ShareGroupRecord};
 use crate::format;
 use crate::query::groups::distinct_member_names;
 
@@ -29,7 +29,7 @@ pub struct ShareMemberRow<'a> {
     pub own: Option<&'a ShareConsumerSnapshot>,
     pub locked_count: u64,
     /// Of the records that it holds, the one whose lock expires first.
-    pub oldest: Option<(&'a SharePartitionSnapshot, SharedRecord<'a>)>,
+    pub oldest: Option<(&'a SharePartitionSnapshot, ShareGroupRecord<'a>)>,
     pub counts: ShareDeliveryCounts,
     pub last_active: Option<Time>,
 }
@@ -172,7 +172,7 @@ fn add_activity<'a>(
         row.locked_count = row.locked_count.max(1);
         let oldest = row.oldest.and_then(|(_, record)| record.lock);
         if oldest.is_none_or(|oldest| lock.expires_at < oldest.expires_at) {
-            row.oldest = Some((state, SharedRecord::at(Some(state), range.first)));
+            row.oldest = Some((state, ShareGroupRecord::at(Some(state), range.first)));
         }
     }
 }
@@ -218,7 +218,7 @@ pub fn has_lost_its_locks(snapshot: &ClusterSnapshot, own: &ShareConsumerSnapsho
     let is_lost = |held: &HeldRecord| {
         let record = &held.record;
         let state = group.and_then(|group| group.partition(&record.topic, record.partition));
-        let now = SharedRecord::at(state.map(AsRef::as_ref), record.offset);
+        let now = ShareGroupRecord::at(state.map(AsRef::as_ref), record.offset);
         // A lower count means that the leader's snapshot is older than the delivery.
         let is_current =
             now.delivery_count >= held.delivery_count || now.phase == RecordPhase::BeforeStart;

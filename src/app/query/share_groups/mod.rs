@@ -17,7 +17,7 @@ pub use self::members::{
     BEHAVIOURS, MemberCondition, ShareMemberRow, behaviour_label, counts_text, has_lost_its_locks,
     other_members_text, share_members,
 };
-pub use self::records::{RecordLock, RecordPhase, SharedRecord, seconds_text};
+pub use self::records::{RecordLock, RecordPhase, ShareGroupRecord, seconds_text};
 pub use self::settings::{
     AUTO_OFFSET_RESET, DeadLetterProblem, config_values, dead_letter_problem, setting_choices,
 };
@@ -28,14 +28,14 @@ use crate::format;
 
 /// A partition that a group reads or has read.
 #[derive(Debug, Clone, Copy)]
-pub struct SharedPartition<'a> {
+pub struct ShareGroupPartition<'a> {
     pub topic: &'a str,
     pub index: PartitionIndex,
     /// `None` until the group has state in it.
     pub state: Option<&'a SharePartitionSnapshot>,
 }
 
-impl SharedPartition<'_> {
+impl ShareGroupPartition<'_> {
     pub fn name(&self) -> String {
         format!("{}-{}", self.topic, self.index)
     }
@@ -60,7 +60,7 @@ pub fn shared_topics(group: &ShareGroupSnapshot) -> BTreeSet<&str> {
 pub fn shared_partitions<'a>(
     snapshot: &ClusterSnapshot,
     group: &'a ShareGroupSnapshot,
-) -> Vec<SharedPartition<'a>> {
+) -> Vec<ShareGroupPartition<'a>> {
     let mut states = BTreeMap::new();
     for topic in shared_topics(group) {
         let logs = snapshot.topic(topic).map_or(&[][..], |one| &one.partitions);
@@ -69,7 +69,7 @@ pub fn shared_partitions<'a>(
     for state in &group.partitions {
         states.insert((state.topic.as_str(), state.partition), Some(&**state));
     }
-    let partition = |((topic, index), state)| SharedPartition {
+    let partition = |((topic, index), state)| ShareGroupPartition {
         topic,
         index,
         state,
@@ -110,7 +110,7 @@ pub fn share_subtitle(snapshot: &ClusterSnapshot, group: &ShareGroupSnapshot) ->
 pub fn skipped_records(
     snapshot: &ClusterSnapshot,
     group: &ShareGroupSnapshot,
-    partitions: &[SharedPartition<'_>],
+    partitions: &[ShareGroupPartition<'_>],
 ) -> Option<EmptyState> {
     let starts_at_end = group.settings.as_ref()?.auto_offset_reset == "latest";
     let has_delivered = |state: &Arc<SharePartitionSnapshot>| {

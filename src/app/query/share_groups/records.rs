@@ -113,7 +113,7 @@ pub fn seconds_text(seconds: u64) -> String {
 
 /// One record as a share group sees it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct SharedRecord<'a> {
+pub struct ShareGroupRecord<'a> {
     pub offset: Offset,
     pub phase: RecordPhase,
     /// 0 if it was never delivered, or if the count is no longer known.
@@ -121,9 +121,9 @@ pub struct SharedRecord<'a> {
     pub lock: Option<RecordLock<'a>>,
 }
 
-impl<'a> SharedRecord<'a> {
-    pub fn at(state: Option<&'a SharePartitionSnapshot>, offset: Offset) -> SharedRecord<'a> {
-        let record = |phase, delivery_count| SharedRecord {
+impl<'a> ShareGroupRecord<'a> {
+    pub fn at(state: Option<&'a SharePartitionSnapshot>, offset: Offset) -> ShareGroupRecord<'a> {
+        let record = |phase, delivery_count| ShareGroupRecord {
             offset,
             phase,
             delivery_count,
@@ -141,7 +141,7 @@ impl<'a> SharedRecord<'a> {
                 ShareRecordState::Archiving { .. } => RecordPhase::Archiving,
                 ShareRecordState::Archived { cause } => RecordPhase::Archived(cause),
             };
-            return SharedRecord {
+            return ShareGroupRecord {
                 lock: RecordLock::of(&range.state),
                 ..record(phase, range.delivery_count)
             };

@@ -12,7 +12,7 @@ use super::{
 use crate::format;
 use crate::query::consumers::state_label;
 use crate::query::share_groups::{
-    MemberCondition, ShareMemberRow, SharedRecord, counts_text, seconds_text,
+    MemberCondition, ShareGroupRecord, ShareMemberRow, counts_text, seconds_text,
 };
 use crate::theme::{self, radius, share, space};
 use crate::widgets::fewer_phrases;
@@ -174,7 +174,7 @@ pub(super) fn card_inside(card: Rect) -> Rect {
 }
 
 /// A record's label, or its offset while the label is unknown.
-fn record_name(frame: &DiagramFrame<'_>, record: &SharedRecord<'_>) -> String {
+fn record_name(frame: &DiagramFrame<'_>, record: &ShareGroupRecord<'_>) -> String {
     match frame.diagram.card(record.offset).key {
         label if label.is_empty() => format!("offset {}", format::signed(record.offset.0)),
         label => label,

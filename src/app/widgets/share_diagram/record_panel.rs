@@ -6,7 +6,7 @@ use klar_inspect::{ArchiveCause, PREVIEWED_CELLS, ShareReturnCause};
 
 use super::{DiagramFrame, ShareDiagramClick, paint_text, take_line};
 use crate::format;
-use crate::query::share_groups::{RecordLock, RecordPhase, SharedRecord};
+use crate::query::share_groups::{RecordLock, RecordPhase, ShareGroupRecord};
 use crate::theme::{self, ColorTheme, radius, share, size, space};
 use crate::widgets::record_card::CardStyle;
 
@@ -25,7 +25,7 @@ const REQUEST_STEP: i64 = 16;
 /// The records in view.
 pub(super) struct VisibleRecords<'a> {
     pub panel: Rect,
-    pub records: Vec<SharedRecord<'a>>,
+    pub records: Vec<ShareGroupRecord<'a>>,
     pub pitch: f32,
     first: Offset,
     columns: i64,
@@ -44,7 +44,7 @@ impl<'a> VisibleRecords<'a> {
         let first = frame.position.first_offset.unwrap_or(followed);
         let first = first.min(end + -columns).max(log_start);
         let offsets = first.0..end.0.min(first.0.saturating_add(columns));
-        let records = offsets.map(|offset| SharedRecord::at(frame.state, Offset(offset)));
+        let records = offsets.map(|offset| ShareGroupRecord::at(frame.state, Offset(offset)));
         VisibleRecords {
             panel,
             records: records.collect(),
@@ -192,7 +192,7 @@ fn draw_start_offset(ui: &Ui, frame: &mut DiagramFrame<'_>, row: &VisibleRecords
     }
 }
 
-fn draw_record(ui: &Ui, frame: &mut DiagramFrame<'_>, record: &SharedRecord<'_>, column: Rect) {
+fn draw_record(ui: &Ui, frame: &mut DiagramFrame<'_>, record: &ShareGroupRecord<'_>, column: Rect) {
     let (diagram, theme) = (frame.diagram, frame.theme);
     let wide = |line: Rect| line.expand2(vec2(share::RECORD_GAP / 2.0 - size::LINE, 0.0));
     let mut rest = column;
@@ -264,7 +264,7 @@ fn phase_look(phase: RecordPhase, theme: &ColorTheme) -> (Color32, CardStyle) {
 }
 
 /// A record in words: `offset 45: mail-45, acquired by worker 2, delivery 2, lock 4 s`.
-fn describe(frame: &DiagramFrame<'_>, record: &SharedRecord<'_>, label: &str) -> String {
+fn describe(frame: &DiagramFrame<'_>, record: &ShareGroupRecord<'_>, label: &str) -> String {
     let mut phrases = Vec::from_iter((!label.is_empty()).then(|| label.to_owned()));
     phrases.push(match record.lock {
         Some(lock) => format!("acquired by {}", frame.member_name(lock.member)),

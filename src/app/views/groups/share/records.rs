@@ -7,7 +7,8 @@ use super::tables::draw_no_partitions;
 use crate::format;
 use crate::query::reported::or_dash;
 use crate::query::share_groups::{
-    SharedPartition, dead_letter_problem, other_members_text, shared_partitions, skipped_records,
+    ShareGroupPartition, dead_letter_problem, other_members_text, shared_partitions,
+    skipped_records,
 };
 use crate::state::{SelectedItem, ShareGroupTab};
 use crate::theme::{ColorTheme, share, space};
@@ -40,12 +41,12 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, group: &ShareGroupSnapshot)
 fn chosen_partition<'a>(
     view: &mut ViewContext<'_>,
     group: &ShareGroupSnapshot,
-    partitions: &[SharedPartition<'a>],
-) -> Option<SharedPartition<'a>> {
+    partitions: &[ShareGroupPartition<'a>],
+) -> Option<ShareGroupPartition<'a>> {
     if let Some(nth) = position_of_chosen(view, group, partitions) {
         return Some(partitions[nth]);
     }
-    let activity = |one: &&SharedPartition<'_>| {
+    let activity = |one: &&ShareGroupPartition<'_>| {
         let log = view.snapshot.partition(one.topic, one.index);
         (
             one.state.is_some_and(|state| state.locked_count > 0),
@@ -61,7 +62,7 @@ fn chosen_partition<'a>(
 pub(super) fn position_of_chosen(
     view: &ViewContext<'_>,
     group: &ShareGroupSnapshot,
-    partitions: &[SharedPartition<'_>],
+    partitions: &[ShareGroupPartition<'_>],
 ) -> Option<usize> {
     let chosen = view.state.share.partition.as_ref();
     let (_, (topic, index)) = chosen.filter(|(name, _)| *name == group.group)?;
@@ -73,14 +74,14 @@ pub(super) fn position_of_chosen(
 pub(super) fn choose(
     view: &mut ViewContext<'_>,
     group: &ShareGroupSnapshot,
-    partition: SharedPartition<'_>,
+    partition: ShareGroupPartition<'_>,
 ) {
     let place = (partition.topic.to_owned(), partition.index);
     view.state.share.partition = Some((group.group.clone(), place));
 }
 
 /// A partition's progress: `start offset 42 · lag 6`.
-fn progress_text(snapshot: &ClusterSnapshot, partition: &SharedPartition<'_>) -> String {
+fn progress_text(snapshot: &ClusterSnapshot, partition: &ShareGroupPartition<'_>) -> String {
     match partition.start_offset() {
         Some(start) => {
             let lag = or_dash(partition.lag(snapshot).map(format::signed));
@@ -94,12 +95,12 @@ fn draw_choice(
     ui: &mut Ui,
     view: &mut ViewContext<'_>,
     group: &ShareGroupSnapshot,
-    partitions: &[SharedPartition<'_>],
-    chosen: SharedPartition<'_>,
+    partitions: &[ShareGroupPartition<'_>],
+    chosen: ShareGroupPartition<'_>,
 ) {
     let snapshot = view.snapshot;
     let is_chosen =
-        |one: &SharedPartition<'_>| (one.topic, one.index) == (chosen.topic, chosen.index);
+        |one: &ShareGroupPartition<'_>| (one.topic, one.index) == (chosen.topic, chosen.index);
     ui.horizontal_wrapped(|ui| {
         if partitions.len() <= MAX_PARTITION_CHIPS {
             for one in partitions {
@@ -133,7 +134,7 @@ fn draw_diagram(
     ui: &mut Ui,
     view: &mut ViewContext<'_>,
     group: &ShareGroupSnapshot,
-    chosen: SharedPartition<'_>,
+    chosen: ShareGroupPartition<'_>,
 ) {
     let (mut selected_record, mut selected_member) = (None, None);
     match &view.state.selection {
@@ -183,8 +184,8 @@ fn draw_sentence(
     ui: &mut Ui,
     view: &mut ViewContext<'_>,
     group: &ShareGroupSnapshot,
-    partitions: &[SharedPartition<'_>],
-    chosen: SharedPartition<'_>,
+    partitions: &[ShareGroupPartition<'_>],
+    chosen: ShareGroupPartition<'_>,
 ) {
     ui.spacing_mut().item_spacing.y = space::XS;
     if let Some(others) = other_members_text(group, chosen.topic, chosen.index) {
