@@ -5,185 +5,7 @@ use std::fmt;
 
 use klar_base::ids::{BrokerId, PartitionIndex};
 
-use super::{ClusterEvent, EventKind};
-
-/// A category of events, for filtering.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum EventCategory {
-    Topics,
-    /// Controller and leader elections.
-    Elections,
-    InSync,
-    /// Partition reassignments.
-    Moves,
-    /// Brokers starting, stopping, registering and being fenced.
-    Brokers,
-    /// Injected or real faults, and their repair.
-    Faults,
-    /// Changes to log files and metadata snapshots.
-    Logs,
-    /// Consumer groups.
-    Groups,
-    /// Transactions that were aborted or fenced against their producer's intent.
-    Transactions,
-    Clients,
-    /// Changes to the cluster's clock, and messages released while it was paused.
-    Time,
-}
-
-impl EventCategory {
-    pub const ALL: [EventCategory; 11] = [
-        EventCategory::Topics,
-        EventCategory::Elections,
-        EventCategory::InSync,
-        EventCategory::Moves,
-        EventCategory::Brokers,
-        EventCategory::Faults,
-        EventCategory::Logs,
-        EventCategory::Groups,
-        EventCategory::Transactions,
-        EventCategory::Clients,
-        EventCategory::Time,
-    ];
-
-    /// The name shown in the window.
-    pub fn name(self) -> &'static str {
-        match self {
-            EventCategory::Topics => "Topics",
-            EventCategory::Elections => "Elections",
-            EventCategory::InSync => "ISR",
-            EventCategory::Moves => "Reassignments",
-            EventCategory::Brokers => "Brokers",
-            EventCategory::Faults => "Faults",
-            EventCategory::Logs => "Logs",
-            EventCategory::Groups => "Groups",
-            EventCategory::Transactions => "Transactions",
-            EventCategory::Clients => "Clients",
-            EventCategory::Time => "Time",
-        }
-    }
-
-    /// The name that `klar ctl` accepts.
-    pub fn cli_name(self) -> &'static str {
-        match self {
-            EventCategory::Topics => "topics",
-            EventCategory::Elections => "elections",
-            EventCategory::InSync => "in-sync",
-            EventCategory::Moves => "moves",
-            EventCategory::Brokers => "brokers",
-            EventCategory::Faults => "faults",
-            EventCategory::Logs => "logs",
-            EventCategory::Groups => "groups",
-            EventCategory::Transactions => "transactions",
-            EventCategory::Clients => "clients",
-            EventCategory::Time => "time",
-        }
-    }
-}
-
-impl EventKind {
-    /// The event's category.
-    pub fn group(&self) -> EventCategory {
-        use EventKind::*;
-        match self {
-            TopicCreated { .. }
-            | TopicDeleted { .. }
-            | PartitionsAdded { .. }
-            | ConfigChanged { .. } => EventCategory::Topics,
-            ControllerChanged { .. } | LeaderElected { .. } | FirstProduceAcked { .. } => {
-                EventCategory::Elections
-            }
-            IsrChanged { .. } | MorePartitionsChanged { .. } => EventCategory::InSync,
-            ReassignmentBegan { .. } | ReassignmentEnded { .. } => EventCategory::Moves,
-            BrokerStarted { .. }
-            | BrokerStopped { .. }
-            | BrokerAdded { .. }
-            | PortsTaken { .. }
-            | BrokerRegistered { .. }
-            | BrokerUnregistered { .. }
-            | BrokerUnheard { .. }
-            | BrokerFenced { .. }
-            | BrokerUnfenced { .. }
-            | ShutdownBegan { .. } => EventCategory::Brokers,
-            BrokerCrashed { .. }
-            | BrokerKilled { .. }
-            | PlugPulled { .. }
-            | RecordsLost { .. }
-            | BrokerPaused { .. }
-            | BrokerResumed { .. }
-            | LinkCut { .. }
-            | LinkSlowed { .. }
-            | LinkHealed { .. }
-            | InjectionAdded { .. }
-            | InjectionFired { .. }
-            | InjectionEnded { .. }
-            | CheckStep { .. }
-            | LogDamaged { .. }
-            | StorageFailed { .. }
-            | StorageHealed { .. } => EventCategory::Faults,
-            LogTruncated { .. }
-            | SegmentRolled { .. }
-            | SegmentsDeleted { .. }
-            | LogCompacted { .. }
-            | LogRecovered { .. }
-            | ReplicaRenewed { .. }
-            | SnapshotWritten { .. }
-            | SnapshotFetched { .. }
-            | SnapshotDamaged { .. } => EventCategory::Logs,
-            GroupChanged { .. }
-            | ShareLocksExpired { .. }
-            | ShareRecordsArchived { .. }
-            | DeadLetterFailed { .. } => EventCategory::Groups,
-            ProducerFenced { .. } | TransactionAborted { .. } | HangingAborted { .. } => {
-                EventCategory::Transactions
-            }
-            ConnectionRefused { .. }
-            | AccessDenied { .. }
-            | SecurityChanged { .. }
-            | LimitReached { .. } => EventCategory::Clients,
-            TimeSlowed { .. }
-            | MachineOverloaded { .. }
-            | TimePaused { .. }
-            | TimeResumed { .. }
-            | MessageStepped { .. }
-            | ReplicationFrozen { .. }
-            | ReplicationThawed { .. } => EventCategory::Time,
-        }
-    }
-
-    /// The consumer group it is about.
-    pub fn group_id(&self) -> Option<&str> {
-        match self {
-            EventKind::GroupChanged { group, .. }
-            | EventKind::ShareLocksExpired { group, .. }
-            | EventKind::ShareRecordsArchived { group, .. }
-            | EventKind::DeadLetterFailed { group, .. } => Some(group),
-            _ => None,
-        }
-    }
-
-    /// The transactional id it is about.
-    pub fn transactional_id(&self) -> Option<&str> {
-        match self {
-            EventKind::ProducerFenced {
-                transactional_id, ..
-            }
-            | EventKind::TransactionAborted {
-                transactional_id, ..
-            } => Some(transactional_id),
-            _ => None,
-        }
-    }
-
-    /// Whether this is a controller's decision about a topic, rather than something that happened to the controller.
-    fn is_controller_decision(&self) -> bool {
-        let of_topics = matches!(
-            self.group(),
-            EventCategory::Topics | EventCategory::InSync | EventCategory::Moves
-        );
-        of_topics || matches!(self, EventKind::LeaderElected { .. })
-    }
-}
+use super::{ClusterEvent, EventCategory, EventKind};
 
 /// One thing events are about.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -236,8 +58,17 @@ impl fmt::Display for EventSubject {
 /// Whether the event happened to the broker, on it, or to a partition that it leads or hosts.
 fn is_about_broker(event: &ClusterEvent, id: BrokerId) -> bool {
     let kind = &event.kind;
-    let happened_there = event.about() == Some(id) && !kind.is_controller_decision();
+    let happened_there = event.about() == Some(id) && !is_controller_decision(kind);
     happened_there || kind.link_to() == Some(id) || kind.affected_brokers().contains(&id)
+}
+
+/// Whether this is a controller's decision about a topic, rather than something that happened to the controller.
+fn is_controller_decision(kind: &EventKind) -> bool {
+    let of_topics = matches!(
+        kind.group(),
+        EventCategory::Topics | EventCategory::InSync | EventCategory::Moves
+    );
+    of_topics || matches!(kind, EventKind::LeaderElected { .. })
 }
 
 /// Selects events by category, subject and text.

@@ -5,6 +5,9 @@ use serde::{Deserialize, Serialize};
 
 use super::{ClusterSnapshot, DetailLevel, PartitionSnapshot};
 
+/// A topic name and a partition index.
+pub type NamedPartition = (String, PartitionIndex);
+
 /// The rebalance protocol of a group.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]

@@ -4,10 +4,7 @@ use std::collections::BTreeMap;
 
 use klar_base::ids::{Offset, PartitionIndex};
 
-use super::{ClusterSnapshot, ShareRecordState};
-
-/// A topic name and a partition index.
-pub type NamedPartition = (String, PartitionIndex);
+use super::{ClusterSnapshot, NamedPartition, ShareRecordState};
 
 /// The target of an offset reset.
 #[derive(Debug, Clone, PartialEq, Eq)]
