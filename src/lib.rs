@@ -13,8 +13,14 @@ pub use klar_client as client;
 pub use klar_cluster as cluster;
 #[doc(no_inline)]
 pub use klar_cluster::{Cluster, ClusterConfig, ClusterError};
-#[doc(inline)]
-pub use klar_inspect as inspect;
+
+/// Snapshots, events and commands as plain data, and what can be concluded from snapshots.
+pub mod inspect {
+    #[doc(inline)]
+    pub use klar_diagnosis::*;
+    #[doc(inline)]
+    pub use klar_inspect::*;
+}
 
 /// Where the window's snapshots come from.
 pub mod source {

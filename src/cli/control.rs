@@ -7,9 +7,9 @@ use std::process::ExitCode;
 use clap::{Subcommand, ValueEnum};
 use klar_base::ids::{BrokerId, PartitionIndex};
 use klar_cluster::control::{ControlRequest, ReceivedControlResponse, socket_path};
+use klar_diagnosis::ReplicaSpreadPlan;
 use klar_inspect::{
-    ClusterSnapshot, Command, CommandSuccess, Failure, MAX_SLOWDOWN, ReplicaSpreadPlan, amounts,
-    one_line,
+    ClusterSnapshot, Command, CommandSuccess, Failure, MAX_SLOWDOWN, amounts, one_line,
 };
 use klar_system::{LocalClient, connect};
 

@@ -2,7 +2,8 @@
 
 use clap::{ArgGroup, Args};
 use klar_base::ids::{BrokerId, PartitionIndex};
-use klar_inspect::{ClusterSnapshot, EventCategory, EventFilter, EventFormat, EventSubject};
+use klar_diagnosis::{EventFilter, EventSubject};
+use klar_inspect::{ClusterSnapshot, EventCategory, EventFormat};
 
 use super::control::{CtlError, parse_broker_id, parse_topic_partition};
 use super::print::{print_json, print_line};

@@ -6,9 +6,10 @@ use std::path::Path;
 
 use clap::{Args, Subcommand};
 use klar_base::ids::{Offset, PartitionIndex};
+use klar_diagnosis::{ResetRow, ResetTo, reset_effect};
 use klar_inspect::{
     ClusterSnapshot, Command, GroupLag, GroupOffset, GroupSnapshot, GroupType, NamedPartition,
-    ResetRow, ResetTo, ShareGroupSnapshot, TopicSnapshot, one_line, reset_effect,
+    ShareGroupSnapshot, TopicSnapshot, one_line,
 };
 
 use super::control::{CtlError, execute, fetch_snapshot, parse_topic_partition};

@@ -1,12 +1,8 @@
 //! Earlier names of public items. They stay, hidden from the documentation, so that programs written against a release
 //! keep compiling. klar's own code does not use them.
 
-use std::sync::Arc;
-
 use klar_base::ids::{BrokerId, Time};
 
-use crate::failover::Failover;
-use crate::faults::{FaultReport, TrackedFault};
 use crate::*;
 #[doc(hidden)]
 pub use crate::{
@@ -52,25 +48,6 @@ impl ConnectionSnapshot {
 }
 
 #[doc(hidden)]
-impl EventFilter {
-    pub fn takes(&self, event: &ClusterEvent) -> bool {
-        self.matches(event)
-    }
-
-    pub fn takes_but_for_group(&self, event: &ClusterEvent) -> bool {
-        self.matches_ignoring_category(event)
-    }
-
-    pub fn takes_group(&self, group: EventCategory) -> bool {
-        self.matches_category(group)
-    }
-
-    pub fn turn(&mut self, group: EventCategory) {
-        self.toggle(group)
-    }
-}
-
-#[doc(hidden)]
 impl EventCategory {
     pub fn word(self) -> &'static str {
         self.cli_name()
@@ -89,13 +66,6 @@ impl EventKind {
 
     pub fn of_transaction(&self) -> Option<&str> {
         self.transactional_id()
-    }
-}
-
-#[doc(hidden)]
-impl EventSubject {
-    pub fn is_of(&self, event: &ClusterEvent) -> bool {
-        self.matches(event)
     }
 }
 
@@ -153,63 +123,6 @@ impl PartitionSnapshot {
 impl ClusterTotals {
     pub fn of_clients(&self) -> u64 {
         self.client_requests()
-    }
-}
-
-#[doc(hidden)]
-impl failover::FailoverCause {
-    pub fn word(self) -> &'static str {
-        self.label()
-    }
-}
-
-#[doc(hidden)]
-impl failover::Failover {
-    pub fn of(snapshot: &ClusterSnapshot, broker: BrokerId) -> Option<Failover> {
-        Self::of_broker(snapshot, broker)
-    }
-}
-
-#[doc(hidden)]
-impl failover::GoverningSetting {
-    pub fn words(&self) -> String {
-        self.describe()
-    }
-}
-
-#[doc(hidden)]
-impl failover::FailoverStage {
-    pub fn word(self) -> &'static str {
-        self.label()
-    }
-}
-
-#[doc(hidden)]
-impl faults::TrackedFault {
-    pub fn act(&self) -> String {
-        self.summary()
-    }
-
-    pub fn story(&self) -> FaultReport {
-        self.report()
-    }
-}
-
-#[doc(hidden)]
-impl faults::FaultTracker {
-    pub fn see(&mut self, snapshot: &Arc<ClusterSnapshot>) -> bool {
-        self.observe(snapshot)
-    }
-
-    pub fn told(&self) -> impl Iterator<Item = &TrackedFault> {
-        self.reportable()
-    }
-}
-
-#[doc(hidden)]
-impl faults::LostRange {
-    pub fn words(&self) -> String {
-        self.describe()
     }
 }
 

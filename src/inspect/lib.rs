@@ -1,9 +1,8 @@
 //! Plain data types for observing and controlling a cluster.
 //!
 //! This is the whole boundary between the window (or `klar ctl`) and the running cluster: snapshots come out and
-//! commands go in. The types hold no live handles and nothing that a broker did not report; `failover` and `faults`
-//! only derive summaries from snapshots. `faults` reads successive snapshots, so its report of a fault outlives the
-//! fault's events.
+//! commands go in. The types hold no live handles and nothing that a broker did not report. Every broker crate depends
+//! on this one, so whatever is only derived from snapshots belongs in `klar-diagnosis`.
 //!
 //! Snapshots are immutable, and holding one never blocks a broker. `klar ctl` deserializes them with these types,
 //! possibly from an older klar, so a new field needs `#[serde(default)]`.
@@ -15,7 +14,6 @@ mod acls;
 mod aliases;
 #[doc(hidden)]
 pub mod amounts;
-mod availability;
 mod check;
 mod close_reason;
 mod command;
@@ -23,20 +21,16 @@ mod command_table;
 mod consumers;
 mod contents;
 mod copying;
-mod dead_letter_topic;
 mod decoding;
 mod doctor;
 mod escape;
 mod event;
 mod event_category;
-mod event_filter;
 mod event_lines;
 mod event_phrases;
 mod event_severity;
 mod event_text;
-pub mod failover;
 mod failure_kind;
-pub mod faults;
 mod fields;
 mod files;
 mod find;
@@ -46,8 +40,6 @@ mod listeners;
 mod login_advice;
 mod pace_period;
 mod remote;
-mod replica_spread;
-mod reset;
 mod schemas;
 mod second_dial;
 mod security;
@@ -66,8 +58,6 @@ pub use acls::*;
 #[doc(hidden)]
 pub use aliases::*;
 #[doc(hidden)]
-pub use availability::{AvailabilityCheck, PartitionAvailability};
-#[doc(hidden)]
 pub use check::*;
 #[doc(hidden)]
 pub use close_reason::{CloseReason, ForeignProtocol};
@@ -78,14 +68,12 @@ pub use consumers::*;
 pub use contents::*;
 #[doc(hidden)]
 pub use copying::*;
-pub use dead_letter_topic::*;
 #[doc(hidden)]
 pub use decoding::*;
 pub use doctor::*;
 pub use escape::{file_name_part, is_hidden, one_line, plain_json, plain_text, shell_word};
 pub use event::*;
 pub use event_category::EventCategory;
-pub use event_filter::*;
 pub use event_lines::*;
 pub use event_phrases::share;
 pub use event_severity::EventSeverity;
@@ -100,9 +88,6 @@ pub use listeners::*;
 #[doc(hidden)]
 pub use pace_period::PacePeriod;
 pub use remote::*;
-#[doc(hidden)]
-pub use replica_spread::{MAX_SPREAD_MOVES, ReplicaMove, ReplicaSpreadPlan};
-pub use reset::*;
 #[doc(hidden)]
 pub use schemas::*;
 #[doc(hidden)]

@@ -1,6 +1,6 @@
 //! Actions that save the cluster diagram or the last failover as an image.
 
-use klar_inspect::failover::Failover;
+use klar_diagnosis::failover::Failover;
 
 use super::UiAction;
 use super::replay::can_replay_from;

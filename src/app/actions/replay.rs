@@ -2,8 +2,8 @@
 
 use egui::Key;
 use klar_base::ids::Time;
+use klar_diagnosis::failover::Failover;
 use klar_inspect::ClusterEvent;
-use klar_inspect::failover::Failover;
 
 use super::{KeyShortcut, UiAction, with_shortcut};
 use crate::state::{DialogKind, PLAYBACK_SLOWDOWNS, PlaybackPosition, ViewKey};

@@ -1,6 +1,7 @@
 //! Actions of the Timeline view.
 
-use klar_inspect::{EventCategory, EventFilter};
+use klar_diagnosis::EventFilter;
+use klar_inspect::EventCategory;
 
 use super::UiAction;
 use crate::query::reported;

@@ -2,7 +2,8 @@
 
 use egui::{ScrollArea, Ui};
 use klar_base::ids::BrokerId;
-use klar_inspect::{ClusterSnapshot, MAX_SPREAD_MOVES, ReplicaSpreadPlan};
+use klar_diagnosis::{MAX_SPREAD_MOVES, ReplicaSpreadPlan};
+use klar_inspect::ClusterSnapshot;
 
 use super::draw_confirm_buttons;
 use crate::theme::{size, space};

@@ -3,9 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use klar_base::ids::{Offset, Time};
-use klar_inspect::{
-    ClusterSnapshot, Command, GroupSnapshot, NamedPartition, ResetRow, ResetTo, ShareCommand,
-};
+use klar_diagnosis::{ResetRow, ResetTo};
+use klar_inspect::{ClusterSnapshot, Command, GroupSnapshot, NamedPartition, ShareCommand};
 
 use super::sent_command::SentCommand;
 use crate::query::consumers::share_command;

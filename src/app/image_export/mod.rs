@@ -14,8 +14,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 use klar_base::ids::Time;
+use klar_diagnosis::failover::Failover;
 use klar_inspect::ClusterSnapshot;
-use klar_inspect::failover::Failover;
 use klar_source::recording::SnapshotRecording;
 
 use self::gif_writer::GifWriter;

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use klar_inspect::failover::{Failover, FailoverCause};
+use klar_diagnosis::failover::{Failover, FailoverCause};
 use klar_source::recording::SnapshotRecording;
 
 use crate::query::replicas::is_up;

@@ -2,7 +2,7 @@
 
 use egui::Ui;
 use klar_base::ids::BrokerId;
-use klar_inspect::EventSubject;
+use klar_diagnosis::EventSubject;
 
 use super::{draw_fault_actions, draw_recent_events, header};
 use crate::query::links::{BrokerPairLink, LinkDirectionState, in_flight_groups};

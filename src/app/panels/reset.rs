@@ -7,9 +7,9 @@ use egui::{ComboBox, Frame, Label, Panel, RichText, Role, ScrollArea, Ui, Widget
 use klar_base::ids::Offset;
 use klar_base::typed_time::INVALID_TIME;
 use klar_base::word_lists::join_at_most;
+use klar_diagnosis::{ResetRow, reset_effect};
 use klar_inspect::{
-    ClusterSnapshot, Command, ConsumerState, Failure, GroupSnapshot, NamedPartition, ResetRow,
-    reset_effect, shell_word,
+    ClusterSnapshot, Command, ConsumerState, Failure, GroupSnapshot, NamedPartition, shell_word,
 };
 
 use crate::forms::reset::{OffsetResetForm, ResetStrategy, changed_rows, reset_command};

@@ -7,12 +7,11 @@ mod security;
 mod share_groups;
 
 use klar_base::ids::{BrokerId, Offset, PartitionIndex};
+use klar_diagnosis::ResetRow;
 use klar_inspect::{
     ClusterSnapshot, Command, CommandProperty, FactKind, PartitionSnapshot, RegistryCommand,
-    ResetRow,
 };
 
-pub use self::schemas::SOFT_DELETE_WARNING;
 use super::any_group::AnyGroup;
 use super::reassignment::target_replicas;
 use super::replicas::brokers_text;
@@ -21,6 +20,8 @@ use super::share_groups::group_with_offsets;
 use super::source_profile::SourceProfile;
 use super::undo::GroupReset;
 use crate::format;
+
+pub use self::schemas::SOFT_DELETE_WARNING;
 
 /// A config whose name contains one of these affects which records are retained.
 const RETENTION_CONFIG_PATTERNS: [&str; 6] = [

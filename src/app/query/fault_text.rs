@@ -1,6 +1,6 @@
 //! A fault report as plain text: its full text for the clipboard and its accessible name.
 
-use klar_inspect::faults::TrackedFault;
+use klar_diagnosis::faults::TrackedFault;
 
 use crate::format;
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use klar_inspect::faults::list;
+use klar_diagnosis::faults::list;
 use klar_inspect::{AclResourceType, BrokerSnapshot, BrokerState, ClusterSnapshot, Command};
 use klar_source::lessons::Lesson;
 

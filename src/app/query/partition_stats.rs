@@ -8,7 +8,8 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::Arc;
 
 use klar_base::ids::{BrokerId, TopicId};
-use klar_inspect::{AvailabilityCheck, ClusterSnapshot, TopicSnapshot};
+use klar_diagnosis::AvailabilityCheck;
+use klar_inspect::{ClusterSnapshot, TopicSnapshot};
 
 use super::internal_topics::ProblemsByTopicKind;
 use super::reassignment::{can_elect_preferred, is_reassigning};

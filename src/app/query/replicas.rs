@@ -6,10 +6,10 @@ use std::sync::Arc;
 
 use klar_base::ids::{BrokerId, Offset, Time};
 use klar_base::word_lists::join_with_and;
+use klar_diagnosis::{AvailabilityCheck, PartitionAvailability};
 use klar_inspect::{
-    AvailabilityCheck, BrokerSnapshot, BrokerState, ClusterEvent, ClusterSnapshot,
-    ConnectionSnapshot, EventKind, PartitionAvailability, PartitionSnapshot, ReplicaSnapshot,
-    ReplicaState, TopicSnapshot,
+    BrokerSnapshot, BrokerState, ClusterEvent, ClusterSnapshot, ConnectionSnapshot, EventKind,
+    PartitionSnapshot, ReplicaSnapshot, ReplicaState, TopicSnapshot,
 };
 
 /// A replica's role in its partition.

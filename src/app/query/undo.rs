@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 
 use klar_base::ids::Time;
-use klar_inspect::{ClusterSnapshot, Command, GroupSnapshot, ResetRow};
+use klar_diagnosis::ResetRow;
+use klar_inspect::{ClusterSnapshot, Command, GroupSnapshot};
 
 /// How long an election or a reassignment can be undone.
 pub const MOVE_MS: i64 = 10_000;

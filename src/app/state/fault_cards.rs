@@ -6,8 +6,8 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use klar_base::ids::{PartitionIndex, Time};
+use klar_diagnosis::faults::{FaultTracker, LostRange, TrackedFault};
 use klar_inspect::ClusterSnapshot;
-use klar_inspect::faults::{FaultTracker, LostRange, TrackedFault};
 
 use crate::query::source_profile::SourceProfile;
 

@@ -24,7 +24,8 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 use klar_base::ids::{BrokerId, PartitionIndex, ProducerId, Time};
-use klar_inspect::{BrowseQuery, ClusterSnapshot, Command, CommandId, EventFilter, ProduceOne};
+use klar_diagnosis::EventFilter;
+use klar_inspect::{BrowseQuery, ClusterSnapshot, Command, CommandId, ProduceOne};
 
 pub use self::clusters::{ClusterListRequest, OpenCluster};
 pub use self::copies::{CopyDialogMode, CopyList, CopyStatusLine, MAX_COPIES};

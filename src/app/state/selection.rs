@@ -1,7 +1,8 @@
 //! The selection, which all views share.
 
 use klar_base::ids::{BrokerId, ConnectionId, Offset, PartitionIndex, ProducerId, Time};
-use klar_inspect::{ClusterEvent, ClusterSnapshot, EventCategory, EventSubject, RequestSelection};
+use klar_diagnosis::EventSubject;
+use klar_inspect::{ClusterEvent, ClusterSnapshot, EventCategory, RequestSelection};
 
 use crate::query::any_group::AnyGroup;
 use crate::query::consumers::AnyConsumer;

@@ -14,7 +14,7 @@ use klar_app::state::{SelectedItem, ThemeChoice, ViewKey};
 use klar_base::ids::{BrokerId, PartitionIndex};
 use klar_cluster::sources::LiveSource;
 use klar_cluster::{Cluster, ClusterConfig, ClusterEnd};
-use klar_inspect::failover::{self, Failover};
+use klar_diagnosis::failover::{self, Failover};
 use klar_inspect::*;
 use klar_source::{SnapshotSource, SourceCapabilities};
 

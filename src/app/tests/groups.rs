@@ -7,6 +7,7 @@ use egui_kittest::kittest::{NodeT as _, Queryable};
 use klar_app::forms::reset::ResetStrategy;
 use klar_app::state::{GroupTab, SelectedItem, ViewKey};
 use klar_base::ids::*;
+use klar_diagnosis::{ResetRow, ResetTo};
 use klar_inspect::*;
 use klar_source::SnapshotSource as _;
 

@@ -15,7 +15,7 @@ use klar_app::state::{
 };
 use klar_base::ids::PartitionIndex;
 use klar_cluster::ClusterConfig;
-use klar_inspect::failover::{self, Failover};
+use klar_diagnosis::failover::{self, Failover};
 use klar_inspect::*;
 use klar_source::SnapshotSource as _;
 

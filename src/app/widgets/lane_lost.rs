@@ -5,7 +5,7 @@
 
 use egui::{Align2, Rect, pos2};
 use klar_base::ids::Offset;
-use klar_inspect::faults::LostRange;
+use klar_diagnosis::faults::LostRange;
 
 use super::lane::{ColorRole, LabelStyle, LaneCanvas, LaneLayout, LaneMetrics, QuadStyle, snap};
 

@@ -1,7 +1,7 @@
 //! Measures a lesson's values from two snapshots: the newest, and the one from when the step's actions began.
 
 use klar_base::ids::{BrokerId, PartitionIndex, Time};
-use klar_inspect::faults::list;
+use klar_diagnosis::faults::list;
 use klar_inspect::{
     AclPermission, AclResourceType, BrokerState, ClusterSnapshot, EventKind, PartitionSnapshot,
 };

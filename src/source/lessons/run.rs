@@ -7,7 +7,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use klar_base::ids::{BrokerId, Time};
-use klar_inspect::faults::TrackedFault;
+use klar_diagnosis::faults::TrackedFault;
 use klar_inspect::{
     BrokerSnapshot, BrokerState, ClusterSnapshot, Command, CommandId, ConsumerSnapshot, Failure,
     OUTCOMES_KEPT, ProducerSnapshot, RegistryCommand, SchemaSource, ShareConsumerSnapshot,

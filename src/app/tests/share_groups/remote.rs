@@ -6,6 +6,7 @@ use egui_kittest::kittest::Queryable;
 use klar_app::query::destructive;
 use klar_app::state::{ShareGroupTab, ViewKey};
 use klar_base::ids::{Offset, Time};
+use klar_diagnosis::DeadLetterTopicFault;
 use klar_inspect::*;
 use klar_source::SnapshotSource;
 

@@ -6,6 +6,7 @@ use egui_kittest::kittest::Queryable;
 use klar_app::query::share_groups::dead_letter_problem;
 use klar_app::state::{SelectedItem, ShareGroupTab, UiState};
 use klar_base::ids::{Offset, PartitionIndex};
+use klar_diagnosis::{ResetRow, ResetTo, reset_effect};
 use klar_inspect::*;
 use klar_source::SnapshotSource;
 

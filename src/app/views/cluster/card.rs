@@ -6,8 +6,9 @@ use egui::{
     CornerRadius, Rect, Response, Role, Sense, Shape, Stroke, StrokeKind, Ui, UiBuilder,
     WidgetInfo, pos2, vec2,
 };
-use klar_inspect::faults::LostRange;
-use klar_inspect::{AvailabilityCheck, BrokerSnapshot, BrokerState};
+use klar_diagnosis::AvailabilityCheck;
+use klar_diagnosis::faults::LostRange;
+use klar_inspect::{BrokerSnapshot, BrokerState};
 
 use super::drag::DraggedReplica;
 use super::lanes::{self, LaneColumns, LaneShapes, ReplicaRowRects};

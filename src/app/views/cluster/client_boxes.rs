@@ -10,9 +10,8 @@ use egui::{
     WidgetInfo, pos2, vec2,
 };
 use klar_base::ids::{BrokerId, PartitionIndex};
-use klar_inspect::{
-    AvailabilityCheck, ClusterSnapshot, ConnectionSnapshot, InFlightRequest, Requester, WaitReason,
-};
+use klar_diagnosis::AvailabilityCheck;
+use klar_inspect::{ClusterSnapshot, ConnectionSnapshot, InFlightRequest, Requester, WaitReason};
 
 use super::curve::LinkCurve;
 use super::diagram::DiagramScope;

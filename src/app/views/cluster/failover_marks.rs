@@ -1,7 +1,8 @@
 //! What the lanes show of a failover: the partitions without a working leader, and who leads them next.
 
 use klar_base::ids::BrokerId;
-use klar_inspect::{AvailabilityCheck, ClusterSnapshot, PartitionSnapshot};
+use klar_diagnosis::AvailabilityCheck;
+use klar_inspect::{ClusterSnapshot, PartitionSnapshot};
 
 use super::rows::{NoteUrgency, ReplicaRow};
 use crate::query::replicas::{ReplicaDisplayRole, is_up};

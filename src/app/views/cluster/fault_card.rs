@@ -11,7 +11,7 @@ use egui::{
     Ui, UiBuilder, WidgetInfo, pos2, vec2,
 };
 use klar_base::ids::BrokerId;
-use klar_inspect::faults::{FaultReport, SETTINGS, TrackedFault};
+use klar_diagnosis::faults::{FaultReport, SETTINGS, TrackedFault};
 use klar_inspect::one_line;
 
 use super::fault_steps;

@@ -1,7 +1,7 @@
 //! The steps of a failover, side by side: each has a bar that fills as it happens, a name and a time.
 
 use egui::{Color32, Rect, Role, Sense, Ui, WidgetInfo, pos2, vec2};
-use klar_inspect::faults::{
+use klar_diagnosis::faults::{
     KILL_STEP_LABELS, ProgressState, ProgressStep, WRITES_RESUME, format_elapsed,
 };
 

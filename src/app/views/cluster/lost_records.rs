@@ -5,7 +5,7 @@
 //! on the left.
 
 use egui::{Align2, Rect, Role, Sense, Ui, WidgetInfo, pos2, vec2};
-use klar_inspect::faults::LostRange;
+use klar_diagnosis::faults::LostRange;
 
 use super::lanes::ReplicaRowRects;
 use super::rows::ReplicaRow;

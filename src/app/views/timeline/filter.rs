@@ -3,7 +3,8 @@
 use std::collections::BTreeSet;
 
 use egui::{ComboBox, Role, Ui, WidgetInfo};
-use klar_inspect::{ClusterSnapshot, EventCategory, EventFilter, EventSubject};
+use klar_diagnosis::{EventFilter, EventSubject};
+use klar_inspect::{ClusterSnapshot, EventCategory};
 
 use super::FilteredEvents;
 use crate::query::reported;

@@ -172,7 +172,7 @@ fn sort_rows(
 
 /// Ranks a topic's replica problems. One leaderless partition outweighs any number of under-replicated ones.
 fn replica_problem_score(topic: &TopicSnapshot) -> f64 {
-    let problems = PartitionProblems::count(topic, &klar_inspect::AvailabilityCheck::default());
+    let problems = PartitionProblems::count(topic, &klar_diagnosis::AvailabilityCheck::default());
     problems.offline as f64 * 1e6 + problems.under_replicated as f64
 }
 

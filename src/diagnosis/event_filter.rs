@@ -4,8 +4,7 @@ use std::collections::BTreeSet;
 use std::fmt;
 
 use klar_base::ids::{BrokerId, PartitionIndex};
-
-use super::{ClusterEvent, EventCategory, EventKind};
+use klar_inspect::{ClusterEvent, EventCategory, EventKind};
 
 /// One thing events are about.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]

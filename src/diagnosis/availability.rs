@@ -6,8 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use klar_base::ids::{BrokerId, PartitionIndex};
-
-use crate::{
+use klar_inspect::{
     BrokerState, ClusterSnapshot, PartitionSnapshot, ReplicaState, TopicSnapshot, WaitReason,
 };
 

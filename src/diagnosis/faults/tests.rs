@@ -1,14 +1,14 @@
 //! Tests the report for each kind of fault.
 
 use klar_base::ids::{BrokerEpoch, ConnectionId, LeaderEpoch, Offset, PartitionIndex, ProducerId};
-
-use super::*;
-use crate::{
+use klar_inspect::{
     Acks, BrokerSnapshot, BrokerState, ConfigValue, Durability, InFlightRequest, LinkSnapshot,
     POWER_LOSS_CAUSE, PartitionSnapshot, ProducerPlan, ProducerSettings, ProducerSnapshot,
     QuorumReplica, QuorumSnapshot, ReplicaSnapshot, ReplicaState, Requester, TopicSnapshot,
     WaitReason,
 };
+
+use super::*;
 
 const DEAD: i32 = 2;
 const BEGAN_MS: i64 = 10_000;

@@ -16,9 +16,11 @@ mod timeline;
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-pub use fault::{FaultKind, TrackedFault};
 use klar_base::event_cause::EventCause;
 use klar_base::ids::{BrokerId, Time};
+use klar_inspect::{ClusterEvent, ClusterSnapshot, EventKind, POWER_LOSS_CAUSE};
+
+pub use fault::{FaultKind, TrackedFault};
 pub use losses::LostRange;
 pub use phrases::{format_elapsed, list};
 #[doc(hidden)]
@@ -35,9 +37,8 @@ pub use self::{
     FaultTracker as Faults, LeaderAvailability as Leads, LostRange as Lost, TrackedFault as Fault,
     format_elapsed as took,
 };
-/// The earlier name of [`count`](super::amounts::count).
-pub use super::amounts::count as grouped;
-use super::{ClusterEvent, ClusterSnapshot, EventKind};
+/// The earlier name of [`count`](klar_inspect::amounts::count).
+pub use klar_inspect::amounts::count as grouped;
 
 /// The most faults that are kept. A new one replaces the oldest.
 pub const FAULTS_KEPT: usize = 16;

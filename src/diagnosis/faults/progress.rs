@@ -3,10 +3,11 @@
 //! Finished steps come from events. The countdown comes from the controller's deadline in the snapshot.
 
 use klar_base::ids::{BrokerId, PartitionIndex, Time};
+use klar_inspect::{BrokerSessionSnapshot, ClusterSnapshot};
 
 use super::fault::{FaultKind, TrackedFault};
 use super::phrases::{brokers, brokers_capitalized, format_elapsed};
-use crate::{BrokerSessionSnapshot, ClusterSnapshot, PartitionAvailability};
+use crate::PartitionAvailability;
 
 /// The state of a failover at one moment.
 #[derive(Debug, Clone, PartialEq)]

@@ -8,8 +8,9 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use klar_base::ids::{BrokerId, PartitionIndex};
+use klar_inspect::{ClusterSnapshot, Command, PartitionSnapshot};
 
-use crate::{AvailabilityCheck, ClusterSnapshot, Command, PartitionSnapshot};
+use crate::AvailabilityCheck;
 
 /// The most replicas that one plan moves. A further plan continues where it stopped.
 pub const MAX_SPREAD_MOVES: usize = 500;
@@ -210,8 +211,9 @@ impl<'a> SpreadPlanner<'a> {
 mod tests {
     use std::sync::Arc;
 
+    use klar_inspect::{BrokerSnapshot, BrokerState, ReplicaSnapshot, TopicSnapshot};
+
     use super::*;
-    use crate::{BrokerSnapshot, BrokerState, ReplicaSnapshot, TopicSnapshot};
 
     /// A topic whose replicas are assigned round-robin to brokers 1 to 3, in a cluster of `brokers`.
     fn cluster(brokers: i32, partitions: i32, factor: i32) -> ClusterSnapshot {

@@ -3,13 +3,12 @@
 use std::collections::BTreeMap;
 
 use klar_base::ids::Time;
+use klar_inspect::{BrokerState, ClusterSnapshot, NamedPartition};
 
 use super::{FaultKind, MAX_TRACKED_PARTITIONS, TrackedFault};
 use crate::faults::losses::LostRange;
 use crate::faults::queries::{is_fully_recovered, lost_majority};
-use crate::{
-    AvailabilityCheck, BrokerState, ClusterSnapshot, NamedPartition, PartitionAvailability,
-};
+use crate::{AvailabilityCheck, PartitionAvailability};
 
 /// How long after the newest step clients may still be affected, in microseconds of cluster time.
 const CLIENT_IMPACT_WINDOW_US: u64 = 5_000_000;

@@ -3,9 +3,9 @@
 use std::fmt::Write as _;
 
 use klar_base::ids::Time;
+use klar_inspect::NamedPartition;
 
 use super::fault::{FaultKind, TrackedFault};
-use crate::NamedPartition;
 
 /// Steps closer together than this are merged, in microseconds.
 const MERGE_WINDOW_US: u64 = 20_000;

@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use klar_base::ids::BrokerId;
+use klar_inspect::{ClusterEvent, ClusterSnapshot, EventKind};
 
 use super::FailoverCause;
-use crate::{ClusterEvent, ClusterSnapshot, EventKind};
 
 /// The events from a broker's failure until it was back in use, or until now.
 pub(super) struct OutageSpan<'a> {

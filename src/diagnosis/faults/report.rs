@@ -4,13 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 
 use klar_base::ids::{BrokerId, Time};
+use klar_inspect::amounts::pluralize;
+use klar_inspect::{Durability, NamedPartition, one_line};
 
 use super::fault::{FailureDetection, FaultKind, PartitionOutage, TrackedFault, UnderMinIsr};
 use super::losses::{LostRange, ProducerAcks};
 use super::phrases::{brokers, brokers_capitalized, format_elapsed, list};
 use super::timeline::{AvailabilityPeriod, FaultStep};
-use crate::amounts::pluralize;
-use crate::{Durability, NamedPartition, PartitionAvailability, one_line};
+use crate::PartitionAvailability;
 
 const SESSION_TIMEOUT_KEY: &str = "broker.session.timeout.ms";
 const UNCLEAN_ELECTION_KEY: &str = "unclean.leader.election.enable";

@@ -1,8 +1,9 @@
 //! Snapshot queries that fault tracking needs.
 
 use klar_base::ids::BrokerId;
-
-use crate::{BrokerState, ClusterSnapshot, ConnectionSnapshot, NamedPartition, TopicSnapshot};
+use klar_inspect::{
+    BrokerState, ClusterSnapshot, ConnectionSnapshot, NamedPartition, TopicSnapshot,
+};
 
 /// Whether an external client has produced over this connection.
 pub fn is_external_producer(connection: &ConnectionSnapshot) -> bool {

@@ -5,13 +5,12 @@ mod snapshot_updates;
 use std::collections::BTreeMap;
 
 use klar_base::ids::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, PartitionIndex, Time};
+use klar_inspect::{ClusterEvent, ClusterSnapshot, Durability, EventKind, NamedPartition};
 
 use super::clients::ClientImpact;
 use super::losses::{DivergentTail, LostRange, ProducerAcks};
 use super::queries::{is_external_producer, is_internal, led_by, min_insync_replicas};
-use crate::{
-    ClusterEvent, ClusterSnapshot, Durability, EventKind, NamedPartition, PartitionAvailability,
-};
+use crate::PartitionAvailability;
 
 /// The most partitions that a fault tracks individually. The rest are only counted.
 const MAX_TRACKED_PARTITIONS: usize = 512;

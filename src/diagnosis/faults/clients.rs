@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 
 use klar_base::ids::{Offset, PartitionIndex};
+use klar_inspect::amounts::pluralize;
+use klar_inspect::{ClusterSnapshot, ConsumerSnapshot, NamedPartition};
 
 use super::phrases::list;
-use crate::amounts::pluralize;
-use crate::{ClusterSnapshot, ConsumerSnapshot, NamedPartition};
 
 /// The effect on klar's own clients, measured from the last snapshot before the fault.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]

@@ -3,8 +3,7 @@
 use std::collections::BTreeMap;
 
 use klar_base::ids::{Offset, PartitionIndex};
-
-use super::{ClusterSnapshot, NamedPartition, ShareRecordState};
+use klar_inspect::{ClusterSnapshot, NamedPartition, ShareRecordState};
 
 /// The target of an offset reset.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -9,13 +9,13 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use klar_base::ids::{BrokerId, PartitionIndex, Time};
+use klar_inspect::{ClusterEvent, ClusterSnapshot, EventKind};
 use serde::Serialize;
 
 // These earlier names stay for programs that were written against a release.
 use self::outage_span::{OutageSpan, failover_trigger};
 #[doc(hidden)]
 pub use self::{FailoverCause as Cause, FailoverStage as Stage, GoverningSetting as Governs};
-use super::{ClusterEvent, ClusterSnapshot, EventKind};
 
 const SESSION_TIMEOUT_KEY: &str = "broker.session.timeout.ms";
 

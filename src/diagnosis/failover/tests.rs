@@ -1,7 +1,7 @@
 use klar_base::ids::{BrokerEpoch, LeaderEpoch};
+use klar_inspect::{BrokerSnapshot, RegistrationSnapshot, TopicSnapshot};
 
 use super::*;
-use crate::{BrokerSnapshot, RegistrationSnapshot, TopicSnapshot};
 
 const DEAD: BrokerId = BrokerId(2);
 

@@ -1,0 +1,33 @@
+//! Conclusions that the window and `klar ctl` draw from snapshots. No broker depends on this crate.
+//!
+//! | module | answers |
+//! |---|---|
+//! | `availability` | Can a partition be written and read right now? |
+//! | `failover` | Which steps did a failover take, and how long did each take? |
+//! | `faults` | What did a fault do? It reads successive snapshots, so its report outlives the fault's events. |
+//! | `event_filter` | Which events are about a broker, a topic or a group? |
+//! | `reset` | Where would a reset put a group's offsets? |
+//! | `replica_spread` | Which moves would give every broker the same number of replicas? |
+//! | `dead_letter_topic` | Would a topic take a share group's dead letters? |
+//!
+//! The connection doctor and the sentences of events are in `klar-inspect`, because they are released as methods of its
+//! types.
+
+#![deny(clippy::disallowed_methods, clippy::disallowed_types)]
+
+mod aliases;
+mod availability;
+mod dead_letter_topic;
+mod event_filter;
+pub mod failover;
+pub mod faults;
+mod replica_spread;
+mod reset;
+
+#[doc(hidden)]
+pub use availability::{AvailabilityCheck, PartitionAvailability};
+pub use dead_letter_topic::*;
+pub use event_filter::*;
+#[doc(hidden)]
+pub use replica_spread::{MAX_SPREAD_MOVES, ReplicaMove, ReplicaSpreadPlan};
+pub use reset::*;
