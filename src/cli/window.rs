@@ -1,7 +1,7 @@
 //! `klar` without a subcommand: runs the cluster with its window, or headless if no window can open. Also opens a
 //! window on a remote cluster, a recording or a check.
 
-use klar_source::lessons::{Lesson, MAX_LESSON_BYTES};
+use klar_lessons::{Lesson, MAX_LESSON_BYTES};
 use std::io::Read as _;
 use std::path::Path;
 use std::process::ExitCode;

@@ -7,16 +7,10 @@
 //! snapshots that a window has seen, within limits of time and memory; it counts shared parts once, and trusts nothing in a
 //! file that it reads. `recorded` presents one of them as a source that rejects every command. `remote` and `copying` let
 //! the window open other clusters without depending on `klar-cluster`.
-//!
-//! `lessons` runs the experiments. A lesson reads snapshots and sends commands, one at a time, and has no timers, so the
-//! window and a test run the same file. It sends only commands that it can undo, and undoes them when the user leaves.
 
 mod aliases;
 #[doc(hidden)]
 pub mod copying;
-#[deny(clippy::disallowed_methods, clippy::disallowed_types)]
-#[doc(hidden)]
-pub mod lessons;
 #[doc(hidden)]
 pub mod recorded;
 #[doc(hidden)]

@@ -9,7 +9,7 @@ use crate::view_context::ViewContext;
 const GROUP: &str = "Experiments";
 
 /// The shortcuts for a lesson's guesses, in order. Plain letters have other meanings in most views.
-pub const GUESS_KEYS: [KeyShortcut; klar_source::lessons::MAX_GUESSES] = [
+pub const GUESS_KEYS: [KeyShortcut; klar_lessons::MAX_GUESSES] = [
     KeyShortcut::command(Key::Num1),
     KeyShortcut::command(Key::Num2),
     KeyShortcut::command(Key::Num3),

@@ -32,7 +32,7 @@ pub struct WindowOptions {
     /// A command that was sent before the window opened, whose result the window reports.
     pub pending_command: Option<CommandId>,
     /// The lesson to begin with.
-    pub lesson: Option<std::sync::Arc<klar_source::lessons::Lesson>>,
+    pub lesson: Option<std::sync::Arc<klar_lessons::Lesson>>,
     /// A recording to show instead of a cluster.
     pub recording: Option<SnapshotRecording>,
     /// Another cluster to show first, with its access unless a password is missing.

@@ -1,7 +1,7 @@
 //! The dialog that shows the running experiment as a few lines for a real client.
 
 use egui::Ui;
-use klar_source::lessons::CONSOLE_TOOLS;
+use klar_lessons::CONSOLE_TOOLS;
 
 use super::connect::draw_code;
 use crate::view_context::ViewContext;

@@ -8,7 +8,7 @@ use egui::{
 };
 use klar_base::word_lists::join_with_or;
 use klar_inspect::{Command, Failure, FailureKind};
-use klar_source::lessons::{ButtonPlace, LessonPhase};
+use klar_lessons::{ButtonPlace, LessonPhase};
 
 use crate::query::lessons::LessonStall;
 use crate::state::DialogKind;

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use klar_diagnosis::faults::list;
 use klar_inspect::{AclResourceType, BrokerSnapshot, BrokerState, ClusterSnapshot, Command};
-use klar_source::lessons::Lesson;
+use klar_lessons::Lesson;
 
 use super::faults::{self, ClusterOperation, OperationKind};
 use super::internal_topics;
@@ -206,7 +206,7 @@ mod tests {
     use super::*;
 
     fn lesson(name: &str) -> Lesson {
-        let mut all = klar_source::lessons::all().into_iter();
+        let mut all = klar_lessons::all().into_iter();
         all.find(|lesson| lesson.titles().any(|title| title == name))
             .unwrap()
     }

@@ -66,7 +66,7 @@ mod tests {
 
     #[test]
     fn no_scene_uses_a_name_that_a_lesson_needs() {
-        for lesson in klar_source::lessons::all() {
+        for lesson in klar_lessons::all() {
             for scene in &SCENES {
                 for name in &lesson.names {
                     let uses = |key| scene.toml.contains(&format!("{key} = \"{name}\""));

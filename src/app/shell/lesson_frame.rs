@@ -2,7 +2,7 @@
 //! The navigation, the timeline and the cluster's health are left out.
 
 use egui::{Align, CentralPanel, Frame, Label, Layout, Margin, Panel, RichText, Ui};
-use klar_source::lessons::StageLayout;
+use klar_lessons::StageLayout;
 
 use super::draw_side_panel;
 use crate::query::time_control;

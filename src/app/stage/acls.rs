@@ -7,7 +7,7 @@ use egui::{Align2, Color32, Pos2, Rect, Role, Sense, Stroke, Ui, WidgetInfo, pos
 use klar_inspect::{
     AclBinding, AclOperation, AclPermission, AclResourceType, WILDCARD_PRINCIPAL, one_line,
 };
-use klar_source::lessons::AccessAttempt;
+use klar_lessons::AccessAttempt;
 
 use super::canvas::{PanelEdge, StageCanvas, draw_arrow, draw_phrases, draw_text, take_top};
 use super::record_row::{OffsetColumns, draw_offset};

@@ -7,7 +7,7 @@ use egui::{
 };
 use klar_base::ids::{Offset, PartitionIndex, Time};
 use klar_inspect::{ClusterSnapshot, PartitionSnapshot, TopicSnapshot};
-use klar_source::lessons::{ButtonPlace, LessonRecord, LessonRun, StageDetail};
+use klar_lessons::{ButtonPlace, LessonRecord, LessonRun, StageDetail};
 
 use crate::query::key_colours::KeyPalette;
 use crate::state::SelectedItem;

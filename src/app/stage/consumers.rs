@@ -5,7 +5,7 @@ use klar_base::ids::Offset;
 use klar_inspect::{
     CellKind, ConsumedRecord, ConsumerSnapshot, ConsumerState, Isolation, PartitionSnapshot,
 };
-use klar_source::lessons::{ButtonPlace, StageDetail, is_same_record};
+use klar_lessons::{ButtonPlace, StageDetail, is_same_record};
 
 use super::canvas::{PanelEdge, StageCanvas, draw_arrow, draw_text, take_top};
 use super::log::RowLayout;

@@ -3,7 +3,7 @@
 use egui::{Color32, Rect, Ui};
 use klar_base::ids::Offset;
 use klar_inspect::PartitionSnapshot;
-use klar_source::lessons::StageDetail;
+use klar_lessons::StageDetail;
 
 use super::canvas::{StageCanvas, take_top};
 use super::record_row::{OffsetColumns, draw_flag};

@@ -4,7 +4,7 @@
 
 use egui::{Align2, Color32, Rangef, Rect, Stroke, StrokeKind, Ui, vec2};
 use klar_inspect::{Isolation, PartitionSnapshot, TransactionOutcome};
-use klar_source::lessons::StageDetail;
+use klar_lessons::StageDetail;
 
 use super::canvas::{PanelEdge, StageCanvas, draw_phrases, draw_text, take_top};
 use super::record_row::{OffsetColumns, draw_bracket, draw_note, draw_offset};

@@ -1,6 +1,6 @@
 //! The stage on which a lesson runs. It draws only the lesson's subject, large enough to read every record.
 //!
-//! The lesson's file chooses a layout and its details (`klar_source::lessons::LessonStage`). Everything comes from the
+//! The lesson's file chooses a layout and its details (`klar_lessons::LessonStage`). Everything comes from the
 //! snapshot, or from earlier snapshots that `StageMemory` kept. `canvas` and `record_row` have what the layouts share.
 
 mod acls;
@@ -22,7 +22,7 @@ use std::sync::Arc;
 use egui::Ui;
 use klar_base::ids::Offset;
 use klar_inspect::{LaneFocus, PREVIEWED_CELLS, TopicSnapshot};
-use klar_source::lessons::{StageDetail, StageLayout};
+use klar_lessons::{StageDetail, StageLayout};
 
 use self::canvas::StageCanvas;
 use crate::state::SelectedItem;

@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use klar_inspect::{AclBinding, ClusterSnapshot, Command, SecurityCommand, ShareCommand};
-use klar_source::lessons::Lesson;
+use klar_lessons::Lesson;
 use serde::{Deserialize, Serialize};
 
 /// The maximum number of clusters whose leftovers are saved.
@@ -195,7 +195,7 @@ mod tests {
 
     #[test]
     fn only_what_a_lesson_made_is_removed() {
-        let lesson = klar_source::lessons::all().remove(0);
+        let lesson = klar_lessons::all().remove(0);
         let mut traces = LessonLeftovers::default();
         traces.record(&lesson, &with_cars(7));
         let name = "cars".to_owned();

@@ -1,15 +1,13 @@
 //! The running lesson: when it begins, which part is shown, and what follows it.
 //!
-//! The engine (`klar_source::lessons`) sees the current snapshot once per frame and sends its own commands. The panel
+//! The engine (`klar_lessons`) sees the current snapshot once per frame and sends its own commands. The panel
 //! and the keyboard only pass a [`LessonInput`] to it.
 
 use std::sync::{Arc, LazyLock};
 
 use klar_base::ids::Time;
 use klar_inspect::{ClusterSnapshot, Command};
-use klar_source::lessons::{
-    self, Lesson, LessonPhase, LessonRecord, LessonRun, SendCommand, StageLayout,
-};
+use klar_lessons::{Lesson, LessonPhase, LessonRecord, LessonRun, SendCommand, StageLayout};
 
 use super::lesson_leftovers::{LessonLeftovers, MAX_CLEANUP_ATTEMPTS};
 use super::stage_memory::StageMemory;
@@ -19,7 +17,7 @@ use crate::query::lessons::{LessonObstacle, LessonStall, lacks_brokers};
 
 /// The built-in lessons, in the order of the course.
 pub static ALL_LESSONS: LazyLock<Vec<Arc<Lesson>>> =
-    LazyLock::new(|| lessons::all().into_iter().map(Arc::new).collect());
+    LazyLock::new(|| klar_lessons::all().into_iter().map(Arc::new).collect());
 
 /// How long the cluster gets to settle after a lesson, before the window removes the leftovers itself.
 const SETTLE_MS: i64 = 2_000;

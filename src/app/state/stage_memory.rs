@@ -11,7 +11,7 @@ use klar_inspect::{
     ConsumerSnapshot, MemberProtocol, PartitionSnapshot, RecordLane, RecordLookup,
     ShareConsumerSnapshot, TopicSnapshot,
 };
-use klar_source::lessons::{LessonPhase, LessonRun, StageLayout};
+use klar_lessons::{LessonPhase, LessonRun, StageLayout};
 
 use crate::query::key_colours::KeyPalette;
 use crate::widgets::record_card::RecordCard;

@@ -13,8 +13,8 @@ use klar_app::state::{LessonLeftovers, SelectedItem, UiState, ViewKey};
 use klar_base::ids::{BrokerId, Offset};
 use klar_cluster::ClusterConfig;
 use klar_inspect::*;
+use klar_lessons::LessonPhase;
 use klar_source::SnapshotSource as _;
-use klar_source::lessons::LessonPhase;
 
 use crate::cluster::{healthy, orders};
 use crate::failover_story::LiveWindow;

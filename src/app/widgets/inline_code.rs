@@ -119,7 +119,7 @@ mod tests {
 
     #[test]
     fn every_term_in_a_lesson_is_in_the_glossary() {
-        for lesson in klar_source::lessons::all() {
+        for lesson in klar_lessons::all() {
             for step in &lesson.steps {
                 for text in [
                     &step.intro,

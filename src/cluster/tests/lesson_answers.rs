@@ -7,7 +7,7 @@ use klar_inspect::{
     ArchiveCause, ClusterSnapshot, ConsumerSnapshot, GroupMember, PartitionSnapshot,
     ShareRecordState,
 };
-use klar_source::lessons::LessonRun;
+use klar_lessons::LessonRun;
 
 /// A run whose step was just answered, with the snapshot that answered it.
 pub struct CompletedStep<'a> {

@@ -13,8 +13,8 @@ use klar_inspect::{
     AclBinding, AuthorizerSettings, BrokerState, ClusterSnapshot, Command, ConsumerState,
     InjectionRule, PaceSnapshot,
 };
+use klar_lessons::{ButtonPlace, Lesson, LessonPhase, LessonRecord, LessonRun};
 use klar_source::SnapshotSource;
-use klar_source::lessons::{ButtonPlace, Lesson, LessonPhase, LessonRecord, LessonRun};
 use klar_testing::{eventually_ok, steady_settings};
 
 use self::LearnerAction::{KillBroker, Press, Send};
@@ -86,7 +86,7 @@ fn no_lesson_is_without_a_test() {
     let mut files: Vec<String> = files.map(|file| stem(file.unwrap().path())).collect();
     files.sort();
     assert_eq!(files, TESTED);
-    assert_eq!(klar_source::lessons::all().len(), TESTED.len());
+    assert_eq!(klar_lessons::all().len(), TESTED.len());
 }
 
 #[test]
@@ -221,7 +221,7 @@ pub(crate) fn config_for(file: &str) -> ClusterConfig {
 }
 
 fn dir() -> std::path::PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("../source/lessons/files")
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../lessons/files")
 }
 
 pub(crate) fn read(file: &str) -> Lesson {

@@ -8,8 +8,8 @@ use klar_cluster::sources::LiveSource;
 use klar_inspect::{
     ClusterSnapshot, Command, EventKind, ShareBehaviour, ShareCommand, ShareConsumerPlan,
 };
+use klar_lessons::{LessonPhase, LessonRun};
 use klar_source::SnapshotSource;
-use klar_source::lessons::{LessonPhase, LessonRun};
 
 use crate::lessons::{config_for, leave, read, until};
 

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use egui::{Align2, Rect, Role, Sense, Stroke, StrokeKind, Ui, WidgetInfo, pos2, vec2};
-use klar_source::lessons::Lesson;
+use klar_lessons::Lesson;
 
 use super::{ROW_LAYOUT_MIN_WIDTH, draw_card_content, section_heading};
 use crate::state::lessons::ALL_LESSONS;

@@ -8,7 +8,7 @@ use super::*;
 const MAX_WORDS: usize = 40;
 
 /// The example of `docs/lessons.md`.
-const EXAMPLE: &str = include_str!("../../../docs/examples/lesson.toml");
+const EXAMPLE: &str = include_str!("../../docs/examples/lesson.toml");
 
 fn lessons() -> Vec<Lesson> {
     let read = |text: &&str| Lesson::parse(text).unwrap_or_else(|why| panic!("{why}\n{text}"));
