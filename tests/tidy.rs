@@ -680,6 +680,13 @@ fn the_window_does_not_depend_on_the_brokers() {
 }
 
 #[test]
+fn the_brokers_do_not_depend_on_the_diagnosis() {
+    let names = packages(&["--package", "klar-runtime"]);
+    assert!(names.iter().any(|name| name == "klar-broker"));
+    assert!(!names.iter().any(|name| name == "klar-diagnosis"));
+}
+
+#[test]
 fn the_scanner_sees_code_and_nothing_else() {
     let text = "//! crate::app\nuse crate::{ids::{A, B}, wire};\nlet s = \"crate::broker\"; // crate::x\n\
                 let q = '\"'; crate::storage::open();\n#[cfg(test)]\nmod tests {\n use crate::app;\n}\n";
