@@ -10,7 +10,6 @@ use std::time::Duration;
 
 use klar_access::ClusterAccess;
 use klar_base::ids::Time;
-use klar_base::wall_clock::WallTime;
 use klar_client::{BrokerAddress, ClientConfig, ClientMachine};
 use klar_formats::RecordEncoders;
 use klar_inspect::{ClusterSnapshot, Command, CommandSuccess, Failure, RecordSubjects};
@@ -221,10 +220,6 @@ impl ClientDriver {
 
     pub fn now(&self) -> Time {
         self.clock.now()
-    }
-
-    pub(crate) fn wall_time(&self) -> WallTime {
-        self.clock.wall_time()
     }
 
     /// Drives a client until `step`, which collects its output, returns `Finished`.

@@ -116,11 +116,6 @@ impl ClusterClock {
         self.now_with_wall_offset().1
     }
 
-    /// This moment on the wall clock.
-    pub fn wall_time(&self) -> WallTime {
-        WallTime(system_us())
-    }
-
     /// The instant at which `time` is reached, for a timer. It is now if `time` has passed, and `None` while time is
     /// paused.
     pub fn instant_of(&self, time: Time) -> Option<Instant> {
@@ -211,6 +206,11 @@ impl Default for ClusterClock {
     fn default() -> ClusterClock {
         ClusterClock::new()
     }
+}
+
+/// This moment on the wall clock.
+pub fn wall_time() -> WallTime {
+    WallTime(system_us())
 }
 
 /// Waits until the time scale changes.

@@ -44,7 +44,7 @@ mod transport;
 use std::any::Any;
 
 pub use broker_thread::{BrokerThread, BrokerThreadCommand, BrokerThreadConfig, StorageMode};
-pub use clock::{ClockSpeed, ClusterClock, TimeScale};
+pub use clock::{ClockSpeed, ClusterClock, TimeScale, wall_time};
 pub use identity_proof::{ProofTime, connect_internally, own_client_proof_bytes};
 pub use intercept::{
     HeldRequest, HoldPoint, InjectionRuleSet, InterceptorLink, RequestHolder, TraceInterest,

@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use klar_access::ClusterAccess;
 use klar_base::ids::{BrokerId, Time};
-use klar_base::wall_clock::WallTime;
 use klar_client::{
     AdminClient, AdminRequest, AdminResponse, ClientError, GroupChange, RawClient, RawRequest,
     admin_requests,
@@ -69,10 +68,6 @@ impl AdminConnection {
 
     pub fn now(&self) -> Time {
         self.caller.0.now()
-    }
-
-    pub(crate) fn wall_time(&self) -> WallTime {
-        self.caller.0.wall_time()
     }
 
     /// Sends a request that [`AdminClient`] does not have, and decodes its response.

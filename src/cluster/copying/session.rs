@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use klar_base::ids::BrokerId;
-use klar_base::wall_clock::WallTime;
 use klar_client::{AdminRequest, AdminResponse, ClientError, ConfigEntry};
 use klar_inspect::{ExportEnd, ExportPlan, Failure, Isolation, TopicFormats};
 use klar_registry::RegistryClient;
@@ -60,10 +59,6 @@ impl CopySession {
     /// Creates a driver with its own connections to this cluster.
     pub fn driver(&self) -> ClientDriver {
         ClientDriver::for_access(self.endpoint.access.clone())
-    }
-
-    pub fn wall_time(&self) -> WallTime {
-        self.connection.wall_time()
     }
 
     /// A failure about `subject` on this cluster.

@@ -9,6 +9,7 @@ use klar_inspect::amounts::pluralize;
 use klar_inspect::{
     CopyPlan, Failure, FieldChange, FieldRule, Isolation, RecordField, TopicForecast,
 };
+use klar_runtime::wall_time;
 use klar_wire::messages::create_topics::{CreateTopicsRequest, CreateTopicsResponse};
 use klar_wire::messages::metadata::MetadataResponseTopic;
 use klar_wire::{ApiKey, ErrorCode};
@@ -181,7 +182,7 @@ async fn has_future_records(
     effective: &TopicSettingsMap,
 ) -> Result<bool, Failure> {
     let limit = numeric_setting(effective, ALLOW_FUTURE_TIMESTAMPS.0);
-    let Some(latest_ms) = limit.and_then(|ms| source.wall_time().as_ms().checked_add(ms)) else {
+    let Some(latest_ms) = limit.and_then(|ms| wall_time().as_ms().checked_add(ms)) else {
         return Ok(false);
     };
     let later = source.spans(topic, [Some(latest_ms), None], Isolation::ReadCommitted);
@@ -335,10 +336,7 @@ pub async fn warn_of_retention(
     }
     let limit = |name| numeric_setting(effective, name).filter(|limit| *limit >= 0);
     if let Some(retention_ms) = limit(RETENTION_MS) {
-        let times = [
-            Some(job.source.wall_time().as_ms().saturating_sub(retention_ms)),
-            None,
-        ];
+        let times = [Some(wall_time().as_ms().saturating_sub(retention_ms)), None];
         let kept = job
             .source
             .spans(topic.source_name(), times, Isolation::ReadCommitted)

@@ -356,7 +356,7 @@ impl<'a> SchemaLog<'a> {
                 value,
                 ..ProducerRecord::default()
             };
-            let record = record.with_default_timestamp(driver.wall_time());
+            let record = record.with_default_timestamp(klar_runtime::wall_time());
             producer.send(driver.now(), record).map_err(unavailable)?;
         }
         let mut acknowledged = Offset::NONE;

@@ -7,7 +7,6 @@ use std::time::Duration;
 use klar_client::{ClientError, Producer, ProducerConfig, ProducerRecord, SendError};
 use klar_formats::{FileRecord, SCHEMA_MISMATCH};
 use klar_inspect::{Acks, BrokerState, Compression, Failure, ProducerSettings, RecordSubjects};
-use klar_runtime::ClusterClock;
 use klar_wire::ErrorCode;
 
 use super::CLIENT_ID;
@@ -134,10 +133,9 @@ pub async fn produce_records(
     });
     let mut remaining = records.peekable();
     let mut results: BTreeMap<String, TopicWriteResult> = BTreeMap::new();
-    let clock = ClusterClock::new();
     let step = |producer: &mut Producer, now| {
         let mut busy = false;
-        let wall_time = clock.wall_time();
+        let wall_time = klar_runtime::wall_time();
         while let Some(delivery) = producer.poll_delivery() {
             busy = true;
             let result = results.entry(delivery.topic).or_default();

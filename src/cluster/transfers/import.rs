@@ -244,7 +244,7 @@ impl RunningImport {
         loop {
             self.take_deliveries();
             if self.prepare_send() {
-                self.send_waiting(driver.now(), driver.wall_time());
+                self.send_waiting(driver.now(), klar_runtime::wall_time());
             }
             reporter.update(self.progress());
             let is_read = self.stop_reason.is_some() && self.waiting.as_slice().is_empty();
