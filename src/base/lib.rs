@@ -16,3 +16,6 @@ pub mod typed_amounts;
 pub mod typed_time;
 pub mod wall_clock;
 pub mod word_lists;
+
+/// The maximum number of brokers in a cluster.
+pub const MAX_BROKERS: u32 = 10;

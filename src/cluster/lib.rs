@@ -72,6 +72,8 @@ use std::time::Duration;
 #[doc(hidden)]
 pub use admin::connection::{AdminConnection, CallTimeout};
 pub use embedded::{ClusterError, InjectionHandle, TIME_LIMIT, TopicRecord};
+#[doc(inline)]
+pub use klar_base::MAX_BROKERS;
 use klar_inspect::Durability;
 pub use link::ClusterLink;
 use link::ClusterRequest;
@@ -89,9 +91,6 @@ pub use start_file::{
 };
 #[doc(hidden)]
 pub use transfers::{FileCheck, SampledFile, TopicLimits};
-
-/// The maximum number of brokers in a cluster.
-pub const MAX_BROKERS: u32 = 10;
 
 /// The configuration of a cluster to start.
 #[derive(Clone)]

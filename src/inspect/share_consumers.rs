@@ -116,6 +116,30 @@ pub struct ShareConsumerPlan {
     pub max_poll_records: u32,
 }
 
+impl ShareConsumerPlan {
+    /// Checks the plan, and says what is wrong with it.
+    #[doc(hidden)]
+    pub fn check(&self) -> Result<(), String> {
+        if self.group.is_empty() {
+            Err("a share consumer needs a group".to_owned())
+        } else if self.topics.is_empty() || self.topics.iter().any(String::is_empty) {
+            Err("a share consumer needs a topic".to_owned())
+        } else if !(1..=MAX_SHARE_POLL_RECORDS).contains(&self.max_poll_records) {
+            let records = self.max_poll_records;
+            Err(format!(
+                "a share consumer polls 1 to {MAX_SHARE_POLL_RECORDS} records at a time, not {records}"
+            ))
+        } else if self.processing_ms > MAX_SHARE_PROCESSING_MS {
+            let processing_ms = self.processing_ms;
+            Err(format!(
+                "a share consumer works on a record for at most {MAX_SHARE_PROCESSING_MS} ms, not {processing_ms}"
+            ))
+        } else {
+            Ok(())
+        }
+    }
+}
+
 impl Default for ShareConsumerPlan {
     fn default() -> ShareConsumerPlan {
         ShareConsumerPlan {

@@ -19,7 +19,6 @@ use klar_inspect::{
 };
 use own_consumer::{OwnConsumer, OwnConsumerSnapshot, OwnConsumerSnapshots};
 use share_worker::ShareWorker;
-pub use share_worker::check_share_plan;
 use worker::ConsumerWorker;
 
 use super::as_user::ActingUser;

@@ -14,9 +14,8 @@ use klar_client::{
 };
 use klar_inspect::{
     AcknowledgeType, BrokerState, CONSUMED_BYTES, CommandId, ConsumedRecord, ConsumerState,
-    Failure, HeldRecord, MAX_SHARE_POLL_RECORDS, MAX_SHARE_PROCESSING_MS, RECORDS_SHOWN,
-    ShareBehaviour, ShareConsumerPlan, ShareConsumerSnapshot, ShareDeliveryCounts,
-    ShareRecordState,
+    Failure, HeldRecord, MAX_SHARE_POLL_RECORDS, RECORDS_SHOWN, ShareBehaviour, ShareConsumerPlan,
+    ShareConsumerSnapshot, ShareDeliveryCounts, ShareRecordState,
 };
 use klar_wire::ErrorCode;
 use klar_wire::records::murmur2;
@@ -83,7 +82,7 @@ impl ShareWorker {
         plan: ShareConsumerPlan,
         links: ClientConfig,
     ) -> Result<ShareWorker, Failure> {
-        check_share_plan(&plan).map_err(|what| Failure {
+        plan.check().map_err(|what| Failure {
             name: "INVALID_SHARE_CONSUMER".into(),
             what,
             what_to_do: "Correct it and start the consumer again.".into(),
@@ -483,27 +482,6 @@ impl HeldDelivery {
             .filter(|one| one.partition == delivery.partition && one.topic == delivery.topic)
             .filter_map(|one| one.range_at(delivery.offset))
             .any(|range| matches!(&range.state, ShareRecordState::Acquired { member: holder, .. } if holder == member))
-    }
-}
-
-/// Checks a share consumer's plan, and says what is wrong with it.
-pub fn check_share_plan(plan: &ShareConsumerPlan) -> Result<(), String> {
-    if plan.group.is_empty() {
-        Err("a share consumer needs a group".to_owned())
-    } else if plan.topics.is_empty() || plan.topics.iter().any(String::is_empty) {
-        Err("a share consumer needs a topic".to_owned())
-    } else if !(1..=MAX_SHARE_POLL_RECORDS).contains(&plan.max_poll_records) {
-        let records = plan.max_poll_records;
-        Err(format!(
-            "a share consumer polls 1 to {MAX_SHARE_POLL_RECORDS} records at a time, not {records}"
-        ))
-    } else if plan.processing_ms > MAX_SHARE_PROCESSING_MS {
-        let processing_ms = plan.processing_ms;
-        Err(format!(
-            "a share consumer works on a record for at most {MAX_SHARE_PROCESSING_MS} ms, not {processing_ms}"
-        ))
-    } else {
-        Ok(())
     }
 }
 

@@ -19,6 +19,7 @@ use super::share_groups::{apply_share_groups, start_share_consumers};
 use super::write_records::{
     MissingRecords, encode_records, produce_records, wait_for_unwritable_disks,
 };
+use crate::LISTENER_SETTINGS;
 use crate::job::JobContext;
 use crate::transfers::{TopicLimits, skipped_note};
 
@@ -105,7 +106,7 @@ async fn apply_topics(
     report: &mut StartFileReport,
 ) -> Result<Arc<ClusterSnapshot>, Failure> {
     let (mut steps, conflicts) = plan::topics(file, &before);
-    steps.extend(plan::settings(file, &before));
+    steps.extend(plan::settings(file, &before, LISTENER_SETTINGS));
     for (subject, failure) in conflicts {
         report.fail(&subject, failure);
     }

@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::path::Path;
 
+use klar_base::MAX_BROKERS;
 use klar_formats::{FileRecord, parse_subject};
 use klar_inspect::{
     Compression, ConsumerPlan, FileReadSettings, InjectionRule, Isolation, MAX_INJECTIONS,
@@ -28,7 +29,6 @@ use super::share_tables::{
 };
 use super::values::SettingValue;
 use super::{MAX_ENTRIES, MAX_TOPICS, reword_serde_error};
-use crate::MAX_BROKERS;
 
 /// The maximum number of partitions that the brokers allow per topic.
 pub(super) const MAX_PARTITIONS: i32 = 10_000;

@@ -15,7 +15,6 @@ use klar_inspect::{
 
 use super::clients::StartProducer;
 use super::format::{GroupStartPosition, StartConsumers, StartFile, StartGroup, StartTopic};
-use crate::listeners::SETTINGS;
 
 /// One command needed to apply the file, with its description for the report.
 #[derive(Debug, Clone, PartialEq)]
@@ -78,8 +77,8 @@ fn is_same_value(existing: &str, wanted: &str) -> bool {
     plain(existing) == plain(wanted)
 }
 
-/// Returns the step that sets the broker configs which some broker lacks.
-pub fn settings(file: &StartFile, snapshot: &ClusterSnapshot) -> Option<ApplyStep> {
+/// Returns the step that sets the broker configs which some broker lacks. Running brokers cannot change the `fixed` ones.
+pub fn settings(file: &StartFile, snapshot: &ClusterSnapshot, fixed: &[&str]) -> Option<ApplyStep> {
     let has = |name: &str, wanted: &str| {
         snapshot.brokers.iter().all(|broker| {
             let mut settings = broker.settings.iter();
@@ -87,9 +86,8 @@ pub fn settings(file: &StartFile, snapshot: &ClusterSnapshot) -> Option<ApplySte
             existing.is_none_or(|(_, value, _)| is_same_value(value, wanted))
         })
     };
-    // The listeners of running brokers cannot be changed.
     let settings = file.settings.iter();
-    let settings = settings.filter(|(name, _)| !SETTINGS.contains(&name.as_str()));
+    let settings = settings.filter(|(name, _)| !fixed.contains(&name.as_str()));
     let absent = settings.filter(|(name, value)| !has(name, value));
     let configs: Vec<_> = absent.map(|(n, v)| (n.clone(), Some(v.clone()))).collect();
     let names: Vec<&str> = configs.iter().map(|(name, _)| name.as_str()).collect();

@@ -132,17 +132,6 @@ impl SecuritySteps<'_> {
     }
 }
 
-impl StartAuthorizer {
-    fn applied_to(&self, settings: AuthorizerSettings) -> AuthorizerSettings {
-        AuthorizerSettings {
-            super_users: self.super_users.clone().unwrap_or(settings.super_users),
-            allows_everyone_if_no_acl: self
-                .allow_everyone_if_no_acl
-                .unwrap_or(settings.allows_everyone_if_no_acl),
-        }
-    }
-}
-
 impl CreatedSecurity {
     /// Adds what a later job has created. The earlier values are the ones to restore.
     pub fn extend(&mut self, later: CreatedSecurity) {

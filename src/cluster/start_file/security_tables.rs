@@ -10,8 +10,8 @@ use std::path::Path;
 
 use klar_inspect::{
     ACL_WILDCARD, AclBinding, AclOperation, AclPatternType, AclPermission, AclResourceType,
-    CLUSTER_RESOURCE_NAME, ClientQuota, QuotaEntity, UserPassword, full_principal, one_line,
-    quota_entity_text,
+    AuthorizerSettings, CLUSTER_RESOURCE_NAME, ClientQuota, QuotaEntity, UserPassword,
+    full_principal, one_line, quota_entity_text,
 };
 use klar_system::open_regular;
 use serde::Deserialize;
@@ -39,6 +39,18 @@ pub struct StartSecurity {
 pub struct StartAuthorizer {
     pub super_users: Option<Vec<String>>,
     pub allow_everyone_if_no_acl: Option<bool>,
+}
+
+impl StartAuthorizer {
+    /// These settings, changed by the keys that the table has.
+    pub fn applied_to(&self, settings: AuthorizerSettings) -> AuthorizerSettings {
+        AuthorizerSettings {
+            super_users: self.super_users.clone().unwrap_or(settings.super_users),
+            allows_everyone_if_no_acl: self
+                .allow_everyone_if_no_acl
+                .unwrap_or(settings.allows_everyone_if_no_acl),
+        }
+    }
 }
 
 #[derive(Deserialize)]

@@ -8,7 +8,6 @@ use toml::Spanned;
 
 use super::format::{GroupStartPosition, StartFile, StartFileError, collect_unique, to_string_map};
 use super::values::SettingValue;
-use crate::consumers::check_share_plan;
 
 const OFFSET_RESET_CONFIG: &str = "share.auto.offset.reset";
 
@@ -70,7 +69,7 @@ impl RawShareConsumer {
         };
         let checked = match members {
             0 => Err("0 members: remove the share consumer instead".to_owned()),
-            _ => check_share_plan(&plan),
+            _ => plan.check(),
         };
         checked.map_err(|message| StartFileError { span, message })?;
         Ok(StartShareConsumers { plan, members })

@@ -14,7 +14,7 @@ use super::format::{StartFile, StartTopic};
 use super::records::assign_partitions;
 use super::report::StartFileReport;
 use crate::job::{ClientDriver, DriveStep, JobContext};
-use crate::transfers::{MAX_RECORD_BYTES, TopicLimits, skipped_note};
+use crate::transfers::{MAX_SENT_RECORD_BYTES, TopicLimits, skipped_note};
 
 /// A batch of this size is sent without waiting.
 const BATCH_BYTES: usize = 256 * 1024;
@@ -122,7 +122,7 @@ pub async fn produce_records(
         batch_bytes: topics
             .iter()
             .fold(BATCH_BYTES, |bytes, topic| topic.limits.batch_bytes(bytes)),
-        max_request_bytes: MAX_RECORD_BYTES,
+        max_request_bytes: MAX_SENT_RECORD_BYTES,
         ..config
     });
     let records = topics.iter().flat_map(|missing| {

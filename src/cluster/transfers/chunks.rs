@@ -1,4 +1,4 @@
-//! Reads the records of a file in chunks: on the caller's thread, or on another thread that stays a few chunks ahead.
+//! Reads the records of a file in chunks of a limited size.
 
 use std::fs::File;
 use std::io::{self, ErrorKind, Read as _, Seek as _};
@@ -10,7 +10,6 @@ use klar_formats::{
 };
 use klar_inspect::{ImportPlan, PartitionBy, shell_word};
 use klar_system::open_regular;
-use tokio::sync::mpsc;
 
 use super::limits::{RejectedRecord, TopicLimits};
 
@@ -19,8 +18,6 @@ const READ_BYTES: usize = 256 * 1024;
 /// A chunk ends once its records have this many bytes. Records can be far larger than their rows, since each value
 /// repeats the column names.
 const CHUNK_BYTES: usize = 4 * 1024 * 1024;
-/// How many chunks the reader thread reads ahead.
-const CHUNKS_AHEAD: usize = 4;
 
 /// An open file at its start, and the bytes from which its format is detected.
 pub struct SampledFile {
@@ -158,25 +155,6 @@ impl ChunkReader {
             has_more: false,
             is_at_end: false,
         }
-    }
-
-    /// Reads on another thread, until the last chunk or until the receiver is dropped.
-    pub fn spawn(mut self) -> io::Result<mpsc::Receiver<RecordChunk>> {
-        let (sender, receiver) = mpsc::channel(CHUNKS_AHEAD);
-        let work = move || {
-            loop {
-                let chunk = self.next_chunk();
-                let is_last = chunk.end.is_some();
-                // The receiver is dropped when the transfer is cancelled.
-                if sender.blocking_send(chunk).is_err() || is_last {
-                    return;
-                }
-            }
-        };
-        std::thread::Builder::new()
-            .name("read records".into())
-            .spawn(work)?;
-        Ok(receiver)
     }
 
     /// Reads the next chunk. The last one has an `end`.

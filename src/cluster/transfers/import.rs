@@ -28,7 +28,7 @@ use self::failures::{
 pub use self::transactional::ImportTransactionConfig;
 use self::transactional::ImportTransactionEnd;
 use super::chunks::{ReadEnd, RecordChunk, SampledFile};
-use super::limits::{MAX_RECORD_BYTES, TopicLimits};
+use super::limits::{MAX_SENT_RECORD_BYTES, TopicLimits};
 use super::tally::{DeliveryTally, RejectedBatch};
 use super::{CancelSignal, ImportRequest, ProgressReporter, cancelled_failure, display_name};
 use crate::job::{ClientDriver, JobContext};
@@ -40,6 +40,8 @@ const BATCH_BYTES: usize = 512 * 1024;
 const BUFFER_BYTES: usize = 32 * 1024 * 1024;
 /// How long a cancelled import keeps sending the records that its producer has buffered.
 const DRAIN_TIMEOUT: Duration = Duration::from_millis(500);
+/// How many chunks the reader thread reads ahead.
+const CHUNKS_AHEAD: usize = 4;
 /// The maximum number of partitions that the result lists individually.
 const MAX_LISTED_PARTITIONS: usize = 8;
 
@@ -115,13 +117,28 @@ fn detect(
     Ok((plan, encoder, file.bytes))
 }
 
+/// Reads the file on another thread, until the last chunk or until the receiver is dropped.
 fn spawn_reader(
     plan: &ImportPlan,
     limits: &TopicLimits,
     encoder: &FileEncoder,
 ) -> Result<mpsc::Receiver<RecordChunk>, Failure> {
-    let chunks = check::open_chunks(plan, limits, encoder)?.spawn();
-    chunks.map_err(|error| unreadable_failure(plan, &error))
+    let mut chunks = check::open_chunks(plan, limits, encoder)?;
+    let (sender, receiver) = mpsc::channel(CHUNKS_AHEAD);
+    let work = move || {
+        loop {
+            let chunk = chunks.next_chunk();
+            let is_last = chunk.end.is_some();
+            // The receiver is dropped when the transfer is cancelled.
+            if sender.blocking_send(chunk).is_err() || is_last {
+                return;
+            }
+        }
+    };
+    let thread = std::thread::Builder::new().name("read records".into());
+    let spawned = thread.spawn(work);
+    spawned.map_err(|error| unreadable_failure(plan, &error))?;
+    Ok(receiver)
 }
 
 /// Checks the whole file, which is the first half of an import's progress.
@@ -206,7 +223,7 @@ impl RunningImport {
         let config = ProducerConfig::new(links, &settings).map_err(|error| error.to_failure())?;
         let config = ProducerConfig {
             batch_bytes: limits.batch_bytes(BATCH_BYTES),
-            max_request_bytes: MAX_RECORD_BYTES,
+            max_request_bytes: MAX_SENT_RECORD_BYTES,
             buffer_bytes: BUFFER_BYTES,
             ..config
         };

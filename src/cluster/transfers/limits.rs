@@ -14,7 +14,7 @@ use klar_wire::ErrorCode;
 use klar_wire::records::{BatchBuilder, BatchHeader};
 
 /// The largest record that is sent, before compression. Brokers usually take less.
-pub const MAX_RECORD_BYTES: usize = 16 * 1024 * 1024;
+pub const MAX_SENT_RECORD_BYTES: usize = 16 * 1024 * 1024;
 /// The maximum number of partitions that an import creates for a missing topic.
 const MAX_CREATED_PARTITIONS: i32 = 1_000;
 
@@ -249,8 +249,8 @@ impl TopicLimits {
             .collect();
         let (key, value) = (record.key.as_deref(), record.value.as_deref());
         let bytes = BatchBuilder::record_bytes(key, value, &headers);
-        if bytes > MAX_RECORD_BYTES {
-            let (bytes, limit) = (count(bytes as u64), MAX_RECORD_BYTES / 1024 / 1024);
+        if bytes > MAX_SENT_RECORD_BYTES {
+            let (bytes, limit) = (count(bytes as u64), MAX_SENT_RECORD_BYTES / 1024 / 1024);
             let why = format!("the record has {bytes} bytes, and klar sends at most {limit} MiB");
             return Err(rejection("NOT_SENT", record, why, "split it".to_owned()));
         }

@@ -27,7 +27,7 @@ use tokio::sync::{mpsc, oneshot};
 pub use self::chunks::{ChunkReader, ReadEnd, RecordSelection, SampledFile};
 use self::export::ExportSink;
 pub use self::import::{FileCheck, ImportTransactionConfig, skipped_note};
-pub use self::limits::{MAX_RECORD_BYTES, TopicLimits};
+pub use self::limits::{MAX_SENT_RECORD_BYTES, TopicLimits};
 use super::command_result::CommandResult;
 use super::job::{JobContext, spawn_job};
 use super::link::{
