@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use clap::builder::NonEmptyStringValueParser;
 use clap::{Args, ValueEnum};
 use klar_base::ids::PartitionIndex;
-use klar_cluster::SampledFile;
+use klar_formats::import::SampledFile;
 use klar_formats::{
     ColumnOptions, FileReadOptions, FormatSample, NamedFileFormat, parse_file_format,
     parse_separator, parse_subject,

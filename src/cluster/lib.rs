@@ -89,8 +89,6 @@ pub use start_file::{
     StartFile, acl_resource_key, acls_to_toml, parse_acl_operation, parse_delay_ms,
     parse_duration_ms, read_password,
 };
-#[doc(hidden)]
-pub use transfers::{FileCheck, SampledFile, TopicLimits};
 
 /// The configuration of a cluster to start.
 #[derive(Clone)]

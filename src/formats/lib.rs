@@ -3,7 +3,8 @@
 //!
 //! [`sample`] detects a file's format from its beginning. [`RecordReader`] reads the file in chunks, with memory that
 //! does not grow with its size. [`RecordWriter`] writes records so that they read back unchanged. `docs/files.md`
-//! describes the user-visible behaviour. This crate uses no files, threads or clocks.
+//! describes the user-visible behaviour. Only [`import`] and [`read_schema_file`] open files, and nothing here uses a
+//! thread or a clock.
 //!
 //! The window uses it for previews, and the cluster for imports, exports and start files. It never guesses silently: for
 //! an ambiguous file, klar asks the user or reports an error.
@@ -17,6 +18,7 @@ mod encoders;
 mod encoding;
 mod field_columns;
 mod fields;
+pub mod import;
 mod json;
 mod lines;
 mod mapping;
@@ -26,6 +28,7 @@ mod options;
 mod reader;
 mod rows;
 mod sample;
+mod schema_file;
 mod table;
 mod times;
 mod typed_table;
@@ -49,6 +52,7 @@ pub use options::{
 };
 pub use reader::RecordReader;
 pub use sample::{FormatSample, sample};
+pub use schema_file::read_schema_file;
 pub use writer::{DecodedPayload, RecordWriter};
 
 /// Bytes of a file's beginning that [`sample`] needs; the whole file if it is shorter.

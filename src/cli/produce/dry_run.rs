@@ -8,7 +8,7 @@ use std::sync::atomic::Ordering;
 use std::time::Instant;
 
 use klar_base::ids::Time;
-use klar_cluster::{FileCheck, TopicLimits};
+use klar_formats::import::{FileCheck, TopicLimits};
 use klar_formats::{FileRecord, FormatSample, RecordEncoders};
 use klar_inspect::{ColumnUse, Failure, FileFormat, ImportPlan, RecordSubjects, one_line};
 use klar_runtime::ClusterClock;

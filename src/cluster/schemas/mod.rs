@@ -28,7 +28,7 @@ use self::focused::FocusedRecordDecoder;
 use self::lookups::SchemaLookups;
 pub use self::lookups::SchemaResult;
 use self::remote_registry::RemoteRegistry;
-pub use self::tasks::{find as find_schema, read_schema_file};
+pub use self::tasks::find as find_schema;
 use crate::command_result::CommandResult;
 use crate::link::{ClusterRequest, RegistryChange, SchemaUpdate};
 

@@ -2,13 +2,12 @@
 
 use std::collections::BTreeSet;
 use std::io;
-use std::path::Path;
 use std::sync::Arc;
 
 use klar_decode::SchemaLookup;
+use klar_formats::read_schema_file;
 use klar_inspect::{
-    CommandSuccess, Failure, MAX_SCHEMA_BYTES, MAX_SCHEMA_REFERENCES, RegistryCommand,
-    ResolvedSchema, SchemaQuery,
+    CommandSuccess, Failure, MAX_SCHEMA_REFERENCES, RegistryCommand, ResolvedSchema, SchemaQuery,
 };
 use klar_registry::{FetchedReferences, RegistryClient, RegistryClientError};
 
@@ -84,11 +83,6 @@ pub async fn find(
             what_to_do: "Correct the file, or choose another one.".into(),
         })),
     }
-}
-
-/// Reads a regular file that is no larger than a schema may be.
-pub fn read_schema_file(path: &Path) -> io::Result<Vec<u8>> {
-    klar_system::read_regular(path, MAX_SCHEMA_BYTES)
 }
 
 /// Runs a command that changes the registry. Returns its result and the subject that it has changed.

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use klar_base::ids::PartitionIndex;
+use klar_formats::import::{TopicLimits, skipped_note};
 use klar_inspect::{
     ClusterSnapshot, Command, CommandSuccess, Failure, FailureKind, IsolatedPlan, ReplicaState,
     TopicSnapshot,
@@ -21,7 +22,6 @@ use super::write_records::{
 };
 use crate::LISTENER_SETTINGS;
 use crate::job::JobContext;
-use crate::transfers::{TopicLimits, skipped_note};
 
 /// Applies a file to the cluster in `snapshot`, and records successes and failures in `report`. An error aborts the
 /// job.

@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use klar_base::ids::{PartitionIndex, partition_for_key};
+use klar_formats::import::{ChunkReader, ReadEnd, RecordSelection, SampledFile, skipped_note};
 use klar_formats::{
     ColumnOptions, FileReadOptions, FileRecord, PreparedReader, RecordReader, exact_record,
     reader_by_name,
@@ -14,7 +15,6 @@ use toml::de::{DeValue, ValueDeserializer};
 
 use super::format::{MAX_PARTITIONS, RecordsOrigin, StartFileError, toml_error};
 use super::values::{OneOrMany, to_json};
-use crate::transfers::{ChunkReader, ReadEnd, RecordSelection, SampledFile, skipped_note};
 
 /// The maximum total size of a start file's records.
 pub const MAX_RECORDS_BYTES: u64 = 64 * 1024 * 1024;

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use klar_client::{ClientError, Producer, ProducerConfig, ProducerRecord, SendError};
+use klar_formats::import::{MAX_SENT_RECORD_BYTES, TopicLimits, skipped_note};
 use klar_formats::{FileRecord, SCHEMA_MISMATCH};
 use klar_inspect::{Acks, BrokerState, Compression, Failure, ProducerSettings, RecordSubjects};
 use klar_wire::ErrorCode;
@@ -14,7 +15,6 @@ use super::format::{StartFile, StartTopic};
 use super::records::assign_partitions;
 use super::report::StartFileReport;
 use crate::job::{ClientDriver, DriveStep, JobContext};
-use crate::transfers::{MAX_SENT_RECORD_BYTES, TopicLimits, skipped_note};
 
 /// A batch of this size is sent without waiting.
 const BATCH_BYTES: usize = 256 * 1024;

@@ -4,8 +4,6 @@
 //! written once. The whole file is checked before anything is written. If a broker still rejects a record, the result
 //! explains how to continue. In a transaction, either the whole file is committed or nothing.
 
-mod check;
-mod failures;
 mod transactional;
 
 use std::time::{Duration, Instant};
@@ -13,6 +11,14 @@ use std::time::{Duration, Instant};
 use klar_base::ids::{PartitionIndex, Time};
 use klar_base::wall_clock::WallTime;
 use klar_client::{ClientError, Producer, ProducerConfig, ProducerRecord};
+use klar_formats::import::failures::{
+    check_failure, invalid_record_failure, no_partition_failure, not_sent_failure,
+    reader_stopped_failure, unreadable_failure,
+};
+use klar_formats::import::{
+    FileCheck, MAX_SENT_RECORD_BYTES, ReadEnd, RecordChunk, SampledFile, TopicLimits, display_name,
+    open_chunks, skipped_note,
+};
 use klar_formats::{FileEncoder, FileRecord, RecordEncoders, RecordFormatError, sample};
 use klar_inspect::amounts::{count, pluralize};
 use klar_inspect::{
@@ -20,17 +26,10 @@ use klar_inspect::{
 };
 use tokio::sync::mpsc;
 
-pub use self::check::{FileCheck, skipped_note};
-use self::failures::{
-    check_failure, invalid_record_failure, no_partition_failure, not_sent_failure,
-    reader_stopped_failure, unreadable_failure,
-};
 pub use self::transactional::ImportTransactionConfig;
 use self::transactional::ImportTransactionEnd;
-use super::chunks::{ReadEnd, RecordChunk, SampledFile};
-use super::limits::{MAX_SENT_RECORD_BYTES, TopicLimits};
 use super::tally::{DeliveryTally, RejectedBatch};
-use super::{CancelSignal, ImportRequest, ProgressReporter, cancelled_failure, display_name};
+use super::{CancelSignal, ImportRequest, ProgressReporter, cancelled_failure};
 use crate::job::{ClientDriver, JobContext};
 use crate::link::{TransferProgress, TransferResult};
 
@@ -123,7 +122,7 @@ fn spawn_reader(
     limits: &TopicLimits,
     encoder: &FileEncoder,
 ) -> Result<mpsc::Receiver<RecordChunk>, Failure> {
-    let mut chunks = check::open_chunks(plan, limits, encoder)?;
+    let mut chunks = open_chunks(plan, limits, encoder)?;
     let (sender, receiver) = mpsc::channel(CHUNKS_AHEAD);
     let work = move || {
         loop {

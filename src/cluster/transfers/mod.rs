@@ -3,17 +3,14 @@
 //! Each runs on its own thread (`job`) with its own client, and its memory use does not grow with the file. It reports
 //! progress a few times a second, can be cancelled at any time, and has one result.
 
-mod chunks;
 pub mod decoding;
 mod export;
 mod import;
-mod limits;
 mod merge;
 pub mod reading;
 mod tally;
 
 use std::collections::{BTreeMap, VecDeque};
-use std::path::Path;
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
@@ -24,10 +21,8 @@ use klar_inspect::{
 };
 use tokio::sync::{mpsc, oneshot};
 
-pub use self::chunks::{ChunkReader, ReadEnd, RecordSelection, SampledFile};
 use self::export::ExportSink;
-pub use self::import::{FileCheck, ImportTransactionConfig, skipped_note};
-pub use self::limits::{MAX_SENT_RECORD_BYTES, TopicLimits};
+pub use self::import::ImportTransactionConfig;
 use super::command_result::CommandResult;
 use super::job::{JobContext, spawn_job};
 use super::link::{
@@ -357,12 +352,6 @@ impl ProgressReporter<'_> {
             .send(ClusterRequest::Transfer(self.id, update))
             .await;
     }
-}
-
-/// Returns a file's name without its directory, for messages.
-fn display_name(file: &Path) -> String {
-    let name = file.file_name().unwrap_or(file.as_os_str());
-    name.to_string_lossy().into_owned()
 }
 
 fn cancelled_failure(what: String, what_to_do: String) -> TransferResult {

@@ -6,6 +6,7 @@ pub mod export;
 
 use std::path::Path;
 
+use klar_formats::read_schema_file;
 use klar_inspect::{
     CompatibilityLevel, MAX_SCHEMA_REFERENCES, ReferenceError, SchemaBundle, SchemaReference,
     SchemaSource, SchemaType,
@@ -16,7 +17,6 @@ use serde::Deserialize;
 use toml::Spanned;
 
 use super::format::StartFileError;
-use crate::schemas::read_schema_file;
 
 /// The version of a reference that names none, as in the REST API.
 pub const LATEST_VERSION: i32 = -1;

@@ -1,10 +1,11 @@
 //! An import in one transaction: a `read_committed` consumer sees all of the file or nothing.
 
 use klar_client::{ClientError, TransactionEvent, TransactionPhase};
+use klar_formats::import::display_name;
 use klar_inspect::amounts::pluralize;
 use klar_inspect::{CommandSuccess, Failure, one_line};
 
-use super::{ImportStopReason, RunningImport, display_name};
+use super::{ImportStopReason, RunningImport};
 use crate::link::TransferResult;
 
 /// The transaction that an import is written in.

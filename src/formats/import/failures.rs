@@ -3,13 +3,13 @@
 use std::io;
 
 use klar_base::ids::PartitionIndex;
-use klar_formats::RecordFormatError;
 use klar_inspect::{Failure, ImportPlan};
 
-use super::super::display_name;
-use super::super::limits::RejectedRecord;
+use super::display_name;
+use super::limits::RejectedRecord;
+use crate::RecordFormatError;
 
-pub(super) fn unreadable_failure(plan: &ImportPlan, error: &io::Error) -> Failure {
+pub fn unreadable_failure(plan: &ImportPlan, error: &io::Error) -> Failure {
     Failure {
         name: "NOT_IMPORTED".into(),
         what: format!("{}: {error}", plan.file.display()),
@@ -17,11 +17,11 @@ pub(super) fn unreadable_failure(plan: &ImportPlan, error: &io::Error) -> Failur
     }
 }
 
-pub(super) fn reader_stopped_failure(plan: &ImportPlan) -> Failure {
+pub fn reader_stopped_failure(plan: &ImportPlan) -> Failure {
     unreadable_failure(plan, &io::Error::other("the reader thread has exited"))
 }
 
-pub(super) fn invalid_record_failure(plan: &ImportPlan, refusal: &RejectedRecord) -> Failure {
+pub fn invalid_record_failure(plan: &ImportPlan, refusal: &RejectedRecord) -> Failure {
     let wrong = &refusal.error;
     let about = RecordFormatError {
         remedy: String::new(),
@@ -35,7 +35,7 @@ pub(super) fn invalid_record_failure(plan: &ImportPlan, refusal: &RejectedRecord
 }
 
 /// The failure for a file that was rejected before any of it was written.
-pub(super) fn check_failure(plan: &ImportPlan, refusal: &RejectedRecord) -> Failure {
+pub fn check_failure(plan: &ImportPlan, refusal: &RejectedRecord) -> Failure {
     let failure = invalid_record_failure(plan, refusal);
     let skip = "skip invalid records (--skip-wrong)";
     let what_to_do = match (refusal.error.line, failure.what_to_do.as_str()) {
@@ -53,7 +53,7 @@ pub(super) fn check_failure(plan: &ImportPlan, refusal: &RejectedRecord) -> Fail
     }
 }
 
-pub(super) fn no_partition_failure(
+pub fn no_partition_failure(
     plan: &ImportPlan,
     line: u64,
     missing: PartitionIndex,
@@ -67,7 +67,7 @@ pub(super) fn no_partition_failure(
     }
 }
 
-pub(super) fn not_sent_failure(plan: &ImportPlan, line: u64, why: &str) -> Failure {
+pub fn not_sent_failure(plan: &ImportPlan, line: u64, why: &str) -> Failure {
     Failure {
         name: "NOT_SENT".into(),
         what: format!("{}, line {line}: {why}", display_name(&plan.file)),

@@ -5,13 +5,13 @@ use std::io::{self, ErrorKind, Read as _, Seek as _};
 use std::path::Path;
 
 use klar_base::ids::PartitionIndex;
-use klar_formats::{
-    FileEncoder, FileRecord, RecordFormatError, RecordReader, SAMPLE_BYTES, SCHEMA_MISMATCH,
-};
 use klar_inspect::{ImportPlan, PartitionBy, shell_word};
 use klar_system::open_regular;
 
 use super::limits::{RejectedRecord, TopicLimits};
+use crate::{
+    FileEncoder, FileRecord, RecordFormatError, RecordReader, SAMPLE_BYTES, SCHEMA_MISMATCH,
+};
 
 /// Bytes read at a time.
 const READ_BYTES: usize = 256 * 1024;

@@ -6,12 +6,13 @@ use std::collections::BTreeMap;
 
 use klar_base::ids::{PartitionIndex, Time};
 use klar_client::{CompressionCodec, failure_name};
-use klar_formats::{FileRecord, RecordFormatError};
 use klar_inspect::amounts::{count, pluralize};
 use klar_inspect::{ClusterSnapshot, ColumnUse, Compression, ImportColumn};
 use klar_state::metadata::configs::BROKER_CONFIGS;
 use klar_wire::ErrorCode;
 use klar_wire::records::{BatchBuilder, BatchHeader};
+
+use crate::{FileRecord, RecordFormatError};
 
 /// The largest record that is sent, before compression. Brokers usually take less.
 pub const MAX_SENT_RECORD_BYTES: usize = 16 * 1024 * 1024;

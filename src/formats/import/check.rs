@@ -1,14 +1,14 @@
 //! Reads a whole file before any of it is sent, keeping only counts. An import and its dry run share this check.
 
 use klar_base::ids::PartitionIndex;
-use klar_formats::{FileEncoder, RecordFormatError, RecordReader};
 use klar_inspect::amounts::{count, pluralize};
 use klar_inspect::{Failure, ImportPlan};
 use klar_system::open_regular;
 
-use super::super::chunks::{ChunkReader, ReadEnd, RecordChunk, RecordSelection};
-use super::super::limits::TopicLimits;
+use super::chunks::{ChunkReader, ReadEnd, RecordChunk, RecordSelection};
 use super::failures::{check_failure, unreadable_failure};
+use super::limits::TopicLimits;
+use crate::{FileEncoder, RecordFormatError, RecordReader};
 
 /// Statistics about the part of a file that has been checked.
 #[derive(Debug, Default)]
@@ -24,7 +24,7 @@ pub struct FileCheck {
 
 /// Opens the file of a plan whose `reading` has been detected. Its records are encoded, and checked against the topic's
 /// limits.
-pub(super) fn open_chunks(
+pub fn open_chunks(
     plan: &ImportPlan,
     limits: &TopicLimits,
     encoder: &FileEncoder,
@@ -57,15 +57,11 @@ impl FileCheck {
         Ok(check)
     }
 
-    pub(super) fn is_complete(&self) -> bool {
+    pub fn is_complete(&self) -> bool {
         self.notes.is_some()
     }
 
-    pub(super) fn add_chunk(
-        &mut self,
-        plan: &ImportPlan,
-        chunk: RecordChunk,
-    ) -> Result<(), Failure> {
+    pub fn add_chunk(&mut self, plan: &ImportPlan, chunk: RecordChunk) -> Result<(), Failure> {
         let partitions = chunk.records.iter().filter_map(|record| record.partition);
         self.highest_partition = self.highest_partition.max(partitions.max());
         self.bytes_read = chunk.bytes_read;

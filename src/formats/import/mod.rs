@@ -1,0 +1,20 @@
+//! Reads a file's records for a topic, and finds those that the topic would reject. It sends nothing.
+//!
+//! Imports, their dry runs and start files all read through [`ChunkReader`].
+
+mod check;
+mod chunks;
+pub mod failures;
+mod limits;
+
+use std::path::Path;
+
+pub use check::{FileCheck, open_chunks, skipped_note};
+pub use chunks::{ChunkReader, ReadEnd, RecordChunk, RecordSelection, SampledFile};
+pub use limits::{MAX_SENT_RECORD_BYTES, RejectedRecord, TopicLimits};
+
+/// Returns a file's name without its directory, for messages.
+pub fn display_name(file: &Path) -> String {
+    let name = file.file_name().unwrap_or(file.as_os_str());
+    name.to_string_lossy().into_owned()
+}
