@@ -4,10 +4,10 @@ use std::path::Path;
 
 use clap::{ArgGroup, Args};
 use klar_base::ids::{BrokerId, PartitionIndex};
-use klar_cluster::{parse_delay_ms, parse_duration_ms};
 use klar_inspect::{
     Command, InjectedFault, InjectionRule, InjectionSchedule, RequestSelector, amounts, one_line,
 };
+use klar_start_file::{parse_delay_ms, parse_duration_ms};
 
 use super::consume::parse_partition_index;
 use super::control::{CtlError, execute_and_print, fetch_snapshot, parse_broker_id};

@@ -82,7 +82,8 @@ fn find_lesson(wanted: &str) -> Result<Arc<Lesson>, String> {
     read.map_err(|error| format!("cannot read {wanted}: {error}"))?;
     let check_start_file = |text| {
         let name = wanted.to_owned();
-        let checked = klar_cluster::StartFile::read(&klar_inspect::StartFrom::Text { name, text });
+        let checked =
+            klar_start_file::StartFile::read(&klar_inspect::StartFrom::Text { name, text });
         checked.map(drop).map_err(|failure| failure.what)
     };
     Lesson::from_file(path, &bytes, check_start_file).map(Arc::new)

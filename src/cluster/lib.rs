@@ -84,11 +84,6 @@ pub use listeners::SETTINGS as LISTENER_SETTINGS;
 #[doc(hidden)]
 pub use signals::ShutdownSignals;
 pub use start::StartError;
-#[doc(hidden)]
-pub use start_file::{
-    StartFile, acl_resource_key, acls_to_toml, parse_acl_operation, parse_delay_ms,
-    parse_duration_ms, read_password,
-};
 
 /// The configuration of a cluster to start.
 #[derive(Clone)]

@@ -17,9 +17,10 @@ use klar_check::{
     CheckError, CheckPlan, CheckProgress, CheckReport, DeliveryGuarantee, NO_FAULT, OutputSource,
     SCENARIOS, ScenarioReport, ScenarioStatus, run_check,
 };
-use klar_cluster::{Cluster, ClusterConfig, LISTENER_SETTINGS, StartFile, parse_duration_ms};
+use klar_cluster::{Cluster, ClusterConfig, LISTENER_SETTINGS};
 use klar_decode::RecordExpression;
 use klar_inspect::{Command, Durability, RegistryCommand, StartFrom, one_line};
+use klar_start_file::{StartFile, parse_duration_ms};
 use serde_json::json;
 
 use self::text::ProgressPrinter;

@@ -3,13 +3,13 @@
 use std::path::Path;
 
 use clap::{ArgGroup, Args, Subcommand};
-use klar_cluster::parse_acl_operation;
 use klar_inspect::amounts::pluralize;
 use klar_inspect::{
     ACL_WILDCARD, AclBinding, AclOperation, AclPatternType, AclPermission, AclResourceType,
     AuthorizerSettings, CLUSTER_RESOURCE_NAME, SecurityCommand, SecuritySnapshot, full_principal,
     one_line,
 };
+use klar_start_file::parse_acl_operation;
 
 use super::suggest::{self, SuggestArguments};
 use super::{change, print_list};

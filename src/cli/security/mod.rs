@@ -9,8 +9,8 @@ use std::io::{self, IsTerminal as _};
 use std::path::{Path, PathBuf};
 
 use clap::Subcommand;
-use klar_cluster::read_password;
 use klar_inspect::{Command, FailureKind, SecurityCommand, UserPassword, one_line};
+use klar_start_file::read_password;
 use serde::Serialize;
 
 use super::control::{CtlError, execute_and_print, fetch_snapshot};

@@ -6,12 +6,12 @@ use std::collections::BTreeSet;
 
 use clap::{Args, ValueEnum};
 use klar_base::word_lists::comma_list_at_most;
-use klar_cluster::{acl_resource_key, acls_to_toml};
 use klar_inspect::{
     ACL_WILDCARD, AclAction, AclBinding, AclOperation, AclPatternType, AclResourceType,
     ClusterSnapshot, PrincipalUsage, SecuritySnapshot, WILDCARD_PRINCIPAL, full_principal,
     one_line, shell_word,
 };
+use klar_start_file::{acl_resource_key, acls_to_toml};
 
 use crate::cli::control::CtlError;
 use crate::cli::print::{print_as_json, print_line};

@@ -9,12 +9,11 @@ use klar_inspect::{
     ClusterSnapshot, Command, CommandSuccess, Failure, FailureKind, IsolatedPlan, ReplicaState,
     TopicSnapshot,
 };
+use klar_start_file::plan::{self, ApplyStep};
+use klar_start_file::{StartFile, missing_rules};
 
-use super::format::StartFile;
-use super::injections::missing_rules;
-use super::plan::{self, ApplyStep};
 use super::report::StartFileReport;
-use super::schemas::apply::apply_registry;
+use super::schemas::apply_registry;
 use super::security::SecuritySteps;
 use super::share_groups::{apply_share_groups, start_share_consumers};
 use super::write_records::{

@@ -8,11 +8,10 @@ use klar_inspect::{
     AuthorizerSettings, BrokerState, ClusterSnapshot, Command, CreatedResources, Failure,
     ProducerSnapshot, SCHEMAS_TOPIC, TopicSnapshot, TrafficCommand,
 };
+use klar_start_file::{StartFile, plan};
 
-use super::format::StartFile;
-use super::plan;
 use super::report::StartFileReport;
-use super::schemas::apply::{await_fresh_registry, remove_subjects};
+use super::schemas::{await_fresh_registry, remove_subjects};
 use super::security::{self, SecuritySteps};
 use super::share_groups::remove_share_groups;
 use crate::job::JobContext;

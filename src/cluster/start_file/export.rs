@@ -13,19 +13,15 @@ use klar_inspect::{
     ClusterSnapshot, CommandSuccess, Failure, FileFormat, GroupSnapshot, Isolation, SCHEMAS_TOPIC,
     ShareGroupSnapshot, StartFrom, TopicSnapshot,
 };
+use klar_start_file::{
+    GroupStartPosition, RecordsOrigin, StartConsumers, StartFile, StartGroup, StartProducer,
+    StartShareGroup, StartTopic, armed_rules, describe_registry, keeps_ids, move_to_files, plan,
+};
 use klar_system::AtomicFile;
 
-use super::clients::StartProducer;
-use super::format::{
-    GroupStartPosition, RecordsOrigin, StartConsumers, StartFile, StartGroup, StartTopic,
-};
-use super::injections::armed_rules;
-use super::plan;
 use super::read_records::{RecordsByPartition, read_spans, spans};
-use super::schemas::export::{describe_registry, keeps_ids, move_to_files};
 use super::security;
 use super::share_groups::running_share_consumers;
-use super::share_tables::StartShareGroup;
 use crate::job::JobContext;
 use crate::listeners::SETTINGS;
 

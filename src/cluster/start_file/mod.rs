@@ -1,43 +1,27 @@
-//! Start files: a readable file that describes a cluster. klar can apply one, reset a cluster to it, and export one
-//! from a running cluster.
+//! Applies a start file, resets the cluster to one, and exports the cluster as one. `klar-start-file` has the format.
 //!
 //! Each job runs on a separate thread (`job`), one at a time. It changes the cluster as any user would, through
 //! commands and klar's own clients, and has one result.
 
 mod apply;
 mod clear;
-mod clients;
 mod export;
-mod format;
-mod injections;
-mod plan;
 mod read_records;
-mod records;
 mod report;
 mod schemas;
 mod security;
-mod security_tables;
 mod share_groups;
-mod share_tables;
-mod text;
-mod values;
 mod write_records;
 
 use std::collections::VecDeque;
-use std::io::Read as _;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::Instant;
 
-pub use format::StartFile;
-pub use injections::{parse_delay_ms, parse_duration_ms};
 use klar_inspect::{
     AuthorizerSettings, CommandId, CommandSuccess, CreatedResources, Failure, FailureKind,
     MAX_APPLIED_START_FILES, MAX_INJECTIONS, StartFrom,
 };
-use klar_system::open_regular;
-pub use read_records::{OffsetSpan, read_spans, readable_spans};
-pub use security_tables::{acl_resource_key, parse_acl_operation, read_password};
-pub use text::acls_to_toml;
+use klar_start_file::StartFile;
 use tokio::sync::mpsc;
 
 use self::report::StartFileReport;
@@ -45,12 +29,7 @@ use super::command_result::CommandResult;
 use super::job::{JobContext, spawn_job};
 use super::link::{ClusterRequest, CreatedSecurity, StartFileJobResult};
 
-/// The maximum size of a start file, not counting records in separate files.
-const MAX_FILE_BYTES: u64 = 8 * 1024 * 1024;
-/// The maximum number of topics in a start file, and likewise of groups.
-const MAX_TOPICS: usize = 10_000;
-/// The maximum number of schemas in a start file, and likewise of share groups, producers, users and quotas.
-const MAX_ENTRIES: usize = 1_000;
+pub use read_records::{OffsetSpan, read_spans, readable_spans};
 
 /// The client id for reading and writing a start file's records.
 const CLIENT_ID: &str = klar_runtime::administration_client_ids::START_FILE;
@@ -406,51 +385,3 @@ async fn remove(context: &JobContext, file: AppliedStartFile) -> StartFileJobRes
         ..StartFileJobResult::from_result(result)
     }
 }
-
-impl StartFile {
-    /// Reads a start file and the records files that it names.
-    ///
-    /// # Errors
-    /// The file is unreadable or invalid. The error names the file, the line and the problem.
-    pub fn read(from: &StartFrom) -> Result<StartFile, Failure> {
-        let bad = |what: String| Failure {
-            name: "BAD_START_FILE".into(),
-            what,
-            what_to_do: "Correct it and try again; nothing was changed".into(),
-        };
-        match from {
-            StartFrom::Text { name, text } => {
-                format::parse(text, None).map_err(|why| bad(format!("{name}, {why}")))
-            }
-            StartFrom::File(path) => {
-                let shown = path.display();
-                let text = read_text(path).map_err(|why| bad(format!("{shown}: {why}")))?;
-                let dir = path.parent().unwrap_or(Path::new(""));
-                format::parse(&text, Some(dir)).map_err(|why| bad(format!("{shown}, {why}")))
-            }
-        }
-    }
-}
-
-fn read_text(path: &Path) -> Result<String, String> {
-    let mut bytes = Vec::new();
-    let read =
-        open_regular(path).and_then(|file| file.take(MAX_FILE_BYTES + 1).read_to_end(&mut bytes));
-    read.map_err(|error| error.to_string())?;
-    if bytes.len() as u64 > MAX_FILE_BYTES {
-        let limit = MAX_FILE_BYTES / 1024;
-        return Err(format!(
-            "a start file is limited to {limit} KiB; put the records in a separate file"
-        ));
-    }
-    String::from_utf8(bytes).map_err(|_| "it is not UTF-8 text".to_owned())
-}
-
-/// Rewords a serde error message in the manual's terms.
-fn reword_serde_error(message: &str) -> String {
-    let message = message.replace("unknown field", "unknown key");
-    message.replace("missing field", "missing key")
-}
-
-#[cfg(test)]
-mod tests;

@@ -7,10 +7,10 @@ use klar_base::ids::Offset;
 use klar_client::{Consumer, ConsumerConfig, FetchedRecords};
 use klar_formats::FileRecord;
 use klar_inspect::{ExportPlan, Failure, Isolation, NamedPartition, TopicSnapshot};
+use klar_start_file::MAX_RECORDS_BYTES;
 use klar_wire::records::MAX_DECOMPRESSED_BYTES;
 
 use super::CLIENT_ID;
-use super::records::MAX_RECORDS_BYTES;
 use crate::job::{ClientDriver, JobContext};
 use crate::range_reader::{RangeEvent, RangeReader};
 use crate::transfers::reading::{file_record, find_spans};

@@ -7,9 +7,9 @@ use klar_inspect::{
     AclBinding, AuthorizerSettings, ClusterSnapshot, Command, QuotaEntity, SaslUser,
     SecurityCommand, SecuritySnapshot, one_line, quota_entity_text,
 };
+use klar_start_file::{StartAuthorizer, StartSecurity};
 
 use super::report::StartFileReport;
-use super::security_tables::{StartAuthorizer, StartSecurity};
 use crate::job::JobContext;
 use crate::link::CreatedSecurity;
 

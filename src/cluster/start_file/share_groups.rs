@@ -12,16 +12,15 @@ use klar_client::{ClientError, RawRequest};
 use klar_inspect::{
     ClusterSnapshot, Command, Failure, SHARE_STATE_TOPIC, ShareCommand, ShareGroupSnapshot,
 };
+use klar_start_file::{MAX_ENTRIES, StartFile, StartShareConsumers, StartShareGroup, plan};
 use klar_wire::ApiKey;
 use klar_wire::messages::describe_configs::DescribeConfigsResponse;
 use klar_wire::messages::list_config_resources::{
     ListConfigResourcesRequest, ListConfigResourcesResponse,
 };
 
-use super::format::StartFile;
+use super::CLIENT_ID;
 use super::report::StartFileReport;
-use super::share_tables::{StartShareConsumers, StartShareGroup};
-use super::{CLIENT_ID, MAX_ENTRIES, plan};
 use crate::admin::connection::{AdminConnection, CallTimeout};
 use crate::job::JobContext;
 

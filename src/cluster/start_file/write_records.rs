@@ -8,11 +8,10 @@ use klar_client::{ClientError, Producer, ProducerConfig, ProducerRecord, SendErr
 use klar_formats::import::{MAX_SENT_RECORD_BYTES, TopicLimits, skipped_note};
 use klar_formats::{FileRecord, SCHEMA_MISMATCH};
 use klar_inspect::{Acks, BrokerState, Compression, Failure, ProducerSettings, RecordSubjects};
+use klar_start_file::{StartFile, StartTopic, assign_partitions};
 use klar_wire::ErrorCode;
 
 use super::CLIENT_ID;
-use super::format::{StartFile, StartTopic};
-use super::records::assign_partitions;
 use super::report::StartFileReport;
 use crate::job::{ClientDriver, DriveStep, JobContext};
 

@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
-use klar_cluster::{Cluster, ClusterError, StartFile, parse_delay_ms, parse_duration_ms};
+use klar_cluster::{Cluster, ClusterError};
 use klar_inspect::{Command, InjectionRule, MAX_INJECTIONS, StartFrom};
+use klar_start_file::{StartFile, parse_delay_ms, parse_duration_ms};
 
 fn text_file(text: &str) -> StartFrom {
     StartFrom::Text {

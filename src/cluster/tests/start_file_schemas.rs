@@ -3,8 +3,9 @@
 use std::fs;
 use std::path::Path;
 
-use klar_cluster::{Cluster, ClusterError, StartFile};
+use klar_cluster::{Cluster, ClusterError};
 use klar_inspect::{Command, CompatibilityLevel, StartFrom};
+use klar_start_file::StartFile;
 use serde_json::{Value, json};
 
 use crate::http_call::{call, fetch, register};

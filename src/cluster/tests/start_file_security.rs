@@ -3,11 +3,12 @@
 use std::sync::Arc;
 
 use klar_base::ids::Time;
-use klar_cluster::{Cluster, StartFile};
+use klar_cluster::Cluster;
 use klar_inspect::{
     ClusterSnapshot, Command, SecurityCommand, SecuritySnapshot, StartFrom, UserPassword,
 };
 use klar_source::recording::{SnapshotRecorder, SnapshotRecording};
+use klar_start_file::StartFile;
 
 const PASSWORD: &str = "correct horse";
 const SHOP: &str = r#"

@@ -1,7 +1,8 @@
 //! Share groups and share consumers in start files: applied, exported, reset and removed.
 
-use klar_cluster::{Cluster, StartFile};
+use klar_cluster::Cluster;
 use klar_inspect::{ClusterSnapshot, Command, ConsumerState, ShareCommand, StartFrom};
+use klar_start_file::StartFile;
 
 use crate::share_groups::{await_start_offset, jobs, share, start_cluster};
 

@@ -1,7 +1,6 @@
 //! The keys `registry` and `[[schema]]`. Reading them parses the schemas, so a mistake is found before anything is
-//! changed. `apply` registers and removes them, and `export` describes a registry's subjects.
+//! changed. `export` describes a registry's subjects.
 
-pub mod apply;
 pub mod export;
 
 use std::path::Path;

@@ -7,11 +7,11 @@ use klar_base::ids::TopicId;
 use klar_inspect::{
     ClusterSnapshot, Command, CommandSuccess, Failure, RegistryCommand, RegistrySnapshot,
 };
+use klar_start_file::{LATEST_VERSION, StartRegistry, StartSchema};
 
-use super::{LATEST_VERSION, StartRegistry, StartSchema};
+use super::report::StartFileReport;
 use crate::job::JobContext;
 use crate::link::{ClusterRequest, RegistryMessage, call};
-use crate::start_file::report::StartFileReport;
 
 async fn run(context: &JobContext, command: RegistryCommand) -> Result<CommandSuccess, Failure> {
     context.run(Command::Registry(command)).await

@@ -1,4 +1,4 @@
-//! The records of a topic in a start file, either inline or in a separate file. The `formats` module parses both.
+//! The records of a topic in a start file, either inline or in a separate file. `klar-formats` parses both.
 
 use std::path::{Path, PathBuf};
 
