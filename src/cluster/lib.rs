@@ -35,6 +35,7 @@ mod consumers;
 pub mod control;
 #[doc(hidden)]
 pub mod copying;
+mod driver;
 mod embedded;
 mod encoder_queue;
 mod entropy;

@@ -11,7 +11,7 @@ use klar_base::ids::{Offset, PartitionIndex, Time};
 use klar_client::{ClientError, Consumer, ConsumerEvent, FetchedRecords, OffsetQuery, OffsetSpec};
 use klar_inspect::NamedPartition;
 
-use super::job::ClientDriver;
+use super::driver::ClientDriver;
 
 pub struct RangeReader {
     pub consumer: Consumer,

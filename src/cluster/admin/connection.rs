@@ -8,7 +8,6 @@ use klar_client::{
     AdminClient, AdminRequest, AdminResponse, ClientError, GroupChange, RawClient, RawRequest,
     admin_requests,
 };
-use klar_inspect::Failure;
 use klar_wire::messages::metadata::MetadataResponse;
 use klar_wire::messages::share_group_heartbeat::{
     ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse,
@@ -16,7 +15,7 @@ use klar_wire::messages::share_group_heartbeat::{
 use klar_wire::{ApiKey, DecodeError, WireReader};
 use tokio::time::{Instant, timeout_at};
 
-use crate::job::{ClientDriver, JobContext};
+use crate::driver::ClientDriver;
 
 /// The member epoch with which a member leaves its share group.
 const LEAVE_EPOCH: i32 = -1;
@@ -43,17 +42,7 @@ impl AdminConnection {
         AdminConnection::with_drivers(drivers, client_id, timeout)
     }
 
-    /// Connects to the cluster that runs a job.
-    pub(crate) async fn for_job(
-        context: &JobContext,
-        client_id: &str,
-        timeout: CallTimeout,
-    ) -> Result<AdminConnection, Failure> {
-        let drivers = [context.driver().await?, context.driver().await?];
-        Ok(AdminConnection::with_drivers(drivers, client_id, timeout))
-    }
-
-    fn with_drivers(
+    pub(crate) fn with_drivers(
         [calls, changes]: [ClientDriver; 2],
         client_id: &str,
         timeout: CallTimeout,

@@ -13,7 +13,7 @@ use tokio::time::{Instant, sleep};
 
 use super::{CopyEndpoint, failure, with_location};
 use crate::admin::connection::{AdminConnection, CallTimeout};
-use crate::job::ClientDriver;
+use crate::driver::ClientDriver;
 use crate::transfers::decoding::{SchemaFinder, TopicDecoder};
 use crate::transfers::reading::{PartitionSpans, TopicRangeReader, find_spans};
 

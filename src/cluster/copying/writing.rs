@@ -27,7 +27,7 @@ use super::session::{CLIENT_ID, CopySession};
 use super::settings::{MAX_MESSAGE_BYTES, numeric_setting};
 use super::trial::rule_failure;
 use super::{CopyJob, failure};
-use crate::job::ClientDriver;
+use crate::driver::ClientDriver;
 use crate::transfers::decoding::TopicDecoder;
 use crate::transfers::reading::{PartitionSpans, span_length};
 

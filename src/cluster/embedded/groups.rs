@@ -9,7 +9,7 @@ use klar_wire::ErrorCode;
 
 use super::ClusterError;
 use crate::Cluster;
-use crate::admin::connection::{AdminConnection, CallTimeout};
+use crate::admin::connection::CallTimeout;
 use crate::job::JobContext;
 
 /// How long a share group's coordinator gets to load or to move before it is asked again.
@@ -65,7 +65,7 @@ impl Cluster {
                 shared_since: None,
                 hint: "the coordinator does not respond",
             };
-            let mut connection = AdminConnection::for_job(context, GROUPS, timeout).await?;
+            let mut connection = context.admin_connection(GROUPS, timeout).await?;
             loop {
                 let snapshot = context.snapshot().await?;
                 let Some(found) = snapshot.share_group(group) else {

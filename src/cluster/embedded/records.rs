@@ -174,7 +174,7 @@ impl Cluster {
     ) -> Result<Vec<Result<String, String>>, ClusterError> {
         let evaluate = async |context: &JobContext| {
             let formats = context.snapshot().await?.topic_formats.get(topic).cloned();
-            let finder = SchemaFinder::for_cluster(context);
+            let finder = SchemaFinder::for_cluster(context.requests.clone());
             let mut decoder = TopicDecoder::new(topic, formats.unwrap_or_default(), finder);
             let mut values = Vec::with_capacity(records.len());
             for record in records.iter().map(TopicRecord::as_input) {

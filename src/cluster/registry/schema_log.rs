@@ -25,7 +25,8 @@ use klar_wire::ErrorCode;
 use klar_wire::records::MAX_DECOMPRESSED_BYTES;
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::job::{ClientDriver, JobContext};
+use crate::driver::ClientDriver;
+use crate::job::JobContext;
 use crate::link::{ClusterRequest, RegistryMessage};
 use crate::range_reader::{RangeEvent, RangeReader};
 

@@ -11,7 +11,8 @@ use klar_start_file::MAX_RECORDS_BYTES;
 use klar_wire::records::MAX_DECOMPRESSED_BYTES;
 
 use super::CLIENT_ID;
-use crate::job::{ClientDriver, JobContext};
+use crate::driver::ClientDriver;
+use crate::job::JobContext;
 use crate::range_reader::{RangeEvent, RangeReader};
 use crate::transfers::reading::{file_record, find_spans};
 

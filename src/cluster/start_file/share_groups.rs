@@ -39,7 +39,7 @@ async fn connect(context: &JobContext) -> Result<AdminConnection, Failure> {
         shared_since: None,
         hint: "the broker could not be reached",
     };
-    AdminConnection::for_job(context, CLIENT_ID, timeout).await
+    context.admin_connection(CLIENT_ID, timeout).await
 }
 
 /// Reads the configurations of the groups that `is_wanted` accepts.

@@ -13,7 +13,8 @@ use klar_wire::ErrorCode;
 
 use super::CLIENT_ID;
 use super::report::StartFileReport;
-use crate::job::{ClientDriver, DriveStep, JobContext};
+use crate::driver::{ClientDriver, DriveStep};
+use crate::job::JobContext;
 
 /// A batch of this size is sent without waiting.
 const BATCH_BYTES: usize = 256 * 1024;

@@ -19,7 +19,6 @@ use klar_inspect::{Failure, FailureKind, ResolvedSchema, TopicFormats};
 use klar_registry::{FetchedReferences, RegistryClient, RegistryClientError, describe_query};
 use tokio::sync::mpsc;
 
-use crate::job::JobContext;
 use crate::link::{ClusterRequest, SchemaUpdate, call, stopping_failure};
 use crate::schemas::find_schema;
 
@@ -48,8 +47,8 @@ enum FinderSource {
 pub type FoundSchema = Result<Arc<ResolvedSchema>, String>;
 
 impl SchemaFinder {
-    pub fn for_cluster(context: &JobContext) -> SchemaFinder {
-        let source = Some(FinderSource::Cluster(context.requests.clone()));
+    pub fn for_cluster(requests: mpsc::Sender<ClusterRequest>) -> SchemaFinder {
+        let source = Some(FinderSource::Cluster(requests));
         SchemaFinder {
             source,
             ..SchemaFinder::default()

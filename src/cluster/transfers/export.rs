@@ -136,7 +136,7 @@ impl RunningExport {
         };
         let filter = RecordFilter::parse(&decoding.filter, scope);
         let filter = filter.map_err(|error| filter_failure(&decoding.filter, &error))?;
-        let finder = SchemaFinder::for_cluster(context);
+        let finder = SchemaFinder::for_cluster(context.requests.clone());
         for format in [&decoding.formats.key, &decoding.formats.value] {
             check_proto_file(&finder, format).await?;
         }

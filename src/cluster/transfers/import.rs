@@ -30,7 +30,8 @@ pub use self::transactional::ImportTransactionConfig;
 use self::transactional::ImportTransactionEnd;
 use super::tally::{DeliveryTally, RejectedBatch};
 use super::{CancelSignal, ImportRequest, ProgressReporter, cancelled_failure};
-use crate::job::{ClientDriver, JobContext};
+use crate::driver::ClientDriver;
+use crate::job::JobContext;
 use crate::link::{TransferProgress, TransferResult};
 
 /// A batch of this size is sent without waiting.

@@ -15,7 +15,7 @@ use klar_wire::records::batches;
 
 use super::decoding::{RangeFilter, UndecidedRecords};
 use super::merge::PartitionMerger;
-use crate::job::ClientDriver;
+use crate::driver::ClientDriver;
 use crate::link::TransferProgress;
 use crate::range_reader::{RangeChunk, RangeEvent, RangeReader};
 
