@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 
 use clap::{ArgGroup, Args, value_parser};
 use klar_access::{ClientConfigError, ClusterAccess, RegistryAccess};
-use klar_cluster::copying::{CopyEndpoint, CopyHandle, CopyRequest, plan_copy};
+use klar_copy::{CopyEndpoint, CopyHandle, CopyRequest, plan_copy};
 use klar_inspect::amounts::pluralize;
 use klar_inspect::{
     Compression, CopyForecast, CopyGroups, CopyPlan, CopySlice, CopyState, CopyTopic, Failure,

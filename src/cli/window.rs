@@ -1,7 +1,6 @@
 //! `klar` without a subcommand: runs the cluster with its window, or headless if no window can open. Also opens a
 //! window on a remote cluster, a recording or a check.
 
-use klar_lessons::{Lesson, MAX_LESSON_BYTES};
 use std::io::Read as _;
 use std::path::Path;
 use std::process::ExitCode;
@@ -11,8 +10,10 @@ use std::time::Duration;
 
 use klar_access::ConnectionProfile;
 use klar_app::{SavedClusters, WindowOpenError, WindowOptions, run_with_quit_handler};
-use klar_cluster::sources::{LiveSource, REMOTE_BACKEND};
+use klar_cluster::sources::LiveSource;
 use klar_cluster::{Cluster, PortChoice};
+use klar_copy::REMOTE_BACKEND;
+use klar_lessons::{Lesson, MAX_LESSON_BYTES};
 use klar_source::recorded::RecordedSource;
 use klar_source::recording::SnapshotRecording;
 use klar_system::leave_own_console;

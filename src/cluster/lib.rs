@@ -18,7 +18,7 @@
 //! truncates files to their synced length after the last broker has ended, and reports the loss that it measures on them.
 //!
 //! Reading order: `start`, `event_loop`, `routing`, `brokers`, `snapshot`, then `commands` with klar's own clients (`admin`,
-//! `browse`, `producers`, `consumers`). The rest builds on those: `start_file`, `transfers` (imports and exports), `copying`,
+//! `browse`, `producers`, `consumers`). The rest builds on those: `start_file`, `transfers` (imports and exports),
 //! `registry` (hosts the schema registry), `traffic` and `injections` (traced requests, and the rules that make them fail),
 //! `remote` (clusters that klar does not run) and `embedded` (the blocking API for tests).
 
@@ -28,13 +28,13 @@ mod as_user;
 mod blocking;
 mod brokers;
 mod browse;
+#[doc(hidden)]
+pub mod clients;
 mod command_result;
 mod commands;
 mod connections;
 mod consumers;
 pub mod control;
-#[doc(hidden)]
-pub mod copying;
 mod driver;
 mod embedded;
 mod encoder_queue;
@@ -70,8 +70,6 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-#[doc(hidden)]
-pub use admin::connection::{AdminConnection, CallTimeout};
 pub use embedded::{ClusterError, InjectionHandle, TIME_LIMIT, TopicRecord};
 #[doc(inline)]
 pub use klar_base::MAX_BROKERS;

@@ -1,6 +1,6 @@
 //! A copy between two clusters as its caller sees it: what to copy, and a handle to confirm, watch and cancel the copy.
 //!
-//! A copy belongs to neither cluster, so it is not part of a snapshot. The cluster crate does the work.
+//! A copy belongs to neither cluster, so it is not part of a snapshot. `klar-copy` does the work.
 
 use std::num::NonZeroU32;
 use std::path::PathBuf;

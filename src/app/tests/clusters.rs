@@ -71,12 +71,7 @@ impl WindowDriver {
             .renderer(CpuRasterizer::default());
         WindowDriver(window.build_ui_state(
             draw,
-            MainWindow::new(
-                own,
-                saved(home),
-                keyring,
-                klar_cluster::sources::REMOTE_BACKEND,
-            ),
+            MainWindow::new(own, saved(home), keyring, klar_copy::REMOTE_BACKEND),
         ))
     }
 

@@ -10,7 +10,7 @@ use klar_app::state::{
 };
 use klar_base::ids::{Offset, PartitionIndex};
 use klar_cluster::Cluster;
-use klar_cluster::copying::{CopyEndpoint, CopyRequest, plan_copy};
+use klar_copy::{CopyEndpoint, CopyRequest, plan_copy};
 use klar_inspect::{Command, Compression, CopyPlan, CopyTopic};
 
 use crate::harness::{
@@ -54,7 +54,7 @@ impl CopyTestSetup {
             open("production", &production, false),
         ];
         state.copies.data_dir = Some(dir.path().into());
-        state.copies.backend = Some(klar_cluster::sources::REMOTE_BACKEND);
+        state.copies.backend = Some(klar_copy::REMOTE_BACKEND);
         state.topic_to_open = Some("orders".into());
         let mut window = source.open_window(app, SIZES[2]);
         // Until the topic opens, the window shows the Cluster view, which has a More button too.

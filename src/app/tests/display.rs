@@ -9,7 +9,7 @@ mod fixture;
 use std::time::Duration;
 
 use klar_app::desktop::run::{WindowOpenError, WindowOptions, has_display, run};
-use klar_cluster::sources::REMOTE_BACKEND;
+use klar_copy::REMOTE_BACKEND;
 
 /// How long the window stays open, milliseconds.
 const OPEN_MS: u64 = 6_000;

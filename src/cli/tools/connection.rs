@@ -5,7 +5,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use klar_access::ClusterAccess;
-use klar_cluster::{AdminConnection, CallTimeout};
+use klar_cluster::clients::{AdminConnection, CallTimeout};
 use tokio::runtime::{Builder, LocalOptions};
 use tokio::time::{Instant, sleep, timeout_at};
 

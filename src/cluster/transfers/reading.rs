@@ -156,6 +156,7 @@ impl TopicRangeReader {
     }
 
     /// Returns the next record with its offset. After `None`, call [`TopicRangeReader::wait`].
+    #[expect(clippy::should_implement_trait, reason = "`None` is not the end")]
     pub fn next(&mut self) -> Option<(Offset, FileRecord)> {
         self.merge.next()
     }

@@ -14,7 +14,7 @@ use klar::inspect::{
     Command, CopyForecast, CopyGroups, CopyPlan, CopyReport, CopyState, CopyTopic,
 };
 use klar_access::ClusterAccess;
-use klar_cluster::copying::{CopyEndpoint, CopyHandle, CopyRequest, plan_copy, unfinished_copies};
+use klar_copy::{CopyEndpoint, CopyHandle, CopyRequest, plan_copy, unfinished_copies};
 use klar_wire::ApiKey;
 use klar_wire::messages::produce::ProduceResponse;
 use klar_wire::records::{BatchBuilder, CompressionCodec};

@@ -2,11 +2,10 @@
 //! with the same schema. Like the rules, this fails closed: a record that cannot be masked is not returned.
 
 use klar_base::ids::Offset;
+use klar_cluster::clients::{TopicDecoder, record_input};
 use klar_decode::{RecordDecoder, SchemaNeeded, schema_id_header, schema_marker};
 use klar_formats::{FieldRules, FileRecord};
 use klar_inspect::{Failure, FieldRule, RecordField, RecordFormat, RecordPart};
-
-use crate::transfers::decoding::{TopicDecoder, record_input};
 
 pub struct RecordMasker {
     pub rules: FieldRules,

@@ -5,6 +5,7 @@
 
 use klar_client::admin_requests::create_topic;
 use klar_client::{ClientError, ConfigEntry, RawRequest};
+use klar_cluster::clients::span_length;
 use klar_inspect::amounts::pluralize;
 use klar_inspect::{
     CopyPlan, Failure, FieldChange, FieldRule, Isolation, RecordField, TopicForecast,
@@ -18,7 +19,6 @@ use super::CopyJob;
 use super::journal::JournalTopic;
 use super::session::{CopySession, TopicSettingsMap};
 use super::slicing::count_offsets;
-use crate::transfers::reading::span_length;
 
 pub const MAX_MESSAGE_BYTES: &str = "max.message.bytes";
 const CLEANUP_POLICY: &str = "cleanup.policy";

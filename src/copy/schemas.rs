@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use klar_base::ids::Offset;
+use klar_cluster::clients::{TopicDecoder, record_input};
 use klar_decode::{SchemaLookup, SchemaMarker, schema_marker};
 use klar_formats::FileRecord;
 use klar_inspect::amounts::{count, pluralize};
@@ -18,7 +19,6 @@ use klar_registry::{RegistryClient, RegistryClientError, split_context};
 use super::journal::{CopyJournal, JournalSchema, JournalTopic};
 use super::masking::payload;
 use super::{CopyJob, failure, with_location};
-use crate::transfers::decoding::{TopicDecoder, record_input};
 
 /// The most schemas that one copy registers, references included.
 const MAX_COPIED_SCHEMAS: usize = 2_000;

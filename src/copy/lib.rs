@@ -4,6 +4,8 @@
 //! writes nothing anywhere before the confirmation. Cancelling abandons the work at any point, as a crash would, so
 //! both are resumed in the same way.
 //!
+//! It reaches both clusters through `klar_cluster::clients`, as any external client would.
+//!
 //! Reading order: `journal`, `planning`, `running`, `writing`, `checking`; then `masking` and `schemas`.
 
 mod checking;
@@ -25,16 +27,25 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use klar_cluster::clients::filter_failure;
+use klar_cluster::sources::RemoteSource;
 use klar_decode::{RecordFilter, SearchScope};
 use klar_inspect::{CopyReport, CopyState, Failure};
 pub use klar_source::copying::{CopyEndpoint, CopyHandle, CopyRequest};
 use klar_source::copying::{CopyWorker, RequestedStage};
+use klar_source::remote::RemoteBackend;
 use tokio::runtime::{Builder, LocalOptions};
 use tokio::sync::watch;
 
 pub use self::journal::unfinished_copies;
 use self::session::CopySession;
-use crate::transfers::decoding::filter_failure;
+
+/// Lets a window open remote clusters and copy between clusters. This is the lowest crate that can do both.
+pub const REMOTE_BACKEND: RemoteBackend = RemoteBackend {
+    open: |remote| Ok(Box::new(RemoteSource::open(remote)?)),
+    plan_copy,
+    unfinished_copies,
+};
 
 /// How often the deadline is checked.
 const DEADLINE_POLL_INTERVAL: Duration = Duration::from_millis(50);

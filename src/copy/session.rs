@@ -5,6 +5,10 @@ use std::time::Duration;
 
 use klar_base::ids::BrokerId;
 use klar_client::{AdminRequest, AdminResponse, ClientError, ConfigEntry};
+use klar_cluster::clients::{
+    AdminConnection, CallTimeout, ClientDriver, PartitionSpans, SchemaFinder, TopicDecoder,
+    TopicRangeReader, find_spans,
+};
 use klar_inspect::{ExportEnd, ExportPlan, Failure, Isolation, TopicFormats};
 use klar_registry::RegistryClient;
 use klar_wire::ErrorCode;
@@ -12,10 +16,6 @@ use klar_wire::messages::metadata::{MetadataResponse, MetadataResponseTopic};
 use tokio::time::{Instant, sleep};
 
 use super::{CopyEndpoint, failure, with_location};
-use crate::admin::connection::{AdminConnection, CallTimeout};
-use crate::driver::ClientDriver;
-use crate::transfers::decoding::{SchemaFinder, TopicDecoder};
-use crate::transfers::reading::{PartitionSpans, TopicRangeReader, find_spans};
 
 pub const CLIENT_ID: &str = "klar-copy";
 /// How long a request is retried.

@@ -2,6 +2,7 @@
 //! that the target would reject.
 
 use klar_base::ids::{Offset, PartitionIndex};
+use klar_cluster::clients::PartitionSpans;
 use klar_inspect::{CopyState, Failure, FailureKind, FieldChange, FieldRule, RecordField};
 
 use super::CopyJob;
@@ -9,7 +10,6 @@ use super::journal::JournalTopic;
 use super::masking::RecordMasker;
 use super::settings::rule_against_compaction;
 use super::slicing::split_off_ends;
-use crate::transfers::reading::PartitionSpans;
 
 /// Reads the first and the last record of each span, which fails if one of them has message format 0 or 1.
 ///

@@ -10,6 +10,7 @@ use std::io::{self, ErrorKind, Read as _, Write as _};
 use std::path::{Path, PathBuf};
 
 use klar_base::ids::{Offset, PartitionIndex, ProducerEpoch, ProducerId, TopicId};
+use klar_cluster::clients::{PartitionSpans, span_length};
 use klar_inspect::{
     CopyPlan, CopyProgress, Failure, RecordPart, SchemaQuery, TopicForecast, UnfinishedCopy,
 };
@@ -18,7 +19,6 @@ use serde::{Deserialize, Serialize};
 
 use super::digest::RecordDigest;
 use super::failure;
-use crate::transfers::reading::{PartitionSpans, span_length};
 
 const VERSION: u32 = 1;
 /// The journals' directory within the data directory.

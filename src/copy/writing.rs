@@ -12,6 +12,7 @@ use klar_client::{
     ClientError, CompressionCodec, Producer, ProducerConfig, ProducerRecord, SequenceStamp,
     record_bytes,
 };
+use klar_cluster::clients::{ClientDriver, PartitionSpans, TopicDecoder, span_length};
 use klar_formats::FileRecord;
 use klar_inspect::{
     Acks, Compression, CopyProgress, CopyState, Failure, Isolation, ProducerSettings,
@@ -27,9 +28,6 @@ use super::session::{CLIENT_ID, CopySession};
 use super::settings::{MAX_MESSAGE_BYTES, numeric_setting};
 use super::trial::rule_failure;
 use super::{CopyJob, failure};
-use crate::driver::ClientDriver;
-use crate::transfers::decoding::TopicDecoder;
-use crate::transfers::reading::{PartitionSpans, span_length};
 
 /// The maximum uncompressed size of a round. A larger record forms a round by itself.
 const ROUND_BYTES: usize = 8 * 1024 * 1024;

@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use klar_base::ids::{BrokerId, Offset, PartitionIndex};
 use klar_client::{GroupChange, RawRequest};
+use klar_cluster::clients::{group_failure, span_length};
 use klar_inspect::amounts::pluralize;
 use klar_inspect::{CopyGroups, CopyReport, Failure, GroupForecast};
 use klar_wire::ApiKey;
@@ -15,8 +16,6 @@ use klar_wire::messages::offset_fetch::{OffsetFetchRequest, OffsetFetchResponse}
 use super::journal::CopyJournal;
 use super::session::{CopySession, check_error_code};
 use super::{CopyJob, with_location};
-use crate::admin::groups::group_failure;
-use crate::transfers::reading::span_length;
 
 /// The last version of OffsetFetch that asks for one group.
 const MAX_SINGLE_GROUP_VERSION: i16 = 7;

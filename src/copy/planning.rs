@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use klar_base::ids::{ProducerEpoch, ProducerId};
+use klar_cluster::clients::span_length;
 use klar_inspect::amounts::{count, pluralize};
 use klar_inspect::{CopyForecast, CopyTopic, Failure, SCHEMAS_TOPIC, TopicForecast};
 use klar_state::metadata::decide::is_internal;
@@ -10,7 +11,6 @@ use ring::rand::{SecureRandom as _, SystemRandom};
 
 use super::journal::{CopyJournal, JournalFile, JournalPartition, JournalTopic, read_journals};
 use super::{CopyJob, failure, groups, preflight, settings, slicing, trial};
-use crate::transfers::reading::span_length;
 
 /// The maximum number of partitions in one copy, because the whole journal is rewritten for every round of batches.
 const MAX_PARTITIONS: usize = 10_000;

@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BinaryHeap};
 use klar_base::ids::{BrokerId, Offset, PartitionIndex};
 use klar_client::RawRequest;
 use klar_client::admin_requests::describe_log_dirs;
+use klar_cluster::clients::{PartitionSpans, RangeFilter, TopicRangeReader, span_length};
 use klar_inspect::amounts::{count, pluralize};
 use klar_inspect::{CopyState, Failure, Isolation, MAX_LAST_RECORDS, TopicForecast};
 use klar_wire::ApiKey;
@@ -14,8 +15,6 @@ use klar_wire::messages::metadata::MetadataResponseTopic;
 
 use super::session::CopySession;
 use super::{CopyJob, failure};
-use crate::transfers::decoding::RangeFilter;
-use crate::transfers::reading::{PartitionSpans, TopicRangeReader, span_length};
 
 /// Offsets that one step of the search for the newest records reads, all partitions together.
 const MAX_STEP_OFFSETS: u64 = 1_000_000;

@@ -2,6 +2,7 @@
 
 use klar_base::ids::{ProducerEpoch, ProducerId};
 use klar_client::{AdminRequest, ClientError, RawRequest};
+use klar_cluster::clients::span_length;
 use klar_inspect::amounts::pluralize;
 use klar_inspect::{CopyReport, CopyState, Failure};
 use klar_wire::messages::init_producer_id::{InitProducerIdRequest, InitProducerIdResponse};
@@ -10,7 +11,6 @@ use klar_wire::{ApiKey, ErrorCode};
 use super::journal::{CopyJournal, JournalFile, JournalTopic};
 use super::session::{CopySession, check_error_code};
 use super::{CopyJob, checking, failure, groups, schemas, settings, writing};
-use crate::transfers::reading::span_length;
 
 pub async fn run(
     job: &mut CopyJob<'_>,
