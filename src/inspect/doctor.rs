@@ -4,6 +4,9 @@
 //! The diagnosis is derived from what the brokers recorded about open and closed connections. Where it infers something
 //! that no broker can see, such as a name that the client could not resolve, the text says "probably".
 
+mod login_advice;
+mod second_dial;
+
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -11,10 +14,10 @@ use std::sync::Arc;
 use klar_base::ids::{BrokerId, Time};
 use serde::{Deserialize, Serialize};
 
-use super::login_advice::{
+use self::login_advice::{
     explain_refusal, explain_rejected_certificate, is_past_failure, listener_of, required_settings,
 };
-use super::second_dial::remedy;
+use self::second_dial::remedy;
 use super::{
     CloseReason, ClusterSnapshot, ConnectionSnapshot, ForeignProtocol, Isolation,
     ListenerRequirements, ListenerSnapshot,

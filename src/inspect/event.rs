@@ -1,5 +1,8 @@
 //! The events that a cluster reports, each with its cause.
 
+pub(crate) mod category;
+pub(crate) mod severity;
+
 use klar_base::event_cause::EventCause;
 use klar_base::ids::{
     BrokerEpoch, BrokerId, LeaderEpoch, Offset, PartitionIndex, ProducerEpoch, ProducerId, Time,

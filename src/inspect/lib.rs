@@ -6,102 +6,84 @@
 //!
 //! Snapshots are immutable, and holding one never blocks a broker. `klar ctl` deserializes them with these types,
 //! possibly from an older klar, so a new field needs `#[serde(default)]`.
+//!
+//! Read `snapshot`, `command` and `event` first. `clients`, `cluster`, `records`, `security`, `injection` and `traffic`
+//! have the parts of snapshots and commands for one subject each. `text` and `doctor` are not data; they are here because
+//! the sentences of events and the diagnosis of clients are released as methods of these types.
 
 #![deny(clippy::disallowed_methods, clippy::disallowed_types)]
 
-mod acl_lookup;
-mod acls;
 mod aliases;
-#[doc(hidden)]
-pub mod amounts;
 mod check;
+mod clients;
 mod close_reason;
+mod cluster;
 mod command;
 mod command_table;
-mod consumers;
-mod contents;
-mod copying;
-mod decoding;
 mod doctor;
-mod escape;
 mod event;
-mod event_category;
-mod event_lines;
-mod event_phrases;
-mod event_severity;
-mod event_text;
 mod failure_kind;
-mod fields;
-mod files;
 mod find;
-mod groups;
 mod injection;
-mod listeners;
-mod login_advice;
-mod pace_period;
-mod remote;
-mod schemas;
-mod second_dial;
+mod records;
 mod security;
-mod share_consumers;
-mod share_groups;
 mod snapshot;
 mod start_files;
 mod static_str;
+mod text;
 mod traffic;
-mod transactions;
-mod transfers;
-mod wall_clock;
 
-#[doc(hidden)]
-pub use acls::*;
 #[doc(hidden)]
 pub use aliases::*;
 #[doc(hidden)]
 pub use check::*;
+pub use clients::consumers::*;
+pub use clients::groups::*;
+#[doc(hidden)]
+pub use clients::share_consumers::*;
+#[doc(hidden)]
+pub use clients::share_groups::*;
+pub use clients::transactions::*;
 #[doc(hidden)]
 pub use close_reason::{CloseReason, ForeignProtocol};
+pub use cluster::files::*;
+pub use cluster::listeners::*;
+#[doc(hidden)]
+pub use cluster::pace_period::PacePeriod;
+pub use cluster::remote::*;
 pub use command::*;
 #[doc(hidden)]
 pub use command_table::{CommandEffect, CommandProperty};
-pub use consumers::*;
-pub use contents::*;
-#[doc(hidden)]
-pub use copying::*;
-#[doc(hidden)]
-pub use decoding::*;
 pub use doctor::*;
-pub use escape::{file_name_part, is_hidden, one_line, plain_json, plain_text, shell_word};
+pub use event::category::EventCategory;
+pub use event::severity::EventSeverity;
 pub use event::*;
-pub use event_category::EventCategory;
-pub use event_lines::*;
-pub use event_phrases::share;
-pub use event_severity::EventSeverity;
 #[doc(hidden)]
 pub use failure_kind::FailureKind;
-#[doc(hidden)]
-pub use fields::*;
-pub use files::*;
-pub use groups::*;
 pub use injection::*;
-pub use listeners::*;
+pub use records::contents::*;
 #[doc(hidden)]
-pub use pace_period::PacePeriod;
-pub use remote::*;
+pub use records::copying::*;
 #[doc(hidden)]
-pub use schemas::*;
+pub use records::decoding::*;
+#[doc(hidden)]
+pub use records::fields::*;
+#[doc(hidden)]
+pub use records::schemas::*;
+pub use records::transfers::*;
+#[doc(hidden)]
+pub use security::acls::*;
 #[doc(hidden)]
 pub use security::*;
-#[doc(hidden)]
-pub use share_consumers::*;
-#[doc(hidden)]
-pub use share_groups::*;
 pub use snapshot::*;
 pub use start_files::*;
 pub use static_str::StaticStr;
 #[doc(hidden)]
 pub use static_str::intern;
 #[doc(hidden)]
+pub use text::amounts;
+pub use text::escape::{file_name_part, is_hidden, one_line, plain_json, plain_text, shell_word};
+pub use text::event_lines::*;
+pub use text::event_phrases::share;
+#[doc(hidden)]
 pub use traffic::*;
-pub use transactions::*;
-pub use transfers::*;

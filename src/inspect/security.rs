@@ -2,6 +2,9 @@
 //!
 //! No snapshot type here can hold a secret (invariant A2). Only a command carries a password.
 
+mod acl_lookup;
+pub(crate) mod acls;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::Arc;

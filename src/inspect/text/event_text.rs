@@ -1,11 +1,11 @@
 //! Events as sentences: what happened and why, on one line.
 
-use super::amounts::{count, pluralize};
 use super::event_phrases::{
     broker_list, bytes, describe_archiving, describe_expired_locks, describe_fencing,
     describe_lost_offsets, describe_power_loss, offsets_of, ports_are,
 };
-use super::{EventKind, one_line};
+use crate::amounts::{count, pluralize};
+use crate::{EventKind, one_line};
 
 impl EventKind {
     /// The event as one plain sentence with its cause, on one line whatever names and values are in it.

@@ -1,6 +1,6 @@
 //! Formats events as lines of text or JSON for export.
 
-use super::ClusterEvent;
+use crate::ClusterEvent;
 
 /// The format of exported events.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]

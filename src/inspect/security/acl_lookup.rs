@@ -3,7 +3,7 @@
 //! Brokers do not use this: they decide with the index in their metadata. A lookup is a few binary searches in the sorted
 //! list.
 
-use super::{
+use crate::{
     ACL_WILDCARD, AccessDenial, AclBinding, AclOperation, AclPatternType, AclPermission,
     AclResourceType, DenialCause, SecuritySnapshot, WILDCARD_PRINCIPAL, acl_host_matches,
 };

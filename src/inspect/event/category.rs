@@ -1,6 +1,6 @@
 //! Sorts events into categories, and names the group or transaction that an event is about.
 
-use super::EventKind;
+use crate::EventKind;
 
 /// A category of events, for filtering.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

@@ -3,7 +3,7 @@
 use klar_base::ids::{BrokerId, Offset, PartitionIndex, ProducerEpoch, ProducerId, Time};
 use serde::{Deserialize, Serialize};
 
-use super::{Command, ConsumerPlan, ProduceOne, ProducerPlan};
+use crate::{Command, ConsumerPlan, ProduceOne, ProducerPlan};
 
 /// The most transactional ids that one broker reports. Those with a transaction in progress come first.
 pub const TRANSACTIONS_SHOWN: usize = 2_000;
@@ -183,7 +183,7 @@ pub struct OneTransaction {
     pub timeout_ms: i32,
     /// All records are sent with the settings of the first.
     pub records: Vec<ProduceOne>,
-    /// `None` leaves the transaction open: its producer keeps running until [`super::Command::EndTransaction`], or
+    /// `None` leaves the transaction open: its producer keeps running until [`crate::Command::EndTransaction`], or
     /// until the coordinator aborts it.
     pub end: Option<EndTransaction>,
 }

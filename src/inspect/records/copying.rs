@@ -6,8 +6,8 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
-use super::Failure;
-use super::amounts::{bytes, count, pluralize};
+use crate::Failure;
+use crate::amounts::{bytes, count, pluralize};
 
 /// The most that [`CopySlice::last`] may ask for.
 pub const MAX_LAST_RECORDS: u64 = 1_000_000;

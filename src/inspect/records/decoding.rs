@@ -6,7 +6,7 @@ use std::sync::Arc;
 use klar_base::ids::{Offset, PartitionIndex};
 use serde::{Deserialize, Serialize};
 
-use super::{FieldPath, FieldTree, RecordPart, SchemaType};
+use crate::{FieldPath, FieldTree, RecordPart, SchemaType};
 
 /// How to decode the keys or the values of a topic.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
@@ -144,14 +144,14 @@ impl FieldTreeLimit {
     /// For one row of a search.
     pub const ROW: FieldTreeLimit = FieldTreeLimit {
         nodes: 256,
-        field_bytes: super::ROW_BYTES,
+        field_bytes: crate::ROW_BYTES,
         total_bytes: 8 * 1024,
     };
     /// For the focused record.
     pub const DETAIL: FieldTreeLimit = FieldTreeLimit {
         nodes: 50_000,
-        field_bytes: super::DETAIL_BYTES,
-        total_bytes: 2 * super::DETAIL_BYTES,
+        field_bytes: crate::DETAIL_BYTES,
+        total_bytes: 2 * crate::DETAIL_BYTES,
     };
 }
 

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use klar_base::ids::{BrokerId, Offset, PartitionIndex, Time};
 use serde::{Deserialize, Serialize};
 
-use super::{ClusterSnapshot, Isolation, TopicPartitions};
+use crate::{ClusterSnapshot, Isolation, TopicPartitions};
 
 /// The internal topic in which share coordinators store the state of records.
 pub const SHARE_STATE_TOPIC: &str = "__share_group_state";
@@ -272,7 +272,7 @@ impl SharePartitionSnapshot {
             return self.reported_lag;
         }
         let log = snapshot.partition(&self.topic, self.partition);
-        let log = log.filter(|log| log.reported >= super::DetailLevel::Offsets)?;
+        let log = log.filter(|log| log.reported >= crate::DetailLevel::Offsets)?;
         Some((log.high_watermark - self.start_offset? - self.completed_count).max(0))
     }
 }

@@ -3,7 +3,7 @@
 use klar_base::ids::{BrokerId, LeaderEpoch, Offset, PartitionIndex, Time};
 use serde::{Deserialize, Serialize};
 
-use super::{ClusterSnapshot, DetailLevel, PartitionSnapshot};
+use crate::{ClusterSnapshot, DetailLevel, PartitionSnapshot};
 
 /// A topic name and a partition index.
 pub type NamedPartition = (String, PartitionIndex);
@@ -61,7 +61,7 @@ pub struct GroupSnapshot {
     pub offsets: Vec<GroupOffset>,
     /// What open transactions will commit for it.
     #[serde(default)]
-    pub pending: Vec<super::PendingOffset>,
+    pub pending: Vec<crate::PendingOffset>,
 }
 
 /// One member of a group.
@@ -198,7 +198,7 @@ impl GroupSnapshot {
         &self,
         topic: &str,
         partition: PartitionIndex,
-    ) -> Option<&super::PendingOffset> {
+    ) -> Option<&crate::PendingOffset> {
         let mut newest = self.pending.iter().rev();
         newest.find(|one| one.topic == topic && one.partition == partition)
     }

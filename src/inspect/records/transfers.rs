@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use klar_base::ids::{Offset, PartitionIndex, Time};
 use serde::{Deserialize, Serialize};
 
-use super::{Failure, ProducerSettings};
+use crate::{Failure, ProducerSettings};
 
 /// How records are written in a file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]

@@ -4,7 +4,7 @@ use klar_base::ids::Time;
 use klar_base::wall_clock::{WallOffset, WallTime};
 
 use super::pace_period::PacePeriod;
-use super::snapshot::{ClusterSnapshot, PaceSnapshot};
+use crate::snapshot::{ClusterSnapshot, PaceSnapshot};
 
 impl ClusterSnapshot {
     /// The snapshot's time on the wall clock, which is the one to compare with timestamps.

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use super::Failure;
+use crate::Failure;
 
 /// The topic in which a registry stores its state.
 pub const SCHEMAS_TOPIC: &str = "_schemas";
@@ -324,9 +324,9 @@ pub enum RegistryCommand {
     Refresh,
     /// Reads the versions of a remote registry's subject, and of the subjects that they refer to.
     LoadSubject { subject: String },
-    /// The result is in [`super::CommandSuccess::schema`].
+    /// The result is in [`crate::CommandSuccess::schema`].
     FindSchema { query: SchemaQuery },
-    /// The result is in [`super::CommandSuccess::schema`].
+    /// The result is in [`crate::CommandSuccess::schema`].
     Register {
         subject: String,
         schema: SchemaSource,

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use klar_base::ids::{BrokerId, Offset, PartitionIndex, Time};
 use serde::{Deserialize, Serialize};
 
-use super::Failure;
-use super::static_str::{self, StaticStr};
+use crate::Failure;
+use crate::static_str::{self, StaticStr};
 
 /// The configuration of one consumer.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -168,7 +168,7 @@ pub struct ConsumerSnapshot {
     pub client_id: String,
     pub plan: ConsumerPlan,
     #[serde(default)]
-    pub isolation: super::Isolation,
+    pub isolation: crate::Isolation,
     pub state: ConsumerState,
     /// When it entered this state.
     pub since: Time,
@@ -285,7 +285,7 @@ impl ConsumerState {
     }
 }
 
-impl super::ClusterSnapshot {
+impl crate::ClusterSnapshot {
     /// Finds klar's own consumer behind a group member. A crashed consumer matches until the coordinator notices the
     /// crash.
     pub fn own_member(&self, group: &str, member: &str) -> Option<&ConsumerSnapshot> {

@@ -3,8 +3,8 @@
 use klar_base::ids::{BrokerId, Offset, PartitionIndex, ProducerEpoch};
 use klar_base::word_lists::join_with_and;
 
-use super::amounts::pluralize;
-use super::{ArchiveCause, Durability};
+use crate::amounts::pluralize;
+use crate::{ArchiveCause, Durability};
 
 /// Describes a fenced producer and what happened to its transaction.
 pub(crate) fn describe_fencing(

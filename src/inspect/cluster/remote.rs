@@ -3,7 +3,7 @@
 use klar_base::ids::{BrokerId, Time};
 use serde::{Deserialize, Serialize};
 
-use super::Failure;
+use crate::Failure;
 
 /// A remote cluster, reached over the Kafka protocol.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use klar_base::ids::{Offset, PartitionIndex, Time};
 use serde::{Deserialize, Serialize};
 
-use super::{ClusterSnapshot, ConsumedRecord, ConsumerState, Failure, ShareDeliveryCounts};
+use crate::{ClusterSnapshot, ConsumedRecord, ConsumerState, Failure, ShareDeliveryCounts};
 
 /// The most records that one of klar's own share consumers may acquire in one fetch.
 pub const MAX_SHARE_POLL_RECORDS: u32 = 500;
@@ -16,7 +16,7 @@ pub const MAX_SHARE_POLL_RECORDS: u32 = 500;
 /// The longest time that one of klar's own share consumers may work on a record.
 pub const MAX_SHARE_PROCESSING_MS: u32 = 600_000;
 
-/// A command for a share group or for klar's own share consumers. [`Command::DeleteGroup`](super::Command::DeleteGroup)
+/// A command for a share group or for klar's own share consumers. [`Command::DeleteGroup`](crate::Command::DeleteGroup)
 /// deletes a share group.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(tag = "action", rename_all = "snake_case")]
@@ -163,7 +163,7 @@ pub struct ShareConsumerSnapshot {
     pub state: ConsumerState,
     /// When it entered this state.
     pub since: Time,
-    /// The first [`RECORDS_SHOWN`](super::RECORDS_SHOWN) records that it has not acknowledged, in the order in which
+    /// The first [`RECORDS_SHOWN`](crate::RECORDS_SHOWN) records that it has not acknowledged, in the order in which
     /// it processes them. A hanging consumer still lists a record whose lock has expired.
     pub held: Arc<Vec<HeldRecord>>,
     pub held_count: u32,

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use klar_base::ids::{BrokerId, LeaderEpoch, Offset, PartitionIndex, ProducerEpoch, ProducerId};
 use serde::{Deserialize, Serialize};
 
-use super::BrowseQuery;
+use crate::BrowseQuery;
 
 /// What the window is showing. Snapshots contain record contents only for this.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -93,7 +93,7 @@ pub struct RecordLane {
     pub keys: Vec<KeyPrefix>,
     /// Sorted by first offset.
     #[serde(default)]
-    pub transactions: Vec<super::TransactionSpan>,
+    pub transactions: Vec<crate::TransactionSpan>,
     /// One for each cell, in the same order, if the lane has at most [`PREVIEWED_CELLS`]; otherwise empty.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub previews: Vec<RecordPreview>,
@@ -300,7 +300,7 @@ pub enum BrowseState {
     LimitReached,
     /// Everything there was has been read.
     Complete,
-    Failed(super::Failure),
+    Failed(crate::Failure),
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
@@ -321,7 +321,7 @@ pub struct BrowseRow {
     /// The decoded key and value. Only `Command::SearchRecords` decodes them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[doc(hidden)]
-    pub decoded: Option<super::DecodedRecord>,
+    pub decoded: Option<crate::DecodedRecord>,
 }
 
 /// Bytes of a key or value a browse row carries.

@@ -2,7 +2,7 @@
 //!
 //! A client rarely says why it rejected a certificate, so the text names every cause that the evidence leaves open.
 
-use super::{
+use crate::{
     AccessDenial, AclBinding, ClusterSnapshot, ConnectionSnapshot, DenialCause,
     ListenerRequirements, ListenerSnapshot, LoginFailure, SECOND_DIAL_TIMEOUT_MS, one_line,
 };

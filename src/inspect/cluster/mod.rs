@@ -1,0 +1,7 @@
+//! A cluster's listeners, files and clocks, and how much is known about a remote one.
+
+pub(crate) mod files;
+pub(crate) mod listeners;
+pub(crate) mod pace_period;
+pub(crate) mod remote;
+mod wall_clock;

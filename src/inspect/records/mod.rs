@@ -1,0 +1,8 @@
+//! Records: their contents, fields and schemas, and how they are imported, exported and copied.
+
+pub(crate) mod contents;
+pub(crate) mod copying;
+pub(crate) mod decoding;
+pub(crate) mod fields;
+pub(crate) mod schemas;
+pub(crate) mod transfers;
