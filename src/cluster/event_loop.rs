@@ -6,6 +6,7 @@
 
 mod disk_problems;
 mod propagation;
+mod shutdown;
 mod snapshots;
 
 use std::collections::BTreeMap;
@@ -21,23 +22,25 @@ use tokio::time::Instant;
 
 use self::disk_problems::HeldRecords;
 use self::propagation::PropagationWaiters;
-use super::admin::placement::PlacementStep;
-use super::admin::topics::TopicCommand;
+use self::shutdown::ClusterShutdown;
 use super::brokers::offline_logs::BackgroundResult;
 use super::brokers::{BrokerCommand, BrokerSupervisor, BrokerUpdate};
-use super::browse::{SearchPlan, TopicQueue};
+use super::clients::admin::placement::PlacementStep;
+use super::clients::admin::topics::TopicCommand;
+use super::clients::browse::{SearchPlan, TopicQueue};
+use super::clients::commands::{BrowseCommand, ClientCommand, CommandRunner};
+use super::clients::connections::{ClientConnections, ConnectionEvent};
+use super::clients::registry_client::SchemaService;
 use super::command_result::{
     CommandResult, being_removed_failure, no_broker_failure, not_locked_failure,
 };
-use super::commands::{BrowseCommand, ClientCommand, CommandRunner};
-use super::connections::{ClientConnections, ConnectionEvent};
-use super::encoder_queue::EncoderQueue;
 use super::injections::InjectionList;
+use super::jobs::encoder_queue::EncoderQueue;
+use super::jobs::start_files::StartFileRunner;
+use super::jobs::transfers::RunningTransfers;
 use super::link::{CheckRequest, ClusterRequest, CommandReply, TracerUpdate, stopping_failure};
-use super::registry::RegistryHost;
+use super::registry_host::RegistryHost;
 use super::routing::{LocalCommand, RoutedCommand, route};
-use super::schemas::SchemaService;
-use super::shutdown::ClusterShutdown;
 use super::signals;
 use super::snapshot::merge::EventLog;
 use super::snapshot::merge_security::MergedSecurity;
@@ -45,9 +48,7 @@ use super::snapshot::merge_share_groups::MergedShareGroups;
 use super::snapshot::merge_topics::MergedTopics;
 use super::snapshot::publisher::SnapshotPublisher;
 use super::snapshot::waiters::SnapshotWaiters;
-use super::start_file::StartFileRunner;
 use super::traffic::{RequestInterception, TrafficService};
-use super::transfers::RunningTransfers;
 use super::waiters::CommandWaiters;
 use super::{ClusterEnd, ClusterFacts};
 

@@ -2,7 +2,7 @@
 //!
 //! One thread owns all state here (`event_loop`). It takes the brokers' reports and the commands of the window and `klar ctl`,
 //! runs klar's own clients over TCP, and publishes snapshots. It holds no lock and no broker's memory; a broker's crash is a
-//! report like any other. Work that reads files or blocks runs on a separate thread (`job`), and reaches the cluster as any user
+//! report like any other. Work that reads files or blocks runs on a separate thread (`jobs`), and reaches the cluster as any user
 //! does.
 //!
 //! There is no back door into a broker's state. Commands change it only through Kafka requests, and a broker dies, pauses or loses
@@ -17,49 +17,33 @@
 //! promised. Only the end of the program or a simulated power loss discards them, and then for all voters alike. A power loss
 //! truncates files to their synced length after the last broker has ended, and reports the loss that it measures on them.
 //!
-//! Reading order: `start`, `event_loop`, `routing`, `brokers`, `snapshot`, then `commands` with klar's own clients (`admin`,
-//! `browse`, `producers`, `consumers`). The rest builds on those: `start_file`, `transfers` (imports and exports),
-//! `registry` (hosts the schema registry), `traffic` and `injections` (traced requests, and the rules that make them fail),
-//! `remote` (clusters that klar does not run) and `embedded` (the blocking API for tests).
+//! Reading order: `start`, `event_loop`, `routing`, `brokers`, `snapshot`, `clients`. The rest builds on those: `jobs` (applies
+//! start files, imports and exports), `registry_host` (runs the schema registry), `traffic` and `injections` (traced requests, and
+//! the rules that make them fail), `remote` (clusters that klar does not run) and `embedded` (the blocking API for tests).
 
-mod admin;
 mod aliases;
-mod as_user;
 mod blocking;
 mod brokers;
-mod browse;
 #[doc(hidden)]
 pub mod clients;
 mod command_result;
-mod commands;
-mod connections;
-mod consumers;
 pub mod control;
-mod driver;
 mod embedded;
-mod encoder_queue;
 mod entropy;
-mod ephemeral;
 mod event_loop;
 mod injections;
-mod job;
+mod jobs;
 mod link;
 mod listeners;
-mod producers;
-mod range_reader;
-mod registry;
+mod registry_host;
 mod remote;
 mod routing;
-mod schemas;
-mod shutdown;
 mod signals;
 mod snapshot;
 #[doc(hidden)]
 pub mod sources;
 mod start;
-mod start_file;
 mod traffic;
-mod transfers;
 mod waiters;
 
 use std::collections::BTreeMap;

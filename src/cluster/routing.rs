@@ -11,21 +11,21 @@ use klar_inspect::{
     RegistryCommand, SecurityCommand, ShareCommand, TrafficCommand,
 };
 
-use super::admin::groups::GroupCommand;
-use super::admin::placement::PlacementStep;
-use super::admin::topics::TopicCommand;
-use super::as_user::{cannot_act_as_user_failure, check_user_name};
 use super::brokers::BrokerCommand;
 use super::brokers::time_control::TimeCommand;
-use super::browse::SearchPlan;
-use super::commands::{BrowseCommand, ClientCommand, ConsumerCommand, ProducerCommand};
+use super::clients::admin::groups::GroupCommand;
+use super::clients::admin::placement::PlacementStep;
+use super::clients::admin::topics::TopicCommand;
+use super::clients::as_user::{cannot_act_as_user_failure, check_user_name};
+use super::clients::browse::SearchPlan;
+use super::clients::commands::{BrowseCommand, ClientCommand, ConsumerCommand, ProducerCommand};
+use super::clients::producers::{RecordSource, RecordsToSend};
+use super::clients::registry_client::SchemaCommand;
 use super::injections::InjectionCommand;
+use super::jobs::start_files::StartFileCommand;
+use super::jobs::transfers::{ImportRequest, ImportTransactionConfig, TransferCommand};
 use super::link::ExportRequest;
-use super::producers::{RecordSource, RecordsToSend};
-use super::registry::RegistrySwitch;
-use super::schemas::SchemaCommand;
-use super::start_file::StartFileCommand;
-use super::transfers::{ImportRequest, ImportTransactionConfig, TransferCommand};
+use super::registry_host::RegistrySwitch;
 
 /// A command in the terms of the part that runs it.
 pub enum RoutedCommand {

@@ -2,6 +2,8 @@
 //!
 //! A failed start leaves nothing behind, except a directory that it created.
 
+mod ephemeral;
+
 use std::collections::BTreeMap;
 use std::fmt;
 use std::path::{Path, PathBuf};
@@ -26,7 +28,7 @@ use super::blocking::wait;
 use super::brokers::member::bootstrap;
 use super::brokers::offline_logs::{BACKGROUND_QUEUE_CAPACITY, BackgroundResult};
 use super::brokers::{BrokerSupervisor, BrokerUpdate, SharedBrokerConfig, ports};
-use super::connections::EVENT_QUEUE_CAPACITY;
+use super::clients::connections::EVENT_QUEUE_CAPACITY;
 use super::control::ControlServer;
 use super::event_loop::{ClusterLoop, LoopChannels};
 use super::link::{ClusterRequest, REQUEST_QUEUE_CAPACITY};
@@ -39,7 +41,7 @@ use super::snapshot::publisher::SnapshotPublisher;
 use super::traffic::RequestInterception;
 use super::{
     Cluster, ClusterConfig, ClusterEnd, ClusterFacts, ClusterLink, ClusterThread, MAX_BROKERS,
-    PortChoice, StartExtras, TIME_LIMIT, entropy, ephemeral,
+    PortChoice, StartExtras, TIME_LIMIT, entropy,
 };
 
 /// The maximum number of voters in the controller quorum; further brokers are observers.

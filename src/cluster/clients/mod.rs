@@ -1,9 +1,26 @@
-//! klar's own clients. What is public here works with any cluster, and serves copies and the command-line tools.
+//! klar's own clients, which reach the brokers over TCP (`connections`) and a schema registry over HTTP
+//! (`registry_client`).
+//!
+//! The event loop drives those that run commands: `commands` routes to `admin`, `browse`, `producers` and `consumers`.
+//! Work on another thread drives its own client with `driver`, and reads a topic with `topic_reader`. What is public
+//! here works with any cluster, and serves `klar-copy` and the command-line tools.
 
-pub use crate::admin::connection::{AdminConnection, CallTimeout};
-pub use crate::admin::groups::group_failure;
-pub use crate::driver::ClientDriver;
-pub use crate::transfers::decoding::{
-    RangeFilter, SchemaFinder, TopicDecoder, filter_failure, record_input,
-};
-pub use crate::transfers::reading::{PartitionSpans, TopicRangeReader, find_spans, span_length};
+pub(crate) mod admin;
+pub(crate) mod as_user;
+pub(crate) mod browse;
+pub(crate) mod commands;
+pub(crate) mod connections;
+pub(crate) mod consumers;
+pub(crate) mod decoding;
+pub(crate) mod driver;
+mod merge;
+pub(crate) mod producers;
+pub(crate) mod range_reader;
+pub(crate) mod registry_client;
+pub(crate) mod topic_reader;
+
+pub use self::admin::connection::{AdminConnection, CallTimeout};
+pub use self::admin::groups::group_failure;
+pub use self::decoding::{RangeFilter, SchemaFinder, TopicDecoder, filter_failure, record_input};
+pub use self::driver::ClientDriver;
+pub use self::topic_reader::{PartitionSpans, TopicRangeReader, find_spans, span_length};

@@ -9,8 +9,8 @@ use klar_wire::ErrorCode;
 
 use super::ClusterError;
 use crate::Cluster;
-use crate::admin::connection::CallTimeout;
-use crate::job::JobContext;
+use crate::clients::admin::connection::CallTimeout;
+use crate::jobs::JobContext;
 
 /// How long a share group's coordinator gets to load or to move before it is asked again.
 const RETRY_DELAY: Duration = Duration::from_millis(50);

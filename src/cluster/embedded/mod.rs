@@ -26,7 +26,7 @@ pub use records::TopicRecord;
 use tokio::time::timeout_at;
 
 use super::blocking::wait_until;
-use super::job::JobContext;
+use super::jobs::JobContext;
 use super::link::{ClusterRequest, stopping_failure};
 use super::{Cluster, ClusterConfig, MAX_BROKERS};
 

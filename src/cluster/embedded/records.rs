@@ -17,9 +17,9 @@ use tokio::task::coop::consume_budget;
 
 use super::ClusterError;
 use crate::Cluster;
-use crate::job::JobContext;
-use crate::start_file::{OffsetSpan, read_spans, readable_spans};
-use crate::transfers::decoding::{SchemaFinder, TopicDecoder};
+use crate::clients::decoding::{SchemaFinder, TopicDecoder};
+use crate::jobs::JobContext;
+use crate::jobs::start_files::{OffsetSpan, read_spans, readable_spans};
 
 /// A record as stored in its topic.
 #[derive(Clone, PartialEq, Eq)]

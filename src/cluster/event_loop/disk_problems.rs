@@ -15,9 +15,9 @@ use klar_wire::ErrorCode;
 use tokio::time::Instant;
 
 use super::ClusterLoop;
+use crate::clients::commands::{ClientCommand, ProducerCommand};
+use crate::clients::producers::RecordSource;
 use crate::command_result::CommandResult;
-use crate::commands::{ClientCommand, ProducerCommand};
-use crate::producers::RecordSource;
 
 /// How long a record waits for space. Brokers look for it once a second.
 const HOLD_TIMEOUT: Duration = Duration::from_secs(3);

@@ -18,19 +18,19 @@ use tokio::time::Instant;
 
 use super::RemoteClusterConfig;
 use super::lock::{WriteLock, local_only_failure};
-use crate::browse::{SearchPlan, TopicQueue};
-use crate::command_result::CommandResult;
-use crate::commands::{BrowseCommand, ClientCommand, CommandRunner};
-use crate::connections::{
+use crate::clients::browse::{SearchPlan, TopicQueue};
+use crate::clients::commands::{BrowseCommand, ClientCommand, CommandRunner};
+use crate::clients::connections::{
     ClientConnections, ConnectionEvent, EVENT_QUEUE_CAPACITY, LinkEvent, OwnClientId, deliver_event,
 };
-use crate::encoder_queue::EncoderQueue;
+use crate::clients::registry_client::SchemaService;
+use crate::command_result::CommandResult;
+use crate::jobs::encoder_queue::EncoderQueue;
+use crate::jobs::transfers::RunningTransfers;
 use crate::link::{ClusterRequest, ConnectInfo, FreshSnapshot, stopping_failure};
 use crate::routing::{RoutedCommand, route};
-use crate::schemas::SchemaService;
 use crate::snapshot::merge::EventLog;
 use crate::snapshot::publisher::SnapshotPublisher;
-use crate::transfers::RunningTransfers;
 use crate::waiters::CommandWaiters;
 
 /// The survey is suspended once a snapshot has been unread for this long.

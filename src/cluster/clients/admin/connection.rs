@@ -1,0 +1,128 @@
+//! Sends admin requests to any cluster and waits for their responses, for copies and the command-line tools.
+
+use std::time::Duration;
+
+use klar_access::ClusterAccess;
+use klar_base::ids::{BrokerId, Time};
+use klar_client::{
+    AdminClient, AdminRequest, AdminResponse, ClientError, GroupChange, RawClient, RawRequest,
+    admin_requests,
+};
+use klar_wire::messages::metadata::MetadataResponse;
+use klar_wire::messages::share_group_heartbeat::{
+    ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse,
+};
+use klar_wire::{ApiKey, DecodeError, WireReader};
+use tokio::time::{Instant, timeout_at};
+
+use crate::clients::driver::ClientDriver;
+
+/// The member epoch with which a member leaves its share group.
+const LEAVE_EPOCH: i32 = -1;
+
+/// The clients connect when they are first used, and run one request at a time. Use them inside a local runtime.
+pub struct AdminConnection {
+    caller: (ClientDriver, RawClient),
+    admin: (ClientDriver, AdminClient),
+    timeout: CallTimeout,
+}
+
+/// How long [`AdminConnection::call`] waits. [`AdminClient`] has its own timeout.
+pub struct CallTimeout {
+    pub duration: Duration,
+    /// When all calls began to share `duration`. With `None`, each call gets all of it.
+    pub shared_since: Option<Instant>,
+    /// What the error says about the likely cause.
+    pub hint: &'static str,
+}
+
+impl AdminConnection {
+    pub fn new(access: &ClusterAccess, client_id: &str, timeout: CallTimeout) -> AdminConnection {
+        let drivers = [(); 2].map(|()| ClientDriver::for_access(access.clone()));
+        AdminConnection::with_drivers(drivers, client_id, timeout)
+    }
+
+    pub(crate) fn with_drivers(
+        [calls, changes]: [ClientDriver; 2],
+        client_id: &str,
+        timeout: CallTimeout,
+    ) -> AdminConnection {
+        let links = calls.client_config(client_id);
+        AdminConnection {
+            caller: (calls, RawClient::new(links.clone())),
+            admin: (changes, AdminClient::new(links)),
+            timeout,
+        }
+    }
+
+    pub fn now(&self) -> Time {
+        self.caller.0.now()
+    }
+
+    /// Sends a request that [`AdminClient`] does not have, and decodes its response.
+    pub async fn call<T>(
+        &mut self,
+        call: RawRequest,
+        decode: fn(&mut WireReader, i16) -> Result<T, DecodeError>,
+    ) -> Result<T, ClientError> {
+        let ((driver, caller), timeout) = (&mut self.caller, &self.timeout);
+        caller.call(call);
+        let deadline = timeout.shared_since.unwrap_or_else(Instant::now) + timeout.duration;
+        let reply = timeout_at(deadline, driver.drive_until(caller, RawClient::poll_reply)).await;
+        let (mut reader, version) = reply.map_err(|_| ClientError::TimedOut {
+            waited_ms: timeout.duration.as_millis() as i64,
+            last: timeout.hint.into(),
+        })??;
+        decode(&mut reader, version).map_err(|error| ClientError::Malformed(error.to_string()))
+    }
+
+    /// Describes the brokers and these topics, or all topics for `None`.
+    pub async fn metadata(
+        &mut self,
+        topics: Option<&[&str]>,
+    ) -> Result<MetadataResponse, ClientError> {
+        let request = admin_requests::metadata(topics);
+        let call = RawRequest::new(ApiKey::Metadata, move |w, v| request.encode(w, v));
+        self.call(call, MetadataResponse::decode).await
+    }
+
+    /// Leaves a share group on behalf of a dead member, and returns the error code. Kafka has no admin request for this.
+    pub(crate) async fn leave_share_group(
+        &mut self,
+        coordinator: BrokerId,
+        group: &str,
+        member: &str,
+    ) -> Result<i16, ClientError> {
+        let request = ShareGroupHeartbeatRequest {
+            group_id: group.to_owned(),
+            member_id: member.to_owned(),
+            member_epoch: LEAVE_EPOCH,
+            ..ShareGroupHeartbeatRequest::default()
+        };
+        let call = RawRequest::new(ApiKey::ShareGroupHeartbeat, move |w, v| {
+            request.encode(w, v)
+        });
+        let response = self.call(call.to(coordinator), ShareGroupHeartbeatResponse::decode);
+        Ok(response.await?.error_code)
+    }
+
+    pub async fn request(&mut self, request: AdminRequest) -> Result<AdminResponse, ClientError> {
+        let (driver, admin) = &mut self.admin;
+        admin.request(driver.now(), request);
+        driver.drive_until(admin, AdminClient::poll_answer).await.1
+    }
+
+    pub async fn change_group(
+        &mut self,
+        group: String,
+        change: GroupChange,
+    ) -> Result<(), ClientError> {
+        let (driver, admin) = &mut self.admin;
+        admin.change_group(driver.now(), group, change);
+        driver
+            .drive_until(admin, AdminClient::poll_answer)
+            .await
+            .1
+            .map(drop)
+    }
+}

@@ -1,0 +1,537 @@
+//! Executes commands with klar's own clients: routes each command to its client and drives the clients.
+//!
+//! Every command has at least one result. The clients are state machines: this module feeds them the time and the bytes
+//! from their connections, and executes the actions they request.
+
+use klar_base::ids::Time;
+use klar_base::wall_clock::WallOffset;
+use klar_client::{AbortRequest, BrokerAddress, ClientMachine, GroupChange};
+use klar_formats::RecordEncoders;
+use klar_inspect::{
+    AcknowledgeType, CommandId, ConsumerPlan, EndTransaction, Failure, IsolatedPlan,
+    ShareBehaviour, ShareConsumerPlan,
+};
+use klar_runtime::administration_client_ids as client_ids;
+
+use super::admin::groups::{GroupCommand, GroupCommands};
+use super::admin::topics::{TopicCommand, TopicCommands};
+use super::admin::transactions::TransactionCommands;
+use super::as_user::ActingUser;
+use super::browse::{RecordBrowser, SearchPlan};
+use super::connections::{
+    ClientConnections, ConnectionEvent, OwnClientId, client_config, deliver_event,
+};
+use super::consumers::RunningConsumers;
+use super::producers::{RecordsToSend, RunningProducers};
+use super::registry_client::SchemaService;
+use crate::brokers::member::BrokerView;
+use crate::command_result::CommandResult;
+use crate::snapshot::merge::SnapshotExtras;
+
+/// A command that one of klar's own Kafka clients runs.
+pub enum ClientCommand {
+    Topic(TopicCommand),
+    Group(GroupCommand),
+    Abort(AbortRequest),
+    Producer(ProducerCommand),
+    Consumer(ConsumerCommand),
+    Browse(BrowseCommand),
+}
+
+/// The numbers are producer ids, as snapshots show them.
+pub enum ProducerCommand {
+    Send(Box<RecordsToSend>, RecordEncoders),
+    EndTransaction(u64, EndTransaction),
+    Stop(u64),
+}
+
+/// A plan comes with its number of members. The other numbers are consumer ids, as snapshots show them.
+pub enum ConsumerCommand {
+    Start(ConsumerPlan, u32, ActingUser),
+    StartIsolated(Box<IsolatedPlan>, u32, ActingUser),
+    StartShare(ShareConsumerPlan, u32, ActingUser),
+    Acknowledge(u64, AcknowledgeType),
+    SetBehaviour(u64, ShareBehaviour),
+    Pause(u64),
+    Resume(u64),
+    Crash(u64),
+    Stop(u64),
+}
+
+pub enum BrowseCommand {
+    Start(SearchPlan),
+    More,
+    Pause,
+    Stop,
+}
+
+impl ClientCommand {
+    /// Whether the command only changes the state of a client, so that it can run while every broker is down.
+    pub fn works_without_brokers(&self) -> bool {
+        use ConsumerCommand::{Crash, Pause, Resume, SetBehaviour, Stop};
+        matches!(
+            self,
+            ClientCommand::Consumer(Pause(_) | Resume(_) | Crash(_) | Stop(_) | SetBehaviour(..))
+                | ClientCommand::Producer(ProducerCommand::EndTransaction(
+                    _,
+                    EndTransaction::Crash
+                ))
+        )
+    }
+
+    /// Whether the next client must find the change on whichever broker it reaches.
+    pub fn must_reach_every_broker(&self) -> bool {
+        matches!(
+            self,
+            ClientCommand::Topic(TopicCommand::Security(_))
+                | ClientCommand::Group(GroupCommand::GroupChange(_, GroupChange::AlterConfigs(_)))
+        )
+    }
+}
+
+/// Owns klar's own clients and runs commands on them.
+pub struct CommandRunner {
+    connections: ClientConnections,
+    /// Where the brokers listen.
+    bootstrap: Vec<BrokerAddress>,
+    /// Created by the first topic command.
+    topics: Option<TopicCommands>,
+    /// Created by the first group command.
+    groups: Option<GroupCommands>,
+    /// Created by the first command that aborts another producer's transaction.
+    transactions: Option<TransactionCommands>,
+    producers: RunningProducers,
+    consumers: RunningConsumers,
+    browser: Option<RecordBrowser>,
+    browse_id: u64,
+    results: Vec<CommandResult>,
+    changed: bool,
+}
+
+impl CommandRunner {
+    pub fn new(bootstrap: Vec<BrokerAddress>, connections: ClientConnections) -> CommandRunner {
+        CommandRunner {
+            connections,
+            topics: None,
+            groups: None,
+            transactions: None,
+            producers: RunningProducers::new(bootstrap.clone()),
+            consumers: RunningConsumers::new(bootstrap.clone()),
+            bootstrap,
+            browser: None,
+            browse_id: 0,
+            results: Vec::new(),
+            changed: false,
+        }
+    }
+
+    /// Replaces the clients' bootstrap brokers.
+    pub fn set_bootstrap(&mut self, bootstrap: Vec<BrokerAddress>) {
+        self.producers.set_bootstrap(bootstrap.clone());
+        self.consumers.set_bootstrap(bootstrap.clone());
+        if let Some(groups) = &mut self.groups {
+            groups.admin.set_bootstrap(bootstrap.clone());
+        }
+        self.bootstrap = bootstrap;
+    }
+
+    /// Records how far the wall clock is ahead of `now`.
+    pub fn set_wall_offset(&mut self, offset: WallOffset) {
+        self.producers.wall_offset = offset;
+    }
+
+    /// Starts a command.
+    pub fn run(&mut self, now: Time, id: CommandId, command: ClientCommand) {
+        self.changed = true;
+        match command {
+            ClientCommand::Topic(command) => {
+                let links = client_config(&self.bootstrap, client_ids::ADMIN);
+                let topics = self.topics.get_or_insert_with(|| TopicCommands::new(links));
+                self.results.extend(topics.run(now, id, command));
+                self.pump(now, OwnClientId::Admin);
+            }
+            ClientCommand::Group(command) => {
+                let links = client_config(&self.bootstrap, client_ids::GROUPS);
+                let groups = self.groups.get_or_insert_with(|| GroupCommands::new(links));
+                let client = groups.run(now, id, command);
+                self.pump(now, client);
+            }
+            ClientCommand::Abort(request) => {
+                let links = client_config(&self.bootstrap, client_ids::ADMIN);
+                let transactions = self
+                    .transactions
+                    .get_or_insert_with(|| TransactionCommands::new(links));
+                transactions.run(now, id, request);
+                self.pump(now, OwnClientId::Transactions);
+            }
+            ClientCommand::Producer(command) => self.run_on_producers(now, id, command),
+            ClientCommand::Consumer(command) => self.run_on_consumers(now, id, command),
+            ClientCommand::Browse(command) => self.run_on_browser(now, id, command),
+        }
+    }
+
+    fn run_on_browser(&mut self, now: Time, id: CommandId, command: BrowseCommand) {
+        match command {
+            BrowseCommand::Start(plan) => {
+                let sentence = match &plan.all_topics {
+                    Some(_) => "Searching all topics.".to_owned(),
+                    None => format!("Reading topic {}.", plan.query.topic),
+                };
+                let result = match self.browse(now, plan) {
+                    Ok(()) => CommandResult::done(id, sentence),
+                    Err(failure) => CommandResult::failed(id, failure),
+                };
+                self.results.push(result);
+            }
+            BrowseCommand::More => {
+                self.control_browser(now, id, "Resumed reading.", RecordBrowser::resume)
+            }
+            BrowseCommand::Pause => self.control_browser(now, id, "Paused.", |browser, _| {
+                browser.pause();
+            }),
+            BrowseCommand::Stop => {
+                self.drop_browser();
+                self.browser = None;
+                self.results
+                    .push(CommandResult::done(id, "Stopped reading."));
+            }
+        }
+    }
+
+    fn run_on_producers(&mut self, now: Time, id: CommandId, command: ProducerCommand) {
+        use ProducerCommand as C;
+        let producers = &mut self.producers;
+        let started = match command {
+            C::Send(records, encoders) => producers.send(now, id, *records, encoders),
+            C::EndTransaction(producer, how) => producers.end_transaction(now, id, producer, how),
+            C::Stop(producer) => producers.stop(now, id, producer),
+        };
+        self.pump_started(now, started);
+    }
+
+    fn run_on_consumers(&mut self, now: Time, id: CommandId, command: ConsumerCommand) {
+        use ConsumerCommand as C;
+        let consumers = &mut self.consumers;
+        let clients: Vec<OwnClientId> = match command {
+            C::Start(plan, members, user) => consumers.start(now, id, plan, members, &user),
+            C::StartIsolated(plan, members, user) => {
+                consumers.start_isolated(now, id, &plan, members, &user)
+            }
+            C::StartShare(plan, members, user) => {
+                consumers.start_share(now, id, &plan, members, &user)
+            }
+            C::Acknowledge(consumer, how) => {
+                Vec::from_iter(consumers.acknowledge(now, id, consumer, how))
+            }
+            C::SetBehaviour(consumer, behaviour) => {
+                Vec::from_iter(consumers.set_behaviour(now, id, consumer, behaviour))
+            }
+            C::Pause(consumer) => Vec::from_iter(consumers.pause(now, id, consumer)),
+            C::Resume(consumer) => Vec::from_iter(consumers.resume(now, id, consumer)),
+            C::Crash(consumer) => Vec::from_iter(consumers.crash(now, id, consumer)),
+            C::Stop(consumer) => Vec::from_iter(consumers.stop(now, id, consumer)),
+        };
+        self.results.append(&mut self.consumers.results);
+        for client in clients {
+            self.pump(now, client);
+        }
+    }
+
+    fn browse(&mut self, now: Time, plan: SearchPlan) -> Result<(), Failure> {
+        let browser = RecordBrowser::new(
+            now,
+            plan,
+            client_config(&self.bootstrap, client_ids::BROWSE),
+        )?;
+        self.drop_browser();
+        self.browse_id += 1;
+        self.browser = Some(browser);
+        self.changed = true;
+        self.pump(now, OwnClientId::Browse(self.browse_id));
+        Ok(())
+    }
+
+    /// Gives the search the schemas that it is waiting for, as far as they are known.
+    pub fn supply_schemas(&mut self, now: Time, schemas: &mut SchemaService) {
+        if schemas.take_decoders_are_stale()
+            && let Some(browser) = &mut self.browser
+            && let Some(query) = browser.renew_decoder(schemas.formats())
+        {
+            // The filter was already parsed once, so this cannot fail.
+            let _ = self.browse(now, SearchPlan::decoded(query, schemas.formats(), None));
+        }
+        while let Some(browser) = &mut self.browser
+            && let Some(schema) = browser
+                .needed_schema()
+                .and_then(|query| schemas.look_up(query))
+        {
+            browser.provide_schema(schema);
+            self.pump(now, OwnClientId::Browse(self.browse_id));
+        }
+    }
+
+    /// Passes a connection event to its client.
+    pub fn on_event(&mut self, now: Time, client_event: ConnectionEvent) {
+        if !self.connections.accept_event(&client_event) {
+            return;
+        }
+        let (client, link, event) = client_event;
+        if let Some(machine) = self.machine(client) {
+            deliver_event(machine, now, link, event);
+        }
+        self.pump(now, client);
+    }
+
+    /// Runs the work that is due.
+    pub fn on_time(&mut self, now: Time) {
+        if let Some(topics) = &mut self.topics {
+            self.changed |= topics.on_time(now);
+        }
+        let due = self.consumers.due(now);
+        for client in self.clients().into_iter().chain(due) {
+            self.pump(now, client);
+        }
+    }
+
+    /// Compares the locks of manual share consumers with their leaders' snapshots. Call it with every
+    /// [`CommandRunner::on_time`] and every new snapshot. Returns whether to request snapshots from the brokers.
+    pub fn follow_share_locks(&mut self, now: Time, brokers: &[BrokerView<'_>]) -> bool {
+        self.changed |= self.consumers.drop_expired(now, brokers);
+        self.consumers.take_lock_checks(now)
+    }
+
+    /// When to call [`CommandRunner::on_time`] next.
+    pub fn next_wakeup(&self) -> Option<Time> {
+        let topics = self.topics.as_ref().map(|topics| {
+            let machine = topics.admin.next_wakeup();
+            machine.into_iter().chain(topics.next_due()).min()
+        });
+        let browser = self.browser.as_ref().map(RecordBrowser::next_wakeup);
+        let groups = self.groups.as_ref().map(GroupCommands::next_wakeup);
+        let transactions = self.transactions.as_ref();
+        let transactions = transactions.map(|transactions| transactions.admin.next_wakeup());
+        let producers = Some(self.producers.next_wakeup());
+        let consumers = Some(self.consumers.next_wakeup());
+        let all = [topics, groups, transactions, browser, producers, consumers];
+        all.into_iter().flatten().flatten().min()
+    }
+
+    /// Starts the scheduled deletions and makes consumers leave their groups, because the program is exiting.
+    pub fn begin_shutdown(&mut self, now: Time) {
+        for client in self.consumers.stop_all(now) {
+            self.pump(now, client);
+        }
+        if let Some(topics) = &mut self.topics {
+            topics.delete_all_now(now);
+            self.pump(now, OwnClientId::Admin);
+        }
+    }
+
+    /// Stops all producers and consumers. Records already submitted are still delivered, and group members leave their
+    /// groups.
+    pub fn stop_clients(&mut self, now: Time) {
+        self.producers.stop_all(now);
+        let consumers = self.consumers.stop_all(now);
+        for client in self.producers.clients().into_iter().chain(consumers) {
+            self.pump(now, client);
+        }
+    }
+
+    /// True while a producer runs, or is still ending its transaction.
+    pub fn is_producing(&self) -> bool {
+        self.producers.any_running()
+    }
+
+    /// Whether an admin request is outstanding or a consumer is still leaving its group.
+    pub fn is_finishing(&self) -> bool {
+        self.consumers.is_leaving() || self.topics.as_ref().is_some_and(TopicCommands::is_busy)
+    }
+
+    /// Returns true once after a change that affects the snapshot.
+    pub fn take_changed(&mut self) -> bool {
+        std::mem::take(&mut self.changed)
+    }
+
+    /// Returns the results of the commands that finished since the last call.
+    pub fn take_results(&mut self) -> Vec<CommandResult> {
+        std::mem::take(&mut self.results)
+    }
+
+    /// Returns the clients' part of the snapshot.
+    pub fn snapshot_extras(&self) -> SnapshotExtras {
+        let consumers = self.consumers.snapshots();
+        SnapshotExtras {
+            browse: self.browser.as_ref().map(RecordBrowser::snapshot),
+            producers: self.producers.snapshots(),
+            consumers: consumers.regular,
+            share_consumers: consumers.share,
+            deleting: self
+                .topics
+                .as_ref()
+                .map_or_else(Vec::new, TopicCommands::scheduled_deletions),
+            ..SnapshotExtras::default()
+        }
+    }
+
+    fn clients(&self) -> Vec<OwnClientId> {
+        let mut clients = self.producers.clients();
+        if self.topics.is_some() {
+            clients.push(OwnClientId::Admin);
+        }
+        if self.groups.is_some() {
+            clients.extend([OwnClientId::Groups, OwnClientId::Offsets]);
+        }
+        if self.transactions.is_some() {
+            clients.push(OwnClientId::Transactions);
+        }
+        if self.browser.is_some() {
+            clients.push(OwnClientId::Browse(self.browse_id));
+        }
+        clients
+    }
+
+    fn machine(&mut self, client: OwnClientId) -> Option<&mut dyn ClientMachine> {
+        match client {
+            OwnClientId::Admin => self
+                .topics
+                .as_mut()
+                .map(|t| &mut t.admin as &mut dyn ClientMachine),
+            OwnClientId::Groups => self
+                .groups
+                .as_mut()
+                .map(|g| &mut g.admin as &mut dyn ClientMachine),
+            OwnClientId::Offsets => self
+                .groups
+                .as_mut()
+                .map(|g| &mut g.offset_consumer as &mut dyn ClientMachine),
+            OwnClientId::Transactions => self
+                .transactions
+                .as_mut()
+                .map(|t| &mut t.admin as &mut dyn ClientMachine),
+            OwnClientId::Browse(number) if number == self.browse_id => self
+                .browser
+                .as_mut()
+                .map(|b| &mut b.reader.consumer as &mut dyn ClientMachine),
+            OwnClientId::Browse(_) | OwnClientId::Survey => None,
+            OwnClientId::Single(_) | OwnClientId::Producer(_) => self.producers.machine(client),
+            OwnClientId::Consumer(number) => self.consumers.machine(number),
+        }
+    }
+
+    /// Drives a client until it has nothing more to do.
+    fn pump(&mut self, now: Time, client: OwnClientId) {
+        self.step(now, client);
+        self.execute_actions(now, client);
+        self.step(now, client);
+        if let OwnClientId::Consumer(_) = client {
+            // Taking records may have made further fetches and commits possible.
+            self.execute_actions(now, client);
+        }
+        let unsent = self.topics.as_mut().is_some_and(TopicCommands::take_unsent);
+        if unsent && client == OwnClientId::Admin {
+            return self.pump(now, client);
+        }
+        let closed = self.producers.take_closed_clients();
+        for closed in closed
+            .into_iter()
+            .chain(self.consumers.take_closed_clients())
+        {
+            self.connections.close_client(closed);
+        }
+    }
+
+    /// Executes all actions that a client has queued.
+    fn execute_actions(&mut self, now: Time, client: OwnClientId) {
+        loop {
+            let Some(machine) = self.machine(client) else {
+                return self.connections.close_client(client);
+            };
+            let Some(action) = machine.poll_action(now) else {
+                return;
+            };
+            let user = match client {
+                OwnClientId::Consumer(number) => self.consumers.user(number),
+                _ => self.producers.user(client),
+            };
+            self.connections.execute_as(client, user, action);
+        }
+    }
+
+    /// Collects a client's progress and the results of its commands.
+    fn step(&mut self, now: Time, client: OwnClientId) {
+        match client {
+            OwnClientId::Admin => {
+                let Some(topics) = &mut self.topics else {
+                    return;
+                };
+                while let Some(result) = topics.poll_result(now) {
+                    self.results.push(result);
+                    self.changed = true;
+                }
+            }
+            OwnClientId::Groups | OwnClientId::Offsets => {
+                let finished = self.groups.as_mut().and_then(GroupCommands::take_results);
+                if let Some(finished) = finished {
+                    self.results.extend(finished);
+                    self.changed = true;
+                }
+            }
+            OwnClientId::Transactions => {
+                let transactions = self.transactions.as_mut();
+                let finished = transactions.and_then(TransactionCommands::poll_result);
+                self.changed |= finished.is_some();
+                self.results.extend(finished);
+            }
+            OwnClientId::Browse(_) => {
+                if let Some(browser) = &mut self.browser {
+                    self.changed |= browser.step(now);
+                }
+            }
+            OwnClientId::Single(_) | OwnClientId::Producer(_) => {
+                self.changed |= self.producers.step(now, client);
+                self.results.append(&mut self.producers.results);
+            }
+            OwnClientId::Consumer(number) => {
+                self.changed |= self.consumers.step(now, number);
+                self.results.append(&mut self.consumers.results);
+            }
+            OwnClientId::Survey => {}
+        }
+    }
+
+    fn pump_started(&mut self, now: Time, started: Option<OwnClientId>) {
+        self.results.append(&mut self.producers.results);
+        if let Some(client) = started {
+            self.pump(now, client);
+        }
+    }
+
+    fn control_browser(
+        &mut self,
+        now: Time,
+        id: CommandId,
+        message: &str,
+        control: impl FnOnce(&mut RecordBrowser, Time),
+    ) {
+        match &mut self.browser {
+            Some(browser) => {
+                control(browser, now);
+                self.results.push(CommandResult::done(id, message));
+                self.pump(now, OwnClientId::Browse(self.browse_id));
+            }
+            None => {
+                let failure = Failure {
+                    name: "NOT_READING".into(),
+                    what: "no topic is being read".into(),
+                    what_to_do: "Open a topic's records first.".into(),
+                };
+                self.results.push(CommandResult::failed(id, failure));
+            }
+        }
+    }
+
+    fn drop_browser(&mut self) {
+        self.connections
+            .close_client(OwnClientId::Browse(self.browse_id));
+    }
+}

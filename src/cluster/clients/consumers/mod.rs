@@ -1,0 +1,513 @@
+//! Manages klar's own consumers: group members, standalone consumers and share consumers.
+//!
+//! Each has a separate client, so brokers see exactly what the user set up. A crashed consumer is dropped together with
+//! its connections, and its group detects that as it would for any other client.
+
+mod input;
+mod own_consumer;
+mod share_worker;
+mod worker;
+
+use std::collections::{BTreeMap, VecDeque};
+
+use klar_base::ids::Time;
+use klar_client::{BrokerAddress, ClientConfig, ClientMachine};
+use klar_inspect::{
+    AcknowledgeType, CommandId, CommandSuccess, ConsumerMode, ConsumerPlan, ConsumerState, Failure,
+    FailureKind, IsolatedPlan, Isolation, MAX_ENDED_CONSUMERS, MAX_RUNNING_CONSUMERS,
+    ShareBehaviour, ShareConsumerPlan, one_line,
+};
+use own_consumer::{OwnConsumer, OwnConsumerSnapshot, OwnConsumerSnapshots};
+use share_worker::ShareWorker;
+use worker::ConsumerWorker;
+
+use super::as_user::ActingUser;
+use super::connections::OwnClientId;
+use super::connections::client_config;
+use crate::brokers::member::BrokerView;
+use crate::command_result::CommandResult;
+
+/// All of klar's own consumers.
+pub struct RunningConsumers {
+    bootstrap: Vec<BrokerAddress>,
+    running: BTreeMap<u64, OwnConsumer>,
+    finished: VecDeque<OwnConsumerSnapshot>,
+    last_id: u64,
+    pub results: Vec<CommandResult>,
+    closed_clients: Vec<OwnClientId>,
+}
+
+impl RunningConsumers {
+    pub fn new(bootstrap: Vec<BrokerAddress>) -> RunningConsumers {
+        RunningConsumers {
+            bootstrap,
+            running: BTreeMap::new(),
+            finished: VecDeque::new(),
+            last_id: 0,
+            results: Vec::new(),
+            closed_clients: Vec::new(),
+        }
+    }
+
+    /// Replaces the bootstrap brokers for new consumers.
+    pub fn set_bootstrap(&mut self, bootstrap: Vec<BrokerAddress>) {
+        self.bootstrap = bootstrap;
+    }
+
+    /// Starts `members` consumers with the same plan, either all or none, and returns their clients.
+    pub fn start(
+        &mut self,
+        now: Time,
+        id: CommandId,
+        plan: ConsumerPlan,
+        members: u32,
+        user: &ActingUser,
+    ) -> Vec<OwnClientId> {
+        let plan = IsolatedPlan {
+            consumer: plan,
+            isolation: Isolation::default(),
+        };
+        self.start_isolated(now, id, &plan, members, user)
+    }
+
+    /// Like `start`, with an isolation level.
+    pub fn start_isolated(
+        &mut self,
+        now: Time,
+        id: CommandId,
+        plan: &IsolatedPlan,
+        members: u32,
+        user: &ActingUser,
+    ) -> Vec<OwnClientId> {
+        let (isolation, plan) = (plan.isolation, &plan.consumer);
+        let activity = match plan.group() {
+            Some(group) => format!("joining group {}", one_line(group)),
+            None => format!("reading {}", plan.subject()),
+        };
+        self.start_members(id, members, &activity, |n, number, links| {
+            let plan = match members {
+                1 => plan.clone(),
+                _ => with_instance_suffix(plan, n),
+            };
+            let mut worker = ConsumerWorker::new(now, number, plan, isolation, links)?;
+            worker.user.clone_from(user);
+            Ok(OwnConsumer::Regular(Box::new(worker)))
+        })
+    }
+
+    /// Like `start`, for share consumers.
+    pub fn start_share(
+        &mut self,
+        now: Time,
+        id: CommandId,
+        plan: &ShareConsumerPlan,
+        members: u32,
+        user: &ActingUser,
+    ) -> Vec<OwnClientId> {
+        let activity = format!("joining share group {}", one_line(&plan.group));
+        self.start_members(id, members, &activity, |_, number, links| {
+            let mut worker = ShareWorker::new(now, number, plan.clone(), links)?;
+            worker.user.clone_from(user);
+            Ok(OwnConsumer::Share(Box::new(worker)))
+        })
+    }
+
+    /// `create` gets a consumer's position among the new ones, counted from 1, and its id.
+    fn start_members(
+        &mut self,
+        id: CommandId,
+        members: u32,
+        activity: &str,
+        create: impl Fn(u32, u64, ClientConfig) -> Result<OwnConsumer, Failure>,
+    ) -> Vec<OwnClientId> {
+        match self.create_workers(members, create) {
+            Ok(workers) => {
+                let consumers: Vec<u64> = workers.keys().copied().collect();
+                self.running.extend(workers);
+                let done = CommandSuccess {
+                    sentence: started_message(activity, &consumers),
+                    consumers: consumers.clone(),
+                    ..CommandSuccess::default()
+                };
+                let result = Ok(done);
+                self.results.push(CommandResult { id, result });
+                consumers.into_iter().map(OwnClientId::Consumer).collect()
+            }
+            Err(failure) => {
+                self.results.push(CommandResult::failed(id, failure));
+                Vec::new()
+            }
+        }
+    }
+
+    fn create_workers(
+        &mut self,
+        members: u32,
+        create: impl Fn(u32, u64, ClientConfig) -> Result<OwnConsumer, Failure>,
+    ) -> Result<BTreeMap<u64, OwnConsumer>, Failure> {
+        let free_slots = MAX_RUNNING_CONSUMERS.saturating_sub(self.running.len());
+        if members == 0 || members as usize > free_slots {
+            let running = self.running.len();
+            return Err(Failure {
+                name: "TOO_MANY_CONSUMERS".into(),
+                what: format!("cannot start {members} consumers with {running} already running"),
+                what_to_do: format!(
+                    "Start at least one, and no more than {MAX_RUNNING_CONSUMERS} in total."
+                ),
+            });
+        }
+        let mut workers = BTreeMap::new();
+        for n in 1..=members {
+            let number = self.last_id + u64::from(n);
+            let links = client_config(&self.bootstrap, &format!("klar-consumer-{number}"));
+            workers.insert(number, create(n, number, links)?);
+        }
+        self.last_id += u64::from(members);
+        Ok(workers)
+    }
+
+    /// Makes a share consumer acknowledge the first record that it holds. The command completes when the broker responds.
+    pub fn acknowledge(
+        &mut self,
+        now: Time,
+        id: CommandId,
+        consumer: u64,
+        how: AcknowledgeType,
+    ) -> Option<OwnClientId> {
+        let worker = self.require_share_consumer(id, consumer)?;
+        if let Err(failure) = worker.acknowledge(now, id, how) {
+            self.results.push(CommandResult::failed(id, failure));
+        }
+        Some(OwnClientId::Consumer(consumer))
+    }
+
+    pub fn set_behaviour(
+        &mut self,
+        now: Time,
+        id: CommandId,
+        consumer: u64,
+        behaviour: ShareBehaviour,
+    ) -> Option<OwnClientId> {
+        let worker = self.require_share_consumer(id, consumer)?;
+        worker.set_behaviour(now, behaviour);
+        let does = match behaviour {
+            ShareBehaviour::Accept => "accepts each record",
+            ShareBehaviour::Release => "releases each record",
+            ShareBehaviour::Reject => "rejects each record",
+            ShareBehaviour::Manual => "holds each record until you accept, release or reject it",
+            ShareBehaviour::Hang => "hangs",
+        };
+        self.succeed(id, format!("Consumer {consumer} now {does}."));
+        Some(OwnClientId::Consumer(consumer))
+    }
+
+    pub fn pause(&mut self, now: Time, id: CommandId, consumer: u64) -> Option<OwnClientId> {
+        let worker = self.require_state(id, consumer, ConsumerState::Running)?;
+        worker.pause(now);
+        self.succeed(id, format!("Paused consumer {consumer}."));
+        Some(OwnClientId::Consumer(consumer))
+    }
+
+    pub fn resume(&mut self, now: Time, id: CommandId, consumer: u64) -> Option<OwnClientId> {
+        let worker = self.require_state(id, consumer, ConsumerState::Paused)?;
+        worker.resume(now);
+        self.succeed(id, format!("Resumed consumer {consumer}."));
+        Some(OwnClientId::Consumer(consumer))
+    }
+
+    /// Stops a consumer cleanly, so that it leaves its group.
+    pub fn stop(&mut self, now: Time, id: CommandId, consumer: u64) -> Option<OwnClientId> {
+        let Some(worker) = self.running.get_mut(&consumer) else {
+            self.results
+                .push(CommandResult::failed(id, no_such_consumer(consumer)));
+            return None;
+        };
+        worker.stop(now);
+        self.succeed(id, format!("Stopping consumer {consumer}."));
+        Some(OwnClientId::Consumer(consumer))
+    }
+
+    /// Stops all consumers cleanly and returns their clients.
+    pub fn stop_all(&mut self, now: Time) -> Vec<OwnClientId> {
+        let mut clients = Vec::new();
+        for (number, worker) in &mut self.running {
+            worker.stop(now);
+            clients.push(OwnClientId::Consumer(*number));
+        }
+        clients
+    }
+
+    /// Whether any consumer is still stopping.
+    pub fn is_leaving(&self) -> bool {
+        let mut running = self.running.values();
+        running.any(|worker| worker.state() == ConsumerState::Stopping)
+    }
+
+    /// Drops a consumer immediately, without leaving its group.
+    pub fn crash(&mut self, now: Time, id: CommandId, consumer: u64) -> Option<OwnClientId> {
+        let Some(mut worker) = self.running.remove(&consumer) else {
+            self.results
+                .push(CommandResult::failed(id, no_such_consumer(consumer)));
+            return None;
+        };
+        worker.mark_crashed(now, &mut self.results);
+        self.retire(&worker, consumer);
+        self.succeed(id, format!("Consumer {consumer} crashed."));
+        Some(OwnClientId::Consumer(consumer))
+    }
+
+    pub fn user(&self, consumer: u64) -> Option<&str> {
+        self.running.get(&consumer)?.user()
+    }
+
+    pub fn machine(&mut self, consumer: u64) -> Option<&mut dyn ClientMachine> {
+        let worker = self.running.get_mut(&consumer)?;
+        Some(worker.machine())
+    }
+
+    /// Handles a consumer's events and processes the records that are due. Returns whether the snapshot has changed.
+    pub fn step(&mut self, now: Time, consumer: u64) -> bool {
+        let Some(worker) = self.running.get_mut(&consumer) else {
+            return false;
+        };
+        let changed = worker.step(now, &mut self.results);
+        if !worker.state().is_alive()
+            && let Some(worker) = self.running.remove(&consumer)
+        {
+            self.retire(&worker, consumer);
+            return true;
+        }
+        changed
+    }
+
+    /// Makes manual share consumers give up the records whose locks have ended. Returns whether any has.
+    pub fn drop_expired(&mut self, now: Time, brokers: &[BrokerView<'_>]) -> bool {
+        let workers = self.share_workers();
+        workers.fold(false, |any, worker| worker.drop_expired(now, brokers) | any)
+    }
+
+    /// Whether a share consumer needs a newer snapshot of its leader.
+    pub fn take_lock_checks(&mut self, now: Time) -> bool {
+        let workers = self.share_workers();
+        workers.fold(false, |any, worker| worker.take_lock_check(now) | any)
+    }
+
+    fn share_workers(&mut self) -> impl Iterator<Item = &mut ShareWorker> {
+        self.running.values_mut().filter_map(|one| match one {
+            OwnConsumer::Share(worker) => Some(&mut **worker),
+            OwnConsumer::Regular(_) => None,
+        })
+    }
+
+    pub fn next_wakeup(&self) -> Option<Time> {
+        self.running
+            .values()
+            .filter_map(OwnConsumer::next_wakeup)
+            .min()
+    }
+
+    /// Returns the consumers that have work due.
+    pub fn due(&self, now: Time) -> Vec<OwnClientId> {
+        let is_due = |worker: &OwnConsumer| worker.next_wakeup().is_some_and(|at| at <= now);
+        let due = self.running.iter().filter(|(_, worker)| is_due(worker));
+        due.map(|(number, _)| OwnClientId::Consumer(*number))
+            .collect()
+    }
+
+    /// Returns the clients that were removed since the last call.
+    pub fn take_closed_clients(&mut self) -> Vec<OwnClientId> {
+        std::mem::take(&mut self.closed_clients)
+    }
+
+    /// Returns the running and the most recently finished consumers, ordered by id.
+    pub fn snapshots(&self) -> OwnConsumerSnapshots {
+        let running = self.running.values().map(OwnConsumer::snapshot);
+        self.finished.iter().cloned().chain(running).collect()
+    }
+
+    fn retire(&mut self, worker: &OwnConsumer, consumer: u64) {
+        if self.finished.len() == MAX_ENDED_CONSUMERS {
+            self.finished.pop_front();
+        }
+        self.finished.push_back(worker.snapshot());
+        self.closed_clients.push(OwnClientId::Consumer(consumer));
+    }
+
+    fn succeed(&mut self, id: CommandId, message: String) {
+        self.results.push(CommandResult::done(id, message));
+    }
+
+    /// Returns the consumer if it is a share consumer; otherwise fails the command.
+    fn require_share_consumer(&mut self, id: CommandId, consumer: u64) -> Option<&mut ShareWorker> {
+        let failure = match self.running.get_mut(&consumer) {
+            None => no_such_consumer(consumer),
+            Some(OwnConsumer::Share(worker)) => return Some(worker),
+            Some(OwnConsumer::Regular(_)) => Failure {
+                name: "NOT_A_SHARE_CONSUMER".into(),
+                what: format!("consumer {consumer} is not a share consumer"),
+                what_to_do: "Only members of share groups acknowledge single records.".into(),
+            },
+        };
+        self.results.push(CommandResult::failed(id, failure));
+        None
+    }
+
+    /// Returns the consumer if it is in `state`; otherwise fails the command.
+    fn require_state(
+        &mut self,
+        id: CommandId,
+        consumer: u64,
+        state: ConsumerState,
+    ) -> Option<&mut OwnConsumer> {
+        let failure = match self.running.get(&consumer).map(OwnConsumer::state) {
+            None => no_such_consumer(consumer),
+            Some(actual) if actual == state => return self.running.get_mut(&consumer),
+            Some(_) => Failure {
+                name: "WRONG_STATE".into(),
+                what: match state {
+                    ConsumerState::Paused => format!("consumer {consumer} is not paused"),
+                    _ => format!("consumer {consumer} is not consuming"),
+                },
+                what_to_do: "It is already in that state, or is about to stop.".into(),
+            },
+        };
+        self.results.push(CommandResult::failed(id, failure));
+        None
+    }
+}
+
+/// Appends `n` to the instance id, because each static member needs its own.
+fn with_instance_suffix(plan: &ConsumerPlan, n: u32) -> ConsumerPlan {
+    let mut plan = plan.clone();
+    if let ConsumerMode::Group(member) = &mut plan.reads
+        && let Some(instance) = &mut member.instance
+    {
+        *instance = format!("{instance}-{n}");
+    }
+    plan
+}
+
+fn no_such_consumer(consumer: u64) -> Failure {
+    Failure {
+        name: FailureKind::NoSuchConsumer.name().into(),
+        what: format!("consumer {consumer} is not running"),
+        what_to_do: "It may have already stopped.".into(),
+    }
+}
+
+/// Returns a message such as `Consumers 1 to 3 are joining group billing.`
+fn started_message(activity: &str, consumers: &[u64]) -> String {
+    let who = match consumers {
+        [first, .., last] => format!("Consumers {first} to {last} are"),
+        one => format!("Consumer {} is", one.first().unwrap_or(&0)),
+    };
+    format!("{who} {activity}.")
+}
+
+#[cfg(test)]
+mod tests {
+    use klar_inspect::{
+        AutoOffsetReset, ClassicAssignor, CommitWhen, MemberPlan, MemberProtocol, TopicSubscription,
+    };
+
+    use super::*;
+
+    fn consuming() -> RunningConsumers {
+        let address: std::net::SocketAddr = "127.0.0.1:9092".parse().unwrap();
+        RunningConsumers::new(vec![address.into()])
+    }
+
+    fn plan(instance: Option<&str>) -> ConsumerPlan {
+        ConsumerPlan {
+            reads: ConsumerMode::Group(MemberPlan {
+                group: "g".into(),
+                subscription: TopicSubscription::Topics(vec!["t".into()]),
+                protocol: MemberProtocol::Classic {
+                    assignor: ClassicAssignor::Range,
+                    session_timeout_ms: 10_000,
+                },
+                instance: instance.map(str::to_owned),
+                reset: AutoOffsetReset::Earliest,
+                commit: CommitWhen::After,
+                max_poll_records: 10,
+            }),
+            rate: 1.0,
+        }
+    }
+
+    fn last(consuming: &RunningConsumers) -> &Result<CommandSuccess, Failure> {
+        &consuming.results.last().unwrap().result
+    }
+
+    #[test]
+    fn static_members_get_distinct_instance_ids() {
+        let mut consuming = consuming();
+        let clients = consuming.start(Time(0), CommandId(1), plan(Some("shop")), 2, &None);
+        assert_eq!(
+            clients,
+            [OwnClientId::Consumer(1), OwnClientId::Consumer(2)]
+        );
+        let done = last(&consuming).as_ref().unwrap();
+        assert_eq!(done.sentence, "Consumers 1 to 2 are joining group g.");
+        let names = consuming
+            .snapshots()
+            .regular
+            .into_iter()
+            .map(|one| match one.plan.reads {
+                ConsumerMode::Group(member) => member.instance.unwrap(),
+                ConsumerMode::Standalone { .. } => unreachable!(),
+            });
+        assert_eq!(names.collect::<Vec<_>>(), ["shop-1", "shop-2"]);
+        // A single member keeps its instance id unchanged, so that it rejoins as the same member.
+        consuming.start(Time(0), CommandId(2), plan(Some("shop-1")), 1, &None);
+        let ConsumerMode::Group(member) = &consuming.snapshots().regular[2].plan.reads else {
+            panic!("a member");
+        };
+        assert_eq!(member.instance.as_deref(), Some("shop-1"));
+    }
+
+    #[test]
+    fn running_and_finished_consumers_are_both_limited() {
+        let mut consuming = consuming();
+        let all = MAX_RUNNING_CONSUMERS as u32;
+        assert_eq!(
+            consuming
+                .start(Time(0), CommandId(1), plan(None), all, &None)
+                .len(),
+            64
+        );
+        assert!(
+            consuming
+                .start(Time(0), CommandId(2), plan(None), 1, &None)
+                .is_empty()
+        );
+        let refused = last(&consuming).as_ref().unwrap_err();
+        assert_eq!(refused.name, "TOO_MANY_CONSUMERS");
+        for id in 1..=20 {
+            consuming.crash(Time(5), CommandId(3), id);
+        }
+        let shown = consuming.snapshots().regular;
+        assert_eq!(shown.len(), 64 - 20 + MAX_ENDED_CONSUMERS);
+        assert_eq!((shown[0].id, shown[0].state), (5, ConsumerState::Crashed));
+        assert_eq!(consuming.take_closed_clients().len(), 20);
+        assert!(consuming.crash(Time(5), CommandId(4), 1).is_none());
+        assert_eq!(
+            last(&consuming).as_ref().unwrap_err().name,
+            "NO_SUCH_CONSUMER"
+        );
+    }
+
+    #[test]
+    fn a_group_that_was_never_reached_is_left_at_once() {
+        let mut consuming = consuming();
+        consuming.start(Time(0), CommandId(1), plan(None), 1, &None);
+        assert!(consuming.stop(Time(1), CommandId(2), 1).is_some());
+        let machine = consuming.machine(1).unwrap();
+        while machine.poll_action(Time(1)).is_some() {}
+        assert!(consuming.step(Time(1), 1));
+        assert_eq!(
+            consuming.snapshots().regular[0].state,
+            ConsumerState::Stopped
+        );
+    }
+}

@@ -1,0 +1,122 @@
+//! What both kinds of klar's own consumers have in common, so that one list runs them.
+
+use klar_base::ids::Time;
+use klar_client::ClientMachine;
+use klar_inspect::{ConsumerSnapshot, ConsumerState, ShareConsumerSnapshot};
+
+use crate::clients::consumers::share_worker::ShareWorker;
+use crate::clients::consumers::worker::ConsumerWorker;
+use crate::command_result::CommandResult;
+
+pub enum OwnConsumer {
+    /// A member of a consumer group, or a standalone consumer.
+    Regular(Box<ConsumerWorker>),
+    Share(Box<ShareWorker>),
+}
+
+/// The snapshots of klar's own consumers, each list ordered by id.
+#[derive(Default)]
+pub struct OwnConsumerSnapshots {
+    pub regular: Vec<ConsumerSnapshot>,
+    pub share: Vec<ShareConsumerSnapshot>,
+}
+
+#[derive(Clone)]
+pub enum OwnConsumerSnapshot {
+    Regular(Box<ConsumerSnapshot>),
+    Share(Box<ShareConsumerSnapshot>),
+}
+
+impl OwnConsumer {
+    pub fn state(&self) -> ConsumerState {
+        match self {
+            OwnConsumer::Regular(worker) => worker.state(),
+            OwnConsumer::Share(worker) => worker.state(),
+        }
+    }
+
+    pub fn user(&self) -> Option<&str> {
+        match self {
+            OwnConsumer::Regular(worker) => worker.user.as_deref(),
+            OwnConsumer::Share(worker) => worker.user.as_deref(),
+        }
+    }
+
+    pub fn machine(&mut self) -> &mut dyn ClientMachine {
+        match self {
+            OwnConsumer::Regular(worker) => worker.input.machine(),
+            OwnConsumer::Share(worker) => &mut worker.consumer,
+        }
+    }
+
+    pub fn pause(&mut self, now: Time) {
+        match self {
+            OwnConsumer::Regular(worker) => worker.pause(now),
+            OwnConsumer::Share(worker) => worker.pause(now),
+        }
+    }
+
+    pub fn resume(&mut self, now: Time) {
+        match self {
+            OwnConsumer::Regular(worker) => worker.resume(now),
+            OwnConsumer::Share(worker) => worker.resume(now),
+        }
+    }
+
+    /// Begins to close, unless it already has.
+    pub fn stop(&mut self, now: Time) {
+        if self.state() == ConsumerState::Stopping {
+            return;
+        }
+        match self {
+            OwnConsumer::Regular(worker) => worker.stop(now),
+            OwnConsumer::Share(worker) => worker.stop(now),
+        }
+    }
+
+    /// Marks the consumer as crashed, for its final snapshot.
+    pub fn mark_crashed(&mut self, now: Time, results: &mut Vec<CommandResult>) {
+        match self {
+            OwnConsumer::Regular(worker) => worker.mark_crashed(now),
+            OwnConsumer::Share(worker) => worker.end(now, ConsumerState::Crashed, results),
+        }
+    }
+
+    /// Does the work that is due, and adds the commands that it completes to `results`. Returns whether the snapshot
+    /// has changed.
+    pub fn step(&mut self, now: Time, results: &mut Vec<CommandResult>) -> bool {
+        match self {
+            OwnConsumer::Regular(worker) => worker.step(now),
+            OwnConsumer::Share(worker) => worker.step(now, results),
+        }
+    }
+
+    pub fn next_wakeup(&self) -> Option<Time> {
+        match self {
+            OwnConsumer::Regular(worker) => worker.next_wakeup(),
+            OwnConsumer::Share(worker) => worker.next_wakeup(),
+        }
+    }
+
+    pub fn snapshot(&self) -> OwnConsumerSnapshot {
+        match self {
+            OwnConsumer::Regular(worker) => OwnConsumerSnapshot::Regular(worker.snapshot().into()),
+            OwnConsumer::Share(worker) => OwnConsumerSnapshot::Share(worker.snapshot().into()),
+        }
+    }
+}
+
+impl FromIterator<OwnConsumerSnapshot> for OwnConsumerSnapshots {
+    fn from_iter<I: IntoIterator<Item = OwnConsumerSnapshot>>(snapshots: I) -> Self {
+        let mut all = OwnConsumerSnapshots::default();
+        for snapshot in snapshots {
+            match snapshot {
+                OwnConsumerSnapshot::Regular(snapshot) => all.regular.push(*snapshot),
+                OwnConsumerSnapshot::Share(snapshot) => all.share.push(*snapshot),
+            }
+        }
+        all.regular.sort_by_key(|consumer| consumer.id);
+        all.share.sort_by_key(|consumer| consumer.id);
+        all
+    }
+}

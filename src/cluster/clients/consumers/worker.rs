@@ -1,0 +1,457 @@
+//! The processing loop of one of klar's own consumers: it polls records, processes them one by one at the configured
+//! rate, and marks them as processed.
+//!
+//! The records of one poll are marked together after the last one, as in a typical loop around Kafka's consumer. A
+//! crash can therefore fall between polling, processing and committing, which shows the cost of each commit order.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+use klar_base::ids::{Offset, Time};
+use klar_client::{ClientConfig, FetchedRecords};
+use klar_inspect::{
+    CONSUMED_BYTES, ConsumedRecord, ConsumerMode, ConsumerPlan, ConsumerSnapshot, ConsumerState,
+    Failure, Isolation, MAX_CONSUMED_PARTITIONS, MAX_CONSUMER_RATE, MAX_POLL_RECORDS,
+    NamedPartition, RECORDS_SHOWN,
+};
+use klar_wire::records::{MAX_DECOMPRESSED_BYTES, murmur2};
+
+use super::input::{ConsumerInput, ConsumerNotice};
+use crate::clients::as_user::{ActingUser, explain_denial};
+
+/// The minimum interval between processing steps.
+const STEP_MS: i64 = 5;
+/// The maximum number of records per step, so that the cluster's event loop is not blocked.
+const MAX_RECORDS_PER_STEP: u64 = 4_000;
+/// The maximum number of polls per step. Each poll decodes its batch again, however few records it returns.
+const MAX_POLLS_PER_STEP: u32 = 50;
+/// How far a consumer may fall behind its rate and still catch up.
+const MAX_BACKLOG_MS: i64 = 500;
+/// The lowest rate above 0, records per second.
+const MIN_RATE: f64 = 0.1;
+
+pub struct ConsumerWorker {
+    pub input: ConsumerInput,
+    pub user: ActingUser,
+    number: u64,
+    client_id: String,
+    isolation: Isolation,
+    plan: ConsumerPlan,
+    state: ConsumerState,
+    since: Time,
+    /// The state to enter once the consumer has closed.
+    final_state: ConsumerState,
+    unprocessed: VecDeque<PolledRecord>,
+    /// The partitions of the current poll, each with the end offset of its chunk.
+    polled: Vec<(NamedPartition, Offset)>,
+    pacer: ProcessingPacer,
+    /// More work can be done immediately.
+    has_more_work: bool,
+    records: u64,
+    bytes: u64,
+    newest: VecDeque<ConsumedRecord>,
+    last_error: Option<Failure>,
+    /// The member's state and generation at the last step.
+    last_member_status: Option<(&'static str, i32)>,
+}
+
+/// A record that waits to be processed.
+struct PolledRecord {
+    record: ConsumedRecord,
+    bytes: u64,
+}
+
+/// Computes when each record is finished at the configured rate.
+struct ProcessingPacer {
+    rate: f64,
+    /// When the processing of record number `base` began.
+    began: Time,
+    base: u64,
+    /// The earliest time for the next step.
+    next_step: Time,
+}
+
+impl ConsumerWorker {
+    /// Creates a running consumer.
+    ///
+    /// # Errors
+    /// The rate or `max.poll.records` is out of range, or the settings contradict each other.
+    pub fn new(
+        now: Time,
+        number: u64,
+        plan: ConsumerPlan,
+        isolation: Isolation,
+        links: ClientConfig,
+    ) -> Result<ConsumerWorker, Failure> {
+        validate_plan(&plan)?;
+        let client_id = links.client_id.clone();
+        Ok(ConsumerWorker {
+            input: ConsumerInput::new(now, &plan.reads, isolation, links)?,
+            user: None,
+            isolation,
+            number,
+            client_id,
+            pacer: ProcessingPacer {
+                rate: plan.rate,
+                began: now,
+                base: 0,
+                next_step: now,
+            },
+            plan,
+            state: ConsumerState::Running,
+            since: now,
+            final_state: ConsumerState::Stopped,
+            unprocessed: VecDeque::new(),
+            polled: Vec::new(),
+            has_more_work: false,
+            records: 0,
+            bytes: 0,
+            newest: VecDeque::new(),
+            last_error: None,
+            last_member_status: None,
+        })
+    }
+
+    pub fn state(&self) -> ConsumerState {
+        self.state
+    }
+
+    /// Stops polling and seeks back to the first unprocessed record.
+    pub fn pause(&mut self, now: Time) {
+        self.rewind_unprocessed(now);
+        self.input.set_paused(now, true);
+        self.set_state(now, ConsumerState::Paused);
+    }
+
+    pub fn resume(&mut self, now: Time) {
+        self.input.set_paused(now, false);
+        self.set_state(now, ConsumerState::Running);
+    }
+
+    /// Closes cleanly, after seeking back to the first unprocessed record.
+    pub fn stop(&mut self, now: Time) {
+        self.rewind_unprocessed(now);
+        self.input.close(now);
+        self.set_state(now, ConsumerState::Stopping);
+    }
+
+    /// Marks the consumer as crashed, for its final snapshot.
+    pub fn mark_crashed(&mut self, now: Time) {
+        self.set_state(now, ConsumerState::Crashed);
+    }
+
+    /// Handles events and processes the records that are due. Returns whether the snapshot has changed.
+    pub fn step(&mut self, now: Time) -> bool {
+        self.has_more_work = false;
+        let mut changed = self.handle_notices(now);
+        if self.state == ConsumerState::Running {
+            changed |= self.process_due(now);
+        }
+        let status = self.input.member_status();
+        changed | (std::mem::replace(&mut self.last_member_status, status) != status)
+    }
+
+    pub fn next_wakeup(&self) -> Option<Time> {
+        let is_running = self.state == ConsumerState::Running;
+        let due = if self.has_more_work {
+            Some(self.pacer.next_step)
+        } else if is_running && !self.unprocessed.is_empty() {
+            Some(self.pacer.due(self.records).max(self.pacer.next_step))
+        } else {
+            None
+        };
+        due.into_iter().chain(self.input.next_wakeup()).min()
+    }
+
+    pub fn snapshot(&self) -> ConsumerSnapshot {
+        let mut partitions = self.input.partitions();
+        let partition_count = u32::try_from(partitions.len()).unwrap_or(u32::MAX);
+        partitions.truncate(MAX_CONSUMED_PARTITIONS);
+        for shown in &mut partitions {
+            if let Some(first) = self.first_unprocessed(&(shown.topic.clone(), shown.partition)) {
+                shown.position = Some(first);
+            }
+        }
+        ConsumerSnapshot {
+            isolation: self.isolation,
+            id: self.number,
+            client_id: self.client_id.clone(),
+            plan: self.plan.clone(),
+            state: self.state,
+            since: self.since,
+            member: self.input.membership(),
+            partitions,
+            partition_count,
+            in_hand: self.unprocessed.len() as u64,
+            records: self.records,
+            bytes: self.bytes,
+            newest: Arc::new(self.newest.iter().rev().cloned().collect()),
+            last_error: self
+                .last_error
+                .clone()
+                .map(|failure| explain_denial(&self.user, "read", failure)),
+        }
+    }
+
+    fn set_state(&mut self, now: Time, state: ConsumerState) {
+        self.state = state;
+        self.since = now;
+    }
+
+    fn first_unprocessed(&self, (topic, partition): &NamedPartition) -> Option<Offset> {
+        let same = |taken: &&PolledRecord| {
+            taken.record.partition == *partition && taken.record.topic == *topic
+        };
+        let first = self.unprocessed.iter().find(same);
+        first.map(|taken| taken.record.offset)
+    }
+
+    /// Drops the unprocessed records and seeks back, so that reading continues after the last processed one.
+    fn rewind_unprocessed(&mut self, now: Time) {
+        for (topic_partition, end) in std::mem::take(&mut self.polled) {
+            match self.first_unprocessed(&topic_partition) {
+                Some(first) => self.input.seek_back(now, &topic_partition, first),
+                None => self.input.mark_processed(&topic_partition, end),
+            }
+        }
+        self.unprocessed.clear();
+    }
+
+    fn handle_notices(&mut self, now: Time) -> bool {
+        let mut any = false;
+        while let Some(notice) = self.input.poll_notice(now) {
+            any = true;
+            match notice {
+                // Partitions that are assigned during a pause must be paused too.
+                ConsumerNotice::Changed if self.state == ConsumerState::Paused => {
+                    self.input.set_paused(now, true);
+                }
+                ConsumerNotice::Changed => {}
+                ConsumerNotice::RecoverableError(failure) => self.last_error = Some(failure),
+                ConsumerNotice::Closed => {
+                    self.set_state(now, self.final_state);
+                    return true;
+                }
+                ConsumerNotice::Failed(failure) => {
+                    self.last_error = Some(failure);
+                    self.unprocessed.clear();
+                    self.set_state(now, ConsumerState::Failed);
+                    return true;
+                }
+            }
+        }
+        any
+    }
+
+    /// Alternates between processing and polling until no record is due or available.
+    fn process_due(&mut self, now: Time) -> bool {
+        let (before, mut left) = (self.records, MAX_RECORDS_PER_STEP);
+        let mut polls = 0;
+        loop {
+            let due = self.pacer.due_count(now).saturating_sub(self.records);
+            let count = due.min(left).min(self.unprocessed.len() as u64);
+            for _ in 0..count {
+                self.process_one();
+            }
+            left -= count;
+            if !self.unprocessed.is_empty() {
+                break;
+            }
+            for (topic_partition, end) in std::mem::take(&mut self.polled) {
+                self.input.mark_processed(&topic_partition, end);
+            }
+            self.has_more_work = left == 0 || polls == MAX_POLLS_PER_STEP;
+            if self.has_more_work || !self.poll_records(now) {
+                break;
+            }
+            polls += 1;
+        }
+        self.pacer.next_step = if self.plan.rate > 0.0 {
+            now.plus_ms(STEP_MS)
+        } else {
+            now
+        };
+        self.pacer.limit_backlog(now, self.records);
+        polls > 0 || self.records > before
+    }
+
+    fn process_one(&mut self) {
+        let Some(taken) = self.unprocessed.pop_front() else {
+            return;
+        };
+        self.records += 1;
+        self.bytes += taken.bytes;
+        if self.newest.len() == RECORDS_SHOWN {
+            self.newest.pop_front();
+        }
+        self.newest.push_back(taken.record);
+    }
+
+    /// Polls the next records. Returns false if there are none.
+    fn poll_records(&mut self, now: Time) -> bool {
+        let fetched = self.input.poll_records(now);
+        if fetched.is_empty() {
+            // Time spent waiting for records does not count toward processing later ones.
+            self.pacer.restart(now, self.records);
+            return false;
+        }
+        for chunk in fetched {
+            self.polled
+                .push(((chunk.topic.clone(), chunk.partition), chunk.next));
+            let unprocessed = &mut self.unprocessed;
+            let visited = chunk.visit(MAX_DECOMPRESSED_BYTES, |record| {
+                unprocessed.push_back(to_polled_record(&chunk, record))
+            });
+            if let Err(error) = visited {
+                self.on_unreadable_batch(now, &chunk, &error.to_string());
+                return true;
+            }
+        }
+        true
+    }
+
+    /// An unreadable batch stops the consumer, as it would end a loop around Kafka's consumer.
+    fn on_unreadable_batch(&mut self, now: Time, chunk: &FetchedRecords, why: &str) {
+        self.last_error = Some(Failure {
+            name: "UNREADABLE_RECORDS".into(),
+            what: format!(
+                "{}-{} from offset {}: {why}",
+                chunk.topic, chunk.partition, chunk.from
+            ),
+            what_to_do:
+                "Start it at a later offset, or reset its group's offset past these records.".into(),
+        });
+        self.polled.clear();
+        self.unprocessed.clear();
+        self.input.close(now);
+        self.final_state = ConsumerState::Failed;
+        self.set_state(now, ConsumerState::Stopping);
+    }
+}
+
+fn to_polled_record(
+    chunk: &FetchedRecords,
+    record: &klar_wire::records::RecordView<'_>,
+) -> PolledRecord {
+    let prefix = |bytes: &[u8]| bytes[..bytes.len().min(CONSUMED_BYTES)].to_vec();
+    let length = |bytes: Option<&[u8]>| bytes.map_or(0, <[u8]>::len) as u64;
+    PolledRecord {
+        record: ConsumedRecord {
+            topic: chunk.topic.clone(),
+            partition: chunk.partition,
+            offset: record.offset,
+            timestamp_ms: record.timestamp_ms,
+            key: record.key.map(prefix),
+            key_hash: record.key.map(murmur2),
+            value: record.value.map(prefix),
+        },
+        bytes: length(record.key) + length(record.value),
+    }
+}
+
+fn validate_plan(plan: &ConsumerPlan) -> Result<(), Failure> {
+    if plan.rate != 0.0 && !(MIN_RATE..=MAX_CONSUMER_RATE).contains(&plan.rate) {
+        return Err(Failure {
+            name: "RATE_OUT_OF_RANGE".into(),
+            what: format!("{} records per second", plan.rate),
+            what_to_do: format!(
+                "Choose between {MIN_RATE} and {MAX_CONSUMER_RATE}, or 0 for as fast as possible."
+            ),
+        });
+    }
+    match &plan.reads {
+        ConsumerMode::Group(member)
+            if !(1..=MAX_POLL_RECORDS).contains(&member.max_poll_records) =>
+        {
+            Err(Failure {
+                name: "POLL_OUT_OF_RANGE".into(),
+                what: format!("max.poll.records of {}", member.max_poll_records),
+                what_to_do: format!("Choose between 1 and {MAX_POLL_RECORDS}."),
+            })
+        }
+        _ => Ok(()),
+    }
+}
+
+impl ProcessingPacer {
+    fn restart(&mut self, now: Time, done: u64) {
+        self.began = now;
+        self.base = done;
+    }
+
+    /// Returns when the next record is finished, after `done` records.
+    fn due(&self, done: u64) -> Time {
+        if self.rate == 0.0 {
+            return self.began;
+        }
+        let seconds = (done.saturating_sub(self.base) + 1) as f64 / self.rate;
+        // Rounded up: a wakeup just before the moment would find nothing due.
+        Time(self.began.0 + (seconds * 1e6).ceil() as i64)
+    }
+
+    /// Returns how many records should be finished by `now`.
+    fn due_count(&self, now: Time) -> u64 {
+        if self.rate == 0.0 {
+            return u64::MAX;
+        }
+        let seconds = now.since_us(self.began) as f64 / 1e6;
+        self.base + (seconds * self.rate) as u64
+    }
+
+    fn limit_backlog(&mut self, now: Time, done: u64) {
+        let allowed = self.rate * MAX_BACKLOG_MS as f64 / 1e3;
+        let backlog = self.due_count(now).saturating_sub(done);
+        if self.rate > 0.0 && backlog as f64 > allowed.max(1.0) {
+            self.restart(now, done);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn pace(rate: f64) -> ProcessingPacer {
+        ProcessingPacer {
+            rate,
+            began: Time(0),
+            base: 0,
+            next_step: Time(0),
+        }
+    }
+
+    #[test]
+    fn record_is_due_exactly_after_its_processing_time() {
+        let pace = pace(4.0);
+        assert_eq!(pace.due_count(Time::from_ms(249)), 0);
+        assert_eq!(pace.due(0), Time::from_ms(250));
+        assert_eq!(pace.due_count(Time::from_ms(250)), 1);
+        assert_eq!(pace.due(1), Time::from_ms(500));
+        // Whatever the rate, a record is due at its wakeup time.
+        for rate in [0.1, 0.3, 7.0, 333.3, MAX_CONSUMER_RATE] {
+            let pace = self::pace(rate);
+            for done in [0, 1, 2, 99] {
+                assert!(pace.due_count(pace.due(done)) > done, "{rate}: {done}");
+            }
+        }
+    }
+
+    #[test]
+    fn long_stall_does_not_cause_a_burst() {
+        let mut pace = pace(1_000.0);
+        let late = Time::from_ms(60_000);
+        pace.limit_backlog(late, 0);
+        assert_eq!(pace.due_count(late), 0);
+        // A short stall is caught up.
+        pace.limit_backlog(Time::from_ms(60_300), 0);
+        assert_eq!(pace.due_count(Time::from_ms(60_300)), 300);
+    }
+
+    #[test]
+    fn without_a_rate_everything_is_due_at_once() {
+        let mut pace = pace(0.0);
+        assert_eq!(pace.due_count(Time(0)), u64::MAX);
+        pace.limit_backlog(Time::from_ms(1), 3);
+        assert_eq!(pace.due(3), Time(0));
+    }
+}

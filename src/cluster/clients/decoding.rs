@@ -1,0 +1,264 @@
+//! Decoding and filtering for exports and copies, which can wait for a schema.
+//!
+//! A schema that does not exist makes its records undecodable. A registry that cannot be reached is a failure, so that
+//! no record is left out or written as bytes because of it.
+
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
+use std::sync::Arc;
+
+use klar_base::ids::Offset;
+use klar_decode::{
+    FilterError, FilterKind, FilterVerdict, InputHeaders, RecordDecoder, RecordFilter, RecordInput,
+    SchemaLookup, SchemaNeeded,
+};
+use klar_formats::FileRecord;
+use klar_inspect::amounts::pluralize;
+use klar_inspect::{Failure, FailureKind, ResolvedSchema, TopicFormats};
+use klar_registry::{FetchedReferences, RegistryClient, RegistryClientError, describe_query};
+use tokio::sync::mpsc;
+
+use crate::clients::registry_client::find_schema;
+use crate::link::{ClusterRequest, SchemaUpdate, call, stopping_failure};
+
+/// How many missing schemas one pass over fetched records collects.
+const MAX_WANTED_SCHEMAS: usize = 64;
+/// When a job has looked up this many schemas, it forgets them. A copy may use 2,000.
+const MAX_REMEMBERED_SCHEMAS: usize = 2_048;
+
+/// Looks up the schemas of one job. Its clones share the results, so that each schema is fetched once.
+#[derive(Clone, Default)]
+pub struct SchemaFinder {
+    /// `None` if there is no registry.
+    source: Option<FinderSource>,
+    found: Rc<RefCell<BTreeMap<SchemaLookup, FoundSchema>>>,
+    references: Rc<RefCell<FetchedReferences>>,
+}
+
+#[derive(Clone)]
+enum FinderSource {
+    /// The cluster that runs this job.
+    Cluster(mpsc::Sender<ClusterRequest>),
+    Registry(RegistryClient),
+}
+
+/// A schema, or why there is none.
+pub type FoundSchema = Result<Arc<ResolvedSchema>, String>;
+
+impl SchemaFinder {
+    pub fn for_cluster(requests: mpsc::Sender<ClusterRequest>) -> SchemaFinder {
+        let source = Some(FinderSource::Cluster(requests));
+        SchemaFinder {
+            source,
+            ..SchemaFinder::default()
+        }
+    }
+
+    pub fn for_registry(client: Option<RegistryClient>) -> SchemaFinder {
+        let source = client.map(FinderSource::Registry);
+        SchemaFinder {
+            source,
+            ..SchemaFinder::default()
+        }
+    }
+
+    pub async fn find(&self, lookup: &SchemaLookup) -> Result<FoundSchema, Failure> {
+        if let Some(found) = self.found.borrow().get(lookup) {
+            return Ok(found.clone());
+        }
+        let found = self.request(lookup).await.map_err(|failure| Failure {
+            what: format!(
+                "cannot look up {}: {}",
+                describe_query(&lookup.query),
+                failure.what
+            ),
+            ..failure
+        })?;
+        let mut remembered = self.found.borrow_mut();
+        if remembered.len() >= MAX_REMEMBERED_SCHEMAS {
+            remembered.clear();
+        }
+        remembered.insert(lookup.clone(), found.clone());
+        Ok(found)
+    }
+
+    async fn request(&self, lookup: &SchemaLookup) -> Result<FoundSchema, Failure> {
+        let client = match &self.source {
+            Some(FinderSource::Cluster(requests)) => {
+                let needed_by = describe_query(&lookup.query);
+                let request =
+                    |reply| ClusterRequest::Schemas(SchemaUpdate::ClientNeeded(needed_by, reply));
+                call(requests, request).await.ok_or_else(stopping_failure)?
+            }
+            Some(FinderSource::Registry(client)) => Ok(client.clone()),
+            None => return Ok(Err("the cluster has no schema registry".into())),
+        };
+        let mut references = self.references.take();
+        let found = find_schema(client, lookup, &mut references).await;
+        self.references.replace(references);
+        match found {
+            Ok(schema) => Ok(Ok(schema)),
+            Err(RegistryClientError::NotFound(why)) => Ok(Err(why)),
+            Err(RegistryClientError::Failed(failure)) if failure.is(FailureKind::NoRegistry) => {
+                Ok(Err(failure.what))
+            }
+            Err(RegistryClientError::Failed(failure)) => Err(failure),
+        }
+    }
+}
+
+/// The decoder of one topic, which looks up the schemas that it lacks.
+pub struct TopicDecoder {
+    decoder: RecordDecoder,
+    finder: SchemaFinder,
+}
+
+impl TopicDecoder {
+    pub fn new(topic: &str, formats: TopicFormats, finder: SchemaFinder) -> TopicDecoder {
+        TopicDecoder {
+            decoder: RecordDecoder::new(topic, formats),
+            finder,
+        }
+    }
+
+    /// Repeats a call of the decoder until it has the schemas for it.
+    pub async fn call<T>(
+        &mut self,
+        mut call: impl FnMut(&mut RecordDecoder) -> Result<T, SchemaNeeded>,
+    ) -> Result<T, Failure> {
+        loop {
+            match call(&mut self.decoder) {
+                Ok(result) => return Ok(result),
+                Err(SchemaNeeded(lookup)) => self.look_up(lookup).await?,
+            }
+        }
+    }
+
+    async fn look_up(&mut self, lookup: SchemaLookup) -> Result<(), Failure> {
+        let found = self.finder.find(&lookup).await?;
+        self.decoder.provide(lookup, found);
+        Ok(())
+    }
+}
+
+/// Selects the records that match all of some filters, before they are copied out of their batches.
+pub struct RangeFilter {
+    decoder: TopicDecoder,
+    filters: Vec<RecordFilter>,
+    /// The schemas to look up before matching can continue.
+    wanted: BTreeSet<SchemaLookup>,
+    pub undecided: UndecidedRecords,
+}
+
+/// Counts the records that were left out because a filter could not be applied to them.
+#[derive(Debug, Clone, Default)]
+pub struct UndecidedRecords {
+    undecodable: u64,
+    failed: u64,
+    /// Where the expression first failed, and why.
+    first_failure: String,
+}
+
+impl RangeFilter {
+    pub fn new(decoder: TopicDecoder, filters: &[RecordFilter]) -> RangeFilter {
+        let filters = filters.iter();
+        let filters = filters.filter(|one| one.kind() != FilterKind::Everything);
+        RangeFilter {
+            decoder,
+            filters: filters.cloned().collect(),
+            wanted: BTreeSet::new(),
+            undecided: UndecidedRecords::default(),
+        }
+    }
+
+    /// Whether a record matches. `None` means that it must be passed again after [`RangeFilter::look_up`], and so
+    /// must all records after it. Passing those now makes that lookup cover their schemas too.
+    pub fn matches(&mut self, record: &RecordInput<'_>) -> Option<bool> {
+        if self.wanted.len() >= MAX_WANTED_SCHEMAS {
+            return None;
+        }
+        let mut verdicts = self
+            .filters
+            .iter()
+            .map(|one| self.decoder.decoder.matches(one, record));
+        let mismatch = verdicts.find(|verdict| !matches!(verdict, Ok(FilterVerdict::Match)));
+        match mismatch {
+            Some(Err(SchemaNeeded(lookup))) => {
+                self.wanted.insert(lookup);
+                return None;
+            }
+            _ if self.is_waiting() => return None,
+            None => return Some(true),
+            Some(Ok(FilterVerdict::Match | FilterVerdict::NoMatch)) => {}
+            Some(Ok(FilterVerdict::Undecodable)) => self.undecided.undecodable += 1,
+            Some(Ok(FilterVerdict::Failed(why))) => {
+                if self.undecided.failed == 0 {
+                    let (partition, offset) = (record.partition, record.offset);
+                    self.undecided.first_failure =
+                        format!("partition {partition}, offset {offset}: {why}");
+                }
+                self.undecided.failed += 1;
+            }
+        }
+        Some(false)
+    }
+
+    pub fn is_waiting(&self) -> bool {
+        !self.wanted.is_empty()
+    }
+
+    pub async fn look_up(&mut self) -> Result<(), Failure> {
+        while let Some(lookup) = self.wanted.first().cloned() {
+            self.decoder.look_up(lookup).await?;
+            self.wanted.pop_first();
+        }
+        Ok(())
+    }
+}
+
+impl UndecidedRecords {
+    pub fn sentences(&self) -> Vec<String> {
+        let mut sentences = Vec::new();
+        if self.undecodable > 0 {
+            let records = pluralize(self.undecodable, "record");
+            sentences.push(format!(
+                "The filter leaves out {records} that cannot be decoded."
+            ));
+        }
+        if self.failed > 0 {
+            let (records, first) = (
+                pluralize(self.failed, "record"),
+                self.first_failure.trim_end_matches('.'),
+            );
+            sentences.push(format!(
+                "The filter leaves out {records} on which the expression failed, first in {first}."
+            ));
+        }
+        sentences
+    }
+}
+
+pub fn record_input(offset: Offset, record: &FileRecord) -> RecordInput<'_> {
+    RecordInput {
+        partition: record.partition.unwrap_or_default(),
+        offset,
+        timestamp_ms: record.timestamp_ms.unwrap_or(-1),
+        key: record.key.as_deref(),
+        value: record.value.as_deref(),
+        headers: InputHeaders::Listed(&record.headers),
+    }
+}
+
+/// The failure for a filter with a syntax error.
+pub fn filter_failure(text: &str, error: &FilterError) -> Failure {
+    let before = text.get(..error.span.start).unwrap_or(text);
+    Failure {
+        name: "INVALID_FILTER".into(),
+        what: format!(
+            "the filter is invalid at character {}: {error}",
+            before.chars().count() + 1
+        ),
+        what_to_do: "Correct it".into(),
+    }
+}

@@ -1,0 +1,513 @@
+//! Manages klar's own producers: single records, plans that send templated records at a rate, and transactions.
+//!
+//! Each plan has a separate client, so the broker sees what the user set up. A plan that cannot keep its rate falls
+//! behind by at most [`MAX_BACKLOG_MS`], then sends as fast as records are acknowledged.
+
+mod transactions;
+mod worker;
+
+use std::collections::{BTreeMap, VecDeque};
+
+use klar_base::ids::{Offset, PartitionIndex, Time};
+use klar_base::wall_clock::WallOffset;
+use klar_client::{
+    BrokerAddress, ClientConfig, ClientMachine, DeliveryReport, Producer, ProducerConfig,
+    ProducerRecord, SendId,
+};
+use klar_formats::RecordEncoders;
+use klar_inspect::{
+    CommandId, CommandSuccess, EndTransaction, Failure, FailureKind, OneTransaction, PartitionBy,
+    ProduceOne, ProducerPlan, ProducerSettings, ProducerSnapshot, TransactionalPlan, one_line,
+    producer_client_id,
+};
+use worker::ProducerWorker;
+
+use super::as_user::{ActingUser, explain_denial};
+use super::connections::OwnClientId;
+use super::connections::client_config;
+use crate::command_result::CommandResult;
+
+/// How far a plan may fall behind its rate and still catch up.
+pub const MAX_BACKLOG_MS: i64 = 500;
+/// How many clients are kept for single records; there is one per combination of settings.
+const MAX_SINGLE_CLIENTS: usize = 8;
+const MAX_RUNNING_PRODUCERS: usize = 32;
+/// How many finished producers remain in snapshots.
+const MAX_FINISHED_SHOWN: usize = 16;
+/// What a producer does to a topic, in the explanation of a denial.
+const WRITE_TO: &str = "write to";
+
+/// The records of a command, and who sends them.
+pub struct RecordsToSend {
+    pub source: RecordSource,
+    pub user: ActingUser,
+}
+
+/// The records that a command asks for.
+pub enum RecordSource {
+    Single(ProduceOne),
+    /// The command finishes when the transaction does.
+    Transaction(Box<OneTransaction>),
+    Plan(ProducerPlan),
+    TransactionalPlan(Box<TransactionalPlan>),
+}
+
+/// All of klar's own producers.
+pub struct RunningProducers {
+    bootstrap: Vec<BrokerAddress>,
+    singles: VecDeque<SingleRecordProducer>,
+    workers: BTreeMap<u64, ProducerWorker>,
+    finished: VecDeque<ProducerSnapshot>,
+    last_id: u64,
+    /// Records get their timestamps from the wall clock.
+    pub wall_offset: WallOffset,
+    pub results: Vec<CommandResult>,
+    closed_clients: Vec<OwnClientId>,
+}
+
+/// A client that sends records one by one.
+struct SingleRecordProducer {
+    number: u64,
+    settings: ProducerSettings,
+    user: ActingUser,
+    machine: Producer,
+    waiting: BTreeMap<SendId, CommandId>,
+}
+
+impl RunningProducers {
+    pub fn new(bootstrap: Vec<BrokerAddress>) -> RunningProducers {
+        RunningProducers {
+            bootstrap,
+            singles: VecDeque::new(),
+            workers: BTreeMap::new(),
+            finished: VecDeque::new(),
+            last_id: 0,
+            wall_offset: WallOffset::ZERO,
+            results: Vec::new(),
+            closed_clients: Vec::new(),
+        }
+    }
+
+    /// Replaces the bootstrap brokers for new producers.
+    pub fn set_bootstrap(&mut self, bootstrap: Vec<BrokerAddress>) {
+        self.bootstrap = bootstrap;
+    }
+
+    /// Begins to send records, and returns the client that sends them.
+    pub fn send(
+        &mut self,
+        now: Time,
+        id: CommandId,
+        RecordsToSend { source, user }: RecordsToSend,
+        encoders: RecordEncoders,
+    ) -> Option<OwnClientId> {
+        let client = match source {
+            RecordSource::Single(one) => return self.produce(now, id, one, user, &encoders),
+            RecordSource::Transaction(one) => {
+                let create = |number, links| {
+                    ProducerWorker::single_transaction(now, number, id, *one, links)
+                };
+                self.add(id, encoders, create).map(OwnClientId::Producer)
+            }
+            RecordSource::Plan(plan) => self.start(now, id, plan, encoders),
+            RecordSource::TransactionalPlan(plan) => {
+                self.start_transactions(now, id, *plan, encoders)
+            }
+        };
+        if let Some(OwnClientId::Producer(number)) = client
+            && let Some(worker) = self.workers.get_mut(&number)
+        {
+            worker.user = user;
+        }
+        client
+    }
+
+    fn produce(
+        &mut self,
+        now: Time,
+        id: CommandId,
+        mut one: ProduceOne,
+        user: ActingUser,
+        encoders: &RecordEncoders,
+    ) -> Option<OwnClientId> {
+        let encoded = encoders.encode(&mut one.key, &mut one.value, &mut one.headers);
+        let index = match encoded.and_then(|()| self.single_for(&one.settings, user)) {
+            Ok(index) => index,
+            Err(failure) => {
+                self.results.push(CommandResult::failed(id, failure));
+                return None;
+            }
+        };
+        let single = &mut self.singles[index];
+        let record =
+            to_producer_record(one).with_default_timestamp(self.wall_offset.wall_time(now));
+        single.machine.invalidate_metadata(&record.topic);
+        match single.machine.send(now, record) {
+            Ok(sent) => {
+                single.waiting.insert(sent, id);
+            }
+            Err(error) => {
+                let failure = not_sent_failure(&error.to_string());
+                self.results.push(CommandResult::failed(id, failure));
+            }
+        }
+        Some(OwnClientId::Single(single.number))
+    }
+
+    /// Starts a plan; returns its client.
+    fn start(
+        &mut self,
+        now: Time,
+        id: CommandId,
+        plan: ProducerPlan,
+        encoders: RecordEncoders,
+    ) -> Option<OwnClientId> {
+        let number = self.add(id, encoders, |number, links| {
+            ProducerWorker::new(now, number, plan, links)
+        })?;
+        let sentence = format!(
+            "Producer {number} is sending to {}.",
+            self.workers[&number].topic()
+        );
+        self.report_started(id, number, sentence);
+        Some(OwnClientId::Producer(number))
+    }
+
+    /// Starts a plan that writes in transactions; returns its client.
+    fn start_transactions(
+        &mut self,
+        now: Time,
+        id: CommandId,
+        plan: TransactionalPlan,
+        encoders: RecordEncoders,
+    ) -> Option<OwnClientId> {
+        let transactional_id = plan.transactional_id.clone();
+        let create = |number, links| ProducerWorker::transactional(now, number, plan, links);
+        let number = self.add(id, encoders, create)?;
+        let topic = self.workers[&number].topic();
+        let sentence = format!(
+            "Producer {number} is sending to {topic} with transactional id {}.",
+            one_line(&transactional_id)
+        );
+        self.report_started(id, number, sentence);
+        Some(OwnClientId::Producer(number))
+    }
+
+    /// Adds a worker unless the limit is reached. A failure fails the command.
+    fn add(
+        &mut self,
+        id: CommandId,
+        encoders: RecordEncoders,
+        create: impl FnOnce(u64, ClientConfig) -> Result<ProducerWorker, Failure>,
+    ) -> Option<u64> {
+        if self.workers.len() >= MAX_RUNNING_PRODUCERS {
+            let failure = Failure {
+                name: "TOO_MANY_PRODUCERS".into(),
+                what: format!("{MAX_RUNNING_PRODUCERS} producers are already running"),
+                what_to_do: "Stop one first.".into(),
+            };
+            self.results.push(CommandResult::failed(id, failure));
+            return None;
+        }
+        let number = self.next_id();
+        let links = client_config(&self.bootstrap, &producer_client_id(number));
+        match create(number, links).and_then(|worker| worker.with_encoders(encoders)) {
+            Ok(plan) => {
+                self.workers.insert(number, plan);
+                Some(number)
+            }
+            Err(failure) => {
+                self.results.push(CommandResult::failed(id, failure));
+                None
+            }
+        }
+    }
+
+    fn report_started(&mut self, id: CommandId, number: u64, sentence: String) {
+        let done = CommandSuccess {
+            sentence,
+            producer: Some(number),
+            ..CommandSuccess::default()
+        };
+        let result = Ok(done);
+        self.results.push(CommandResult { id, result });
+    }
+
+    /// Commits or aborts a producer's open transaction, or crashes the producer.
+    pub fn end_transaction(
+        &mut self,
+        now: Time,
+        id: CommandId,
+        producer: u64,
+        how: EndTransaction,
+    ) -> Option<OwnClientId> {
+        let plan = self.require_running(id, producer)?;
+        let Some(transactions) = &mut plan.transactions else {
+            let failure = Failure {
+                name: "NOT_TRANSACTIONAL".into(),
+                what: format!("producer {producer} is not transactional"),
+                what_to_do: "Start one with a transactional.id.".into(),
+            };
+            self.results.push(CommandResult::failed(id, failure));
+            return None;
+        };
+        if how == EndTransaction::Crash {
+            let result = Ok(transactions.crash_result(producer));
+            plan.crashed = true;
+            self.results.push(CommandResult { id, result });
+        } else if let Err(failure) = transactions.end(now, &mut plan.machine, id, how) {
+            self.results.push(CommandResult::failed(id, failure));
+        }
+        Some(OwnClientId::Producer(producer))
+    }
+
+    /// Returns a running producer, or fails the command.
+    fn require_running(&mut self, id: CommandId, producer: u64) -> Option<&mut ProducerWorker> {
+        if !self.workers.contains_key(&producer) {
+            let failure = Failure {
+                name: FailureKind::NoSuchProducer.name().into(),
+                what: format!("producer {producer} is not running"),
+                what_to_do: "It may have already stopped.".into(),
+            };
+            self.results.push(CommandResult::failed(id, failure));
+        }
+        self.workers.get_mut(&producer)
+    }
+
+    /// Stops a producer. Records already submitted are still delivered.
+    pub fn stop(&mut self, now: Time, id: CommandId, producer: u64) -> Option<OwnClientId> {
+        self.require_running(id, producer)?.close(now);
+        let sentence = format!("Stopping producer {producer}.");
+        self.results.push(CommandResult::done(id, sentence));
+        Some(OwnClientId::Producer(producer))
+    }
+
+    pub fn stop_all(&mut self, now: Time) {
+        for plan in self.workers.values_mut() {
+            plan.close(now);
+        }
+    }
+
+    pub fn any_running(&self) -> bool {
+        !self.workers.is_empty()
+    }
+
+    pub fn user(&self, client: OwnClientId) -> Option<&str> {
+        match client {
+            OwnClientId::Single(number) => self
+                .singles
+                .iter()
+                .find(|single| single.number == number)?
+                .user
+                .as_deref(),
+            OwnClientId::Producer(number) => self.workers.get(&number)?.user.as_deref(),
+            _ => None,
+        }
+    }
+
+    pub fn machine(&mut self, client: OwnClientId) -> Option<&mut dyn ClientMachine> {
+        match client {
+            OwnClientId::Single(number) => self
+                .singles
+                .iter_mut()
+                .find(|single| single.number == number)
+                .map(|single| &mut single.machine as &mut dyn ClientMachine),
+            OwnClientId::Producer(number) => self
+                .workers
+                .get_mut(&number)
+                .map(|plan| &mut plan.machine as &mut dyn ClientMachine),
+            _ => None,
+        }
+    }
+
+    /// Handles deliveries and sends the records that are due. Returns whether the snapshot has changed.
+    pub fn step(&mut self, now: Time, client: OwnClientId) -> bool {
+        match client {
+            OwnClientId::Single(number) => self.step_single(number),
+            OwnClientId::Producer(number) => self.step_worker(now, number),
+            _ => false,
+        }
+    }
+
+    pub fn next_wakeup(&self) -> Option<Time> {
+        let singles = self
+            .singles
+            .iter()
+            .map(|single| single.machine.next_wakeup());
+        let plans = self.workers.values().map(ProducerWorker::next_wakeup);
+        singles.chain(plans).flatten().min()
+    }
+
+    pub fn clients(&self) -> Vec<OwnClientId> {
+        let singles = self
+            .singles
+            .iter()
+            .map(|single| OwnClientId::Single(single.number));
+        let plans = self
+            .workers
+            .keys()
+            .map(|number| OwnClientId::Producer(*number));
+        singles.chain(plans).collect()
+    }
+
+    /// Returns the clients that were removed since the last call.
+    pub fn take_closed_clients(&mut self) -> Vec<OwnClientId> {
+        std::mem::take(&mut self.closed_clients)
+    }
+
+    /// Returns the running and the most recently finished producers, ordered by id.
+    pub fn snapshots(&self) -> Vec<ProducerSnapshot> {
+        let running = self.workers.values().map(ProducerWorker::snapshot);
+        let mut all: Vec<_> = self.finished.iter().cloned().chain(running).collect();
+        all.sort_by_key(|producer| producer.id);
+        all
+    }
+
+    fn next_id(&mut self) -> u64 {
+        self.last_id += 1;
+        self.last_id
+    }
+
+    /// Returns the index of the client for these settings and this user, creating it if necessary.
+    fn single_for(
+        &mut self,
+        settings: &ProducerSettings,
+        user: ActingUser,
+    ) -> Result<usize, Failure> {
+        // The partition is chosen per record, so it does not distinguish clients.
+        let settings = ProducerSettings {
+            partition: PartitionBy::Automatic,
+            ..settings.clone()
+        };
+        if let Some(index) = self
+            .singles
+            .iter()
+            .position(|s| s.settings == settings && s.user == user)
+        {
+            return Ok(index);
+        }
+        if self.singles.len() >= MAX_SINGLE_CLIENTS
+            && let Some(idle) = self.singles.iter().position(|s| s.waiting.is_empty())
+            && let Some(single) = self.singles.remove(idle)
+        {
+            self.closed_clients.push(OwnClientId::Single(single.number));
+        }
+        let number = self.next_id();
+        // Like Kafka's console producer, this auto-creates a missing topic.
+        let links = ClientConfig {
+            create_topics: true,
+            ..client_config(&self.bootstrap, "klar-produce")
+        };
+        let config = ProducerConfig::new(links, &settings).map_err(|error| error.to_failure())?;
+        self.singles.push_back(SingleRecordProducer {
+            number,
+            settings,
+            user,
+            machine: Producer::new(ProducerConfig {
+                linger_ms: 0,
+                seed: number,
+                ..config
+            }),
+            waiting: BTreeMap::new(),
+        });
+        Ok(self.singles.len() - 1)
+    }
+
+    fn step_single(&mut self, number: u64) -> bool {
+        let Some(single) = self.singles.iter_mut().find(|s| s.number == number) else {
+            return false;
+        };
+        let mut any = false;
+        while let Some(delivery) = single.machine.poll_delivery() {
+            any = true;
+            for (at, sent) in delivery.records.iter().enumerate() {
+                if let Some(id) = single.waiting.remove(sent) {
+                    self.results
+                        .push(explained(&single.user, delivery_result(id, &delivery, at)));
+                }
+            }
+            // The client lives on, and would create the topic again with its next metadata request after a deletion.
+            single.machine.invalidate_metadata(&delivery.topic);
+        }
+        any
+    }
+
+    fn step_worker(&mut self, now: Time, number: u64) -> bool {
+        let Some(plan) = self.workers.get_mut(&number) else {
+            return false;
+        };
+        plan.wall_offset = self.wall_offset;
+        let changed = plan.step(now);
+        if let Some(transactions) = &mut plan.transactions {
+            let results = transactions.results.drain(..);
+            self.results
+                .extend(results.map(|result| explained(&plan.user, result)));
+        }
+        if plan.is_finished() {
+            if self.finished.len() == MAX_FINISHED_SHOWN {
+                self.finished.pop_front();
+            }
+            self.finished.push_back(plan.snapshot());
+            self.workers.remove(&number);
+            self.closed_clients.push(OwnClientId::Producer(number));
+            return true;
+        }
+        changed
+    }
+}
+
+pub fn to_producer_record(one: ProduceOne) -> ProducerRecord {
+    ProducerRecord {
+        partition: fixed_partition(&one.settings),
+        topic: one.topic,
+        key: one.key,
+        value: one.value,
+        headers: one.headers,
+        timestamp_ms: one.timestamp_ms,
+    }
+}
+
+pub fn fixed_partition(settings: &ProducerSettings) -> Option<PartitionIndex> {
+    match settings.partition {
+        PartitionBy::Automatic => None,
+        PartitionBy::Fixed(partition) => Some(partition),
+    }
+}
+
+pub fn not_sent_failure(why: &str) -> Failure {
+    Failure {
+        name: "NOT_SENT".into(),
+        what: why.to_owned(),
+        what_to_do: "Send a smaller record, or wait until earlier ones are acknowledged.".into(),
+    }
+}
+
+fn explained(user: &ActingUser, CommandResult { id, result }: CommandResult) -> CommandResult {
+    let result = result.map_err(|failure| explain_denial(user, WRITE_TO, failure));
+    CommandResult { id, result }
+}
+
+fn delivery_result(id: CommandId, delivery: &DeliveryReport, at: usize) -> CommandResult {
+    let first = match &delivery.outcome {
+        Ok(first) => *first,
+        Err(error) => return CommandResult::failed(id, error.to_failure()),
+    };
+    let (topic, Some(partition)) = (&delivery.topic, delivery.partition) else {
+        return CommandResult::done(id, "Sent.");
+    };
+    if first == Offset::NONE {
+        let sentence =
+            format!("Sent to {topic}-{partition}. With acks=0 there is no acknowledgement.");
+        return CommandResult::done(id, sentence);
+    }
+    let offset = first + i64::try_from(at).unwrap_or(0);
+    let done = CommandSuccess {
+        sentence: format!("Written to {topic}-{partition} at offset {offset}."),
+        produced: Some((topic.clone(), partition, offset)),
+        ..CommandSuccess::default()
+    };
+    CommandResult {
+        id,
+        result: Ok(done),
+    }
+}

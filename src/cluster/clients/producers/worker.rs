@@ -1,0 +1,525 @@
+//! One of klar's own producers: it generates the records of its plan when they are due, and counts their outcomes.
+
+use std::collections::VecDeque;
+
+use klar_base::ids::Time;
+use klar_base::wall_clock::{WallOffset, WallTime};
+use klar_client::{
+    ClientConfig, ClientError, ClientMachine as _, Producer, ProducerConfig, ProducerRecord,
+    RecordTemplate, SendError, TransactionPhase,
+};
+use klar_formats::RecordEncoders;
+use klar_inspect::{
+    CommandId, Failure, MAX_PRODUCER_RATE, OneTransaction, ProducerPlan, ProducerSettings,
+    ProducerSnapshot, TransactionalPlan,
+};
+use rand::SeedableRng as _;
+use rand::rngs::SmallRng;
+
+use super::transactions::ProducerTransactions;
+use super::{MAX_BACKLOG_MS, WRITE_TO, fixed_partition, not_sent_failure, to_producer_record};
+use crate::clients::as_user::{ActingUser, explain_denial};
+
+/// The minimum interval between steps that generate records.
+const STEP_MS: i64 = 5;
+const MAX_RECORDS_PER_STEP: u64 = 4_000;
+/// The lowest rate, records per second.
+const MIN_RATE: f64 = 0.1;
+/// The maximum length of a given key or value that appears in snapshots.
+const MAX_SHOWN_BYTES: usize = 1_024;
+/// How long a closed producer waits for its transaction to end.
+const CLOSE_TIMEOUT_MS: i64 = 60_000;
+
+pub struct ProducerWorker {
+    pub machine: Producer,
+    /// Set if the producer is transactional.
+    pub transactions: Option<ProducerTransactions>,
+    pub user: ActingUser,
+    pub wall_offset: WallOffset,
+    number: u64,
+    plan: ProducerPlan,
+    templates: RecordTemplates,
+    encoders: RecordEncoders,
+    /// Records to write instead of generating them from the templates.
+    fixed_records: Option<VecDeque<ProducerRecord>>,
+    random: SmallRng,
+    /// When the record numbered `base` was due.
+    began: Time,
+    base: u64,
+    /// The earliest time for the next step.
+    next_step: Time,
+    stopping: bool,
+    /// When the producer was closed.
+    closed: Option<Time>,
+    /// The producer was dropped abruptly, as by `kill -9`.
+    pub crashed: bool,
+    sent: u64,
+    acked: u64,
+    failed: u64,
+    last_error: Option<Failure>,
+    latency_ms: f64,
+}
+
+struct RecordTemplates {
+    key: Option<RecordTemplate>,
+    value: Option<RecordTemplate>,
+    headers: Vec<(RecordTemplate, RecordTemplate)>,
+}
+
+impl ProducerWorker {
+    /// Creates a running producer.
+    ///
+    /// # Errors
+    /// The rate is out of range, a template is invalid, or the settings contradict each other.
+    pub fn new(
+        now: Time,
+        number: u64,
+        plan: ProducerPlan,
+        links: ClientConfig,
+    ) -> Result<ProducerWorker, Failure> {
+        if !(MIN_RATE..=MAX_PRODUCER_RATE).contains(&plan.rate) {
+            return Err(Failure {
+                name: "RATE_OUT_OF_RANGE".into(),
+                what: format!("{} records per second", plan.rate),
+                what_to_do: format!("Choose between {MIN_RATE} and {MAX_PRODUCER_RATE}."),
+            });
+        }
+        let templates = RecordTemplates::parse(&plan)?;
+        let config =
+            ProducerConfig::new(links, &plan.settings).map_err(|error| error.to_failure())?;
+        let seed = seed(now, number);
+        Ok(ProducerWorker {
+            machine: Producer::new(ProducerConfig { seed, ..config }),
+            transactions: None,
+            user: None,
+            wall_offset: WallOffset::ZERO,
+            number,
+            plan,
+            templates,
+            encoders: RecordEncoders::default(),
+            fixed_records: None,
+            random: SmallRng::seed_from_u64(seed),
+            began: now,
+            base: 0,
+            next_step: now,
+            stopping: false,
+            closed: None,
+            crashed: false,
+            sent: 0,
+            acked: 0,
+            failed: 0,
+            last_error: None,
+            latency_ms: 0.0,
+        })
+    }
+
+    /// Creates a transactional producer.
+    ///
+    /// # Errors
+    /// Same as [`ProducerWorker::new`]; also if acks is not all or the `transactional.id` is missing.
+    pub fn transactional(
+        now: Time,
+        number: u64,
+        plan: TransactionalPlan,
+        links: ClientConfig,
+    ) -> Result<ProducerWorker, Failure> {
+        let transactions = ProducerTransactions::new(&plan);
+        let mut producer = plan.producer;
+        // As in Kafka, transactions require idempotence.
+        producer.settings.idempotence = true;
+        let settings = producer.settings.clone();
+        let config = ProducerConfig::new(links.clone(), &settings);
+        let config = ProducerConfig {
+            seed: seed(now, number),
+            ..config.map_err(|error| error.to_failure())?
+        };
+        let (id, timeout_ms) = (&plan.transactional_id, plan.timeout_ms);
+        let machine = Producer::transactional(config, id, timeout_ms);
+        Ok(ProducerWorker {
+            machine: machine.map_err(|error| error.to_failure())?,
+            transactions: Some(transactions),
+            ..ProducerWorker::new(now, number, producer, links)?
+        })
+    }
+
+    /// Creates a producer that writes these records in one transaction, which completes the command.
+    ///
+    /// # Errors
+    /// Same as [`ProducerWorker::transactional`]; also if there are no records.
+    pub fn single_transaction(
+        now: Time,
+        number: u64,
+        id: CommandId,
+        one: OneTransaction,
+        links: ClientConfig,
+    ) -> Result<ProducerWorker, Failure> {
+        // As for single records, a missing topic is auto-created.
+        let links = ClientConfig {
+            create_topics: true,
+            ..links
+        };
+        let Some(first) = one.records.first() else {
+            return Err(not_sent_failure("a transaction needs at least one record"));
+        };
+        let settings = ProducerSettings {
+            idempotence: true,
+            ..first.settings.clone()
+        };
+        let plan = TransactionalPlan {
+            producer: ProducerPlan {
+                name: one.transactional_id.clone(),
+                topic: first.topic.clone(),
+                key: first.key.as_deref().and_then(as_template),
+                value: first.value.as_deref().and_then(as_template),
+                headers: Vec::new(),
+                settings,
+                rate: MAX_PRODUCER_RATE,
+                count: Some(one.records.len() as u64),
+            },
+            transactional_id: one.transactional_id,
+            timeout_ms: one.timeout_ms,
+            ends_after_ms: None,
+            aborts_one_in: 0,
+        };
+        Ok(ProducerWorker {
+            transactions: Some(ProducerTransactions::single(now, id, one.end, &plan)),
+            fixed_records: Some(one.records.into_iter().map(to_producer_record).collect()),
+            ..ProducerWorker::transactional(now, number, plan, links)?
+        })
+    }
+
+    /// Makes the producer encode its records.
+    ///
+    /// # Errors
+    /// One of the given records does not fit its schema, or the first that the templates make.
+    pub fn with_encoders(mut self, encoders: RecordEncoders) -> Result<ProducerWorker, Failure> {
+        let encode = |record: &mut ProducerRecord| {
+            encoders.encode(&mut record.key, &mut record.value, &mut record.headers)
+        };
+        match &mut self.fixed_records {
+            Some(given) => given.iter_mut().try_for_each(encode)?,
+            None => {
+                let random = &mut self.random.clone();
+                encode(&mut self.templates.record(&self.plan, random, 0, self.began))?;
+            }
+        }
+        Ok(ProducerWorker { encoders, ..self })
+    }
+
+    pub fn topic(&self) -> &str {
+        &self.plan.topic
+    }
+
+    /// Stops generating records. Those already submitted are still delivered.
+    pub fn stop(&mut self) {
+        self.stopping = true;
+        self.machine.flush();
+    }
+
+    /// Stops on request, and ends an open transaction.
+    pub fn close(&mut self, now: Time) {
+        self.stop();
+        self.closed = Some(now);
+        if let Some(transactions) = &mut self.transactions {
+            transactions.close(now, &mut self.machine);
+        }
+    }
+
+    pub fn is_finished(&self) -> bool {
+        use TransactionPhase::{Over, Ready, Starting};
+        let phase = self.machine.transaction_phase();
+        let is_ended = phase.is_none_or(|phase| matches!(phase, Starting | Ready | Over));
+        self.crashed || self.stopping && self.machine.is_idle() && is_ended
+    }
+
+    /// Handles deliveries and sends the records that are due. Returns whether the snapshot has changed.
+    pub fn step(&mut self, now: Time) -> bool {
+        let mut changed = self.take_deliveries();
+        changed |= self.step_transactions(now);
+        if !self.stopping && now >= self.next_step {
+            changed |= self.send_due(now);
+        }
+        changed
+    }
+
+    fn step_transactions(&mut self, now: Time) -> bool {
+        let Some(transactions) = &mut self.transactions else {
+            return false;
+        };
+        let changed = transactions.step(now, &mut self.machine, self.number);
+        if let Some(error) = transactions.error() {
+            self.last_error = Some(error.clone());
+        }
+        if self.machine.transaction_phase() == Some(TransactionPhase::Over) {
+            self.stopping = true;
+        }
+        let is_late = |closed: Time| closed.plus_ms(CLOSE_TIMEOUT_MS) <= now;
+        if self.closed.is_some_and(is_late) {
+            self.crashed = true;
+        }
+        let is_written = self.stopping && self.machine.is_idle();
+        if is_written
+            && self
+                .fixed_records
+                .take_if(|given| given.is_empty())
+                .is_some()
+        {
+            self.crashed = transactions.on_all_written(now, &mut self.machine, self.number);
+            return true;
+        }
+        changed
+    }
+
+    pub fn next_wakeup(&self) -> Option<Time> {
+        let made = (!self.stopping).then(|| self.next_step.max(self.due_time(self.sent)));
+        let transactions = self
+            .transactions
+            .as_ref()
+            .and_then(ProducerTransactions::next_wakeup);
+        let machine = self.machine.next_wakeup();
+        made.into_iter().chain(transactions).chain(machine).min()
+    }
+
+    pub fn snapshot(&self) -> ProducerSnapshot {
+        ProducerSnapshot {
+            subjects: self.encoders.subjects().cloned(),
+            transactional: self
+                .transactions
+                .as_ref()
+                .map(ProducerTransactions::snapshot),
+            id: self.number,
+            plan: self.plan.clone(),
+            running: !self.is_finished(),
+            sent: self.sent,
+            acked: self.acked,
+            failed: self.failed,
+            last_error: self
+                .last_error
+                .clone()
+                .map(|failure| explain_denial(&self.user, WRITE_TO, failure)),
+            producer_id: self.machine.producer_id(),
+            latency_ms: self.latency_ms,
+        }
+    }
+
+    fn take_deliveries(&mut self) -> bool {
+        let mut any = false;
+        while let Some(delivery) = self.machine.poll_delivery() {
+            any = true;
+            if let Some(transactions) = &mut self.transactions {
+                transactions.on_delivery(&delivery);
+            }
+            let records = delivery.records.len() as u64;
+            match delivery.outcome {
+                Ok(_) => {
+                    self.acked += records;
+                    self.latency_ms = delivery.latency_us as f64 / 1_000.0;
+                }
+                // The abort was intended, so it is not reported as an error.
+                Err(ClientError::Aborted) => self.failed += records,
+                Err(error) => {
+                    self.failed += records;
+                    self.last_error = Some(error.to_failure());
+                }
+            }
+        }
+        any
+    }
+
+    fn send_due(&mut self, now: Time) -> bool {
+        self.next_step = now.plus_ms(STEP_MS);
+        let due = self.due_count(now).saturating_sub(self.sent);
+        let mut made = 0;
+        while made < due.min(MAX_RECORDS_PER_STEP) && !self.stopping {
+            if !self.send_one(now) {
+                break;
+            }
+            made += 1;
+            if self.plan.count == Some(self.sent) {
+                self.stop();
+                if let Some(transactions) = &mut self.transactions {
+                    transactions.on_all_sent(now, &mut self.machine);
+                }
+            }
+        }
+        self.limit_backlog(now);
+        made > 0
+    }
+
+    /// Submits one record. Returns false if the producer cannot accept it now.
+    fn send_one(&mut self, now: Time) -> bool {
+        if let Some(transactions) = &mut self.transactions
+            && !transactions.prepare_send(now, &mut self.machine)
+        {
+            return false;
+        }
+        if self.fixed_records.is_some() && !self.machine.has_room() {
+            return false;
+        }
+        let given = self.fixed_records.as_mut().and_then(VecDeque::pop_front);
+        let wall_time = self.wall_offset.wall_time(now);
+        let record = given.map_or_else(|| self.make_record(wall_time), Ok);
+        let record = record.map(|record| record.with_default_timestamp(wall_time));
+        let failure = match record.map(|record| self.machine.send(now, record)) {
+            Ok(Ok(_)) => None,
+            Ok(Err(SendError::BufferFull)) => return false,
+            Ok(Err(error)) => Some(not_sent_failure(&error.to_string())),
+            Err(mismatch) => Some(mismatch),
+        };
+        self.sent += 1;
+        if failure.is_some() {
+            self.failed += 1;
+            self.last_error = failure;
+        }
+        true
+    }
+
+    fn make_record(&mut self, now: WallTime) -> Result<ProducerRecord, Failure> {
+        let random = &mut self.random;
+        let mut record = self
+            .templates
+            .record(&self.plan, random, self.sent, now.as_time());
+        self.encoders
+            .encode(&mut record.key, &mut record.value, &mut record.headers)?;
+        Ok(record)
+    }
+
+    /// How many records are due by `now`. The first is due immediately.
+    fn due_count(&self, now: Time) -> u64 {
+        let seconds = now.since_us(self.began) as f64 / 1e6;
+        self.base + (seconds * self.plan.rate) as u64 + 1
+    }
+
+    /// When the record with this number is due.
+    fn due_time(&self, number: u64) -> Time {
+        let seconds = number.saturating_sub(self.base) as f64 / self.plan.rate;
+        // Rounded up: a wakeup just before the moment would find nothing due.
+        Time(self.began.0 + (seconds * 1e6).ceil() as i64)
+    }
+
+    fn limit_backlog(&mut self, now: Time) {
+        let allowed = self.plan.rate * MAX_BACKLOG_MS as f64 / 1e3;
+        let backlog = self.due_count(now).saturating_sub(self.sent);
+        if backlog as f64 > allowed.max(1.0) {
+            self.began = now;
+            self.base = self.sent;
+        }
+    }
+}
+
+impl RecordTemplates {
+    fn parse(plan: &ProducerPlan) -> Result<RecordTemplates, Failure> {
+        let headers = plan.headers.iter();
+        Ok(RecordTemplates {
+            key: plan.key.as_deref().map(parse_template).transpose()?,
+            value: plan.value.as_deref().map(parse_template).transpose()?,
+            headers: headers
+                .map(|(key, value)| Ok((parse_template(key)?, parse_template(value)?)))
+                .collect::<Result<_, Failure>>()?,
+        })
+    }
+
+    fn record(
+        &self,
+        plan: &ProducerPlan,
+        random: &mut SmallRng,
+        number: u64,
+        now: Time,
+    ) -> ProducerRecord {
+        let mut text =
+            |template: &RecordTemplate| template.render(random, number, now).into_bytes();
+        ProducerRecord {
+            topic: plan.topic.clone(),
+            partition: fixed_partition(&plan.settings),
+            key: self.key.as_ref().map(&mut text),
+            value: self.value.as_ref().map(&mut text),
+            headers: self
+                .headers
+                .iter()
+                .map(|(key, value)| (text(key), Some(text(value))))
+                .collect(),
+            timestamp_ms: None,
+        }
+    }
+}
+
+/// Returns a given key or value as a template for display, if it is short text.
+fn as_template(bytes: &[u8]) -> Option<String> {
+    let text = std::str::from_utf8(bytes).ok()?;
+    let is_shown = text.len() <= MAX_SHOWN_BYTES && RecordTemplate::parse(text).is_ok();
+    is_shown.then(|| text.to_owned())
+}
+
+/// Derives a different random seed for each producer.
+fn seed(now: Time, number: u64) -> u64 {
+    number ^ now.0.unsigned_abs()
+}
+
+fn parse_template(text: &str) -> Result<RecordTemplate, Failure> {
+    RecordTemplate::parse(text).map_err(|error| Failure {
+        name: "BAD_TEMPLATE".into(),
+        what: error.to_string(),
+        what_to_do: "Correct the placeholder. Literal braces need no escaping.".into(),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use klar_inspect::ProducerSettings;
+
+    use super::*;
+
+    fn plan(rate: f64, count: Option<u64>) -> Result<ProducerWorker, Failure> {
+        let plan = ProducerPlan {
+            name: "test".into(),
+            topic: "t".into(),
+            key: Some("{n}".into()),
+            value: None,
+            headers: Vec::new(),
+            settings: ProducerSettings::default(),
+            rate,
+            count,
+        };
+        ProducerWorker::new(Time(0), 1, plan, ClientConfig::new("127.0.0.1", 1, "test"))
+    }
+
+    #[test]
+    fn records_are_made_at_the_rate() {
+        let mut plan = plan(100.0, None).unwrap();
+        for ms in 0..1_000 {
+            plan.step(Time::from_ms(ms));
+        }
+        assert_eq!(plan.sent, 100);
+    }
+
+    #[test]
+    fn a_slow_plan_sleeps_until_its_next_record() {
+        let mut plan = plan(0.5, None).unwrap();
+        plan.step(Time(0));
+        assert_eq!(plan.sent, 1);
+        assert_eq!(plan.due_time(plan.sent), Time::from_ms(2_000));
+        plan.step(Time::from_ms(2_000));
+        assert_eq!(plan.sent, 2);
+    }
+
+    #[test]
+    fn producer_stops_at_its_count_and_a_stall_causes_no_burst() {
+        let mut counted = plan(1_000.0, Some(3)).unwrap();
+        counted.step(Time::from_ms(100));
+        assert_eq!((counted.sent, counted.stopping), (3, true));
+        let mut stalled = plan(10_000.0, None).unwrap();
+        stalled.step(Time::from_ms(60_000));
+        assert_eq!(stalled.sent, MAX_RECORDS_PER_STEP);
+        stalled.step(Time::from_ms(60_005));
+        assert!(stalled.sent < MAX_RECORDS_PER_STEP + 100);
+    }
+
+    #[test]
+    fn impossible_plans_are_refused() {
+        assert_eq!(plan(0.0, None).err().unwrap().name, "RATE_OUT_OF_RANGE");
+        assert_eq!(
+            plan(f64::NAN, None).err().unwrap().name,
+            "RATE_OUT_OF_RANGE"
+        );
+    }
+}

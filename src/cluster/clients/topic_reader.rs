@@ -1,0 +1,399 @@
+//! The records of a topic's ranges as one filtered sequence, for exports and copies.
+//!
+//! It prefetches a chunk of each partition, and `merge` puts the records in order. A chunk is decompressed a few
+//! batches at a time, as its records are taken, because it may expand to thousands of times its size.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::ops::Range;
+
+use klar_base::ids::{Offset, PartitionIndex, ProducerId};
+use klar_client::{ClientError, Consumer, ConsumerConfig, FetchedRecords, OffsetSpec, RecordView};
+use klar_decode::RecordInput;
+use klar_formats::FileRecord;
+use klar_inspect::{ExportEnd, ExportPlan, Failure, Isolation};
+use klar_wire::records::batches;
+
+use super::decoding::{RangeFilter, UndecidedRecords};
+use super::merge::PartitionMerger;
+use crate::clients::driver::ClientDriver;
+use crate::clients::range_reader::{RangeChunk, RangeEvent, RangeReader};
+use crate::link::TransferProgress;
+
+/// The total size of the prefetched records of all partitions, as the brokers store them.
+const PREFETCH_BYTES: usize = 4 * 1024 * 1024;
+/// The minimum and maximum size of one partition's chunk.
+const CHUNK_BYTES: (usize, usize) = (64 * 1024, 1024 * 1024);
+/// One step decompresses at most this many times the chunk size, plus one batch.
+const STEP_EXPANSION: u64 = 8;
+/// A partition that sends nothing for this long counts as unreadable.
+const READ_TIMEOUT_MS: i64 = 60_000;
+
+/// Reads offset ranges of a topic's partitions as one merged stream of records.
+pub struct TopicRangeReader {
+    driver: ClientDriver,
+    reader: RangeReader,
+    /// `None` takes every record.
+    matcher: Option<RangeFilter>,
+    topic: String,
+    spans: BTreeMap<PartitionIndex, PartitionRead>,
+    producer: Option<ProducerId>,
+    producer_spans: PartitionSpans,
+    merge: PartitionMerger,
+    /// Bytes of one partition's records that are decompressed in one step.
+    step_bytes: u64,
+    /// The number of offsets read so far.
+    offsets_read: u64,
+    total_offsets: u64,
+    deleted: u64,
+}
+
+/// The read state of one partition.
+#[derive(Default)]
+struct PartitionRead {
+    /// The number of records that the last step decompressed.
+    last_step_records: usize,
+    /// The partition's chunks that are not handled yet, oldest first.
+    backlog: VecDeque<RangeChunk>,
+    is_paused: bool,
+}
+
+impl TopicRangeReader {
+    pub fn new(
+        driver: ClientDriver,
+        client_id: &str,
+        (topic, spans): (&str, PartitionSpans),
+        isolation: Isolation,
+    ) -> TopicRangeReader {
+        let share = PREFETCH_BYTES / spans.len().max(1);
+        let share = share.clamp(CHUNK_BYTES.0, CHUNK_BYTES.1);
+        let consumer = Consumer::new(ConsumerConfig {
+            partition_max_bytes: i32::try_from(share).unwrap_or(i32::MAX),
+            ..ConsumerConfig::new(driver.client_config(client_id))
+        });
+        let mut source = TopicRangeReader {
+            reader: RangeReader::new(consumer.with_isolation(isolation)),
+            matcher: None,
+            topic: topic.to_owned(),
+            producer: None,
+            producer_spans: PartitionSpans::new(),
+            spans: BTreeMap::new(),
+            merge: PartitionMerger::default(),
+            step_bytes: share as u64 * STEP_EXPANSION,
+            offsets_read: 0,
+            total_offsets: 0,
+            deleted: 0,
+            driver,
+        };
+        for (partition, (next, end)) in spans {
+            if next < end {
+                source.start_partition(partition, next, end);
+            }
+        }
+        source
+    }
+
+    /// Leaves out the records that do not match.
+    pub fn matching(mut self, matcher: RangeFilter) -> TopicRangeReader {
+        self.matcher = Some(matcher);
+        self
+    }
+
+    /// Leaves out the batches of all other producers.
+    pub fn only_producer(mut self, producer: ProducerId) -> TopicRangeReader {
+        self.producer = Some(producer);
+        self
+    }
+
+    /// The offsets that this producer's batches have covered so far, records removed by compaction included.
+    pub fn producer_span(&self, partition: PartitionIndex) -> Option<(Offset, Offset)> {
+        self.producer_spans.get(&partition).copied()
+    }
+
+    fn start_partition(&mut self, partition: PartitionIndex, next: Offset, end: Offset) {
+        let place = (self.topic.clone(), partition);
+        self.reader.read(self.driver.now(), place, next..end);
+        self.merge.register(partition);
+        self.total_offsets += span_length(next, end);
+        self.spans.insert(partition, PartitionRead::default());
+    }
+
+    /// Waits until [`TopicRangeReader::next`] has a record, and passes the number of offsets read to `on_progress`
+    /// meanwhile. Returns false if there are no more.
+    pub async fn wait(&mut self, mut on_progress: impl FnMut(u64)) -> Result<bool, Failure> {
+        // The timeout starts now, because the caller may have been slow, as with `klar ctl consume | less`.
+        let mut last_activity = self.driver.now();
+        loop {
+            while let Some(event) = self.reader.poll() {
+                last_activity = self.driver.now();
+                self.enqueue_event(event)?;
+            }
+            self.handle_backlogs()?;
+            while let Some(matcher) = self.matcher.as_mut().filter(|one| one.is_waiting()) {
+                matcher.look_up().await?;
+                last_activity = self.driver.now();
+                self.handle_backlogs()?;
+            }
+            on_progress(self.offsets_read);
+            self.apply_backpressure();
+            if self.merge.is_finished() {
+                return Ok(false);
+            }
+            if self.merge.is_ready() {
+                // The next chunks are fetched while these records are written.
+                self.driver.execute_actions(&mut self.reader.consumer);
+                tokio::task::yield_now().await;
+                return Ok(true);
+            }
+            self.driver.next_event(&mut self.reader.consumer).await;
+            if self.reader.consumer.is_throttled(self.driver.now()) {
+                last_activity = self.driver.now();
+            }
+            let silent_ms = self.driver.now().since_us(last_activity) / 1000;
+            if silent_ms > READ_TIMEOUT_MS.unsigned_abs() {
+                return Err(self.timeout_failure());
+            }
+        }
+    }
+
+    /// Returns the next record with its offset. After `None`, call [`TopicRangeReader::wait`].
+    #[expect(clippy::should_implement_trait, reason = "`None` is not the end")]
+    pub fn next(&mut self) -> Option<(Offset, FileRecord)> {
+        self.merge.next()
+    }
+
+    pub fn progress(&self, records: u64) -> TransferProgress {
+        TransferProgress {
+            records,
+            done: self.offsets_read,
+            total: self.total_offsets,
+        }
+    }
+
+    /// Records that were deleted before they could be read.
+    pub fn deleted(&self) -> u64 {
+        self.deleted
+    }
+
+    pub fn undecided(&self) -> UndecidedRecords {
+        let matcher = self.matcher.as_ref();
+        matcher.map(|one| one.undecided.clone()).unwrap_or_default()
+    }
+
+    fn enqueue_event(&mut self, event: RangeEvent) -> Result<(), Failure> {
+        let mut chunk = match event {
+            RangeEvent::Chunk(chunk) => chunk,
+            RangeEvent::Failed(_, error) => return Err(error.to_failure()),
+            RangeEvent::Found(..) => return Ok(()),
+        };
+        if let Some(fetched) = &mut chunk.records {
+            self.drop_other_producers(fetched);
+        }
+        if let Some(span) = self.spans.get_mut(&chunk.topic_partition.1) {
+            span.backlog.push_back(chunk);
+        }
+        Ok(())
+    }
+
+    /// Handles each partition's chunks until enough of its records wait in the merge, or a schema is missing.
+    fn handle_backlogs(&mut self) -> Result<(), Failure> {
+        let behind = self
+            .spans
+            .iter()
+            .filter(|(_, span)| !span.backlog.is_empty());
+        let behind: Vec<PartitionIndex> = behind.map(|(partition, _)| *partition).collect();
+        for partition in behind {
+            while let Some(span) = self.spans.get_mut(&partition)
+                && self.merge.buffered_count(partition) <= span.last_step_records / 2
+                && !self.matcher.as_ref().is_some_and(RangeFilter::is_waiting)
+                && let Some(chunk) = span.backlog.pop_front()
+            {
+                self.handle(chunk)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Handles the first batches of a chunk. The rest goes back to the backlog.
+    fn handle(&mut self, mut chunk: RangeChunk) -> Result<(), Failure> {
+        let (partition, Range { start, end }) = (chunk.topic_partition.1, chunk.offsets.clone());
+        let reached = match &mut chunk.records {
+            Some(fetched) => self.decode_step(fetched)?,
+            None => {
+                self.deleted += span_length(start, end);
+                end
+            }
+        };
+        self.offsets_read += span_length(start, reached);
+        if reached < end {
+            chunk.offsets.start = reached;
+            self.spans
+                .entry(partition)
+                .or_default()
+                .backlog
+                .push_front(chunk);
+        } else if chunk.is_last {
+            self.spans.remove(&partition);
+            self.merge.finish(partition);
+        }
+        Ok(())
+    }
+
+    fn drop_other_producers(&mut self, fetched: &mut FetchedRecords) {
+        let Some(producer) = self.producer else {
+            return;
+        };
+        let mut own = Vec::new();
+        // The consumer has checked that only a cut last batch can fail here.
+        for batch in batches(&fetched.batches).map_while(Result::ok) {
+            let header = batch.header();
+            let (base, end) = (header.base_offset, header.next_offset());
+            if header.producer_id == producer && end > fetched.from {
+                own.extend_from_slice(batch.bytes());
+                let span = self.producer_spans.entry(fetched.partition);
+                span.or_insert((base, end)).1 = end;
+            }
+        }
+        fetched.batches = own.into();
+    }
+
+    /// Passes the matching records of the next batches to the merge, and returns the offset at which to continue.
+    fn decode_step(&mut self, fetched: &mut FetchedRecords) -> Result<Offset, Failure> {
+        let partition = fetched.partition;
+        let (mut found, mut unread) = (Vec::new(), fetched.from);
+        let mut first_undecided = None;
+        let visited = fetched.visit_next(self.step_bytes, |record| {
+            unread = record.offset + 1;
+            let matches = self.matcher.as_mut().map_or(Some(true), |matcher| {
+                matcher.matches(&RecordInput::from_view(partition, record))
+            });
+            match matches {
+                Some(true) => found.push((record.offset, file_record(partition, record))),
+                Some(false) => {}
+                None => first_undecided = first_undecided.or(Some(record.offset)),
+            }
+        });
+        visited.map_err(|error| Failure {
+            name: error.failure_name().into(),
+            what: format!(
+                "cannot read {}-{partition} from offset {}: {error}",
+                self.topic, unread
+            ),
+            what_to_do: "Export the records before and after them separately".into(),
+        })?;
+        self.spans.entry(partition).or_default().last_step_records = found.len();
+        self.merge.add(partition, found);
+        fetched.from = first_undecided.unwrap_or(fetched.from);
+        Ok(fetched.from)
+    }
+
+    /// Fetches a partition only once half of its last step is consumed, which keeps the buffers small.
+    fn apply_backpressure(&mut self) {
+        for (partition, span) in &mut self.spans {
+            let is_full = self.merge.buffered_count(*partition) > span.last_step_records / 2
+                || !span.backlog.is_empty();
+            if is_full != span.is_paused {
+                span.is_paused = is_full;
+                self.reader.consumer.pause(&self.topic, *partition, is_full);
+            }
+        }
+    }
+
+    fn timeout_failure(&self) -> Failure {
+        let awaited = self.merge.awaited().map(|partition| partition.to_string());
+        let awaited = awaited.collect::<Vec<_>>().join(", ");
+        Failure {
+            name: "TIMED_OUT".into(),
+            what: format!(
+                "no records arrived from {}, partition {awaited}, for {} s",
+                self.topic,
+                READ_TIMEOUT_MS / 1000
+            ),
+            what_to_do: "Check that the partition has a leader, and try again".into(),
+        }
+    }
+}
+
+pub type PartitionSpans = BTreeMap<PartitionIndex, (Offset, Offset)>;
+
+/// Resolves a plan's range to a start offset and an exclusive end offset per partition.
+pub async fn find_spans(
+    driver: &mut ClientDriver,
+    client_id: &str,
+    plan: &ExportPlan,
+    isolation: Isolation,
+) -> Result<PartitionSpans, Failure> {
+    let consumer = Consumer::new(ConsumerConfig::new(driver.client_config(client_id)));
+    let mut reader = RangeReader::new(consumer.with_isolation(isolation));
+    let position = |end: ExportEnd, log: OffsetSpec| match end {
+        ExportEnd::TimeMs(ms) => OffsetSpec::TimeMs(ms),
+        ExportEnd::Log | ExportEnd::Offset(_) => log,
+    };
+    let positions =
+        position(plan.from, OffsetSpec::Earliest)..position(plan.until, OffsetSpec::Latest);
+    let look_up = |reader: &mut RangeReader, now, partition| {
+        reader.look_up(now, (plan.topic.clone(), partition), positions.clone());
+    };
+    // The first response shows whether the topic exists, and by then its partitions are known.
+    look_up(
+        &mut reader,
+        driver.now(),
+        plan.partition.unwrap_or_default(),
+    );
+    let mut spans = PartitionSpans::new();
+    while !reader.is_idle() {
+        let (partition, mut offsets) = match reader.next_event(driver).await {
+            RangeEvent::Found(partition, offsets) => (partition, offsets),
+            RangeEvent::Failed(partition, error) => {
+                return Err(offset_lookup_failure(plan, partition, &error));
+            }
+            RangeEvent::Chunk(_) => continue,
+        };
+        if spans.is_empty() && plan.partition.is_none() {
+            let topic = reader.consumer.cluster().topics.get(&plan.topic);
+            let count = topic.map_or(0, |topic| topic.partitions.len());
+            for other in (0..).take(count).skip(1) {
+                look_up(&mut reader, driver.now(), PartitionIndex(other));
+            }
+        }
+        if let ExportEnd::Offset(from) = plan.from {
+            offsets.start = from.max(offsets.start);
+        }
+        if let ExportEnd::Offset(until) = plan.until {
+            offsets.end = until.min(offsets.end);
+        }
+        spans.insert(partition, (offsets.start.max(Offset::ZERO), offsets.end));
+    }
+    Ok(spans)
+}
+
+fn offset_lookup_failure(
+    plan: &ExportPlan,
+    partition: PartitionIndex,
+    error: &ClientError,
+) -> Failure {
+    let failure = error.to_failure();
+    let place = match plan.partition {
+        Some(_) => format!("{}-{partition}", plan.topic),
+        None => format!("topic {}", plan.topic),
+    };
+    Failure {
+        what: format!("{place}: {}", failure.what),
+        ..failure
+    }
+}
+
+pub fn span_length(from: Offset, to: Offset) -> u64 {
+    u64::try_from(to - from).unwrap_or(0)
+}
+
+pub fn file_record(partition: PartitionIndex, record: &RecordView<'_>) -> FileRecord {
+    let owned = record.to_owned();
+    FileRecord {
+        key: owned.key,
+        value: owned.value,
+        headers: owned.headers,
+        partition: Some(partition),
+        timestamp_ms: Some(owned.timestamp_ms),
+        line: 0,
+    }
+}

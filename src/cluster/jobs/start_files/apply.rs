@@ -1,0 +1,371 @@
+//! Creates what a start file describes and the cluster lacks, dependencies first.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use klar_base::ids::PartitionIndex;
+use klar_formats::import::{TopicLimits, skipped_note};
+use klar_inspect::{
+    ClusterSnapshot, Command, CommandSuccess, Failure, FailureKind, IsolatedPlan, ReplicaState,
+    TopicSnapshot,
+};
+use klar_start_file::plan::{self, ApplyStep};
+use klar_start_file::{StartFile, missing_rules};
+
+use super::report::StartFileReport;
+use super::schemas::apply_registry;
+use super::security::SecuritySteps;
+use super::share_groups::{apply_share_groups, start_share_consumers};
+use super::write_records::{
+    MissingRecords, encode_records, produce_records, wait_for_unwritable_disks,
+};
+use crate::LISTENER_SETTINGS;
+use crate::jobs::JobContext;
+
+/// Applies a file to the cluster in `snapshot`, and records successes and failures in `report`. An error aborts the
+/// job.
+pub async fn apply(
+    context: &JobContext,
+    file: &StartFile,
+    mut snapshot: Arc<ClusterSnapshot>,
+    report: &mut StartFileReport,
+) -> Result<(), Failure> {
+    if snapshot.pace.paused {
+        return Err(Failure {
+            name: "TIME_STANDS_STILL".into(),
+            what: "nothing can be created while time is paused".into(),
+            what_to_do: "Resume time: `klar ctl time resume`".into(),
+        });
+    }
+    let unknown = plan::unknown_topics(file, &snapshot);
+    if !unknown.is_empty() {
+        for (subject, failure) in unknown {
+            report.fail(&subject, failure);
+        }
+        return Ok(());
+    }
+    report.created.groups = plan::new_groups(file, &snapshot);
+    if add_brokers(context, file, &snapshot, report).await {
+        snapshot = context.snapshot().await?;
+    }
+    // This comes first, so that no record of the file is ever unprotected.
+    SecuritySteps { context, report }
+        .apply(&file.security, &snapshot.security)
+        .await;
+    if file.security.authorizer.is_some() && report.has_failed() {
+        return Ok(());
+    }
+    let mut snapshot = apply_topics(context, file, snapshot, report).await?;
+    if let Some(registry) = &file.registry
+        && !apply_registry(context, registry, &snapshot, report).await?
+    {
+        return Ok(());
+    }
+    let are_led = |snapshot: &ClusterSnapshot| plan::used_topics_have_leaders(file, snapshot);
+    if !are_led(&snapshot) {
+        snapshot = context.wait_for_leaders(are_led).await?;
+    }
+    let Some(file) = &encode_records(context, file, report).await else {
+        return Ok(());
+    };
+    let Some(missing) = missing_records(file, &snapshot, report) else {
+        return Ok(());
+    };
+    write_records(context, missing, report).await?;
+    commit_group_offsets(context, file, report).await?;
+    apply_share_groups(context, file, report).await?;
+    add_injections(context, file, report).await?;
+    start_clients(context, file, report).await
+}
+
+/// Adds the missing brokers. Returns true if any were missing.
+async fn add_brokers(
+    context: &JobContext,
+    file: &StartFile,
+    snapshot: &ClusterSnapshot,
+    report: &mut StartFileReport,
+) -> bool {
+    let existing = u32::try_from(snapshot.brokers.len()).unwrap_or(u32::MAX);
+    let missing = file.brokers.unwrap_or(0).saturating_sub(existing);
+    for number in 1..=missing {
+        let subject = format!("broker {}", existing + number);
+        let added = context.run(Command::AddBroker).await;
+        if report.record(&subject, "added", added).is_none() {
+            break;
+        }
+    }
+    missing > 0
+}
+
+/// Creates and alters topics. Returns a snapshot in which the new ones have leaders.
+async fn apply_topics(
+    context: &JobContext,
+    file: &StartFile,
+    before: Arc<ClusterSnapshot>,
+    report: &mut StartFileReport,
+) -> Result<Arc<ClusterSnapshot>, Failure> {
+    let (mut steps, conflicts) = plan::topics(file, &before);
+    steps.extend(plan::settings(file, &before, LISTENER_SETTINGS));
+    for (subject, failure) in conflicts {
+        report.fail(&subject, failure);
+    }
+    if steps.is_empty() {
+        return Ok(before);
+    }
+    let results = context
+        .run_all(steps.iter().map(|step| step.command.clone()))
+        .await;
+    let mut created = Vec::new();
+    for (
+        ApplyStep {
+            subject,
+            done,
+            command,
+        },
+        result,
+    ) in steps.iter().zip(results)
+    {
+        let result = match command {
+            Command::CreateTopic { name, .. } => {
+                accept_retried_creation(context, file, name, result).await
+            }
+            _ => result,
+        };
+        let is_done = report.record(subject, done, result).is_some();
+        if let Command::CreateTopic { name, .. } | Command::AddPartitions { name, .. } = command
+            && is_done
+        {
+            created.push(name.as_str());
+        }
+    }
+    let is_led = |snapshot: &ClusterSnapshot, name: &str| {
+        let wanted = file.topics.iter().find(|topic| topic.name == name);
+        let wanted = wanted.and_then(|topic| usize::try_from(topic.partitions).ok());
+        snapshot
+            .topic(name)
+            .is_some_and(|topic| Some(topic.partitions.len()) == wanted && has_leaders(topic))
+    };
+    let all_led = |snapshot: &ClusterSnapshot| created.iter().all(|name| is_led(snapshot, name));
+    let snapshot = context.wait_for_leaders(all_led).await?;
+    let is_new = |topic: &&Arc<TopicSnapshot>| {
+        created.contains(&topic.name.as_str()) && before.topic(&topic.name).is_none()
+    };
+    let new = snapshot.topics.iter().filter(is_new);
+    let new = new.map(|topic| (topic.name.clone(), topic.id));
+    report.created.topics.extend(new);
+    Ok(snapshot)
+}
+
+/// Treats `TOPIC_ALREADY_EXISTS` as success if the topic matches the file. A request whose response was lost in a
+/// controller change is retried, and then finds the topic that it created.
+async fn accept_retried_creation(
+    context: &JobContext,
+    file: &StartFile,
+    name: &str,
+    result: Result<CommandSuccess, Failure>,
+) -> Result<CommandSuccess, Failure> {
+    let is_there = |failure: &Failure| failure.is(FailureKind::TopicAlreadyExists);
+    let wanted = file.topics.iter().find(|topic| topic.name == name);
+    let Some(wanted) = wanted.filter(|_| result.as_ref().is_err_and(is_there)) else {
+        return result;
+    };
+    let shown = context.wait_until(name, |snapshot| snapshot.topic(name).is_some());
+    match shown.await?.topic(name) {
+        Some(existing) if plan::is_as_described(wanted, existing) => Ok(CommandSuccess::default()),
+        _ => result,
+    }
+}
+
+/// Every partition has a leader that serves it, and all brokers that hold it have reported it.
+fn has_leaders(topic: &TopicSnapshot) -> bool {
+    let mut replicas = topic.partitions.iter().flat_map(|p| &p.replicas);
+    plan::has_all_leaders(topic) && replicas.all(|r| r.state != ReplicaState::Unknown)
+}
+
+/// The records to write; `None` if a topic would refuse one of them and `skip_wrong` is not set.
+fn missing_records<'a>(
+    file: &'a StartFile,
+    snapshot: &ClusterSnapshot,
+    report: &mut StartFileReport,
+) -> Option<Vec<MissingRecords<'a>>> {
+    let mut missing = Vec::new();
+    for topic in &file.topics {
+        let origin = &topic.origin;
+        let location = origin.file.as_deref().unwrap_or("the start file");
+        let mut limits =
+            TopicLimits::after_changes(snapshot, &topic.name, &topic.settings, &file.settings);
+        limits.compression = origin.compression;
+        let columns = origin.reading.columns.as_deref().unwrap_or_default();
+        limits.name_columns(columns, |kind, names| match names {
+            [name] => format!("{kind}_column = {name:?}"),
+            names => format!("{kind}_column = {names:?}"),
+        });
+        let (mut skipped, mut first_skipped) = (0, None);
+        let records = plan::records(topic, snapshot, |record| {
+            let Some(Err(rejection)) = origin.skip_wrong.then(|| limits.check(record)) else {
+                return true;
+            };
+            skipped += 1;
+            first_skipped.get_or_insert(rejection.error);
+            false
+        });
+        if let Some(note) = skipped_note(skipped, first_skipped.as_ref()) {
+            report.notes.push(format!("{location}: {note}"));
+        }
+        if let Some(rejection) = records.iter().find_map(|record| limits.check(record).err()) {
+            let failure = Failure {
+                name: rejection.name.into(),
+                what: format!("{location}, {}", rejection.error),
+                what_to_do: "No record was written".into(),
+            };
+            report.fail(&format!("records of topic {}", topic.name), failure);
+            return None;
+        }
+        if !records.is_empty() {
+            missing.push(MissingRecords {
+                topic: &topic.name,
+                records,
+                limits,
+            });
+        }
+    }
+    Some(missing)
+}
+
+async fn write_records(
+    context: &JobContext,
+    mut missing: Vec<MissingRecords<'_>>,
+    report: &mut StartFileReport,
+) -> Result<(), Failure> {
+    let mut results = BTreeMap::new();
+    // A producer has one codec.
+    while let Some(compression) = missing.first().map(|topic| topic.limits.compression) {
+        let alike = missing.extract_if(.., |topic| topic.limits.compression == compression);
+        let alike: Vec<_> = alike.collect();
+        let driver = context.driver().await?;
+        results.extend(tokio::select! {
+            written = produce_records(driver, compression, &alike) => written?,
+            failure = wait_for_unwritable_disks(context) => return Err(failure),
+        });
+    }
+    for (topic, loaded) in results {
+        if loaded.written > 0 {
+            let s = if loaded.written == 1 { "" } else { "s" };
+            report.add_done(format!("{} record{s} written to {topic}", loaded.written));
+        }
+        if let Some(failure) = loaded.failure {
+            report.fail(&format!("records of topic {topic}"), failure);
+        }
+    }
+    Ok(())
+}
+
+async fn commit_group_offsets(
+    context: &JobContext,
+    file: &StartFile,
+    report: &mut StartFileReport,
+) -> Result<(), Failure> {
+    if file.groups.is_empty() {
+        return Ok(());
+    }
+    let snapshot = context.snapshot().await?;
+    let mut commits = Vec::new();
+    for wanted in &file.groups {
+        let offsets = plan::offsets(wanted, &snapshot);
+        if !offsets.is_empty() {
+            let group = wanted.name.clone();
+            commits.push(Command::CommitOffsets { group, offsets });
+        }
+    }
+    let results = context.run_all(commits.iter().cloned()).await;
+    for (command, result) in commits.iter().zip(results) {
+        if let Command::CommitOffsets { group, .. } = command {
+            report.record(&format!("group {group}"), "offsets set", result);
+        }
+    }
+    let is_there = |snapshot: &ClusterSnapshot, command: &Command| match command {
+        Command::CommitOffsets { group, offsets } => {
+            let group = snapshot.group(group);
+            let has = |(topic, partition, _): &(String, PartitionIndex, _)| {
+                group.is_some_and(|group| group.offset(topic, *partition).is_some())
+            };
+            offsets.iter().all(has)
+        }
+        _ => true,
+    };
+    if report.has_failed() {
+        return Ok(());
+    }
+    // Wait until the offsets are visible, so that applying the file again finds them.
+    let all_there = |snapshot: &ClusterSnapshot| commits.iter().all(|c| is_there(snapshot, c));
+    context
+        .wait_until("the groups' offsets", all_there)
+        .await
+        .map(drop)
+}
+
+/// Arms the rules in the file's order, which decides the one that hits a request that several of them select.
+async fn add_injections(
+    context: &JobContext,
+    file: &StartFile,
+    report: &mut StartFileReport,
+) -> Result<(), Failure> {
+    if file.injections.is_empty() {
+        return Ok(());
+    }
+    let snapshot = context.snapshot().await?;
+    for rule in missing_rules(&file.injections, &snapshot) {
+        let added = context.run(Command::Inject(Box::new(rule.clone()))).await;
+        let subject = match added.as_ref().ok().and_then(|done| done.injection) {
+            Some(id) => format!("rule {id}"),
+            None => format!("injection of {}", rule.description()),
+        };
+        if let Some(done) = report.record(&subject, "armed", added) {
+            report.injections.extend(done.injection);
+        }
+    }
+    Ok(())
+}
+
+async fn start_clients(
+    context: &JobContext,
+    file: &StartFile,
+    report: &mut StartFileReport,
+) -> Result<(), Failure> {
+    if file.producers.is_empty() && file.consumers.is_empty() && file.share_consumers.is_empty() {
+        return Ok(());
+    }
+    let snapshot = context.snapshot().await?;
+    for missing in plan::consumers(file, &snapshot) {
+        let subject = match missing.plan.group() {
+            Some(group) => format!("{} × consumer of group {group}", missing.members),
+            None => format!("consumer of {}", missing.plan.subject()),
+        };
+        let plan = IsolatedPlan {
+            consumer: missing.plan,
+            isolation: missing.isolation,
+        };
+        let started = context.run(plan.start(missing.members));
+        if let Some(done) = report.record(&subject, "started", started.await) {
+            report.created.consumers.extend(done.consumers);
+        }
+    }
+    start_share_consumers(context, file, &snapshot, report).await;
+    let created = if report.cleared {
+        &[]
+    } else {
+        snapshot.made.as_slice()
+    };
+    let (start, stop) = plan::producers(file, &snapshot, created);
+    context
+        .run_all(stop.into_iter().map(|id| Command::StopProducer { id }))
+        .await;
+    for producer in start {
+        let started = context.run(producer.start_command()).await;
+        let subject = format!("producer {}", producer.plan.name);
+        if let Some(done) = report.record(&subject, "started", started) {
+            report.created.producers.extend(done.producer);
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,253 @@
+//! Removes everything that a start file does not describe, or only what a start file created.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use klar_base::ids::TopicId;
+use klar_inspect::{
+    AuthorizerSettings, BrokerState, ClusterSnapshot, Command, CreatedResources, Failure,
+    ProducerSnapshot, SCHEMAS_TOPIC, TopicSnapshot, TrafficCommand,
+};
+use klar_start_file::{StartFile, plan};
+
+use super::report::StartFileReport;
+use super::schemas::{await_fresh_registry, remove_subjects};
+use super::security::{self, SecuritySteps};
+use super::share_groups::remove_share_groups;
+use crate::jobs::JobContext;
+use crate::link::CreatedSecurity;
+
+/// Prepares a cluster for applying the file: clears all faults, stops klar's own clients, deletes groups, topics,
+/// users, ACLs and quotas, and forgets the traffic. Topics that match the file and were never written to are kept.
+/// Returns a snapshot without what was deleted.
+pub async fn clear(
+    context: &JobContext,
+    file: &StartFile,
+    authorizer_before: Option<Option<AuthorizerSettings>>,
+    report: &mut StartFileReport,
+) -> Result<Arc<ClusterSnapshot>, Failure> {
+    let snapshot = clear_faults(context, report).await?;
+    let snapshot = stop_clients(context, snapshot, |_| true, |_| true).await?;
+    let others = security::not_described(&file.security, &snapshot, authorizer_before.as_ref());
+    SecuritySteps { context, report }
+        .remove(&others, &snapshot.security)
+        .await;
+    report.security = CreatedSecurity {
+        authorizer_before: authorizer_before.filter(|_| file.security.authorizer.is_some()),
+        ..security::described(&file.security, &snapshot)
+    };
+    remove_share_groups(context, &snapshot, |_| true, &file.share_groups, report).await?;
+    let deleted: BTreeSet<&str> = snapshot.deleting.iter().map(|(n, _)| n.as_str()).collect();
+    let is_kept = |existing: &&Arc<TopicSnapshot>| {
+        let wanted = file.topics.iter().find(|topic| topic.name == existing.name);
+        !deleted.contains(existing.name.as_str())
+            && wanted.is_some_and(|wanted| plan::is_untouched(wanted, existing))
+    };
+    // A running registry would only create its empty topic again.
+    let is_empty_registry = |topic: &TopicSnapshot| {
+        let is_empty = topic.partitions.iter().all(|p| p.log_end.0 == 0);
+        snapshot.registry.is_some()
+            && topic.name == SCHEMAS_TOPIC
+            && is_empty
+            && plan::has_all_leaders(topic)
+    };
+    let own = snapshot
+        .topics
+        .iter()
+        .filter(|topic| !topic.internal && !is_empty_registry(topic));
+    let (kept, others): (Vec<_>, Vec<_>) = own.partition(is_kept);
+    // Kept topics count as created by the file, like those that it recreates.
+    let kept = kept.into_iter().map(|topic| (topic.name.clone(), topic.id));
+    report.created.topics.extend(kept);
+    let others = others.iter().map(|topic| topic.name.as_str());
+    let topics = others.chain(deleted.iter().copied()).collect();
+    let groups = snapshot.groups.iter().map(|group| group.group.as_str());
+    let gone = delete(context, &snapshot, topics, groups.collect(), report).await;
+    // Wait until they have disappeared, so that the next step does not take them for existing topics.
+    let are_gone =
+        |snapshot: &ClusterSnapshot| !snapshot.topics.iter().any(|t| gone.contains(&t.id));
+    let cleared = context
+        .wait_until("the topics to be deleted", are_gone)
+        .await?;
+    let schemas = snapshot.topic(SCHEMAS_TOPIC).map(|topic| topic.id);
+    await_fresh_registry(context, schemas.filter(|id| gone.contains(id))).await;
+    if let Err(failure) = context.run(Command::Traffic(TrafficCommand::Clear)).await {
+        report.fail("the traffic", failure);
+    }
+    Ok(cleared)
+}
+
+/// Removes whatever still exists of the resources that a start file created.
+pub async fn remove(
+    context: &JobContext,
+    created: &CreatedResources,
+    subjects: &[String],
+    injections: &[u64],
+    security: &CreatedSecurity,
+    report: &mut StartFileReport,
+) -> Result<(), Failure> {
+    let snapshot = context.snapshot().await?;
+    // The rules go first, because they could keep a client from stopping.
+    let existing = snapshot.injections.iter().map(|injection| injection.id);
+    for id in existing.filter(|id| injections.contains(id)) {
+        let removed = context.run(Command::RemoveInjection { id: Some(id) }).await;
+        report.record(&format!("rule {id}"), "removed", removed);
+    }
+    stop_clients(
+        context,
+        snapshot,
+        |producer| created.producers.contains(&producer.id),
+        |consumer| created.consumers.contains(&consumer),
+    )
+    .await?;
+    let known = "the brokers to load their topics";
+    let snapshot = context.wait_until(known, plan::knows_topics).await?;
+    let is_share_group = |name: &str| {
+        snapshot.group(name).is_none() && created.groups.iter().any(|made| made == name)
+    };
+    if created.groups.iter().any(|name| is_share_group(name)) {
+        remove_share_groups(context, &snapshot, is_share_group, &[], report).await?;
+    }
+    let is_made = |name: &str| {
+        let existing = snapshot.topic(name);
+        existing.is_some_and(|existing| created.topics.iter().any(|(_, id)| *id == existing.id))
+    };
+    let topics = created.topics.iter().map(|(name, _)| name.as_str());
+    let topics = topics.filter(|name| is_made(name)).collect();
+    let groups = created.groups.iter().map(String::as_str);
+    let groups = groups.filter(|name| snapshot.group(name).is_some());
+    delete(context, &snapshot, topics, groups.collect(), report).await;
+    remove_subjects(context, subjects, &snapshot, report).await;
+    SecuritySteps { context, report }
+        .remove(security, &snapshot.security)
+        .await;
+    Ok(())
+}
+
+/// Restores real time, heals all links, and starts or resumes every broker.
+async fn clear_faults(
+    context: &JobContext,
+    report: &mut StartFileReport,
+) -> Result<Arc<ClusterSnapshot>, Failure> {
+    let snapshot = context.snapshot().await?;
+    let faults = [
+        (snapshot.pace.paused, "time", "resumed", Command::ResumeTime),
+        (
+            snapshot.pace.slowdown != 1,
+            "time",
+            "back at full speed",
+            Command::SlowTime { times: 1 },
+        ),
+        (
+            snapshot.pace.replication_frozen,
+            "replication",
+            "resumed",
+            Command::ThawReplication,
+        ),
+        (
+            !snapshot.injections.is_empty(),
+            "injections",
+            "removed",
+            Command::RemoveInjection { id: None },
+        ),
+        (
+            !snapshot.links.is_empty(),
+            "links",
+            "healed",
+            Command::HealLinks,
+        ),
+    ];
+    let faults = faults.into_iter().filter(|(is_there, ..)| *is_there);
+    let faults = faults.map(|(_, subject, done, command)| (subject.to_owned(), done, command));
+    let brokers = snapshot.brokers.iter().filter_map(|broker| {
+        let (done, command) = match broker.state {
+            BrokerState::Running | BrokerState::Starting => return None,
+            BrokerState::Paused => ("resumed", Command::ResumeBroker { broker: broker.id }),
+            _ => ("restarted", Command::RestartBroker { broker: broker.id }),
+        };
+        Some((format!("broker {}", broker.id), done, command))
+    });
+    let steps: Vec<(String, &str, Command)> = faults.chain(brokers).collect();
+    if steps.is_empty() {
+        return Ok(snapshot);
+    }
+    // Run them concurrently, because brokers without a majority wait for each other.
+    let ended = context.run_all(steps.iter().map(|(.., command)| command.clone()));
+    for ((subject, done, _), result) in steps.iter().zip(ended.await) {
+        report.record(subject, done, result);
+    }
+    context.snapshot().await
+}
+
+/// Stops the chosen ones of klar's own clients, and waits for their end, so that members leave their groups.
+async fn stop_clients(
+    context: &JobContext,
+    snapshot: Arc<ClusterSnapshot>,
+    producer: impl Fn(&ProducerSnapshot) -> bool,
+    consumer: impl Fn(u64) -> bool,
+) -> Result<Arc<ClusterSnapshot>, Failure> {
+    let producers = snapshot
+        .producers
+        .iter()
+        .filter(|p| p.running && producer(p));
+    let producers = producers.map(|p| Command::StopProducer { id: p.id });
+    let consumers = running_consumers(&snapshot).filter(|id| consumer(*id));
+    let consumers = consumers.map(|id| Command::StopConsumer { id });
+    let stops: Vec<Command> = producers.chain(consumers).collect();
+    if stops.is_empty() {
+        return Ok(snapshot);
+    }
+    // It is fine if one has ended meanwhile.
+    context.run_all(stops).await;
+    let ended = |snapshot: &ClusterSnapshot| {
+        !snapshot.producers.iter().any(|p| p.running && producer(p))
+            && !running_consumers(snapshot).any(&consumer)
+    };
+    context
+        .wait_until("klar's own clients to stop", ended)
+        .await
+}
+
+/// The ids of klar's own consumers of both kinds that have not ended.
+fn running_consumers(snapshot: &ClusterSnapshot) -> impl Iterator<Item = u64> {
+    let regular = snapshot.consumers.iter().map(|one| (one.id, one.state));
+    let share = snapshot
+        .share_consumers
+        .iter()
+        .map(|one| (one.id, one.state));
+    let all = regular.chain(share);
+    all.filter_map(|(id, state)| state.is_alive().then_some(id))
+}
+
+/// Deletes groups and topics, and returns the ids of the deleted topics.
+async fn delete(
+    context: &JobContext,
+    snapshot: &ClusterSnapshot,
+    topics: BTreeSet<&str>,
+    groups: Vec<&str>,
+    report: &mut StartFileReport,
+) -> BTreeSet<TopicId> {
+    // A group with members stays; its offsets are deleted with the topics.
+    let is_empty = |name: &&str| snapshot.group(name).is_some_and(|g| g.members.is_empty());
+    let groups: Vec<&str> = groups.into_iter().filter(is_empty).collect();
+    let group_commands = groups.iter().map(|group| Command::DeleteGroup {
+        group: (*group).to_owned(),
+    });
+    let topic_commands = topics.iter().map(|name| Command::DeleteTopic {
+        name: (*name).to_owned(),
+        now: true,
+    });
+    let ended = context.run_all(group_commands.chain(topic_commands)).await;
+    let of_groups = groups.iter().map(|name| (format!("group {name}"), None));
+    let id = |name: &str| snapshot.topic(name).map(|topic| topic.id);
+    let of_topics = topics
+        .iter()
+        .map(|name| (format!("topic {name}"), id(name)));
+    let mut gone = BTreeSet::new();
+    for ((subject, id), result) in of_groups.chain(of_topics).zip(ended) {
+        if report.record_deletion(&subject, result) {
+            gone.extend(id);
+        }
+    }
+    gone
+}

@@ -1,0 +1,389 @@
+//! Exports a running cluster as a start file. Applying it to an empty cluster gives the same cluster.
+
+use std::collections::BTreeMap;
+use std::io::Write as _;
+use std::path::{Path, PathBuf};
+
+use klar_base::ids::{Offset, PartitionIndex};
+use klar_broker::ignored_with_reasons;
+use klar_broker::security_configs::is_security_config;
+use klar_formats::{FileRecord, RecordWriter};
+use klar_inspect::amounts::pluralize;
+use klar_inspect::{
+    ClusterSnapshot, CommandSuccess, Failure, FileFormat, GroupSnapshot, Isolation, SCHEMAS_TOPIC,
+    ShareGroupSnapshot, StartFrom, TopicSnapshot,
+};
+use klar_start_file::{
+    GroupStartPosition, RecordsOrigin, StartConsumers, StartFile, StartGroup, StartProducer,
+    StartShareGroup, StartTopic, armed_rules, describe_registry, keeps_ids, move_to_files, plan,
+};
+use klar_system::AtomicFile;
+
+use super::read_records::{RecordsByPartition, read_spans, spans};
+use super::security;
+use super::share_groups::running_share_consumers;
+use crate::jobs::JobContext;
+use crate::listeners::SETTINGS;
+
+const CHANGED_IDS_WARNING: &str = "Some schemas will get other ids, because ids were deleted or imported; records with the old ids will not decode.";
+
+/// An export has these as its `[authorizer]` table, which a running cluster accepts, too.
+const AUTHORIZER_SETTINGS: [&str; 3] = [
+    "authorizer.class.name",
+    "super.users",
+    "allow.everyone.if.no.acl.found",
+];
+
+/// What to write, and where.
+pub struct StartFileExport {
+    /// `None` returns the text.
+    pub file: Option<PathBuf>,
+    /// How many of each topic's newest records go into a file beside it.
+    pub records: u32,
+    /// Overwrites existing files.
+    pub replace: bool,
+}
+
+pub async fn export(
+    context: &JobContext,
+    request: StartFileExport,
+) -> Result<CommandSuccess, Failure> {
+    let with_records = request.records > 0 && request.file.is_some();
+    let is_whole = |snapshot: &ClusterSnapshot| {
+        let mut topics = snapshot.topics.iter();
+        !with_records
+            || topics.all(|topic| !is_exported(topic, snapshot) || plan::has_all_leaders(topic))
+    };
+    let snapshot = context.wait_for_leaders(is_whole).await?;
+    let topics = snapshot
+        .topics
+        .iter()
+        .filter(|topic| is_exported(topic, &snapshot));
+    let mut exported = RecordsByPartition::new();
+    if with_records {
+        let max_records = u64::from(request.records);
+        let all = topics.clone().flat_map(|topic| spans(topic, max_records));
+        exported = read_spans(
+            context.driver().await?,
+            all.collect(),
+            Isolation::ReadUncommitted,
+        )
+        .await?;
+    }
+    let mut file = describe(&snapshot, &exported);
+    let changes_ids = snapshot
+        .registry
+        .as_deref()
+        .is_some_and(|on| !keeps_ids(on));
+    let warning = changes_ids.then_some(CHANGED_IDS_WARNING);
+    let comments = security::export_comments(&snapshot);
+    let Some(path) = request.file else {
+        return Ok(as_text(comments + &file.to_toml(&BTreeMap::new()), warning));
+    };
+    let mut records: BTreeMap<String, String> = BTreeMap::new();
+    let stem = path.file_stem().unwrap_or_default().to_string_lossy();
+    let schemas = file
+        .registry
+        .iter_mut()
+        .flat_map(|on| move_to_files(on, &stem));
+    let schemas = schemas.map(|(name, text)| (path.with_file_name(name), text));
+    let mut files: Vec<(PathBuf, Vec<u8>)> = schemas.collect();
+    for topic in topics {
+        let lines = to_json_lines(topic, &exported);
+        if !lines.is_empty() {
+            let name = format!("{stem}.{}.jsonl", topic.name);
+            files.push((path.with_file_name(&name), lines));
+            records.insert(topic.name.clone(), name);
+        }
+    }
+    // The file that names the others is written last: once it is there, the others are.
+    files.push((
+        path.clone(),
+        (comments + &file.to_toml(&records)).into_bytes(),
+    ));
+    write_files(&files, request.replace)?;
+    let count: usize = exported.values().map(Vec::len).sum();
+    let mut sentence = format!("{} written to {}.", summarize(&file, count), path.display());
+    let refusal = refusal_warning(&StartFrom::File(path));
+    let warnings = warning.into_iter().chain(refusal.as_deref());
+    sentence.extend(warnings.map(|warning| format!(" {warning}")));
+    Ok(CommandSuccess {
+        sentence,
+        ..CommandSuccess::default()
+    })
+}
+
+/// Only the text is printed, so the warnings are comments in it.
+fn as_text(text: String, warning: Option<&str>) -> CommandSuccess {
+    let refusal = refusal_warning(&StartFrom::Text {
+        name: "the export".into(),
+        text: text.clone(),
+    });
+    let warnings = warning.into_iter().chain(refusal.as_deref());
+    let lines = warnings.flat_map(str::lines);
+    let comments: String = lines.map(|line| format!("# {line}\n")).collect();
+    CommandSuccess {
+        sentence: "The cluster as a start file.".into(),
+        text: Some(comments + &text),
+        ..CommandSuccess::default()
+    }
+}
+
+/// A cluster can exceed the limits of a start file, so the export is read back as `apply` would read it.
+fn refusal_warning(export: &StartFrom) -> Option<String> {
+    let why = StartFile::read(export).err()?.what;
+    Some(format!("It cannot be applied as it is: {why}."))
+}
+
+/// Counts what was exported: `2 topics, 1 group and 5 records`.
+fn summarize(file: &StartFile, records: usize) -> String {
+    let mut parts = vec![pluralize(file.topics.len() as u64, "topic")];
+    if let Some(registry) = &file.registry {
+        let schemas = registry.schemas.iter().filter(|one| one.source.is_some());
+        parts.push(pluralize(schemas.count() as u64, "schema"));
+    }
+    parts.push(pluralize(file.groups.len() as u64, "group"));
+    let optional = [
+        (file.share_groups.len(), "share group"),
+        (file.security.acls.len(), "ACL"),
+        (file.security.quotas.len(), "quota"),
+        (file.injections.len(), "injection"),
+    ];
+    let present = optional.into_iter().filter(|(count, _)| *count > 0);
+    parts.extend(present.map(|(count, noun)| pluralize(count as u64, noun)));
+    format!(
+        "{} and {}",
+        parts.join(", "),
+        pluralize(records as u64, "record")
+    )
+}
+
+/// A running registry is exported as its schemas, not as its topic.
+fn is_exported(topic: &TopicSnapshot, snapshot: &ClusterSnapshot) -> bool {
+    !topic.internal
+        && (topic.name != SCHEMAS_TOPIC || snapshot.registry.is_none())
+        && !snapshot
+            .deleting
+            .iter()
+            .any(|(name, _)| *name == topic.name)
+}
+
+fn to_json_lines(topic: &TopicSnapshot, exported: &RecordsByPartition) -> Vec<u8> {
+    let of_topic = exported.iter().filter(|((name, _), _)| *name == topic.name);
+    let records = of_topic.flat_map(|(_, records)| records);
+    let (mut writer, mut lines) = (RecordWriter::new(FileFormat::JsonLines, ','), Vec::new());
+    records.for_each(|(offset, record)| writer.write(record, *offset, &mut lines));
+    lines
+}
+
+fn write_files(files: &[(PathBuf, Vec<u8>)], replace: bool) -> Result<(), Failure> {
+    let taken = files.iter().find(|(path, _)| !replace && path.exists());
+    if let Some((path, _)) = taken {
+        return Err(export_failure(
+            path,
+            "it already exists",
+            "Choose another name, or replace it (--replace)",
+        ));
+    }
+    for (path, text) in files {
+        let written = AtomicFile::create(path, replace).and_then(|mut file| {
+            file.write_all(text)?;
+            file.finish()
+        });
+        written
+            .map_err(|error| export_failure(path, &error.to_string(), "Choose another location"))?;
+    }
+    Ok(())
+}
+
+fn export_failure(path: &Path, why: &str, what_to_do: &str) -> Failure {
+    Failure {
+        name: "NOT_EXPORTED".into(),
+        what: format!("{}: {why}", path.display()),
+        what_to_do: what_to_do.into(),
+    }
+}
+
+/// Describes the cluster in a snapshot. The groups' offsets are relative to the first exported record.
+fn describe(snapshot: &ClusterSnapshot, exported: &RecordsByPartition) -> StartFile {
+    let topics = snapshot
+        .topics
+        .iter()
+        .filter(|topic| is_exported(topic, snapshot));
+    let groups = snapshot.groups.iter();
+    let groups = groups.map(|group| described_group(group, snapshot, exported));
+    let share_groups = snapshot.share_groups.iter();
+    let share_groups = share_groups.map(|group| described_share_group(group, snapshot, exported));
+    StartFile {
+        brokers: u32::try_from(snapshot.brokers.len()).ok(),
+        settings: settings(snapshot),
+        registry: snapshot.registry.as_deref().map(describe_registry),
+        security: security::exported(&snapshot.security),
+        topics: topics.map(|topic| described_topic(topic)).collect(),
+        groups: groups.filter(|group| !group.at.is_empty()).collect(),
+        injections: armed_rules(snapshot),
+        producers: producers(snapshot),
+        consumers: consumers(snapshot),
+        share_groups: share_groups
+            .filter(|group| !group.at.is_empty() || !group.settings.is_empty())
+            .collect(),
+        share_consumers: running_share_consumers(snapshot),
+        notes: Vec::new(),
+    }
+}
+
+/// Returns the broker configs that are set to the same value on all brokers. It omits those that klar's own options
+/// determine, and the listener settings of this machine.
+fn settings(snapshot: &ClusterSnapshot) -> BTreeMap<String, String> {
+    let Some(first) = snapshot.brokers.first() else {
+        return BTreeMap::new();
+    };
+    let set = first.settings.iter().filter(|(.., default)| !default);
+    let on_all = set.filter(|setting| {
+        let mut others = snapshot.brokers.iter();
+        others.all(|broker| broker.settings.contains(setting))
+    });
+    let effective = on_all.filter(|(name, ..)| {
+        let is_about_listeners = SETTINGS.contains(&name.as_str()) || is_security_config(name);
+        ignored_with_reasons([name.as_str()]).is_empty()
+            && !is_about_listeners
+            && !AUTHORIZER_SETTINGS.contains(&name.as_str())
+    });
+    effective
+        .map(|(name, value, _)| (name.clone(), value.clone()))
+        .collect()
+}
+
+fn described_topic(topic: &TopicSnapshot) -> StartTopic {
+    let set = topic.configs.iter().filter(|config| config.set);
+    StartTopic {
+        name: topic.name.clone(),
+        partitions: i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX),
+        replication_factor: topic.replication_factor,
+        settings: set.map(|c| (c.name.to_owned(), c.value.clone())).collect(),
+        records: Vec::new(),
+        origin: RecordsOrigin::default(),
+    }
+}
+
+fn described_group(
+    group: &GroupSnapshot,
+    snapshot: &ClusterSnapshot,
+    exported: &RecordsByPartition,
+) -> StartGroup {
+    let committed = |topic: &str, index| Some(group.offset(topic, index)?.committed);
+    StartGroup {
+        name: group.group.clone(),
+        at: start_positions(committed, snapshot, exported),
+    }
+}
+
+fn described_share_group(
+    group: &ShareGroupSnapshot,
+    snapshot: &ClusterSnapshot,
+    exported: &RecordsByPartition,
+) -> StartShareGroup {
+    let start_offset = |topic: &str, index| group.partition(topic, index)?.start_offset;
+    let overrides = group.settings.iter().flat_map(|all| &all.overrides);
+    StartShareGroup {
+        name: group.group.clone(),
+        settings: overrides.cloned().collect(),
+        at: start_positions(start_offset, snapshot, exported),
+    }
+}
+
+/// Where a group with these offsets begins in each exported topic.
+fn start_positions(
+    offset_of: impl Fn(&str, PartitionIndex) -> Option<Offset>,
+    snapshot: &ClusterSnapshot,
+    exported: &RecordsByPartition,
+) -> BTreeMap<String, GroupStartPosition> {
+    let mut at = BTreeMap::new();
+    for topic in snapshot
+        .topics
+        .iter()
+        .filter(|topic| is_exported(topic, snapshot))
+    {
+        let position = |partition: &klar_inspect::PartitionSnapshot| {
+            let committed = offset_of(&topic.name, partition.index)?;
+            let records = exported.get(&(topic.name.clone(), partition.index));
+            let before = |records: &Vec<(_, FileRecord)>| {
+                records.partition_point(|(offset, _)| *offset < committed)
+            };
+            let read_all = committed >= partition.high_watermark;
+            Some((records.map_or(0, before) as i64, read_all))
+        };
+        let positions: Vec<_> = topic.partitions.iter().map(position).collect();
+        if positions.iter().all(Option::is_none) {
+            continue;
+        }
+        let all = |is: fn(&(i64, bool)) -> bool| {
+            positions
+                .iter()
+                .all(|position| position.as_ref().is_some_and(is))
+        };
+        let start_position = if all(|(_, read_all)| *read_all) {
+            GroupStartPosition::Latest
+        } else if all(|(position, _)| *position == 0) {
+            GroupStartPosition::Earliest
+        } else {
+            let offset = |position: &Option<(i64, bool)>| position.map_or(-1, |(offset, _)| offset);
+            GroupStartPosition::Each(positions.iter().map(offset).collect())
+        };
+        at.insert(topic.name.clone(), start_position);
+    }
+    at
+}
+
+/// Returns the running producers, with the unique names that a start file requires.
+fn producers(snapshot: &ClusterSnapshot) -> Vec<StartProducer> {
+    let mut all: Vec<StartProducer> = Vec::new();
+    for producer in snapshot.producers.iter().filter(|p| p.running) {
+        let mut one = StartProducer::from_snapshot(producer);
+        let is_taken = |name: &str| all.iter().any(|other| other.plan.name == name);
+        let mut names = (2..).map(|n| format!("{} {n}", producer.plan.name));
+        while is_taken(&one.plan.name) {
+            one.plan.name = names.next().expect("the range is infinite");
+        }
+        all.push(one);
+    }
+    all
+}
+
+fn consumers(snapshot: &ClusterSnapshot) -> Vec<StartConsumers> {
+    let mut all: Vec<StartConsumers> = Vec::new();
+    for consumer in snapshot.consumers.iter().filter(|c| c.state.is_alive()) {
+        let is_alike = |other: &&mut StartConsumers| {
+            other.plan == consumer.plan && other.isolation == consumer.isolation
+        };
+        match all.iter_mut().find(is_alike) {
+            Some(alike) => alike.members += 1,
+            None => all.push(StartConsumers {
+                plan: consumer.plan.clone(),
+                isolation: consumer.isolation,
+                members: 1,
+            }),
+        }
+    }
+    all
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_export_that_apply_would_refuse_gets_a_warning() {
+        let with_topics = |count: usize| {
+            let topics = (0..count).map(|number| format!("[[topic]]\nname = \"t{number}\"\n"));
+            refusal_warning(&StartFrom::Text {
+                name: "the export".into(),
+                text: topics.collect(),
+            })
+        };
+        assert_eq!(with_topics(10_000), None);
+        let warning = with_topics(10_001).unwrap();
+        let reason = "10001 topics: a start file has at most 10000";
+        assert!(warning.contains(reason), "{warning}");
+    }
+}

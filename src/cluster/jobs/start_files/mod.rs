@@ -1,0 +1,387 @@
+//! Applies a start file, resets the cluster to one, and exports the cluster as one. `klar-start-file` has the format.
+//!
+//! Each job runs on a separate thread (`spawn_job`), one at a time. It changes the cluster as any user would, through
+//! commands and klar's own clients, and has one result.
+
+mod apply;
+mod clear;
+mod export;
+mod read_records;
+mod report;
+mod schemas;
+mod security;
+mod share_groups;
+mod write_records;
+
+use std::collections::VecDeque;
+use std::path::PathBuf;
+use std::time::Instant;
+
+use klar_inspect::{
+    AuthorizerSettings, CommandId, CommandSuccess, CreatedResources, Failure, FailureKind,
+    MAX_APPLIED_START_FILES, MAX_INJECTIONS, StartFrom,
+};
+use klar_start_file::StartFile;
+use tokio::sync::mpsc;
+
+use self::report::StartFileReport;
+use super::{JobContext, spawn_job};
+use crate::command_result::CommandResult;
+use crate::link::{ClusterRequest, CreatedSecurity, StartFileJobResult};
+
+pub use read_records::{OffsetSpan, read_spans, readable_spans};
+
+/// The client id for reading and writing a start file's records.
+const CLIENT_ID: &str = klar_runtime::administration_client_ids::START_FILE;
+
+/// How many jobs may wait behind the running one.
+const MAX_QUEUED_JOBS: usize = 16;
+
+/// A command as it waits in the queue. What it refers to is looked up when its turn comes.
+pub enum StartFileCommand {
+    Apply(StartFrom),
+    /// `None` is the file that was applied last.
+    Reset(Option<StartFrom>),
+    Export {
+        file: Option<PathBuf>,
+        records: u32,
+        replace: bool,
+    },
+    /// Removes what the start file with this name created.
+    Remove(String),
+}
+
+enum StartFileJob {
+    Apply(StartFrom),
+    /// With the authorizer as it was before start files changed it, if they did.
+    Reset(StartFrom, Option<Option<AuthorizerSettings>>),
+    Export(export::StartFileExport),
+    Remove(AppliedStartFile),
+}
+
+/// What the applications of one start file have created.
+#[derive(Clone)]
+struct AppliedStartFile {
+    resources: CreatedResources,
+    subjects: Vec<String>,
+    injections: Vec<u64>,
+    security: CreatedSecurity,
+}
+
+/// Queues start-file jobs and tracks what they have created.
+pub struct StartFileRunner {
+    requests: mpsc::Sender<ClusterRequest>,
+    is_busy: bool,
+    waiting: VecDeque<(CommandId, StartFileCommand)>,
+    /// The most recently applied file, which a reset returns to.
+    last_applied: Option<StartFrom>,
+    created: VecDeque<AppliedStartFile>,
+}
+
+impl StartFileRunner {
+    pub fn new(requests: mpsc::Sender<ClusterRequest>) -> StartFileRunner {
+        StartFileRunner {
+            requests,
+            is_busy: false,
+            waiting: VecDeque::new(),
+            last_applied: None,
+            created: VecDeque::new(),
+        }
+    }
+
+    /// The resources that applied files have created, oldest first.
+    pub fn created(&self) -> Vec<CreatedResources> {
+        self.created
+            .iter()
+            .map(|file| file.resources.clone())
+            .collect()
+    }
+
+    /// Queues a command; its result arrives as [`ClusterRequest::StartFileJobFinished`]. Returns the results of
+    /// commands that failed immediately.
+    pub fn run(&mut self, id: CommandId, command: StartFileCommand) -> Vec<CommandResult> {
+        if self.waiting.len() == MAX_QUEUED_JOBS {
+            let failure = Failure {
+                name: "BUSY".into(),
+                what: format!("{MAX_QUEUED_JOBS} start files are waiting to be applied or written"),
+                what_to_do: "Wait for them to finish".into(),
+            };
+            return vec![CommandResult::failed(id, failure)];
+        }
+        self.waiting.push_back((id, command));
+        self.start_next()
+    }
+
+    fn start_next(&mut self) -> Vec<CommandResult> {
+        let mut failures = Vec::new();
+        while !self.is_busy
+            && let Some((id, command)) = self.waiting.pop_front()
+        {
+            if let Err(failure) = self.start_scans(id, command) {
+                failures.push(CommandResult::failed(id, failure));
+            }
+        }
+        failures
+    }
+
+    fn start_scans(&mut self, id: CommandId, command: StartFileCommand) -> Result<(), Failure> {
+        let job = self.to_job(command)?;
+        let report = move |finished: Result<StartFileJobResult, String>| {
+            let finished =
+                finished.unwrap_or_else(|why| StartFileJobResult::failed(internal_failure(&why)));
+            ClusterRequest::StartFileJobFinished(id, Box::new(finished))
+        };
+        let job = async move |context: &JobContext| run_job(job, context).await;
+        spawn_job("start file", self.requests.clone(), job, report)
+            .map_err(|error| internal_failure(&error.to_string()))?;
+        self.is_busy = true;
+        Ok(())
+    }
+
+    fn to_job(&self, command: StartFileCommand) -> Result<StartFileJob, Failure> {
+        Ok(match command {
+            StartFileCommand::Apply(from) => StartFileJob::Apply(from),
+            StartFileCommand::Reset(from) => {
+                let from = from.or_else(|| self.last_applied.clone());
+                let from = from.ok_or_else(|| Failure {
+                    name: FailureKind::NoStartFile.name().into(),
+                    what: "no start file has been applied since klar started".into(),
+                    what_to_do: "Name the file to reset to".into(),
+                })?;
+                let mut files = self.created.iter();
+                let before = files.find_map(|file| file.security.authorizer_before.clone());
+                StartFileJob::Reset(from, before)
+            }
+            StartFileCommand::Export {
+                file,
+                records,
+                replace,
+            } => StartFileJob::Export(export::StartFileExport {
+                file,
+                records,
+                replace,
+            }),
+            StartFileCommand::Remove(name) => {
+                let created = self.created.iter().find(|file| file.resources.name == name);
+                StartFileJob::Remove(created.cloned().ok_or_else(|| Failure {
+                    name: "NOTHING_MADE".into(),
+                    what: format!("klar has no record of anything created by {name}"),
+                    what_to_do: "Delete its topics one by one".into(),
+                })?)
+            }
+        })
+    }
+
+    /// Records a job's result and starts the next job. Returns the results of the finished commands.
+    pub fn on_job_finished(
+        &mut self,
+        id: CommandId,
+        finished: StartFileJobResult,
+    ) -> Vec<CommandResult> {
+        self.is_busy = false;
+        if finished.cleared {
+            self.created.clear();
+        }
+        self.created
+            .retain(|file| Some(&file.resources.name) != finished.removed.as_ref());
+        if finished.applied.is_some() {
+            self.last_applied = finished.applied;
+        }
+        let (resources, subjects) = (finished.created, finished.created_subjects);
+        let (injections, security) = (finished.created_injections, finished.created_security);
+        if !resources.is_empty()
+            || !subjects.is_empty()
+            || !injections.is_empty()
+            || security != CreatedSecurity::default()
+        {
+            match self
+                .created
+                .iter_mut()
+                .find(|file| file.resources.name == resources.name)
+            {
+                Some(file) => {
+                    file.resources.extend(resources);
+                    file.subjects.retain(|name| !subjects.contains(name));
+                    file.subjects.extend(subjects);
+                    file.security.extend(security);
+                    file.injections.extend(injections);
+                    // The cluster has dropped all older ones.
+                    let older = file.injections.len().saturating_sub(MAX_INJECTIONS);
+                    file.injections.drain(..older);
+                }
+                None => self.created.push_back(AppliedStartFile {
+                    resources,
+                    subjects,
+                    injections,
+                    security,
+                }),
+            }
+            if self.created.len() > MAX_APPLIED_START_FILES {
+                self.created.pop_front();
+            }
+        }
+        let result = finished.result;
+        let mut results = vec![CommandResult { id, result }];
+        results.extend(self.start_next());
+        results
+    }
+}
+
+impl StartFileJobResult {
+    fn failed(failure: Failure) -> StartFileJobResult {
+        StartFileJobResult::from_result(Err(failure))
+    }
+
+    fn from_result(result: Result<CommandSuccess, Failure>) -> StartFileJobResult {
+        StartFileJobResult {
+            result,
+            created: CreatedResources::default(),
+            created_subjects: Vec::new(),
+            created_injections: Vec::new(),
+            created_security: CreatedSecurity::default(),
+            applied: None,
+            cleared: false,
+            removed: None,
+        }
+    }
+}
+
+fn internal_failure(why: &str) -> Failure {
+    Failure {
+        name: "NOT_DONE".into(),
+        what: format!("the start file was interrupted: {why}"),
+        what_to_do: "Try again".into(),
+    }
+}
+
+async fn run_job(job: StartFileJob, context: &JobContext) -> StartFileJobResult {
+    match job {
+        StartFileJob::Apply(from) => apply(context, from).await,
+        StartFileJob::Reset(from, authorizer_before) => {
+            reset(context, from, authorizer_before).await
+        }
+        StartFileJob::Export(request) => {
+            StartFileJobResult::from_result(export::export(context, request).await)
+        }
+        StartFileJob::Remove(created) => remove(context, created).await,
+    }
+}
+
+async fn apply(context: &JobContext, from: StartFrom) -> StartFileJobResult {
+    let file = match StartFile::read(&from) {
+        Ok(file) => file,
+        Err(failure) => return StartFileJobResult::failed(failure),
+    };
+    let mut report = StartFileReport::default();
+    let applied = match context.snapshot().await {
+        Ok(snapshot) => apply::apply(context, &file, snapshot, &mut report).await,
+        Err(failure) => Err(failure),
+    };
+    if let Err(failure) = applied {
+        report.fail("the rest", failure);
+    }
+    let name = from.name();
+    let result = if report.is_empty() {
+        Ok(CommandSuccess {
+            sentence: format!("Nothing to change: everything in {name} already exists."),
+            ..CommandSuccess::default()
+        })
+    } else {
+        let done = report.to_result(&format!("Applied {name}"));
+        done.map(|done| with_notes(done, &file))
+    };
+    StartFileJobResult {
+        created: CreatedResources {
+            name,
+            ..report.created
+        },
+        created_subjects: report.subjects,
+        created_injections: report.injections,
+        created_security: report.security,
+        // A demo scene is not a file that a reset should return to.
+        applied: matches!(from, StartFrom::File(_)).then_some(from),
+        ..StartFileJobResult::from_result(result)
+    }
+}
+
+async fn reset(
+    context: &JobContext,
+    from: StartFrom,
+    authorizer_before: Option<Option<AuthorizerSettings>>,
+) -> StartFileJobResult {
+    let begun = Instant::now();
+    let file = match StartFile::read(&from) {
+        Ok(file) => file,
+        Err(failure) => return StartFileJobResult::failed(failure),
+    };
+    let mut report = StartFileReport::default();
+    let cleared = clear::clear(context, &file, authorizer_before, &mut report).await;
+    report.cleared = cleared.is_ok();
+    let applied = match cleared {
+        Ok(snapshot) => apply::apply(context, &file, snapshot, &mut report).await,
+        Err(failure) => Err(failure),
+    };
+    if let Err(failure) = applied {
+        report.fail("the rest", failure);
+    }
+    let is_cleared = report.cleared;
+    let name = from.name();
+    let took_ms = begun.elapsed().as_millis();
+    let result = if report.is_empty() {
+        Ok(CommandSuccess {
+            sentence: format!("Nothing to change: the cluster already matches {name}."),
+            ..CommandSuccess::default()
+        })
+    } else {
+        let done = report.to_result(&format!("Reset to {name} in {took_ms} ms"));
+        done.map(|done| with_notes(done, &file))
+    };
+    StartFileJobResult {
+        created: CreatedResources {
+            name,
+            ..report.created
+        },
+        created_subjects: report.subjects,
+        created_injections: report.injections,
+        created_security: report.security,
+        applied: Some(from),
+        cleared: is_cleared,
+        ..StartFileJobResult::from_result(result)
+    }
+}
+
+fn with_notes(mut done: CommandSuccess, file: &StartFile) -> CommandSuccess {
+    for note in &file.notes {
+        done.sentence += &format!(" {note}");
+    }
+    done
+}
+
+async fn remove(context: &JobContext, file: AppliedStartFile) -> StartFileJobResult {
+    let created = file.resources;
+    let mut report = StartFileReport::default();
+    let removed = clear::remove(
+        context,
+        &created,
+        &file.subjects,
+        &file.injections,
+        &file.security,
+        &mut report,
+    );
+    if let Err(failure) = removed.await {
+        report.fail("the rest", failure);
+    }
+    let result = if report.is_empty() {
+        Ok(CommandSuccess {
+            sentence: format!("Nothing to remove for {}.", created.name),
+            ..CommandSuccess::default()
+        })
+    } else {
+        report.to_result(&format!("Removed {}", created.name))
+    };
+    let removed = result.is_ok().then_some(created.name);
+    StartFileJobResult {
+        removed,
+        ..StartFileJobResult::from_result(result)
+    }
+}

@@ -1,0 +1,170 @@
+//! Reads records for an exported start file or an embedded cluster, with klar's own consumer over the Kafka protocol.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use klar_base::ids::Offset;
+use klar_client::{Consumer, ConsumerConfig, FetchedRecords};
+use klar_formats::FileRecord;
+use klar_inspect::{ExportPlan, Failure, Isolation, NamedPartition, TopicSnapshot};
+use klar_start_file::MAX_RECORDS_BYTES;
+use klar_wire::records::MAX_DECOMPRESSED_BYTES;
+
+use super::CLIENT_ID;
+use crate::clients::driver::ClientDriver;
+use crate::clients::range_reader::{RangeEvent, RangeReader};
+use crate::clients::topic_reader::{file_record, find_spans};
+use crate::jobs::JobContext;
+
+/// Without a timeout, a consumer would wait forever for a leaderless partition and block the other jobs.
+const READ_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// Offsets to read: the first, and one past the last.
+pub type OffsetSpan = (Offset, Offset);
+
+/// The records of each partition with their offsets.
+pub type RecordsByPartition = BTreeMap<NamedPartition, Vec<(Offset, FileRecord)>>;
+
+/// Chooses the offsets of at most `limit` records of a topic: the newest ones, in proportion to the partitions'
+/// lengths.
+pub fn spans(topic: &TopicSnapshot, limit: u64) -> Vec<(NamedPartition, OffsetSpan)> {
+    let length = |p: &klar_inspect::PartitionSnapshot| {
+        u64::try_from(p.high_watermark - p.log_start).unwrap_or(0)
+    };
+    let lengths: Vec<u64> = topic.partitions.iter().map(length).collect();
+    let span = |(p, share): (&klar_inspect::PartitionSnapshot, u64)| {
+        let end = p.high_watermark;
+        let start = Offset(end.0 - i64::try_from(share).unwrap_or(i64::MAX));
+        ((topic.name.clone(), p.index), (start.max(p.log_start), end))
+    };
+    topic
+        .partitions
+        .iter()
+        .zip(shares(&lengths, limit))
+        .map(span)
+        .collect()
+}
+
+/// Divides `limit` in proportion to `lengths`. Rounding the running total instead of each share loses no record.
+fn shares(lengths: &[u64], limit: u64) -> Vec<u64> {
+    let total: u128 = lengths.iter().copied().map(u128::from).sum();
+    if total <= u128::from(limit) {
+        return lengths.to_vec();
+    }
+    let (mut seen, mut given) = (0, 0);
+    let share = |length: &u64| {
+        seen += u128::from(*length);
+        let share = seen * u128::from(limit) / total - given;
+        given += share;
+        u64::try_from(share).unwrap_or(limit)
+    };
+    lengths.iter().map(share).collect()
+}
+
+/// Finds the offsets of a topic that a consumer with this isolation level can read now.
+pub async fn readable_spans(
+    context: &JobContext,
+    topic: &str,
+    isolation: Isolation,
+) -> Result<Vec<(NamedPartition, OffsetSpan)>, Failure> {
+    let plan = ExportPlan {
+        topic: topic.to_owned(),
+        ..ExportPlan::default()
+    };
+    // A new leader's high watermark may lag. A snapshot would show it, but ListOffsets waits for it (KIP-207).
+    let spans = find_spans(&mut context.driver().await?, CLIENT_ID, &plan, isolation).await?;
+    let spans = spans
+        .into_iter()
+        .map(|(partition, span)| ((topic.to_owned(), partition), span));
+    Ok(spans.collect())
+}
+
+pub async fn read_spans(
+    mut driver: ClientDriver,
+    spans: Vec<(NamedPartition, OffsetSpan)>,
+    isolation: Isolation,
+) -> Result<RecordsByPartition, Failure> {
+    let consumer = Consumer::new(ConsumerConfig::new(driver.client_config(CLIENT_ID)));
+    let mut reader = RangeReader::new(consumer.with_isolation(isolation));
+    for (topic_partition, (start, end)) in spans {
+        reader.read(driver.now(), topic_partition, start..end);
+    }
+    let read_all = async {
+        let (mut records_by_partition, mut bytes_left) =
+            (RecordsByPartition::new(), MAX_RECORDS_BYTES);
+        while !reader.is_idle() {
+            match reader.next_event(&mut driver).await {
+                RangeEvent::Chunk(chunk) => {
+                    if let Some(fetched) = chunk.records {
+                        collect_records(
+                            &fetched,
+                            &mut bytes_left,
+                            records_by_partition
+                                .entry(chunk.topic_partition)
+                                .or_default(),
+                        )?;
+                    }
+                }
+                RangeEvent::Failed(_, error) => return Err(error.to_failure()),
+                RangeEvent::Found(..) => {}
+            }
+        }
+        Ok(records_by_partition)
+    };
+    let read = tokio::time::timeout(READ_TIMEOUT, read_all).await;
+    read.unwrap_or_else(|_| {
+        Err(Failure {
+            name: "TIMED_OUT".into(),
+            what: format!(
+                "reading the records timed out after {} s",
+                READ_TIMEOUT.as_secs()
+            ),
+            what_to_do: "Read fewer records per topic, or none".into(),
+        })
+    })
+}
+
+fn collect_records(
+    fetched: &FetchedRecords,
+    bytes_left: &mut u64,
+    into: &mut Vec<(Offset, FileRecord)>,
+) -> Result<(), Failure> {
+    let mut bytes = 0;
+    let visited = fetched.visit(MAX_DECOMPRESSED_BYTES, |record| {
+        if bytes <= *bytes_left {
+            bytes += record.bytes as u64;
+            into.push((record.offset, file_record(fetched.partition, record)));
+        }
+    });
+    if let Err(error) = visited {
+        let (topic, partition) = (&fetched.topic, fetched.partition);
+        return Err(Failure {
+            name: error.failure_name().into(),
+            what: format!("records of {topic}-{partition} cannot be read: {error}"),
+            what_to_do: "Delete the records before it, or the topic".into(),
+        });
+    }
+    let Some(left) = bytes_left.checked_sub(bytes) else {
+        let limit = MAX_RECORDS_BYTES / 1024 / 1024;
+        return Err(Failure {
+            name: "TOO_LARGE".into(),
+            what: format!("the records exceed {limit} MiB in total"),
+            what_to_do: "Read fewer records per topic".into(),
+        });
+    };
+    *bytes_left = left;
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn shares_add_up_to_the_limit() {
+        assert_eq!(shares(&[10, 10, 10], 5), [1, 2, 2]);
+        assert_eq!(shares(&[1, 1, 0, 1, 1], 2), [0, 1, 0, 0, 1]);
+        assert_eq!(shares(&[90, 10], 10), [9, 1]);
+        assert_eq!(shares(&[3, 0, 1], 5), [3, 0, 1]);
+    }
+}

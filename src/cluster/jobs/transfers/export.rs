@@ -1,0 +1,276 @@
+//! Writes records of a topic to a file, or to `klar ctl`.
+//!
+//! The file gets its final name only when it is complete; a failed or cancelled export leaves nothing behind.
+
+use std::io::{self, Write as _};
+
+use klar_base::ids::Offset;
+use klar_decode::{FilterKind, RecordEncoder, RecordFilter, SchemaLookup, SearchScope};
+use klar_formats::{DecodedPayload, FileRecord, RecordWriter};
+use klar_inspect::amounts::pluralize;
+use klar_inspect::{
+    CommandSuccess, ExportPlan, Failure, FileFormat, FormatChoice, RecordFormat, RecordPart,
+    SchemaQuery,
+};
+use klar_system::AtomicFile;
+use tokio::sync::mpsc;
+
+use super::{CancelSignal, ProgressReporter, cancelled_failure};
+use crate::clients::decoding::{
+    RangeFilter, SchemaFinder, TopicDecoder, filter_failure, record_input,
+};
+use crate::clients::topic_reader::{TopicRangeReader, find_spans};
+use crate::jobs::JobContext;
+use crate::link::{ExportRequest, TransferProgress, TransferResult};
+
+const CLIENT_ID: &str = "klar-export";
+/// Bytes written at a time.
+const WRITE_BYTES: usize = 512 * 1024;
+
+/// The destination of an export.
+pub enum ExportSink {
+    File,
+    /// A client of the control socket. The plan's file is ignored.
+    ControlClient(mpsc::Sender<Vec<u8>>),
+}
+
+pub async fn export(
+    context: &JobContext,
+    request: &ExportRequest,
+    sink: ExportSink,
+    reporter: &mut ProgressReporter<'_>,
+    cancelled: CancelSignal,
+) -> TransferResult {
+    let what = format!("the export of {} was cancelled", request.plan.topic);
+    let written = async {
+        match sink {
+            ExportSink::File => write_file(context, request, reporter).await,
+            ExportSink::ControlClient(client) => {
+                stream_to_client(context, request, client, reporter).await
+            }
+        }
+    };
+    tokio::select! {
+        biased;
+        _ = cancelled => cancelled_failure(what, "No file was written".into()),
+        written = written => match written {
+            Ok(done) => TransferResult::Complete(done),
+            Err(failure) => TransferResult::Failed(failure),
+        }
+    }
+}
+
+async fn write_file(
+    context: &JobContext,
+    request: &ExportRequest,
+    reporter: &mut ProgressReporter<'_>,
+) -> Result<CommandSuccess, Failure> {
+    let plan = &request.plan;
+    let failed = |error: io::Error| export_failure(plan, &error);
+    let name = plan.file.file_name().unwrap_or_default().to_string_lossy();
+    let mut file = AtomicFile::create(&plan.file, plan.replace).map_err(failed)?;
+    let mut export = RunningExport::open(context, request, RecordWriter::for_name(&name)).await?;
+    let (mut text, mut has_more) = (Vec::new(), true);
+    while has_more {
+        has_more = export.next_text(&mut text, reporter).await?;
+        file.write_all(&text).map_err(failed)?;
+        text.clear();
+    }
+    file.finish().map_err(failed)?;
+    Ok(export.success_result(plan, &format!("written to {}", plan.file.display())))
+}
+
+async fn stream_to_client(
+    context: &JobContext,
+    request: &ExportRequest,
+    client: mpsc::Sender<Vec<u8>>,
+    reporter: &mut ProgressReporter<'_>,
+) -> Result<CommandSuccess, Failure> {
+    let streamed = async {
+        let mut export =
+            RunningExport::open(context, request, (FileFormat::JsonLines, ',')).await?;
+        let (mut text, mut has_more) = (Vec::new(), true);
+        while has_more {
+            has_more = export.next_text(&mut text, reporter).await?;
+            if !text.is_empty() {
+                // A disconnect in the meantime is detected below.
+                let _ = client.send(std::mem::take(&mut text)).await;
+            }
+        }
+        Ok(export.success_result(&request.plan, "read"))
+    };
+    tokio::select! {
+        biased;
+        () = client.closed() => Ok(CommandSuccess {
+            sentence: format!("The export of {} was cancelled by the client.", request.plan.topic),
+            ..CommandSuccess::default()
+        }),
+        streamed = streamed => streamed,
+    }
+}
+
+struct RunningExport {
+    source: TopicRangeReader,
+    writer: RecordWriter,
+    /// `None` writes the stored bytes.
+    decoder: Option<TopicDecoder>,
+    filter_kind: FilterKind,
+    records: u64,
+    /// Records that were written with the bytes of their key or value.
+    undecodable: u64,
+}
+
+impl RunningExport {
+    /// Resolves the range to offsets and starts reading. The format and separator apply unless the plan has its own.
+    async fn open(
+        context: &JobContext,
+        ExportRequest {
+            plan,
+            isolation,
+            decoding,
+        }: &ExportRequest,
+        (format, separator): (FileFormat, char),
+    ) -> Result<RunningExport, Failure> {
+        let scope = SearchScope {
+            key: plan.in_key,
+            value: plan.in_value,
+            headers: plan.in_headers,
+        };
+        let filter = RecordFilter::parse(&decoding.filter, scope);
+        let filter = filter.map_err(|error| filter_failure(&decoding.filter, &error))?;
+        let finder = SchemaFinder::for_cluster(context.requests.clone());
+        for format in [&decoding.formats.key, &decoding.formats.value] {
+            check_proto_file(&finder, format).await?;
+        }
+        let decoder = || TopicDecoder::new(&plan.topic, decoding.formats.clone(), finder.clone());
+        let mut driver = context.driver().await?.in_cluster_time();
+        let spans = find_spans(&mut driver, CLIENT_ID, plan, *isolation).await?;
+        let source = TopicRangeReader::new(driver, CLIENT_ID, (&plan.topic, spans), *isolation);
+        let filter_kind = filter.kind();
+        let filters = [RecordFilter::in_raw_bytes(&plan.filter, scope), filter];
+        let new_writer = if decoding.decode {
+            RecordWriter::decoded
+        } else {
+            RecordWriter::new
+        };
+        Ok(RunningExport {
+            source: source.matching(RangeFilter::new(decoder(), &filters)),
+            writer: new_writer(
+                plan.format.unwrap_or(format),
+                plan.separator.unwrap_or(separator),
+            ),
+            decoder: decoding.decode.then(decoder),
+            filter_kind,
+            records: 0,
+            undecodable: 0,
+        })
+    }
+
+    /// Appends the text of the next records. After the last record, it appends the file's trailer and returns false.
+    async fn next_text(
+        &mut self,
+        text: &mut Vec<u8>,
+        reporter: &mut ProgressReporter<'_>,
+    ) -> Result<bool, Failure> {
+        let progress = self.source.progress(self.records);
+        // A filter may read for a long time before it has anything to write.
+        let on_progress = |done| reporter.update(TransferProgress { done, ..progress });
+        if !self.source.wait(on_progress).await? {
+            self.writer.finish(text);
+            return Ok(false);
+        }
+        while text.len() < WRITE_BYTES
+            && let Some((offset, record)) = self.source.next()
+        {
+            self.records += 1;
+            let Some(decoder) = &mut self.decoder else {
+                self.writer.write(&record, offset, text);
+                continue;
+            };
+            let parts = [
+                decode(decoder, offset, &record, RecordPart::Key).await?,
+                decode(decoder, offset, &record, RecordPart::Value).await?,
+            ];
+            let is_undecodable = |part: &_| matches!(part, DecodedPayload::Undecodable(_));
+            self.undecodable += u64::from(parts.iter().any(is_undecodable));
+            self.writer.write_decoded(record, offset, parts, text);
+        }
+        Ok(true)
+    }
+
+    fn success_result(&self, plan: &ExportPlan, what: &str) -> CommandSuccess {
+        let records = pluralize(self.records, "record");
+        let mut sentences = vec![format!("{records} of {} {what}.", plan.topic)];
+        if self.undecodable > 0 {
+            let undecodable = pluralize(self.undecodable, "record");
+            sentences.push(format!(
+                "{undecodable} could not be decoded; the output has the reason and the bytes."
+            ));
+        }
+        sentences.extend(self.source.undecided().sentences());
+        if self.records == 0 && self.filter_kind == FilterKind::Text {
+            let hint =
+                "The filter was searched for as text; an expression looks like value.total > 100.";
+            sentences.push(hint.to_owned());
+        }
+        if self.source.deleted() > 0 {
+            let deleted = pluralize(self.source.deleted(), "record");
+            sentences.push(format!(
+                "Retention deleted {deleted} before they were read."
+            ));
+        }
+        CommandSuccess {
+            sentence: sentences.join(" "),
+            ..CommandSuccess::default()
+        }
+    }
+}
+
+async fn decode(
+    decoder: &mut TopicDecoder,
+    offset: Offset,
+    record: &FileRecord,
+    part: RecordPart,
+) -> Result<DecodedPayload, Failure> {
+    let (input, mut json) = (record_input(offset, record), Vec::new());
+    let written = decoder.call(|decoder| decoder.write_json(&input, part, &mut json));
+    Ok(match written.await? {
+        Ok(None | Some(RecordFormat::Text)) => DecodedPayload::Stored,
+        Ok(Some(RecordFormat::Bytes)) => DecodedPayload::Bytes,
+        Ok(Some(_)) => match String::from_utf8(json) {
+            Ok(json) => DecodedPayload::Json(json),
+            Err(error) => DecodedPayload::Undecodable(error.to_string()),
+        },
+        Err(why) => DecodedPayload::Undecodable(why),
+    })
+}
+
+/// A wrong file or message fails the export, because it would make every record undecodable.
+async fn check_proto_file(finder: &SchemaFinder, format: &FormatChoice) -> Result<(), Failure> {
+    let FormatChoice::ProtoFile { file, message } = format else {
+        return Ok(());
+    };
+    let lookup = SchemaLookup::without_subject(SchemaQuery::ProtoFile(file.clone()));
+    let found = finder.find(&lookup).await?;
+    let usable = found.and_then(|schema| RecordEncoder::new(&schema, message.as_deref()).map(drop));
+    usable.map_err(|what| Failure {
+        name: "UNUSABLE_SCHEMA".into(),
+        what,
+        what_to_do: "Choose another file or message".into(),
+    })
+}
+
+fn export_failure(plan: &ExportPlan, error: &io::Error) -> Failure {
+    let what_to_do = match error.kind() {
+        io::ErrorKind::AlreadyExists => "Choose another name, or replace it (--replace)",
+        io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => {
+            "Free up disk space, or choose another location"
+        }
+        _ => "Choose another location",
+    };
+    Failure {
+        name: "NOT_EXPORTED".into(),
+        what: format!("{}: {error}", plan.file.display()),
+        what_to_do: what_to_do.into(),
+    }
+}

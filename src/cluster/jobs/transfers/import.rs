@@ -1,0 +1,524 @@
+//! Writes the records of a file to a topic, with klar's own producer.
+//!
+//! The records of a partition keep the order they have in the file. With acks=all, idempotence ensures that each is
+//! written once. The whole file is checked before anything is written. If a broker still rejects a record, the result
+//! explains how to continue. In a transaction, either the whole file is committed or nothing.
+
+mod transactional;
+
+use std::time::{Duration, Instant};
+
+use klar_base::ids::{PartitionIndex, Time};
+use klar_base::wall_clock::WallTime;
+use klar_client::{ClientError, Producer, ProducerConfig, ProducerRecord};
+use klar_formats::import::failures::{
+    check_failure, invalid_record_failure, no_partition_failure, not_sent_failure,
+    reader_stopped_failure, unreadable_failure,
+};
+use klar_formats::import::{
+    FileCheck, MAX_SENT_RECORD_BYTES, ReadEnd, RecordChunk, SampledFile, TopicLimits, display_name,
+    open_chunks, skipped_note,
+};
+use klar_formats::{FileEncoder, FileRecord, RecordEncoders, RecordFormatError, sample};
+use klar_inspect::amounts::{count, pluralize};
+use klar_inspect::{
+    Acks, Command, CommandSuccess, Failure, FailureKind, ImportPlan, ProducerSettings,
+};
+use tokio::sync::mpsc;
+
+pub use self::transactional::ImportTransactionConfig;
+use self::transactional::ImportTransactionEnd;
+use super::tally::{DeliveryTally, RejectedBatch};
+use super::{CancelSignal, ImportRequest, ProgressReporter, cancelled_failure};
+use crate::clients::driver::ClientDriver;
+use crate::jobs::JobContext;
+use crate::link::{TransferProgress, TransferResult};
+
+/// A batch of this size is sent without waiting.
+const BATCH_BYTES: usize = 512 * 1024;
+/// The maximum total size of unacknowledged records.
+const BUFFER_BYTES: usize = 32 * 1024 * 1024;
+/// How long a cancelled import keeps sending the records that its producer has buffered.
+const DRAIN_TIMEOUT: Duration = Duration::from_millis(500);
+/// How many chunks the reader thread reads ahead.
+const CHUNKS_AHEAD: usize = 4;
+/// The maximum number of partitions that the result lists individually.
+const MAX_LISTED_PARTITIONS: usize = 8;
+
+pub async fn import(
+    context: &JobContext,
+    request: &ImportRequest,
+    reporter: &mut ProgressReporter<'_>,
+    mut cancelled: CancelSignal,
+) -> TransferResult {
+    let (plan, transaction) = (&request.plan, request.transaction.as_ref());
+    let opened = async {
+        let encoders = context.find_encoders(&request.subjects).await?;
+        let (plan, encoder, file_bytes) = detect(plan, &encoders)?;
+        reporter.update(TransferProgress {
+            total: file_bytes,
+            ..TransferProgress::default()
+        });
+        let snapshot = context.snapshot().await?;
+        let limits = TopicLimits::from_snapshot(&snapshot, &plan.topic);
+        let chunks = spawn_reader(&plan, &limits, &encoder)?;
+        let checked = check(&plan, chunks, file_bytes, reporter).await?;
+        let highest = checked.highest_partition;
+        if let Some(partitions) = highest.and_then(|highest| limits.partitions_to_create(highest)) {
+            create_topic(context, &plan.topic, partitions).await?;
+        }
+        let chunks = spawn_reader(&plan, &limits, &encoder)?;
+        let driver = context.driver().await?.in_cluster_time();
+        let import = RunningImport::new(plan, &limits, transaction, &driver, file_bytes)?;
+        Ok::<_, Failure>((import, driver, chunks))
+    };
+    let opened = tokio::select! {
+        biased;
+        _ = &mut cancelled => {
+            let what = format!("the import of {} was cancelled", display_name(&plan.file));
+            return cancelled_failure(what, "Nothing was written".into());
+        }
+        opened = opened => opened,
+    };
+    match opened {
+        Ok((mut import, driver, chunks)) => {
+            import.run(driver, chunks, reporter, cancelled).await;
+            if let Some(ImportStopReason::EndOfFile(notes)) = &mut import.stop_reason {
+                notes.extend(retention_note(context, &plan.topic, import.oldest_ms).await);
+            }
+            match transaction {
+                Some(transaction) => import.into_transactional_result(transaction),
+                None => import.into_result(),
+            }
+        }
+        Err(failure) => TransferResult::Failed(failure),
+    }
+}
+
+/// Detects the file's format from its beginning. Returns the completed plan, the encoder for its records
+/// and its size.
+fn detect(
+    plan: &ImportPlan,
+    encoders: &RecordEncoders,
+) -> Result<(ImportPlan, FileEncoder, u64), Failure> {
+    let file = SampledFile::open(&plan.file).map_err(|error| unreadable_failure(plan, &error))?;
+    let sample = sample(
+        &display_name(&plan.file),
+        &file.beginning,
+        file.is_whole,
+        &plan.reading,
+    );
+    let sample = sample.map_err(|wrong| check_failure(plan, &wrong.into()))?;
+    let encoder = encoders.for_file(&sample.reading, &sample.records);
+    let plan = ImportPlan {
+        reading: sample.reading,
+        ..plan.clone()
+    };
+    Ok((plan, encoder, file.bytes))
+}
+
+/// Reads the file on another thread, until the last chunk or until the receiver is dropped.
+fn spawn_reader(
+    plan: &ImportPlan,
+    limits: &TopicLimits,
+    encoder: &FileEncoder,
+) -> Result<mpsc::Receiver<RecordChunk>, Failure> {
+    let mut chunks = open_chunks(plan, limits, encoder)?;
+    let (sender, receiver) = mpsc::channel(CHUNKS_AHEAD);
+    let work = move || {
+        loop {
+            let chunk = chunks.next_chunk();
+            let is_last = chunk.end.is_some();
+            // The receiver is dropped when the transfer is cancelled.
+            if sender.blocking_send(chunk).is_err() || is_last {
+                return;
+            }
+        }
+    };
+    let thread = std::thread::Builder::new().name("read records".into());
+    let spawned = thread.spawn(work);
+    spawned.map_err(|error| unreadable_failure(plan, &error))?;
+    Ok(receiver)
+}
+
+/// Checks the whole file, which is the first half of an import's progress.
+async fn check(
+    plan: &ImportPlan,
+    mut chunks: mpsc::Receiver<RecordChunk>,
+    file_bytes: u64,
+    reporter: &mut ProgressReporter<'_>,
+) -> Result<FileCheck, Failure> {
+    let mut check = FileCheck::default();
+    while !check.is_complete() {
+        let chunk = chunks
+            .recv()
+            .await
+            .ok_or_else(|| reader_stopped_failure(plan))?;
+        check.add_chunk(plan, chunk)?;
+        reporter.update(TransferProgress {
+            records: 0,
+            done: check.bytes_read.min(file_bytes) / 2,
+            total: file_bytes,
+        });
+    }
+    Ok(check)
+}
+
+async fn create_topic(context: &JobContext, name: &str, partitions: i32) -> Result<(), Failure> {
+    let create = Command::CreateTopic {
+        name: name.to_owned(),
+        partitions,
+        replication_factor: -1,
+        configs: Vec::new(),
+    };
+    match context.run(create).await {
+        // Another client may have created the topic first. Each record's partition is checked again when it is sent.
+        Err(failure) if !failure.is(FailureKind::TopicAlreadyExists) => Err(failure),
+        _ => Ok(()),
+    }
+}
+
+struct RunningImport {
+    plan: ImportPlan,
+    producer: Producer,
+    tally: DeliveryTally,
+    /// Records that were read but not yet passed to the producer.
+    waiting: std::vec::IntoIter<FileRecord>,
+    bytes_read: u64,
+    file_bytes: u64,
+    invalid_count: u64,
+    first_invalid: Option<RecordFormatError>,
+    /// The earliest timestamp that the file gave a record.
+    oldest_ms: i64,
+    stop_reason: Option<ImportStopReason>,
+    /// How the import's transaction ended, if it has one.
+    transaction_end: Option<ImportTransactionEnd>,
+    transaction_error: Option<ClientError>,
+}
+
+/// Why no more records are taken.
+enum ImportStopReason {
+    EndOfFile(Vec<String>),
+    Cancelled,
+    /// A broker rejected records; the tally has the details.
+    Rejected,
+    Failed(Failure),
+}
+
+impl RunningImport {
+    fn new(
+        plan: ImportPlan,
+        limits: &TopicLimits,
+        transaction: Option<&ImportTransactionConfig>,
+        driver: &ClientDriver,
+        file_bytes: u64,
+    ) -> Result<RunningImport, Failure> {
+        let settings = ProducerSettings {
+            idempotence: plan.settings.acks == Acks::All,
+            ..plan.settings.clone()
+        };
+        let mut links = driver.client_config("klar-import");
+        // As with any producer, a missing topic is auto-created.
+        links.create_topics = true;
+        let config = ProducerConfig::new(links, &settings).map_err(|error| error.to_failure())?;
+        let config = ProducerConfig {
+            batch_bytes: limits.batch_bytes(BATCH_BYTES),
+            max_request_bytes: MAX_SENT_RECORD_BYTES,
+            buffer_bytes: BUFFER_BYTES,
+            ..config
+        };
+        let producer = match transaction {
+            Some(ImportTransactionConfig {
+                transactional_id,
+                timeout_ms,
+            }) => Producer::transactional(config, transactional_id, *timeout_ms),
+            None => Ok(Producer::new(config)),
+        };
+        Ok(RunningImport {
+            plan,
+            producer: producer.map_err(|error| error.to_failure())?,
+            tally: DeliveryTally::default(),
+            waiting: Vec::new().into_iter(),
+            bytes_read: 0,
+            file_bytes,
+            invalid_count: 0,
+            first_invalid: None,
+            oldest_ms: i64::MAX,
+            stop_reason: None,
+            transaction_end: None,
+            transaction_error: None,
+        })
+    }
+
+    async fn run(
+        &mut self,
+        mut driver: ClientDriver,
+        mut chunks: mpsc::Receiver<RecordChunk>,
+        reporter: &mut ProgressReporter<'_>,
+        mut cancelled: CancelSignal,
+    ) {
+        let mut until: Option<Instant> = None;
+        loop {
+            self.take_deliveries();
+            if self.prepare_send() {
+                self.send_waiting(driver.now(), klar_runtime::wall_time());
+            }
+            reporter.update(self.progress());
+            let is_read = self.stop_reason.is_some() && self.waiting.as_slice().is_empty();
+            if is_read {
+                self.producer.flush();
+            }
+            if is_read && self.producer.is_idle() && self.finish_transaction() {
+                return;
+            }
+            if until.is_some_and(|until| until <= Instant::now()) {
+                self.producer.abandon();
+                return;
+            }
+            let wants_more = self.stop_reason.is_none() && self.waiting.as_slice().is_empty();
+            tokio::select! {
+                biased;
+                _ = &mut cancelled, if until.is_none() => {
+                    until = Some(Instant::now() + DRAIN_TIMEOUT);
+                    // Buffered records are still sent. Otherwise some partitions would lack records that precede those
+                    // in others, and resuming would write some records twice.
+                    if !is_read {
+                        self.stop(ImportStopReason::Cancelled);
+                    }
+                }
+                () = driver.next_event(&mut self.producer) => {}
+                chunk = chunks.recv(), if wants_more => self.on_chunk(chunk),
+            }
+            // Lets the connection tasks run.
+            tokio::task::yield_now().await;
+        }
+    }
+
+    fn take_deliveries(&mut self) {
+        while let Some(delivery) = self.producer.poll_delivery() {
+            self.tally.on_delivery(&delivery);
+            if delivery.outcome.is_err() {
+                self.producer.abandon();
+                self.stop(ImportStopReason::Rejected);
+            }
+        }
+    }
+
+    /// Stops accepting records, and drops those that were read but not sent.
+    fn stop(&mut self, reason: ImportStopReason) {
+        self.waiting = Vec::new().into_iter();
+        self.stop_reason = Some(reason);
+    }
+
+    fn on_chunk(&mut self, chunk: Option<RecordChunk>) {
+        let Some(chunk) = chunk else {
+            return self.stop(ImportStopReason::Failed(reader_stopped_failure(&self.plan)));
+        };
+        self.waiting = chunk.records.into_iter();
+        self.bytes_read = chunk.bytes_read;
+        self.invalid_count += chunk.invalid_count;
+        self.first_invalid = self.first_invalid.take().or(chunk.first_invalid);
+        self.stop_reason = chunk.end.map(|end| match end {
+            ReadEnd::EndOfFile(notes) => ImportStopReason::EndOfFile(notes),
+            ReadEnd::InvalidRecord(refusal) => {
+                ImportStopReason::Failed(invalid_record_failure(&self.plan, &refusal))
+            }
+            ReadEnd::Unreadable(error) => {
+                ImportStopReason::Failed(unreadable_failure(&self.plan, &error))
+            }
+        });
+    }
+
+    /// Passes the waiting records to the producer, as long as it has room.
+    fn send_waiting(&mut self, now: Time, wall_time: WallTime) {
+        let partitions = self.producer.partitions(&self.plan.topic);
+        while self.producer.has_room() {
+            // The first record triggers the topic's metadata lookup. The others wait for it.
+            if partitions.is_none() && !self.producer.is_idle() {
+                return;
+            }
+            let Some(record) = self.waiting.next() else {
+                return;
+            };
+            let partition = record.partition;
+            let is_missing =
+                |p: PartitionIndex| partitions.is_some_and(|count| !(0..count).contains(&p.0));
+            if let Some(missing) = partition.filter(|partition| is_missing(*partition)) {
+                let failure = no_partition_failure(&self.plan, record.line, missing, partitions);
+                return self.stop(ImportStopReason::Failed(failure));
+            }
+            let line = record.line;
+            self.oldest_ms = self
+                .oldest_ms
+                .min(record.retention_timestamp_ms().unwrap_or(i64::MAX));
+            let sent = self.producer.send(
+                now,
+                ProducerRecord {
+                    topic: self.plan.topic.clone(),
+                    partition,
+                    key: record.key,
+                    value: record.value,
+                    headers: record.headers,
+                    timestamp_ms: record.timestamp_ms,
+                }
+                .with_default_timestamp(wall_time),
+            );
+            match sent {
+                Ok(_) => self.tally.on_sent(line),
+                Err(error) => {
+                    let failure = not_sent_failure(&self.plan, line, &error.to_string());
+                    return self.stop(ImportStopReason::Failed(failure));
+                }
+            }
+        }
+    }
+
+    fn progress(&self) -> TransferProgress {
+        TransferProgress {
+            records: self.tally.written(),
+            done: self
+                .file_bytes
+                .max(self.bytes_read)
+                .midpoint(self.bytes_read),
+            total: self.file_bytes.max(self.bytes_read),
+        }
+    }
+
+    fn into_result(self) -> TransferResult {
+        let before = self.tally.acknowledged_prefix();
+        let resume_hint = self.resume_hint(before);
+        if let Some(refused) = self.tally.rejected() {
+            return TransferResult::Failed(self.rejection_failure(refused, &resume_hint));
+        }
+        let written = self.tally.written();
+        let open = self.tally.sent() - written;
+        match self.stop_reason {
+            Some(ImportStopReason::EndOfFile(ref notes)) if open == 0 => {
+                TransferResult::Complete(self.success_result(notes))
+            }
+            Some(ImportStopReason::Failed(mut failure)) => {
+                let so_far = match before {
+                    0 => "Nothing before it was written".to_owned(),
+                    1 => "The record before it was written".to_owned(),
+                    many => format!("The {} records before it were written", count(many)),
+                };
+                failure.what = format!("{}. {so_far}", failure.what);
+                failure.what_to_do = match failure.what_to_do.as_str() {
+                    "" => format!("To resume: {resume_hint}"),
+                    remedy => format!("{remedy}. To resume: {resume_hint}"),
+                };
+                TransferResult::Failed(failure)
+            }
+            Some(
+                ImportStopReason::EndOfFile(_)
+                | ImportStopReason::Cancelled
+                | ImportStopReason::Rejected,
+            )
+            | None => {
+                let file = display_name(&self.plan.file);
+                let records = pluralize(written, "record");
+                let mut what = format!("the import of {file} was cancelled after {records}");
+                if !self.producer.is_idle() {
+                    what += "; more were sent but not yet acknowledged";
+                }
+                cancelled_failure(what, format!("To resume: {resume_hint}"))
+            }
+        }
+    }
+
+    /// Describes the record that a broker rejected, and what happened to the others.
+    fn rejection_failure(&self, refused: &RejectedBatch, resume_hint: &str) -> Failure {
+        let before = self.tally.acknowledged_prefix();
+        let mut so_far = match before {
+            0 => "None of the records before it were written".to_owned(),
+            1 => "The first record of the file was written".to_owned(),
+            many => format!("The first {} records of the file were written", count(many)),
+        };
+        match self.tally.written() - before {
+            0 => {}
+            after => so_far += &format!(", and {} after them", count(after)),
+        }
+        let failure = refused.error.to_failure();
+        let (file, line) = (display_name(&self.plan.file), refused.line);
+        let what = failure.what.trim_end_matches('.');
+        Failure {
+            what: format!("{file}, line {line}: {what}. {so_far}"),
+            what_to_do: format!("{} To resume: {resume_hint}", failure.what_to_do),
+            ..failure
+        }
+    }
+
+    fn resume_hint(&self, before: u64) -> String {
+        let again = match self.plan.skip + before {
+            0 => "import the file again".to_owned(),
+            skip => format!(
+                "import the file without its first {} (--skip {skip})",
+                pluralize(skip, "record")
+            ),
+        };
+        // Other partitions may have progressed past the first missing record.
+        match self.tally.written() - before {
+            0 => again,
+            twice => format!(
+                "{again}, which writes {} a second time",
+                pluralize(twice, "record")
+            ),
+        }
+    }
+
+    fn success_result(&self, notes: &[String]) -> CommandSuccess {
+        let (file, topic) = (display_name(&self.plan.file), &self.plan.topic);
+        let by_partition = self.tally.written_by_partition();
+        let places = by_partition.iter();
+        let places = places
+            .map(|(partition, records)| format!("{} in partition {partition}", count(*records)));
+        let places: Vec<String> = places.collect();
+        let written = pluralize(self.tally.written(), "record");
+        let mut sentence = match places.len() {
+            0 => format!("{file} has no records to write."),
+            1 => {
+                let partition = by_partition
+                    .keys()
+                    .next()
+                    .map_or(0, |partition| partition.0);
+                format!("{written} of {file} written to {topic}-{partition}.")
+            }
+            2..=MAX_LISTED_PARTITIONS => {
+                format!(
+                    "{written} of {file} written to {topic}: {}.",
+                    places.join(", ")
+                )
+            }
+            many => format!("{written} of {file} written to {many} partitions of {topic}."),
+        };
+        if self.plan.settings.acks == Acks::None {
+            sentence += " With acks=0, none were acknowledged.";
+        }
+        let left_out = skipped_note(self.invalid_count, self.first_invalid.as_ref());
+        for note in left_out.iter().chain(notes) {
+            sentence += &format!(" {note}");
+        }
+        CommandSuccess {
+            sentence,
+            ..CommandSuccess::default()
+        }
+    }
+}
+
+/// Warns if retention, which uses the records' timestamps, will soon delete what was just written.
+async fn retention_note(context: &JobContext, topic: &str, oldest_ms: i64) -> Option<String> {
+    let snapshot = context.snapshot().await.ok()?;
+    let topic = snapshot.topic(topic)?;
+    let config = |name: &str| {
+        let found = topic.configs.iter().find(|config| config.name == name);
+        found.map(|config| config.value.as_str())
+    };
+    let retention_ms: i64 = config("retention.ms")?.parse().ok()?;
+    let deletes = retention_ms >= 0 && config("cleanup.policy")?.contains("delete");
+    let uses_create_time = config("message.timestamp.type")? == "CreateTime";
+    let is_old = oldest_ms < snapshot.wall_time().as_ms().saturating_sub(retention_ms);
+    (deletes && uses_create_time && is_old).then(|| {
+        let keep = "To keep them, set the topic's retention.ms to -1.";
+        format!("Retention will delete records with timestamps this old within minutes. {keep}")
+    })
+}

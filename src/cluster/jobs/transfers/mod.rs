@@ -1,0 +1,360 @@
+//! Transfers: importing a file's records into a topic, and exporting a topic's records to a file.
+//!
+//! Each runs on its own thread (`spawn_job`) with its own client, and its memory use does not grow with the file. It reports
+//! progress a few times a second, can be cancelled at any time, and has one result.
+
+mod export;
+mod import;
+mod tally;
+
+use std::collections::{BTreeMap, VecDeque};
+use std::thread::JoinHandle;
+use std::time::{Duration, Instant};
+
+use klar_base::ids::Time;
+use klar_inspect::{
+    CommandId, Failure, FailureKind, ImportPlan, RecordSubjects, TransferDirection,
+    TransferSnapshot, TransferState,
+};
+use tokio::sync::{mpsc, oneshot};
+
+use self::export::ExportSink;
+pub use self::import::ImportTransactionConfig;
+use super::{JobContext, spawn_job};
+use crate::command_result::CommandResult;
+use crate::link::{
+    ClusterRequest, ExportRequest, TransferProgress, TransferResult, TransferUpdate,
+};
+
+const MAX_RUNNING: usize = 8;
+/// How many finished transfers remain in snapshots.
+const MAX_FINISHED_SHOWN: usize = 16;
+const PROGRESS_INTERVAL: Duration = Duration::from_millis(250);
+
+/// Resolves, usually because its sender is dropped, when the transfer is cancelled.
+type CancelSignal = oneshot::Receiver<()>;
+
+pub enum TransferCommand {
+    Import(Box<ImportRequest>),
+    Export(Box<ExportRequest>),
+    Cancel(u64),
+}
+
+/// What an import reads, and how it writes it.
+pub struct ImportRequest {
+    pub plan: ImportPlan,
+    pub transaction: Option<ImportTransactionConfig>,
+    pub subjects: RecordSubjects,
+}
+
+pub struct RunningTransfers {
+    requests: mpsc::Sender<ClusterRequest>,
+    last_id: u64,
+    running: BTreeMap<u64, RunningTransfer>,
+    finished: VecDeque<TransferSnapshot>,
+}
+
+struct RunningTransfer {
+    command: CommandId,
+    snapshot: TransferSnapshot,
+    /// False for output to `klar ctl`, which snapshots omit.
+    has_file: bool,
+    /// `None` once it was cancelled.
+    cancel: Option<oneshot::Sender<()>>,
+    thread: JoinHandle<()>,
+}
+
+/// What a transfer is to do.
+enum TransferRequest {
+    Import(Box<ImportRequest>),
+    Export(Box<ExportRequest>, ExportSink),
+}
+
+impl TransferRequest {
+    fn initial_snapshot(&self, id: u64, since: Time) -> TransferSnapshot {
+        let (way, topic, file) = match self {
+            TransferRequest::Import(import) => (
+                TransferDirection::Import,
+                &import.plan.topic,
+                &import.plan.file,
+            ),
+            TransferRequest::Export(export, _) => (
+                TransferDirection::Export,
+                &export.plan.topic,
+                &export.plan.file,
+            ),
+        };
+        TransferSnapshot {
+            id,
+            way,
+            topic: topic.clone(),
+            file: file.display().to_string(),
+            since,
+            records: 0,
+            done: 0,
+            of: 0,
+            state: TransferState::Running,
+            outcome: String::new(),
+        }
+    }
+}
+
+impl RunningTransfers {
+    pub fn new(requests: mpsc::Sender<ClusterRequest>) -> RunningTransfers {
+        RunningTransfers {
+            requests,
+            last_id: 0,
+            running: BTreeMap::new(),
+            finished: VecDeque::new(),
+        }
+    }
+
+    /// Runs a command. Returns its result if that is known immediately; otherwise [`RunningTransfers::on_update`]
+    /// returns it later.
+    pub fn run(
+        &mut self,
+        now: Time,
+        id: CommandId,
+        command: TransferCommand,
+    ) -> Option<CommandResult> {
+        match command {
+            TransferCommand::Import(import) => self.spawn(now, id, TransferRequest::Import(import)),
+            TransferCommand::Export(export) => {
+                self.spawn(now, id, TransferRequest::Export(export, ExportSink::File))
+            }
+            TransferCommand::Cancel(transfer) => Some(match self.cancel(transfer) {
+                Ok(sentence) => CommandResult::done(id, sentence),
+                Err(failure) => CommandResult::failed(id, failure),
+            }),
+        }
+    }
+
+    /// Streams records as text to a control client.
+    pub fn stream_records(
+        &mut self,
+        now: Time,
+        id: CommandId,
+        export: Box<ExportRequest>,
+        client: mpsc::Sender<Vec<u8>>,
+    ) -> Option<CommandResult> {
+        let sink = ExportSink::ControlClient(client);
+        self.spawn(now, id, TransferRequest::Export(export, sink))
+    }
+
+    fn spawn(
+        &mut self,
+        now: Time,
+        command: CommandId,
+        request: TransferRequest,
+    ) -> Option<CommandResult> {
+        if self.running.len() == MAX_RUNNING {
+            let failure = Failure {
+                name: "BUSY".into(),
+                what: format!("{MAX_RUNNING} imports or exports are already running"),
+                what_to_do: "Wait for one to finish, or cancel one".into(),
+            };
+            return Some(CommandResult::failed(command, failure));
+        }
+        self.last_id += 1;
+        let id = self.last_id;
+        let snapshot = request.initial_snapshot(id, now);
+        let has_file = !matches!(
+            request,
+            TransferRequest::Export(_, ExportSink::ControlClient(_))
+        );
+        let (cancel, cancelled) = oneshot::channel();
+        let job = async move |way: &JobContext| run_transfer(way, id, request, cancelled).await;
+        let report = move |ended: Result<TransferResult, String>| {
+            let end = ended.unwrap_or_else(|why| TransferResult::Failed(internal_failure(&why)));
+            ClusterRequest::Transfer(id, TransferUpdate::Finished(end))
+        };
+        match spawn_job("transfer", self.requests.clone(), job, report) {
+            Ok(thread) => {
+                let running = RunningTransfer {
+                    command,
+                    snapshot,
+                    has_file,
+                    cancel: Some(cancel),
+                    thread,
+                };
+                self.running.insert(id, running);
+                None
+            }
+            Err(error) => Some(CommandResult::failed(
+                command,
+                internal_failure(&error.to_string()),
+            )),
+        }
+    }
+
+    fn cancel(&mut self, id: u64) -> Result<String, Failure> {
+        let running = self.running.get_mut(&id).ok_or_else(|| Failure {
+            name: FailureKind::NoSuchTransfer.name().into(),
+            what: format!("transfer {id} is not running"),
+            what_to_do: "It may have already finished".into(),
+        })?;
+        running.cancel = None;
+        Ok(format!("Cancelled transfer {id}."))
+    }
+
+    /// Applies a transfer's report. Returns the command's result once the transfer has finished.
+    pub fn on_update(&mut self, id: u64, update: TransferUpdate) -> Option<CommandResult> {
+        let end = match update {
+            TransferUpdate::Progress(progress) => {
+                let snapshot = &mut self.running.get_mut(&id)?.snapshot;
+                (snapshot.records, snapshot.done, snapshot.of) =
+                    (progress.records, progress.done, progress.total);
+                return None;
+            }
+            TransferUpdate::Finished(end) => end,
+        };
+        let RunningTransfer {
+            command,
+            mut snapshot,
+            has_file,
+            ..
+        } = self.running.remove(&id)?;
+        let (state, result) = match end {
+            TransferResult::Complete(done) => (TransferState::Complete, Ok(done)),
+            TransferResult::Cancelled(failure) => (TransferState::Cancelled, Err(failure)),
+            TransferResult::Failed(failure) => {
+                (TransferState::Failed(failure.clone()), Err(failure))
+            }
+        };
+        snapshot.state = state;
+        snapshot.outcome = match &result {
+            Ok(done) => done.sentence.clone(),
+            Err(failure) => failure.sentence(),
+        };
+        if has_file {
+            self.finished.push_back(snapshot);
+        }
+        if self.finished.len() > MAX_FINISHED_SHOWN {
+            self.finished.pop_front();
+        }
+        Some(CommandResult {
+            id: command,
+            result,
+        })
+    }
+
+    /// Returns the running and the most recently finished transfers, ordered by id.
+    pub fn snapshots(&self) -> Vec<TransferSnapshot> {
+        let running = self.running.values().filter(|running| running.has_file);
+        let running = running.map(|running| &running.snapshot);
+        let mut all: Vec<_> = self.finished.iter().chain(running).cloned().collect();
+        all.sort_by_key(|transfer| transfer.id);
+        all
+    }
+
+    /// Cancels all transfers, because klar is stopping.
+    pub fn cancel_all(&mut self) {
+        for running in self.running.values_mut() {
+            running.cancel = None;
+        }
+    }
+
+    /// Cancels those that write to the cluster.
+    pub fn cancel_imports(&mut self) {
+        for running in self.running.values_mut() {
+            running
+                .cancel
+                .take_if(|_| running.snapshot.way == TransferDirection::Import);
+        }
+    }
+
+    pub fn any_running(&self) -> bool {
+        !self.running.is_empty()
+    }
+}
+
+impl Drop for RunningTransfers {
+    /// Waits until unfinished files are removed.
+    fn drop(&mut self) {
+        self.cancel_all();
+        for running in std::mem::take(&mut self.running).into_values() {
+            // A panic message has already been printed.
+            let _ = running.thread.join();
+        }
+    }
+}
+
+fn internal_failure(why: &str) -> Failure {
+    Failure {
+        name: "NOT_DONE".into(),
+        what: format!("the transfer was interrupted: {why}"),
+        what_to_do: "Try again".into(),
+    }
+}
+
+async fn run_transfer(
+    way: &JobContext,
+    id: u64,
+    request: TransferRequest,
+    cancelled: CancelSignal,
+) -> TransferResult {
+    let mut reporter = ProgressReporter::new(way, id);
+    let end = match request {
+        TransferRequest::Import(request) => {
+            import::import(way, &request, &mut reporter, cancelled).await
+        }
+        TransferRequest::Export(request, sink) => {
+            export::export(way, &request, sink, &mut reporter, cancelled).await
+        }
+    };
+    reporter.report_last().await;
+    end
+}
+
+/// Reports a transfer's progress at a limited rate.
+struct ProgressReporter<'a> {
+    context: &'a JobContext,
+    id: u64,
+    progress: TransferProgress,
+    /// What was reported last, and when.
+    reported: Option<(TransferProgress, Instant)>,
+}
+
+impl ProgressReporter<'_> {
+    fn new(context: &JobContext, id: u64) -> ProgressReporter<'_> {
+        ProgressReporter {
+            context,
+            id,
+            progress: TransferProgress::default(),
+            reported: None,
+        }
+    }
+
+    /// Records the progress, and reports it if the last report is old enough.
+    fn update(&mut self, progress: TransferProgress) {
+        self.progress = progress;
+        let is_due = |(last, at): (TransferProgress, Instant)| {
+            progress != last && at.elapsed() >= PROGRESS_INTERVAL
+        };
+        if self.reported.is_none_or(is_due) {
+            let update = ClusterRequest::Transfer(self.id, TransferUpdate::Progress(progress));
+            // If the cluster's queue is full, the next report replaces this one.
+            if self.context.requests.try_send(update).is_ok() {
+                self.reported = Some((progress, Instant::now()));
+            }
+        }
+    }
+
+    async fn report_last(&self) {
+        let update = TransferUpdate::Progress(self.progress);
+        // This fails only if the cluster has stopped.
+        let _ = self
+            .context
+            .requests
+            .send(ClusterRequest::Transfer(self.id, update))
+            .await;
+    }
+}
+
+fn cancelled_failure(what: String, what_to_do: String) -> TransferResult {
+    TransferResult::Cancelled(Failure {
+        name: "CANCELLED".into(),
+        what,
+        what_to_do,
+    })
+}

@@ -1,0 +1,225 @@
+//! Hosts klar's own schema registry: starts and stops it, and keeps its contents for the snapshot.
+//!
+//! The registry runs as a job on its own thread (`service`), and is an ordinary client of the brokers (`schema_log`).
+//! It listens on the brokers' addresses (`ports`), and is secured if they are (`login`).
+
+mod client_file;
+mod login;
+mod ports;
+mod schema_log;
+mod service;
+
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
+use std::thread::JoinHandle;
+
+use klar_access::TlsServer;
+use klar_inspect::{CommandId, Failure, ListenerSnapshot, RegistrySnapshot, RegistryStatus};
+use klar_security::ListenerSecurity;
+use tokio::sync::mpsc;
+
+use self::login::RegistryProtection;
+use self::service::{RegistryService, ReloadRequest};
+use super::command_result::CommandResult;
+use super::jobs::{JobContext, spawn_job};
+use super::link::{ClusterRequest, RegistryMessage};
+use super::listeners::ListenerPlan;
+
+/// How many commands may wait while the registry starts or stops.
+const MAX_QUEUED_COMMANDS: usize = 16;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum RegistrySwitch {
+    /// `None` is the default port, or the next free one after it.
+    Start(Option<u16>),
+    Stop,
+}
+
+/// Runs the commands that start and stop the registry, one after the other.
+pub struct RegistryHost {
+    requests: mpsc::Sender<ClusterRequest>,
+    /// The certificates of the brokers' listeners, by name.
+    tls_servers: BTreeMap<String, Arc<TlsServer>>,
+    logins: BTreeMap<String, Arc<ListenerSecurity>>,
+    running: Option<RunningRegistry>,
+    /// The first command completes when the registry has started or stopped.
+    commands: VecDeque<(CommandId, RegistrySwitch)>,
+}
+
+struct RunningRegistry {
+    snapshot: Arc<RegistrySnapshot>,
+    /// Dropping it ends the thread.
+    reloads: Option<mpsc::Sender<ReloadRequest>>,
+    thread: Option<JoinHandle<()>>,
+}
+
+impl Drop for RunningRegistry {
+    /// Waits for the thread, so that the port is free when the cluster has stopped.
+    fn drop(&mut self) {
+        self.reloads = None;
+        if let Some(thread) = self.thread.take() {
+            // The job reports its own panic.
+            let _ = thread.join();
+        }
+    }
+}
+
+impl RegistryHost {
+    pub fn new(requests: mpsc::Sender<ClusterRequest>, listeners: &ListenerPlan) -> RegistryHost {
+        RegistryHost {
+            requests,
+            tls_servers: listeners.tls_servers(),
+            logins: listeners.logins(),
+            running: None,
+            commands: VecDeque::new(),
+        }
+    }
+
+    /// `None` while the registry is off. Its `url` is the address at which this process reaches the registry; a request
+    /// waits there until the schemas are loaded.
+    pub fn snapshot(&self) -> Option<&Arc<RegistrySnapshot>> {
+        Some(&self.running.as_ref()?.snapshot)
+    }
+
+    /// Queues a command, and returns the results of those that are complete.
+    pub fn run(
+        &mut self,
+        id: CommandId,
+        command: RegistrySwitch,
+        listeners: &[ListenerSnapshot],
+    ) -> Vec<CommandResult> {
+        if self.commands.len() == MAX_QUEUED_COMMANDS {
+            let failure = Failure {
+                name: "BUSY".into(),
+                what: "the schema registry is still starting or stopping".into(),
+                what_to_do: "Wait for it to finish".into(),
+            };
+            return vec![CommandResult::failed(id, failure)];
+        }
+        self.commands.push_back((id, command));
+        self.advance(listeners)
+    }
+
+    /// Returns the results of the commands that the message completes.
+    pub fn on_message(
+        &mut self,
+        message: RegistryMessage,
+        listeners: &[ListenerSnapshot],
+    ) -> Vec<CommandResult> {
+        let mut results = Vec::new();
+        match (message, &mut self.running) {
+            (_, None) => {}
+            (RegistryMessage::Contents(snapshot), Some(running)) => running.snapshot = snapshot,
+            (RegistryMessage::Reload(deleted, reloaded), Some(running)) => {
+                if let Some(reloads) = &running.reloads {
+                    // Resets run one at a time, so the queue has room.
+                    let _ = reloads.try_send(ReloadRequest { deleted, reloaded });
+                }
+            }
+            (RegistryMessage::Ended(result), Some(_)) => {
+                self.running = None;
+                if let Err(failure) = result {
+                    let is_start = |(_, command): &mut (_, _)| *command != RegistrySwitch::Stop;
+                    match self.commands.pop_front_if(is_start) {
+                        Some((id, _)) => results.push(CommandResult::failed(id, failure)),
+                        None => tracing::error!("{}", failure.sentence()),
+                    }
+                }
+            }
+        }
+        results.extend(self.advance(listeners));
+        results
+    }
+
+    fn advance(&mut self, listeners: &[ListenerSnapshot]) -> Vec<CommandResult> {
+        let mut results = Vec::new();
+        while let Some(&(id, command)) = self.commands.front() {
+            results.push(match (command, &mut self.running) {
+                (RegistrySwitch::Start(port), None) => match self.spawn(port, listeners) {
+                    Ok(()) => break,
+                    Err(failure) => CommandResult::failed(id, failure),
+                },
+                (RegistrySwitch::Start(_), Some(running)) => {
+                    if running.snapshot.status != RegistryStatus::Ready {
+                        break;
+                    }
+                    CommandResult::done(id, listening_sentence(&running.snapshot))
+                }
+                (RegistrySwitch::Stop, Some(running)) => {
+                    running.reloads = None;
+                    break;
+                }
+                (RegistrySwitch::Stop, None) => {
+                    CommandResult::done(id, "The schema registry is off.")
+                }
+            });
+            self.commands.pop_front();
+        }
+        results
+    }
+
+    fn spawn(&mut self, port: Option<u16>, listeners: &[ListenerSnapshot]) -> Result<(), Failure> {
+        let protection = RegistryProtection::of(listeners, &self.tls_servers, &self.logins)?;
+        let tls = protection
+            .as_ref()
+            .map(|protection| protection.tls.as_ref());
+        // A password must not open the registry on an address whose listener requires a certificate.
+        let by_password = protection
+            .as_ref()
+            .is_some_and(|protection| protection.needs_password);
+        let needs_login = listeners
+            .iter()
+            .any(|one| one.security.protocol.has_sasl() || one.security.needs_client_certificate);
+        let mut listeners = listeners.to_vec();
+        listeners.retain(|one| !(by_password && one.security.needs_client_certificate));
+        let ports = ports::bind(&listeners, port, tls)?;
+        let snapshot = Arc::new(RegistrySnapshot {
+            url: ports.url.clone(),
+            open_addresses: ports.open_addresses.clone(),
+            needs_login: needs_login && protection.is_some(),
+            ..RegistrySnapshot::default()
+        });
+        let (reloads, queued_reloads) = mpsc::channel(1);
+        let service = RegistryService {
+            ports,
+            protection,
+            snapshot: Arc::clone(&snapshot),
+            reloads: queued_reloads,
+        };
+        let job = async move |context: &JobContext| service.run(context).await;
+        let report = |ended: Result<Result<(), Failure>, String>| {
+            let ended = ended.unwrap_or_else(|why| Err(internal_failure(why)));
+            ClusterRequest::Registry(RegistryMessage::Ended(ended))
+        };
+        let thread = spawn_job("schema registry", self.requests.clone(), job, report);
+        self.running = Some(RunningRegistry {
+            snapshot,
+            reloads: Some(reloads),
+            thread: Some(thread.map_err(internal_failure)?),
+        });
+        Ok(())
+    }
+}
+
+fn listening_sentence(registry: &RegistrySnapshot) -> String {
+    let (url, open) = (&registry.url, registry.open_addresses.join(", "));
+    if open.is_empty() {
+        return format!("The schema registry listens on {url}.");
+    }
+    let login = if registry.needs_login {
+        "with"
+    } else {
+        "without"
+    };
+    format!(
+        "The schema registry listens on {open}, {login} a login. On this machine its URL is {url}."
+    )
+}
+
+fn internal_failure(why: impl std::fmt::Display) -> Failure {
+    Failure {
+        name: "REGISTRY_FAILED".into(),
+        what: format!("the schema registry has stopped: {why}"),
+        what_to_do: "Start it again: `klar ctl registry on`".into(),
+    }
+}
