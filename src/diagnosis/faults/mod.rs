@@ -18,7 +18,7 @@ use std::sync::Arc;
 
 use klar_base::event_cause::EventCause;
 use klar_base::ids::{BrokerId, Time};
-use klar_inspect::{ClusterEvent, ClusterSnapshot, EventKind, POWER_LOSS_CAUSE};
+use klar_inspect::{ClusterEvent, ClusterSnapshot, EventKind};
 
 pub use fault::{FaultKind, TrackedFault};
 pub use losses::LostRange;

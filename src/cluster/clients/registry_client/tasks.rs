@@ -1,7 +1,6 @@
 //! The requests that each registry command makes.
 
 use std::collections::BTreeSet;
-use std::io;
 use std::sync::Arc;
 
 use klar_decode::SchemaLookup;
