@@ -235,7 +235,7 @@ fn the_manual_has_the_acls_of_every_api() {
 
 /// Each supported API with the file of its handler, read from the broker's table.
 fn files_of_apis() -> Vec<(String, String)> {
-    let table = fs::read_to_string(root().join("src/broker/api/mod.rs")).unwrap();
+    let table = fs::read_to_string(root().join("src/server/broker/api/mod.rs")).unwrap();
     let rows = Regex::new(r"handler\(\s*ApiKey::(\w+),\s*(\w+)::\w+,").unwrap();
     let found = rows.captures_iter(&table);
     found
@@ -245,7 +245,7 @@ fn files_of_apis() -> Vec<(String, String)> {
 
 /// What a file's header says under `Differs from Apache Kafka:`.
 fn differences_from_kafka(file: &str) -> String {
-    let path = format!("src/broker/api/{file}.rs");
+    let path = format!("src/server/broker/api/{file}.rs");
     let text = fs::read_to_string(root().join(path)).unwrap();
     let header = text.lines().map_while(|line| line.strip_prefix("//!"));
     let header: String = header.map(|line| format!("{}\n", line.trim())).collect();

@@ -14,6 +14,9 @@ use std::process::Command;
 
 use regex::Regex;
 
+/// The folders of `src/` that hold the crates.
+const GROUPS: &[&str] = &["common", "server", "clients", "records", "tools", "ui"];
+
 /// Lines of code a file may have: blank lines, comments and tests are not counted.
 const MAX_CODE_LINES: usize = 500;
 
@@ -55,7 +58,7 @@ const REMOTE_CONNECTION_FILES: &[&str] = &[
     "app/views/connection.rs",
 ];
 
-/// Interfaces of a single operating system. Only the crate `system` may use them.
+/// Interfaces of a single operating system. Only the crate `os` may use them.
 const PLATFORM_INTERFACES: &[&str] = &[
     "std::os::",
     "tokio::signal",
@@ -66,7 +69,7 @@ const PLATFORM_INTERFACES: &[&str] = &[
     "cfg(not(windows))",
 ];
 
-/// One source file: its path below `src/`, its crate's folder, its text, and its code without comments,
+/// One source file: its path from its crate's folder on, that folder, its text, and its code without comments,
 /// string contents and tests.
 struct SourceFile {
     path: String,
@@ -109,6 +112,10 @@ fn sources() -> Vec<SourceFile> {
         if is_test_file(&relative) {
             continue;
         }
+        let relative = match relative.split_once('/') {
+            Some((group, rest)) if GROUPS.contains(&group) => rest.to_owned(),
+            _ => relative,
+        };
         let folder = relative
             .split('/')
             .next()
@@ -399,16 +406,16 @@ fn views_ask_what_their_source_can_do_and_not_whether_it_is_remote() {
 }
 
 #[test]
-fn platform_interfaces_stay_in_the_system_crate() {
+fn platform_interfaces_stay_in_the_os_crate() {
     let mut broken = Vec::new();
-    for source in sources().iter().filter(|source| source.folder != "system") {
+    for source in sources().iter().filter(|source| source.folder != "os") {
         for word in PLATFORM_INTERFACES {
             if source.code.contains(word) {
                 broken.push(format!("{}: uses `{word}`", source.path));
             }
         }
     }
-    fail_on(broken, "this belongs in src/system:");
+    fail_on(broken, "this belongs in src/common/os:");
 }
 
 #[test]
@@ -534,20 +541,27 @@ fn colours_are_defined_only_in_the_theme() {
             }
         }
     }
-    fail_on(broken, "a colour outside src/app/theme.rs:");
+    fail_on(broken, "a colour outside src/ui/app/theme.rs:");
 }
 
 #[test]
-fn the_architecture_page_lists_every_crate() {
+fn every_crate_is_in_a_group_and_on_the_architecture_page() {
     let page = fs::read_to_string(root().join("docs/architecture.md")).unwrap();
     let folders: BTreeSet<String> = sources().into_iter().map(|source| source.folder).collect();
+    let is_listed = |name: &String| {
+        GROUPS.iter().any(|group| {
+            let folder = format!("{group}/{name}");
+            let manifest = root().join("src").join(&folder).join("Cargo.toml");
+            manifest.exists() && page.contains(&format!("\n| `{folder}` |"))
+        })
+    };
+    let root_package = ["cli", "lib", "main"];
     let crates = folders
         .into_iter()
-        .filter(|folder| root().join("src").join(folder).join("Cargo.toml").exists());
-    let missing = crates.filter(|name| !page.contains(&format!("\n| `{name}` |")));
+        .filter(|name| !root_package.contains(&name.as_str()));
     fail_on(
-        missing.collect(),
-        "the table of crates in docs/architecture.md has no row for:",
+        crates.filter(|name| !is_listed(name)).collect(),
+        "these crates lack a group, or a row in the table of docs/architecture.md:",
     );
 }
 
@@ -612,8 +626,9 @@ fn files_and_headings_that_the_docs_refer_to_exist() {
     let mut broken = Vec::new();
     for (path, text) in pages() {
         for found in file.captures_iter(&text) {
-            let places = ["", "src", "tests"].map(|dir| root().join(dir).join(&found[1]));
-            if !places.iter().any(|place| place.exists()) {
+            let groups = GROUPS.iter().map(|group| root().join("src").join(group));
+            let mut places = groups.chain(["", "src", "tests"].map(|dir| root().join(dir)));
+            if !places.any(|place| place.join(&found[1]).exists()) {
                 broken.push(format!("{}: {}", path.display(), &found[1]));
             }
         }

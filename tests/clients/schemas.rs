@@ -20,7 +20,10 @@ fn stdout_of(command: &mut Command) -> String {
 /// The test target `schemas` checks that klar gives the verdicts of the same file.
 #[test]
 fn avro_verdicts_equal_those_of_apache_avro() {
-    let file = concat!(env!("CARGO_MANIFEST_DIR"), "/src/schema/tests/pairs.txt");
+    let file = concat!(
+        env!("CARGO_MANIFEST_DIR"),
+        "/src/records/schema/tests/pairs.txt"
+    );
     let pairs = std::fs::read_to_string(file).unwrap();
     let expected: Vec<&str> = pairs
         .lines()

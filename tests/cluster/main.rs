@@ -13,7 +13,7 @@ mod decoded_search;
 mod doctor;
 mod encoded_records;
 mod groups;
-#[path = "../../src/registry/tests/http_call.rs"]
+#[path = "../../src/records/registry/tests/http_call.rs"]
 mod http_call;
 mod image_logins;
 mod interception;
@@ -37,7 +37,7 @@ mod security_commands;
 mod serve;
 mod share_groups;
 mod start_files;
-#[path = "../../src/cluster/tests/steady.rs"]
+#[path = "../../src/server/cluster/tests/steady.rs"]
 mod steady;
 mod time_control;
 mod tls;

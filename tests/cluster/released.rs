@@ -3,7 +3,7 @@
 //! `tests/released` has a folder for each release; `format-1` is that of 12957f8. Its `*.tar.gz` are data directories
 //! left by a clean stop; the `*.json` beside each says what must be read back. `ctl.json` lists commands of that
 //! release with their exit status and the JSON fields they printed: fields may be added, but none removed. The window's
-//! files are checked in `src/app/tests/released.rs`. Each `library.rs` is a program, and runs here as a test.
+//! files are checked in `src/ui/app/tests/released.rs`. Each `library.rs` is a program, and runs here as a test.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;

@@ -20,11 +20,11 @@ mod batches;
 mod comparator;
 mod differences;
 #[allow(dead_code)]
-#[path = "../../src/wire/codegen/model.rs"]
+#[path = "../../src/common/protocol/codegen/model.rs"]
 mod model;
 mod normalize;
 mod notation;
-#[path = "../../src/wire/codegen/parse.rs"]
+#[path = "../../src/common/protocol/codegen/parse.rs"]
 mod parse;
 mod protocol;
 mod random;

@@ -17,11 +17,11 @@ use crate::batches;
 use crate::model::{BodyRole, FieldDef, FieldDefType, MessageDef, StructDef};
 use crate::parse;
 
-/// Every API and every value in records, as `src/wire/protocol` defines them.
+/// Every API and every value in records, as `src/common/protocol/definitions` defines them.
 pub fn definitions() -> &'static [MessageDef] {
     static ALL: OnceLock<Vec<MessageDef>> = OnceLock::new();
     ALL.get_or_init(|| {
-        let folder = crate::root().join("src/wire/protocol");
+        let folder = crate::root().join("src/common/protocol/definitions");
         let files = fs::read_dir(folder).unwrap().map(|file| file.unwrap());
         files
             .filter(|file| {

@@ -4,7 +4,7 @@
 //! version, and a body. Each target must neither panic nor hold more than the decoder's budget.
 
 pub mod drive;
-#[path = "../../../src/wire/tests/heap.rs"]
+#[path = "../../../src/common/protocol/tests/heap.rs"]
 pub mod heap;
 
 use bytes::Bytes;

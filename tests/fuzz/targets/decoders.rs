@@ -5,7 +5,7 @@
 use std::cell::RefCell;
 
 #[allow(dead_code)]
-#[path = "../../../src/decode/tests/fixture.rs"]
+#[path = "../../../src/records/decode/tests/fixture.rs"]
 mod fixture;
 
 thread_local! {

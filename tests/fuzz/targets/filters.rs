@@ -2,7 +2,7 @@
 #![no_main]
 
 #[allow(dead_code)]
-#[path = "../../../src/decode/tests/fixture.rs"]
+#[path = "../../../src/records/decode/tests/fixture.rs"]
 mod fixture;
 
 libfuzzer_sys::fuzz_target!(|input: &[u8]| {

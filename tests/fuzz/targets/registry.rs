@@ -4,7 +4,7 @@
 //! be a server error, the state must keep its invariants, and the records that requests wrote must rebuild it.
 #![no_main]
 
-#[path = "../../../src/registry/tests/fixture.rs"]
+#[path = "../../../src/records/registry/tests/fixture.rs"]
 mod fixture;
 
 libfuzzer_sys::fuzz_target!(|input: &[u8]| {

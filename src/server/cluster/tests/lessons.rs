@@ -1,0 +1,408 @@
+//! Runs every lesson from its first step to its last on three real brokers: each right guess is what really happens,
+//! each task can be done, and nothing is left behind, even if the user leaves in the middle.
+//!
+//! Lessons are read when the test runs, so a changed file can be tried with the test's existing executable.
+
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Instant;
+
+use klar_cluster::sources::LiveSource;
+use klar_cluster::{Cluster, ClusterConfig};
+use klar_inspect::{
+    AclBinding, AuthorizerSettings, BrokerState, ClusterSnapshot, Command, ConsumerState,
+    InjectionRule, PaceSnapshot,
+};
+use klar_lessons::{ButtonPlace, Lesson, LessonPhase, LessonRecord, LessonRun};
+use klar_source::SnapshotSource;
+use klar_testing::{eventually_ok, steady_settings};
+
+use self::LearnerAction::{KillBroker, Press, Send};
+use crate::lesson_answers::{self as answers, CompletedStep};
+
+/// These lessons stop brokers, so they need the default timeouts to detect that.
+const WITH_BROKER_FAILURES: [&str; 5] = [
+    "05-failover",
+    "06-acks",
+    "07-min-insync-replicas",
+    "08-power-cut",
+    "13-growing",
+];
+
+/// Checks the cluster and the measured values once a step is answered.
+type AnswerCheck = fn(&CompletedStep<'_>);
+
+/// Something that the learner does during a task.
+#[derive(Clone, Copy)]
+enum LearnerAction {
+    /// Sends a record with this key from the form.
+    Send(&'static str),
+    /// Presses the button with this index, on the first thing that has it.
+    Press(usize),
+    /// Kills broker 1 from its card.
+    KillBroker,
+}
+
+/// One test for each lesson: what the learner does in its task, and what is checked of its answers.
+macro_rules! lessons {
+    ($($name:ident: $file:literal, $task:expr;)*) => {
+        $(#[test]
+        fn $name() {
+            run_lesson($file, &$task, answers::$name);
+        })*
+
+        const TESTED: &[&str] = &[$($file),*];
+    };
+}
+
+lessons! {
+    partitions: "01-partitions", [Send("car-23"), Send("car-3")];
+    groups: "02-groups", [Send("my-car")];
+    scaling: "03-scaling", [Press(0), Press(0)];
+    offsets: "04-offsets", [Press(0), Press(1)];
+    failover: "05-failover", [KillBroker];
+    acks: "06-acks", [Press(0)];
+    min_insync_replicas: "07-min-insync-replicas", [Press(0)];
+    power_cut: "08-power-cut", [Send("me")];
+    commits: "09-commits", [Press(0)];
+    rebalancing: "10-rebalancing", [Press(0)];
+    retention: "11-retention", [Press(0)];
+    adding_partitions: "12-adding-partitions", [Send("car-7"), Send("car-3")];
+    growing: "13-growing", [Press(0)];
+    lag: "14-lag", [Press(0), Send("a"), Send("b")];
+    transactions: "15-transactions", [Press(0), Press(1)];
+    compaction: "16-compaction", [Send("car-2"), Press(0)];
+    records: "17-records", [Send("my-car")];
+    schemas: "18-schemas", [Press(0)];
+    idempotence: "19-idempotence", [Press(0), Press(0), Press(1)];
+    acls: "20-acls", [Press(0), Press(2), Press(1), Press(2)];
+    share_groups: "21-share-groups", [Press(0), Press(3)];
+}
+
+#[test]
+fn no_lesson_is_without_a_test() {
+    let files = std::fs::read_dir(dir()).unwrap();
+    let stem = |path: std::path::PathBuf| path.file_stem().unwrap().to_str().unwrap().to_owned();
+    let mut files: Vec<String> = files.map(|file| stem(file.unwrap().path())).collect();
+    files.sort();
+    assert_eq!(files, TESTED);
+    assert_eq!(klar_lessons::all().len(), TESTED.len());
+}
+
+#[test]
+fn the_example_of_the_manual() {
+    run_lesson(
+        "../../../../docs/examples/lesson",
+        &[Send("cleo")],
+        |step| {
+            let records: i64 = step.written("cafe").iter().sum();
+            assert_eq!(records, [3, 4][step.index()]);
+        },
+    );
+}
+
+/// The user leaves just after a consumer crashed, while its group still counts it as a member until its session
+/// expires.
+#[test]
+fn group_of_a_crashed_consumer_is_removed_on_leaving() {
+    let lesson = Arc::new(read("09-commits"));
+    let cluster = Cluster::start(config_for("09-commits")).unwrap();
+    let source = LiveSource::new(cluster.link.clone());
+    let first = source.latest();
+    let mut run = LessonRun::begin(lesson, &first);
+    until(&source, &mut run, |run, _| {
+        run.phase() == LessonPhase::Asking
+    });
+    run.guess(0);
+    until(&source, &mut run, |_, now| {
+        let mut crashed = now.consumers.iter();
+        crashed.any(|consumer| consumer.state == ConsumerState::Crashed)
+    });
+    leave(&source, &mut run, &first);
+    source.send(Command::Stop);
+    cluster.wait();
+}
+
+#[test]
+fn leaving_removes_the_lessons_injection_rules_and_no_others() {
+    let cluster = Cluster::start(config_for("19-idempotence")).unwrap();
+    let source = LiveSource::new(cluster.link.clone());
+    let mut run = LessonRun::begin(Arc::new(read("19-idempotence")), &source.latest());
+    let mut expected = ClusterSnapshot::clone(&source.latest());
+    until(&source, &mut run, |run, _| {
+        run.phase() == LessonPhase::Asking
+    });
+    // The user's rule is added during the lesson, and even selects its topic.
+    let rule = InjectionRule::disconnect().api("Fetch").topic("tickets");
+    source.send(Command::Inject(Box::new(rule))).unwrap();
+    let now = until(&source, &mut run, |_, now| now.injections.len() == 1);
+    expected.injections.clone_from(&now.injections);
+    run.guess(0);
+    until(&source, &mut run, |_, now| now.injections.len() == 2);
+    leave(&source, &mut run, &expected);
+    source.send(Command::Stop);
+    cluster.wait();
+}
+
+#[test]
+fn a_lesson_injects_only_valid_faults_into_its_own_requests() {
+    let text = std::fs::read_to_string(dir().join("19-idempotence.toml")).unwrap();
+    let selector = r#"apis = ["Produce"], topic = "tickets""#;
+    for (wrong, cause) in [
+        (r#"apis = ["Produce"]"#, "must have a `topic` or a `group`"),
+        (r#"topic = "payroll""#, "`payroll` is not a topic or group"),
+        (r#"apis = ["Prodcue"], topic = "tickets""#, "Prodcue"),
+    ] {
+        let text = text.replacen(selector, wrong, 1);
+        let error = Lesson::parse(&text).unwrap_err();
+        assert!(error.cause.contains(cause), "{error}");
+        let line = text.lines().nth(error.line - 1).unwrap();
+        assert!(line.contains(wrong), "{error} points at {line:?}");
+    }
+}
+
+#[test]
+fn acls_on_a_cluster_that_denies_by_default() {
+    let class = "org.apache.kafka.metadata.authorizer.StandardAuthorizer";
+    let mut config = config_for("20-acls");
+    config
+        .settings
+        .push(("authorizer.class.name".into(), class.into()));
+    run_lesson_on(config, "20-acls", &[Press(1), Press(2)], |step| {
+        assert!(
+            !step
+                .now
+                .security
+                .authorizer
+                .as_ref()
+                .unwrap()
+                .allows_everyone_if_no_acl
+        );
+        answers::acls(step);
+    });
+}
+
+#[test]
+fn a_lesson_changes_only_the_acls_of_its_topic() {
+    let text = std::fs::read_to_string(dir().join("20-acls.toml")).unwrap();
+    let read = r#"{ read = { user = "ana" } }"#;
+    for (right, wrong, cause) in [
+        (read, r#"{ read = { user = "User:ana" } }"#, "a name alone"),
+        (
+            "records = [{ key = \"soup\", value = \"5 €\" }]",
+            "[[acl]]",
+            "cannot have `acl`",
+        ),
+        (
+            read,
+            r#"{ run = { command = "security", change = "set_authorizer" } }"#,
+            "use `create_acl`",
+        ),
+        (
+            r#"user = "*""#,
+            r#"user = "*", topic = "payroll""#,
+            "unknown key `topic`",
+        ),
+    ] {
+        let text = text.replacen(right, wrong, 1);
+        let error = Lesson::parse(&text).unwrap_err();
+        assert!(error.cause.contains(cause), "{error}");
+        let line = text.lines().nth(error.line - 1).unwrap();
+        assert!(line.contains(wrong), "{error} points at {line:?}");
+    }
+}
+
+pub(crate) fn config_for(file: &str) -> ClusterConfig {
+    let mut config = ClusterConfig::default();
+    if !WITH_BROKER_FAILURES.contains(&file) {
+        config.settings = steady_settings();
+    }
+    config
+}
+
+fn dir() -> std::path::PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../../ui/lessons/files")
+}
+
+pub(crate) fn read(file: &str) -> Lesson {
+    let text = std::fs::read_to_string(dir().join(file).with_extension("toml")).unwrap();
+    Lesson::parse(&text).unwrap_or_else(|why| panic!("{file}: {why}"))
+}
+
+/// Feeds snapshots to a lesson run until it reaches the wanted state.
+pub(crate) fn until(
+    source: &LiveSource,
+    run: &mut LessonRun,
+    wanted: impl Fn(&LessonRun, &ClusterSnapshot) -> bool,
+) -> Arc<ClusterSnapshot> {
+    eventually_ok("the lesson advances", || {
+        let snapshot = source.latest();
+        run.advance(&snapshot, &mut |command| source.send(command));
+        if wanted(run, &snapshot) {
+            return Ok(snapshot);
+        }
+        let at = run.step_index() + 1;
+        if let Some(failure) = run.failure() {
+            panic!("step {at}: {} {}", failure.name, failure.sentence());
+        }
+        let step = run.step();
+        Err(format!(
+            "step {at}: still {:?}, waiting for {}\n{:?}\n{:?}\n{:?}\n{:?}",
+            run.phase(),
+            run.text(&step.waiting_for),
+            snapshot.groups,
+            snapshot.consumers,
+            snapshot.share_groups,
+            snapshot.share_consumers,
+        ))
+    })
+}
+
+/// The state of a cluster that a lesson must restore.
+#[derive(Debug, PartialEq)]
+struct BaselineState {
+    brokers: Vec<(i32, BrokerState)>,
+    topics: Vec<String>,
+    groups: Vec<String>,
+    share_groups: Vec<String>,
+    own_clients: usize,
+    links: usize,
+    injections: Vec<u64>,
+    pace: PaceSnapshot,
+    authorizer: Option<AuthorizerSettings>,
+    acls: Vec<AclBinding>,
+}
+
+fn baseline(snapshot: &ClusterSnapshot) -> BaselineState {
+    let brokers = snapshot.brokers.iter();
+    let topics = snapshot.topics.iter().filter(|topic| !topic.internal);
+    let producers = snapshot.producers.iter().filter(|one| one.running);
+    let consumers = snapshot.consumers.iter().filter(|one| one.state.is_alive());
+    let share_consumers = snapshot.share_consumers.iter();
+    let share_consumers = share_consumers.filter(|one| one.state.is_alive());
+    let share_groups = snapshot.share_groups.iter();
+    BaselineState {
+        brokers: brokers.map(|one| (one.id.0, one.state.clone())).collect(),
+        topics: topics.map(|topic| topic.name.clone()).collect(),
+        groups: snapshot
+            .groups
+            .iter()
+            .map(|one| one.group.clone())
+            .collect(),
+        share_groups: share_groups.map(|one| one.group.clone()).collect(),
+        own_clients: producers.count() + consumers.count() + share_consumers.count(),
+        authorizer: snapshot.security.authorizer.clone(),
+        acls: snapshot.security.acls.to_vec(),
+        links: snapshot.links.len(),
+        injections: snapshot.injections.iter().map(|one| one.id).collect(),
+        pace: PaceSnapshot {
+            behind_ms: 0,
+            ahead_ms: 0,
+            held: Vec::new(),
+            earlier: Vec::new(),
+            ..snapshot.pace.clone()
+        },
+    }
+}
+
+/// Leaves the lesson, and checks that the cluster is as it was before.
+pub(crate) fn leave(source: &LiveSource, run: &mut LessonRun, first: &ClusterSnapshot) {
+    run.leave();
+    until(source, run, |run, _| run.phase() == LessonPhase::Left);
+    let was = baseline(first);
+    eventually_ok("the cluster is as it was", || {
+        let is = baseline(&source.latest());
+        (is == was)
+            .then_some(())
+            .ok_or_else(|| format!("{is:#?}, not {was:#?}"))
+    });
+}
+
+/// Does one thing as the learner would, once it is possible, and waits until the cluster has executed it.
+fn perform(source: &LiveSource, run: &mut LessonRun, action: LearnerAction) {
+    match action {
+        Send(key) => run.send_record(LessonRecord {
+            key: key.to_owned(),
+            value: "1".to_owned(),
+            ..LessonRecord::default()
+        }),
+        Press(nth) => {
+            let now = until(source, run, |run, _| run.can_press(nth));
+            let mut brokers = now.brokers.iter();
+            let mut consumers = now.consumers.iter();
+            let clicked = match run.step().buttons[nth].on {
+                ButtonPlace::Task => None,
+                ButtonPlace::Consumer => {
+                    let running = consumers.rfind(|one| one.state == ConsumerState::Running);
+                    running.map(|one| i64::try_from(one.id).unwrap())
+                }
+                place => {
+                    let wants_running = place == ButtonPlace::RunningBroker;
+                    let found =
+                        brokers.find(|one| (one.state == BrokerState::Running) == wants_running);
+                    found.map(|one| one.id.0.into())
+                }
+            };
+            run.press(nth, clicked);
+        }
+        KillBroker => {
+            let broker = klar_base::ids::BrokerId(1);
+            source.send(Command::KillBroker { broker }).unwrap();
+        }
+    }
+    until(source, run, |run, _| !run.has_pending_actions());
+}
+
+fn run_lesson(file: &str, task: &[LearnerAction], check: AnswerCheck) {
+    run_lesson_on(config_for(file), file, task, check);
+}
+
+fn run_lesson_on(config: ClusterConfig, file: &str, task: &[LearnerAction], check: AnswerCheck) {
+    let cluster = Cluster::start(config).unwrap();
+    let authorizer = cluster.snapshot().unwrap().security.authorizer.clone();
+    let source = LiveSource::new(cluster.link.clone());
+    let lesson = Arc::new(read(file));
+    // The first published snapshot may be older than the brokers' reports. A lesson must cope with that.
+    let published = source.latest();
+    let mut first = ClusterSnapshot::clone(&published);
+    Arc::make_mut(&mut first.security).authorizer = authorizer;
+    println!("\n# {}", lesson.title);
+    let is_asking = |run: &LessonRun, _: &ClusterSnapshot| run.phase() == LessonPhase::Asking;
+
+    // Leaves while the first action is in progress.
+    let mut run = LessonRun::begin(Arc::clone(&lesson), &published);
+    until(&source, &mut run, is_asking);
+    run.guess(0);
+    run.advance(&source.latest(), &mut |command| source.send(command));
+    leave(&source, &mut run, &first);
+
+    let mut run = LessonRun::begin(Arc::clone(&lesson), &source.latest());
+    for step in &lesson.steps {
+        until(&source, &mut run, is_asking);
+        println!("{}{}", run.text(&step.question), run.text(&step.task));
+        let begun = Instant::now();
+        if step.is_task() {
+            for action in task {
+                perform(&source, &mut run, *action);
+            }
+        }
+        // A broker that is fenced for a moment on a busy machine holds the guess back.
+        while !step.is_task() && run.phase() == LessonPhase::Asking {
+            until(&source, &mut run, |run, _| run.missing_broker().is_none());
+            run.guess(0);
+        }
+        let now = until(&source, &mut run, |run, _| {
+            run.phase() == LessonPhase::Answered
+        });
+        let took_ms = begun.elapsed().as_millis();
+        println!("after {took_ms} ms: {}", run.text(&step.answer));
+        check(&CompletedStep {
+            run: &run,
+            now: &now,
+        });
+        run.next_step();
+    }
+    leave(&source, &mut run, &first);
+    source.send(Command::Stop);
+    cluster.wait();
+}

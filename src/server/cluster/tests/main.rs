@@ -1,0 +1,21 @@
+//! Clusters in the test's own process: the methods that Rust tests use, and every lesson from start to end.
+
+#![allow(clippy::unwrap_used)]
+
+mod as_user;
+mod check_support;
+mod embedded;
+#[path = "../../../records/registry/tests/http_call.rs"]
+mod http_call;
+mod injection_rules;
+mod lesson_answers;
+mod lessons;
+mod lessons_abandoned;
+mod recorded_traffic;
+mod registry;
+mod secured_registry;
+mod share_groups;
+mod start_file_schemas;
+mod start_file_security;
+mod start_file_share_groups;
+mod steady;

@@ -1,0 +1,248 @@
+//! `registry` and `[[schema]]` in start files.
+
+use std::fs;
+use std::path::Path;
+
+use klar_cluster::{Cluster, ClusterError};
+use klar_inspect::{Command, CompatibilityLevel, StartFrom};
+use klar_start_file::StartFile;
+use serde_json::{Value, json};
+
+use crate::http_call::{call, fetch, register};
+
+const EXAMPLE: &str = concat!(
+    env!("CARGO_MANIFEST_DIR"),
+    "/../../../docs/examples/schemas/shop.toml"
+);
+
+/// `size` changes its type, which only the level NONE allows, and `box` refers to its first version.
+const HISTORY: &str = r#"
+registry = 0
+
+[[schema]]
+subject = "size"
+text = '{"type": "fixed", "name": "Size", "size": 1}'
+compatibility = "none"
+
+[[schema]]
+subject = "box"
+text = '{"type": "array", "items": "Size"}'
+references = [{ name = "Size", subject = "size" }]
+
+[[schema]]
+subject = "size"
+text = '{"type": "fixed", "name": "Size", "size": 2}'
+
+[[schema]]
+subject = "size"
+compatibility = "FULL"
+"#;
+
+fn text(text: &str) -> StartFrom {
+    let (name, text) = ("test".to_owned(), text.to_owned());
+    StartFrom::Text { name, text }
+}
+
+fn apply(cluster: &Cluster, from: StartFrom) -> Result<String, ClusterError> {
+    Ok(cluster.run(Command::ApplyStart { from })?.sentence)
+}
+
+fn contents(url: &str) -> Value {
+    fetch(url, "GET /schemas?deleted=true")
+}
+
+#[test]
+fn a_reset_returns_to_the_schemas_and_ids_of_the_file() -> Result<(), ClusterError> {
+    let cluster = Cluster::with_brokers(3)?;
+    let url = cluster.start_registry()?;
+    cluster.apply(EXAMPLE)?;
+    let applied = contents(&url);
+    let listed = applied.as_array().unwrap().iter();
+    let listed: Value = listed
+        .map(|one| json!([one["subject"], one["id"], one["schemaType"]]))
+        .collect();
+    let expected = json!([
+        ["customer", 1, "AVRO"],
+        ["orders-value", 2, "AVRO"],
+        ["payments-value", 3, "PROTOBUF"]
+    ]);
+    assert_eq!(listed, expected);
+    assert!(apply(&cluster, StartFrom::File(EXAMPLE.into()))?.starts_with("Nothing to change"));
+    for _ in 0..3 {
+        assert_eq!(register(&url, "extra"), 4);
+        fetch(&url, "DELETE /subjects/orders-value");
+        call(&url, "PUT /mode", &json!({"mode": "READONLY"}));
+        cluster.reset()?;
+        assert_eq!(contents(&url), applied);
+        assert_eq!(
+            fetch(&url, "GET /config/orders-value"),
+            json!({"compatibilityLevel": "FULL"})
+        );
+    }
+    Ok(())
+}
+
+#[test]
+fn a_history_applies_once_and_its_removal_spares_other_subjects() -> Result<(), ClusterError> {
+    let cluster = Cluster::with_brokers(1)?;
+    let sentence = apply(&cluster, text(HISTORY))?;
+    assert!(
+        sentence.contains("schema registry started on http://127.0.0.1:"),
+        "{sentence}"
+    );
+    assert!(
+        sentence.contains("version 2 of subject size registered"),
+        "{sentence}"
+    );
+    let url = cluster.start_registry()?;
+    let written = cluster.records("_schemas")?.len();
+    assert!(apply(&cluster, text(HISTORY))?.starts_with("Nothing to change"));
+    assert_eq!(cluster.records("_schemas")?.len(), written);
+
+    register(&url, "mine");
+    let more = "[[schema]]\nsubject = 'mine'\ncompatibility = 'FORWARD'";
+    assert!(apply(&cluster, text(more))?.contains("subject mine set to FORWARD"));
+    cluster.run(Command::RemoveMade {
+        name: "test".into(),
+    })?;
+    assert_eq!(fetch(&url, "GET /subjects?deleted=true"), json!(["mine"]));
+    assert_eq!(call(&url, "GET /config/size", &Value::Null).0, 404);
+    Ok(())
+}
+
+#[test]
+fn an_export_gives_another_cluster_the_same_schemas() -> Result<(), ClusterError> {
+    let cluster = Cluster::with_brokers(1)?;
+    apply(&cluster, text(HISTORY))?;
+    cluster.apply(EXAMPLE)?;
+    let url = cluster.start_registry()?;
+    let dir = tempfile::tempdir().unwrap();
+    let export = |file: Option<&Path>| {
+        let file = file.map(Path::to_owned);
+        cluster.run(Command::ExportStart {
+            file,
+            records: 0,
+            replace: true,
+        })
+    };
+    let path = dir.path().join("all.toml");
+    assert!(
+        export(Some(&path))?
+            .sentence
+            .starts_with("2 topics, 6 schemas, 0 groups and 0 records")
+    );
+    for from in [
+        StartFrom::File(path.clone()),
+        text(&export(None)?.text.unwrap()),
+    ] {
+        let other = Cluster::with_brokers(1)?;
+        let other_url = other.start_registry()?;
+        apply(&other, from)?;
+        assert_eq!(contents(&other_url), contents(&url));
+        let registry = other.snapshot()?.registry.clone().unwrap();
+        assert_eq!(
+            registry.subject("size").unwrap().compatibility,
+            Some(CompatibilityLevel::Full)
+        );
+    }
+    assert!(!export(Some(&path))?.sentence.contains("other ids"));
+    fetch(&url, "DELETE /subjects/box");
+    assert!(export(Some(&path))?.sentence.contains("other ids"));
+    let printed = export(None)?.text.unwrap();
+    assert!(printed.starts_with("# Some schemas will get other ids"));
+    Ok(())
+}
+
+#[test]
+fn a_refused_schema_names_its_line_and_stops_the_records() -> Result<(), ClusterError> {
+    let cluster = Cluster::with_brokers(1)?;
+    let file = r#"registry = 0
+        [[schema]]
+        subject = "a"
+        text = '"Missing"'
+        references = [{ name = "Missing", subject = "nowhere" }]
+        [[topic]]
+        name = "a"
+        records = ["1"]"#;
+    let error = apply(&cluster, text(file)).unwrap_err().to_string();
+    assert!(
+        error.contains("subject a (line 3)") && error.contains("nowhere"),
+        "{error}"
+    );
+    assert!(cluster.records("a")?.is_empty());
+    Ok(())
+}
+
+#[test]
+fn mistakes_are_found_when_the_file_is_read() {
+    let dir = tempfile::tempdir().unwrap();
+    let write = |name: &str, bytes: &[u8]| fs::write(dir.path().join(name), bytes).unwrap();
+    write("broken.avsc", b"{\n\"type\": }");
+    write(
+        "avro.json",
+        br#"{"type": "record", "name": "A", "fields": []}"#,
+    );
+    write("a.txt", b"\"int\"");
+    write("latin.avsc", b"\"\xf8\"");
+    for (keys, expected) in [
+        (
+            "file = 'broken.avsc'",
+            "invalid Avro schema in broken.avsc: line 2",
+        ),
+        ("file = 'avro.json'", "add type = \"avro\""),
+        (
+            "file = 'a.txt'",
+            "a.txt does not end in .avsc, .proto or .json",
+        ),
+        ("file = 'none.avsc'", "none.avsc: "),
+        ("file = 'latin.avsc'", "save it as UTF-8"),
+        ("file = 'a.txt'\ntype = 'xml'", "type must be"),
+        ("file = 'a.txt'\ntext = '1'", "not both"),
+        (
+            "compatibility = 'SIDEWAYS'",
+            "compatibility must be one of NONE, ",
+        ),
+        ("", "needs a file or a text"),
+    ] {
+        write(
+            "start.toml",
+            format!("\n[[schema]]\nsubject = 'a'\n{keys}").as_bytes(),
+        );
+        let failure = StartFile::read(&StartFrom::File(dir.path().join("start.toml"))).unwrap_err();
+        assert!(
+            failure.what.contains("start.toml, line 3: "),
+            "{}",
+            failure.what
+        );
+        assert!(failure.what.contains(expected), "{}", failure.what);
+    }
+    for (file, expected) in [
+        ("registry = 'yes'", "line 1: write true, false or a port"),
+        ("registry = 70000", "line 1: write true, false or a port"),
+        (
+            "registry = false\n[[schema]]\nsubject = 'a'",
+            "line 1: [[schema]] needs the registry",
+        ),
+    ] {
+        let failure = StartFile::read(&text(file)).unwrap_err();
+        assert!(failure.what.contains(expected), "{}", failure.what);
+    }
+}
+
+#[test]
+fn a_schema_file_from_windows_is_the_same_schema() {
+    let dir = tempfile::tempdir().unwrap();
+    let start = dir.path().join("start.toml");
+    fs::write(&start, "[[schema]]\nsubject = 'a'\nfile = 'A.AVSC'").unwrap();
+    let plain = "{\"type\": \"int\",\n\"doc\": \"Tromsø\"}";
+    let marked = format!("\u{feff}{}", plain.replace('\n', "\r\n"));
+    let utf16 = marked.encode_utf16().flat_map(u16::to_le_bytes).collect();
+    for bytes in [marked.clone().into_bytes(), utf16] {
+        fs::write(dir.path().join("A.AVSC"), bytes).unwrap();
+        let registry = StartFile::read(&StartFrom::File(start.clone()))
+            .unwrap()
+            .registry
+            .unwrap();
+        assert_eq!(&*registry.schemas[0].source.as_ref().unwrap().text, plain);
+    }
+}

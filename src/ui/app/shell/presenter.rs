@@ -1,0 +1,250 @@
+//! Presenter mode: the view, large enough for the back of a room, below a status line with the cluster's health, the
+//! last key press and the speed. The cluster diagram has the fault's card below it, and other views the timeline. A
+//! lesson's text appears beside the view.
+//!
+//! The whole window is zoomed until it is [`ZOOMED_HEIGHT`] points high. Its smallest letters then are a seventieth of
+//! the screen's height, as `src/ui/app/tests/presenter.rs` checks: eight minutes of arc from six screen heights away,
+//! where the last row of a room sits.
+
+use std::time::Duration;
+
+use egui::{
+    Align, Button, Context, Frame, Id, LayerId, Layout, Margin, Order, Panel, RichText, Sense,
+    Stroke, Ui, ViewportCommand, vec2,
+};
+use klar_inspect::Command;
+
+use super::{draw_central_area, draw_side_panel, replay_bar, timeline, topbar};
+use crate::actions::replay::{last_failover, replay_from};
+use crate::actions::time_control::toggle_pause;
+use crate::query::time_control::speed_label;
+use crate::state::{PLAYBACK_SLOWDOWNS, ViewKey};
+use crate::theme::injections::CHIP_SHARE;
+use crate::theme::{self, ColorTheme, size, space};
+use crate::view_context::ViewContext;
+use crate::views::{MainView, armed_rules};
+use crate::widgets;
+
+/// Height of the enlarged window, points.
+const ZOOMED_HEIGHT: f32 = 560.0;
+/// The replay bar replaces the status line, so both have one height.
+const STATUS_LINE_HEIGHT: f32 = size::PAST_BAR;
+/// The most of the status line that the description of a key press takes, in points.
+const KEY_DESCRIPTION_WIDTH: f32 = 160.0;
+pub const TIMELINE_HEIGHT: f32 = 92.0;
+/// The radius of a click's ring when it appears and when it fades, in points.
+const CLICK_RING_RADII: [f32; 2] = [8.0, 24.0];
+
+/// The window's state before presenter mode, to be restored afterwards.
+#[derive(Debug, Clone, Copy)]
+struct SavedWindowState {
+    zoom: f32,
+    is_fullscreen: bool,
+}
+
+/// Zooms the window to full screen in presenter mode, and restores it afterwards.
+pub fn sync_window_state(ctx: &Context, is_on: bool) {
+    let id = Id::unique("before presenting");
+    let before = ctx.data(|kept| kept.get_temp::<SavedWindowState>(id));
+    match (is_on, before) {
+        (false, None) => {}
+        (true, Some(_)) => enlarge(ctx),
+        (true, None) => {
+            let is_fullscreen = ctx.input(|input| input.viewport().fullscreen) == Some(true);
+            let zoom = ctx.zoom_factor();
+            ctx.data_mut(|kept| {
+                kept.insert_temp(
+                    id,
+                    SavedWindowState {
+                        zoom,
+                        is_fullscreen,
+                    },
+                )
+            });
+            ctx.send_viewport_cmd(ViewportCommand::Fullscreen(true));
+            enlarge(ctx);
+        }
+        (false, Some(before)) => {
+            ctx.data_mut(|kept| kept.remove::<SavedWindowState>(id));
+            ctx.send_viewport_cmd(ViewportCommand::Fullscreen(before.is_fullscreen));
+            ctx.set_zoom_factor(before.zoom);
+        }
+    }
+}
+
+fn enlarge(ctx: &Context) {
+    let height = ctx.content_rect().height() * ctx.zoom_factor();
+    let zoom = (height / ZOOMED_HEIGHT).max(1.0);
+    if (zoom - ctx.zoom_factor()).abs() > 0.01 {
+        ctx.set_zoom_factor(zoom);
+    }
+}
+
+/// Draws the whole window except for dialogs and notices. Returns false if presenter mode is off.
+pub fn draw(ui: &mut Ui, views: &mut [Box<dyn MainView>], view: &mut ViewContext<'_>) -> bool {
+    let is_on = view.state.presenter.is_on;
+    sync_window_state(ui.ctx(), is_on);
+    if !is_on {
+        return false;
+    }
+    let theme = ColorTheme::of(ui);
+    let panel = |x: f32, y: f32| {
+        let margin = Margin::symmetric(x as i8, y as i8);
+        Frame::new().fill(theme.panel).inner_margin(margin)
+    };
+    Panel::top("presenter line")
+        .exact_size(STATUS_LINE_HEIGHT)
+        .frame(panel(space::M, 0.0))
+        .show(ui, |ui| match view.present {
+            Some(_) => replay_bar::draw(ui, view, ui.max_rect(), draw_pressed_key),
+            None => draw_status_line(ui, view),
+        });
+    if view.state.view != ViewKey::Cluster {
+        Panel::bottom("presenter timeline")
+            .exact_size(TIMELINE_HEIGHT)
+            .frame(panel(space::M, space::XS))
+            .show(ui, |ui| timeline::draw_strip(ui, view));
+    }
+    let (has_form, mut form) = (view.state.form_panel.is_some(), None);
+    if has_form || view.state.has_lesson_panel() {
+        let drawn = Panel::right("presenter lesson")
+            .exact_size(size::INSPECTOR)
+            .resizable(false)
+            .frame(panel(space::M, space::S))
+            .show(ui, |ui| draw_side_panel(ui, view));
+        form = has_form.then_some(drawn.response.rect);
+    }
+    let available = vec2(space::M, space::S);
+    draw_central_area(ui, views, view, available, form, |_, _| {});
+    true
+}
+
+/// Draws the controls from the right, then the last key press, and the cluster's health in the space that is left.
+fn draw_status_line(ui: &mut Ui, view: &mut ViewContext<'_>) {
+    let theme = ColorTheme::of(ui);
+    let (color, words, _) = topbar::health(view, theme);
+    ui.with_layout(Layout::right_to_left(Align::Center), |ui| {
+        ui.spacing_mut().item_spacing.x = space::XS;
+        ui.spacing_mut().interact_size.y = 0.0;
+        let has_controls = !view.state.presenter.is_exporting;
+        if has_controls && widgets::button(ui, "Exit").on_hover_text("F5").clicked() {
+            view.state.toggle_presenter_mode();
+        }
+        if view.abilities.turn_time {
+            let began = last_failover(view);
+            let why_not = "There has been no recent failover.";
+            let again = widgets::button_if(ui, began.is_some(), "Watch again", why_not);
+            if let Some(began) = began.filter(|_| again.clicked()) {
+                replay_from(view, began);
+            }
+            ui.add_space(space::S);
+            draw_speed_control(ui, view);
+        }
+        ui.add_space(space::S);
+        armed_rules::draw_chip(ui, view, ui.available_width() * CHIP_SHARE);
+        draw_pressed_key(ui, view);
+        ui.with_layout(Layout::left_to_right(Align::Center), |ui| {
+            let side = vec2(2.0 * size::DOT, 2.0 * size::DOT);
+            let (dot, _) = ui.allocate_exact_size(side, Sense::hover());
+            ui.painter().circle_filled(dot.center(), size::DOT, color);
+            // Parts are dropped from the end until the text fits.
+            let ends = words.rmatch_indices(" · ").map(|(end, _)| end);
+            let ends = std::iter::once(words.len()).chain(ends);
+            let variants: Vec<String> = ends.map(|end| words[..end].to_owned()).collect();
+            let available = ui.available_width() - space::S;
+            ui.label(widgets::first_that_fits(
+                ui,
+                &variants,
+                theme::heading(),
+                theme.text,
+                available,
+            ));
+        });
+    });
+}
+
+/// Draws the pause button and the speeds of the cluster's time, from right to left.
+fn draw_speed_control(ui: &mut Ui, view: &mut ViewContext<'_>) {
+    let (paused, slowdown) = (view.snapshot.pace.paused, view.snapshot.pace.slowdown);
+    let mut slowdowns = PLAYBACK_SLOWDOWNS.to_vec();
+    if !slowdowns.contains(&slowdown) {
+        // The keys reach more speeds than the buttons.
+        slowdowns.push(slowdown);
+        slowdowns.sort_unstable();
+    }
+    for times in slowdowns.into_iter().rev() {
+        let choice = widgets::choice(ui, times == slowdown, &speed_label(times));
+        if choice.clicked() && times != slowdown {
+            view.send(Command::SlowTime { times });
+        }
+    }
+    if widgets::choice(ui, paused, "Pause").clicked() {
+        toggle_pause(view);
+    }
+}
+
+/// Shows the audience a ring at each click, and ends the display of old key presses.
+pub fn draw_keys_and_clicks(ctx: &Context, view: &mut ViewContext<'_>) {
+    let presenting = &mut view.state.presenter;
+    if !presenting.is_on {
+        return;
+    }
+    let (now, clicked) = ctx.input(|input| {
+        let pointer = &input.pointer;
+        let clicked = pointer.any_pressed().then(|| pointer.interact_pos());
+        (input.time, clicked.flatten())
+    });
+    if let Some(at) = clicked {
+        presenting.show_click(at, now);
+    }
+    if presenting.expire(now) {
+        ctx.request_repaint();
+    }
+    let theme = ColorTheme::for_mode(view.is_dark);
+    let layer = LayerId::new(Order::Tooltip, Id::unique("clicks"));
+    let mut is_animating = false;
+    for (at, part) in presenting.clicked(now) {
+        let radius = if view.state.preferences.reduce_motion {
+            CLICK_RING_RADII[1]
+        } else {
+            CLICK_RING_RADII[0] + (CLICK_RING_RADII[1] - CLICK_RING_RADII[0]) * part
+        };
+        let ink = theme.accent.gamma_multiply(1.0 - part * 0.7);
+        let stroke = Stroke::new(size::LINE_STRONG + 1.0, ink);
+        ctx.layer_painter(layer).circle_stroke(at, radius, stroke);
+        is_animating = true;
+    }
+    if is_animating {
+        ctx.request_repaint();
+    }
+    if let Some(seconds) = presenting.next_expiry_in(now) {
+        ctx.request_repaint_after(Duration::from_secs_f64(seconds));
+    }
+}
+
+/// Draws the last key press and its action, such as `K  kill broker 2`, from right to left.
+fn draw_pressed_key(ui: &mut Ui, view: &ViewContext<'_>) {
+    let Some(press) = view.state.presenter.pressed() else {
+        return;
+    };
+    let theme = ColorTheme::of(ui);
+    let ink = view.present.map_or(theme.accent, |_| theme.on_past);
+    ui.scope(|ui| {
+        ui.spacing_mut().interact_size.y = 0.0;
+        if !press.description.is_empty() {
+            let (text, font) = (&press.description, theme::heading());
+            ui.label(widgets::elided(ui, text, font, ink, KEY_DESCRIPTION_WIDTH));
+        }
+        for key in press.keys.rsplit(' ') {
+            draw_key_cap(ui, key);
+        }
+    });
+}
+
+/// Draws a key at its own height, whereas a frame would fill the status line.
+fn draw_key_cap(ui: &mut Ui, key: &str) {
+    let theme = ColorTheme::of(ui);
+    let text = RichText::new(key).font(theme::heading()).color(theme.text);
+    let cap = Button::new(text).fill(theme.card).stroke(theme.hairline());
+    ui.add(cap.sense(Sense::hover()));
+}

@@ -1,0 +1,60 @@
+//! The settings and the saved clusters that an earlier release wrote (`tests/released`) are read whole.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use klar_app::SavedClusters;
+use klar_app::desktop::settings::SettingsFile;
+use klar_app::state::lessons::ALL_LESSONS;
+use klar_app::state::{ThemeChoice, UiPreferences};
+use serde_json::Value;
+
+fn settings_of(release: &str) -> PathBuf {
+    let root = std::env::var_os("CARGO_MANIFEST_DIR").unwrap();
+    Path::new(&root).join(format!("../../../tests/released/{release}/window.json"))
+}
+
+/// Reads a release's settings, and checks that no value is lost.
+fn read_whole(release: &str) -> UiPreferences {
+    let path = settings_of(release);
+    let stored: Value = serde_json::from_slice(&fs::read(&path).unwrap()).unwrap();
+    let preferences = SettingsFile::open(Some(path)).remembered();
+    let read = serde_json::to_value(&preferences).unwrap();
+    for (name, value) in stored.as_object().unwrap() {
+        assert_eq!(&read[name], value, "{name}");
+    }
+    preferences
+}
+
+#[test]
+fn settings_of_732e46f_keep_every_choice() {
+    assert_eq!(read_whole("732e46f").theme, ThemeChoice::Light);
+}
+
+/// The file was saved at the last step of lesson 17, whose topic and group still existed.
+#[test]
+fn progress_that_cfde7d26_saved_is_kept() {
+    let preferences = read_whole("cfde7d26");
+    let completed = ALL_LESSONS
+        .iter()
+        .filter(|lesson| preferences.has_completed(lesson));
+    let numbers: Vec<_> = completed.map(|lesson| lesson.number).collect();
+    assert_eq!(numbers, [Some(17)]);
+    assert!(preferences.has_leftovers("fsvWfribAo8gaCwTvDen6w"));
+}
+
+#[test]
+fn a_cluster_that_732e46f_saved_is_found() {
+    let saved = SavedClusters::load_beside(Some(&settings_of("732e46f")));
+    assert_eq!(saved.load_error, None);
+    let staging = saved.find_by_name("staging").unwrap();
+    assert_eq!(staging.profile.connect, "127.0.0.1:19092");
+    assert!(staging.marked);
+}
+
+#[test]
+fn settings_of_732e46f_get_the_collapsed_timeline() {
+    let preferences = SettingsFile::open(Some(settings_of("732e46f"))).remembered();
+    let collapsed = klar_app::theme::size::TIMELINE_LINE;
+    assert_eq!(preferences.shown_timeline_height(), collapsed);
+}

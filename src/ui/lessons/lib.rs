@@ -1,0 +1,71 @@
+//! Lessons: guided experiments on the running cluster. A step asks for a guess, tries it and explains what happened; the
+//! last step is a task that the learner does by hand.
+//!
+//! A lesson is a file with its texts, its actions, the conditions it waits for and what is on its stage. The built-in
+//! ones are in `src/ui/lessons/files/`. A [`LessonRun`] takes a user through one. It reads snapshots and returns
+//! commands, so the window and headless tests run the same file. It waits for conditions, never for a fixed time. It sends
+//! only commands that it can undo, and undoes them when the user leaves.
+
+#![deny(clippy::disallowed_methods, clippy::disallowed_types)]
+
+mod acls;
+mod facts;
+mod file;
+mod groups;
+mod metric;
+mod probes;
+mod producers;
+mod replicas;
+mod restore;
+mod run;
+mod schemas;
+mod share_groups;
+mod stage;
+mod validate;
+
+pub use acls::AccessAttempt;
+pub use file::{
+    ButtonPlace, CONSOLE_TOOLS, Lesson, LessonAcl, LessonAction, LessonButton, LessonCode,
+    LessonRecord, LessonStep,
+};
+pub use groups::is_same_record;
+pub use metric::{LessonMetric, LessonProbe};
+pub use producers::last_produce_error;
+pub use run::{LessonPhase, LessonRun, SendCommand};
+pub use stage::{LessonStage, StageDetail, StageLayout};
+pub use validate::{LessonFileError, MAX_GUESSES, MAX_LESSON_BYTES};
+
+/// The texts of the built-in lessons, in the order of the course. A file's name begins with its lesson's number.
+const TEXTS: &[&str] = &[
+    include_str!("files/17-records.toml"),
+    include_str!("files/01-partitions.toml"),
+    include_str!("files/04-offsets.toml"),
+    include_str!("files/12-adding-partitions.toml"),
+    include_str!("files/02-groups.toml"),
+    include_str!("files/03-scaling.toml"),
+    include_str!("files/10-rebalancing.toml"),
+    include_str!("files/09-commits.toml"),
+    include_str!("files/14-lag.toml"),
+    include_str!("files/21-share-groups.toml"),
+    include_str!("files/05-failover.toml"),
+    include_str!("files/06-acks.toml"),
+    include_str!("files/07-min-insync-replicas.toml"),
+    include_str!("files/08-power-cut.toml"),
+    include_str!("files/13-growing.toml"),
+    include_str!("files/19-idempotence.toml"),
+    include_str!("files/15-transactions.toml"),
+    include_str!("files/18-schemas.toml"),
+    include_str!("files/11-retention.toml"),
+    include_str!("files/16-compaction.toml"),
+    include_str!("files/20-acls.toml"),
+];
+
+/// The built-in lessons, in the order of the course.
+pub fn all() -> Vec<Lesson> {
+    let texts = TEXTS.iter();
+    // A test checks that each of them parses.
+    texts.flat_map(|text| Lesson::parse(text)).collect()
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,204 @@
+//! Tests that the built-in lessons keep the course's rules, and that a wrong file gets an error with line and cause.
+
+use std::path::Path;
+
+use super::*;
+
+/// The most words that a step shows before its guess, and again after it.
+const MAX_WORDS: usize = 40;
+
+/// The example of `docs/lessons.md`.
+const EXAMPLE: &str = include_str!("../../../docs/examples/lesson.toml");
+
+fn lessons() -> Vec<Lesson> {
+    let read = |text: &&str| Lesson::parse(text).unwrap_or_else(|why| panic!("{why}\n{text}"));
+    TEXTS.iter().map(read).collect()
+}
+
+#[test]
+fn steps_are_short() {
+    for lesson in lessons() {
+        for step in &lesson.steps {
+            let before = format!("{} {} {}", step.intro, step.question, step.task);
+            let after = format!("{} {}", step.answer, step.explanation);
+            for text in [before, after] {
+                let words = text.split_whitespace().count();
+                assert!(
+                    words <= MAX_WORDS,
+                    "{}: {words} words: {text}",
+                    lesson.title
+                );
+            }
+        }
+    }
+}
+
+#[test]
+fn every_lesson_ends_with_a_task_and_offers_code() {
+    for lesson in lessons() {
+        let tasks: Vec<bool> = lesson.steps.iter().map(LessonStep::is_task).collect();
+        let (last, questions) = tasks.split_last().unwrap();
+        assert!(
+            *last && !questions.is_empty() && !questions.contains(&true),
+            "{}",
+            lesson.title
+        );
+        assert!(lesson.code.programs().count() > 0, "{}", lesson.title);
+        for (client, program) in lesson.code.programs() {
+            assert!(
+                program.contains("{bootstrap}"),
+                "{}: {client}",
+                lesson.title
+            );
+        }
+    }
+}
+
+#[test]
+fn chapters_are_contiguous_and_numbers_are_unique() {
+    let lessons = lessons();
+    let mut chapters: Vec<&str> = lessons.iter().map(|one| one.chapter.as_str()).collect();
+    chapters.dedup();
+    assert_eq!(
+        chapters,
+        [
+            "Basics",
+            "Consumers",
+            "Replication",
+            "Guarantees",
+            "Storage",
+            "Security"
+        ]
+    );
+    let mut numbers: Vec<u32> = lessons.iter().filter_map(|one| one.number).collect();
+    numbers.sort_unstable();
+    assert_eq!(numbers, (1..).take(lessons.len()).collect::<Vec<u32>>());
+}
+
+#[test]
+fn the_lessons_that_break_brokers_or_change_the_clock_are_disruptive() {
+    let disruptive = lessons().into_iter().filter(|one| one.is_disruptive);
+    let mut numbers: Vec<u32> = disruptive.filter_map(|one| one.number).collect();
+    numbers.sort_unstable();
+    assert_eq!(numbers, [5, 6, 7, 8, 9, 13, 21]);
+}
+
+#[test]
+fn a_lesson_that_stops_a_broker_is_disruptive() {
+    let send = r#"{ send = { key = "ben", value = "tea" } }"#;
+    let stop = r#"{ run = { command = "stop_broker", broker = 1 } }"#;
+    let is_disruptive = |text: &str| Lesson::parse(text).unwrap().is_disruptive;
+    assert!(!is_disruptive(EXAMPLE));
+    assert!(is_disruptive(&EXAMPLE.replacen(send, stop, 1)));
+}
+
+#[test]
+fn a_mistake_is_reported_with_its_line_and_cause() {
+    Lesson::parse(EXAMPLE).unwrap();
+    let kill = r#"{ send = { key = "ben", value = "tea" } }"#;
+    for (right, wrong, cause) in [
+        ("right = 1", "right = 7", "from 1 to 2"),
+        ("right = 1", "rihgt = 1", "unknown key `rihgt`"),
+        ("right = 1", "right = one", "string values must be quoted"),
+        (
+            "\"partitioner\"",
+            "\"partitoner\"",
+            "unknown value `partitoner`",
+        ),
+        (
+            "partition {p}.",
+            "partition {q}.",
+            "{q} has not been measured",
+        ),
+        ("as = \"p\"", "as = \"n\"", "`n` is reserved"),
+        (
+            "of = \"cafe\"",
+            "of = \"caffe\"",
+            "is nothing in this lesson",
+        ),
+        ("partitions = 2", "partitions = = 2", "expected"),
+        (
+            kill,
+            r#"{ run = { command = "explode" } }"#,
+            "there is no command `explode`",
+        ),
+        (
+            kill,
+            r#"{ run = { command = "kill_broker" } }"#,
+            "missing field `broker`",
+        ),
+        (
+            kill,
+            r#"{ run = { command = "stop" } }"#,
+            "could not undo it",
+        ),
+        (
+            kill,
+            r#"{ run = { command = "empty_topic", name = "payroll" } }"#,
+            "`payroll` is not a topic or group",
+        ),
+    ] {
+        let text = EXAMPLE.replacen(right, wrong, 1);
+        let error = Lesson::parse(&text).unwrap_err();
+        assert!(error.cause.contains(cause), "{wrong}: {error}");
+        let line = text.lines().nth(error.line - 1).unwrap();
+        assert!(line.contains(wrong), "{wrong}: {error} points at {line:?}");
+    }
+}
+
+#[test]
+fn a_lesson_changes_only_what_it_can_undo_in_a_share_group() {
+    let lesson = include_str!("files/21-share-groups.toml");
+    let alter = r#"group = "mailers", configs = [["share.record.lock.duration.ms", "60000"]]"#;
+    for (right, wrong, cause) in [
+        (
+            alter,
+            r#"group = "payroll", configs = []"#,
+            "`payroll` is not a topic or group",
+        ),
+        (
+            alter,
+            r#"group = "mailers", configs = [["share.isolation.level", "read_committed"]]"#,
+            "only if the group's `settings` in `start` have it",
+        ),
+        (
+            alter,
+            r#"group = "mailers", configs = [["errors.deadletterqueue.topic.name", "dlq.pay"]]"#,
+            "`dlq.pay` is not a topic or group",
+        ),
+        (
+            r#"topic.name" = "dlq.emails""#,
+            r#"topic.name" = "dlq.pay""#,
+            "`dlq.pay` is not a topic or group",
+        ),
+        (
+            r#"action = "alter_group""#,
+            r#"action = "start_consumers", plan = {}, members = 1"#,
+            "cannot run `start_consumers`",
+        ),
+        (
+            r#"action = "alter_group""#,
+            r#"action = "altre_group""#,
+            "there is no command `altre_group`",
+        ),
+        ("emails-0@6", "emails@6", "is nothing in this lesson"),
+    ] {
+        let text = lesson.replacen(right, wrong, 1);
+        let error = Lesson::parse(&text).unwrap_err();
+        assert!(error.cause.contains(cause), "{wrong}: {error}");
+        let line = text.lines().nth(error.line - 1).unwrap();
+        assert!(line.contains(wrong), "{wrong}: {error} points at {line:?}");
+    }
+}
+
+#[test]
+fn a_file_may_come_from_windows() {
+    let read = |bytes: &[u8]| Lesson::from_file(Path::new("tea.toml"), bytes, |_| Ok(()));
+    let windows = format!("\u{feff}{}", EXAMPLE.replace('\n', "\r\n"));
+    assert_eq!(read(windows.as_bytes()), read(EXAMPLE.as_bytes()));
+    let utf16: Vec<u8> = windows.encode_utf16().flat_map(u16::to_le_bytes).collect();
+    assert_eq!(
+        read(&utf16).unwrap_err(),
+        "tea.toml is not UTF-8 text; save it as UTF-8"
+    );
+}
