@@ -19,7 +19,7 @@ pub mod inspect {
     #[doc(inline)]
     pub use klar_diagnosis::*;
     #[doc(inline)]
-    pub use klar_inspect::*;
+    pub use klar_model::*;
 }
 
 /// Where the window's snapshots come from.

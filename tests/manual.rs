@@ -10,7 +10,7 @@ use std::path::PathBuf;
 use clap::{Arg, ArgAction, Command};
 use klar_app::actions::{ACTION_TABLE, KeyEffect, UiAction, VIEW_KEYS};
 use klar_app::views;
-use klar_wire::apis::api;
+use klar_protocol::apis::api;
 use regex::Regex;
 
 /// Set by `make manual`: tables are written instead of compared.

@@ -7,8 +7,8 @@ use clap::{ArgGroup, Args, ValueEnum};
 use klar_base::ids::{Offset, PartitionIndex};
 use klar_base::typed_time::parse_time;
 use klar_cluster::control::{ControlRequest, ReceivedControlResponse};
-use klar_formats::{NamedFileFormat, parse_file_format};
-use klar_inspect::{
+use klar_files::{NamedFileFormat, parse_file_format};
+use klar_model::{
     Command, ExportDecoding, ExportEnd, ExportPlan, FileFormat, FormatChoice, Isolation,
     TopicFormats, one_line,
 };

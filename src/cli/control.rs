@@ -8,10 +8,10 @@ use clap::{Subcommand, ValueEnum};
 use klar_base::ids::{BrokerId, PartitionIndex};
 use klar_cluster::control::{ControlRequest, ReceivedControlResponse, socket_path};
 use klar_diagnosis::ReplicaSpreadPlan;
-use klar_inspect::{
+use klar_model::{
     ClusterSnapshot, Command, CommandSuccess, Failure, MAX_SLOWDOWN, amounts, one_line,
 };
-use klar_system::{LocalClient, connect};
+use klar_os::{LocalClient, connect};
 
 use super::consume::{self, ConsumeArguments};
 use super::doctor;

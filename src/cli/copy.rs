@@ -10,10 +10,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use clap::{ArgGroup, Args, value_parser};
-use klar_access::{ClientConfigError, ClusterAccess, RegistryAccess};
+use klar_connection::{ClientConfigError, ClusterAccess, RegistryAccess};
 use klar_copy::{CopyEndpoint, CopyHandle, CopyRequest, plan_copy};
-use klar_inspect::amounts::pluralize;
-use klar_inspect::{
+use klar_model::amounts::pluralize;
+use klar_model::{
     Compression, CopyForecast, CopyGroups, CopyPlan, CopySlice, CopyState, CopyTopic, Failure,
     FieldChange, FieldRule, MAX_LAST_RECORDS, RecordField, one_line,
 };

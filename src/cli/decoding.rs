@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use klar_decode::{FilterError, RecordFilter, SearchScope};
-use klar_inspect::{Failure, FailureKind, FormatChoice, one_line};
+use klar_model::{Failure, FailureKind, FormatChoice, one_line};
 
 use super::control::CtlError;
 use super::produce::parse_enum;

@@ -1,6 +1,6 @@
 //! `klar ctl doctor`: the address each client dialed, the addresses Metadata returned, and whether it reached them.
 
-use klar_inspect::{AddressContact, ApiUsage, ClientDiagnosis, ClusterSnapshot, one_line};
+use klar_model::{AddressContact, ApiUsage, ClientDiagnosis, ClusterSnapshot, one_line};
 
 use super::control::CtlError;
 use super::print::print_line;

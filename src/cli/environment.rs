@@ -10,10 +10,10 @@ mod security;
 use std::collections::BTreeMap;
 use std::ffi::OsString;
 
-use klar_access::parse_property_value;
 use klar_broker::{ignored_with_reasons, is_broker_config};
 use klar_cluster::LISTENER_SETTINGS;
-use klar_inspect::{UserPassword, one_line};
+use klar_connection::parse_property_value;
+use klar_model::{UserPassword, one_line};
 
 use self::security::EXTRA_JVM_OPTIONS;
 use super::initial_topics::{self, CREATE_TOPICS, InitialTopic};

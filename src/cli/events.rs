@@ -3,7 +3,7 @@
 use clap::{ArgGroup, Args};
 use klar_base::ids::{BrokerId, PartitionIndex};
 use klar_diagnosis::{EventFilter, EventSubject};
-use klar_inspect::{ClusterSnapshot, EventCategory, EventFormat};
+use klar_model::{ClusterSnapshot, EventCategory, EventFormat};
 
 use super::control::{CtlError, parse_broker_id, parse_topic_partition};
 use super::print::{print_json, print_line};

@@ -2,7 +2,7 @@
 
 use clap::Args;
 use klar_base::ids::BrokerId;
-use klar_inspect::{BrokerFile, BrokerFiles, one_line};
+use klar_model::{BrokerFile, BrokerFiles, one_line};
 
 use super::control::{CtlError, parse_broker_id};
 use super::print::{print_as_json, print_line};

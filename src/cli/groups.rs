@@ -7,7 +7,7 @@ use std::path::Path;
 use clap::{Args, Subcommand};
 use klar_base::ids::{Offset, PartitionIndex};
 use klar_diagnosis::{ResetRow, ResetTo, reset_effect};
-use klar_inspect::{
+use klar_model::{
     ClusterSnapshot, Command, GroupLag, GroupOffset, GroupSnapshot, GroupType, NamedPartition,
     ShareGroupSnapshot, TopicSnapshot, one_line,
 };
@@ -440,7 +440,7 @@ mod tests {
     use std::sync::Arc;
 
     use clap::Parser as _;
-    use klar_inspect::PartitionSnapshot;
+    use klar_model::PartitionSnapshot;
     use serde_json::{Value, json};
 
     use super::*;

@@ -2,7 +2,7 @@
 //!
 //! A broker that was stopped, killed or paused on request does not fail it, because tests do that on purpose.
 
-use klar_inspect::{BrokerSnapshot, BrokerState, ClusterSnapshot, Failure};
+use klar_model::{BrokerSnapshot, BrokerState, ClusterSnapshot, Failure};
 
 use super::control::CtlError;
 use super::print::print_line;

@@ -1,7 +1,7 @@
 //! `KAFKA_CREATE_TOPICS` of the wurstmeister image: topics that exist when klar is ready.
 
 use klar_cluster::Cluster;
-use klar_inspect::{Command, FailureKind, one_line};
+use klar_model::{Command, FailureKind, one_line};
 
 pub const CREATE_TOPICS: &str = "KAFKA_CREATE_TOPICS";
 const SYNTAX: &str = "write it as NAME:PARTITIONS:REPLICAS, or NAME:PARTITIONS:REPLICAS:POLICY";

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use clap::{ArgGroup, Args};
 use klar_base::ids::{BrokerId, PartitionIndex};
-use klar_inspect::{
+use klar_model::{
     Command, InjectedFault, InjectionRule, InjectionSchedule, RequestSelector, amounts, one_line,
 };
 use klar_start_file::{parse_delay_ms, parse_duration_ms};

@@ -2,8 +2,8 @@
 
 use std::path::Path;
 
-use klar_inspect::{ClusterSnapshot, ListenerSnapshot, one_line, open_to_others, shell_word};
-use klar_system::shows_colours;
+use klar_model::{ClusterSnapshot, ListenerSnapshot, one_line, open_to_others, shell_word};
+use klar_os::shows_colours;
 
 pub fn print(snapshot: &ClusterSnapshot) {
     let open_where = |has_login: bool, has_tls: &[bool]| {

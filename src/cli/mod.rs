@@ -247,7 +247,7 @@ fn hide_options(command: Command, hidden: &[&str]) -> Command {
 
 /// Runs what the arguments ask for.
 pub fn main() -> ExitCode {
-    klar_system::keep_freed_buffers();
+    klar_os::keep_freed_buffers();
     let line: Vec<OsString> = std::env::args_os().collect();
     if let Some(code) = tools::run(&line) {
         return code;
@@ -322,7 +322,7 @@ fn write_logs_to_stderr(default_filter: &str) {
         .with_env_filter(filter)
         .with_writer(std::io::stderr)
         .with_target(false)
-        .with_ansi(klar_system::shows_colours())
+        .with_ansi(klar_os::shows_colours())
         .init();
 }
 

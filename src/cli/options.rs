@@ -7,7 +7,7 @@ use clap::{Args, ValueEnum};
 use klar_broker::security_configs::is_secret_config;
 use klar_broker::{RACKS_SETTING, parse_racks};
 use klar_cluster::{ClusterConfig, ExternalListener, MAX_BROKERS, StartExtras};
-use klar_inspect::{Command, Durability, StartFrom, UserPassword};
+use klar_model::{Command, Durability, StartFrom, UserPassword};
 use klar_start_file::StartFile;
 
 use super::environment::EnvironmentConfig;

@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 use std::io::{self, ErrorKind, Write};
 
-use klar_inspect::{plain_json, plain_text};
+use klar_model::{plain_json, plain_text};
 use serde::Serialize;
 
 use super::control::CtlError;

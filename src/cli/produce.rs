@@ -10,17 +10,17 @@ use std::path::{Path, PathBuf};
 use clap::builder::NonEmptyStringValueParser;
 use clap::{Args, ValueEnum};
 use klar_base::ids::PartitionIndex;
-use klar_formats::import::SampledFile;
-use klar_formats::{
+use klar_files::import::SampledFile;
+use klar_files::{
     ColumnOptions, FileReadOptions, FormatSample, NamedFileFormat, parse_file_format,
     parse_separator, parse_subject,
 };
-use klar_inspect::{
+use klar_model::{
     Acks, Command, Compression, DateOrder, EndTransaction, FileReadSettings, ImportPlan,
     OneTransaction, PartitionBy, ProduceOne, ProducerSettings, RecordPart, RecordSubjects,
     SubjectChoice, TRANSACTION_TIMEOUT_MS, one_line,
 };
-use klar_system::make_private_dir;
+use klar_os::make_private_dir;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
@@ -218,7 +218,7 @@ fn produce(
         )),
         None => {
             let user = arguments.as_user.clone();
-            let command = klar_formats::with_encoding(subjects, single_record_command(arguments));
+            let command = klar_files::with_encoding(subjects, single_record_command(arguments));
             let Some(user) = user else {
                 return execute_and_print(dir, command);
             };
@@ -305,7 +305,7 @@ fn import(
         },
         None => Command::ImportRecords(plan),
     };
-    transfer::run(dir, klar_formats::with_encoding(subjects, command))?;
+    transfer::run(dir, klar_files::with_encoding(subjects, command))?;
     // Notes say, for example, that the first line was taken as a header row. The outcome already lists what was skipped
     // after the records.
     for note in &sample.notes {

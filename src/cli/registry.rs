@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use clap::Subcommand;
-use klar_inspect::{Command, RegistryCommand};
+use klar_model::{Command, RegistryCommand};
 
 use super::control::{CtlError, execute_and_print, fetch_snapshot};
 use super::print::print_line;

@@ -4,7 +4,7 @@ use std::io::Write as _;
 use std::process::ExitCode;
 
 use klar_cluster::{Cluster, ClusterEnd, PortChoice};
-use klar_inspect::{Command, FailureKind, RegistryCommand, SecurityCommand, one_line};
+use klar_model::{Command, FailureKind, RegistryCommand, SecurityCommand, one_line};
 use serde::Serialize;
 
 use super::initial_topics;

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use klar_inspect::{Command, StartFrom};
+use klar_model::{Command, StartFrom};
 
 use super::control::{CtlError, execute, needs_confirmation};
 use super::print::print_line;

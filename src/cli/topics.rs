@@ -1,7 +1,7 @@
 //! `klar ctl topics`: lists, creates, changes and deletes topics.
 
 use clap::Subcommand;
-use klar_inspect::{ClusterSnapshot, Command};
+use klar_model::{ClusterSnapshot, Command};
 
 use super::control::CtlError;
 use super::options::parse_setting;

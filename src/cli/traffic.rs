@@ -10,8 +10,8 @@ use std::time::Duration;
 
 use clap::Args;
 use klar_base::ids::BrokerId;
-use klar_inspect::amounts::pluralize;
-use klar_inspect::{
+use klar_model::amounts::pluralize;
+use klar_model::{
     Command, FailureKind, MAX_TRAFFIC_ROWS, RequestSelection, TraceId, TracedRequest,
     TrafficCommand, TrafficFilter, TrafficPage, plain_json,
 };
@@ -63,7 +63,7 @@ pub struct TrafficArguments {
 
 fn parse_api(name: &str) -> Result<String, String> {
     let key = klar_inject::api_by_name(name).map_err(|failure| failure.sentence())?;
-    Ok(klar_wire::apis::api(key).name.to_owned())
+    Ok(klar_protocol::apis::api(key).name.to_owned())
 }
 
 fn parse_limit(text: &str) -> Result<usize, String> {

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
-use klar_inspect::{
+use klar_model::{
     FrameDetail, RequestDetail, RequestStages, TracedRequest, TrafficFinding, WaitReason, amounts,
     one_line,
 };

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use clap::builder::NonEmptyStringValueParser;
 use clap::{Args, Subcommand, ValueEnum};
 use klar_base::ids::{Offset, PartitionIndex, ProducerEpoch, ProducerId, Time};
-use klar_inspect::{
+use klar_model::{
     ClusterSnapshot, Command, EndTransaction, OpenTransaction, ProducerPlan, ProducerSettings,
     TRANSACTION_TIMEOUT_MS, TransactionSnapshot, TransactionalPlan, one_line,
 };
@@ -370,7 +370,7 @@ fn print_hanging(
 #[cfg(test)]
 mod tests {
     use klar_base::ids::BrokerId;
-    use klar_inspect::{PartitionSnapshot, TopicSnapshot, TransactionState};
+    use klar_model::{PartitionSnapshot, TopicSnapshot, TransactionState};
 
     use super::*;
 

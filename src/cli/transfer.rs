@@ -6,8 +6,8 @@ use std::sync::atomic::Ordering;
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::{Duration, Instant};
 
-use klar_inspect::amounts::pluralize;
-use klar_inspect::{Command, TransferSnapshot, TransferState};
+use klar_model::amounts::pluralize;
+use klar_model::{Command, TransferSnapshot, TransferState};
 
 use super::control::{CtlError, execute, fetch_snapshot};
 use super::interrupt;

@@ -8,15 +8,15 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use klar_access::ConnectionProfile;
 use klar_app::{SavedClusters, WindowOpenError, WindowOptions, run_with_quit_handler};
 use klar_cluster::sources::LiveSource;
 use klar_cluster::{Cluster, PortChoice};
+use klar_connection::ConnectionProfile;
 use klar_copy::REMOTE_BACKEND;
 use klar_lessons::{Lesson, MAX_LESSON_BYTES};
+use klar_os::leave_own_console;
 use klar_source::recorded::RecordedSource;
 use klar_source::recording::SnapshotRecording;
-use klar_system::leave_own_console;
 
 use super::options::GlobalOptions;
 use super::serve;
@@ -79,12 +79,11 @@ fn find_lesson(wanted: &str) -> Result<Arc<Lesson>, String> {
     let mut bytes = Vec::new();
     let limit = MAX_LESSON_BYTES as u64 + 1;
     let read =
-        klar_system::open_regular(path).and_then(|file| file.take(limit).read_to_end(&mut bytes));
+        klar_os::open_regular(path).and_then(|file| file.take(limit).read_to_end(&mut bytes));
     read.map_err(|error| format!("cannot read {wanted}: {error}"))?;
     let check_start_file = |text| {
         let name = wanted.to_owned();
-        let checked =
-            klar_start_file::StartFile::read(&klar_inspect::StartFrom::Text { name, text });
+        let checked = klar_start_file::StartFile::read(&klar_model::StartFrom::Text { name, text });
         checked.map(drop).map_err(|failure| failure.what)
     };
     Lesson::from_file(path, &bytes, check_start_file).map(Arc::new)

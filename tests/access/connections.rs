@@ -4,7 +4,7 @@ use std::io::{self, Write as _};
 use std::net::SocketAddr;
 
 use klar::client::BrokerAddress;
-use klar_access::ClusterAccess;
+use klar_connection::ClusterAccess;
 
 use crate::mock::{Mock, SaslResponder, listen, only};
 use crate::{assert_like, outcome, read};

@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use klar_access::{ConnectionProfile, PasswordKind, Passwords, SecretString, parse_addresses};
+use klar_connection::{ConnectionProfile, PasswordKind, Passwords, SecretString, parse_addresses};
 
 use crate::mock::{Mock, only};
 use crate::{KEYS, assert_like, outcome, read, read_bytes};

@@ -10,7 +10,7 @@ mod files;
 mod mock;
 mod registry;
 
-use klar_access::{ClientConfigError, ClusterAccess, ConnectionProfile, Passwords};
+use klar_connection::{ClientConfigError, ClusterAccess, ConnectionProfile, Passwords};
 
 const KEYS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/access/keys");
 
@@ -45,7 +45,7 @@ fn outcome(access: &ClusterAccess) -> String {
         return "in".into();
     };
     assert!(!format!("{error:?}").contains("-secret"), "{error}");
-    let trouble = klar_access::dial_error(&error).unwrap();
+    let trouble = klar_connection::dial_error(&error).unwrap();
     assert!(!trouble.failure.what_to_do.is_empty());
     let end = if trouble.is_final { " (final)" } else { "" };
     format!("{}: {error}{end}", trouble.failure.name)

@@ -2,7 +2,7 @@
 
 use std::io::{self, BufRead as _, BufReader, Read, Write};
 
-use klar_access::{ConnectionProfile, PasswordKind, Passwords, RegistryAccess, SecretString};
+use klar_connection::{ConnectionProfile, PasswordKind, Passwords, RegistryAccess, SecretString};
 use klar_registry::RegistryClient;
 use rustls::StreamOwned;
 

@@ -6,7 +6,7 @@ use std::path::Path;
 
 use base64::Engine as _;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD as BASE64;
-use klar_access::{ClusterAccess, dial_error};
+use klar_connection::{ClusterAccess, dial_error};
 
 use crate::apache::ApacheCluster;
 

@@ -4,11 +4,11 @@ use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::process::{Command, Stdio};
 
-use klar_wire::messages::alter_client_quotas::{
+use klar_protocol::messages::alter_client_quotas::{
     AlterClientQuotasRequest, EntityData, EntryData, OpData,
 };
-use klar_wire::request::RequestHeader;
-use klar_wire::{ApiKey, WireWriter};
+use klar_protocol::request::RequestHeader;
+use klar_protocol::{ApiKey, WireWriter};
 
 use crate::broker::ClusterUnderTest;
 use crate::install;

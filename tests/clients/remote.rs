@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use klar::ids::{BrokerId, Offset, PartitionIndex};
 use klar::inspect::*;
 use klar::source::SnapshotSource as _;
-use klar_access::ClusterAccess;
+use klar_connection::ClusterAccess;
 
 use crate::apache::ApacheCluster;
 use crate::install;

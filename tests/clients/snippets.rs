@@ -8,7 +8,7 @@ use std::process::Command;
 use std::sync::OnceLock;
 
 use klar_app::query::snippets::SNIPPETS;
-use klar_inspect::{ClientLocation, ListenerRequirements, ListenerSnapshot, Route};
+use klar_model::{ClientLocation, ListenerRequirements, ListenerSnapshot, Route};
 
 use crate::broker::{self, ClusterUnderTest};
 use crate::install;

@@ -3,8 +3,8 @@
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::net::TcpStream;
 
-use klar_wire::ApiKey;
-use klar_wire::messages::produce::ProduceResponse;
+use klar_protocol::ApiKey;
+use klar_protocol::messages::produce::ProduceResponse;
 
 use crate::client::{Client, produce_request, request, serving_leader};
 use crate::program::{Klar, LONGER_SESSION, eventually, fresh_dir};

@@ -4,15 +4,15 @@ use std::io::{self, Read, Write};
 use std::net::TcpStream;
 
 use bytes::Bytes;
-use klar_testing::{TIMEOUT, eventually, wait_until};
-use klar_wire::messages::fetch::{FetchPartition, FetchRequest, FetchResponse, FetchTopic};
-use klar_wire::messages::metadata::{MetadataRequest, MetadataRequestTopic, MetadataResponse};
-use klar_wire::messages::produce::{
+use klar_protocol::messages::fetch::{FetchPartition, FetchRequest, FetchResponse, FetchTopic};
+use klar_protocol::messages::metadata::{MetadataRequest, MetadataRequestTopic, MetadataResponse};
+use klar_protocol::messages::produce::{
     PartitionProduceData, ProduceRequest, ProduceResponse, TopicProduceData,
 };
-use klar_wire::records::{BatchBuilder, RecordView, batches};
-use klar_wire::request::RequestHeader;
-use klar_wire::{ApiKey, WireReader, WireWriter, response};
+use klar_protocol::records::{BatchBuilder, RecordView, batches};
+use klar_protocol::request::RequestHeader;
+use klar_protocol::{ApiKey, WireReader, WireWriter, response};
+use klar_testing::{TIMEOUT, eventually, wait_until};
 
 pub struct Client<S = TcpStream> {
     pub stream: S,

@@ -6,7 +6,7 @@ use klar::Cluster;
 use klar::ids::{Offset, PartitionIndex};
 use klar::inspect::*;
 use klar::source::SnapshotSource as _;
-use klar_access::{ClusterAccess, RegistryAccess, parse_addresses};
+use klar_connection::{ClusterAccess, RegistryAccess, parse_addresses};
 
 use crate::program::eventually;
 use crate::remote::watcher::Watcher;

@@ -6,15 +6,15 @@ use std::time::Duration;
 
 use klar::Cluster;
 use klar::ids::Offset;
-use klar_inspect::{
+use klar_model::{
     Command, EventKind, InjectionRule, MAX_INJECTIONS, MAX_TRAFFIC_ROWS, RequestEnding,
     RequestOrigin, TracedRequest, TrafficCommand, TrafficFilter, TrafficPage, TrafficQuery,
     WaitReason,
 };
+use klar_protocol::messages::fetch::{FetchRequest, FetchResponse};
+use klar_protocol::messages::produce::ProduceResponse;
+use klar_protocol::{ApiKey, ErrorCode};
 use klar_testing::eventually_ok;
-use klar_wire::messages::fetch::{FetchRequest, FetchResponse};
-use klar_wire::messages::produce::ProduceResponse;
-use klar_wire::{ApiKey, ErrorCode};
 
 use crate::client::{Client, fetch_request, produce_request, request};
 use crate::steady::steady_cluster;
@@ -112,7 +112,7 @@ fn traced_produces(cluster: &Cluster, count: usize) -> Vec<Arc<TracedRequest>> {
 }
 
 fn wait_for_hits(cluster: &Cluster, hits: u64) {
-    let is_hit = |snapshot: &klar_inspect::ClusterSnapshot| snapshot.injections[0].hits == hits;
+    let is_hit = |snapshot: &klar_model::ClusterSnapshot| snapshot.injections[0].hits == hits;
     cluster.wait_until("the rule's hits", is_hit).unwrap();
 }
 
@@ -458,7 +458,7 @@ fn a_paused_query_keeps_its_requests_and_a_watched_one_follows() {
             .run(Command::Traffic(TrafficCommand::Watch { query }))
             .unwrap();
     };
-    let rows = |snapshot: &klar_inspect::ClusterSnapshot| {
+    let rows = |snapshot: &klar_model::ClusterSnapshot| {
         let view = snapshot.traffic.as_ref().unwrap().view.as_ref();
         view.map(|(_, page)| page.requests.len())
     };

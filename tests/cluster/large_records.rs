@@ -3,9 +3,9 @@
 use std::path::Path;
 
 use klar::inspect::{BrowseFrom, BrowseQuery, BrowseState, Command};
-use klar_wire::ApiKey;
-use klar_wire::messages::produce::ProduceResponse;
-use klar_wire::records::{BatchBuilder, CompressionCodec, MAX_DECOMPRESSED_BYTES};
+use klar_protocol::ApiKey;
+use klar_protocol::messages::produce::ProduceResponse;
+use klar_protocol::records::{BatchBuilder, CompressionCodec, MAX_DECOMPRESSED_BYTES};
 use serde_json::Value;
 
 use crate::client::{Client, produce_request};

@@ -3,10 +3,10 @@
 use std::net::TcpListener;
 use std::process::Stdio;
 
+use klar_protocol::ApiKey;
+use klar_protocol::messages::metadata::{MetadataRequest, MetadataResponse};
+use klar_protocol::messages::produce::ProduceResponse;
 use klar_testing::PortBlock;
-use klar_wire::ApiKey;
-use klar_wire::messages::metadata::{MetadataRequest, MetadataResponse};
-use klar_wire::messages::produce::ProduceResponse;
 
 use crate::client::{Client, produce_request, serving_leader};
 use crate::program::{Klar, LONGER_SESSION, command, eventually};

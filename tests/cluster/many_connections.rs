@@ -40,7 +40,7 @@ fn idle_connections_and_slow_senders_leave_an_active_client_alone() {
     let klar = Klar::on(dir.path());
     let crowd = number("KLAR_CROWD", 300);
     // A terminal on macOS allows 256 open files.
-    klar_system::raise_open_files(crowd + 1_024);
+    klar_os::raise_open_files(crowd + 1_024);
     let before = memory_kib(klar.ready.pid);
     let mut idle = Vec::new();
     for _ in 0..crowd {

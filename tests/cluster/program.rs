@@ -6,7 +6,7 @@ use std::process::{Command, ExitStatus, Output, Stdio};
 use std::sync::mpsc;
 
 use klar::cluster::control::socket_path;
-use klar_system::{LocalClient, connect};
+use klar_os::{LocalClient, connect};
 pub use klar_testing::eventually;
 use klar_testing::{ServerProcess, TIMEOUT};
 use serde::Deserialize;

@@ -14,14 +14,14 @@ use std::sync::Arc;
 
 use klar::inspect::EventKind;
 use klar::source::recording::SnapshotRecording;
-use klar_access::ClusterAccess;
 use klar_cluster::sources::LiveSource;
+use klar_connection::ClusterAccess;
 use klar_lessons::{Lesson, LessonPhase, LessonRun};
+use klar_protocol::ApiKey;
+use klar_protocol::messages::fetch::FetchRequest;
+use klar_protocol::records::RecordView;
 use klar_source::SnapshotSource as _;
 use klar_testing::{eventually, eventually_ok, wait_until};
-use klar_wire::ApiKey;
-use klar_wire::messages::fetch::FetchRequest;
-use klar_wire::records::RecordView;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use tempfile::TempDir;

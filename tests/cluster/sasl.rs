@@ -5,13 +5,15 @@ use std::io::{Read as _, Write as _};
 
 use base64::Engine as _;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD as BASE64_URL;
-use klar_access::ClusterAccess;
-use klar_wire::ApiKey;
-use klar_wire::messages::describe_configs::{
+use klar_connection::ClusterAccess;
+use klar_protocol::ApiKey;
+use klar_protocol::messages::describe_configs::{
     DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResponse,
 };
-use klar_wire::messages::sasl_authenticate::{SaslAuthenticateRequest, SaslAuthenticateResponse};
-use klar_wire::messages::sasl_handshake::SaslHandshakeRequest;
+use klar_protocol::messages::sasl_authenticate::{
+    SaslAuthenticateRequest, SaslAuthenticateResponse,
+};
+use klar_protocol::messages::sasl_handshake::SaslHandshakeRequest;
 use serde_json::{Value, json};
 
 use crate::client::Client;

@@ -3,10 +3,10 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use klar_access::ClusterAccess;
-use klar_wire::messages::produce::ProduceResponse;
-use klar_wire::request::RequestHeader;
-use klar_wire::{ApiKey, WireWriter};
+use klar_connection::ClusterAccess;
+use klar_protocol::messages::produce::ProduceResponse;
+use klar_protocol::request::RequestHeader;
+use klar_protocol::{ApiKey, WireWriter};
 use serde_json::{Value, json};
 
 use crate::client::{Client, produce_request};

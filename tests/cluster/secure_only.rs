@@ -7,7 +7,7 @@ use std::process::Stdio;
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
-use klar_access::ClusterAccess;
+use klar_connection::ClusterAccess;
 use klar_testing::PortBlock;
 use serde_json::{Value, json};
 

@@ -3,9 +3,9 @@
 use std::io::Write as _;
 use std::process::Stdio;
 
-use klar_wire::messages::describe_groups::DescribeGroupsRequest;
-use klar_wire::messages::produce::ProduceResponse;
-use klar_wire::{ApiKey, ErrorCode};
+use klar_protocol::messages::describe_groups::DescribeGroupsRequest;
+use klar_protocol::messages::produce::ProduceResponse;
+use klar_protocol::{ApiKey, ErrorCode};
 use serde_json::{Value, json};
 
 use crate::client::{Client, produce_request, request};

@@ -12,7 +12,7 @@ fn the_ready_line_is_all_there_is_on_stdout_and_sigterm_stops_cleanly() {
     assert!(klar.ready.ready);
     assert!(klar.ready.bootstrap.starts_with("127.0.0.1:"));
     assert_eq!(klar.ready.cluster_id.len(), 22);
-    assert_eq!(klar.dir(), klar_system::absolute(dir.path()).unwrap());
+    assert_eq!(klar.dir(), klar_os::absolute(dir.path()).unwrap());
     Client::connect(&klar.ready.bootstrap)
         .unwrap()
         .auto_create_topic("a");

@@ -6,8 +6,8 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use klar_access::{ClusterAccess, certificate_subject, dial_error};
-use klar_wire::ApiKey;
+use klar_connection::{ClusterAccess, certificate_subject, dial_error};
+use klar_protocol::ApiKey;
 use rcgen::{CertificateParams, DistinguishedName, DnType, KeyPair};
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject as _;

@@ -4,8 +4,8 @@ use std::io::{BufRead as _, BufReader, Read as _};
 use std::process::{Child, ChildStdout, Stdio};
 
 use klar::inspect::{MAX_TRAFFIC_ROWS, TracedRequest};
-use klar_wire::messages::produce::ProduceResponse;
-use klar_wire::{ApiKey, ErrorCode};
+use klar_protocol::messages::produce::ProduceResponse;
+use klar_protocol::{ApiKey, ErrorCode};
 use serde_json::{Value, json};
 
 use crate::client::{Client, produce_request};

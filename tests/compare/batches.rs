@@ -4,7 +4,7 @@
 //! no honest producer would write; `[{records: …}, {records: …}]` is several batches.
 
 use klar::ids::{ProducerEpoch, ProducerId};
-use klar_wire::records::{BatchBuilder, BatchHeader, CompressionCodec};
+use klar_protocol::records::{BatchBuilder, BatchHeader, CompressionCodec};
 use serde_json::{Value, json};
 
 /// The positions of the header fields that a test batch may falsify.
@@ -111,7 +111,7 @@ fn push(builder: &mut BatchBuilder, record: &Value) {
 /// The batches in these bytes, field by field. Empty ones are left out: Apache Kafka serves some after compaction, klar
 /// none, and clients skip them.
 pub fn read(bytes: &[u8]) -> Value {
-    klar_wire::records::batches(bytes)
+    klar_protocol::records::batches(bytes)
         .filter(|found| {
             found
                 .as_ref()
@@ -140,7 +140,7 @@ pub fn read(bytes: &[u8]) -> Value {
         .collect()
 }
 
-fn records(view: &klar_wire::records::BatchView<'_>) -> Vec<Value> {
+fn records(view: &klar_protocol::records::BatchView<'_>) -> Vec<Value> {
     let text = |bytes: &[u8]| match bytes.len() {
         0..=200 => bytes.escape_ascii().to_string(),
         length => format!("{length} bytes, crc {}", crc32c::crc32c(bytes)),

@@ -8,9 +8,9 @@ use std::sync::OnceLock;
 
 use bytes::Bytes;
 use klar::ids::TopicId;
-use klar_wire::fields::{self, DecodedField, DecodedValue as Found, FrameDirection};
-use klar_wire::request::RequestHeader;
-use klar_wire::{ApiKey, WireWriter};
+use klar_protocol::fields::{self, DecodedField, DecodedValue as Found, FrameDirection};
+use klar_protocol::request::RequestHeader;
+use klar_protocol::{ApiKey, WireWriter};
 use serde_json::{Map, Value, json};
 
 use crate::batches;

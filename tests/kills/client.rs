@@ -6,18 +6,18 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use bytes::Bytes;
 use klar::ids::{ProducerEpoch, ProducerId};
-use klar_testing::TIMEOUT;
-use klar_wire::messages::create_topics::{
+use klar_protocol::messages::create_topics::{
     CreatableTopic, CreateTopicsRequest, CreateTopicsResponse,
 };
-use klar_wire::messages::fetch::{FetchPartition, FetchRequest, FetchResponse, FetchTopic};
-use klar_wire::messages::init_producer_id::{InitProducerIdRequest, InitProducerIdResponse};
-use klar_wire::messages::produce::{
+use klar_protocol::messages::fetch::{FetchPartition, FetchRequest, FetchResponse, FetchTopic};
+use klar_protocol::messages::init_producer_id::{InitProducerIdRequest, InitProducerIdResponse};
+use klar_protocol::messages::produce::{
     PartitionProduceData, ProduceRequest, ProduceResponse, TopicProduceData,
 };
-use klar_wire::records::{BatchBuilder, batches};
-use klar_wire::request::RequestHeader;
-use klar_wire::{ApiKey, WireReader, WireWriter, response};
+use klar_protocol::records::{BatchBuilder, batches};
+use klar_protocol::request::RequestHeader;
+use klar_protocol::{ApiKey, WireReader, WireWriter, response};
+use klar_testing::TIMEOUT;
 
 const TOPIC: &str = "numbers";
 /// Versions that name topics, not ids: a restart must not need fresh metadata here.

@@ -4,8 +4,8 @@ use std::io::{self, Write as _};
 use std::path::Path;
 
 use klar_check::{CheckError, ScenarioReport, ScenarioStatus};
-use klar_inspect::one_line;
-use klar_system::AtomicFile;
+use klar_model::one_line;
+use klar_os::AtomicFile;
 
 use super::text::failure_lines;
 

@@ -19,7 +19,7 @@ use klar_check::{
 };
 use klar_cluster::{Cluster, ClusterConfig, LISTENER_SETTINGS};
 use klar_decode::RecordExpression;
-use klar_inspect::{Command, Durability, RegistryCommand, StartFrom, one_line};
+use klar_model::{Command, Durability, RegistryCommand, StartFrom, one_line};
 use klar_start_file::{StartFile, parse_duration_ms};
 use serde_json::json;
 

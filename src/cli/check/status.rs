@@ -1,7 +1,7 @@
 //! What `klar check --window` shows above the view.
 
 use klar_check::{CheckError, CheckReport, ScenarioReport, ScenarioStatus};
-use klar_inspect::{CheckPhase, CheckStatus};
+use klar_model::{CheckPhase, CheckStatus};
 
 use super::text::summary;
 

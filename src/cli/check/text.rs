@@ -7,7 +7,7 @@ use std::path::Path;
 use klar_check::{
     CheckProgress, CheckReport, CheckScenario, DeliveryGuarantee, ScenarioReport, ScenarioStatus,
 };
-use klar_inspect::{one_line, shell_word};
+use klar_model::{one_line, shell_word};
 
 use crate::cli::print::print_line;
 

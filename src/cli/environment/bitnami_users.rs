@@ -4,7 +4,7 @@
 //! Unlike the image, klar has no default user and no default password.
 
 use klar_broker::security_configs::JAAS_FILE_CONFIG;
-use klar_inspect::UserPassword;
+use klar_model::UserPassword;
 
 use super::{EnvironmentConfig, IgnoreReason};
 

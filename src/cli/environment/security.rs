@@ -6,9 +6,9 @@
 
 use std::path::Path;
 
-use klar_access::read_file;
 use klar_broker::is_broker_config;
 use klar_broker::security_configs::JAAS_FILE_CONFIG;
+use klar_connection::read_file;
 
 use super::{EnvironmentConfig, IgnoreReason, LISTENERS, config_name};
 

@@ -8,9 +8,9 @@ use std::sync::atomic::Ordering;
 use std::time::Instant;
 
 use klar_base::ids::Time;
-use klar_formats::import::{FileCheck, TopicLimits};
-use klar_formats::{FileRecord, FormatSample, RecordEncoders};
-use klar_inspect::{ColumnUse, Failure, FileFormat, ImportPlan, RecordSubjects, one_line};
+use klar_files::import::{FileCheck, TopicLimits};
+use klar_files::{FileRecord, FormatSample, RecordEncoders};
+use klar_model::{ColumnUse, Failure, FileFormat, ImportPlan, RecordSubjects, one_line};
 use klar_runtime::ClusterClock;
 
 use crate::cli::control::{CtlError, execute, fetch_snapshot};

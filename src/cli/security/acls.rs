@@ -3,8 +3,8 @@
 use std::path::Path;
 
 use clap::{ArgGroup, Args, Subcommand};
-use klar_inspect::amounts::pluralize;
-use klar_inspect::{
+use klar_model::amounts::pluralize;
+use klar_model::{
     ACL_WILDCARD, AclBinding, AclOperation, AclPatternType, AclPermission, AclResourceType,
     AuthorizerSettings, CLUSTER_RESOURCE_NAME, SecurityCommand, SecuritySnapshot, full_principal,
     one_line,

@@ -9,7 +9,7 @@ use std::io::{self, IsTerminal as _};
 use std::path::{Path, PathBuf};
 
 use clap::Subcommand;
-use klar_inspect::{Command, FailureKind, SecurityCommand, UserPassword, one_line};
+use klar_model::{Command, FailureKind, SecurityCommand, UserPassword, one_line};
 use klar_start_file::read_password;
 use serde::Serialize;
 

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use clap::{Args, Subcommand};
-use klar_inspect::{
+use klar_model::{
     ClientQuota, QuotaEntity, SecurityCommand, SecuritySnapshot, ThrottledClient, amounts,
     quota_entity_text,
 };

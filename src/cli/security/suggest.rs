@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 
 use clap::{Args, ValueEnum};
 use klar_base::word_lists::comma_list_at_most;
-use klar_inspect::{
+use klar_model::{
     ACL_WILDCARD, AclAction, AclBinding, AclOperation, AclPatternType, AclResourceType,
     ClusterSnapshot, PrincipalUsage, SecuritySnapshot, WILDCARD_PRINCIPAL, full_principal,
     one_line, shell_word,

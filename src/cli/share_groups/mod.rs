@@ -7,7 +7,7 @@ mod text;
 use std::path::Path;
 
 use clap::{Args, Subcommand, ValueEnum};
-use klar_inspect::{
+use klar_model::{
     AcknowledgeType, ClusterSnapshot, Command, ShareBehaviour, ShareCommand, ShareConsumerPlan,
     ShareGroupSnapshot,
 };

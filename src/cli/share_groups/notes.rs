@@ -1,8 +1,8 @@
 //! Notes on commands that succeed, but probably do not do what was meant. They go to stderr.
 
 use klar_diagnosis::{DEAD_LETTERS_ENABLED_CONFIG, DeadLetterTopicFault};
-use klar_inspect::amounts::pluralize;
-use klar_inspect::{ClusterSnapshot, one_line, shell_word};
+use klar_model::amounts::pluralize;
+use klar_model::{ClusterSnapshot, one_line, shell_word};
 
 const DEAD_LETTER_CONFIG: &str = "errors.deadletterqueue.topic.name";
 

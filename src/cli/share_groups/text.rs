@@ -1,7 +1,7 @@
 //! Prints share groups and klar's own share consumers, as tab-separated lines or as JSON.
 
-use klar_inspect::amounts::pluralize;
-use klar_inspect::{
+use klar_model::amounts::pluralize;
+use klar_model::{
     ArchiveCause, ArchivedRecord, ClusterSnapshot, DeadLetterStatus, ShareConsumerSnapshot,
     ShareGroupSettings, ShareGroupSnapshot, ShareMemberSnapshot, SharePartitionSnapshot,
     ShareRecordRange, ShareRecordState, ShareReturnCause, one_line,

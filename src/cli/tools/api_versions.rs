@@ -7,9 +7,9 @@ use std::process::ExitCode;
 use clap::Parser;
 use klar_base::ids::BrokerId;
 use klar_client::{BrokerAddress, RawRequest};
-use klar_inspect::one_line;
-use klar_wire::messages::api_versions::{ApiVersion, ApiVersionsRequest, ApiVersionsResponse};
-use klar_wire::{ApiKey, apis};
+use klar_model::one_line;
+use klar_protocol::messages::api_versions::{ApiVersion, ApiVersionsRequest, ApiVersionsResponse};
+use klar_protocol::{ApiKey, apis};
 
 use super::connection::{API_TIMEOUT, ToolConnection, block_on};
 use super::{ToolError, exit_code, parse_or_exit};

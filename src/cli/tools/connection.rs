@@ -4,8 +4,8 @@ use std::io;
 use std::path::Path;
 use std::time::Duration;
 
-use klar_access::ClusterAccess;
 use klar_cluster::clients::{AdminConnection, CallTimeout};
+use klar_connection::ClusterAccess;
 use tokio::runtime::{Builder, LocalOptions};
 use tokio::time::{Instant, sleep, timeout_at};
 
@@ -92,5 +92,5 @@ impl ToolConnection {
 }
 
 fn is_temporary(error: &io::Error) -> bool {
-    !klar_access::dial_error(error).is_some_and(|trouble| trouble.is_final)
+    !klar_connection::dial_error(error).is_some_and(|trouble| trouble.is_final)
 }

@@ -15,9 +15,9 @@ use std::path::Path;
 use std::process::ExitCode;
 
 use clap::Parser;
-use klar_access::ClientConfigError;
 use klar_client::ClientError;
-use klar_inspect::one_line;
+use klar_connection::ClientConfigError;
+use klar_model::one_line;
 
 use super::control::CtlError;
 

@@ -5,8 +5,8 @@ use std::process::{Command, ExitCode};
 use std::time::Duration;
 
 use clap::Parser;
-use klar_inspect::one_line;
-use klar_system::connect_tcp;
+use klar_model::one_line;
+use klar_os::connect_tcp;
 
 use super::connection::block_on;
 use super::{ToolError, exit_code, parse_or_exit};

@@ -9,14 +9,14 @@ use std::process::ExitCode;
 use clap::{ArgGroup, Parser};
 use klar_client::admin_requests::{self, DEFAULT_CONFIG, TOPIC_RESOURCE};
 use klar_client::{AdminRequest, ClientError, RawRequest};
-use klar_inspect::one_line;
-use klar_wire::messages::describe_configs::DescribeConfigsResponse;
-use klar_wire::messages::describe_topic_partitions::{
+use klar_model::one_line;
+use klar_protocol::messages::describe_configs::DescribeConfigsResponse;
+use klar_protocol::messages::describe_topic_partitions::{
     DescribeTopicPartitionsRequest, DescribeTopicPartitionsResponse,
     DescribeTopicPartitionsResponsePartition as DescribedPartition,
     DescribeTopicPartitionsResponseTopic as DescribedTopic, TopicRequest,
 };
-use klar_wire::{ApiKey, ErrorCode};
+use klar_protocol::{ApiKey, ErrorCode};
 use regex_automata::meta::Regex;
 
 use super::connection::{API_TIMEOUT, ToolConnection, block_on};

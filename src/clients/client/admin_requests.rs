@@ -3,13 +3,13 @@
 //! The admin client, copies, the command-line tools and the survey of a remote cluster each read the responses in their
 //! own way, but build the requests here.
 
-use klar_wire::messages::create_topics::{
+use klar_protocol::messages::create_topics::{
     CreatableTopic, CreatableTopicConfig, CreateTopicsRequest,
 };
-use klar_wire::messages::describe_configs::{DescribeConfigsRequest, DescribeConfigsResource};
-use klar_wire::messages::describe_log_dirs::{DescribableLogDirTopic, DescribeLogDirsRequest};
-use klar_wire::messages::describe_producers::{DescribeProducersRequest, TopicRequest};
-use klar_wire::messages::metadata::{MetadataRequest, MetadataRequestTopic};
+use klar_protocol::messages::describe_configs::{DescribeConfigsRequest, DescribeConfigsResource};
+use klar_protocol::messages::describe_log_dirs::{DescribableLogDirTopic, DescribeLogDirsRequest};
+use klar_protocol::messages::describe_producers::{DescribeProducersRequest, TopicRequest};
+use klar_protocol::messages::metadata::{MetadataRequest, MetadataRequestTopic};
 
 /// Kafka's resource type for the configuration of a topic.
 pub const TOPIC_RESOURCE: i8 = 2;

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use klar_base::ids::{BrokerId, LeaderEpoch, PartitionIndex, TopicId};
-use klar_wire::messages::metadata::{MetadataResponse, MetadataResponseTopic};
+use klar_protocol::messages::metadata::{MetadataResponse, MetadataResponseTopic};
 
 use super::BrokerAddress;
 
@@ -133,7 +133,7 @@ impl TopicView {
 
 #[cfg(test)]
 mod tests {
-    use klar_wire::messages::metadata::MetadataResponsePartition;
+    use klar_protocol::messages::metadata::MetadataResponsePartition;
 
     use super::*;
 

@@ -11,9 +11,9 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use bytes::Bytes;
 use klar_base::ids::{BrokerId, Time, TopicId};
-use klar_wire::messages::api_versions::{ApiVersionsRequest, ApiVersionsResponse};
-use klar_wire::request::RequestHeader;
-use klar_wire::{ApiKey, EncodeError, ErrorCode, WireReader, WireWriter, apis, response};
+use klar_protocol::messages::api_versions::{ApiVersionsRequest, ApiVersionsResponse};
+use klar_protocol::request::RequestHeader;
+use klar_protocol::{ApiKey, EncodeError, ErrorCode, WireReader, WireWriter, apis, response};
 
 use super::throttle::MAX_THROTTLE_MS;
 use super::{BrokerAddress, ClientConfig, ClusterView};
@@ -511,7 +511,7 @@ impl ConnectionPool {
         };
         link.state = PooledConnectionState::Ready;
         link.since = now;
-        let range = |api: &klar_wire::messages::api_versions::ApiVersion| {
+        let range = |api: &klar_protocol::messages::api_versions::ApiVersion| {
             (api.api_key, (api.min_version, api.max_version))
         };
         link.versions = decoded.api_keys.iter().map(range).collect();

@@ -1,7 +1,7 @@
 //! The error type of the clients.
 
-use klar_inspect::{Failure, FailureKind};
-use klar_wire::ErrorCode;
+use klar_model::{Failure, FailureKind};
+use klar_protocol::ErrorCode;
 use thiserror::Error;
 
 /// Why a request finally failed, after any retries.

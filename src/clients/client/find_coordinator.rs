@@ -2,8 +2,8 @@
 //! [`CoordinatorDiscovery`] keeps track of the coordinator for a member of any kind of group.
 
 use klar_base::ids::{BrokerId, Time};
-use klar_wire::messages::find_coordinator::{FindCoordinatorRequest, FindCoordinatorResponse};
-use klar_wire::{ApiKey, ErrorCode, WireWriter};
+use klar_protocol::messages::find_coordinator::{FindCoordinatorRequest, FindCoordinatorResponse};
+use klar_protocol::{ApiKey, ErrorCode, WireWriter};
 
 use super::connections::{ClientRequestId, ClientResponse, ConnectionPool};
 use super::{BrokerAddress, ClientError};

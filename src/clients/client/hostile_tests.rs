@@ -3,8 +3,8 @@
 
 use bytes::Bytes;
 use klar_base::ids::{Offset, PartitionIndex, Time, TopicId};
-use klar_inspect::{AcknowledgeType, Isolation, ProducerSettings};
-use klar_wire::ApiKey;
+use klar_model::{AcknowledgeType, Isolation, ProducerSettings};
+use klar_protocol::ApiKey;
 use proptest::prelude::*;
 
 use super::tests::{ClientRig, MockCluster, START_MS, client_config, fill, record};

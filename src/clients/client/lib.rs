@@ -57,7 +57,7 @@ pub use group::{
 };
 /// The record, compression codec and batch error types that the clients use.
 #[doc(inline)]
-pub use klar_wire::records::{BatchError, CompressionCodec, RecordView};
+pub use klar_protocol::records::{BatchError, CompressionCodec, RecordView};
 pub use machine::ClientMachine;
 pub use partitioner::Partitioner;
 pub use producer::{

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use klar_base::ids::PartitionIndex;
-use klar_wire::records::partition_for_key;
+use klar_protocol::records::partition_for_key;
 use rand::rngs::SmallRng;
 use rand::{Rng as _, SeedableRng as _};
 

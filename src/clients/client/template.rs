@@ -1,6 +1,6 @@
 //! Templates whose placeholders expand to fake data, for the records that the window's producers send.
 //!
-//! The placeholders are listed at `inspect::ProducerPlan`. Other braces are left as they are, so JSON needs no
+//! The placeholders are listed at `ProducerPlan`. Other braces are left as they are, so JSON needs no
 //! escaping. The caller supplies the random source and the time, so the same seed gives the same text.
 
 use std::fmt::Write as _;

@@ -4,13 +4,13 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use bytes::Bytes;
 use klar_base::ids::{LeaderEpoch, Offset, PartitionIndex, Time, TopicId};
-use klar_inspect::{Acks, Compression, ProducerSettings};
-use klar_wire::messages::*;
-use klar_wire::records::{
+use klar_model::{Acks, Compression, ProducerSettings};
+use klar_protocol::messages::*;
+use klar_protocol::records::{
     BatchBuilder, BatchHeader, ValidationRules, batches, set_base, validate_produced,
 };
-use klar_wire::request::decode_header;
-use klar_wire::{ApiKey, ErrorCode, WireReader, WireWriter, apis, response};
+use klar_protocol::request::decode_header;
+use klar_protocol::{ApiKey, ErrorCode, WireReader, WireWriter, apis, response};
 
 use super::group::tests::coordinator::{MockGroup, MockRequest};
 use super::share::tests::broker::MockShareGroup;
@@ -295,7 +295,7 @@ impl MockCluster {
         }
         let header = match validate_produced(records, &rules) {
             Ok(header) => header,
-            Err(klar_wire::records::BatchValidationError::TooLarge { .. }) => {
+            Err(klar_protocol::records::BatchValidationError::TooLarge { .. }) => {
                 return (ErrorCode::MessageTooLarge, -1);
             }
             Err(_) => return (ErrorCode::CorruptMessage, -1),
@@ -650,7 +650,7 @@ fn records_reach_the_partition_of_their_key_on_its_leader_in_every_codec_and_ack
             assert_each_once(&rig.cluster, "t", 1000);
             for (partition, _, value) in stored(&rig.cluster, "t") {
                 let key = String::from_utf8(value).unwrap().replace("value", "key");
-                let wanted = klar_wire::records::partition_for_key(key.as_bytes(), 5);
+                let wanted = klar_protocol::records::partition_for_key(key.as_bytes(), 5);
                 assert_eq!(PartitionIndex(partition), wanted);
             }
         }
@@ -902,7 +902,7 @@ fn read(rig: &mut ClientRig, start: OffsetSpec, count: usize) -> Vec<(i64, Vec<u
             let ConsumerEvent::Records(fetched) = event else {
                 continue;
             };
-            let keep = |record: &klar_wire::records::RecordView<'_>| {
+            let keep = |record: &klar_protocol::records::RecordView<'_>| {
                 read.push((record.offset.0, record.value.unwrap().to_vec()));
             };
             fetched.visit(1 << 20, keep).unwrap();

@@ -3,10 +3,10 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use klar_base::ids::{LeaderEpoch, Offset, PartitionIndex, ProducerEpoch, ProducerId};
-use klar_inspect::{Isolation, ProducerSettings};
-use klar_wire::messages::*;
-use klar_wire::records::BatchBuilder;
-use klar_wire::{ApiKey, ErrorCode, WireReader, WireWriter};
+use klar_model::{Isolation, ProducerSettings};
+use klar_protocol::messages::*;
+use klar_protocol::records::BatchBuilder;
+use klar_protocol::{ApiKey, ErrorCode, WireReader, WireWriter};
 
 use super::tests::{ClientRig, MockCluster, client_config, record};
 use super::*;

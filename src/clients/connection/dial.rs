@@ -4,9 +4,9 @@ use std::io;
 use std::sync::atomic::Ordering;
 
 use klar_client::BrokerAddress;
-use klar_system::connect_tcp;
-use klar_wire::ApiKey;
-use klar_wire::messages::metadata::MetadataRequest;
+use klar_os::connect_tcp;
+use klar_protocol::ApiKey;
+use klar_protocol::messages::metadata::MetadataRequest;
 use tokio::net::{TcpStream, lookup_host};
 use tokio::time::timeout;
 

@@ -2,7 +2,7 @@
 
 use std::io;
 
-use klar_inspect::Failure;
+use klar_model::Failure;
 
 /// Why connecting to a broker failed. It is carried inside an [`io::Error`].
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

@@ -3,9 +3,9 @@
 use std::io;
 use std::ops::RangeInclusive;
 
-use klar_wire::messages::api_versions::ApiVersionsResponse;
-use klar_wire::request::RequestHeader;
-use klar_wire::{ApiKey, EncodeError, WireReader, WireWriter, response};
+use klar_protocol::messages::api_versions::ApiVersionsResponse;
+use klar_protocol::request::RequestHeader;
+use klar_protocol::{ApiKey, EncodeError, WireReader, WireWriter, response};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
 use super::MaybeTlsStream;

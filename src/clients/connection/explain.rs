@@ -3,8 +3,8 @@
 use std::io::{self, ErrorKind};
 
 use klar_client::ClientError;
-use klar_inspect::{Failure, FailureKind, one_line};
-use klar_wire::DecodeError;
+use klar_model::{Failure, FailureKind, one_line};
+use klar_protocol::DecodeError;
 use rustls::AlertDescription as Alert;
 
 use super::DialError;

@@ -43,7 +43,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use klar_client::BrokerAddress;
-use klar_inspect::one_line;
+use klar_model::one_line;
 
 pub use self::error::{DialError, dial_error};
 pub use self::local_ca::PemKeyPair;

@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use klar_security::{JaasConfig, kafka_class_name, path_of_file_url};
+use klar_auth::{JaasConfig, kafka_class_name, path_of_file_url};
 
 use super::settings::{ClientSettings, quote_safely, read_file};
 use super::{ClientConfigError, PasswordKind, SecretString, properties};

@@ -10,8 +10,8 @@ use std::sync::Arc;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use klar_client::BrokerAddress;
-use klar_inspect::{ClusterSnapshot, Failure, FailureKind, one_line};
-use klar_system::connect_tcp;
+use klar_model::{ClusterSnapshot, Failure, FailureKind, one_line};
+use klar_os::connect_tcp;
 use tokio::net::TcpStream;
 
 use super::settings::{ClientSettings, quote_safely};

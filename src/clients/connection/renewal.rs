@@ -10,9 +10,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use klar_client::BrokerAddress;
-use klar_wire::messages::api_versions::ApiVersionsResponse;
-use klar_wire::messages::sasl_handshake::SaslHandshakeRequest;
-use klar_wire::{ApiKey, WireReader, response};
+use klar_protocol::messages::api_versions::ApiVersionsResponse;
+use klar_protocol::messages::sasl_handshake::SaslHandshakeRequest;
+use klar_protocol::{ApiKey, WireReader, response};
 use ring::rand::{SystemRandom, generate};
 use tokio::time::{Instant, timeout};
 

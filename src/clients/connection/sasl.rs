@@ -2,9 +2,11 @@
 
 use std::path::Path;
 
-use klar_wire::messages::sasl_authenticate::{SaslAuthenticateRequest, SaslAuthenticateResponse};
-use klar_wire::messages::sasl_handshake::{SaslHandshakeRequest, SaslHandshakeResponse};
-use klar_wire::{ApiKey, ErrorCode, WireReader};
+use klar_protocol::messages::sasl_authenticate::{
+    SaslAuthenticateRequest, SaslAuthenticateResponse,
+};
+use klar_protocol::messages::sasl_handshake::{SaslHandshakeRequest, SaslHandshakeResponse};
+use klar_protocol::{ApiKey, ErrorCode, WireReader};
 use ring::rand::{SystemRandom, generate};
 
 use super::SecretString;

@@ -5,7 +5,7 @@ use std::ops::RangeInclusive;
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD as BASE64;
-use klar_security::{ScramHash, ScramKeys};
+use klar_auth::{ScramHash, ScramKeys};
 
 use super::SecretString;
 

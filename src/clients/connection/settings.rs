@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use klar_inspect::one_line;
-use klar_system::read_regular;
+use klar_model::one_line;
+use klar_os::read_regular;
 
 use super::{ConnectionProfile, PasswordKind, Passwords, SecretString, properties};
 

@@ -8,8 +8,8 @@ use std::sync::Arc;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use klar_inspect::SecurityProtocol;
-use klar_security::{ListenerSettingLookup, SecuritySettingError};
+use klar_auth::{ListenerSettingLookup, SecuritySettingError};
+use klar_model::SecurityProtocol;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerifier as _};
 use rustls::pki_types::{CertificateDer, UnixTime};
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};

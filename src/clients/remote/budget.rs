@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 
 use klar_base::ids::Time;
-use klar_inspect::BudgetUsage;
+use klar_model::BudgetUsage;
 
 /// The maximum number of requests in any second, to all brokers together. Opening a connection counts as one.
 pub const MAX_REQUESTS_PER_S: u32 = 20;

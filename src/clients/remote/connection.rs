@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use klar_base::ids::{BrokerId, Time};
 use klar_client::{BrokerAddress, ClientAction, ClientError, LinkId};
-use klar_inspect::Failure;
-use klar_wire::messages::api_versions::ApiVersionsResponse;
-use klar_wire::request::RequestHeader;
-use klar_wire::{ApiKey, WireReader, WireWriter, apis, response};
+use klar_model::Failure;
+use klar_protocol::messages::api_versions::ApiVersionsResponse;
+use klar_protocol::request::RequestHeader;
+use klar_protocol::{ApiKey, WireReader, WireWriter, apis, response};
 
 use super::budget::backoff_ms;
 use super::failures;

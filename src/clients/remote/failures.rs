@@ -2,7 +2,7 @@
 
 use klar_base::ids::BrokerId;
 use klar_client::BrokerAddress;
-use klar_inspect::{Failure, one_line};
+use klar_model::{Failure, one_line};
 
 fn failure(name: &str, what: &str, what_to_do: &str) -> Failure {
     Failure {

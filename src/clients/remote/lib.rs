@@ -22,7 +22,7 @@ mod schedule;
 use bytes::Bytes;
 use klar_base::ids::{BrokerId, Time};
 use klar_client::{BrokerAddress, ClientAction, ClientError, ClientMachine, LinkId};
-use klar_inspect::{
+use klar_model::{
     ClusterSnapshot, EventKind, FactKind, Failure, MissingFact, RemoteSnapshot, RemoteState,
     SnapshotFocus, VisibleRows,
 };

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use klar_base::ids::{BrokerId, PartitionIndex, Time};
 use klar_client::BrokerAddress;
-use klar_inspect::{
+use klar_model::{
     BrokerSnapshot, ClusterSnapshot, EventKind, Failure, LogDir, MAX_VISIBLE_ROWS,
     PartitionSnapshot, QuorumSnapshot, RemoteBroker, SecuritySnapshot, SnapshotFocus,
     TopicSnapshot, TransactionSnapshot, VisibleRows,

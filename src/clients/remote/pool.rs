@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, VecDeque};
 use bytes::Bytes;
 use klar_base::ids::{BrokerId, Time};
 use klar_client::{BrokerAddress, ClientAction, ClientError, LinkId};
-use klar_inspect::Failure;
-use klar_wire::WireWriter;
+use klar_model::Failure;
+use klar_protocol::WireWriter;
 
 use super::budget::RequestBudget;
 use super::connection::{SurveyConnection, SurveyConnectionPhase, SurveyFrame};

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use klar_base::ids::{BrokerId, Time};
 use klar_client::ClientError;
-use klar_inspect::{FactKind, Failure, MissingFact, one_line};
-use klar_wire::ErrorCode;
+use klar_model::{FactKind, Failure, MissingFact, one_line};
+use klar_protocol::ErrorCode;
 
 use super::budget::{backoff_ms, cost_us};
 use super::connection::SLOW_MS;

@@ -1,7 +1,7 @@
 //! The one parser of times that a user types: in the window, on the command line and in start files.
 //!
 //! Timestamps inside imported files follow other rules, such as a unit that is guessed from a number's size;
-//! `klar-formats` reads those.
+//! `klar-files` reads those.
 
 use std::ops::RangeInclusive;
 

@@ -4,7 +4,7 @@
 
 use std::ops::Range;
 
-use klar_inspect::PathStep;
+use klar_model::PathStep;
 
 use crate::json::read_json;
 use crate::sink::{ContainerKind, FieldResult, FieldScalar, FieldSink, ValueNote};

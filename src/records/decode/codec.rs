@@ -2,7 +2,7 @@
 
 use std::sync::OnceLock;
 
-use klar_inspect::{PathStep, ResolvedSchema, SchemaBundle, SchemaType};
+use klar_model::{PathStep, ResolvedSchema, SchemaBundle, SchemaType};
 use klar_schema::{JsonSchema, ParsedSchema, SchemaModel};
 use prost_reflect::{FileDescriptor, MessageDescriptor};
 

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use klar_inspect::{
+use klar_model::{
     DecodedPart, DecodedRecord, FieldTreeLimit, RecordFormat, RecordPart, ResolvedSchema,
     TopicFormats,
 };

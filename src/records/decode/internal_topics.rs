@@ -1,11 +1,11 @@
-//! Decodes the internal topics of the coordinators with the message definitions of `klar-wire`.
+//! Decodes the internal topics of the coordinators with the message definitions of `klar-protocol`.
 //!
 //! A key begins with its record type, which also says what the value is. A value begins with its version.
 
 use bytes::Bytes;
-use klar_inspect::{RecordFormat, RecordPart};
-use klar_wire::apis::RECORD_VALUES;
-use klar_wire::fields::{DecodedField, DecodedValue, describe_value};
+use klar_model::{RecordFormat, RecordPart};
+use klar_protocol::apis::RECORD_VALUES;
+use klar_protocol::fields::{DecodedField, DecodedValue, describe_value};
 
 use crate::RecordInput;
 use crate::sink::{ContainerKind, FieldError, FieldOutput, FieldResult, FieldScalar};

@@ -1,6 +1,6 @@
 //! Encodes JSON for a JSON Schema, and writes an example of one. `klar-schema` does the validation.
 
-use klar_inspect::PathStep;
+use klar_model::PathStep;
 use klar_schema::{JsonSchema, JsonViolation};
 use serde_json::Value;
 

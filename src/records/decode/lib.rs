@@ -27,8 +27,8 @@ mod tree;
 use std::sync::Arc;
 
 use klar_base::ids::{Offset, PartitionIndex};
-use klar_inspect::{RecordDetail, RecordPart, SchemaQuery};
-use klar_wire::records::{RecordHeaders, RecordView};
+use klar_model::{RecordDetail, RecordPart, SchemaQuery};
+use klar_protocol::records::{RecordHeaders, RecordView};
 
 pub use avro::read_with_schema;
 pub use codec::{EncodeError, RecordEncoder};

@@ -1,6 +1,6 @@
 //! Finds where a record names its schema: byte 0 and an id, or byte 1 and a GUID, in the payload or in a header.
 
-use klar_inspect::{RecordPart, SchemaQuery};
+use klar_model::{RecordPart, SchemaQuery};
 
 use crate::RecordInput;
 

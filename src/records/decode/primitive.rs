@@ -1,6 +1,6 @@
 //! The formats that need no schema, and how they are recognised.
 
-use klar_inspect::RecordFormat;
+use klar_model::RecordFormat;
 use klar_schema::format_uuid;
 
 use crate::arena::{ArenaNode, FieldArena};

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use klar_inspect::{
+use klar_model::{
     FormatChoice, RecordFormat, RecordPart, ResolvedSchema, SchemaQuery, SchemaType, TopicFormats,
 };
 

@@ -4,7 +4,7 @@
 
 use std::fmt::{self, Write as _};
 
-use klar_inspect::{FieldPath, PathStep, RecordPart};
+use klar_model::{FieldPath, PathStep, RecordPart};
 use klar_schema::shortened;
 
 use crate::time;

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use klar_inspect::{FieldNode, FieldTree, FieldTreeLimit, FieldValue};
+use klar_model::{FieldNode, FieldTree, FieldTreeLimit, FieldValue};
 
 use crate::json::JsonWriter;
 use crate::sink::{ContainerKind, FieldScalar, FieldSink};

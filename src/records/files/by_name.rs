@@ -2,7 +2,7 @@
 //! keep their bytes.
 
 use encoding_rs::X_USER_DEFINED;
-use klar_inspect::{FileFormat, FileReadSettings};
+use klar_model::{FileFormat, FileReadSettings};
 
 use super::encoding::{self, StreamDecoder};
 use super::lines::LineSplitter;

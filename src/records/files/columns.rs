@@ -1,6 +1,6 @@
 //! Detects each column's role in a record from its name and its first fields.
 
-use klar_inspect::{ColumnUse, FileReadSettings, ImportColumn};
+use klar_model::{ColumnUse, FileReadSettings, ImportColumn};
 
 use super::dumps::DumpFormat;
 use super::mapping::ColumnMapping;

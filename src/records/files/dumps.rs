@@ -2,7 +2,7 @@
 //!
 //! A dump is recognized by the names of its members, and each member then means what its tool means by it.
 
-use klar_inspect::{ColumnUse, ImportColumn};
+use klar_model::{ColumnUse, ImportColumn};
 
 use super::mapping::{RawHeader, decode_base64, parse_headers};
 use super::{FileRecord, RecordFormatError, json, names};

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use klar_decode::{EncodeError, RecordEncoder, schema_id_header};
-use klar_inspect::{
+use klar_model::{
     Command, CommandSuccess, Failure, FileReadSettings, RecordPart, RecordSubjects,
     RegistryCommand, ResolvedSchema, SchemaQuery, SchemaType, SubjectChoice,
 };

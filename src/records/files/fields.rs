@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use klar_inspect::{FieldChange, FieldRule, RecordField};
+use klar_model::{FieldChange, FieldRule, RecordField};
 use ring::hmac;
 
 use super::{FileRecord, json};

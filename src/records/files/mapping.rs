@@ -5,7 +5,7 @@ use std::mem;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use klar_base::ids::PartitionIndex;
-use klar_inspect::{ColumnUse, ImportColumn};
+use klar_model::{ColumnUse, ImportColumn};
 
 use super::dumps::DumpFormat;
 use super::field_columns::{self, NestedField};

@@ -1,6 +1,6 @@
 //! Infers the role of a column from its name.
 
-use klar_inspect::{ColumnUse, ImportColumn};
+use klar_model::{ColumnUse, ImportColumn};
 
 use super::field_columns::field_path;
 

@@ -1,6 +1,6 @@
 //! How a user asks for a file to be read: the options that `klar ctl produce --file` and start files share.
 
-use klar_inspect::{ColumnUse, DateOrder, FileFormat, FileReadSettings, ImportColumn};
+use klar_model::{ColumnUse, DateOrder, FileFormat, FileReadSettings, ImportColumn};
 
 use super::{FormatSample, RecordFormatError, sample};
 

@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 
 use encoding_rs::{Encoding, X_USER_DEFINED};
-use klar_inspect::FileReadSettings;
+use klar_model::FileReadSettings;
 
 use super::dumps;
 use super::encoding::StreamDecoder;

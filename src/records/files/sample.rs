@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use encoding_rs::{Encoding, UTF_8, X_USER_DEFINED};
-use klar_inspect::{ColumnUse, FileFormat, FileReadSettings, ImportColumn};
+use klar_model::{ColumnUse, FileFormat, FileReadSettings, ImportColumn};
 
 use super::columns::SampledColumns;
 use super::dumps::{self, DumpFormat};

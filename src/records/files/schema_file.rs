@@ -3,9 +3,9 @@
 use std::io;
 use std::path::Path;
 
-use klar_inspect::MAX_SCHEMA_BYTES;
+use klar_model::MAX_SCHEMA_BYTES;
 
 /// Reads a regular file that is no larger than a schema may be.
 pub fn read_schema_file(path: &Path) -> io::Result<Vec<u8>> {
-    klar_system::read_regular(path, MAX_SCHEMA_BYTES)
+    klar_os::read_regular(path, MAX_SCHEMA_BYTES)
 }

@@ -3,7 +3,7 @@
 use jiff::civil::DateTime;
 use jiff::tz::{Offset, TimeZone};
 use klar_base::ids::Time;
-use klar_inspect::DateOrder;
+use klar_model::DateOrder;
 
 use super::RecordFormatError;
 

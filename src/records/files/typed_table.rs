@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use jiff::Timestamp;
-use klar_inspect::{ColumnUse, FileFormat, FileReadSettings};
+use klar_model::{ColumnUse, FileFormat, FileReadSettings};
 use klar_schema::{CellType, SchemaColumn};
 
 use super::field_columns::nest;

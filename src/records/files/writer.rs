@@ -3,7 +3,7 @@
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use klar_base::ids::{Offset, Time};
-use klar_inspect::FileFormat;
+use klar_model::FileFormat;
 
 use super::field_columns::{FieldColumns, needs_apostrophe};
 use super::table::SEPARATORS;

@@ -11,7 +11,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use hyper::HeaderMap;
 use hyper::header::AUTHORIZATION;
-use klar_access::{SecretString, TLS_HANDSHAKE_RECORD, TlsServer, certificate_subject};
+use klar_connection::{SecretString, TLS_HANDSHAKE_RECORD, TlsServer, certificate_subject};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsAcceptor;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use klar_inspect::{SchemaBundle, SchemaReference, SchemaSource, SchemaType};
+use klar_model::{SchemaBundle, SchemaReference, SchemaSource, SchemaType};
 use klar_schema::ParsedSchema;
 
 use crate::rest::RestError;

@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use klar_inspect::{CompatibilityLevel, SchemaReference, SchemaSource, SchemaType};
+use klar_model::{CompatibilityLevel, SchemaReference, SchemaSource, SchemaType};
 use klar_schema::CompatibilityPolicy;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Deserializer, Serialize};

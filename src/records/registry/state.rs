@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use klar_inspect::{
+use klar_model::{
     CompatibilityLevel, MAX_SCHEMA_BYTES, NewVersionRules, RegistrySnapshot, SchemaSource,
     SubjectSnapshot, SubjectVersion,
 };

@@ -1,6 +1,6 @@
 //! The compatibility levels. The rules of each format are in its own module, and in `docs/compatibility.md`.
 
-use klar_inspect::CompatibilityLevel;
+use klar_model::CompatibilityLevel;
 
 use crate::limits::MAX_REASONS;
 use crate::reasons::{NewSchema, ReasonList, SchemaIncompatibility};

@@ -14,7 +14,7 @@ mod reasons;
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-use klar_inspect::{
+use klar_model::{
     MAX_SCHEMA_BYTES, MAX_SCHEMA_REFERENCES, ReferenceError, SchemaBundle, SchemaSource, SchemaType,
 };
 

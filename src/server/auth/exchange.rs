@@ -1,7 +1,7 @@
 //! What the SASL mechanisms have in common: their names, their inputs, and how a step ends.
 
 use klar_base::wall_clock::WallTime;
-use klar_inspect::{LoginFailure, one_line};
+use klar_model::{LoginFailure, one_line};
 
 use crate::scram_keys::ScramHash;
 

@@ -4,7 +4,7 @@
 
 use std::fmt;
 
-use klar_inspect::{LoginFailure, SecurityProtocol};
+use klar_model::{LoginFailure, SecurityProtocol};
 use ring::hmac;
 use zeroize::Zeroizing;
 

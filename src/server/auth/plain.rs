@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use klar_inspect::LoginFailure;
+use klar_model::LoginFailure;
 use ring::hmac;
 use subtle::ConstantTimeEq as _;
 

@@ -5,7 +5,7 @@
 
 use base64::Engine as _;
 use base64::prelude::{BASE64_STANDARD as BASE64, BASE64_URL_SAFE_NO_PAD};
-use klar_inspect::LoginFailure;
+use klar_model::LoginFailure;
 use ring::hmac;
 
 use crate::exchange::{

@@ -3,7 +3,7 @@
 use std::fmt;
 
 use klar_base::wall_clock::WallTime;
-use klar_inspect::LoginFailure;
+use klar_model::LoginFailure;
 
 use crate::exchange::{
     AuthenticatedUser, LoginContext, LoginRefusal, MAX_PRINCIPAL_BYTES, shown_text,

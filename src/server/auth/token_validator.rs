@@ -2,7 +2,7 @@
 //! tokens, or the one for tokens that a key of a JWKS has signed.
 
 use klar_base::wall_clock::WallTime;
-use klar_inspect::LoginFailure;
+use klar_model::LoginFailure;
 use serde_json::Value;
 
 use crate::exchange::{AuthenticatedUser, shown_text};

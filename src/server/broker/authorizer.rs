@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use klar_inspect::{
+use klar_model::{
     AccessDenial, AclAction, AuthorizerSettings, EventKind, MAX_DENIALS, PrincipalUsage, one_line,
 };
 use klar_state::metadata::decide::MAX_ACL_FIELD_BYTES;

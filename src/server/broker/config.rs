@@ -4,9 +4,9 @@ use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use klar_auth::ListenerSecurity;
 use klar_base::ids::BrokerId;
-use klar_inspect::Durability;
-use klar_security::ListenerSecurity;
+use klar_model::Durability;
 use klar_state::metadata::configs::InvalidConfigValue;
 use klar_storage::StorageError;
 

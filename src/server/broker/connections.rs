@@ -4,14 +4,14 @@ use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use klar_auth::{SaslRequestKind, SaslSession};
 use klar_base::ids::{BrokerId, ConnectionId, Time};
 use klar_base::wall_clock::WallTime;
-use klar_inspect::{
+use klar_model::{
     AdvertisedBrokers, ApiUsage, ConnectionEnd, ConnectionHistory, ConnectionSnapshot, Isolation,
     LoginFailure, MAX_CLOSED_CONNECTIONS, one_line,
 };
-use klar_security::{SaslRequestKind, SaslSession};
-use klar_wire::{ApiKey, ErrorCode};
+use klar_protocol::{ApiKey, ErrorCode};
 
 use crate::config::{ConnectionIdentity, ConnectionInfo};
 use crate::event_rate::EventRateLimiter;

@@ -3,7 +3,7 @@
 //! The disk itself decides which writes it takes (`klar_storage::ReservingDisk`).
 
 use klar_base::ids::Time;
-use klar_inspect::EventKind;
+use klar_model::EventKind;
 
 use crate::state::Broker;
 

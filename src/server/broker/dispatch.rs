@@ -5,9 +5,9 @@
 
 use bytes::Bytes;
 use klar_base::ids::{ConnectionId, Time};
-use klar_inspect::CloseReason;
-use klar_wire::request::{RequestHeader, decode_header};
-use klar_wire::{ApiKey, WireReader};
+use klar_model::CloseReason;
+use klar_protocol::request::{RequestHeader, decode_header};
+use klar_protocol::{ApiKey, WireReader};
 
 use crate::api::produce_transactional::resume_verified_produce;
 use crate::api::sasl::fail_login;
@@ -152,7 +152,7 @@ fn park_if_retry_later(
 /// Runs the handler again for a request that had to wait.
 fn handle_request_again(broker: &mut Broker, context: &RequestContext) {
     let mut reader = WireReader::new(context.body.clone().unwrap_or_default());
-    let flexible = klar_wire::apis::api(context.api).is_flexible(context.version);
+    let flexible = klar_protocol::apis::api(context.api).is_flexible(context.version);
     reader.set_flexible(flexible);
     let result = run_handler(broker, context, &mut reader);
     let result = park_if_retry_later(

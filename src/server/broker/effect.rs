@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use bytes::Bytes;
 use klar_base::ids::{BrokerId, ConnectionId};
-use klar_inspect::EventKind;
+use klar_model::EventKind;
 use klar_storage::CleanerRun;
 
 /// The purpose of a connection to another broker. Each purpose has its own connection, so that a long poll on one never

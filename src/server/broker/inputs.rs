@@ -4,7 +4,7 @@ use bytes::Bytes;
 use klar_base::ids::{BrokerId, ConnectionId, Time};
 use klar_base::plants::{PlantedBug, is_planted};
 use klar_base::wall_clock::WallOffset;
-use klar_inspect::{AuthorizerSettings, CloseReason, EventKind, LoginFailure};
+use klar_model::{AuthorizerSettings, CloseReason, EventKind, LoginFailure};
 use klar_state::quorum::QuorumChannel;
 use klar_storage::CleanerRun;
 

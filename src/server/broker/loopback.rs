@@ -80,9 +80,9 @@ mod tests {
     use std::path::PathBuf;
 
     use klar_base::ids::{BrokerId, Time};
-    use klar_inspect::Durability;
+    use klar_model::Durability;
+    use klar_protocol::messages::allocate_producer_ids::AllocateProducerIdsRequest;
     use klar_storage::MemoryDisk;
-    use klar_wire::messages::allocate_producer_ids::AllocateProducerIdsRequest;
 
     use super::*;
     use crate::effect::BrokerEffect;

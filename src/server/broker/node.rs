@@ -8,12 +8,12 @@ use std::path::PathBuf;
 use bytes::Bytes;
 use klar_base::ids::{BrokerEpoch, BrokerId, ConnectionId, PartitionIndex, Time, TopicId};
 use klar_base::wall_clock::{WallOffset, WallTime};
-use klar_inspect::EventKind;
+use klar_model::EventKind;
+use klar_protocol::request::RequestHeader;
+use klar_protocol::{EncodeError, WireWriter};
 use klar_state::group::partition_for_group;
 use klar_state::metadata::{BrokerSettings, MetadataImage};
 use klar_storage::{BrokerDir, Disk as _, ReservingDisk};
-use klar_wire::request::RequestHeader;
-use klar_wire::{EncodeError, WireWriter};
 use rand::rngs::SmallRng;
 
 use crate::config::BrokerConfig;

@@ -8,8 +8,8 @@ use std::path::Path;
 
 use klar_base::ids::{BrokerEpoch, BrokerId, Offset, Time};
 use klar_base::wall_clock::WallOffset;
-use klar_inspect::amounts::pluralize;
-use klar_inspect::{ClusterTotals, Durability, EventKind};
+use klar_model::amounts::pluralize;
+use klar_model::{ClusterTotals, Durability, EventKind};
 use klar_state::metadata::{BrokerImage, BrokerSettings, MetadataImage, MetadataRecord};
 use klar_state::quorum::{ElectionState, SnapshotId};
 use klar_storage::{BrokerDir, Disk, LastRun, LogConfig, ReservingDisk, StorageError};

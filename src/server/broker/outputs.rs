@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use klar_base::ids::{BrokerId, ConnectionId, Offset, Time, TopicId};
-use klar_inspect::{
+use klar_model::{
     CoordinatorLoad, SecuritySnapshot, ShareGroupSnapshot, SharePartitionSnapshot, SnapshotFocus,
     WaitReason,
 };

@@ -8,11 +8,11 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use klar_base::ids::{BrokerId, ConnectionId, Time};
+use klar_protocol::messages::envelope::EnvelopeRequest;
+use klar_protocol::{ApiKey, WireReader, response};
 use klar_replica::IsrProposalId;
 use klar_state::share_state::SharePartitionKey;
 use klar_state::txn::TxnMarker;
-use klar_wire::messages::envelope::EnvelopeRequest;
-use klar_wire::{ApiKey, WireReader, response};
 
 use crate::effect::PeerChannel;
 use crate::partition_key::PartitionKey;

@@ -6,8 +6,8 @@ use std::fmt;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use klar_wire::messages::default_principal_data::DefaultPrincipalData;
-use klar_wire::{WireReader, WireWriter};
+use klar_protocol::messages::default_principal_data::DefaultPrincipalData;
+use klar_protocol::{WireReader, WireWriter};
 
 /// The version of `DefaultPrincipalData`, which precedes it on the wire.
 const VERSION: i16 = 0;

@@ -10,9 +10,11 @@ use std::sync::Arc;
 use bytes::Bytes;
 use klar_base::ids::{ConnectionId, Time};
 use klar_inject::MessageStruct;
-use klar_wire::messages::envelope::EnvelopeResponse;
-use klar_wire::request::RequestHeader;
-use klar_wire::{ApiKey, DecodeError, EncodeError, ErrorCode, WireReader, WireWriter, response};
+use klar_protocol::messages::envelope::EnvelopeResponse;
+use klar_protocol::request::RequestHeader;
+use klar_protocol::{
+    ApiKey, DecodeError, EncodeError, ErrorCode, WireReader, WireWriter, response,
+};
 
 use crate::principal::KafkaPrincipal;
 
@@ -142,7 +144,10 @@ impl ResponseEdits {
         body: Bytes,
         writer: &mut WireWriter,
     ) -> Result<(), RequestError> {
-        let (schema, version) = (klar_wire::apis::api(context.api).response, context.version);
+        let (schema, version) = (
+            klar_protocol::apis::api(context.api).response,
+            context.version,
+        );
         // The broker's own response is limited by its request and by the metadata.
         let response =
             MessageStruct::decode_up_to(usize::MAX, WireReader::new(body), schema, version);

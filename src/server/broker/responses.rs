@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use klar_base::ids::{ConnectionId, Offset, Time};
-use klar_inspect::EventKind;
+use klar_model::EventKind;
 
 use crate::control::ControlPlane;
 use crate::parked::{MetadataCommitWait, ParkedRequest, ParkedRequests, PropagationWait};

@@ -7,7 +7,7 @@ use std::ops::Bound::{Excluded, Unbounded};
 use std::sync::Arc;
 
 use klar_base::ids::ConnectionId;
-use klar_wire::ErrorCode;
+use klar_protocol::ErrorCode;
 
 use crate::partition_key::PartitionKey;
 

@@ -3,7 +3,7 @@
 //! Only the modules that coordinate several parts import this one. The public methods are in `open`, `inputs`, `ticks`
 //! and `outputs`.
 
-use klar_inspect::ClusterTotals;
+use klar_model::ClusterTotals;
 
 use crate::authorizer::BrokerAuthorizer;
 use crate::connections::ConnectionTable;

@@ -4,8 +4,8 @@
 use std::collections::BTreeMap;
 
 use klar_base::ids::{Offset, Time};
-use klar_inspect::amounts::pluralize;
-use klar_inspect::{CloseReason, Durability, EventKind};
+use klar_model::amounts::pluralize;
+use klar_model::{CloseReason, Durability, EventKind};
 
 use crate::api::delete_records::expire_delete_records;
 use crate::api::produce_acks::expire_produce;

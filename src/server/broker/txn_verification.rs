@@ -11,13 +11,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use klar_base::ids::{BrokerId, ConnectionId, ProducerEpoch, ProducerId, Time};
-use klar_state::txn::TRANSACTION_STATE_TOPIC;
-use klar_storage::{FirstSequence, MarkerAppend};
-use klar_wire::messages::add_partitions_to_txn::{
+use klar_protocol::messages::add_partitions_to_txn::{
     AddPartitionsToTxnRequest, AddPartitionsToTxnResponse, AddPartitionsToTxnTopic,
     AddPartitionsToTxnTransaction,
 };
-use klar_wire::{ApiKey, ErrorCode, WireReader};
+use klar_protocol::{ApiKey, ErrorCode, WireReader};
+use klar_state::txn::TRANSACTION_STATE_TOPIC;
+use klar_storage::{FirstSequence, MarkerAppend};
 
 use crate::effect::PeerChannel;
 use crate::node::BrokerNode;
@@ -506,7 +506,7 @@ fn verification_request_entry(
 #[cfg(test)]
 mod tests {
     use klar_base::ids::{LeaderEpoch, TopicId};
-    use klar_wire::records::EndMarker;
+    use klar_protocol::records::EndMarker;
 
     use super::*;
 

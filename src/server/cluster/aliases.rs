@@ -3,7 +3,7 @@
 
 use std::io;
 
-use klar_system::LocalAcceptor;
+use klar_os::LocalAcceptor;
 use tokio::sync::mpsc;
 
 use crate::*;

@@ -1,7 +1,7 @@
 //! The result of a command, together with the command's id, and the refusals of the event loop.
 
 use klar_base::ids::BrokerId;
-use klar_inspect::{CommandId, CommandSuccess, Failure};
+use klar_model::{CommandId, CommandSuccess, Failure};
 
 #[derive(Debug, Clone, PartialEq)]
 pub struct CommandResult {

@@ -9,11 +9,11 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use klar_base::ids::BrokerId;
-use klar_inspect::{
+use klar_model::{
     BrokerFiles, ClusterSnapshot, Command, CommandSuccess, ExportDecoding, ExportPlan, Failure,
     FailureKind, Isolation,
 };
-use klar_system::{LocalAcceptor, LocalListener, LocalStream, local_path};
+use klar_os::{LocalAcceptor, LocalListener, LocalStream, local_path};
 use serde::{Deserialize, Serialize};
 use tokio::io::{
     AsyncBufReadExt as _, AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, BufReader,

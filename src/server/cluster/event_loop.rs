@@ -14,8 +14,8 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 
 use klar_base::ids::{BrokerId, Time};
-use klar_formats::RecordEncoders;
-use klar_inspect::{CheckStatus, Command, CommandId, EventKind, Failure, SnapshotFocus};
+use klar_files::RecordEncoders;
+use klar_model::{CheckStatus, Command, CommandId, EventKind, Failure, SnapshotFocus};
 use klar_runtime::{BrokerReport, ClusterClock};
 use tokio::sync::mpsc;
 use tokio::time::Instant;

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use klar_base::ids::Time;
 use klar_inject::{ArmedRule, ArmedRules};
-use klar_inspect::{
+use klar_model::{
     CommandSuccess, EventKind, Failure, FailureKind, InjectionRule, InjectionSnapshot,
     MAX_INJECTIONS,
 };

@@ -57,7 +57,7 @@ use std::time::Duration;
 pub use embedded::{ClusterError, InjectionHandle, TIME_LIMIT, TopicRecord};
 #[doc(inline)]
 pub use klar_base::MAX_BROKERS;
-use klar_inspect::Durability;
+use klar_model::Durability;
 pub use link::ClusterLink;
 use link::ClusterRequest;
 #[doc(hidden)]

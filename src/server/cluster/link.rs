@@ -7,12 +7,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
-use klar_access::ClusterAccess;
 use klar_base::ids::{BrokerId, TopicId};
 use klar_client::BrokerAddress;
+use klar_connection::ClusterAccess;
 use klar_decode::SchemaLookup;
-use klar_formats::RecordEncoders;
-use klar_inspect::{
+use klar_files::RecordEncoders;
+use klar_model::{
     AclBinding, AuthorizerSettings, BrokerFiles, CheckStatus, ClusterSnapshot, Command, CommandId,
     CommandSuccess, CompatibilityLevel, CreatedResources, EventKind, ExportDecoding, ExportPlan,
     Failure, FailureKind, Isolation, QuotaEntity, RegistrySnapshot, ResolvedSchema, SnapshotFocus,

@@ -5,8 +5,8 @@
 
 use klar_base::ids::BrokerId;
 use klar_client::{AbortRequest, AdminRequest, GroupChange};
-use klar_formats::RecordEncoders;
-use klar_inspect::{
+use klar_files::RecordEncoders;
+use klar_model::{
     AuthorizerSettings, BrowseQuery, Command, ExportDecoding, Failure, Isolation, RecordSubjects,
     RegistryCommand, SecurityCommand, ShareCommand, TrafficCommand,
 };

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use klar_system::StopSignals;
+use klar_os::StopSignals;
 use tokio::sync::mpsc;
 use tokio::task::spawn_local;
 

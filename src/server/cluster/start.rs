@@ -13,9 +13,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64};
 use klar_base::ids::{BrokerId, Time, TopicId};
 use klar_broker::security_configs::{AUTHORIZER_CLASS_NAME, is_removed_authorizer};
 use klar_broker::{BrokerSettings, ignored_with_reasons};
-use klar_inspect::{
-    Durability, EventKind, STANDARD_AUTHORIZER, SnapshotFocus, one_line, shell_word,
-};
+use klar_model::{Durability, EventKind, STANDARD_AUTHORIZER, SnapshotFocus, one_line, shell_word};
 use klar_runtime::{
     BindError, BrokerExit, BrokerReport, ClusterClock, ListenSockets, connections_allowed,
     raise_limit,
@@ -500,7 +498,7 @@ impl LockedDataDir {
             lock: None,
             dir,
         };
-        klar_system::make_private_dir(&locked_dir.dir).map_err(|cause| StartError::Directory {
+        klar_os::make_private_dir(&locked_dir.dir).map_err(|cause| StartError::Directory {
             dir: locked_dir.dir.display().to_string(),
             cause,
         })?;
@@ -512,7 +510,7 @@ impl LockedDataDir {
             }
         }
         // A path that does not depend on where the program was started.
-        locked_dir.dir = klar_system::absolute(&locked_dir.dir)?;
+        locked_dir.dir = klar_os::absolute(&locked_dir.dir)?;
         if ephemeral {
             ephemeral::mark(&locked_dir.dir)?;
             let own = locked_dir.dir.clone();

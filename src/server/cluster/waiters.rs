@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use klar_inspect::{CommandId, CommandOutcome};
+use klar_model::{CommandId, CommandOutcome};
 
 use super::command_result::CommandResult;
 use super::link::CommandReply;

@@ -9,10 +9,10 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
 use klar_base::ids::{BrokerId, Time};
-use klar_inspect::{
+use klar_model::{
     Failure, InjectedFault, InjectionHit, InjectionRule, InjectionSnapshot, RequestOrigin,
 };
-use klar_wire::ApiKey;
+use klar_protocol::ApiKey;
 
 use crate::error_spec::{ApiErrors, ErrorLevel};
 use crate::matching::{ErrorMatch, ResourceMatcher};

@@ -1,8 +1,8 @@
 //! The types of the error table: in which versions an error exists, where it goes, and which requests it fits.
 
-use klar_wire::apis::api;
-use klar_wire::records::BatchHeader;
-use klar_wire::{ApiKey, ErrorCode};
+use klar_protocol::apis::api;
+use klar_protocol::records::BatchHeader;
+use klar_protocol::{ApiKey, ErrorCode};
 
 use crate::message::{MessageStruct, MessageValue};
 use crate::split::{EntryPath, MessageEntry, is_array_of_level};

@@ -5,8 +5,8 @@
 //! It leaves out errors that only a malformed request gets, and MEMBER_ID_REQUIRED, whose member id must be one that
 //! the coordinator knows.
 
-use klar_wire::ErrorCode::*;
-use klar_wire::{ApiKey, ErrorCode};
+use klar_protocol::ErrorCode::*;
+use klar_protocol::{ApiKey, ErrorCode};
 
 use crate::error_spec::{
     ApiErrors, ErrorGroup, ErrorLevel, PossibleError, RequestCondition as Needs,

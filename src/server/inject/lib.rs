@@ -5,7 +5,7 @@
 //! brokers.
 //!
 //! No API has its own response builder. A row of `error_table` names the arrays of a request and its response, and
-//! `split` moves entries from one to the other by the field tables of `klar-wire`. `message`, `resources` and `split`
+//! `split` moves entries from one to the other by the field tables of `klar-protocol`. `message`, `resources` and `split`
 //! know nothing of rules, and `partial` offers them to the broker's authorizer. Only a ShareFetch keeps its failed
 //! entries, because of its session (`share_fetch`).
 

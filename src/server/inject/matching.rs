@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use klar_inspect::RequestSelector;
-use klar_wire::{ApiKey, ErrorCode};
+use klar_model::RequestSelector;
+use klar_protocol::{ApiKey, ErrorCode};
 
 use crate::error_spec::{ApiErrors, ErrorLevel};
 use crate::message::{MessageStruct, RequestFrame};

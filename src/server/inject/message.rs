@@ -1,13 +1,13 @@
-//! Any request or response as a tree that can be edited and encoded again, by the field tables of `klar-wire`.
+//! Any request or response as a tree that can be edited and encoded again, by the field tables of `klar-protocol`.
 //!
-//! Unlike the tree of `klar_wire::fields`, which is for display, this one is complete or not there at all. Records stay
+//! Unlike the tree of `klar_protocol::fields`, which is for display, this one is complete or not there at all. Records stay
 //! slices of their frame. Tagged fields are carried along without being decoded.
 
 use bytes::Bytes;
 use klar_base::ids::TopicId;
-use klar_wire::fields::{FieldSchema, MessageSchema, WireType};
-use klar_wire::request::{RequestHeader, decode_header};
-use klar_wire::{EncodeError, WireReader, WireWriter};
+use klar_protocol::fields::{FieldSchema, MessageSchema, WireType};
+use klar_protocol::request::{RequestHeader, decode_header};
+use klar_protocol::{EncodeError, WireReader, WireWriter};
 
 /// The most values in one message. It is enough for a Fetch of 200,000 partitions, which a broker refuses.
 const MAX_MESSAGE_VALUES: usize = 2_000_000;

@@ -3,10 +3,10 @@
 //! Case, hyphens and underscores do not matter, so `NotLeaderOrFollower` finds NOT_LEADER_OR_FOLLOWER.
 
 use klar_base::word_lists::{join_with_and, join_with_or};
-use klar_inspect::{Failure, one_line};
-use klar_wire::apis::APIS;
-use klar_wire::errors::ERRORS;
-use klar_wire::{ApiKey, ErrorCode};
+use klar_model::{Failure, one_line};
+use klar_protocol::apis::APIS;
+use klar_protocol::errors::ERRORS;
+use klar_protocol::{ApiKey, ErrorCode};
 
 use crate::presets::{InjectionPreset, PRESETS};
 

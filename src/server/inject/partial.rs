@@ -4,7 +4,7 @@
 //! failures into its response.
 
 use bytes::Bytes;
-use klar_wire::{ApiKey, EncodeError, ErrorCode, WireReader, WireWriter};
+use klar_protocol::{ApiKey, EncodeError, ErrorCode, WireReader, WireWriter};
 
 use crate::error_spec::ErrorLevel;
 use crate::error_table::api_errors;
@@ -45,7 +45,7 @@ pub struct FailedEntries {
 impl PartialRequest {
     /// Returns `None` if the body is malformed or too large.
     pub fn decode(api: ApiKey, version: i16, body: &WireReader) -> Option<PartialRequest> {
-        let schema = klar_wire::apis::api(api).request;
+        let schema = klar_protocol::apis::api(api).request;
         Some(PartialRequest {
             api,
             version,
@@ -114,7 +114,7 @@ impl PartialRequest {
     /// The caller has put a value into the body that does not fit its field.
     pub fn encode_rest(&self) -> Result<Bytes, EncodeError> {
         let mut writer = WireWriter::new();
-        let schema = klar_wire::apis::api(self.api).request;
+        let schema = klar_protocol::apis::api(self.api).request;
         self.body.encode(&mut writer, schema, self.version)?;
         Ok(writer.finish_value())
     }

@@ -1,6 +1,6 @@
 //! Ready-made rules for failures that applications meet. Each ends by itself after a few hits.
 
-use klar_wire::{ApiKey, ErrorCode};
+use klar_protocol::{ApiKey, ErrorCode};
 
 use crate::resolve::CheckedFault;
 

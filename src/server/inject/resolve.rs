@@ -3,12 +3,12 @@
 //! The failures are shown by the command line, the window, start files and the library, so they name no options.
 
 use klar_base::word_lists::{join_with_and, join_with_or};
-use klar_inspect::{
+use klar_model::{
     Failure, InjectedFault, InjectionRule, InjectionSchedule, MAX_INJECTED_DELAY_MS,
     RequestSelector,
 };
-use klar_wire::apis::api;
-use klar_wire::{ApiKey, ErrorCode};
+use klar_protocol::apis::api;
+use klar_protocol::{ApiKey, ErrorCode};
 
 use crate::error_spec::{ApiErrors, RequestCondition};
 use crate::error_table::{API_ERRORS, api_errors, possible_errors};

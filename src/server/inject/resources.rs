@@ -7,8 +7,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use klar_base::ids::{PartitionIndex, TopicId};
-use klar_wire::ApiKey;
-use klar_wire::fields::{FieldSchema, WireType};
+use klar_protocol::ApiKey;
+use klar_protocol::fields::{FieldSchema, WireType};
 
 use crate::message::{MessageStruct, MessageValue, RequestFrame};
 
@@ -133,7 +133,7 @@ pub(crate) fn api_names_any(api: ApiKey, roles: &[FieldRole]) -> bool {
                 || is_searched && contains(api, row.fields, roles)
         })
     }
-    contains(api, klar_wire::apis::api(api).request.fields, roles)
+    contains(api, klar_protocol::apis::api(api).request.fields, roles)
 }
 
 /// What a part of a message is about: what it names, and what the structs around it name.

@@ -3,7 +3,7 @@
 //! A failed partition stays in the request. A client names a partition only once, so a session that missed it would never
 //! deliver its records. Ending the session, as for a Fetch, would release the member's records.
 
-use klar_wire::ErrorCode;
+use klar_protocol::ErrorCode;
 
 use crate::error_spec::ErrorLevel;
 use crate::message::{MessageStruct, MessageValue, RequestFrame};

@@ -7,9 +7,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use klar_base::ids::{PartitionIndex, TopicId};
-use klar_wire::fields::{FieldSchema, WireType};
-use klar_wire::request::RequestHeader;
-use klar_wire::{ApiKey, ErrorCode, RecordRanges, WireReader, WireWriter, response};
+use klar_protocol::fields::{FieldSchema, WireType};
+use klar_protocol::request::RequestHeader;
+use klar_protocol::{ApiKey, ErrorCode, RecordRanges, WireReader, WireWriter, response};
 
 use crate::message::{MessageStruct, MessageValue, RequestFrame};
 use crate::resources::{EntryScope, FieldRole, MAX_TOPIC_BYTES};
@@ -187,7 +187,7 @@ pub(crate) fn take_failed_entries(
         path,
         errors: errors.iter(),
     };
-    let rows = klar_wire::apis::api(api).response.fields;
+    let rows = klar_protocol::apis::api(api).response.fields;
     let mut failed = splitter.blank_struct(rows);
     let Some(outermost) = path.response_arrays().first().copied() else {
         if let Some(Some(error)) = errors.first() {

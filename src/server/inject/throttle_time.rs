@@ -1,7 +1,7 @@
 //! Reads and sets `throttle_time_ms` in the encoded response of any API (KIP-219).
 
 use bytes::Bytes;
-use klar_wire::{ApiKey, WireReader, apis, response};
+use klar_protocol::{ApiKey, WireReader, apis, response};
 
 use crate::message::field_position;
 

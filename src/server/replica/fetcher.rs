@@ -14,8 +14,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use klar_base::ids::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, PartitionIndex, Time, TopicId};
-use klar_wire::ErrorCode;
-use klar_wire::messages::fetch::{
+use klar_protocol::ErrorCode;
+use klar_protocol::messages::fetch::{
     FetchPartition, FetchRequest, FetchResponse, FetchTopic, ForgottenTopic, PartitionData,
     ReplicaState,
 };
@@ -361,7 +361,7 @@ fn to_fetched_partition(
 
 #[cfg(test)]
 mod tests {
-    use klar_wire::messages::fetch::FetchableTopicResponse;
+    use klar_protocol::messages::fetch::FetchableTopicResponse;
 
     use super::*;
 

@@ -13,8 +13,8 @@
 use bytes::Bytes;
 use klar_base::ids::{BrokerId, LeaderEpoch, Offset, Time};
 use klar_base::plants::{PlantedBug, is_planted};
-use klar_wire::ErrorCode;
-use klar_wire::records::{BatchError, batches, begin_filler_at};
+use klar_protocol::ErrorCode;
+use klar_protocol::records::{BatchError, batches, begin_filler_at};
 
 use super::truncation::{LogTruncation, ReplicaLogView, truncation_point};
 

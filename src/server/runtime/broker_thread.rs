@@ -10,9 +10,9 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::thread::JoinHandle;
 
-use klar_access::TlsServer;
 use klar_broker::{Broker, BrokerConfig};
-use klar_inspect::{AuthorizerSettings, SnapshotFocus};
+use klar_connection::TlsServer;
+use klar_model::{AuthorizerSettings, SnapshotFocus};
 use klar_storage::{Disk, MemoryDisk, MemoryFiles, SyncMarks, SyncTrackingDisk, UnsyncedFiles};
 use tokio::runtime::{Builder, LocalOptions};
 use tokio::sync::mpsc::{self, Receiver, Sender, UnboundedReceiver};

@@ -15,7 +15,7 @@ use bytes::Bytes;
 use klar_base::ids::ConnectionId;
 use klar_broker::ConnectionIdentity;
 use klar_inject::FaultAction;
-use klar_inspect::{CloseReason, LoginFailure, RequestEnding};
+use klar_model::{CloseReason, LoginFailure, RequestEnding};
 use tokio::time::timeout;
 
 use super::driver::{BrokerDown, BrokerDriver};

@@ -14,7 +14,7 @@ use bytes::Bytes;
 use klar_base::ids::{ConnectionId, Time};
 use klar_broker::effect::BrokerEffect;
 use klar_broker::{Broker, ConnectionInfo, EventRateLimiter};
-use klar_inspect::EventKind;
+use klar_model::EventKind;
 use tokio::sync::Notify;
 use tokio::sync::watch;
 

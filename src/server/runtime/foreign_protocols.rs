@@ -2,7 +2,7 @@
 //!
 //! Only a connection's very first bytes are checked; later ones are always lengths.
 
-use klar_inspect::ForeignProtocol::{self, Http, Http2, Ssh, Tls};
+use klar_model::ForeignProtocol::{self, Http, Http2, Ssh, Tls};
 
 /// The first bytes of other protocols.
 const FOREIGN_PREFIXES: &[(&[u8], ForeignProtocol)] = &[

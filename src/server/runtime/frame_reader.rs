@@ -9,7 +9,7 @@ use std::io;
 use std::rc::Rc;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
-use klar_inspect::{CloseReason, ForeignProtocol};
+use klar_model::{CloseReason, ForeignProtocol};
 use tokio::time::Instant;
 
 use super::budget::{BudgetLease, FrameBudget};

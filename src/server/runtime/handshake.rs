@@ -4,9 +4,9 @@ use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use klar_access::{TLS_HANDSHAKE_RECORD, TlsServer, certificate_subject};
 use klar_broker::ConnectionIdentity;
-use klar_inspect::LoginFailure;
+use klar_connection::{TLS_HANDSHAKE_RECORD, TlsServer, certificate_subject};
+use klar_model::LoginFailure;
 
 use super::identity_proof::{MAX_PROOF_BYTES, PROOF_MAGIC, ProofTime, verify_proof};
 use super::transport::Transport;

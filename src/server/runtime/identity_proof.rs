@@ -64,7 +64,7 @@ pub async fn connect_internally(
     };
     // The broker runs on this machine, so its address is one of ours.
     socket.bind(SocketAddr::new(broker.ip(), 0))?;
-    klar_system::disable_connect_retries(&SockRef::from(&socket));
+    klar_os::disable_connect_retries(&SockRef::from(&socket));
     socket.set_nodelay(true)?;
     let proof = issue_proof(identity, [socket.local_addr()?, broker], ProofTime::now())?;
     let duplicate = SockRef::from(&socket).try_clone()?;

@@ -53,7 +53,7 @@ pub use intercept::{
 };
 use klar_base::ids::{BrokerId, Time};
 use klar_broker::BrokerStateSnapshot;
-use klar_inspect::{EventKind, HeldMessage};
+use klar_model::{EventKind, HeldMessage};
 pub use limits::SNAPSHOT_INTERVAL;
 pub use listener::{BindError, BoundPortRange, ListenSockets, ReservedPort, bind_port_range};
 pub use open_files::{connections_allowed, raise_limit};

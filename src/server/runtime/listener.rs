@@ -12,7 +12,7 @@ use std::rc::Rc;
 
 use klar_base::ids::BrokerId;
 use klar_broker::ConnectionIdentity;
-use klar_system::{PORT_RESERVATION, PortReservation};
+use klar_os::{PORT_RESERVATION, PortReservation};
 use socket2::{Domain, Protocol, Socket, Type};
 use tokio::net::TcpListener;
 use tokio::task::spawn_local;
@@ -258,7 +258,7 @@ fn bind_exact_range(
 }
 
 fn listen(address: SocketAddr) -> io::Result<std::net::TcpListener> {
-    klar_system::check_no_listener(address)?;
+    klar_os::check_no_listener(address)?;
     let socket = bind_socket(address)?;
     socket.listen(LISTEN_BACKLOG)?;
     Ok(socket.into())
@@ -271,7 +271,7 @@ fn bind_socket(address: SocketAddr) -> io::Result<Socket> {
         Some(Protocol::TCP),
     )?;
     socket.set_nonblocking(true)?;
-    klar_system::bind(&socket, &address.into())?;
+    klar_os::bind(&socket, &address.into())?;
     Ok(socket)
 }
 

@@ -9,7 +9,7 @@ const UNKNOWN_LIMIT: u64 = 1_024;
 
 /// Raises the soft limit to the hard one and returns what it is now.
 pub fn raise_limit() -> u64 {
-    klar_system::raise_open_files(WANTED_FILES).unwrap_or(UNKNOWN_LIMIT)
+    klar_os::raise_open_files(WANTED_FILES).unwrap_or(UNKNOWN_LIMIT)
 }
 
 /// Connections one process accepts under this limit of open files.

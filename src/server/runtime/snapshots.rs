@@ -6,7 +6,7 @@
 use std::cell::{Cell, RefCell};
 use std::time::Duration;
 
-use klar_inspect::SnapshotFocus;
+use klar_model::SnapshotFocus;
 use tokio::sync::Notify;
 use tokio::time::{Instant, timeout_at};
 

@@ -14,7 +14,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering::SeqCst};
 
 use klar_base::ids::Time;
-use klar_inspect::EventKind;
+use klar_model::EventKind;
 
 /// How often a thread shows that it runs. With [`TOLERATED_US`] it is the most that one stall can cost a broker, and a
 /// heartbeat that meets several stalls must still arrive within `broker.session.timeout.ms`.

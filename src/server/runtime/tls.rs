@@ -5,8 +5,8 @@
 use std::io::{self, BufRead as _, IoSlice, Write as _};
 
 use bytes::{Buf as _, BufMut, BytesMut};
-use klar_access::{TlsServer, explain_client_certificate};
-use klar_inspect::LoginFailure;
+use klar_connection::{TlsServer, explain_client_certificate};
+use klar_model::LoginFailure;
 use rustls::{AlertDescription, ProtocolVersion, ServerConnection};
 use tokio::net::TcpStream;
 

@@ -11,9 +11,9 @@ use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 use bytes::BufMut;
-use klar_access::TlsServer;
 use klar_broker::ConnectionIdentity;
-use klar_inspect::LoginFailure;
+use klar_connection::TlsServer;
+use klar_model::LoginFailure;
 use socket2::SockRef;
 use tokio::io::Interest;
 use tokio::net::{TcpListener, TcpStream};

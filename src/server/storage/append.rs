@@ -8,7 +8,7 @@ use bytes::{Bytes, BytesMut};
 use klar_base::ids::{LeaderEpoch, Offset};
 use klar_base::plants::{PlantedBug, is_planted};
 use klar_base::wall_clock::WallTime;
-use klar_wire::records::{
+use klar_protocol::records::{
     BatchError, BatchHeader, BatchView, batches, set_base, set_log_append_time,
 };
 

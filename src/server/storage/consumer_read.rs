@@ -7,7 +7,7 @@
 
 use bytes::Bytes;
 use klar_base::ids::Offset;
-use klar_wire::records::{BatchHeader, BatchView, GapMarker, batches, ending_at_last_record};
+use klar_protocol::records::{BatchHeader, BatchView, GapMarker, batches, ending_at_last_record};
 
 use super::disk::Disk;
 use super::error::ReadError;

@@ -7,7 +7,7 @@ use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
 use klar_base::ids::{LeaderEpoch, Offset};
-use klar_wire::records::{BatchHeader, BatchView, ControlType};
+use klar_protocol::records::{BatchHeader, BatchView, ControlType};
 use thiserror::Error;
 
 use super::aborted;

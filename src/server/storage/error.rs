@@ -4,7 +4,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use klar_base::ids::{LeaderEpoch, Offset, ProducerEpoch, ProducerId};
-use klar_wire::records::BatchError;
+use klar_protocol::records::BatchError;
 use thiserror::Error;
 
 /// A log or a file around it could not be opened, written or synced.

@@ -85,7 +85,7 @@ fn checkpointed_start(disk: &mut dyn Disk, dir: &Path) -> io::Result<Option<Offs
 
 #[cfg(test)]
 mod tests {
-    use klar_wire::records::BatchBuilder;
+    use klar_protocol::records::BatchBuilder;
 
     use super::*;
     use crate::disk::{SyncMode, replace};

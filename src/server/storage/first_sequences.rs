@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use klar_base::ids::{ProducerEpoch, ProducerId};
-use klar_wire::records::BatchHeader;
+use klar_protocol::records::BatchHeader;
 
 /// Producers that are remembered. Beyond that, the one with the lowest id is forgotten.
 const MAX_PRODUCERS: usize = 1_000;

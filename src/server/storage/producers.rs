@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, VecDeque};
 use klar_base::ids::{LeaderEpoch, Offset, ProducerEpoch, ProducerId};
 use klar_base::plants::{PlantedBug, is_planted};
 use klar_base::wall_clock::WallTime;
-use klar_wire::records::{BatchHeader, BatchView, EndMarker};
+use klar_protocol::records::{BatchHeader, BatchView, EndMarker};
 
 use super::aborted::AbortedTransaction;
 use super::error::AppendError;

@@ -5,7 +5,7 @@
 
 use bytes::Bytes;
 use klar_base::ids::{LeaderEpoch, Offset};
-use klar_wire::records::{BatchHeader, BatchView, batches};
+use klar_protocol::records::{BatchHeader, BatchView, batches};
 
 use super::disk::Disk;
 use super::error::{ReadError, StorageError};

@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 use bytes::Bytes;
 use klar_base::ids::{LeaderEpoch, Offset};
 use klar_base::plants::{PlantedBug, is_planted};
-use klar_wire::records::{BatchError, BatchHeader, BatchView};
+use klar_protocol::records::{BatchError, BatchHeader, BatchView};
 use thiserror::Error;
 
 use super::disk::Disk;

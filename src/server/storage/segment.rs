@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 use bytes::Bytes;
 use klar_base::ids::{LeaderEpoch, Offset};
 use klar_base::wall_clock::WallTime;
-use klar_wire::records::{BatchHeader, BatchView};
+use klar_protocol::records::{BatchHeader, BatchView};
 
 use super::aborted::{self, AbortedIndex};
 use super::aux_files::read_file;

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use klar_base::ids::{Offset, ProducerEpoch, ProducerId};
 use klar_base::plants::{PlantedBug, is_planted};
-use klar_wire::records::batches;
+use klar_protocol::records::batches;
 
 use super::aborted::{self, AbortedIndex, AbortedTransaction};
 use super::disk::Disk;

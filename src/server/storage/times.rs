@@ -5,7 +5,7 @@
 //! of every batch are read.
 
 use klar_base::ids::{LeaderEpoch, Offset};
-use klar_wire::records::{BatchView, batches};
+use klar_protocol::records::{BatchView, batches};
 
 use super::disk::Disk;
 use super::error::ReadError;

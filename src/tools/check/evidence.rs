@@ -4,9 +4,9 @@ use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use klar_inspect::{CheckPhase, CheckStatus, Command, TrafficCommand, TrafficFilter};
+use klar_model::{CheckPhase, CheckStatus, Command, TrafficCommand, TrafficFilter};
+use klar_os::AtomicFile;
 use klar_source::recording::{SnapshotRecorder, SnapshotRecording};
-use klar_system::AtomicFile;
 use klar_traffic::{result_text, subject_text};
 
 use crate::plan::CheckError;

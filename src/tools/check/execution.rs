@@ -3,7 +3,7 @@
 use std::time::Instant;
 
 use klar_cluster::TopicRecord;
-use klar_inspect::TransactionState;
+use klar_model::TransactionState;
 
 use crate::baseline::{BaselineRun, RunOutput};
 use crate::ending::{EndDetector, RunEnding};

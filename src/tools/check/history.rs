@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use klar_base::ids::{BrokerId, Offset, PartitionIndex, ProducerEpoch, ProducerId};
 use klar_cluster::TopicRecord;
-use klar_inspect::AcknowledgeType;
-use klar_wire::{ApiKey, ErrorCode};
+use klar_model::AcknowledgeType;
+use klar_protocol::{ApiKey, ErrorCode};
 
 use crate::report::count_of;
 

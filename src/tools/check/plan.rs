@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use klar_cluster::ClusterError;
 use klar_decode::RecordExpression;
-use klar_inspect::StartFrom;
+use klar_model::StartFrom;
 use serde::Serialize;
 
 use crate::report::ScenarioReport;

@@ -8,7 +8,7 @@ use std::process::{Command, ExitStatus, Stdio};
 use std::sync::mpsc::{Receiver, sync_channel};
 use std::time::{Duration, Instant};
 
-use klar_system::{ProcessTree, program_command, shell_command};
+use klar_os::{ProcessTree, program_command, shell_command};
 
 use crate::plan::CheckError;
 

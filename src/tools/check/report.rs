@@ -109,5 +109,5 @@ impl GuaranteeViolation {
 
 /// `1 record` or `2 records`.
 pub(crate) fn count_of(count: usize, noun: &str) -> String {
-    klar_inspect::amounts::pluralize(count as u64, noun)
+    klar_model::amounts::pluralize(count as u64, noun)
 }

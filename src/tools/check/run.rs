@@ -14,7 +14,7 @@ use std::time::{Duration, Instant, UNIX_EPOCH};
 
 use klar_base::ids::{BrokerId, Offset, PartitionIndex, Time, TopicId};
 use klar_cluster::{Cluster, ClusterError, TopicRecord};
-use klar_inspect::{ClusterSnapshot, Command, CommandSuccess, EventKind, ShareCommand};
+use klar_model::{ClusterSnapshot, Command, CommandSuccess, EventKind, ShareCommand};
 use klar_runtime::{HeldRequest, HoldPoint};
 use klar_source::recording::SnapshotRecorder;
 

@@ -5,7 +5,7 @@ mod shares;
 use std::time::Duration;
 
 use klar_base::ids::BrokerId;
-use klar_inspect::{ClusterSnapshot, Command, InjectionRule};
+use klar_model::{ClusterSnapshot, Command, InjectionRule};
 
 use crate::baseline::BaselineRun;
 use crate::ending::{EndDetector, RunEnding};

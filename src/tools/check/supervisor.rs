@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use klar_base::ids::{Offset, PartitionIndex};
 use klar_cluster::Cluster;
-use klar_inspect::{
+use klar_model::{
     ClusterSnapshot, Command, LaneFocus, ProducerSnapshot, SharePartitionSnapshot, SnapshotFocus,
     TransactionState,
 };

@@ -7,8 +7,8 @@
 use std::collections::BTreeMap;
 
 use klar_base::ids::{PartitionIndex, ProducerId};
-use klar_inspect::amounts::{count, pluralize};
-use klar_inspect::{CopyProgress, CopyReport, CopyState, Failure, Isolation, PartitionReport};
+use klar_model::amounts::{count, pluralize};
+use klar_model::{CopyProgress, CopyReport, CopyState, Failure, Isolation, PartitionReport};
 
 use super::digest::RecordDigest;
 use super::journal::{CopyJournal, JournalTopic};

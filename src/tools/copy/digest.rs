@@ -3,7 +3,7 @@
 
 use std::fmt;
 
-use klar_formats::FileRecord;
+use klar_files::FileRecord;
 use ring::digest::{SHA256, digest};
 use serde::{Deserialize, Serialize};
 

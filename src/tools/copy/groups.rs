@@ -7,11 +7,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use klar_base::ids::{BrokerId, Offset, PartitionIndex};
 use klar_client::{GroupChange, RawRequest};
 use klar_cluster::clients::{group_failure, span_length};
-use klar_inspect::amounts::pluralize;
-use klar_inspect::{CopyGroups, CopyReport, Failure, GroupForecast};
-use klar_wire::ApiKey;
-use klar_wire::messages::list_groups::{ListGroupsRequest, ListGroupsResponse};
-use klar_wire::messages::offset_fetch::{OffsetFetchRequest, OffsetFetchResponse};
+use klar_model::amounts::pluralize;
+use klar_model::{CopyGroups, CopyReport, Failure, GroupForecast};
+use klar_protocol::ApiKey;
+use klar_protocol::messages::list_groups::{ListGroupsRequest, ListGroupsResponse};
+use klar_protocol::messages::offset_fetch::{OffsetFetchRequest, OffsetFetchResponse};
 
 use super::journal::CopyJournal;
 use super::session::{CopySession, check_error_code};

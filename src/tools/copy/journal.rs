@@ -11,10 +11,10 @@ use std::path::{Path, PathBuf};
 
 use klar_base::ids::{Offset, PartitionIndex, ProducerEpoch, ProducerId, TopicId};
 use klar_cluster::clients::{PartitionSpans, span_length};
-use klar_inspect::{
+use klar_model::{
     CopyPlan, CopyProgress, Failure, RecordPart, SchemaQuery, TopicForecast, UnfinishedCopy,
 };
-use klar_system::{make_private_dir, open_regular, retry_if_busy, sync_path};
+use klar_os::{make_private_dir, open_regular, retry_if_busy, sync_path};
 use serde::{Deserialize, Serialize};
 
 use super::digest::RecordDigest;

@@ -30,7 +30,7 @@ use std::time::{Duration, Instant};
 use klar_cluster::clients::filter_failure;
 use klar_cluster::sources::RemoteSource;
 use klar_decode::{RecordFilter, SearchScope};
-use klar_inspect::{CopyReport, CopyState, Failure};
+use klar_model::{CopyReport, CopyState, Failure};
 pub use klar_source::copying::{CopyEndpoint, CopyHandle, CopyRequest};
 use klar_source::copying::{CopyWorker, RequestedStage};
 use klar_source::remote::RemoteBackend;

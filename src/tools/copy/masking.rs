@@ -4,8 +4,8 @@
 use klar_base::ids::Offset;
 use klar_cluster::clients::{TopicDecoder, record_input};
 use klar_decode::{RecordDecoder, SchemaNeeded, schema_id_header, schema_marker};
-use klar_formats::{FieldRules, FileRecord};
-use klar_inspect::{Failure, FieldRule, RecordField, RecordFormat, RecordPart};
+use klar_files::{FieldRules, FileRecord};
+use klar_model::{Failure, FieldRule, RecordField, RecordFormat, RecordPart};
 
 pub struct RecordMasker {
     pub rules: FieldRules,

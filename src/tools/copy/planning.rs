@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use klar_base::ids::{ProducerEpoch, ProducerId};
 use klar_cluster::clients::span_length;
-use klar_inspect::amounts::{count, pluralize};
-use klar_inspect::{CopyForecast, CopyTopic, Failure, SCHEMAS_TOPIC, TopicForecast};
+use klar_model::amounts::{count, pluralize};
+use klar_model::{CopyForecast, CopyTopic, Failure, SCHEMAS_TOPIC, TopicForecast};
 use klar_state::metadata::decide::is_internal;
 use ring::rand::{SecureRandom as _, SystemRandom};
 

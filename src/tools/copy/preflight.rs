@@ -3,7 +3,7 @@
 
 use klar_base::ids::{Offset, PartitionIndex};
 use klar_cluster::clients::PartitionSpans;
-use klar_inspect::{CopyState, Failure, FailureKind, FieldChange, FieldRule, RecordField};
+use klar_model::{CopyState, Failure, FailureKind, FieldChange, FieldRule, RecordField};
 
 use super::CopyJob;
 use super::journal::JournalTopic;

@@ -3,10 +3,10 @@
 use klar_base::ids::{ProducerEpoch, ProducerId};
 use klar_client::{AdminRequest, ClientError, RawRequest};
 use klar_cluster::clients::span_length;
-use klar_inspect::amounts::pluralize;
-use klar_inspect::{CopyReport, CopyState, Failure};
-use klar_wire::messages::init_producer_id::{InitProducerIdRequest, InitProducerIdResponse};
-use klar_wire::{ApiKey, ErrorCode};
+use klar_model::amounts::pluralize;
+use klar_model::{CopyReport, CopyState, Failure};
+use klar_protocol::messages::init_producer_id::{InitProducerIdRequest, InitProducerIdResponse};
+use klar_protocol::{ApiKey, ErrorCode};
 
 use super::journal::{CopyJournal, JournalFile, JournalTopic};
 use super::session::{CopySession, check_error_code};

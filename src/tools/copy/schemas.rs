@@ -8,9 +8,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use klar_base::ids::Offset;
 use klar_cluster::clients::{TopicDecoder, record_input};
 use klar_decode::{SchemaLookup, SchemaMarker, schema_marker};
-use klar_formats::FileRecord;
-use klar_inspect::amounts::{count, pluralize};
-use klar_inspect::{
+use klar_files::FileRecord;
+use klar_model::amounts::{count, pluralize};
+use klar_model::{
     CopyTopic, Failure, RecordFormat, RecordPart, ResolvedSchema, SchemaQuery, SchemaReference,
     SchemaSource,
 };

@@ -9,10 +9,10 @@ use klar_cluster::clients::{
     AdminConnection, CallTimeout, ClientDriver, PartitionSpans, SchemaFinder, TopicDecoder,
     TopicRangeReader, find_spans,
 };
-use klar_inspect::{ExportEnd, ExportPlan, Failure, Isolation, TopicFormats};
+use klar_model::{ExportEnd, ExportPlan, Failure, Isolation, TopicFormats};
+use klar_protocol::ErrorCode;
+use klar_protocol::messages::metadata::{MetadataResponse, MetadataResponseTopic};
 use klar_registry::RegistryClient;
-use klar_wire::ErrorCode;
-use klar_wire::messages::metadata::{MetadataResponse, MetadataResponseTopic};
 use tokio::time::{Instant, sleep};
 
 use super::{CopyEndpoint, failure, with_location};
@@ -221,7 +221,7 @@ async fn check_connection(endpoint: &CopyEndpoint) -> Result<(), Failure> {
         let Err(error) = endpoint.access.dial(server).await else {
             return Ok(());
         };
-        match klar_access::dial_error(&error) {
+        match klar_connection::dial_error(&error) {
             Some(trouble) if trouble.is_final => {
                 return Err(with_location(&endpoint.name, trouble.failure.clone()));
             }

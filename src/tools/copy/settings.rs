@@ -6,14 +6,14 @@
 use klar_client::admin_requests::create_topic;
 use klar_client::{ClientError, ConfigEntry, RawRequest};
 use klar_cluster::clients::span_length;
-use klar_inspect::amounts::pluralize;
-use klar_inspect::{
+use klar_model::amounts::pluralize;
+use klar_model::{
     CopyPlan, Failure, FieldChange, FieldRule, Isolation, RecordField, TopicForecast,
 };
+use klar_protocol::messages::create_topics::{CreateTopicsRequest, CreateTopicsResponse};
+use klar_protocol::messages::metadata::MetadataResponseTopic;
+use klar_protocol::{ApiKey, ErrorCode};
 use klar_runtime::wall_time;
-use klar_wire::messages::create_topics::{CreateTopicsRequest, CreateTopicsResponse};
-use klar_wire::messages::metadata::MetadataResponseTopic;
-use klar_wire::{ApiKey, ErrorCode};
 
 use super::CopyJob;
 use super::journal::JournalTopic;

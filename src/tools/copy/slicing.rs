@@ -7,11 +7,11 @@ use klar_base::ids::{BrokerId, Offset, PartitionIndex};
 use klar_client::RawRequest;
 use klar_client::admin_requests::describe_log_dirs;
 use klar_cluster::clients::{PartitionSpans, RangeFilter, TopicRangeReader, span_length};
-use klar_inspect::amounts::{count, pluralize};
-use klar_inspect::{CopyState, Failure, Isolation, MAX_LAST_RECORDS, TopicForecast};
-use klar_wire::ApiKey;
-use klar_wire::messages::describe_log_dirs::DescribeLogDirsResponse;
-use klar_wire::messages::metadata::MetadataResponseTopic;
+use klar_model::amounts::{count, pluralize};
+use klar_model::{CopyState, Failure, Isolation, MAX_LAST_RECORDS, TopicForecast};
+use klar_protocol::ApiKey;
+use klar_protocol::messages::describe_log_dirs::DescribeLogDirsResponse;
+use klar_protocol::messages::metadata::MetadataResponseTopic;
 
 use super::session::CopySession;
 use super::{CopyJob, failure};

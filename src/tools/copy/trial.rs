@@ -4,9 +4,9 @@
 //! version of a schema may behave differently.
 
 use klar_base::ids::{Offset, PartitionIndex};
-use klar_formats::FileRecord;
-use klar_inspect::amounts::{count, pluralize};
-use klar_inspect::{CopyState, Failure, TopicForecast, one_line};
+use klar_files::FileRecord;
+use klar_model::amounts::{count, pluralize};
+use klar_model::{CopyState, Failure, TopicForecast, one_line};
 
 use super::journal::{CopyJournal, JournalTopic};
 use super::masking::RecordMasker;

@@ -13,12 +13,12 @@ use klar_client::{
     record_bytes,
 };
 use klar_cluster::clients::{ClientDriver, PartitionSpans, TopicDecoder, span_length};
-use klar_formats::FileRecord;
-use klar_inspect::{
+use klar_files::FileRecord;
+use klar_model::{
     Acks, Compression, CopyProgress, CopyState, Failure, Isolation, ProducerSettings,
 };
-use klar_wire::ErrorCode;
-use klar_wire::records::{BatchBuilder, BatchHeader};
+use klar_protocol::ErrorCode;
+use klar_protocol::records::{BatchBuilder, BatchHeader};
 use tokio::time::{Instant, sleep_until};
 
 use super::journal::{CopyJournal, CopyPosition, JournalFile, JournalPartition, JournalTopic};

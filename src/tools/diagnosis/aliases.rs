@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use klar_base::ids::BrokerId;
-use klar_inspect::{ClusterEvent, ClusterSnapshot, EventCategory};
+use klar_model::{ClusterEvent, ClusterSnapshot, EventCategory};
 
 use crate::failover::{self, Failover};
 use crate::faults::{self, FaultReport, TrackedFault};

@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use klar_base::ids::{BrokerId, PartitionIndex};
-use klar_inspect::{
+use klar_model::{
     BrokerState, ClusterSnapshot, PartitionSnapshot, ReplicaState, TopicSnapshot, WaitReason,
 };
 

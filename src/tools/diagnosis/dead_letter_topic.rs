@@ -1,7 +1,7 @@
 //! Checks a share group's dead-letter topic in advance. Brokers do so only when they write a dead letter, in
 //! `plan_dead_letters`.
 
-use klar_inspect::{BrokerState, ClusterSnapshot};
+use klar_model::{BrokerState, ClusterSnapshot};
 
 /// The topic configuration that allows dead letters.
 #[doc(hidden)]

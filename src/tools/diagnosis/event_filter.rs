@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::fmt;
 
 use klar_base::ids::{BrokerId, PartitionIndex};
-use klar_inspect::{ClusterEvent, EventCategory, EventKind};
+use klar_model::{ClusterEvent, EventCategory, EventKind};
 
 /// One thing events are about.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]

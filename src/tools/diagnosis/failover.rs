@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use klar_base::ids::{BrokerId, PartitionIndex, Time};
-use klar_inspect::{ClusterEvent, ClusterSnapshot, EventKind};
+use klar_model::{ClusterEvent, ClusterSnapshot, EventKind};
 use serde::Serialize;
 
 // These earlier names stay for programs that were written against a release.

@@ -10,7 +10,7 @@
 //! | `replica_spread` | Which moves would give every broker the same number of replicas? |
 //! | `dead_letter_topic` | Would a topic take a share group's dead letters? |
 //!
-//! The connection doctor and the sentences of events are in `klar-inspect`, because they are released as methods of its
+//! The connection doctor and the sentences of events are in `klar-model`, because they are released as methods of its
 //! types.
 
 #![deny(clippy::disallowed_methods, clippy::disallowed_types)]

@@ -8,7 +8,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use klar_base::ids::{BrokerId, PartitionIndex};
-use klar_inspect::{ClusterSnapshot, Command, PartitionSnapshot};
+use klar_model::{ClusterSnapshot, Command, PartitionSnapshot};
 
 use crate::AvailabilityCheck;
 
@@ -211,7 +211,7 @@ impl<'a> SpreadPlanner<'a> {
 mod tests {
     use std::sync::Arc;
 
-    use klar_inspect::{BrokerSnapshot, BrokerState, ReplicaSnapshot, TopicSnapshot};
+    use klar_model::{BrokerSnapshot, BrokerState, ReplicaSnapshot, TopicSnapshot};
 
     use super::*;
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use klar_base::ids::{Offset, PartitionIndex};
-use klar_inspect::{ClusterSnapshot, NamedPartition, ShareRecordState};
+use klar_model::{ClusterSnapshot, NamedPartition, ShareRecordState};
 
 /// The target of an offset reset.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use klar_base::ids::Time;
 use klar_client::{AdminClient, AdminRequest, ClientError, GroupChange, OperationId};
-use klar_wire::ErrorCode;
+use klar_protocol::ErrorCode;
 
 use super::clients::{WorkloadContext, client_config};
 

@@ -8,9 +8,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use klar_base::ids::{BrokerId, Offset};
-use klar_inspect::{Durability, SnapshotFocus};
+use klar_model::{Durability, SnapshotFocus};
+use klar_protocol::records::batches;
 use klar_storage::{Disk as _, MemoryDisk, recovery_points};
-use klar_wire::records::batches;
 use rand::Rng as _;
 use rand::rngs::SmallRng;
 use rand::seq::IndexedRandom as _;

@@ -10,7 +10,7 @@ use klar_base::ids::{BrokerId, ConnectionId, Time};
 use klar_base::links::{DeliveryOutcome, LinkEndpoint, LinkTable};
 use klar_broker::effect::PeerChannel;
 use klar_client::LinkId;
-use klar_wire::ApiKey;
+use klar_protocol::ApiKey;
 
 use super::rng::between;
 use super::world::{SimEvent, SimPhase, SimWorld};

@@ -9,7 +9,7 @@ use klar_base::ids::{Offset, PartitionIndex, Time};
 use klar_client::{
     Consumer, ConsumerConfig, ConsumerEvent, FetchedRecords, OffsetQuery, OffsetSpec,
 };
-use klar_inspect::Isolation;
+use klar_model::Isolation;
 
 use super::clients::{WorkloadContext, client_config};
 use super::history::{ConsumerPoll, SimPartitionId};

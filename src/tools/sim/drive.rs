@@ -5,7 +5,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use klar_base::ids::{BrokerId, Time};
 use klar_broker::Broker;
 use klar_broker::effect::BrokerEffect;
-use klar_inspect::{Durability, EventKind};
+use klar_model::{Durability, EventKind};
 use klar_storage::CleanerRun;
 
 use super::connections::BrokerMessage;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use klar_inspect::SnapshotFocus;
+use klar_model::SnapshotFocus;
 
 use super::clients::{SimClient, SimWorkload};
 use super::consumer::SimConsumer;

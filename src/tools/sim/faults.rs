@@ -4,7 +4,7 @@ use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use klar_base::ids::{BrokerId, ConnectionId};
-use klar_inspect::{Acks, Compression, Durability};
+use klar_model::{Acks, Compression, Durability};
 use rand::Rng as _;
 
 use super::clients::{SimClient, SimWorkload};

@@ -9,9 +9,9 @@ use std::path::{Path, PathBuf};
 use bytes::Bytes;
 use klar_base::ids::{BrokerId, LeaderEpoch, Offset, PartitionIndex, Time, TopicId};
 use klar_broker::BrokerStateSnapshot;
-use klar_inspect::{SnapshotFocus, TopicSnapshot};
+use klar_model::{SnapshotFocus, TopicSnapshot};
+use klar_protocol::records::batches;
 use klar_storage::{Disk, MemoryDisk};
-use klar_wire::records::batches;
 
 use super::isr_invariants;
 use super::leader_terms::LeaderTerms;

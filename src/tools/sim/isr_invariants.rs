@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 
 use klar_base::ids::{BrokerEpoch, BrokerId, LeaderEpoch, Offset};
 use klar_broker::BrokerStateSnapshot;
-use klar_inspect::{PartitionSnapshot, ReplicaState};
+use klar_model::{PartitionSnapshot, ReplicaState};
 
 use super::invariants::{InvariantFailure, SimPartitionName};
 

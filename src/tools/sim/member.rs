@@ -7,7 +7,7 @@ use klar_client::{
     CommitPolicy, FetchedRecords, GroupConsumer, GroupConsumerConfig, GroupEvent, GroupProtocol,
     GroupSubscription, MemberState, OffsetReset, PartitionAssignor, PartitionOffset,
 };
-use klar_inspect::Durability;
+use klar_model::Durability;
 
 use super::clients::{WorkloadContext, client_config};
 use super::group_history::SimGroupId;

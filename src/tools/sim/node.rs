@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use klar_base::ids::{BrokerId, Time};
 use klar_base::wall_clock::WallOffset;
 use klar_broker::{Broker, BrokerConfig, BrokerListener, BrokerOpenError};
-use klar_inspect::SnapshotFocus;
+use klar_model::SnapshotFocus;
 use klar_storage::{
     CleanerRun, Disk, DiskFault, DiskOperation, FailingDisk, FaultPlan, MemoryDisk,
 };

@@ -1,6 +1,6 @@
 //! The values that simulated producers write. Each identifies itself, so a consumer can verify what it received.
 
-use klar_wire::records::{OwnedRecord, RecordView};
+use klar_protocol::records::{OwnedRecord, RecordView};
 
 /// Bytes of a value's own number at its front.
 const NUMBER_BYTES: usize = 8;

@@ -1,7 +1,7 @@
 //! Plans the cluster side of a run: replication, brokers that join late, and admin operations.
 
 use klar_base::ids::{BrokerId, PartitionIndex};
-use klar_inspect::Durability;
+use klar_model::Durability;
 use rand::Rng as _;
 use rand::rngs::SmallRng;
 use rand::seq::{IndexedRandom as _, SliceRandom as _};

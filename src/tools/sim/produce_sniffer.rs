@@ -6,10 +6,10 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use klar_base::ids::{ConnectionId, TopicId};
-use klar_wire::messages::produce::{ProduceRequest, ProduceResponse};
-use klar_wire::records::BatchHeader;
-use klar_wire::request::decode_header;
-use klar_wire::{ApiKey, WireReader, response};
+use klar_protocol::messages::produce::{ProduceRequest, ProduceResponse};
+use klar_protocol::records::BatchHeader;
+use klar_protocol::request::decode_header;
+use klar_protocol::{ApiKey, WireReader, response};
 
 use super::report::SimCounters;
 

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use klar_base::ids::{Offset, PartitionIndex, Time};
 use klar_client::{ClientError, DeliveryReport, Producer, ProducerConfig, ProducerRecord, SendId};
-use klar_inspect::{Acks, PartitionBy, ProducerSettings};
-use klar_wire::ErrorCode;
+use klar_model::{Acks, PartitionBy, ProducerSettings};
+use klar_protocol::ErrorCode;
 use rand::Rng as _;
 use rand::rngs::SmallRng;
 

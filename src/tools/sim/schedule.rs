@@ -5,7 +5,7 @@
 
 use klar_base::ids::{BrokerId, PartitionIndex};
 use klar_base::links::{LinkEndpoint, LinkFaults};
-use klar_inspect::{Acks, Compression, Durability};
+use klar_model::{Acks, Compression, Durability};
 use serde::{Deserialize, Serialize};
 
 /// The format of schedule files; others are refused.

@@ -6,8 +6,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use klar_base::ids::{Offset, Time};
-use klar_inspect::AcknowledgeType::{self, Accept, Reject, Release, Renew};
-use klar_inspect::Durability;
+use klar_model::AcknowledgeType::{self, Accept, Reject, Release, Renew};
+use klar_model::Durability;
 
 use super::compaction_model::LatestOffsetsByKey;
 use super::history::{ClientHistory, SimPartitionId};
@@ -365,7 +365,7 @@ impl ShareChecker<'_> {
 mod tests {
     use klar_base::ids::{BrokerId, LeaderEpoch, PartitionIndex};
     use klar_client::{AcknowledgeOutcome, ClientError};
-    use klar_wire::ErrorCode;
+    use klar_protocol::ErrorCode;
 
     use super::super::history::ConsumerPoll;
     use super::super::schedule::SimShareGroupPlan;

@@ -8,7 +8,7 @@ use klar_client::{
     AcknowledgeOutcome, ShareAcquireMode, ShareConsumer, ShareConsumerConfig, ShareDelivery,
     ShareEvent, ShareRecord,
 };
-use klar_inspect::AcknowledgeType;
+use klar_model::AcknowledgeType;
 use rand::Rng as _;
 use rand::rngs::SmallRng;
 

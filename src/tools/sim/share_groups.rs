@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use klar_base::ids::Offset;
 use klar_client::AdminRequest;
-use klar_inspect::SnapshotFocus;
+use klar_model::SnapshotFocus;
 
 use super::admin_workload::AdminTask;
 use super::clients::SimWorkload;

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 
 use klar_base::ids::{BrokerId, Offset, PartitionIndex, Time};
 use klar_client::AcknowledgeOutcome;
-use klar_inspect::AcknowledgeType;
-use klar_wire::ErrorCode;
-use klar_wire::records::RecordView;
+use klar_model::AcknowledgeType;
+use klar_protocol::ErrorCode;
+use klar_protocol::records::RecordView;
 
 use super::history::SimPartitionId;
 use super::payload;

@@ -5,7 +5,7 @@ use klar_client::{
     CommitPolicy, GroupConsumer, GroupConsumerConfig, GroupEvent, GroupProtocol, OffsetReset,
     OffsetSpec, PartitionAssignor,
 };
-use klar_inspect::Isolation;
+use klar_model::Isolation;
 
 use super::clients::{WorkloadContext, client_config};
 use super::payload;

@@ -9,8 +9,8 @@ use std::path::PathBuf;
 
 use klar_base::ids::{BrokerId, Offset, PartitionIndex, ProducerEpoch, ProducerId, Time};
 use klar_base::wall_clock::WallTime;
-use klar_inspect::{Durability, OpenTransaction, PartitionSnapshot, SnapshotFocus};
-use klar_wire::records::{BatchView, ControlType, batches};
+use klar_model::{Durability, OpenTransaction, PartitionSnapshot, SnapshotFocus};
+use klar_protocol::records::{BatchView, ControlType, batches};
 
 use super::history::SimPartitionId;
 use super::invariants::{InvariantFailure, SimPartitionName, read_file};

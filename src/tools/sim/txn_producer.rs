@@ -12,7 +12,7 @@ use klar_client::{
     ConsumerGroupMetadata, DeliveryReport, Producer, ProducerConfig, ProducerRecord, SendId,
     TransactionEvent, TransactionPhase,
 };
-use klar_inspect::{Acks, Compression, PartitionBy, ProducerSettings};
+use klar_model::{Acks, Compression, PartitionBy, ProducerSettings};
 use rand::Rng as _;
 use rand::rngs::SmallRng;
 

@@ -4,8 +4,8 @@
 
 use klar_base::ids::Time;
 use klar_base::wall_clock::{WallOffset, WallTime};
+use klar_protocol::records::batches;
 use klar_storage::MemoryDisk;
-use klar_wire::records::batches;
 use rand::Rng as _;
 use rand::seq::IndexedRandom as _;
 

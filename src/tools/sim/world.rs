@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::path::PathBuf;
 
 use klar_base::ids::{BrokerId, ConnectionId, Time};
-use klar_inspect::Durability;
+use klar_model::Durability;
 use rand::Rng as _;
 
 use super::admin_workload::AdminWorkload;

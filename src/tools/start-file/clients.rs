@@ -8,7 +8,7 @@ use jiff::Timestamp;
 use jiff::tz::TimeZone;
 use klar_base::ids::{Offset, PartitionIndex};
 use klar_base::typed_time::parse_time;
-use klar_inspect::{
+use klar_model::{
     Acks, AutoOffsetReset, ClassicAssignor, Command, CommitWhen, Compression, ConsumerMode,
     ConsumerPlan, Isolation, MemberPlan, MemberProtocol, PartitionBy, ProducerPlan,
     ProducerSettings, ProducerSnapshot, ReadFrom, RecordSubjects, TRANSACTION_TIMEOUT_MS,

@@ -8,8 +8,8 @@ use std::ops::Range;
 use std::path::Path;
 
 use klar_base::MAX_BROKERS;
-use klar_formats::{FileRecord, parse_subject};
-use klar_inspect::{
+use klar_files::{FileRecord, parse_subject};
+use klar_model::{
     Compression, ConsumerPlan, FileReadSettings, InjectionRule, Isolation, MAX_INJECTIONS,
     MAX_RUNNING_CONSUMERS, RecordSubjects,
 };

@@ -3,7 +3,7 @@
 use klar_base::ids::{BrokerId, PartitionIndex};
 use klar_base::typed_amounts::{MILLISECOND_NS, parse_duration_ns};
 use klar_inject::resolve_rule;
-use klar_inspect::{
+use klar_model::{
     ClusterSnapshot, InjectedFault, InjectionRule, InjectionSchedule, RequestSelector,
 };
 use serde::Deserialize;

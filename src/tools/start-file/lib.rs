@@ -28,8 +28,8 @@ pub use format::{
     GroupStartPosition, RecordsOrigin, StartConsumers, StartFile, StartGroup, StartTopic,
 };
 pub use injections::{armed_rules, missing_rules, parse_delay_ms, parse_duration_ms};
-use klar_inspect::{Failure, StartFrom};
-use klar_system::open_regular;
+use klar_model::{Failure, StartFrom};
+use klar_os::open_regular;
 pub use records::{MAX_RECORDS_BYTES, assign_partitions};
 pub use schemas::export::{describe_registry, keeps_ids, move_to_files};
 pub use schemas::{LATEST_VERSION, StartRegistry, StartSchema};

@@ -6,8 +6,8 @@
 use std::collections::BTreeMap;
 
 use klar_base::ids::{Offset, PartitionIndex};
-use klar_formats::FileRecord;
-use klar_inspect::{
+use klar_files::FileRecord;
+use klar_model::{
     BrokerSnapshot, BrokerState, ClusterSnapshot, Command, ConsumerMode, ConsumerPlan,
     CreatedResources, Failure, FailureKind, IsolatedPlan, Isolation, PartitionSnapshot,
     ProducerSnapshot, TopicSnapshot,

@@ -1,14 +1,14 @@
-//! The records of a topic in a start file, either inline or in a separate file. `klar-formats` parses both.
+//! The records of a topic in a start file, either inline or in a separate file. `klar-files` parses both.
 
 use std::path::{Path, PathBuf};
 
 use klar_base::ids::{PartitionIndex, partition_for_key};
-use klar_formats::import::{ChunkReader, ReadEnd, RecordSelection, SampledFile, skipped_note};
-use klar_formats::{
+use klar_files::import::{ChunkReader, ReadEnd, RecordSelection, SampledFile, skipped_note};
+use klar_files::{
     ColumnOptions, FileReadOptions, FileRecord, PreparedReader, RecordReader, exact_record,
     reader_by_name,
 };
-use klar_inspect::{Compression, DateOrder, FileReadSettings};
+use klar_model::{Compression, DateOrder, FileReadSettings};
 use serde::Deserialize;
 use toml::Spanned;
 use toml::de::{DeValue, ValueDeserializer};
@@ -59,7 +59,7 @@ impl RecordsFileOptions {
         let separator = self
             .separator
             .as_deref()
-            .map(klar_formats::parse_separator)
+            .map(klar_files::parse_separator)
             .transpose();
         fn many(names: &Option<OneOrMany>) -> &[String] {
             names.as_ref().map_or(&[], OneOrMany::as_slice)
@@ -68,7 +68,7 @@ impl RecordsFileOptions {
             form: self
                 .format
                 .as_deref()
-                .map(klar_formats::parse_file_format)
+                .map(klar_files::parse_file_format)
                 .transpose()?,
             reading: FileReadSettings {
                 encoding: self.encoding.clone(),
@@ -162,9 +162,8 @@ impl<'a> RecordsLoader<'a> {
             counted = counted.max(span.start);
             let record = to_json(one.get_ref()).and_then(|json| {
                 let record = exact_record(json, line);
-                record.map_err(|wrong| {
-                    klar_formats::RecordFormatError { line: 0, ..wrong }.to_string()
-                })
+                record
+                    .map_err(|wrong| klar_files::RecordFormatError { line: 0, ..wrong }.to_string())
             });
             let record = record.and_then(|record| self.charge(1, 0).map(|()| record));
             records.push(record.map_err(|message| StartFileError { span, message })?);
@@ -273,7 +272,7 @@ fn prepare_reader(
     path: &Path,
     file: &SampledFile,
     options: Option<&FileReadOptions>,
-) -> Result<PreparedReader, klar_formats::RecordFormatError> {
+) -> Result<PreparedReader, klar_files::RecordFormatError> {
     let name = path.file_name().unwrap_or_default().to_string_lossy();
     let Some(options) = options else {
         return reader_by_name(&name, &file.beginning, file.is_whole);

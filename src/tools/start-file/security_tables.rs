@@ -8,12 +8,12 @@ use std::io::Read;
 use std::ops::Range;
 use std::path::Path;
 
-use klar_inspect::{
+use klar_model::{
     ACL_WILDCARD, AclBinding, AclOperation, AclPatternType, AclPermission, AclResourceType,
     AuthorizerSettings, CLUSTER_RESOURCE_NAME, ClientQuota, QuotaEntity, UserPassword,
     full_principal, one_line, quota_entity_text,
 };
-use klar_system::open_regular;
+use klar_os::open_regular;
 use serde::Deserialize;
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use klar_inspect::{ShareBehaviour, ShareConsumerPlan};
+use klar_model::{ShareBehaviour, ShareConsumerPlan};
 use serde::Deserialize;
 use toml::Spanned;
 

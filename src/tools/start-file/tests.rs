@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use klar_base::ids::{BrokerId, Offset, PartitionIndex, ProducerId};
-use klar_inspect::{
+use klar_model::{
     Acks, AutoOffsetReset, BrokerSnapshot, BrokerState, ClassicAssignor, ClusterSnapshot, Command,
     CommitWhen, Compression, ConfigValue, ConsumerMode, ConsumerPlan, CreatedResources, Isolation,
     MemberPlan, MemberProtocol, PartitionBy, PartitionSnapshot, ProducerPlan, ProducerSettings,

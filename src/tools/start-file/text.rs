@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
 use klar_base::ids::Time;
-use klar_inspect::{
+use klar_model::{
     ACL_WILDCARD, Acks, AclBinding, AclOperation, AclPatternType, AclPermission, AclResourceType,
     AutoOffsetReset, ClassicAssignor, CommitWhen, Compression, ConsumerMode, InjectedFault,
     InjectionRule, Isolation, MemberPlan, MemberProtocol, PartitionBy, ReadFrom, SchemaReference,

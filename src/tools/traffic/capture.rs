@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use bytes::Bytes;
 use klar_base::ids::{BrokerId, ConnectionId, Time};
 use klar_base::wall_clock::WallOffset;
-use klar_inspect::{InjectionHit, RequestEnding, RequestOrigin, RequestStages};
+use klar_model::{InjectionHit, RequestEnding, RequestOrigin, RequestStages};
 
 /// A request that has ended. Its frames share memory with the broker's buffers and logs, so they must not be kept.
 #[derive(Debug, Clone)]

@@ -3,11 +3,11 @@
 use std::ops::Range;
 
 use bytes::Bytes;
-use klar_inspect::amounts::{self, count, pluralize};
-use klar_inspect::{FrameDetail, FrameField};
-use klar_wire::fields::{DecodedField, DecodedValue, FrameDirection, describe_value};
-use klar_wire::records::{BatchHeader, batches};
-use klar_wire::{ApiKey, apis};
+use klar_model::amounts::{self, count, pluralize};
+use klar_model::{FrameDetail, FrameField};
+use klar_protocol::fields::{DecodedField, DecodedValue, FrameDirection, describe_value};
+use klar_protocol::records::{BatchHeader, batches};
+use klar_protocol::{ApiKey, apis};
 
 use crate::entry::RequestContent;
 use crate::frame::{MessageFormat, RequestStart};

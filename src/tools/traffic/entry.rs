@@ -4,9 +4,9 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use klar_base::ids::{Time, TopicId};
-use klar_inspect::{InjectedFault, TracedError, TracedPartition, TracedRequest};
-use klar_wire::fields::FrameDirection;
-use klar_wire::{ApiKey, ErrorCode};
+use klar_model::{InjectedFault, TracedError, TracedPartition, TracedRequest};
+use klar_protocol::fields::FrameDirection;
+use klar_protocol::{ApiKey, ErrorCode};
 
 use crate::frame::MessageFormat;
 use crate::records::TracedBatch;

@@ -1,6 +1,6 @@
 //! The errors that healthy clients meet as normal steps of the protocol.
 
-use klar_wire::{ApiKey, ErrorCode};
+use klar_protocol::{ApiKey, ErrorCode};
 
 /// Why the error is normal for this API; `None` if it is a failure.
 pub(crate) fn why_expected(

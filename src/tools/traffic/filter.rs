@@ -3,8 +3,8 @@
 use klar_base::ids::BrokerId;
 use klar_base::typed_amounts::parse_plain_duration_ns;
 use klar_inject::api_by_name;
-use klar_inspect::{Failure, TracedRequest, TrafficFilter};
-use klar_wire::errors::ERRORS;
+use klar_model::{Failure, TracedRequest, TrafficFilter};
+use klar_protocol::errors::ERRORS;
 
 use crate::text::shown_name;
 

@@ -1,8 +1,8 @@
 //! Reads what is needed before a frame can be decoded: a request's header, and a response in one piece.
 
 use bytes::Bytes;
-use klar_wire::records::{BatchHeader, batches};
-use klar_wire::{ApiKey, Item, WireReader, apis, request, response};
+use klar_protocol::records::{BatchHeader, batches};
+use klar_protocol::{ApiKey, Item, WireReader, apis, request, response};
 
 /// How much of a frame's start is kept and shown as bytes.
 pub(crate) const SHOWN_FRAME_BYTES: usize = 4 * 1024;

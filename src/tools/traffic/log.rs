@@ -8,12 +8,12 @@ use std::sync::Arc;
 
 use klar_base::ids::{BrokerId, ConnectionId, Offset, PartitionIndex};
 use klar_inject::TopicNameLookup;
-use klar_inspect::{
+use klar_model::{
     ClusterEvent, FoldedRequests, MAX_TRACED_PARTITIONS, MAX_TRAFFIC_ROWS, RequestDetail,
     RequestOrigin, RequestSelection, TraceId, TracedRequest, TrafficCounts, TrafficFilter,
     TrafficPage,
 };
-use klar_wire::ApiKey;
+use klar_protocol::ApiKey;
 
 use crate::CapturedRequest;
 use crate::detail::frame_details;

@@ -1,7 +1,7 @@
 //! What the numbers in fields mean.
 
 use klar_base::ids::Time;
-use klar_wire::ApiKey;
+use klar_protocol::ApiKey;
 
 use crate::text::error_name;
 

@@ -7,10 +7,10 @@ use std::ops::Range;
 use bytes::Bytes;
 use klar_base::ids::{Offset, PartitionIndex, ProducerEpoch, ProducerId, TopicId};
 use klar_inject::TopicNameLookup;
+use klar_protocol::messages::fetch::{FetchRequest, FetchResponse};
+use klar_protocol::messages::produce::{ProduceRequest, ProduceResponse};
+use klar_protocol::records::{BatchView, CompressionCodec, batches};
 use klar_state::quorum::{METADATA_TOPIC, METADATA_TOPIC_ID};
-use klar_wire::messages::fetch::{FetchRequest, FetchResponse};
-use klar_wire::messages::produce::{ProduceRequest, ProduceResponse};
-use klar_wire::records::{BatchView, CompressionCodec, batches};
 
 use crate::row::RowBuilder;
 use crate::stored::RecordsField;

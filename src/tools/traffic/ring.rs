@@ -5,7 +5,7 @@
 
 use std::collections::VecDeque;
 
-use klar_inspect::TraceId;
+use klar_model::TraceId;
 
 use crate::entry::LogEntry;
 

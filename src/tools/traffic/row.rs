@@ -3,11 +3,11 @@
 use std::ops::Range;
 
 use klar_base::ids::{Offset, PartitionIndex};
-use klar_inspect::{
+use klar_model::{
     CloseReason, InjectedFault, MAX_TRACED_PARTITIONS, RequestEnding, TracedError, TracedPartition,
     TracedRequest,
 };
-use klar_wire::{ApiKey, ErrorCode};
+use klar_protocol::{ApiKey, ErrorCode};
 
 use crate::expected::why_expected;
 use crate::text::{error_name, shown_name};

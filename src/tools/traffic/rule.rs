@@ -1,7 +1,7 @@
 //! Makes an injection rule from a traced request.
 
 use klar_inject::{api_by_name, possible_errors, resolve_rule};
-use klar_inspect::{InjectedFault, InjectionRule, RequestEnding, TracedRequest};
+use klar_model::{InjectedFault, InjectionRule, RequestEnding, TracedRequest};
 
 /// A rule that makes the client's next request of this kind fail once: as this one did, if that can be injected, and
 /// otherwise with the API's most common error or a lost response.

@@ -6,9 +6,9 @@
 use std::ops::Range;
 
 use bytes::Bytes;
+use klar_protocol::ApiKey;
+use klar_protocol::fields::{DecodedField, DecodedValue, FrameDirection};
 use klar_state::metadata::configs::{ConfigType, broker_config_def};
-use klar_wire::ApiKey;
-use klar_wire::fields::{DecodedField, DecodedValue, FrameDirection};
 
 use crate::frame::{MessageFormat, RequestStart};
 use crate::tree::{self, FrameTree};

@@ -8,9 +8,11 @@ use std::ops::Range;
 use bytes::Bytes;
 use klar_base::ids::{Offset, PartitionIndex};
 use klar_inject::TopicNameLookup;
-use klar_inspect::AcknowledgeType;
-use klar_wire::messages::share_acknowledge::{ShareAcknowledgeRequest, ShareAcknowledgeResponse};
-use klar_wire::messages::share_fetch::{ShareFetchRequest, ShareFetchResponse};
+use klar_model::AcknowledgeType;
+use klar_protocol::messages::share_acknowledge::{
+    ShareAcknowledgeRequest, ShareAcknowledgeResponse,
+};
+use klar_protocol::messages::share_fetch::{ShareFetchRequest, ShareFetchResponse};
 
 use crate::records::{RecordContent, topic_name};
 use crate::row::RowBuilder;

@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use bytes::Bytes;
-use klar_wire::records::{BatchHeader, batches};
+use klar_protocol::records::{BatchHeader, batches};
 
 use crate::frame::SHOWN_FRAME_BYTES;
 use crate::secrets::FrameSecrets;

@@ -9,11 +9,11 @@ use std::hash::{DefaultHasher, Hasher as _};
 use bytes::Bytes;
 use klar_base::ids::{PartitionIndex, TopicId};
 use klar_inject::{RequestResources, TopicNameLookup};
-use klar_inspect::{RequestEnding, TracedRequest};
-use klar_wire::ApiKey;
-use klar_wire::fields::{DecodedValue, FrameDirection};
-use klar_wire::messages::fetch::FetchResponse;
-use klar_wire::messages::metadata::MetadataResponse;
+use klar_model::{RequestEnding, TracedRequest};
+use klar_protocol::ApiKey;
+use klar_protocol::fields::{DecodedValue, FrameDirection};
+use klar_protocol::messages::fetch::FetchResponse;
+use klar_protocol::messages::metadata::MetadataResponse;
 
 use crate::CapturedRequest;
 use crate::entry::RequestContent;

@@ -2,9 +2,9 @@
 
 use std::fmt::Write as _;
 
-use klar_inspect::amounts::{count, pluralize};
-use klar_inspect::{InjectedFault, RequestEnding, TracedRequest, one_line};
-use klar_wire::{ApiKey, ErrorCode};
+use klar_model::amounts::{count, pluralize};
+use klar_model::{InjectedFault, RequestEnding, TracedRequest, one_line};
+use klar_protocol::{ApiKey, ErrorCode};
 
 use crate::row::is_closed_by_rule;
 

@@ -5,8 +5,8 @@ use std::ops::Range;
 use bytes::Bytes;
 use klar_base::ids::PartitionIndex;
 use klar_inject::{TopicNameLookup, is_partition_field};
-use klar_wire::fields::{DecodedField, DecodedValue, FrameDirection, describe};
-use klar_wire::{DecodeError, WireReader};
+use klar_protocol::fields::{DecodedField, DecodedValue, FrameDirection, describe};
+use klar_protocol::{DecodeError, WireReader};
 
 use crate::frame::MessageFormat;
 

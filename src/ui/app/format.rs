@@ -10,7 +10,7 @@ use jiff::civil::DateTime;
 use jiff::tz::TimeZone;
 use jiff::{Timestamp, Zoned};
 use klar_base::ids::{Offset, Time};
-pub use klar_inspect::amounts::{bytes, count, pluralize};
+pub use klar_model::amounts::{bytes, count, pluralize};
 
 /// A signed whole number with thousands separators.
 pub fn signed(number: i64) -> String {

@@ -56,9 +56,7 @@ pub use clusters::{ClusterConnectionConfig, MainWindow, SavedClusters};
 pub use desktop::run::{WindowOpenError, WindowOptions, run, run_with_quit_handler};
 use jiff::tz::TimeZone;
 use klar_base::ids::Time;
-use klar_inspect::{
-    ClusterSnapshot, Command, Failure, RegistryCommand, SnapshotFocus, VisibleRows,
-};
+use klar_model::{ClusterSnapshot, Command, Failure, RegistryCommand, SnapshotFocus, VisibleRows};
 use klar_source::SnapshotSource;
 use klar_source::recording::{SnapshotRecorder, SnapshotRecording};
 

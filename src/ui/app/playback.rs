@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use klar_base::ids::Time;
-use klar_inspect::ClusterSnapshot;
+use klar_model::ClusterSnapshot;
 use klar_source::recorded::RecordedSource;
 use klar_source::recording::{RecordedFrame, SnapshotRecording};
 

@@ -504,8 +504,8 @@ impl ColorTheme {
     }
 
     /// The colour of a transaction's outcome.
-    pub fn outcome(&self, outcome: klar_inspect::TransactionOutcome) -> Color32 {
-        use klar_inspect::TransactionOutcome::*;
+    pub fn outcome(&self, outcome: klar_model::TransactionOutcome) -> Color32 {
+        use klar_model::TransactionOutcome::*;
         match outcome {
             Open => self.warning,
             Committed => self.ok,
@@ -519,8 +519,8 @@ impl ColorTheme {
     }
 
     /// Colour of an event's severity.
-    pub fn severity(&self, severity: klar_inspect::EventSeverity) -> Color32 {
-        use klar_inspect::EventSeverity::*;
+    pub fn severity(&self, severity: klar_model::EventSeverity) -> Color32 {
+        use klar_model::EventSeverity::*;
         match severity {
             Neutral => self.accent,
             Good => self.ok,

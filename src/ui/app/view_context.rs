@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use klar_base::ids::Time;
 use klar_base::wall_clock::WallTime;
-use klar_inspect::{
+use klar_model::{
     ClusterSnapshot, Command, CommandId, CommandProperty, ConnectionSnapshot, ConsumerSnapshot,
     ProducerSnapshot, SnapshotFocus, TopicSnapshot, VisibleRows, shell_word,
 };

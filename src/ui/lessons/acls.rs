@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use klar_inspect::{
+use klar_model::{
     AclAction, AclBinding, AclOperation, AclPatternType, AclResourceType, AuthorizerSettings,
     ClusterSnapshot, Command, CommandOutcome, ConsumerMode, ConsumerPlan, Failure, FailureKind,
     ReadFrom, SecurityCommand,

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use klar_inspect::Command;
-use klar_inspect::amounts::count;
+use klar_model::Command;
+use klar_model::amounts::count;
 
 /// A value measured from snapshots.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 
-use klar_inspect::{AclOperation, AclPermission, ClusterSnapshot, CompatibilityLevel, Durability};
+use klar_model::{AclOperation, AclPermission, ClusterSnapshot, CompatibilityLevel, Durability};
 use serde::Deserialize;
 
 use super::metric::{LessonMetric, LessonProbe};
@@ -104,7 +104,7 @@ impl LessonStep {
 #[derive(Debug, Clone, PartialEq, Deserialize)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub enum LessonAction {
-    /// A command, in the JSON form of `inspect::Command`. `"{b}"` stands for the value measured under the name `b`.
+    /// A command, in the JSON form of `Command`. `"{b}"` stands for the value measured under the name `b`.
     Run(toml::Table),
     /// A start file, whose missing contents are created.
     Make(String),

@@ -1,7 +1,7 @@
 //! Measurements of consumer groups: assignments, progress, and records that were reread or skipped.
 
 use klar_base::ids::Time;
-use klar_inspect::{
+use klar_model::{
     ClusterSnapshot, ConsumedRecord, ConsumerSnapshot, ConsumerState, EventKind, GroupMember,
     GroupSnapshot,
 };

@@ -2,7 +2,7 @@
 
 use klar_base::ids::{BrokerId, PartitionIndex, Time};
 use klar_diagnosis::faults::list;
-use klar_inspect::{
+use klar_model::{
     AclPermission, AclResourceType, BrokerState, ClusterSnapshot, EventKind, PartitionSnapshot,
 };
 

@@ -1,7 +1,7 @@
 //! The records that a lesson sends, and measurements of klar's own producers, which are identified by name.
 
 use klar_base::wall_clock::WallTime;
-use klar_inspect::{
+use klar_model::{
     ClusterSnapshot, Command, ProduceOne, ProducerSnapshot, RecordSubjects, SubjectChoice,
 };
 

@@ -1,7 +1,7 @@
 //! Measurements of brokers, replicas and lost records.
 
 use klar_base::ids::BrokerId;
-use klar_inspect::{BrokerSnapshot, EventKind, ReplicaSnapshot, ReplicaState};
+use klar_model::{BrokerSnapshot, EventKind, ReplicaSnapshot, ReplicaState};
 
 use super::probes::{SnapshotPair, parse_partition, partitions};
 
@@ -128,7 +128,7 @@ mod tests {
     use std::sync::Arc;
 
     use klar_base::ids::{LeaderEpoch, Offset, PartitionIndex, Time};
-    use klar_inspect::{
+    use klar_model::{
         CleaningRun, CleaningSnapshot, ClusterEvent, ClusterSnapshot, Durability,
         PartitionSnapshot, TopicSnapshot,
     };

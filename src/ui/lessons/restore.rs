@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use klar_base::ids::BrokerId;
-use klar_inspect::{
+use klar_model::{
     BrokerState, ClusterSnapshot, Command, CommandOutcome, CommandProperty, ShareCommand,
 };
 
@@ -185,7 +185,7 @@ impl LessonChanges {
                 times: was.slowdown,
             });
         }
-        let is_new = |link: &&klar_inspect::LinkSnapshot| first.link(link.from, link.to).is_none();
+        let is_new = |link: &&klar_model::LinkSnapshot| first.link(link.from, link.to).is_none();
         if self.links
             && let Some(link) = now.links.iter().find(is_new)
         {
@@ -251,7 +251,7 @@ impl LessonChanges {
 mod tests {
     use std::sync::Arc;
 
-    use klar_inspect::{
+    use klar_model::{
         BrokerSnapshot, LinkSnapshot, PaceSnapshot, PartitionSnapshot, ReplicaSnapshot,
         TopicSnapshot,
     };

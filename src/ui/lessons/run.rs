@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use klar_base::ids::{BrokerId, Time};
 use klar_diagnosis::faults::TrackedFault;
-use klar_inspect::{
+use klar_model::{
     BrokerSnapshot, BrokerState, ClusterSnapshot, Command, CommandId, ConsumerSnapshot, Failure,
     OUTCOMES_KEPT, ProducerSnapshot, RegistryCommand, SchemaSource, ShareConsumerSnapshot,
     StartFrom,

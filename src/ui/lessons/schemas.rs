@@ -1,6 +1,6 @@
 //! A lesson's use of the schema registry. It has one subject, turns the registry on if it is off, and undoes both.
 
-use klar_inspect::{
+use klar_model::{
     ClusterSnapshot, Command, CommandOutcome, FailureKind, RegistryCommand, RegistryStatus,
     SCHEMAS_TOPIC, SchemaSource,
 };

@@ -4,7 +4,7 @@
 //! `mailers emails-0@3`.
 
 use klar_base::ids::Offset;
-use klar_inspect::{
+use klar_model::{
     ShareBehaviour, ShareConsumerSnapshot, ShareGroupSnapshot, SharePartitionSnapshot,
     ShareRecordRange, ShareRecordState,
 };

@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use klar_inspect::{Command, CommandProperty, InjectionRule, ShareCommand};
+use klar_model::{Command, CommandProperty, InjectionRule, ShareCommand};
 
 use super::facts::{LessonFact, LessonFacts, placeholders};
 use super::file::{ButtonPlace, CLICKED, Lesson, LessonAction, LessonStep};

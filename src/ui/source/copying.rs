@@ -7,8 +7,8 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Instant;
 
-use klar_access::ClusterAccess;
-use klar_inspect::{Compression, CopyPlan, CopyState};
+use klar_connection::ClusterAccess;
+use klar_model::{Compression, CopyPlan, CopyState};
 use tokio::sync::watch;
 
 /// The source or the target of a copy.

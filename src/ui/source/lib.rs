@@ -24,7 +24,7 @@ use std::sync::Arc;
 pub use aliases::*;
 use klar_base::ids::Time;
 use klar_client::RecordTemplate;
-use klar_inspect::{ClusterSnapshot, Command, CommandId, SnapshotFocus, VisibleRows};
+use klar_model::{ClusterSnapshot, Command, CommandId, SnapshotFocus, VisibleRows};
 use rand::SeedableRng as _;
 use rand::rngs::SmallRng;
 
@@ -50,7 +50,7 @@ pub trait SnapshotSource {
     fn on_news(&self, wake: Box<dyn Fn() + Send + Sync>);
 }
 
-/// Expands the placeholders of `inspect::ProducerPlan` as a producer does for record number `n`. Returns `None` if the
+/// Expands the placeholders of `ProducerPlan` as a producer does for record number `n`. Returns `None` if the
 /// text has none.
 ///
 /// # Errors

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use klar_inspect::{ClusterSnapshot, Command, CommandId, SnapshotFocus};
+use klar_model::{ClusterSnapshot, Command, CommandId, SnapshotFocus};
 
 use super::{SnapshotSource, SourceCapabilities};
 

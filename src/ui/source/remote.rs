@@ -3,8 +3,8 @@
 use std::io;
 use std::path::Path;
 
-use klar_access::ClusterAccess;
-use klar_inspect::UnfinishedCopy;
+use klar_connection::ClusterAccess;
+use klar_model::UnfinishedCopy;
 
 use crate::SnapshotSource;
 use crate::copying::{CopyHandle, CopyRequest};

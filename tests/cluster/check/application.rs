@@ -4,18 +4,18 @@
 
 use std::fs::File;
 
-use klar_wire::messages::consumer_group_heartbeat::{
+use klar_protocol::messages::consumer_group_heartbeat::{
     ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse,
 };
-use klar_wire::messages::find_coordinator::{FindCoordinatorRequest, FindCoordinatorResponse};
-use klar_wire::messages::offset_commit::{
+use klar_protocol::messages::find_coordinator::{FindCoordinatorRequest, FindCoordinatorResponse};
+use klar_protocol::messages::offset_commit::{
     OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
     OffsetCommitResponse,
 };
-use klar_wire::messages::offset_fetch::{OffsetFetchRequest, OffsetFetchResponse};
-use klar_wire::messages::produce::{ProduceRequest, ProduceResponse};
-use klar_wire::records::BatchBuilder;
-use klar_wire::{ApiKey, ErrorCode, Item};
+use klar_protocol::messages::offset_fetch::{OffsetFetchRequest, OffsetFetchResponse};
+use klar_protocol::messages::produce::{ProduceRequest, ProduceResponse};
+use klar_protocol::records::BatchBuilder;
+use klar_protocol::{ApiKey, ErrorCode, Item};
 use serde::{Deserialize, Serialize};
 
 use super::share_consumer::TestShareConsumer;

@@ -1,18 +1,18 @@
 //! The share consumer of the checked program. It holds one record at a time, so a fault always strikes the same record.
 
 use klar_base::ids::TopicId;
-use klar_wire::ApiKey;
-use klar_wire::messages::share_acknowledge::{
+use klar_protocol::ApiKey;
+use klar_protocol::messages::share_acknowledge::{
     AcknowledgePartition, AcknowledgeTopic, AcknowledgementBatch, ShareAcknowledgeRequest,
     ShareAcknowledgeResponse,
 };
-use klar_wire::messages::share_fetch::{
+use klar_protocol::messages::share_fetch::{
     FetchPartition, FetchTopic, ShareFetchRequest, ShareFetchResponse,
 };
-use klar_wire::messages::share_group_describe::{
+use klar_protocol::messages::share_group_describe::{
     ShareGroupDescribeRequest, ShareGroupDescribeResponse,
 };
-use klar_wire::messages::share_group_heartbeat::{
+use klar_protocol::messages::share_group_heartbeat::{
     ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse,
 };
 

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use klar::inspect::Compression;
-use klar_wire::messages::fetch::FetchResponse;
-use klar_wire::records::batches;
+use klar_protocol::messages::fetch::FetchResponse;
+use klar_protocol::records::batches;
 
 use super::*;
 use crate::client::fetch_request;

@@ -13,11 +13,11 @@ use klar::ids::{Offset, PartitionIndex};
 use klar::inspect::{
     Command, CopyForecast, CopyGroups, CopyPlan, CopyReport, CopyState, CopyTopic,
 };
-use klar_access::ClusterAccess;
+use klar_connection::ClusterAccess;
 use klar_copy::{CopyEndpoint, CopyHandle, CopyRequest, plan_copy, unfinished_copies};
-use klar_wire::ApiKey;
-use klar_wire::messages::produce::ProduceResponse;
-use klar_wire::records::{BatchBuilder, CompressionCodec};
+use klar_protocol::ApiKey;
+use klar_protocol::messages::produce::ProduceResponse;
+use klar_protocol::records::{BatchBuilder, CompressionCodec};
 use tempfile::TempDir;
 
 use crate::client::{Client, produce_request};

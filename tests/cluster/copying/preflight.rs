@@ -6,9 +6,9 @@ use std::ops::Range;
 
 use bytes::Bytes;
 use klar::inspect::{FieldChange, FieldRule};
-use klar_wire::messages::fetch::FetchResponse;
-use klar_wire::records::batches;
-use klar_wire::{WireReader, WireWriter, request, response};
+use klar_protocol::messages::fetch::FetchResponse;
+use klar_protocol::records::batches;
+use klar_protocol::{WireReader, WireWriter, request, response};
 
 use super::*;
 use crate::remote::mock::{Mock, topic_name};

@@ -5,8 +5,8 @@ use klar::inspect::{
     RecordSubjects, RegistryCommand,
 };
 use klar::source::SnapshotSource as _;
-use klar_access::{ClusterAccess, RegistryAccess, parse_addresses};
 use klar_cluster::sources::{RemoteClusterConfig, RemoteSource};
+use klar_connection::{ClusterAccess, RegistryAccess, parse_addresses};
 
 use super::*;
 use crate::program::command;
@@ -323,7 +323,7 @@ fn a_remote_cluster_encodes_once_it_is_unlocked_and_fails_an_export_without_its_
     let produce = Command::Encode {
         subjects: RecordSubjects {
             key: None,
-            value: Some(klar_formats::parse_subject("orders-value", None).unwrap()),
+            value: Some(klar_files::parse_subject("orders-value", None).unwrap()),
         },
         records: Box::new(Command::Produce(ProduceOne {
             topic: "orders".into(),

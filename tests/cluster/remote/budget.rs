@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use klar::inspect::{ClusterSnapshot, DetailLevel, FactKind, RemoteState};
-use klar_survey::{MAX_BYTES_PER_S, MAX_REQUESTS_PER_S};
-use klar_wire::{ApiKey, ErrorCode};
+use klar_protocol::{ApiKey, ErrorCode};
+use klar_remote::{MAX_BYTES_PER_S, MAX_REQUESTS_PER_S};
 
 use super::harness::{SurveyHarness, groups, lanes, rows};
 use super::mock::{COMMITTED, RECORDS, topic_name};

@@ -2,7 +2,7 @@
 
 use klar::ids::{BrokerId, Offset, PartitionIndex};
 use klar::inspect::{DetailLevel, EventKind, RecordFocus, RemoteSnapshot, RemoteState};
-use klar_wire::ApiKey;
+use klar_protocol::ApiKey;
 use rand::rngs::SmallRng;
 use rand::{Rng as _, SeedableRng as _};
 

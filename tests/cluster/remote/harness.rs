@@ -9,8 +9,8 @@ use klar::ids::{Offset, PartitionIndex, Time};
 use klar::inspect::{
     ClusterSnapshot, Failure, LaneFocus, RemoteSnapshot, SnapshotFocus, VisibleRows,
 };
-use klar_survey::Survey;
-use klar_wire::ApiKey;
+use klar_protocol::ApiKey;
+use klar_remote::Survey;
 
 use super::mock::{Mock, PARTITIONS, topic_name};
 

@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use klar::ids::{LeaderEpoch, Offset, TopicId};
-use klar_wire::messages::{
+use klar_protocol::messages::{
     describe_groups::*, fetch::*, list_groups::*, list_offsets::*, metadata::*, offset_fetch::*,
 };
-use klar_wire::records::BatchBuilder;
-use klar_wire::{ApiKey, ErrorCode, WireReader, WireWriter, apis, request, response};
+use klar_protocol::records::BatchBuilder;
+use klar_protocol::{ApiKey, ErrorCode, WireReader, WireWriter, apis, request, response};
 
 pub const PARTITIONS: i32 = 10;
 pub const RECORDS: i64 = 1_000;

@@ -7,7 +7,7 @@ use klar::Cluster;
 use klar::ids::{Offset, PartitionIndex};
 use klar::inspect::*;
 use klar::source::{SnapshotSource as _, SourceCapabilities};
-use klar_access::ClusterAccess;
+use klar_connection::ClusterAccess;
 
 use super::watcher::Watcher;
 

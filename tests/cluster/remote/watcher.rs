@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use klar::inspect::{ClusterSnapshot, Command, CommandSuccess, Failure};
 use klar::source::SnapshotSource as _;
-use klar_access::ClusterAccess;
 use klar_cluster::sources::{RemoteClusterConfig, RemoteSource};
+use klar_connection::ClusterAccess;
 use klar_testing::eventually_ok;
 
 pub struct Watcher(pub RemoteSource);

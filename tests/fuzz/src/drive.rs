@@ -6,15 +6,15 @@ use bytes::Bytes;
 use klar_base::ids::{BrokerId, ConnectionId, Time};
 use klar_broker::effect::BrokerEffect;
 use klar_broker::{Broker, BrokerConfig, BrokerListener, BrokerOpenError, ConnectionInfo};
-use klar_inspect::Durability;
-use klar_storage::MemoryDisk;
-use klar_wire::fields::FrameDirection;
-use klar_wire::messages::create_topics::{
+use klar_model::Durability;
+use klar_protocol::fields::FrameDirection;
+use klar_protocol::messages::create_topics::{
     CreatableTopic, CreatableTopicConfig, CreateTopicsRequest,
 };
-use klar_wire::messages::produce::{PartitionProduceData, ProduceRequest, TopicProduceData};
-use klar_wire::request::RequestHeader;
-use klar_wire::{ApiKey, WireWriter};
+use klar_protocol::messages::produce::{PartitionProduceData, ProduceRequest, TopicProduceData};
+use klar_protocol::request::RequestHeader;
+use klar_protocol::{ApiKey, WireWriter};
+use klar_storage::MemoryDisk;
 
 /// When the broker starts.
 pub const START: Time = Time(1_770_000_000_000_000);

@@ -8,10 +8,10 @@ pub mod drive;
 pub mod heap;
 
 use bytes::Bytes;
-use klar_wire::apis;
-use klar_wire::fields::FrameDirection;
-use klar_wire::records::BatchHeader;
-use klar_wire::{DecodeError, WireReader, WireWriter};
+use klar_protocol::apis;
+use klar_protocol::fields::FrameDirection;
+use klar_protocol::records::BatchHeader;
+use klar_protocol::{DecodeError, WireReader, WireWriter};
 
 /// What the harness itself may hold beyond the budget: the input's copy and its reference count.
 const SLACK_BYTES: usize = 512;
@@ -44,12 +44,12 @@ macro_rules! rows {
             key: $key,
             side: side!($side),
             decode: |bytes, version| {
-                klar_wire::messages::$module::$name::decode(&mut WireReader::new(bytes), version)?;
+                klar_protocol::messages::$module::$name::decode(&mut WireReader::new(bytes), version)?;
                 Ok(())
             },
             settle: |bytes, version| {
                 let again = |bytes| {
-                    let read = klar_wire::messages::$module::$name::decode(
+                    let read = klar_protocol::messages::$module::$name::decode(
                         &mut WireReader::new(bytes),
                         version,
                     );
@@ -65,7 +65,7 @@ macro_rules! rows {
         }),*];
     };
 }
-klar_wire::every_message!(rows);
+klar_protocol::every_message!(rows);
 
 /// The message, version and body an input stands for; `None` if it is too short.
 pub fn pick(side: FrameDirection, input: &[u8]) -> Option<(&'static Message, i16, &[u8])> {

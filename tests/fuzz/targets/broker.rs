@@ -5,7 +5,7 @@
 #![no_main]
 
 use klar_fuzz::drive::{Drive, START, disk_after};
-use klar_inspect::Focus;
+use klar_model::Focus;
 use klar_storage::MemoryDisk;
 
 /// Steps taken of one input.

@@ -8,9 +8,9 @@ use std::path::Path;
 
 use klar_base::ids::{ProducerEpoch, ProducerId};
 use klar_fuzz::drive::{Drive, START, disk_after};
-use klar_inspect::Focus;
+use klar_model::Focus;
+use klar_protocol::records::BatchBuilder;
 use klar_storage::{Disk, MemoryDisk};
-use klar_wire::records::BatchBuilder;
 
 thread_local! {
     static STOPPED: MemoryDisk = disk_after(life, true);

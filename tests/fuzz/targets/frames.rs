@@ -3,8 +3,8 @@
 
 use bytes::Bytes;
 use klar_fuzz::{EVERY, within_budget};
-use klar_wire::request::decode_header;
-use klar_wire::{ApiKey, WireReader, apis, response};
+use klar_protocol::request::decode_header;
+use klar_protocol::{ApiKey, WireReader, apis, response};
 
 libfuzzer_sys::fuzz_target!(|input: &[u8]| {
     let whole = Bytes::copy_from_slice(input);

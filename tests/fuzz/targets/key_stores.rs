@@ -5,7 +5,7 @@
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
-use klar_access::parsers::{
+use klar_connection::parsers::{
     ClientIdentities, KeyStoreContents, ParsedX509, StorePasswords, common_name,
 };
 

@@ -2,7 +2,7 @@
 #![no_main]
 
 use klar_base::ids::{LeaderEpoch, Offset};
-use klar_wire::records::{
+use klar_protocol::records::{
     BatchView, ValidationRules, batches, set_base, set_log_append_time, validate_produced,
 };
 

@@ -5,12 +5,12 @@
 
 use base64::Engine as _;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD;
-use klar_base::wall_clock::WallTime;
-use klar_inspect::SecurityProtocol;
-use klar_security::{
+use klar_auth::{
     ListenerSecurity, ListenerSettingLookup, LoginContext, SaslSession, ScramCredentialView,
     ScramHash,
 };
+use klar_base::wall_clock::WallTime;
+use klar_model::SecurityProtocol;
 
 /// The first OAUTHBEARER takes the three parts of a token instead of messages, so that the fuzzer mutates their JSON.
 const MECHANISMS: [&str; 5] = [

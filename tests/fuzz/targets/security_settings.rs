@@ -3,8 +3,8 @@
 //! Reading may fail, but it may not panic.
 #![no_main]
 
-use klar_inspect::SecurityProtocol;
-use klar_security::{ListenerSecurity, ListenerSettingLookup};
+use klar_auth::{ListenerSecurity, ListenerSettingLookup};
+use klar_model::SecurityProtocol;
 
 const VALIDATOR: &str =
     "org.apache.kafka.common.security.oauthbearer.OAuthBearerValidatorCallbackHandler";

@@ -2,8 +2,8 @@
 #![no_main]
 
 use bytes::Bytes;
-use klar_wire::ApiKey;
-use klar_wire::fields::{DecodedField, FrameDirection, MAX_NODES, describe};
+use klar_protocol::ApiKey;
+use klar_protocol::fields::{DecodedField, FrameDirection, MAX_NODES, describe};
 
 libfuzzer_sys::fuzz_target!(|input: &[u8]| {
     for side in [FrameDirection::Request, FrameDirection::Response] {

@@ -7,17 +7,17 @@
 use std::collections::BTreeMap;
 
 use klar_base::ids::{Offset, PartitionIndex, Time};
-use klar_wire::messages::delete_groups::{DeleteGroupsRequest, DeleteGroupsResponse};
-use klar_wire::messages::leave_group::{LeaveGroupRequest, LeaveGroupResponse, MemberIdentity};
-use klar_wire::messages::offset_commit::{
+use klar_protocol::messages::delete_groups::{DeleteGroupsRequest, DeleteGroupsResponse};
+use klar_protocol::messages::leave_group::{LeaveGroupRequest, LeaveGroupResponse, MemberIdentity};
+use klar_protocol::messages::offset_commit::{
     OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
     OffsetCommitResponse,
 };
-use klar_wire::messages::offset_delete::{
+use klar_protocol::messages::offset_delete::{
     OffsetDeleteRequest, OffsetDeleteRequestPartition, OffsetDeleteRequestTopic,
     OffsetDeleteResponse,
 };
-use klar_wire::{ApiKey, DecodeError, EncodeError, ErrorCode, WireWriter};
+use klar_protocol::{ApiKey, DecodeError, EncodeError, ErrorCode, WireWriter};
 
 use super::requests::alter_configs_request;
 use super::{
@@ -28,7 +28,7 @@ use crate::admin_requests::GROUP_RESOURCE;
 use crate::connections::{ClientResponse, LinkChannel};
 use crate::find_coordinator::{self, CoordinatorKeyType};
 use crate::{BrokerAddress, ClientError};
-use klar_wire::messages::incremental_alter_configs::IncrementalAlterConfigsResponse;
+use klar_protocol::messages::incremental_alter_configs::IncrementalAlterConfigsResponse;
 
 /// The generation of a commit that does not come from a member.
 const NO_GENERATION: i32 = -1;

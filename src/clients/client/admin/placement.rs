@@ -1,19 +1,21 @@
 //! Encodes and decodes the admin client's requests about replica placement and leader elections.
 
 use klar_base::ids::{BrokerId, PartitionIndex};
-use klar_wire::messages::alter_partition_reassignments::{
+use klar_protocol::messages::alter_partition_reassignments::{
     AlterPartitionReassignmentsRequest, AlterPartitionReassignmentsResponse, ReassignablePartition,
     ReassignableTopic,
 };
-use klar_wire::messages::elect_leaders::{
+use klar_protocol::messages::elect_leaders::{
     ElectLeadersRequest, ElectLeadersResponse, TopicPartitions,
 };
-use klar_wire::messages::list_partition_reassignments::{
+use klar_protocol::messages::list_partition_reassignments::{
     ListPartitionReassignmentsRequest, ListPartitionReassignmentsResponse,
 };
-use klar_wire::messages::metadata::MetadataResponse;
-use klar_wire::messages::unregister_broker::{UnregisterBrokerRequest, UnregisterBrokerResponse};
-use klar_wire::{ApiKey, DecodeError, EncodeError, ErrorCode, WireWriter};
+use klar_protocol::messages::metadata::MetadataResponse;
+use klar_protocol::messages::unregister_broker::{
+    UnregisterBrokerRequest, UnregisterBrokerResponse,
+};
+use klar_protocol::{ApiKey, DecodeError, EncodeError, ErrorCode, WireWriter};
 
 use super::{AdminResponse, ResponseStatus};
 use crate::admin_requests::metadata;

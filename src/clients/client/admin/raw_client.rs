@@ -3,7 +3,7 @@
 //! A lost request is resent, so it must be safe to repeat. The caller decodes the response and enforces the timeout.
 
 use klar_base::ids::{BrokerId, Time};
-use klar_wire::{ApiKey, EncodeError, WireReader, WireWriter};
+use klar_protocol::{ApiKey, EncodeError, WireReader, WireWriter};
 
 use crate::connections::{ClientRequestId, ClientResponse, ConnectionPool};
 use crate::machine::PooledClient;

@@ -3,22 +3,22 @@
 use std::collections::BTreeMap;
 
 use klar_base::ids::{BrokerId, Offset, PartitionIndex, Time};
-use klar_wire::messages::create_partitions::{
+use klar_protocol::messages::create_partitions::{
     CreatePartitionsRequest, CreatePartitionsResponse, CreatePartitionsTopic,
 };
-use klar_wire::messages::create_topics::{CreateTopicsRequest, CreateTopicsResponse};
-use klar_wire::messages::delete_records::{
+use klar_protocol::messages::create_topics::{CreateTopicsRequest, CreateTopicsResponse};
+use klar_protocol::messages::delete_records::{
     DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsResponse, DeleteRecordsTopic,
 };
-use klar_wire::messages::delete_topics::{
+use klar_protocol::messages::delete_topics::{
     DeleteTopicState, DeleteTopicsRequest, DeleteTopicsResponse,
 };
-use klar_wire::messages::describe_configs::DescribeConfigsResponse;
-use klar_wire::messages::incremental_alter_configs::{
+use klar_protocol::messages::describe_configs::DescribeConfigsResponse;
+use klar_protocol::messages::incremental_alter_configs::{
     AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
     IncrementalAlterConfigsResponse,
 };
-use klar_wire::{ApiKey, DecodeError, EncodeError, ErrorCode, WireWriter};
+use klar_protocol::{ApiKey, DecodeError, EncodeError, ErrorCode, WireWriter};
 
 use super::{
     AdminClient, AdminRequest, AdminResponse, AdminTask, ConfigEntry, OperationId, ResponseStatus,
@@ -366,7 +366,7 @@ fn decode(
                 return Ok((empty_status(), AdminResponse::Done));
             };
             let entry =
-                |config: klar_wire::messages::describe_configs::DescribeConfigsResourceResult| {
+                |config: klar_protocol::messages::describe_configs::DescribeConfigsResourceResult| {
                     ConfigEntry {
                         name: config.name,
                         value: config.value,

@@ -1,17 +1,19 @@
 //! Encodes and decodes the admin client's requests that change ACLs, SCRAM credentials and quotas.
 
 use bytes::Bytes;
-use klar_inspect::{AclBinding, QuotaEntity, one_line};
-use klar_wire::messages::alter_client_quotas::{
+use klar_model::{AclBinding, QuotaEntity, one_line};
+use klar_protocol::messages::alter_client_quotas::{
     AlterClientQuotasRequest, AlterClientQuotasResponse, EntityData, EntryData, OpData,
 };
-use klar_wire::messages::alter_user_scram_credentials::{
+use klar_protocol::messages::alter_user_scram_credentials::{
     AlterUserScramCredentialsRequest, AlterUserScramCredentialsResponse, ScramCredentialDeletion,
     ScramCredentialUpsertion,
 };
-use klar_wire::messages::create_acls::{AclCreation, CreateAclsRequest, CreateAclsResponse};
-use klar_wire::messages::delete_acls::{DeleteAclsFilter, DeleteAclsRequest, DeleteAclsResponse};
-use klar_wire::{ApiKey, DecodeError, EncodeError, ErrorCode, WireWriter};
+use klar_protocol::messages::create_acls::{AclCreation, CreateAclsRequest, CreateAclsResponse};
+use klar_protocol::messages::delete_acls::{
+    DeleteAclsFilter, DeleteAclsRequest, DeleteAclsResponse,
+};
+use klar_protocol::{ApiKey, DecodeError, EncodeError, ErrorCode, WireWriter};
 
 use super::ResponseStatus;
 use crate::connections::ClientResponse;

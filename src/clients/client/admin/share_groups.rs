@@ -1,15 +1,15 @@
 //! The requests that change a share group's offsets, and the first error in their responses.
 
 use klar_base::ids::{Offset, PartitionIndex};
-use klar_wire::messages::alter_share_group_offsets::{
+use klar_protocol::messages::alter_share_group_offsets::{
     AlterShareGroupOffsetsRequest, AlterShareGroupOffsetsRequestPartition,
     AlterShareGroupOffsetsRequestTopic, AlterShareGroupOffsetsResponse,
 };
-use klar_wire::messages::delete_share_group_offsets::{
+use klar_protocol::messages::delete_share_group_offsets::{
     DeleteShareGroupOffsetsRequest, DeleteShareGroupOffsetsRequestTopic,
     DeleteShareGroupOffsetsResponse,
 };
-use klar_wire::{DecodeError, WireReader};
+use klar_protocol::{DecodeError, WireReader};
 
 use super::ResponseStatus;
 use super::groups::group_by_topic;

@@ -7,15 +7,15 @@
 use std::collections::VecDeque;
 
 use klar_base::ids::{Offset, PartitionIndex, ProducerId, Time};
-use klar_wire::messages::describe_producers::{DescribeProducersResponse, ProducerState};
-use klar_wire::messages::describe_transactions::{
+use klar_protocol::messages::describe_producers::{DescribeProducersResponse, ProducerState};
+use klar_protocol::messages::describe_transactions::{
     DescribeTransactionsRequest, DescribeTransactionsResponse,
 };
-use klar_wire::messages::init_producer_id::{InitProducerIdRequest, InitProducerIdResponse};
-use klar_wire::messages::write_txn_markers::{
+use klar_protocol::messages::init_producer_id::{InitProducerIdRequest, InitProducerIdResponse};
+use klar_protocol::messages::write_txn_markers::{
     WritableTxnMarker, WritableTxnMarkerTopic, WriteTxnMarkersRequest, WriteTxnMarkersResponse,
 };
-use klar_wire::{ApiKey, DecodeError, EncodeError, ErrorCode, WireWriter};
+use klar_protocol::{ApiKey, DecodeError, EncodeError, ErrorCode, WireWriter};
 
 use super::{
     OPERATION_TIMEOUT_MS, OperationId, UNKNOWN_TOPIC_TIMEOUT_MS, requests::RETRY_BACKOFF_MS,

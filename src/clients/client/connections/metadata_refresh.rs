@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use klar_base::ids::{Time, TopicId};
-use klar_wire::messages::metadata::{MetadataRequest, MetadataRequestTopic, MetadataResponse};
-use klar_wire::{ApiKey, WireReader, WireWriter};
+use klar_protocol::messages::metadata::{MetadataRequest, MetadataRequestTopic, MetadataResponse};
+use klar_protocol::{ApiKey, WireReader, WireWriter};
 
 use super::{ConnectionPool, INITIAL_BACKOFF_MS, LinkId, RequestPurpose, backoff_ms};
 use crate::TopicView;

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use klar_base::ids::{Offset, ProducerId};
-use klar_wire::messages::fetch::AbortedTransaction;
-use klar_wire::records::BatchHeader;
+use klar_protocol::messages::fetch::AbortedTransaction;
+use klar_protocol::records::BatchHeader;
 
 /// An aborted transaction with records at or after the offset that was fetched.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

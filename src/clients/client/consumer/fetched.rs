@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use klar_base::ids::{Offset, PartitionIndex};
-use klar_wire::records::{BatchError, MAX_DECOMPRESSED_BYTES, RecordView, batches};
+use klar_protocol::records::{BatchError, MAX_DECOMPRESSED_BYTES, RecordView, batches};
 
 use super::aborted::{AbortedBatchFilter, FetchedAbortedTxn};
 

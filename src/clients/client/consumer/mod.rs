@@ -13,7 +13,7 @@ mod requests;
 use std::collections::{BTreeMap, VecDeque};
 
 use klar_base::ids::{BrokerId, Offset, PartitionIndex, Time};
-use klar_inspect::Isolation;
+use klar_model::Isolation;
 
 pub use self::fetched::{FetchedRecords, VisitCounts};
 use super::connections::{ClientRequestId, ClientResponse, ConnectionPool};

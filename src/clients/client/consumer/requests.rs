@@ -4,15 +4,15 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use klar_base::ids::{BrokerId, Offset, PartitionIndex, Time, TopicId};
-use klar_inspect::Isolation;
-use klar_wire::messages::fetch::{
+use klar_model::Isolation;
+use klar_protocol::messages::fetch::{
     FetchPartition, FetchRequest, FetchResponse, FetchTopic, PartitionData,
 };
-use klar_wire::messages::list_offsets::{
+use klar_protocol::messages::list_offsets::{
     ListOffsetsPartition, ListOffsetsRequest, ListOffsetsResponse, ListOffsetsTopic,
 };
-use klar_wire::records::{BatchError, batches};
-use klar_wire::{ApiKey, ErrorCode, WireWriter};
+use klar_protocol::records::{BatchError, batches};
+use klar_protocol::{ApiKey, ErrorCode, WireWriter};
 
 use super::{
     Consumer, ConsumerEvent, ConsumerRequest, FetchedRecords, LookupOrigin, OffsetLookup,

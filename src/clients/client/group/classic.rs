@@ -4,14 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use klar_base::ids::Time;
-use klar_wire::messages::heartbeat::{HeartbeatRequest, HeartbeatResponse};
-use klar_wire::messages::join_group::{
+use klar_protocol::messages::heartbeat::{HeartbeatRequest, HeartbeatResponse};
+use klar_protocol::messages::join_group::{
     JoinGroupRequest, JoinGroupRequestProtocol, JoinGroupResponse,
 };
-use klar_wire::messages::sync_group::{
+use klar_protocol::messages::sync_group::{
     SyncGroupRequest, SyncGroupRequestAssignment, SyncGroupResponse,
 };
-use klar_wire::{ApiKey, ErrorCode, WireWriter};
+use klar_protocol::{ApiKey, ErrorCode, WireWriter};
 
 use super::assignors::{MemberSubscription, PartitionAssignor};
 use super::coordinator::{CoordinatorRequestOptions, GroupRequest};
@@ -158,7 +158,7 @@ impl GroupConsumer {
         }
     }
 
-    fn join_request(&self) -> Result<JoinGroupRequest, klar_wire::EncodeError> {
+    fn join_request(&self) -> Result<JoinGroupRequest, klar_protocol::EncodeError> {
         let last_assignment = self.member.last_assignment.as_ref();
         let ownership = MemberOwnership {
             owned: self.partitions.owned.keys().cloned().collect(),
@@ -353,7 +353,7 @@ impl GroupConsumer {
                 assignment: encode_assignment(&partitions)?,
             })
         };
-        let assignments: Result<Vec<_>, klar_wire::EncodeError> =
+        let assignments: Result<Vec<_>, klar_protocol::EncodeError> =
             plan.into_iter().map(one).collect();
         self.member.state = MemberState::Syncing;
         match assignments {

@@ -4,11 +4,11 @@
 use std::collections::BTreeMap;
 
 use klar_base::ids::{Offset, PartitionIndex, Time, TopicId};
-use klar_wire::messages::offset_commit::{
+use klar_protocol::messages::offset_commit::{
     OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
     OffsetCommitResponse,
 };
-use klar_wire::{ApiKey, ErrorCode, WireWriter};
+use klar_protocol::{ApiKey, ErrorCode, WireWriter};
 
 use super::coordinator::{CoordinatorRequestOptions, GroupRequest};
 use super::events::{GroupEvent, offsets_of};

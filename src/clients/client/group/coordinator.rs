@@ -1,7 +1,7 @@
 //! Finds the group coordinator, sends requests to it and handles losing it.
 
 use klar_base::ids::{Offset, Time};
-use klar_wire::{ApiKey, EncodeError, ErrorCode, WireWriter};
+use klar_protocol::{ApiKey, EncodeError, ErrorCode, WireWriter};
 
 use super::events::GroupEvent;
 use super::{GroupConsumer, MemberState};

@@ -7,10 +7,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use klar_base::ids::{PartitionIndex, Time, TopicId};
-use klar_wire::messages::consumer_group_heartbeat::{
+use klar_protocol::messages::consumer_group_heartbeat::{
     Assignment, ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse, TopicPartitions,
 };
-use klar_wire::{ApiKey, ErrorCode, WireWriter};
+use klar_protocol::{ApiKey, ErrorCode, WireWriter};
 
 use super::coordinator::{CoordinatorRequestOptions, GroupRequest};
 use super::events::GroupEvent;

@@ -1,8 +1,8 @@
 //! Leaving the group, and the list of the member's timers.
 
 use klar_base::ids::Time;
-use klar_wire::messages::leave_group::{LeaveGroupRequest, MemberIdentity};
-use klar_wire::{ApiKey, WireWriter};
+use klar_protocol::messages::leave_group::{LeaveGroupRequest, MemberIdentity};
+use klar_protocol::{ApiKey, WireWriter};
 
 use super::coordinator::{CoordinatorRequestOptions, GroupRequest};
 use super::events::GroupEvent;

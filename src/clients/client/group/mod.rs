@@ -26,7 +26,7 @@ mod view;
 use std::collections::BTreeMap;
 
 use klar_base::ids::{Offset, PartitionIndex, Time};
-use klar_inspect::Isolation;
+use klar_model::Isolation;
 
 pub use self::assignors::PartitionAssignor;
 use self::classic::ClassicProtocolState;

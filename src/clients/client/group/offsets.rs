@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 
 use klar_base::ids::{Offset, PartitionIndex, Time, TopicId};
-use klar_wire::messages::offset_fetch::{
+use klar_protocol::messages::offset_fetch::{
     OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchRequestTopic, OffsetFetchRequestTopics,
     OffsetFetchResponse, OffsetFetchResponsePartitions,
 };
-use klar_wire::{ApiKey, ErrorCode, WireWriter};
+use klar_protocol::{ApiKey, ErrorCode, WireWriter};
 
 use super::coordinator::{CoordinatorRequestOptions, GroupRequest};
 use super::owned::ReadPhase;

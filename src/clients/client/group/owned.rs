@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use klar_base::ids::{Offset, PartitionIndex, Time};
-use klar_wire::ErrorCode;
+use klar_protocol::ErrorCode;
 
 use super::commits::StagedRecords;
 use super::events::{GroupEvent, GroupEventQueue};

@@ -5,14 +5,14 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use klar_base::ids::PartitionIndex;
-use klar_wire::messages::consumer_protocol_assignment::{
+use klar_protocol::messages::consumer_protocol_assignment::{
     self as assignment, ConsumerProtocolAssignment,
 };
-use klar_wire::messages::consumer_protocol_subscription::{
+use klar_protocol::messages::consumer_protocol_subscription::{
     self as subscription, ConsumerProtocolSubscription,
 };
-use klar_wire::messages::join_group::JoinGroupResponseMember;
-use klar_wire::{DecodeError, EncodeError, WireReader, WireWriter};
+use klar_protocol::messages::join_group::JoinGroupResponseMember;
+use klar_protocol::{DecodeError, EncodeError, WireReader, WireWriter};
 
 use super::assignors::{MemberSubscription, PartitionAssignor};
 use crate::consumer::PartitionKey;

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use klar_base::ids::{ProducerEpoch, ProducerId, Time};
-use klar_wire::records::{
+use klar_protocol::records::{
     BatchBuilder, BatchView, CompressionCodec, HeaderSlice, OwnedRecord, set_producer,
 };
 

@@ -4,13 +4,13 @@
 use std::collections::BTreeMap;
 
 use klar_base::ids::{PartitionIndex, ProducerEpoch, ProducerId, Time};
-use klar_wire::messages::end_txn::{EndTxnRequest, EndTxnResponse};
-use klar_wire::messages::init_producer_id::{InitProducerIdRequest, InitProducerIdResponse};
-use klar_wire::messages::txn_offset_commit::{
+use klar_protocol::messages::end_txn::{EndTxnRequest, EndTxnResponse};
+use klar_protocol::messages::init_producer_id::{InitProducerIdRequest, InitProducerIdResponse};
+use klar_protocol::messages::txn_offset_commit::{
     TxnOffsetCommitRequest, TxnOffsetCommitRequestPartition, TxnOffsetCommitRequestTopic,
     TxnOffsetCommitResponse,
 };
-use klar_wire::{ApiKey, EncodeError, ErrorCode, WireWriter};
+use klar_protocol::{ApiKey, EncodeError, ErrorCode, WireWriter};
 
 use super::transactions::{
     QueuedGroupOffsets, TransactionEvent, TransactionManager, TransactionPhase,

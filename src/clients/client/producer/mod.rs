@@ -16,9 +16,9 @@ use std::collections::{BTreeMap, VecDeque};
 
 use klar_base::ids::{BrokerId, Offset, PartitionIndex, ProducerEpoch, ProducerId, Time};
 use klar_base::wall_clock::WallTime;
-use klar_inspect::{Acks, Compression, ProducerSettings};
-use klar_wire::ErrorCode;
-use klar_wire::records::{BatchBuilder, CompressionCodec};
+use klar_model::{Acks, Compression, ProducerSettings};
+use klar_protocol::ErrorCode;
+use klar_protocol::records::{BatchBuilder, CompressionCodec};
 use thiserror::Error;
 
 pub use self::batch::SequenceStamp;

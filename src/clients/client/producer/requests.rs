@@ -3,13 +3,13 @@
 use std::collections::BTreeMap;
 
 use klar_base::ids::{BrokerId, Offset, PartitionIndex, ProducerEpoch, ProducerId, Time};
-use klar_inspect::Acks;
-use klar_wire::messages::init_producer_id::{InitProducerIdRequest, InitProducerIdResponse};
-use klar_wire::messages::produce::{
+use klar_model::Acks;
+use klar_protocol::messages::init_producer_id::{InitProducerIdRequest, InitProducerIdResponse};
+use klar_protocol::messages::produce::{
     PartitionProduceData, PartitionProduceResponse, ProduceRequest, ProduceResponse,
     TopicProduceData,
 };
-use klar_wire::{ApiKey, ErrorCode, WireWriter};
+use klar_protocol::{ApiKey, ErrorCode, WireWriter};
 
 use super::batch::ProducerBatch;
 use super::coordinators::CONCURRENT_TXN_BACKOFF_MS;
@@ -335,7 +335,7 @@ impl Producer {
         sent: SentBatch,
         classify: impl FnOnce(
             &ProducerBatch,
-            klar_wire::records::CompressionCodec,
+            klar_protocol::records::CompressionCodec,
         ) -> ProduceAttemptOutcome,
     ) {
         let SentBatch {
@@ -437,7 +437,7 @@ enum ProduceAttemptOutcome {
 fn classify_response(
     answer: Option<PartitionProduceResponse>,
     batch: &ProducerBatch,
-    codec: klar_wire::records::CompressionCodec,
+    codec: klar_protocol::records::CompressionCodec,
 ) -> ProduceAttemptOutcome {
     let Some(answer) = answer else {
         return ProduceAttemptOutcome::Unknown("the response omits the partition".to_owned());

@@ -1,7 +1,7 @@
 //! Batches whose producer id and sequence the caller chooses, so that a later process can repeat them (KIP-98).
 
 use klar_base::ids::{PartitionIndex, Time};
-use klar_wire::records::CompressionCodec;
+use klar_protocol::records::CompressionCodec;
 
 use super::batch::{ProducerBatch, SequenceStamp};
 use super::{Producer, ProducerIdState, ProducerRecord, SendId, record_bytes};

@@ -6,9 +6,9 @@ use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, VecDeque};
 
 use klar_base::ids::Offset;
-use klar_inspect::AcknowledgeType;
-use klar_wire::ErrorCode;
-use klar_wire::messages::share_fetch::AcquiredRecords;
+use klar_model::AcknowledgeType;
+use klar_protocol::ErrorCode;
+use klar_protocol::messages::share_fetch::AcquiredRecords;
 
 use super::acquired::range_of;
 use super::events::{AcknowledgeOutcome, ShareDelivery, ShareEvent};

@@ -4,8 +4,8 @@
 //! a record, such as a transaction marker or a record that compaction removed, is a gap.
 
 use klar_base::ids::Offset;
-use klar_wire::messages::share_fetch::AcquiredRecords;
-use klar_wire::records::{BatchError, MAX_DECOMPRESSED_BYTES, OwnedRecord, batches};
+use klar_protocol::messages::share_fetch::AcquiredRecords;
+use klar_protocol::records::{BatchError, MAX_DECOMPRESSED_BYTES, OwnedRecord, batches};
 
 /// How many records and bytes one response may still add.
 pub(super) struct DeliveryBudget {

@@ -1,8 +1,8 @@
 //! What a share consumer reports to its caller: records, the outcomes of acknowledgements, and errors.
 
 use klar_base::ids::{BrokerId, Offset, PartitionIndex, Time, TopicId};
-use klar_inspect::AcknowledgeType;
-use klar_wire::records::OwnedRecord;
+use klar_model::AcknowledgeType;
+use klar_protocol::records::OwnedRecord;
 
 use crate::ClientError;
 

@@ -7,8 +7,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use klar_base::ids::{BrokerId, Time};
-use klar_inspect::AcknowledgeType;
-use klar_wire::ErrorCode;
+use klar_model::AcknowledgeType;
+use klar_protocol::ErrorCode;
 
 use super::ShareConsumer;
 use super::acquired::{DeliveryBudget, read_acquired};

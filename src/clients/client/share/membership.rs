@@ -5,10 +5,10 @@
 use std::collections::BTreeSet;
 
 use klar_base::ids::{PartitionIndex, Time, TopicId};
-use klar_wire::messages::share_group_heartbeat::{
+use klar_protocol::messages::share_group_heartbeat::{
     Assignment, ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse,
 };
-use klar_wire::{ApiKey, ErrorCode};
+use klar_protocol::{ApiKey, ErrorCode};
 
 use super::config::ShareConsumerConfig;
 use crate::ClientError;

@@ -16,8 +16,8 @@ mod session;
 use std::collections::{BTreeMap, VecDeque};
 
 use klar_base::ids::{BrokerId, PartitionIndex, Time};
-use klar_inspect::AcknowledgeType;
-use klar_wire::ErrorCode;
+use klar_model::AcknowledgeType;
+use klar_protocol::ErrorCode;
 
 pub use self::config::{ShareAcquireMode, ShareConsumerConfig};
 pub use self::events::{AcknowledgeOutcome, ShareDelivery, ShareEvent, ShareRecord};

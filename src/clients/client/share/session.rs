@@ -7,14 +7,14 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use klar_base::ids::{PartitionIndex, Time, TopicId};
-use klar_wire::messages::share_acknowledge::{
+use klar_protocol::messages::share_acknowledge::{
     self, AcknowledgePartition, AcknowledgeTopic, ShareAcknowledgeRequest, ShareAcknowledgeResponse,
 };
-use klar_wire::messages::share_fetch::{
+use klar_protocol::messages::share_fetch::{
     self, FetchPartition, FetchTopic, ForgottenTopic, PartitionData, ShareFetchRequest,
     ShareFetchResponse,
 };
-use klar_wire::{ApiKey, EncodeError, ErrorCode, WireWriter};
+use klar_protocol::{ApiKey, EncodeError, ErrorCode, WireWriter};
 
 use super::acknowledgements::{
     AcknowledgedRange, AcknowledgementSet, HeldDeliveries, outcome_of, ranges_by_partition,

@@ -5,10 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use klar_base::ids::{BrokerEpoch, BrokerId, Time};
-use klar_inspect::{
+use klar_model::{
     BrokerSnapshot, BrokerState, EventKind, RegistrationSnapshot, ReplicaState, one_line,
 };
-use klar_wire::messages::metadata::MetadataResponseBroker;
+use klar_protocol::messages::metadata::MetadataResponseBroker;
 
 use super::ProbeSubject;
 use crate::model::{RemoteClusterModel, SurveyedBroker, update};

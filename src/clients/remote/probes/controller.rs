@@ -3,15 +3,15 @@
 use std::sync::Arc;
 
 use klar_base::ids::{BrokerId, LeaderEpoch, Offset, PartitionIndex};
-use klar_inspect::{QuorumReplica, QuorumSnapshot};
-use klar_state::quorum::METADATA_TOPIC;
-use klar_wire::messages::describe_quorum::{
+use klar_model::{QuorumReplica, QuorumSnapshot};
+use klar_protocol::messages::describe_quorum::{
     DescribeQuorumRequest, DescribeQuorumResponse, PartitionData, PartitionResult, ReplicaState,
     TopicData,
 };
-use klar_wire::messages::list_partition_reassignments::{
+use klar_protocol::messages::list_partition_reassignments::{
     ListPartitionReassignmentsRequest, ListPartitionReassignmentsResponse,
 };
+use klar_state::quorum::METADATA_TOPIC;
 
 use super::topics::replication_factor;
 use super::{

@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use klar_base::ids::{BrokerId, LeaderEpoch, PartitionIndex, Time};
-use klar_inspect::{GroupOffset, GroupSnapshot, GroupType, one_line};
-use klar_wire::ErrorCode;
-use klar_wire::messages::list_groups::{ListGroupsRequest, ListGroupsResponse, ListedGroup};
-use klar_wire::messages::offset_fetch::{
+use klar_model::{GroupOffset, GroupSnapshot, GroupType, one_line};
+use klar_protocol::ErrorCode;
+use klar_protocol::messages::list_groups::{ListGroupsRequest, ListGroupsResponse, ListedGroup};
+use klar_protocol::messages::offset_fetch::{
     OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchResponse,
 };
 

@@ -3,9 +3,9 @@
 use klar_base::ids::PartitionIndex;
 use klar_client::ClientError;
 use klar_client::admin_requests::describe_log_dirs;
-use klar_inspect::{LogDir, LogSize, one_line};
-use klar_wire::messages::describe_log_dirs::{DescribeLogDirsResponse, DescribeLogDirsResult};
-use klar_wire::{DecodeError, ErrorCode};
+use klar_model::{LogDir, LogSize, one_line};
+use klar_protocol::messages::describe_log_dirs::{DescribeLogDirsResponse, DescribeLogDirsResult};
+use klar_protocol::{DecodeError, ErrorCode};
 
 use super::offsets::derive_replicas;
 use super::{ProbeDecodeResult, ProbeDecoder, ProbeEncodeResult, ProbeEncoder, valid_size};

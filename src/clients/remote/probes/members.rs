@@ -1,18 +1,18 @@
 //! DescribeGroups and ConsumerGroupDescribe: the members of the groups in view, and what each is assigned.
 
 use klar_base::ids::{BrokerId, PartitionIndex, Time};
-use klar_inspect::{
+use klar_model::{
     EventKind, GroupMember, GroupSnapshot, GroupType, MemberReconciliation, TopicPartitions,
     one_line,
 };
-use klar_state::group::{assigned_partitions, subscribed};
-use klar_wire::ErrorCode;
-use klar_wire::messages::consumer_group_describe::{
+use klar_protocol::ErrorCode;
+use klar_protocol::messages::consumer_group_describe::{
     Assignment, ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse, Member,
 };
-use klar_wire::messages::describe_groups::{
+use klar_protocol::messages::describe_groups::{
     DescribeGroupsRequest, DescribeGroupsResponse, DescribedGroupMember,
 };
+use klar_state::group::{assigned_partitions, subscribed};
 
 use super::groups::record_group_code;
 use super::{ProbeDecodeResult, ProbeDecoder, ProbeEncodeResult, ProbeEncoder};

@@ -15,8 +15,8 @@ mod transactions;
 
 use klar_base::ids::{BrokerId, Offset, Time};
 use klar_client::ClientError;
-use klar_inspect::{FactKind, VisibleRows};
-use klar_wire::{ApiKey, DecodeError, EncodeError, ErrorCode, WireReader, WireWriter};
+use klar_model::{FactKind, VisibleRows};
+use klar_protocol::{ApiKey, DecodeError, EncodeError, ErrorCode, WireReader, WireWriter};
 
 use super::model::RemoteClusterModel;
 

@@ -4,8 +4,8 @@
 //! partition would seem to have an open transaction.
 
 use klar_base::ids::{Offset, PartitionIndex, Time};
-use klar_inspect::{DetailLevel, Isolation, PartitionSnapshot};
-use klar_wire::messages::list_offsets::{
+use klar_model::{DetailLevel, Isolation, PartitionSnapshot};
+use klar_protocol::messages::list_offsets::{
     ListOffsetsPartition, ListOffsetsRequest, ListOffsetsResponse, ListOffsetsTopic,
 };
 

@@ -8,16 +8,16 @@ use std::sync::Arc;
 
 use klar_base::ids::{Offset, PartitionIndex};
 use klar_client::{ClientError, aborted};
-use klar_inspect::{
+use klar_model::{
     DetailLevel, Isolation, LANE_CELLS, MAX_SNAPSHOT_CELLS, PartitionSnapshot, RecordFocus,
     RecordLane, RecordLookup, TransactionOutcome, TransactionSpan,
 };
-use klar_state::contents::{LaneContents, record_detail};
-use klar_wire::messages::fetch::{
+use klar_protocol::messages::fetch::{
     FetchPartition, FetchRequest, FetchResponse, FetchTopic, PartitionData,
 };
-use klar_wire::records::{BatchView, batches};
-use klar_wire::{DecodeError, ErrorCode};
+use klar_protocol::records::{BatchView, batches};
+use klar_protocol::{DecodeError, ErrorCode};
+use klar_state::contents::{LaneContents, record_detail};
 
 use super::{
     ProbeDecodeResult, ProbeDecoder, ProbeEncodeResult, ProbeEncoder, ProbeSubject, valid_offset,

@@ -4,18 +4,18 @@
 
 use std::sync::Arc;
 
-use klar_inspect::{
+use klar_model::{
     AclBinding, AclOperation, AclPatternType, AclPermission, AclResourceType, AuthorizerSettings,
     ClientQuota, QuotaEntity, SaslUser,
 };
-use klar_wire::ErrorCode;
-use klar_wire::messages::describe_acls::{
+use klar_protocol::ErrorCode;
+use klar_protocol::messages::describe_acls::{
     AclDescription, DescribeAclsRequest, DescribeAclsResource, DescribeAclsResponse,
 };
-use klar_wire::messages::describe_client_quotas::{
+use klar_protocol::messages::describe_client_quotas::{
     DescribeClientQuotasRequest, DescribeClientQuotasResponse,
 };
-use klar_wire::messages::describe_user_scram_credentials::{
+use klar_protocol::messages::describe_user_scram_credentials::{
     DescribeUserScramCredentialsRequest, DescribeUserScramCredentialsResponse,
 };
 

@@ -5,17 +5,17 @@ use std::sync::Arc;
 
 use klar_base::ids::{BrokerId, PartitionIndex, Time};
 use klar_client::admin_requests::{GROUP_RESOURCE, SOURCE_GROUP};
-use klar_inspect::{
+use klar_model::{
     EventKind, Isolation, ShareGroupSettings, ShareGroupSnapshot, ShareMemberSnapshot,
     SharePartitionSnapshot, one_line,
 };
-use klar_wire::messages::describe_configs::DescribeConfigsResourceResult;
-use klar_wire::messages::describe_share_group_offsets::{
+use klar_protocol::messages::describe_configs::DescribeConfigsResourceResult;
+use klar_protocol::messages::describe_share_group_offsets::{
     DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsRequestGroup,
     DescribeShareGroupOffsetsResponse, DescribeShareGroupOffsetsResponseGroup,
 };
-use klar_wire::messages::list_groups::ListedGroup;
-use klar_wire::messages::share_group_describe::{
+use klar_protocol::messages::list_groups::ListedGroup;
+use klar_protocol::messages::share_group_describe::{
     Member, ShareGroupDescribeRequest, ShareGroupDescribeResponse,
 };
 

@@ -5,11 +5,11 @@ use std::sync::Arc;
 
 use klar_base::ids::{BrokerId, LeaderEpoch, PartitionIndex, TopicId};
 use klar_client::admin_requests::metadata;
-use klar_inspect::{
+use klar_model::{
     EventKind, PartitionSnapshot, ReplicaSnapshot, ReplicaState, TopicSnapshot, is_hidden, one_line,
 };
-use klar_wire::ErrorCode;
-use klar_wire::messages::metadata::{
+use klar_protocol::ErrorCode;
+use klar_protocol::messages::metadata::{
     MetadataResponse, MetadataResponsePartition, MetadataResponseTopic,
 };
 

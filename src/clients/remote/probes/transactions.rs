@@ -6,16 +6,18 @@ use std::sync::Arc;
 
 use klar_base::ids::{PartitionIndex, ProducerEpoch, ProducerId, Time};
 use klar_client::admin_requests::describe_producers;
-use klar_inspect::{
+use klar_model::{
     OPEN_TRANSACTIONS, OpenTransaction, PartitionSnapshot, TRANSACTION_PARTITIONS,
     TRANSACTIONS_SHOWN, TransactionSnapshot, TransactionState, one_line,
 };
-use klar_wire::ErrorCode;
-use klar_wire::messages::describe_producers::{DescribeProducersResponse, ProducerState};
-use klar_wire::messages::describe_transactions::{
+use klar_protocol::ErrorCode;
+use klar_protocol::messages::describe_producers::{DescribeProducersResponse, ProducerState};
+use klar_protocol::messages::describe_transactions::{
     self, DescribeTransactionsRequest, DescribeTransactionsResponse,
 };
-use klar_wire::messages::list_transactions::{ListTransactionsRequest, ListTransactionsResponse};
+use klar_protocol::messages::list_transactions::{
+    ListTransactionsRequest, ListTransactionsResponse,
+};
 
 use super::{
     ProbeDecodeResult, ProbeDecoder, ProbeEncodeResult, ProbeEncoder, ProbeSubject, valid_offset,

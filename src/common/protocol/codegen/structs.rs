@@ -1,6 +1,6 @@
 //! Writes the structs, their defaults, and how each reads and writes itself.
 //!
-//! All real work is in `wire::codec`; the generated functions only say in which order and in which
+//! All real work is in `codec`; the generated functions only say in which order and in which
 //! versions, so that hundreds of them stay small and compile fast.
 
 use std::fmt::Write as _;

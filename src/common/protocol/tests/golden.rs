@@ -1,6 +1,6 @@
 //! Writes bodies from the field tables: every field set, to values that are never the default.
 
-use klar_wire::fields::{FieldSchema, MessageSchema, WireType};
+use klar_protocol::fields::{FieldSchema, MessageSchema, WireType};
 
 /// What to write where there is a choice.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

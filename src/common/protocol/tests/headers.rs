@@ -1,10 +1,10 @@
 //! Request and response headers.
 
 use bytes::Bytes;
-use klar_wire::apis::{api_versions, api_versions_response_version};
-use klar_wire::messages::api_versions::ApiVersionsResponse;
-use klar_wire::request::{RequestHeader, decode_header};
-use klar_wire::{ApiKey, DecodeError, WireReader, WireWriter, apis, response};
+use klar_protocol::apis::{api_versions, api_versions_response_version};
+use klar_protocol::messages::api_versions::ApiVersionsResponse;
+use klar_protocol::request::{RequestHeader, decode_header};
+use klar_protocol::{ApiKey, DecodeError, WireReader, WireWriter, apis, response};
 
 use crate::joined;
 

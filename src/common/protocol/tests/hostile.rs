@@ -1,8 +1,8 @@
 //! Malformed input gives an error or a success, never a panic or more memory than the budget.
 
 use bytes::Bytes;
-use klar_wire::fields::{FrameDirection, describe};
-use klar_wire::{ApiKey, WireReader};
+use klar_protocol::fields::{FrameDirection, describe};
+use klar_protocol::{ApiKey, WireReader};
 
 use crate::golden::{BodyContent, FalseLength, body};
 use crate::{EVERY, Message, heap};

@@ -17,9 +17,9 @@ mod seeds;
 mod tree;
 
 use bytes::Bytes;
-use klar_wire::apis::{self, ApiSpec};
-use klar_wire::fields::{FrameDirection, MessageSchema};
-use klar_wire::{ApiKey, DecodeError, RecordRanges, WireReader, WireWriter};
+use klar_protocol::apis::{self, ApiSpec};
+use klar_protocol::fields::{FrameDirection, MessageSchema};
+use klar_protocol::{ApiKey, DecodeError, RecordRanges, WireReader, WireWriter};
 
 /// One request or response: how to take it apart and put it together again.
 pub struct Message {
@@ -67,11 +67,11 @@ macro_rules! rows {
             side: side!($side),
             decode: |bytes, version| {
                 let mut reader = WireReader::new(bytes);
-                klar_wire::messages::$module::$name::decode(&mut reader, version)?;
+                klar_protocol::messages::$module::$name::decode(&mut reader, version)?;
                 Ok(reader.remaining())
             },
             recode: |bytes, version| {
-                use klar_wire::messages::$module::$name;
+                use klar_protocol::messages::$module::$name;
                 let decode = |bytes| $name::decode(&mut WireReader::new(bytes), version).unwrap();
                 let first = decode(bytes);
                 let mut writer = WireWriter::new();
@@ -83,7 +83,7 @@ macro_rules! rows {
         }),*];
     };
 }
-klar_wire::every_message!(rows);
+klar_protocol::every_message!(rows);
 
 /// A value found inside records: decodes and encodes it, checking that nothing is left over.
 pub struct RecordValue {
@@ -98,7 +98,7 @@ macro_rules! values {
             name: stringify!($name),
             recode: |bytes, version| {
                 let mut reader = WireReader::new(bytes);
-                let value = klar_wire::messages::$module::$name::decode(&mut reader, version);
+                let value = klar_protocol::messages::$module::$name::decode(&mut reader, version);
                 assert_eq!(reader.remaining(), 0);
                 let mut writer = WireWriter::new();
                 value.unwrap().encode(&mut writer, version).unwrap();
@@ -107,7 +107,7 @@ macro_rules! values {
         }),*];
     };
 }
-klar_wire::every_value!(values);
+klar_protocol::every_value!(values);
 
 /// A frame's parts as one piece.
 pub fn joined(parts: Vec<Bytes>) -> Bytes {

@@ -2,7 +2,7 @@
 
 use std::io::Write as _;
 
-use klar_wire::records::{
+use klar_protocol::records::{
     BatchBuilder, BatchError, BatchHeader, BatchView, CompressionCodec, ValidationRules,
     validate_produced,
 };

@@ -6,8 +6,8 @@
 use bytes::{Bytes, BytesMut};
 use kafka_protocol::messages::{self, ApiKey, RequestKind, ResponseKind};
 use kafka_protocol::protocol::{Decodable, Encodable};
-use klar_wire::apis::RECORD_VALUES;
-use klar_wire::fields::FrameDirection;
+use klar_protocol::apis::RECORD_VALUES;
+use klar_protocol::fields::FrameDirection;
 
 use crate::golden::{CONTENTS, body};
 use crate::{EVERY, Message};

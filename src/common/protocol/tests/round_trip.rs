@@ -1,12 +1,12 @@
 //! Every decoded message encodes back to the same bytes.
 
 use bytes::Bytes;
-use klar_wire::apis::RECORD_VALUES;
-use klar_wire::fields::{FrameDirection, describe_value};
-use klar_wire::messages::fetch::{FetchResponse, FetchableTopicResponse, PartitionData};
-use klar_wire::messages::metadata::MetadataRequest;
-use klar_wire::messages::produce::ProduceRequest;
-use klar_wire::{EncodeError, RecordRanges, WireReader, WireWriter};
+use klar_protocol::apis::RECORD_VALUES;
+use klar_protocol::fields::{FrameDirection, describe_value};
+use klar_protocol::messages::fetch::{FetchResponse, FetchableTopicResponse, PartitionData};
+use klar_protocol::messages::metadata::MetadataRequest;
+use klar_protocol::messages::produce::ProduceRequest;
+use klar_protocol::{EncodeError, RecordRanges, WireReader, WireWriter};
 
 use crate::golden::{BodyContent, CONTENTS, body};
 use crate::{EVERY, VALUES, joined};
@@ -46,7 +46,7 @@ fn every_record_value_in_every_version_is_written_back_byte_for_byte() {
 
 #[test]
 fn the_list_of_messages_has_both_sides_of_every_api() {
-    assert_eq!(EVERY.len(), 2 * klar_wire::apis::APIS.len());
+    assert_eq!(EVERY.len(), 2 * klar_protocol::apis::APIS.len());
     for pair in EVERY.chunks(2) {
         assert_eq!(pair[0].key, pair[1].key);
         assert_eq!(
@@ -144,7 +144,7 @@ fn what_a_version_cannot_carry_is_refused_or_dropped_as_defined() {
 
 #[test]
 fn defaults_are_those_of_the_protocol() {
-    let request = klar_wire::messages::fetch::FetchRequest::default();
+    let request = klar_protocol::messages::fetch::FetchRequest::default();
     assert_eq!(request.max_bytes, i32::MAX);
     assert_eq!(request.session_epoch, -1);
     assert_eq!(request.cluster_id, None);

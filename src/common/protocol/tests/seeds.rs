@@ -1,17 +1,17 @@
 //! Writes the starting corpus of the fuzz targets, because the bodies are made here already.
 //!
 //! Every message once in its highest version, every codec once, and a short life of a broker. Run it after
-//! a definition changes: `cargo test -p klar-wire --test wire -- --ignored`.
+//! a definition changes: `cargo test -p klar-protocol --test protocol -- --ignored`.
 
 use std::fs;
 use std::path::Path;
 
 use bytes::Bytes;
-use klar_wire::fields::FrameDirection;
-use klar_wire::messages::fetch::{FetchPartition, FetchRequest, FetchTopic};
-use klar_wire::records::{BatchBuilder, CompressionCodec};
-use klar_wire::request::RequestHeader;
-use klar_wire::{ApiKey, WireWriter, apis, response};
+use klar_protocol::fields::FrameDirection;
+use klar_protocol::messages::fetch::{FetchPartition, FetchRequest, FetchTopic};
+use klar_protocol::records::{BatchBuilder, CompressionCodec};
+use klar_protocol::request::RequestHeader;
+use klar_protocol::{ApiKey, WireWriter, apis, response};
 
 use crate::golden::{BodyContent, body};
 

@@ -1,10 +1,10 @@
 //! Frames as trees: every byte belongs to a field.
 
 use bytes::Bytes;
-use klar_wire::fields::{DecodedField, DecodedValue, FrameDirection, MAX_NODES, describe};
-use klar_wire::messages::metadata::{MetadataRequest, MetadataRequestTopic};
-use klar_wire::request::RequestHeader;
-use klar_wire::{ApiKey, WireWriter};
+use klar_protocol::fields::{DecodedField, DecodedValue, FrameDirection, MAX_NODES, describe};
+use klar_protocol::messages::metadata::{MetadataRequest, MetadataRequestTopic};
+use klar_protocol::request::RequestHeader;
+use klar_protocol::{ApiKey, WireWriter};
 
 use crate::golden::{CONTENTS, body};
 use crate::{EVERY, joined};
@@ -28,7 +28,7 @@ fn every_message_in_every_version_is_described_to_its_last_byte() {
                 match message.side {
                     FrameDirection::Request => request(key, version).encode(&mut writer).unwrap(),
                     FrameDirection::Response => {
-                        klar_wire::response::encode_header(&mut writer, key, version, 1);
+                        klar_protocol::response::encode_header(&mut writer, key, version, 1);
                     }
                 }
                 writer.raw_bytes(&body(message.shape(), version, content, None).bytes.into());

@@ -5,7 +5,7 @@ use apache_avro::error::Details;
 use apache_avro::reader::datum::GenericDatumReader;
 use apache_avro::schema::Name;
 use apache_avro::writer::datum::GenericDatumWriter;
-use klar_inspect::{FieldTree, FieldTreeLimit, ResolvedSchema};
+use klar_model::{FieldTree, FieldTreeLimit, ResolvedSchema};
 use klar_schema::{AvroSchema, ParsedSchema, SchemaModel};
 
 use super::AvroCodec;

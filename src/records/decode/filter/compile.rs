@@ -5,7 +5,7 @@ use std::ops::Range;
 
 use cel::IdedExpr;
 use cel::common::ast::{CallExpr, EntryExpr, Expr, LiteralValue, operators};
-use klar_inspect::{FieldPath, PathStep, RecordPart};
+use klar_model::{FieldPath, PathStep, RecordPart};
 use regex::bytes::Regex;
 
 use super::FilterError;

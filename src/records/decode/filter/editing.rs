@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use klar_inspect::{FieldPath, FieldValue, PathStep};
+use klar_model::{FieldPath, FieldValue, PathStep};
 
 use super::lexer::{FilterLexeme, LexemeKind, VARIABLES, lexemes};
 use super::syntax::MAX_EXPRESSION_BYTES;

@@ -4,7 +4,7 @@
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
-use klar_inspect::PathStep;
+use klar_model::PathStep;
 
 use super::FilterVerdict;
 use super::compile::{BinaryOperator, ExpressionNode, RecordVariable};

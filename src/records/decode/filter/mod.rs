@@ -15,7 +15,7 @@ mod value;
 use std::ops::Range;
 use std::sync::Arc;
 
-use klar_inspect::{FieldPath, RecordPart};
+use klar_model::{FieldPath, RecordPart};
 
 use crate::arena::FieldArena;
 use crate::recognize::FormatRecognizer;

@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use klar_inspect::{RecordFormat, RecordPart};
+use klar_model::{RecordFormat, RecordPart};
 use regex::bytes::{Regex, RegexBuilder};
 
 use super::value::is_shown_as;

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
-use klar_inspect::RecordPart;
+use klar_model::RecordPart;
 
 use crate::arena::ArenaNode;
 use crate::number::{compare_numbers, to_big_decimal};

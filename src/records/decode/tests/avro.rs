@@ -7,7 +7,7 @@ use apache_avro::reader::datum::GenericDatumReader;
 use apache_avro::types::Value;
 use apache_avro::writer::datum::GenericDatumWriter;
 use klar_decode::{RecordEncoder, node_json, read_with_schema};
-use klar_inspect::{FieldTreeLimit, FieldValue, RecordFormat, RecordPart, SchemaType};
+use klar_model::{FieldTreeLimit, FieldValue, RecordFormat, RecordPart, SchemaType};
 
 use crate::fixture::*;
 
@@ -23,7 +23,7 @@ fn round_trip(text: &str, json: &str) -> Result<String, String> {
 }
 
 fn decode(text: &str, body: &[u8]) -> Result<String, String> {
-    let mut decoder = TestDecoder::new("orders", klar_inspect::FormatChoice::Registry);
+    let mut decoder = TestDecoder::new("orders", klar_model::FormatChoice::Registry);
     let schema = Arc::new(schema(9, SchemaType::Avro, text));
     decoder.decoder.provide(value_lookup(9), Ok(schema));
     decoder.value_json(&[&[0, 0, 0, 0, 9], body].concat())

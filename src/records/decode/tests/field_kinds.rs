@@ -1,7 +1,7 @@
 //! Fields that a filter must see as their producer meant them: unset fields, `Any`, and the decimals of Kafka Connect.
 
 use klar_decode::{FilterVerdict, RecordEncoder, SchemaLookup, SchemaNeeded, node_json};
-use klar_inspect::{FieldTreeLimit, RecordPart, SchemaQuery, SchemaType};
+use klar_model::{FieldTreeLimit, RecordPart, SchemaQuery, SchemaType};
 
 use crate::fixture::*;
 

@@ -4,7 +4,7 @@ use klar_decode::{
     FilterKind, FilterTokenKind, FilterVerdict, InputHeaders, RecordFilter, SearchScope,
     complete_filter, filter_tokens, literal_filter,
 };
-use klar_inspect::FieldPath;
+use klar_model::FieldPath;
 
 use crate::fixture::*;
 

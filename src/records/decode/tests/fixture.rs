@@ -10,7 +10,7 @@ use klar_decode::{
     SchemaLookup, SchemaNeeded, SearchScope, complete_filter, filter_tokens, literal_filter,
     node_json,
 };
-use klar_inspect::{
+use klar_model::{
     DecodedPart, FieldTreeLimit, FormatChoice, RecordFormat, RecordPart, ResolvedSchema,
     SchemaBundle, SchemaQuery, SchemaSource, SchemaType, TopicFormats,
 };

@@ -1,7 +1,7 @@
 //! Encoding with a JSON Schema.
 
 use klar_decode::RecordEncoder;
-use klar_inspect::SchemaType;
+use klar_model::SchemaType;
 
 use crate::fixture::*;
 

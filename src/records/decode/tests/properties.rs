@@ -1,7 +1,7 @@
 //! Properties of generated and mutated inputs. The seed is fixed; the fuzz targets look further.
 
 use klar_decode::{FilterVerdict, equality_filter};
-use klar_inspect::{FieldPath, FieldTreeLimit, FormatChoice, RecordPart};
+use klar_model::{FieldPath, FieldTreeLimit, FormatChoice, RecordPart};
 use proptest::prelude::*;
 use proptest::sample::{Index, select};
 use proptest::strategy::ValueTree as _;

@@ -1,7 +1,7 @@
 //! Protobuf with a registry, with a file and without a schema, with `prost-reflect` as a second opinion.
 
 use klar_decode::RecordEncoder;
-use klar_inspect::{FormatChoice, SchemaType};
+use klar_model::{FormatChoice, SchemaType};
 use klar_schema::{ParsedSchema, SchemaModel};
 use prost::Message as _;
 use prost_reflect::DynamicMessage;

@@ -1,12 +1,12 @@
 //! Which format a payload is read in, the formats without a schema, and the limits of a tree.
 
 use klar_decode::{InputHeaders, RecordInput, node_json, schema_marker};
-use klar_inspect::{FieldTreeLimit, FieldValue, FormatChoice, RecordFormat, RecordPart};
-use klar_wire::encode_versioned;
-use klar_wire::messages::group_metadata_value::{GroupMetadataValue, MemberMetadata};
-use klar_wire::messages::offset_commit_value::OffsetCommitValue;
-use klar_wire::messages::share_update_value::{ShareUpdateValue, StateBatch};
-use klar_wire::messages::transaction_log_value::TransactionLogValue;
+use klar_model::{FieldTreeLimit, FieldValue, FormatChoice, RecordFormat, RecordPart};
+use klar_protocol::encode_versioned;
+use klar_protocol::messages::group_metadata_value::{GroupMetadataValue, MemberMetadata};
+use klar_protocol::messages::offset_commit_value::OffsetCommitValue;
+use klar_protocol::messages::share_update_value::{ShareUpdateValue, StateBatch};
+use klar_protocol::messages::transaction_log_value::TransactionLogValue;
 
 use crate::fixture::*;
 

@@ -1,7 +1,7 @@
 //! Avro unions: their branches survive decoding and encoding, and filters reach them.
 
 use klar_decode::{FilterVerdict, RecordEncoder};
-use klar_inspect::{FieldTreeLimit, RecordPart, SchemaType};
+use klar_model::{FieldTreeLimit, RecordPart, SchemaType};
 use proptest::prelude::*;
 use proptest::sample::subsequence;
 

@@ -1,9 +1,9 @@
 //! Reads a whole file before any of it is sent, keeping only counts. An import and its dry run share this check.
 
 use klar_base::ids::PartitionIndex;
-use klar_inspect::amounts::{count, pluralize};
-use klar_inspect::{Failure, ImportPlan};
-use klar_system::open_regular;
+use klar_model::amounts::{count, pluralize};
+use klar_model::{Failure, ImportPlan};
+use klar_os::open_regular;
 
 use super::chunks::{ChunkReader, ReadEnd, RecordChunk, RecordSelection};
 use super::failures::{check_failure, unreadable_failure};

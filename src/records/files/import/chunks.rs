@@ -5,8 +5,8 @@ use std::io::{self, ErrorKind, Read as _, Seek as _};
 use std::path::Path;
 
 use klar_base::ids::PartitionIndex;
-use klar_inspect::{ImportPlan, PartitionBy, shell_word};
-use klar_system::open_regular;
+use klar_model::{ImportPlan, PartitionBy, shell_word};
+use klar_os::open_regular;
 
 use super::limits::{RejectedRecord, TopicLimits};
 use crate::{

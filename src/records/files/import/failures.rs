@@ -3,7 +3,7 @@
 use std::io;
 
 use klar_base::ids::PartitionIndex;
-use klar_inspect::{Failure, ImportPlan};
+use klar_model::{Failure, ImportPlan};
 
 use super::display_name;
 use super::limits::RejectedRecord;

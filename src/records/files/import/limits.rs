@@ -6,11 +6,11 @@ use std::collections::BTreeMap;
 
 use klar_base::ids::{PartitionIndex, Time};
 use klar_client::{CompressionCodec, failure_name};
-use klar_inspect::amounts::{count, pluralize};
-use klar_inspect::{ClusterSnapshot, ColumnUse, Compression, ImportColumn};
+use klar_model::amounts::{count, pluralize};
+use klar_model::{ClusterSnapshot, ColumnUse, Compression, ImportColumn};
+use klar_protocol::ErrorCode;
+use klar_protocol::records::{BatchBuilder, BatchHeader};
 use klar_state::metadata::configs::BROKER_CONFIGS;
-use klar_wire::ErrorCode;
-use klar_wire::records::{BatchBuilder, BatchHeader};
 
 use crate::{FileRecord, RecordFormatError};
 

@@ -7,7 +7,7 @@ mod mistakes;
 mod real_world;
 mod round_trip;
 
-use klar_inspect::{ColumnUse, DateOrder, FileFormat, FileReadSettings, ImportColumn};
+use klar_model::{ColumnUse, DateOrder, FileFormat, FileReadSettings, ImportColumn};
 
 use super::*;
 

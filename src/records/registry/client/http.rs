@@ -10,8 +10,8 @@ use hyper::client::conn::http1::{SendRequest, handshake};
 use hyper::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE, HOST, RETRY_AFTER};
 use hyper::{Method, Request, Response, StatusCode};
 use hyper_util::rt::TokioIo;
-use klar_access::RegistryAccess;
-use klar_inspect::{Failure, FailureKind, one_line};
+use klar_connection::RegistryAccess;
+use klar_model::{Failure, FailureKind, one_line};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 

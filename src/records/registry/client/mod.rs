@@ -9,8 +9,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use hyper::Method;
-use klar_access::RegistryAccess;
-use klar_inspect::{
+use klar_connection::RegistryAccess;
+use klar_model::{
     CompatibilityLevel, MAX_SCHEMA_BYTES, ReferenceError, ResolvedSchema, SchemaBundle,
     SchemaQuery, SchemaReference, SchemaSource, SchemaType, SubjectSnapshot, SubjectVersion,
 };

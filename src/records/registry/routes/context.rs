@@ -1,6 +1,6 @@
 //! What every handler has: the request's parameters and body, the state, and the look-ups that several routes share.
 
-use klar_inspect::SchemaType;
+use klar_model::SchemaType;
 use klar_schema::ParsedSchema;
 use percent_encoding::percent_decode_str;
 use serde::Deserialize;

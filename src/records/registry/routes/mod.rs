@@ -11,7 +11,7 @@ mod settings;
 mod subjects;
 mod submitted;
 
-use klar_inspect::SchemaType;
+use klar_model::SchemaType;
 use percent_encoding::percent_decode_str;
 use serde_json::json;
 

@@ -1,6 +1,6 @@
 //! The routes `/config` and `/mode`, for the registry and for one subject. A subject needs no versions to have either.
 
-use klar_inspect::CompatibilityLevel;
+use klar_model::CompatibilityLevel;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value, json};

@@ -3,7 +3,7 @@
 //! Schemas are compared in their canonical form. So a Protobuf descriptor equals the text that it was compiled from, and
 //! an Avro schema with its references inlined equals the one that names them.
 
-use klar_inspect::{
+use klar_model::{
     MAX_SCHEMA_BYTES, MAX_SCHEMA_REFERENCES, ReferenceError, SchemaReference, SchemaSource,
     SchemaType,
 };

@@ -14,7 +14,7 @@ use apache_avro::Schema;
 use apache_avro::schema::{
     Alias, DecimalSchema, FixedSchema, InnerDecimalSchema, Name, UnionSchema, UuidSchema,
 };
-use klar_inspect::SchemaBundle;
+use klar_model::SchemaBundle;
 use serde_json::{Map, Value, json};
 
 use self::names::{AvroDocumentReader, FlatSchema, fields_of, inner_types, is_named_type};

@@ -9,7 +9,7 @@ mod references;
 
 use jsonschema::error::ValidationErrorKind;
 use jsonschema::{Draft, PatternOptions, ValidationError, Validator};
-use klar_inspect::{PathStep, SchemaBundle};
+use klar_model::{PathStep, SchemaBundle};
 use serde_json::Value;
 
 use crate::limits::{MAX_MESSAGE_CHARS, MAX_PATTERN_BYTES};

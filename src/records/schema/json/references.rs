@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use jsonschema::uri;
-use klar_inspect::SchemaBundle;
+use klar_model::SchemaBundle;
 use percent_encoding::percent_decode_str;
 use serde_json::Value;
 

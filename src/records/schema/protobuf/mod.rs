@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use klar_inspect::{MAX_SCHEMA_BYTES, SchemaBundle, SchemaSource};
+use klar_model::{MAX_SCHEMA_BYTES, SchemaBundle, SchemaSource};
 use prost::Message;
 use prost_reflect::prost_types::FileDescriptorProto;
 use prost_reflect::{

@@ -1,7 +1,7 @@
 //! The verdicts of `pairs.txt`, the wording of reasons, the levels, and the limits of a comparison.
 
-use klar_inspect::SchemaType::{Avro, Json, Protobuf};
-use klar_inspect::{CompatibilityLevel, SchemaType};
+use klar_model::SchemaType::{Avro, Json, Protobuf};
+use klar_model::{CompatibilityLevel, SchemaType};
 use klar_schema::{
     LabelledSchema, ParsedSchema, SchemaIncompatibility, check_compatibility, check_reader,
 };

@@ -1,7 +1,7 @@
 //! Agreement with Confluent's registry: which schemas it takes, which it counts as equal, and its verdicts.
 
-use klar_inspect::CompatibilityLevel::Backward;
-use klar_inspect::SchemaType::{self, Avro, Json, Protobuf};
+use klar_model::CompatibilityLevel::Backward;
+use klar_model::SchemaType::{self, Avro, Json, Protobuf};
 use klar_schema::{
     CompatibilityPolicy, LabelledSchema, ParsedSchema, SchemaModel, check_with_policy,
 };

@@ -3,7 +3,7 @@
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use klar_inspect::SchemaType::{Avro, Json, Protobuf};
+use klar_model::SchemaType::{Avro, Json, Protobuf};
 use klar_schema::SchemaModel;
 use prost::Message;
 use prost_reflect::prost_types::{DescriptorProto, FileDescriptorProto, FileOptions};

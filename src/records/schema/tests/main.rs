@@ -8,7 +8,7 @@ mod limits;
 mod parsing;
 mod protobuf;
 
-use klar_inspect::{SchemaBundle, SchemaReference, SchemaSource, SchemaType};
+use klar_model::{SchemaBundle, SchemaReference, SchemaSource, SchemaType};
 use klar_schema::{ParsedSchema, SchemaError};
 
 fn source(schema_type: SchemaType, text: &str) -> SchemaSource {

@@ -1,8 +1,8 @@
 //! Avro and JSON schemas: references, texts, errors and validation.
 
 use apache_avro::Schema;
-use klar_inspect::PathStep;
-use klar_inspect::SchemaType::{Avro, Json, Protobuf};
+use klar_model::PathStep;
+use klar_model::SchemaType::{Avro, Json, Protobuf};
 use klar_schema::{ParsedSchema, SchemaModel, pretty_text};
 use serde_json::json;
 

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use klar_inspect::SchemaType::Protobuf;
+use klar_model::SchemaType::Protobuf;
 use klar_schema::{ParsedSchema, SchemaModel, load_proto_file, pretty_text};
 use prost::Message;
 use prost_reflect::prost_types::FileDescriptorProto;

@@ -8,20 +8,20 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use klar_inspect::{AclBinding, AclOperation, AclPatternType, AclPermission, AclResourceType};
-use klar_state::metadata::decide::{ControllerError, check_new_acl};
-use klar_state::metadata::{AclBindingFilter, MetadataRecord, StoredAcl};
-use klar_wire::messages::create_acls::{
+use klar_model::{AclBinding, AclOperation, AclPatternType, AclPermission, AclResourceType};
+use klar_protocol::messages::create_acls::{
     AclCreation, AclCreationResult, CreateAclsRequest, CreateAclsResponse,
 };
-use klar_wire::messages::delete_acls::{
+use klar_protocol::messages::delete_acls::{
     DeleteAclsFilter, DeleteAclsFilterResult, DeleteAclsMatchingAcl, DeleteAclsRequest,
     DeleteAclsResponse,
 };
-use klar_wire::messages::describe_acls::{
+use klar_protocol::messages::describe_acls::{
     AclDescription, DescribeAclsRequest, DescribeAclsResource, DescribeAclsResponse,
 };
-use klar_wire::{ErrorCode, WireReader};
+use klar_protocol::{ErrorCode, WireReader};
+use klar_state::metadata::decide::{ControllerError, check_new_acl};
+use klar_state::metadata::{AclBindingFilter, MetadataRecord, StoredAcl};
 
 use super::mark_propagation_timeout;
 use crate::control::error_codes::change_error_code_and_message;

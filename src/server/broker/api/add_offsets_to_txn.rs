@@ -5,10 +5,12 @@
 //! Differs from Apache Kafka: in nothing.
 
 use klar_base::ids::{ProducerEpoch, ProducerId};
+use klar_protocol::messages::add_offsets_to_txn::{
+    AddOffsetsToTxnRequest, AddOffsetsToTxnResponse,
+};
+use klar_protocol::{ErrorCode, WireReader};
 use klar_state::group::partition_for_group;
 use klar_state::txn::{TxnPartitions, TxnProducer};
-use klar_wire::messages::add_offsets_to_txn::{AddOffsetsToTxnRequest, AddOffsetsToTxnResponse};
-use klar_wire::{ErrorCode, WireReader};
 
 use crate::coordinator_steps::internal_topics::ensure_internal_topic;
 use crate::coordinator_steps::transactions::update_txn_shard;

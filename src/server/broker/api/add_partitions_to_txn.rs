@@ -7,15 +7,15 @@
 //! Differs from Apache Kafka: a transaction has at most 10,000 partitions.
 
 use klar_base::ids::{PartitionIndex, ProducerEpoch, ProducerId};
-use klar_state::metadata::MetadataImage;
-use klar_state::metadata::decide::is_internal;
-use klar_state::txn::{EPOCH_BUMP_VERSION, TxnPartitions, TxnProducer};
-use klar_wire::messages::add_partitions_to_txn::{
+use klar_protocol::messages::add_partitions_to_txn::{
     AddPartitionsToTxnPartitionResult, AddPartitionsToTxnRequest, AddPartitionsToTxnResponse,
     AddPartitionsToTxnResult, AddPartitionsToTxnTopic, AddPartitionsToTxnTopicResult,
     AddPartitionsToTxnTransaction,
 };
-use klar_wire::{ErrorCode, WireReader};
+use klar_protocol::{ErrorCode, WireReader};
+use klar_state::metadata::MetadataImage;
+use klar_state::metadata::decide::is_internal;
+use klar_state::txn::{EPOCH_BUMP_VERSION, TxnPartitions, TxnProducer};
 
 use crate::coordinator_steps::transactions::update_txn_shard;
 use crate::coordinator_steps::waits::respond_once_committed;

@@ -5,12 +5,12 @@
 //! Differs from Apache Kafka: nothing known.
 
 use klar_base::ids::{BrokerEpoch, BrokerId, LeaderEpoch, PartitionIndex, TopicId};
-use klar_state::metadata::decide::{ProposedIsr, alter_partition};
-use klar_state::metadata::{LeaderRecovery, PartitionImage};
-use klar_wire::messages::alter_partition::{
+use klar_protocol::messages::alter_partition::{
     AlterPartitionRequest, AlterPartitionResponse, PartitionData, PartitionResult, TopicResult,
 };
-use klar_wire::{ErrorCode, WireReader};
+use klar_protocol::{ErrorCode, WireReader};
+use klar_state::metadata::decide::{ProposedIsr, alter_partition};
+use klar_state::metadata::{LeaderRecovery, PartitionImage};
 
 use super::brokers::check_controller_request;
 use crate::control::controller::MetadataChangeError;

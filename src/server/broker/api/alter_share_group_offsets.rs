@@ -10,14 +10,14 @@
 use std::collections::BTreeMap;
 
 use klar_base::ids::{PartitionIndex, TopicId};
-use klar_state::group::{GroupError, PartitionSet};
-use klar_state::metadata::MetadataImage;
-use klar_state::share_state::optional_offset;
-use klar_wire::messages::alter_share_group_offsets::{
+use klar_protocol::messages::alter_share_group_offsets::{
     AlterShareGroupOffsetsRequest, AlterShareGroupOffsetsResponse,
     AlterShareGroupOffsetsResponsePartition, AlterShareGroupOffsetsResponseTopic,
 };
-use klar_wire::{ErrorCode, WireReader};
+use klar_protocol::{ErrorCode, WireReader};
+use klar_state::group::{GroupError, PartitionSet};
+use klar_state::metadata::MetadataImage;
+use klar_state::share_state::optional_offset;
 
 use crate::coordinator_steps::groups::group_shard_index;
 use crate::coordinator_steps::share_groups::{

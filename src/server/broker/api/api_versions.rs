@@ -5,9 +5,9 @@
 //!
 //! Differs from Apache Kafka: `streams.version` is 0, because klar has no streams groups.
 
-use klar_wire::apis::{self, ApiSpec};
-use klar_wire::messages::api_versions::{ApiVersionsRequest, ApiVersionsResponse};
-use klar_wire::{ErrorCode, WireReader};
+use klar_protocol::apis::{self, ApiSpec};
+use klar_protocol::messages::api_versions::{ApiVersionsRequest, ApiVersionsResponse};
+use klar_protocol::{ErrorCode, WireReader};
 
 use super::supported_apis;
 use crate::request::{Disposition, HandlerResult, RequestContext};

@@ -6,12 +6,12 @@
 //! directory that stands for a lost one.
 
 use klar_base::ids::{BrokerEpoch, BrokerId, PartitionIndex};
-use klar_state::metadata::decide::ControllerError;
-use klar_wire::messages::assign_replicas_to_dirs::{
+use klar_protocol::messages::assign_replicas_to_dirs::{
     AssignReplicasToDirsRequest, AssignReplicasToDirsResponse, DirectoryResult, PartitionResult,
     TopicData, TopicResult,
 };
-use klar_wire::{ErrorCode, WireReader};
+use klar_protocol::{ErrorCode, WireReader};
+use klar_state::metadata::decide::ControllerError;
 
 use super::brokers::check_controller_request;
 use crate::control::error_codes::{change_error_code_and_message, metadata_error_code};

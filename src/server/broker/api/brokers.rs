@@ -6,18 +6,18 @@
 //! third of its session timeout left to send a heartbeat.
 
 use klar_base::ids::{BrokerEpoch, BrokerId, IncarnationId, Offset};
+use klar_protocol::messages::allocate_producer_ids::{
+    AllocateProducerIdsRequest, AllocateProducerIdsResponse,
+};
+use klar_protocol::messages::broker_heartbeat::{BrokerHeartbeatRequest, BrokerHeartbeatResponse};
+use klar_protocol::messages::broker_registration::{
+    BrokerRegistrationRequest, BrokerRegistrationResponse,
+};
+use klar_protocol::{ErrorCode, WireReader};
 use klar_state::metadata::RegisteredEndpoint;
 use klar_state::metadata::decide::{
     BrokerHeartbeatInput, ControllerError, RegistrationInput, check_broker_epoch, next_producer_ids,
 };
-use klar_wire::messages::allocate_producer_ids::{
-    AllocateProducerIdsRequest, AllocateProducerIdsResponse,
-};
-use klar_wire::messages::broker_heartbeat::{BrokerHeartbeatRequest, BrokerHeartbeatResponse};
-use klar_wire::messages::broker_registration::{
-    BrokerRegistrationRequest, BrokerRegistrationResponse,
-};
-use klar_wire::{ErrorCode, WireReader};
 
 use crate::control::ControlPlane;
 use crate::control::controller::MetadataChangeError;
@@ -42,7 +42,7 @@ pub(super) fn handle_broker_registration(
     } else {
         let listeners = request.listeners.into_iter();
         let endpoint =
-            |listener: klar_wire::messages::broker_registration::Listener| RegisteredEndpoint {
+            |listener: klar_protocol::messages::broker_registration::Listener| RegisteredEndpoint {
                 name: listener.name,
                 host: listener.host,
                 port: listener.port,

@@ -5,14 +5,14 @@
 
 use std::collections::BTreeSet;
 
-use klar_inspect::QuotaEntity;
-use klar_state::metadata::decide::{ControllerError, QUOTA_ENTITIES, alter_quotas};
-use klar_wire::messages::alter_client_quotas;
-use klar_wire::messages::describe_client_quotas::{
+use klar_model::QuotaEntity;
+use klar_protocol::messages::alter_client_quotas;
+use klar_protocol::messages::describe_client_quotas::{
     self, ComponentData, DescribeClientQuotasRequest, DescribeClientQuotasResponse, EntityData,
     EntryData, ValueData,
 };
-use klar_wire::{ErrorCode, WireReader};
+use klar_protocol::{ErrorCode, WireReader};
+use klar_state::metadata::decide::{ControllerError, QUOTA_ENTITIES, alter_quotas};
 
 use crate::control::controller::MetadataChangeError;
 use crate::control::error_codes::change_error_code_and_message;

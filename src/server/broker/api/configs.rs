@@ -9,12 +9,12 @@
 use std::collections::BTreeMap;
 
 use klar_base::ids::BrokerId;
+use klar_protocol::messages::{alter_configs, incremental_alter_configs};
+use klar_protocol::{ErrorCode, WireReader};
 use klar_state::metadata::decide::{
     ConfigChange, ConfigOp, ControllerError, alter_configs, replace_configs,
 };
 use klar_state::metadata::{ConfigResourceId, MetadataRecord};
-use klar_wire::messages::{alter_configs, incremental_alter_configs};
-use klar_wire::{ErrorCode, WireReader};
 
 use crate::control::ControlPlane;
 use crate::control::controller::MetadataChangeError;

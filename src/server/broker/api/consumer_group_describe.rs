@@ -4,15 +4,15 @@
 //! Differs from Apache Kafka: a member's assignment leaves out deleted topics; a request may name 10 groups twice, and
 //! further duplicates get INVALID_REQUEST.
 
+use klar_protocol::messages::consumer_group_describe::{
+    Assignment, ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse, DescribedGroup,
+    Member, TopicPartitions,
+};
+use klar_protocol::{ErrorCode, WireReader};
 use klar_state::group::{
     ConsumerGroup, ConsumerMember, GroupError, GroupKind, GroupShard, PartitionSet,
 };
 use klar_state::metadata::MetadataImage;
-use klar_wire::messages::consumer_group_describe::{
-    Assignment, ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse, DescribedGroup,
-    Member, TopicPartitions,
-};
-use klar_wire::{ErrorCode, WireReader};
 
 use super::AUTHORIZED_OPERATIONS_OMITTED;
 use super::describe_groups::GROUP_OPERATIONS;

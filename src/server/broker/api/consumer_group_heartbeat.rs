@@ -11,11 +11,11 @@
 //! group 256 of them. The metadata of all members of a group takes at most 8 MiB (GROUP_MAX_SIZE_REACHED). Of assignors
 //! with equally many votes, the first in `group.consumer.assignors` is used.
 
-use klar_state::group::{ConsumerHeartbeatResult, GroupError, GroupReply, PartitionSet};
-use klar_wire::WireReader;
-use klar_wire::messages::consumer_group_heartbeat::{
+use klar_protocol::WireReader;
+use klar_protocol::messages::consumer_group_heartbeat::{
     Assignment, ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse, TopicPartitions,
 };
+use klar_state::group::{ConsumerHeartbeatResult, GroupError, GroupReply, PartitionSet};
 
 use crate::coordinator_steps::groups::{group_shard_index, update_group_shard};
 use crate::coordinator_steps::waits::respond_once_committed;

@@ -8,12 +8,12 @@
 use std::collections::BTreeMap;
 
 use klar_base::ids::BrokerId;
-use klar_state::metadata::decide::{ControllerError, PartitionIncrease, add_partitions};
-use klar_wire::messages::create_partitions::{
+use klar_protocol::messages::create_partitions::{
     CreatePartitionsRequest, CreatePartitionsResponse, CreatePartitionsTopic,
     CreatePartitionsTopicResult,
 };
-use klar_wire::{ErrorCode, WireReader};
+use klar_protocol::{ErrorCode, WireReader};
+use klar_state::metadata::decide::{ControllerError, PartitionIncrease, add_partitions};
 
 use super::{check_timeout_positive, mark_propagation_timeout, propagation_timeout_ms};
 use crate::control::controller::MetadataChangeError;

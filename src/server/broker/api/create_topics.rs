@@ -10,14 +10,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use klar_base::ids::BrokerId;
-use klar_state::metadata::configs::TopicConfigDef;
-use klar_state::metadata::decide::{ControllerError, NewTopic, create_topic};
-use klar_state::metadata::{EffectiveConfig, MetadataRecord};
-use klar_wire::messages::create_topics::{
+use klar_protocol::messages::create_topics::{
     CreatableTopic, CreatableTopicConfigs, CreatableTopicResult, CreateTopicsRequest,
     CreateTopicsResponse,
 };
-use klar_wire::{ErrorCode, WireReader};
+use klar_protocol::{ErrorCode, WireReader};
+use klar_state::metadata::configs::TopicConfigDef;
+use klar_state::metadata::decide::{ControllerError, NewTopic, create_topic};
+use klar_state::metadata::{EffectiveConfig, MetadataRecord};
 
 use super::describe_configs::with_cluster_min_isr;
 use super::{check_timeout_positive, mark_propagation_timeout, propagation_timeout_ms};

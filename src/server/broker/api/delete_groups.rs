@@ -6,11 +6,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use klar_state::group::GroupError;
-use klar_wire::WireReader;
-use klar_wire::messages::delete_groups::{
+use klar_protocol::WireReader;
+use klar_protocol::messages::delete_groups::{
     DeletableGroupResult, DeleteGroupsRequest, DeleteGroupsResponse,
 };
+use klar_state::group::GroupError;
 
 use crate::coordinator_steps::groups::{delete_group, group_shard_index};
 use crate::coordinator_steps::share_groups::{

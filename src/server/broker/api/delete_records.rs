@@ -10,10 +10,10 @@
 use std::collections::BTreeMap;
 
 use klar_base::ids::{ConnectionId, Offset, PartitionIndex};
-use klar_inspect::EventKind;
+use klar_model::EventKind;
+use klar_protocol::messages::delete_records::DeleteRecordsRequest;
+use klar_protocol::{ErrorCode, WireReader};
 use klar_state::metadata::decide::is_internal;
-use klar_wire::messages::delete_records::DeleteRecordsRequest;
-use klar_wire::{ErrorCode, WireReader};
 
 use super::fetch_wakeups::wake_follower_fetches;
 use crate::parked::ParkedRequest;

@@ -9,11 +9,11 @@
 use std::collections::BTreeSet;
 
 use klar_base::ids::TopicId;
-use klar_wire::messages::delete_share_group_offsets::{
+use klar_protocol::messages::delete_share_group_offsets::{
     DeleteShareGroupOffsetsRequest, DeleteShareGroupOffsetsResponse,
     DeleteShareGroupOffsetsResponseTopic,
 };
-use klar_wire::{ErrorCode, WireReader};
+use klar_protocol::{ErrorCode, WireReader};
 
 use crate::coordinator_steps::groups::group_shard_index;
 use crate::coordinator_steps::share_groups::{

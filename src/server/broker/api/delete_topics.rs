@@ -8,11 +8,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use klar_base::ids::TopicId;
-use klar_state::metadata::decide::{ControllerError, delete_topic};
-use klar_wire::messages::delete_topics::{
+use klar_protocol::messages::delete_topics::{
     DeletableTopicResult, DeleteTopicState, DeleteTopicsRequest, DeleteTopicsResponse,
 };
-use klar_wire::{ErrorCode, WireReader};
+use klar_protocol::{ErrorCode, WireReader};
+use klar_state::metadata::decide::{ControllerError, delete_topic};
 
 use super::check_timeout_positive;
 use crate::control::ControlPlane;

@@ -4,10 +4,10 @@
 //!
 //! Differs from Apache Kafka: only broker endpoints can be described.
 
-use klar_wire::messages::describe_cluster::{
+use klar_protocol::messages::describe_cluster::{
     DescribeClusterBroker, DescribeClusterRequest, DescribeClusterResponse,
 };
-use klar_wire::{ErrorCode, WireReader};
+use klar_protocol::{ErrorCode, WireReader};
 
 use super::metadata::advertised_endpoints;
 use super::{AUTHORIZED_OPERATIONS_OMITTED, CLUSTER_OPERATIONS};

@@ -6,6 +6,11 @@
 
 use std::collections::BTreeSet;
 
+use klar_protocol::messages::describe_configs::{
+    DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResourceResult,
+    DescribeConfigsResponse, DescribeConfigsResult, DescribeConfigsSynonym,
+};
+use klar_protocol::{ErrorCode, WireReader};
 use klar_state::metadata::configs::{
     BROKER_CONFIGS, BrokerConfigDef, ConfigType, ConfigUpdateMode, broker_config_def,
 };
@@ -13,11 +18,6 @@ use klar_state::metadata::decide::{ControllerError, check_topic_name};
 use klar_state::metadata::group_configs::{CLIENT_METRICS_CONFIGS, GROUP_CONFIGS};
 use klar_state::metadata::ignored_configs::{IGNORED_CONFIGS, is_internal};
 use klar_state::metadata::{ConfigResourceId, ConfigSource, ConfigSynonym, EffectiveConfig};
-use klar_wire::messages::describe_configs::{
-    DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResourceResult,
-    DescribeConfigsResponse, DescribeConfigsResult, DescribeConfigsSynonym,
-};
-use klar_wire::{ErrorCode, WireReader};
 
 use super::configs::{BROKER, BROKER_LOGGER, CLIENT_METRICS, GROUP, TOPIC};
 use crate::control::error_codes::metadata_error_code;

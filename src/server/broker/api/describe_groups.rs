@@ -5,10 +5,10 @@
 //!
 //! Differs from Apache Kafka: a request may name 10 groups twice; further duplicates get INVALID_REQUEST.
 
-use klar_wire::messages::describe_groups::{
+use klar_protocol::messages::describe_groups::{
     DescribeGroupsRequest, DescribeGroupsResponse, DescribedGroup, DescribedGroupMember,
 };
-use klar_wire::{ErrorCode, WireReader};
+use klar_protocol::{ErrorCode, WireReader};
 
 use super::AUTHORIZED_OPERATIONS_OMITTED;
 use crate::coordinator_steps::groups::group_shard_index;

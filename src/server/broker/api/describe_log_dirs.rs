@@ -2,12 +2,12 @@
 //!
 //! Differs from Apache Kafka: there is one directory; a follower's lag is counted from the high watermark it knows.
 
-use klar_storage::Disk as _;
-use klar_wire::WireReader;
-use klar_wire::messages::describe_log_dirs::{
+use klar_protocol::WireReader;
+use klar_protocol::messages::describe_log_dirs::{
     DescribeLogDirsPartition, DescribeLogDirsRequest, DescribeLogDirsResponse,
     DescribeLogDirsResult, DescribeLogDirsTopic,
 };
+use klar_storage::Disk as _;
 
 use super::requested_partition_set;
 use crate::request::{Disposition, HandlerResult, RequestContext, check_nested_entry_count};

@@ -7,12 +7,12 @@
 use std::collections::BTreeSet;
 
 use klar_base::ids::{Offset, ProducerId};
-use klar_storage::ProducerStateEntry;
-use klar_wire::messages::describe_producers::{
+use klar_protocol::messages::describe_producers::{
     DescribeProducersRequest, DescribeProducersResponse, PartitionResponse, ProducerState,
     TopicResponse,
 };
-use klar_wire::{ErrorCode, WireReader};
+use klar_protocol::{ErrorCode, WireReader};
+use klar_storage::ProducerStateEntry;
 
 use crate::node::BrokerNode;
 use crate::replicas::ReplicaManager;

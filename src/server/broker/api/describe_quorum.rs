@@ -7,12 +7,12 @@
 //! Differs from Apache Kafka: directory ids are zero; endpoints are those of registered brokers.
 
 use klar_base::ids::{Offset, Time};
-use klar_state::quorum::{METADATA_TOPIC, QuorumReplicaView, QuorumView};
-use klar_wire::messages::describe_quorum::{
+use klar_protocol::messages::describe_quorum::{
     DescribeQuorumRequest, DescribeQuorumResponse, Listener, Node as QuorumNode, PartitionData,
     PartitionResult, ReplicaState, TopicData, TopicResult,
 };
-use klar_wire::{ErrorCode, WireReader};
+use klar_protocol::{ErrorCode, WireReader};
+use klar_state::quorum::{METADATA_TOPIC, QuorumReplicaView, QuorumView};
 
 use crate::node::BrokerNode;
 use crate::request::{Disposition, HandlerResult, RequestContext, check_entry_count};

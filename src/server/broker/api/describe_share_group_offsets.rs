@@ -7,14 +7,14 @@
 //! the start offset −1. A request may name 10 groups twice; further duplicates get INVALID_REQUEST.
 
 use klar_base::ids::{PartitionIndex, TopicId};
-use klar_state::group::{GroupError, MAX_TEXT_BYTES};
-use klar_wire::WireReader;
-use klar_wire::messages::describe_share_group_offsets::{
+use klar_protocol::WireReader;
+use klar_protocol::messages::describe_share_group_offsets::{
     DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsRequestTopic as RequestTopic,
     DescribeShareGroupOffsetsResponse, DescribeShareGroupOffsetsResponseGroup as ResponseGroup,
     DescribeShareGroupOffsetsResponsePartition as ResponsePartition,
     DescribeShareGroupOffsetsResponseTopic as ResponseTopic,
 };
+use klar_state::group::{GroupError, MAX_TEXT_BYTES};
 
 use crate::coordinator_steps::groups::group_shard_index;
 use crate::coordinator_steps::share_groups::{PlannedShareStep, begin_share_operation};

@@ -4,13 +4,13 @@
 //! UNKNOWN_SERVER_ERROR.
 
 use klar_base::ids::BrokerId;
-use klar_state::metadata::TopicImage;
-use klar_state::metadata::decide::{check_topic_name, is_internal};
-use klar_wire::messages::describe_topic_partitions::{
+use klar_protocol::messages::describe_topic_partitions::{
     Cursor, DescribeTopicPartitionsRequest, DescribeTopicPartitionsResponse,
     DescribeTopicPartitionsResponsePartition, DescribeTopicPartitionsResponseTopic, TopicRequest,
 };
-use klar_wire::{ErrorCode, WireReader};
+use klar_protocol::{ErrorCode, WireReader};
+use klar_state::metadata::TopicImage;
+use klar_state::metadata::decide::{check_topic_name, is_internal};
 
 use super::TOPIC_OPERATIONS;
 use super::metadata::offline_replicas;

@@ -3,11 +3,11 @@
 //! Differs from Apache Kafka: a request may name 10 ids twice; further duplicates get INVALID_REQUEST.
 
 use klar_base::wall_clock::WallOffset;
-use klar_state::txn::{TransactionMetadata, TxnError};
-use klar_wire::messages::describe_transactions::{
+use klar_protocol::messages::describe_transactions::{
     DescribeTransactionsRequest, DescribeTransactionsResponse, TopicData, TransactionState,
 };
-use klar_wire::{ErrorCode, WireReader};
+use klar_protocol::{ErrorCode, WireReader};
+use klar_state::txn::{TransactionMetadata, TxnError};
 
 use crate::coordinator_steps::waits::respond_once_committed;
 use crate::coordinators::groups::DuplicateLimiter;

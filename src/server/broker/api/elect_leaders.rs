@@ -6,12 +6,12 @@
 //! Differs from Apache Kafka: the response is sent once the elections are committed, however long the timeout is.
 
 use klar_base::ids::PartitionIndex;
-use klar_state::metadata::decide::{ControllerError, ElectionType, elect_leader};
-use klar_wire::messages::elect_leaders::{
+use klar_protocol::messages::elect_leaders::{
     ElectLeadersRequest, ElectLeadersResponse, PartitionResult, ReplicaElectionResult,
     TopicPartitions,
 };
-use klar_wire::{ErrorCode, WireReader};
+use klar_protocol::{ErrorCode, WireReader};
+use klar_state::metadata::decide::{ControllerError, ElectionType, elect_leader};
 
 use super::check_timeout_positive;
 use crate::control::ControlPlane;

@@ -7,9 +7,9 @@
 //! Differs from Apache Kafka: a repeated request waits a moment for the markers before it gets CONCURRENT_TRANSACTIONS.
 
 use klar_base::ids::{ProducerEpoch, ProducerId};
+use klar_protocol::WireReader;
+use klar_protocol::messages::end_txn::{EndTxnRequest, EndTxnResponse};
 use klar_state::txn::{EPOCH_BUMP_VERSION, TxnProducer};
-use klar_wire::WireReader;
-use klar_wire::messages::end_txn::{EndTxnRequest, EndTxnResponse};
 
 use crate::coordinator_steps::transactions::update_txn_shard;
 use crate::coordinator_steps::waits::respond_once_committed;

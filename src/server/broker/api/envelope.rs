@@ -9,9 +9,9 @@
 
 use std::net::IpAddr;
 
-use klar_wire::messages::envelope::{EnvelopeRequest, EnvelopeResponse};
-use klar_wire::request::{RequestHeader, decode_header};
-use klar_wire::{ErrorCode, WireReader};
+use klar_protocol::messages::envelope::{EnvelopeRequest, EnvelopeResponse};
+use klar_protocol::request::{RequestHeader, decode_header};
+use klar_protocol::{ErrorCode, WireReader};
 
 use super::{ApiHandler, handler_for};
 use crate::principal::KafkaPrincipal;
@@ -94,7 +94,7 @@ mod tests {
 
     use bytes::Bytes;
     use klar_base::ids::{ConnectionId, Time};
-    use klar_wire::{ApiKey, WireWriter};
+    use klar_protocol::{ApiKey, WireWriter};
 
     use super::*;
     use crate::request::ApiRoute;

@@ -22,12 +22,12 @@ use std::sync::Arc;
 
 use klar_base::ids::{BrokerId, ConnectionId, LeaderEpoch, Offset, PartitionIndex, Time, TopicId};
 use klar_base::plants::{PlantedBug, is_planted};
-use klar_inspect::Isolation;
+use klar_model::Isolation;
+use klar_protocol::messages::fetch::{FetchRequest, FetchResponse};
+use klar_protocol::records::GapMarker;
+use klar_protocol::{ErrorCode, RecordRanges, WireReader};
 use klar_state::quorum::QuorumFetchRequest;
 use klar_storage::ConsumerRead;
-use klar_wire::messages::fetch::{FetchRequest, FetchResponse};
-use klar_wire::records::GapMarker;
-use klar_wire::{ErrorCode, RecordRanges, WireReader};
 
 use super::fetch_bytes::bytes_towards_min_bytes;
 use super::fetch_from_follower::redirect_to_rack;

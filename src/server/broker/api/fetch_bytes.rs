@@ -3,7 +3,7 @@
 //! Differs from Apache Kafka: nothing known.
 
 use klar_base::ids::Offset;
-use klar_wire::RecordRanges;
+use klar_protocol::RecordRanges;
 
 use super::fetch::{PartitionFetchResult, resolve_fetch_topic};
 use crate::fetch_sessions::RequestedPartition;
@@ -40,7 +40,7 @@ pub(super) fn bytes_towards_min_bytes(
 }
 
 fn last_batch_end(records: &RecordRanges) -> Option<Offset> {
-    let batches = klar_wire::records::batches(records.pieces().last()?);
+    let batches = klar_protocol::records::batches(records.pieces().last()?);
     batches
         .flatten()
         .last()

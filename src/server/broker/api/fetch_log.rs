@@ -2,8 +2,8 @@
 //!
 //! Differs from Apache Kafka: nothing known.
 
+use klar_protocol::ErrorCode;
 use klar_storage::{AbortedTransaction, ConsumerBatches, ConsumerRead, Disk, Log};
-use klar_wire::ErrorCode;
 
 use super::read_error_code;
 

@@ -6,8 +6,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use klar_base::ids::{BrokerId, TopicId};
-use klar_wire::ErrorCode;
-use klar_wire::messages::fetch::{
+use klar_protocol::ErrorCode;
+use klar_protocol::messages::fetch::{
     AbortedTransaction, EpochEndOffset, FetchResponse, FetchableTopicResponse, LeaderIdAndEpoch,
     NodeEndpoint, PartitionData,
 };

@@ -6,11 +6,11 @@
 //! Differs from Apache Kafka: these topics have as many replicas as there are brokers if those are fewer than
 //! their configured replication factor.
 
-use klar_state::share_state::SharePartitionKey;
-use klar_wire::messages::find_coordinator::{
+use klar_protocol::messages::find_coordinator::{
     Coordinator, FindCoordinatorRequest, FindCoordinatorResponse,
 };
-use klar_wire::{ErrorCode, WireReader};
+use klar_protocol::{ErrorCode, WireReader};
+use klar_state::share_state::SharePartitionKey;
 
 use super::metadata::advertised_endpoints;
 use crate::coordinator_steps::internal_topics::ensure_internal_topic;

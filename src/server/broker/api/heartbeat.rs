@@ -3,9 +3,9 @@
 //! Differs from Apache Kafka: in a group of the new protocol, a classic member has to rejoin when topics it reads have
 //! changed, even if the group has no member of the new protocol that would notice.
 
+use klar_protocol::WireReader;
+use klar_protocol::messages::heartbeat::{HeartbeatRequest, HeartbeatResponse};
 use klar_state::group::{GroupError, GroupReply};
-use klar_wire::WireReader;
-use klar_wire::messages::heartbeat::{HeartbeatRequest, HeartbeatResponse};
 
 use crate::coordinator_steps::groups::{group_shard_index, update_group_shard};
 use crate::coordinators::group_responses::{GroupResponse, group_result_code};

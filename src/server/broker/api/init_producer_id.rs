@@ -10,9 +10,9 @@
 //! Differs from Apache Kafka: after a power loss, a transactional id skips the epochs that partitions have seen.
 
 use klar_base::ids::{ProducerEpoch, ProducerId};
+use klar_protocol::messages::init_producer_id::{InitProducerIdRequest, InitProducerIdResponse};
+use klar_protocol::{ErrorCode, WireReader};
 use klar_state::txn::{InitProducerParams, TxnError, TxnProducer};
-use klar_wire::messages::init_producer_id::{InitProducerIdRequest, InitProducerIdResponse};
-use klar_wire::{ErrorCode, WireReader};
 
 use crate::control_steps::producer_ids::{
     NONE, respond, respond_with_new_producer_id, wait_for_producer_id,

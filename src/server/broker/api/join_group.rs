@@ -9,9 +9,9 @@
 //! a group of the new protocol, a removed member that returns with its old id and partitions gets UNKNOWN_MEMBER_ID, so
 //! that it drops them before another member reads them.
 
+use klar_protocol::WireReader;
+use klar_protocol::messages::join_group::JoinGroupRequest;
 use klar_state::group::{GroupError, GroupReply};
-use klar_wire::WireReader;
-use klar_wire::messages::join_group::JoinGroupRequest;
 
 use crate::coordinator_steps::groups::{group_shard_index, update_group_shard};
 use crate::coordinator_steps::waits::{park_for_rebalance, respond_once_committed};

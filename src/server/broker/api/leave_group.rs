@@ -4,9 +4,9 @@
 //!
 //! Differs from Apache Kafka: in nothing.
 
+use klar_protocol::WireReader;
+use klar_protocol::messages::leave_group::{LeaveGroupRequest, LeaveGroupResponse, MemberResponse};
 use klar_state::group::{GroupError, GroupReply, LeavingMember};
-use klar_wire::WireReader;
-use klar_wire::messages::leave_group::{LeaveGroupRequest, LeaveGroupResponse, MemberResponse};
 
 use crate::coordinator_steps::groups::{group_shard_index, update_group_shard};
 use crate::coordinator_steps::waits::respond_once_committed;
@@ -76,7 +76,7 @@ pub(super) fn handle(
     Ok(Disposition::Parked)
 }
 
-fn leaving_member(member: klar_wire::messages::leave_group::MemberIdentity) -> LeavingMember {
+fn leaving_member(member: klar_protocol::messages::leave_group::MemberIdentity) -> LeavingMember {
     LeavingMember {
         member_id: member.member_id,
         instance_id: member.group_instance_id,

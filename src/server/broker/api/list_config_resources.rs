@@ -5,11 +5,11 @@
 //!
 //! Differs from Apache Kafka: a broker has no loggers, so none is listed.
 
-use klar_state::metadata::ConfigResourceId;
-use klar_wire::messages::list_config_resources::{
+use klar_protocol::messages::list_config_resources::{
     ConfigResource, ListConfigResourcesRequest, ListConfigResourcesResponse,
 };
-use klar_wire::{ErrorCode, WireReader};
+use klar_protocol::{ErrorCode, WireReader};
+use klar_state::metadata::ConfigResourceId;
 
 use super::configs::{BROKER, CLIENT_METRICS, GROUP, TOPIC};
 use crate::node::BrokerNode;

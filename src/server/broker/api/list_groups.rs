@@ -5,8 +5,8 @@
 //!
 //! Differs from Apache Kafka: in nothing.
 
-use klar_wire::messages::list_groups::{ListGroupsRequest, ListGroupsResponse, ListedGroup};
-use klar_wire::{ErrorCode, WireReader};
+use klar_protocol::messages::list_groups::{ListGroupsRequest, ListGroupsResponse, ListedGroup};
+use klar_protocol::{ErrorCode, WireReader};
 
 use crate::request::{Disposition, HandlerResult, RequestContext, check_entry_count};
 use crate::state::Broker;

@@ -11,12 +11,12 @@
 use std::collections::BTreeMap;
 
 use klar_base::ids::{LeaderEpoch, Offset};
-use klar_storage::{Disk, TimestampSearchBudget};
-use klar_wire::messages::list_offsets::{
+use klar_protocol::messages::list_offsets::{
     ListOffsetsPartition, ListOffsetsPartitionResponse, ListOffsetsRequest, ListOffsetsResponse,
     ListOffsetsTopicResponse,
 };
-use klar_wire::{ErrorCode, WireReader};
+use klar_protocol::{ErrorCode, WireReader};
+use klar_storage::{Disk, TimestampSearchBudget};
 
 use super::{check_is_leader, check_leader_epoch, read_error_code};
 use crate::node::BrokerNode;
@@ -215,9 +215,9 @@ mod tests {
 
     use klar_base::ids::{BrokerEpoch, BrokerId, Time};
     use klar_base::wall_clock::WallTime;
+    use klar_protocol::records::BatchBuilder;
     use klar_replica::{LeaderAndIsrState, LeaderConfig, PartitionLeader};
     use klar_storage::{Log, LogConfig, LogOpenMode, MemoryDisk};
-    use klar_wire::records::BatchBuilder;
 
     use super::*;
 

@@ -6,12 +6,12 @@
 //!
 //! Differs from Apache Kafka: in nothing.
 
-use klar_state::group::TopicPattern;
-use klar_state::txn::TransactionMetadata;
-use klar_wire::messages::list_transactions::{
+use klar_protocol::messages::list_transactions::{
     ListTransactionsRequest, ListTransactionsResponse, TransactionState,
 };
-use klar_wire::{ErrorCode, WireReader};
+use klar_protocol::{ErrorCode, WireReader};
+use klar_state::group::TopicPattern;
+use klar_state::txn::TransactionMetadata;
 
 use crate::coordinators::transactions::TxnCoordinator;
 use crate::request::{Disposition, HandlerResult, RequestContext, check_entry_count};
@@ -77,7 +77,7 @@ fn list_transactions_response(
         }
     }
     let is_state = |name: &&String| {
-        let mut all = klar_inspect::TransactionState::ALL.iter();
+        let mut all = klar_model::TransactionState::ALL.iter();
         all.any(|state| state.name() == **name)
     };
     let unknown = states.iter().filter(|name| !is_state(name));

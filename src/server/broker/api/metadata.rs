@@ -15,16 +15,16 @@
 use std::collections::BTreeSet;
 
 use klar_base::ids::{BrokerId, Time, TopicId};
-use klar_inspect::EventKind;
+use klar_model::EventKind;
+use klar_protocol::messages::metadata::{
+    MetadataRequest, MetadataRequestTopic, MetadataResponse, MetadataResponseBroker,
+    MetadataResponsePartition, MetadataResponseTopic,
+};
+use klar_protocol::{ErrorCode, WireReader};
 use klar_state::metadata::decide::{
     ControllerError, NewTopic, check_topic_name, create_topic, is_internal,
 };
 use klar_state::metadata::{BrokerImage, PartitionImage, TopicImage};
-use klar_wire::messages::metadata::{
-    MetadataRequest, MetadataRequestTopic, MetadataResponse, MetadataResponseBroker,
-    MetadataResponsePartition, MetadataResponseTopic,
-};
-use klar_wire::{ErrorCode, WireReader};
 
 use super::{AUTHORIZED_OPERATIONS_OMITTED, CLUSTER_OPERATIONS, TOPIC_OPERATIONS};
 use crate::config::format_address;

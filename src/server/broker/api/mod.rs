@@ -78,12 +78,12 @@ pub(crate) mod write_txn_markers;
 use std::collections::{BTreeMap, BTreeSet};
 
 use klar_base::ids::LeaderEpoch;
-use klar_inspect::AclOperation::{
+use klar_model::AclOperation::{
     Alter, AlterConfigs, ClusterAction, Delete, Describe, DescribeConfigs, Read, Write,
 };
-use klar_inspect::AclResourceType::{Cluster, Group, Topic, TransactionalId};
+use klar_model::AclResourceType::{Cluster, Group, Topic, TransactionalId};
+use klar_protocol::{ApiKey, ErrorCode, WireReader};
 use klar_storage::{AppendError, ReadError};
-use klar_wire::{ApiKey, ErrorCode, WireReader};
 
 use crate::authorization::AclRule::{self, Needs};
 use crate::authorization::{
@@ -352,7 +352,7 @@ fn check_leader_epoch(partition: &HostedPartition, client_epoch: i32) -> Result<
 
 #[cfg(test)]
 mod tests {
-    use klar_wire::apis::api;
+    use klar_protocol::apis::api;
 
     use super::*;
 

@@ -6,13 +6,13 @@
 //! Differs from Apache Kafka: in nothing.
 
 use klar_base::ids::{LeaderEpoch, Offset, PartitionIndex};
-use klar_state::group::{CommitIdentity, GroupError, GroupReply, PartitionCommit};
-use klar_state::metadata::TopicImage;
-use klar_wire::messages::offset_commit::{
+use klar_protocol::messages::offset_commit::{
     OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitResponse,
     OffsetCommitResponsePartition, OffsetCommitResponseTopic,
 };
-use klar_wire::{ErrorCode, WireReader};
+use klar_protocol::{ErrorCode, WireReader};
+use klar_state::group::{CommitIdentity, GroupError, GroupReply, PartitionCommit};
+use klar_state::metadata::TopicImage;
 
 use super::{has_rejected_partitions, merge_topic_entries};
 use crate::coordinator_steps::groups::{group_shard_index, update_group_shard};

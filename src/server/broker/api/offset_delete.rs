@@ -3,12 +3,12 @@
 //! Differs from Apache Kafka: in nothing.
 
 use klar_base::ids::PartitionIndex;
-use klar_state::group::{GroupError, GroupReply};
-use klar_wire::messages::offset_delete::{
+use klar_protocol::messages::offset_delete::{
     OffsetDeleteRequest, OffsetDeleteResponse, OffsetDeleteResponsePartition,
     OffsetDeleteResponseTopic,
 };
-use klar_wire::{ErrorCode, WireReader};
+use klar_protocol::{ErrorCode, WireReader};
+use klar_state::group::{GroupError, GroupReply};
 
 use super::{has_rejected_partitions, merge_topic_entries};
 use crate::coordinator_steps::groups::{group_shard_index, update_group_shard};

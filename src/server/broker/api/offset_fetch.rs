@@ -8,13 +8,13 @@
 //! further duplicates get INVALID_REQUEST.
 
 use klar_base::ids::{Offset, TopicId};
-use klar_state::group::{CommittedOffset, GroupError};
-use klar_wire::messages::offset_fetch::{
+use klar_protocol::messages::offset_fetch::{
     OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchRequestTopics, OffsetFetchResponse,
     OffsetFetchResponseGroup, OffsetFetchResponsePartition, OffsetFetchResponsePartitions,
     OffsetFetchResponseTopic, OffsetFetchResponseTopics,
 };
-use klar_wire::{ErrorCode, WireReader};
+use klar_protocol::{ErrorCode, WireReader};
+use klar_state::group::{CommittedOffset, GroupError};
 
 use crate::coordinator_steps::groups::group_shard_index;
 use crate::coordinator_steps::waits::respond_once_committed;
@@ -104,7 +104,7 @@ pub(super) fn handle(
 
 /// Converts an unbatched request to the batched form, with one group.
 fn to_batched_group(request: OffsetFetchRequest) -> OffsetFetchRequestGroup {
-    let topic = |topic: klar_wire::messages::offset_fetch::OffsetFetchRequestTopic| {
+    let topic = |topic: klar_protocol::messages::offset_fetch::OffsetFetchRequestTopic| {
         OffsetFetchRequestTopics {
             name: topic.name,
             partition_indexes: topic.partition_indexes,

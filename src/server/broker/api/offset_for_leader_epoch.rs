@@ -3,11 +3,11 @@
 //! Differs from Apache Kafka: the replica id is ignored.
 
 use klar_base::ids::{LeaderEpoch, Offset};
-use klar_wire::messages::offset_for_leader_epoch::{
+use klar_protocol::messages::offset_for_leader_epoch::{
     EpochEndOffset, OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse,
     OffsetForLeaderPartition, OffsetForLeaderTopicResult,
 };
-use klar_wire::{ErrorCode, WireReader};
+use klar_protocol::{ErrorCode, WireReader};
 
 use super::{check_is_leader, check_leader_epoch};
 use crate::node::BrokerNode;

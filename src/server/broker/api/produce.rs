@@ -19,18 +19,18 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 use klar_base::ids::{ConnectionId, LeaderEpoch, Offset, PartitionIndex, TopicId};
 use klar_base::plants::{PlantedBug, is_planted};
-use klar_state::metadata::TopicSettings;
-use klar_state::metadata::decide::is_internal;
-use klar_storage::{Log, MAX_COPIED_BATCH_BYTES};
-use klar_wire::messages::produce::{
+use klar_protocol::messages::produce::{
     LeaderIdAndEpoch, NodeEndpoint, PartitionProduceData, PartitionProduceResponse, ProduceRequest,
     ProduceResponse, TopicProduceData, TopicProduceResponse,
 };
-use klar_wire::records::{
+use klar_protocol::records::{
     CompressionCodec, ValidationBudget, ValidationRules, recompress_batch, single_batch,
     validate_with_budget, with_latest_timestamp,
 };
-use klar_wire::{ErrorCode, WireReader};
+use klar_protocol::{ErrorCode, WireReader};
+use klar_state::metadata::TopicSettings;
+use klar_state::metadata::decide::is_internal;
+use klar_storage::{Log, MAX_COPIED_BATCH_BYTES};
 
 use super::append_error_code;
 use super::metadata::advertised_endpoints;

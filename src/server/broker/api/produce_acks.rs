@@ -13,8 +13,8 @@
 use bytes::Bytes;
 use klar_base::ids::{ConnectionId, Time};
 use klar_base::plants::{PlantedBug, is_planted};
-use klar_wire::request::decode_header;
-use klar_wire::{ApiKey, ErrorCode, WireReader};
+use klar_protocol::request::decode_header;
+use klar_protocol::{ApiKey, ErrorCode, WireReader};
 
 use super::produce::{ACKS_ALL, finish_produce};
 use crate::parked::ParkedRequest;

@@ -5,9 +5,9 @@
 //! Differs from Apache Kafka: `record_errors` names at most 100 records of a request.
 
 use klar_base::ids::Offset;
-use klar_wire::ErrorCode;
-use klar_wire::messages::produce::{BatchIndexAndErrorMessage, PartitionProduceResponse};
-use klar_wire::records::{BatchValidationError, RecordFault};
+use klar_protocol::ErrorCode;
+use klar_protocol::messages::produce::{BatchIndexAndErrorMessage, PartitionProduceResponse};
+use klar_protocol::records::{BatchValidationError, RecordFault};
 
 use crate::request::RequestContext;
 

@@ -7,9 +7,9 @@
 //! answered NOT_ENOUGH_REPLICAS at once.
 
 use klar_base::ids::{ConnectionId, ProducerEpoch, ProducerId, Time};
-use klar_wire::messages::produce::ProduceRequest;
-use klar_wire::records::BatchHeader;
-use klar_wire::{ApiKey, ErrorCode};
+use klar_protocol::messages::produce::ProduceRequest;
+use klar_protocol::records::BatchHeader;
+use klar_protocol::{ApiKey, ErrorCode};
 
 use super::produce::{execute_produce, resolve_produce_topic};
 use super::produce_error::ProduceError;

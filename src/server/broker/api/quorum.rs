@@ -6,12 +6,12 @@
 //! Differs from Apache Kafka: endpoints are never sent, because voters know each other's addresses; a chunk of a
 //! snapshot has at most 1 MiB.
 
+use klar_protocol::messages::begin_quorum_epoch::BeginQuorumEpochRequest;
+use klar_protocol::messages::end_quorum_epoch::EndQuorumEpochRequest;
+use klar_protocol::messages::fetch_snapshot::{FetchSnapshotRequest, FetchSnapshotResponse};
+use klar_protocol::messages::vote::VoteRequest;
+use klar_protocol::{ErrorCode, WireReader};
 use klar_state::quorum::{MAX_SNAPSHOT_CHUNK_BYTES, SnapshotChunkRequest, SnapshotFetchDecision};
-use klar_wire::messages::begin_quorum_epoch::BeginQuorumEpochRequest;
-use klar_wire::messages::end_quorum_epoch::EndQuorumEpochRequest;
-use klar_wire::messages::fetch_snapshot::{FetchSnapshotRequest, FetchSnapshotResponse};
-use klar_wire::messages::vote::VoteRequest;
-use klar_wire::{ErrorCode, WireReader};
 
 use crate::control_steps::quorum_log::{protect_scram_keys, with_quorum};
 use crate::request::{Disposition, HandlerResult, RequestContext};

@@ -4,16 +4,16 @@
 //! Differs from Apache Kafka: the response is sent once the first step is committed, however long the timeout is.
 
 use klar_base::ids::{BrokerId, PartitionIndex};
-use klar_state::metadata::decide::{reassign, reassignments};
-use klar_wire::messages::alter_partition_reassignments::{
+use klar_protocol::messages::alter_partition_reassignments::{
     AlterPartitionReassignmentsRequest, AlterPartitionReassignmentsResponse, ReassignablePartition,
     ReassignablePartitionResponse, ReassignableTopicResponse,
 };
-use klar_wire::messages::list_partition_reassignments::{
+use klar_protocol::messages::list_partition_reassignments::{
     ListPartitionReassignmentsRequest, ListPartitionReassignmentsResponse,
     OngoingPartitionReassignment, OngoingTopicReassignment,
 };
-use klar_wire::{ErrorCode, WireReader};
+use klar_protocol::{ErrorCode, WireReader};
+use klar_state::metadata::decide::{reassign, reassignments};
 
 use super::{check_timeout_positive, requested_partition_set};
 use crate::control::controller::MetadataChangeError;

@@ -6,9 +6,9 @@
 //! Differs from Apache Kafka: nothing known.
 
 use klar_base::ids::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, Time};
+use klar_protocol::ErrorCode;
+use klar_protocol::messages::fetch::FetchRequest;
 use klar_replica::{FollowerFetch, FollowerFetchError, ReplicaLogView};
-use klar_wire::ErrorCode;
-use klar_wire::messages::fetch::FetchRequest;
 
 use super::fetch::PartitionFetchResult;
 use crate::fetch_sessions::RequestedPartition;

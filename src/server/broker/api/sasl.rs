@@ -7,12 +7,14 @@
 //! proof, like a wrong password. Another request in the middle of a login closes the connection without a response.
 
 use bytes::Bytes;
+use klar_auth::{LoginContext, LoginRefusal, SaslReply, ScramCredentialView, ScramHash};
 use klar_base::ids::{ConnectionId, Time};
-use klar_inspect::LoginFailure;
-use klar_security::{LoginContext, LoginRefusal, SaslReply, ScramCredentialView, ScramHash};
-use klar_wire::messages::sasl_authenticate::{SaslAuthenticateRequest, SaslAuthenticateResponse};
-use klar_wire::messages::sasl_handshake::{SaslHandshakeRequest, SaslHandshakeResponse};
-use klar_wire::{ErrorCode, WireReader};
+use klar_model::LoginFailure;
+use klar_protocol::messages::sasl_authenticate::{
+    SaslAuthenticateRequest, SaslAuthenticateResponse,
+};
+use klar_protocol::messages::sasl_handshake::{SaslHandshakeRequest, SaslHandshakeResponse};
+use klar_protocol::{ErrorCode, WireReader};
 use rand::Rng as _;
 
 use crate::principal::KafkaPrincipal;

@@ -5,18 +5,18 @@
 
 use std::collections::BTreeMap;
 
-use klar_security::{ScramHash, ScramKeys};
-use klar_state::metadata::StoredScramCredential;
-use klar_state::metadata::decide::{ControllerError, alter_scram};
-use klar_wire::messages::alter_user_scram_credentials::{
+use klar_auth::{ScramHash, ScramKeys};
+use klar_protocol::messages::alter_user_scram_credentials::{
     AlterUserScramCredentialsRequest, AlterUserScramCredentialsResponse,
     AlterUserScramCredentialsResult, ScramCredentialUpsertion,
 };
-use klar_wire::messages::describe_user_scram_credentials::{
+use klar_protocol::messages::describe_user_scram_credentials::{
     CredentialInfo, DescribeUserScramCredentialsRequest, DescribeUserScramCredentialsResponse,
     DescribeUserScramCredentialsResult,
 };
-use klar_wire::{ErrorCode, WireReader};
+use klar_protocol::{ErrorCode, WireReader};
+use klar_state::metadata::StoredScramCredential;
+use klar_state::metadata::decide::{ControllerError, alter_scram};
 
 use crate::control::controller::MetadataChangeError;
 use crate::control::error_codes::{change_error_code_and_message, metadata_error_code};

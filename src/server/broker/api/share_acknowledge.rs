@@ -10,10 +10,10 @@
 
 use std::collections::BTreeMap;
 
+use klar_protocol::messages::share_acknowledge::ShareAcknowledgeRequest;
+use klar_protocol::{ApiKey, ErrorCode, WireReader};
 use klar_state::group::{MAX_TEXT_BYTES, is_valid_share_member_id};
 use klar_state::share_partition::parse_acknowledgements;
-use klar_wire::messages::share_acknowledge::ShareAcknowledgeRequest;
-use klar_wire::{ApiKey, ErrorCode, WireReader};
 
 use super::share_response::share_error_response;
 use super::share_wakeups::park_share_request;

@@ -12,9 +12,9 @@
 //! at the log's end with a new state epoch; a leader that dies in the middle of that may have accepted records delivered
 //! again. A session has at most 10,000 partitions, and a group id at most 32,767 bytes.
 
+use klar_protocol::messages::share_fetch::ShareFetchRequest;
+use klar_protocol::{ErrorCode, WireReader};
 use klar_state::share_partition::AcquireLimits;
-use klar_wire::messages::share_fetch::ShareFetchRequest;
-use klar_wire::{ErrorCode, WireReader};
 
 use super::share_acknowledge::{apply_acknowledgements, identify_member, new_share_request};
 use super::share_response::share_error_response;

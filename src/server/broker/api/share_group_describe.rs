@@ -2,13 +2,13 @@
 //!
 //! Differs from Apache Kafka: a request may name 10 groups twice; further duplicates get INVALID_REQUEST.
 
-use klar_state::group::{SHARE_ASSIGNOR, ShareGroup};
-use klar_state::metadata::MetadataImage;
-use klar_wire::WireReader;
-use klar_wire::messages::share_group_describe::{
+use klar_protocol::WireReader;
+use klar_protocol::messages::share_group_describe::{
     Assignment, DescribedGroup, Member, ShareGroupDescribeRequest, ShareGroupDescribeResponse,
     TopicPartitions,
 };
+use klar_state::group::{SHARE_ASSIGNOR, ShareGroup};
+use klar_state::metadata::MetadataImage;
 
 use super::describe_groups::GROUP_OPERATIONS;
 use crate::coordinator_steps::groups::group_shard_index;

@@ -7,12 +7,12 @@
 //! computed without `share.assignment.interval.ms`. A member that reports its previous epoch gets its assignment again. The
 //! assignor balances as Kafka's does, but may choose other members. The metadata of all members takes at most 8 MiB.
 
+use klar_protocol::WireReader;
+use klar_protocol::messages::share_group_heartbeat::{
+    Assignment, ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse, TopicPartitions,
+};
 use klar_state::group::{
     ConsumerHeartbeatResult, GroupError, GroupReply, validate_share_heartbeat,
-};
-use klar_wire::WireReader;
-use klar_wire::messages::share_group_heartbeat::{
-    Assignment, ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse, TopicPartitions,
 };
 
 use crate::coordinator_steps::groups::{group_shard_index, update_group_shard};

@@ -6,8 +6,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use klar_base::ids::{BrokerId, PartitionIndex};
-use klar_wire::messages::{share_acknowledge, share_fetch};
-use klar_wire::{ApiKey, ErrorCode};
+use klar_protocol::messages::{share_acknowledge, share_fetch};
+use klar_protocol::{ApiKey, ErrorCode};
 
 use super::metadata::{AdvertisedEndpoint, advertised_endpoints};
 use crate::parked::share::{DelayedShareRequest, SharePartitionResult};

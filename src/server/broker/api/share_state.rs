@@ -11,10 +11,10 @@
 use std::collections::BTreeMap;
 
 use klar_base::ids::TopicId;
-use klar_inspect::SHARE_STATE_TOPIC;
+use klar_model::SHARE_STATE_TOPIC;
+use klar_protocol::{ApiKey, ErrorCode, WireReader};
 use klar_state::group::{GroupError, MAX_TEXT_BYTES};
 use klar_state::share_state::{SharePartitionKey, ShareStateRecord};
-use klar_wire::{ApiKey, ErrorCode, WireReader};
 
 use crate::coordinator_steps::waits::respond_once_committed;
 use crate::coordinators::group_responses::group_error_code;

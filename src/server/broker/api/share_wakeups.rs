@@ -4,7 +4,7 @@
 //! Differs from Apache Kafka: nothing known.
 
 use klar_base::ids::{ConnectionId, Time};
-use klar_wire::ErrorCode;
+use klar_protocol::ErrorCode;
 
 use super::share_response::{build_share_response, share_error_response};
 use crate::authorization::denied_share_topics;

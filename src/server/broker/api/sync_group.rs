@@ -6,9 +6,9 @@
 //!
 //! Differs from Apache Kafka: the assignments of a group take at most 8 MiB (INVALID_REQUEST).
 
+use klar_protocol::WireReader;
+use klar_protocol::messages::sync_group::SyncGroupRequest;
 use klar_state::group::{GroupError, GroupReply};
-use klar_wire::WireReader;
-use klar_wire::messages::sync_group::SyncGroupRequest;
 
 use crate::coordinator_steps::groups::{group_shard_index, update_group_shard};
 use crate::coordinator_steps::waits::{park_for_rebalance, respond_once_committed};

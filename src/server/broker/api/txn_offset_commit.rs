@@ -8,12 +8,12 @@
 //! Differs from Apache Kafka: in nothing.
 
 use klar_base::ids::{ProducerEpoch, ProducerId};
-use klar_state::group::{CommitIdentity, OFFSETS_TOPIC};
-use klar_wire::messages::offset_commit::{
+use klar_protocol::messages::offset_commit::{
     OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
 };
-use klar_wire::messages::txn_offset_commit::TxnOffsetCommitRequest;
-use klar_wire::{ErrorCode, WireReader};
+use klar_protocol::messages::txn_offset_commit::TxnOffsetCommitRequest;
+use klar_protocol::{ErrorCode, WireReader};
+use klar_state::group::{CommitIdentity, OFFSETS_TOPIC};
 
 use super::offset_commit::{commit_error_codes, fill_commit_response, prepare_offset_commits};
 use crate::coordinator_steps::groups::{group_shard_index, update_group_shard};

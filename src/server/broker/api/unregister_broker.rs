@@ -5,9 +5,11 @@
 //! could serve.
 
 use klar_base::ids::BrokerId;
+use klar_protocol::WireReader;
+use klar_protocol::messages::unregister_broker::{
+    UnregisterBrokerRequest, UnregisterBrokerResponse,
+};
 use klar_state::metadata::decide::unregister;
-use klar_wire::WireReader;
-use klar_wire::messages::unregister_broker::{UnregisterBrokerRequest, UnregisterBrokerResponse};
 
 use crate::control::controller::MetadataChangeError;
 use crate::control::error_codes::change_error_code_and_message;

@@ -5,11 +5,11 @@
 //!
 //! Differs from Apache Kafka: no feature can be downgraded.
 
-use klar_wire::apis::FEATURES;
-use klar_wire::messages::update_features::{
+use klar_protocol::apis::FEATURES;
+use klar_protocol::messages::update_features::{
     UpdatableFeatureResult, UpdateFeaturesRequest, UpdateFeaturesResponse,
 };
-use klar_wire::{ErrorCode, WireReader};
+use klar_protocol::{ErrorCode, WireReader};
 
 use crate::request::{Disposition, HandlerResult, RequestContext, check_entry_count};
 use crate::state::Broker;

@@ -10,12 +10,12 @@
 use std::collections::BTreeMap;
 
 use klar_base::ids::{ConnectionId, LeaderEpoch, PartitionIndex, ProducerEpoch, ProducerId, Time};
-use klar_inspect::EventKind;
+use klar_model::EventKind;
+use klar_protocol::messages::write_txn_markers::WriteTxnMarkersRequest;
+use klar_protocol::records::EndMarker;
+use klar_protocol::{ErrorCode, WireReader};
 use klar_state::group::OFFSETS_TOPIC;
 use klar_storage::MarkerAppend;
-use klar_wire::messages::write_txn_markers::WriteTxnMarkersRequest;
-use klar_wire::records::EndMarker;
-use klar_wire::{ErrorCode, WireReader};
 
 use super::append_error_code;
 use crate::connections::ConnectionTable;

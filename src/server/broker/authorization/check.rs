@@ -6,12 +6,12 @@
 use std::collections::BTreeSet;
 
 use klar_inject::{EntryScope, ErrorLevel, MessageStruct, MessageValue, PartialRequest};
-use klar_inspect::AclResourceType::{Cluster, Group, Topic, TransactionalId};
-use klar_inspect::{
+use klar_model::AclResourceType::{Cluster, Group, Topic, TransactionalId};
+use klar_model::{
     AccessDenial, AclAction, AclOperation, AclResourceType, CLUSTER_RESOURCE_NAME, DenialCause,
 };
+use klar_protocol::{ErrorCode, WireReader};
 use klar_state::metadata::{ClientAccess, MetadataImage};
-use klar_wire::{ErrorCode, WireReader};
 
 use super::denial_error;
 use crate::authorizer::MAX_ACTIONS_PER_PRINCIPAL;

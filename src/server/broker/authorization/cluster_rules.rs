@@ -1,13 +1,13 @@
 //! The ACL rules of the APIs about the cluster and about configurations, where a list of operations is not enough.
 
 use klar_inject::{ErrorLevel, MessageStruct, MessageValue};
-use klar_inspect::AclOperation::{
+use klar_model::AclOperation::{
     self, Alter, AlterConfigs, ClusterAction, Describe, DescribeConfigs,
 };
-use klar_inspect::AclResourceType::{Cluster, Group, Topic};
-use klar_inspect::CLUSTER_RESOURCE_NAME;
+use klar_model::AclResourceType::{Cluster, Group, Topic};
+use klar_model::CLUSTER_RESOURCE_NAME;
+use klar_protocol::WireReader;
 use klar_state::metadata::ClientAccess;
-use klar_wire::WireReader;
 
 use super::check::{RequestCheck, mask_operations};
 use super::{AclRule, CheckResult, denial_error};

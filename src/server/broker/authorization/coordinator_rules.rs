@@ -6,16 +6,16 @@ use klar_base::ids::TopicId;
 use klar_inject::{
     EntryScope, ErrorLevel, KEY_TYPE_GROUP, KEY_TYPE_TRANSACTION, MessageStruct, MessageValue,
 };
-use klar_inspect::AclOperation::{
+use klar_model::AclOperation::{
     ClusterAction, Describe, IdempotentWrite, Read, TwoPhaseCommit, Write,
 };
-use klar_inspect::AclResourceType::{Cluster, Group, Topic, TransactionalId};
-use klar_state::group::{GroupKind, PartitionSet};
-use klar_state::metadata::ClientAccess;
-use klar_wire::ErrorCode::{
+use klar_model::AclResourceType::{Cluster, Group, Topic, TransactionalId};
+use klar_protocol::ErrorCode::{
     OperationNotAttempted, TopicAuthorizationFailed, UnknownTopicOrPartition,
 };
-use klar_wire::WireReader;
+use klar_protocol::WireReader;
+use klar_state::group::{GroupKind, PartitionSet};
+use klar_state::metadata::ClientAccess;
 
 use super::check::{RequestCheck, mask_operations, retain_describable};
 use super::{AclRule, CheckResult};

@@ -15,8 +15,8 @@ pub(crate) mod topic_rules;
 
 use check::RequestCheck;
 use klar_inject::PartialRequest;
-use klar_inspect::{AclOperation, AclResourceType};
-use klar_wire::{ErrorCode, WireReader};
+use klar_model::{AclOperation, AclResourceType};
+use klar_protocol::{ErrorCode, WireReader};
 pub(crate) use topic_rules::{denied_share_topics, mark_denied_partitions};
 
 use crate::request::{Disposition, HandlerResult, RequestContext, RequestError, ResponseEdits};
@@ -123,7 +123,7 @@ fn handle_rest(
     } else {
         let (response, schema) = (
             request.empty_response(),
-            klar_wire::apis::api(context.api).response,
+            klar_protocol::apis::api(context.api).response,
         );
         Disposition::Reply(
             context.encode_response(|writer| response.encode(writer, schema, context.version))?,

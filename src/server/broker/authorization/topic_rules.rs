@@ -8,21 +8,21 @@ use std::collections::BTreeSet;
 use bytes::Bytes;
 use klar_base::ids::TopicId;
 use klar_inject::{ErrorLevel, MessageStruct, MessageValue};
-use klar_inspect::AclOperation::{
+use klar_model::AclOperation::{
     ClusterAction, Create, Delete, Describe, DescribeConfigs, Read, Write,
 };
-use klar_inspect::AclResourceType::{Cluster, Group, Topic, TransactionalId};
-use klar_inspect::{AclOperation, CLUSTER_RESOURCE_NAME};
-use klar_state::metadata::ClientAccess;
-use klar_state::quorum::QuorumFetchRequest;
-use klar_wire::ErrorCode::TopicAuthorizationFailed;
-use klar_wire::messages::describe_topic_partitions::{
+use klar_model::AclResourceType::{Cluster, Group, Topic, TransactionalId};
+use klar_model::{AclOperation, CLUSTER_RESOURCE_NAME};
+use klar_protocol::ErrorCode::TopicAuthorizationFailed;
+use klar_protocol::messages::describe_topic_partitions::{
     DescribeTopicPartitionsRequest, TopicRequest,
 };
-use klar_wire::messages::fetch::FetchRequest;
-use klar_wire::messages::produce::ProduceRequest;
-use klar_wire::records::BatchHeader;
-use klar_wire::{WireReader, WireWriter};
+use klar_protocol::messages::fetch::FetchRequest;
+use klar_protocol::messages::produce::ProduceRequest;
+use klar_protocol::records::BatchHeader;
+use klar_protocol::{WireReader, WireWriter};
+use klar_state::metadata::ClientAccess;
+use klar_state::quorum::QuorumFetchRequest;
 
 use super::check::{RequestCheck, mask_operations, retain_describable, topic_name};
 use super::cluster_rules::mask_cluster_operations;

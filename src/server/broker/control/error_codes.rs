@@ -1,7 +1,7 @@
 //! Maps the controller's errors to Kafka's error codes.
 
+use klar_protocol::ErrorCode;
 use klar_state::metadata::decide::ControllerError;
-use klar_wire::ErrorCode;
 
 use super::controller::MetadataChangeError;
 

@@ -1,7 +1,7 @@
 //! The controller fences the brokers whose sessions have expired.
 
 use klar_base::ids::{BrokerId, Time};
-use klar_inspect::EventKind;
+use klar_model::EventKind;
 
 use super::ControlPlane;
 use crate::node::BrokerNode;

@@ -9,13 +9,13 @@ use std::net::IpAddr;
 
 use bytes::Bytes;
 use klar_base::ids::{ProducerId, Time};
-use klar_state::metadata::decide::NewTopic;
-use klar_wire::messages::create_topics::{
+use klar_protocol::messages::create_topics::{
     CreatableTopic, CreatableTopicConfig, CreateTopicsRequest,
 };
-use klar_wire::messages::envelope::EnvelopeRequest;
-use klar_wire::request::RequestHeader;
-use klar_wire::{ApiKey, WireWriter};
+use klar_protocol::messages::envelope::EnvelopeRequest;
+use klar_protocol::request::RequestHeader;
+use klar_protocol::{ApiKey, WireWriter};
+use klar_state::metadata::decide::NewTopic;
 
 use super::ControlPlane;
 use crate::node::BrokerNode;

@@ -5,9 +5,9 @@
 //! changes of the in-sync replicas, because it knows how far its followers were. No broker reports what was decided
 //! before its own registration: that is history being read again.
 
+use klar_auth::{SaslMechanism, ScramHash};
 use klar_base::ids::Offset;
-use klar_inspect::{EventKind, one_line};
-use klar_security::{SaslMechanism, ScramHash};
+use klar_model::{EventKind, one_line};
 use klar_state::metadata::{BrokerImage, ConfigResourceId, MetadataRecord, PartitionImage};
 
 use super::ControlPlane;

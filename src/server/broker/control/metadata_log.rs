@@ -10,12 +10,12 @@ use std::sync::Arc;
 use bytes::Bytes;
 use klar_base::ids::{BrokerId, LeaderEpoch, Offset};
 use klar_base::wall_clock::WallTime;
+use klar_protocol::messages::leader_change_message::{LeaderChangeMessage, Voter};
+use klar_protocol::records::{BatchBuilder, BatchError, ControlType, batches};
+use klar_protocol::{EncodeError, WireWriter};
 use klar_state::metadata::{MetadataImage, MetadataRecord, MetadataRecordError};
 use klar_state::quorum::{LogView, SnapshotId};
 use klar_storage::{AppendError, Disk, Log, LogConfig, LogOpenMode, ReadError, StorageError};
-use klar_wire::messages::leader_change_message::{LeaderChangeMessage, Voter};
-use klar_wire::records::{BatchBuilder, BatchError, ControlType, batches};
-use klar_wire::{EncodeError, WireWriter};
 
 use super::KnownBrokers;
 use super::metadata_snapshots::MetadataSnapshots;

@@ -9,10 +9,10 @@ use std::path::PathBuf;
 
 use klar_base::ids::{LeaderEpoch, Offset, Time};
 use klar_base::wall_clock::WallTime;
+use klar_protocol::{ErrorCode, RecordRanges};
 use klar_state::metadata::MetadataImage;
 use klar_state::quorum::{SnapshotChunk, SnapshotChunkRequest, SnapshotId};
 use klar_storage::{BrokerDir, Disk, StorageError, SyncMode};
-use klar_wire::{ErrorCode, RecordRanges};
 
 use super::metadata_log::{METADATA_LOG_DIR, MetadataLog, MetadataLogError};
 use super::snapshot_file;

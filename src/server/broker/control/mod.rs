@@ -26,7 +26,7 @@ use std::collections::{BTreeSet, VecDeque};
 use std::ops::Range;
 
 use klar_base::ids::{BrokerEpoch, BrokerId, ConnectionId, IncarnationId, Offset, Time};
-use klar_inspect::Durability;
+use klar_model::Durability;
 use klar_state::metadata::decide::{BrokerSessions, DecisionContext};
 use klar_state::metadata::{BrokerSettings, MetadataImage, MetadataRecord};
 use klar_state::quorum::{ElectionState, QuorumConfig, QuorumNode, SnapshotId};

@@ -12,15 +12,15 @@
 use std::collections::BTreeSet;
 
 use klar_base::ids::{BrokerId, LeaderEpoch, Offset, Time};
-use klar_inspect::{Durability, EventKind};
+use klar_model::{Durability, EventKind};
+use klar_protocol::RecordRanges;
+use klar_protocol::messages::fetch::FetchResponse;
 use klar_replica::check_fetched_records;
 use klar_state::quorum::{
     ElectionState, LogView, MAX_FETCH_BYTES, QuorumFetchDecision, QuorumNode, QuorumRequest,
     QuorumView,
 };
 use klar_storage::StorageError;
-use klar_wire::RecordRanges;
-use klar_wire::messages::fetch::FetchResponse;
 
 use super::ControlPlane;
 use crate::node::{BrokerNode, FATAL_STOP_PREFIX};

@@ -5,11 +5,11 @@
 //! registration. The controller sends itself heartbeats without a connection.
 
 use klar_base::ids::{BrokerId, IncarnationId, Time, TopicId};
+use klar_protocol::ErrorCode;
+use klar_protocol::messages::broker_heartbeat::{BrokerHeartbeatRequest, BrokerHeartbeatResponse};
+use klar_protocol::messages::broker_registration::{BrokerRegistrationRequest, Listener};
 use klar_state::metadata::RegisteredEndpoint;
 use klar_state::metadata::decide::{BrokerHeartbeatInput, RegistrationInput};
-use klar_wire::ErrorCode;
-use klar_wire::messages::broker_heartbeat::{BrokerHeartbeatRequest, BrokerHeartbeatResponse};
-use klar_wire::messages::broker_registration::{BrokerRegistrationRequest, Listener};
 
 use super::ControlPlane;
 use crate::config::BrokerListener as OpenListener;

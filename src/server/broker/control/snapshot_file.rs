@@ -5,13 +5,13 @@
 //! an incomplete file is used.
 
 use klar_base::ids::{LeaderEpoch, Offset};
+use klar_protocol::messages::snapshot_footer_record::SnapshotFooterRecord;
+use klar_protocol::messages::snapshot_header_record::SnapshotHeaderRecord;
+use klar_protocol::records::{BatchBuilder, BatchError, BatchView, ControlType, batches};
+use klar_protocol::{DecodeError, WireReader, WireWriter};
 use klar_state::metadata::{MetadataImage, MetadataRecord, MetadataRecordError};
 use klar_state::quorum::SnapshotId;
 use klar_storage::{metadata_snapshot_id, metadata_snapshot_name};
-use klar_wire::messages::snapshot_footer_record::SnapshotFooterRecord;
-use klar_wire::messages::snapshot_header_record::SnapshotHeaderRecord;
-use klar_wire::records::{BatchBuilder, BatchError, BatchView, ControlType, batches};
-use klar_wire::{DecodeError, WireReader, WireWriter};
 
 use super::metadata_log::{MAX_CHANGE_BYTES, MetadataLogError};
 

@@ -7,10 +7,10 @@
 
 use bytes::BytesMut;
 use klar_base::ids::Time;
-use klar_inspect::EventKind;
+use klar_model::EventKind;
+use klar_protocol::ErrorCode;
 use klar_state::metadata::{BrokerSettings, MetadataImage};
 use klar_state::quorum::{SnapshotChunk, SnapshotChunkRequest, SnapshotId};
-use klar_wire::ErrorCode;
 
 use super::ControlPlane;
 use crate::node::BrokerNode;

@@ -3,9 +3,9 @@
 //! `control/forwarding` holds the queue and describes the guarantees; `dispatch` sends what is queued.
 
 use klar_base::ids::Time;
-use klar_wire::messages::envelope::EnvelopeResponse;
-use klar_wire::request::RequestHeader;
-use klar_wire::{ErrorCode, WireReader, WireWriter};
+use klar_protocol::messages::envelope::EnvelopeResponse;
+use klar_protocol::request::RequestHeader;
+use klar_protocol::{ErrorCode, WireReader, WireWriter};
 
 use crate::control::ControlPlane;
 use crate::parked::{ParkedRequest, ParkedRequests};

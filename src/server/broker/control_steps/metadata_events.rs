@@ -5,7 +5,7 @@
 use std::collections::BTreeSet;
 
 use klar_base::ids::{BrokerId, Offset, Time};
-use klar_inspect::EventKind;
+use klar_model::EventKind;
 use klar_replica::IsrRemovalReason;
 use klar_state::metadata::{LeaderRecovery, MetadataRecord, PartitionChange, PartitionImage};
 

@@ -1,12 +1,12 @@
 //! Hands out producer ids from a block, and gets the next block from the controller (AllocateProducerIds).
 
 use klar_base::ids::{BrokerId, ConnectionId, ProducerId, Time};
-use klar_state::metadata::decide::next_producer_ids;
-use klar_wire::ErrorCode;
-use klar_wire::messages::allocate_producer_ids::{
+use klar_protocol::ErrorCode;
+use klar_protocol::messages::allocate_producer_ids::{
     AllocateProducerIdsRequest, AllocateProducerIdsResponse,
 };
-use klar_wire::messages::init_producer_id::InitProducerIdResponse;
+use klar_protocol::messages::init_producer_id::InitProducerIdResponse;
+use klar_state::metadata::decide::next_producer_ids;
 
 use super::controller::write_metadata_records;
 use crate::control::ControlPlane;

@@ -5,18 +5,18 @@
 use std::collections::{BTreeSet, VecDeque};
 
 use klar_base::ids::{BrokerId, ConnectionId, LeaderEpoch, Time};
-use klar_inspect::EventKind;
+use klar_model::EventKind;
+use klar_protocol::ErrorCode;
+use klar_protocol::messages::begin_quorum_epoch::BeginQuorumEpochResponse;
+use klar_protocol::messages::end_quorum_epoch::EndQuorumEpochResponse;
+use klar_protocol::messages::fetch::FetchResponse;
+use klar_protocol::messages::fetch_snapshot::FetchSnapshotResponse;
+use klar_protocol::messages::vote::VoteResponse;
 use klar_state::quorum::{
     FollowerStep, LogView, QuorumAction, QuorumChannel, QuorumFetchDecision, QuorumFetchRequest,
     QuorumFetchResponse, QuorumNode,
 };
 use klar_storage::LogNotice;
-use klar_wire::ErrorCode;
-use klar_wire::messages::begin_quorum_epoch::BeginQuorumEpochResponse;
-use klar_wire::messages::end_quorum_epoch::EndQuorumEpochResponse;
-use klar_wire::messages::fetch::FetchResponse;
-use klar_wire::messages::fetch_snapshot::FetchSnapshotResponse;
-use klar_wire::messages::vote::VoteResponse;
 
 use super::apply::apply_committed_metadata;
 use super::controller::on_controller_changed;

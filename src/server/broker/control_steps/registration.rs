@@ -4,12 +4,12 @@
 //! producer ids.
 
 use klar_base::ids::{BrokerEpoch, Offset, Time};
-use klar_inspect::Durability;
+use klar_model::Durability;
+use klar_protocol::ErrorCode;
+use klar_protocol::messages::broker_registration::BrokerRegistrationResponse;
 use klar_state::metadata::decide::{
     self, BrokerHeartbeatInput, BrokerHeartbeatResult, RegistrationInput,
 };
-use klar_wire::ErrorCode;
-use klar_wire::messages::broker_registration::BrokerRegistrationResponse;
 
 use super::apply::on_metadata_synced;
 use super::controller::write_metadata_records;

@@ -4,10 +4,10 @@ use std::path::PathBuf;
 
 use bytes::BytesMut;
 use klar_base::ids::{BrokerId, LeaderEpoch, Offset, Time};
-use klar_inspect::{Durability, EventKind};
+use klar_model::{Durability, EventKind};
+use klar_protocol::messages::fetch_snapshot::FetchSnapshotResponse;
 use klar_state::metadata::{ConfigResourceId, MetadataImage};
 use klar_state::quorum::{FollowerStep, SnapshotChunkResponse, SnapshotId};
-use klar_wire::messages::fetch_snapshot::FetchSnapshotResponse;
 
 use super::apply::{apply_committed_metadata, apply_metadata_delta};
 use super::quorum_log::{on_metadata_log_changed, report_metadata_log_events, with_quorum};

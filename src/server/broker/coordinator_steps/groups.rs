@@ -3,11 +3,11 @@
 use std::sync::Arc;
 
 use klar_base::ids::{ConnectionId, Time};
-use klar_inspect::EventKind;
+use klar_model::EventKind;
+use klar_protocol::ApiKey;
 use klar_state::group::{
     GroupCaller, GroupError, GroupOutput, GroupReply, GroupShard, MAX_TEXT_BYTES, OFFSETS_TOPIC,
 };
-use klar_wire::ApiKey;
 
 use super::waits::{deliver_group_reply, fail_rebalance_waiter};
 use crate::coordinators::group_config::group_config;

@@ -1,7 +1,7 @@
 //! The steps of the persister that need the controller or the peer connections.
 
 use klar_base::ids::Time;
-use klar_inspect::SHARE_STATE_TOPIC;
+use klar_model::SHARE_STATE_TOPIC;
 
 use super::internal_topics::ensure_internal_topic;
 use crate::coordinators::lookup::SHARE_STATE_INTERNAL_TOPIC;

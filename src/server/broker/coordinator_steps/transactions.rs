@@ -1,8 +1,8 @@
 //! Runs operations and timeouts on the transaction coordinator, and supplies it with producer ids.
 
 use klar_base::ids::Time;
+use klar_protocol::ErrorCode;
 use klar_state::txn::{TxnCaller, TxnError, TxnOutput, TxnShard};
-use klar_wire::ErrorCode;
 
 use crate::control_steps::producer_ids::refill_producer_ids;
 use crate::coordinators::group_responses::group_error_code;

@@ -2,8 +2,8 @@
 
 use klar_base::ids::{ConnectionId, Time};
 use klar_base::plants::{PlantedBug, is_planted};
+use klar_protocol::ApiKey;
 use klar_state::group::{GroupError, GroupReply};
-use klar_wire::ApiKey;
 
 use crate::coordinators::group_responses::rebalance_response;
 use crate::coordinators::waits::{

@@ -7,10 +7,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use klar_base::ids::{BrokerId, Offset, PartitionIndex, Time};
-use klar_wire::messages::list_offsets::{
+use klar_protocol::messages::list_offsets::{
     ListOffsetsPartition, ListOffsetsRequest, ListOffsetsResponse, ListOffsetsTopic,
 };
-use klar_wire::{ErrorCode, WireReader};
+use klar_protocol::{ErrorCode, WireReader};
 
 use crate::effect::PeerChannel;
 use crate::node::BrokerNode;

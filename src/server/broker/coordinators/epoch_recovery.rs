@@ -12,13 +12,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use klar_base::ids::{BrokerId, PartitionIndex, ProducerEpoch, ProducerId, Time};
+use klar_protocol::WireReader;
+use klar_protocol::messages::describe_producers::{
+    DescribeProducersRequest, DescribeProducersResponse, TopicRequest,
+};
 use klar_state::metadata::MetadataImage;
 use klar_state::txn::{MarkerTarget, TRANSACTION_STATE_TOPIC, TxnOutput};
 use klar_storage::{BrokerDir, Disk};
-use klar_wire::WireReader;
-use klar_wire::messages::describe_producers::{
-    DescribeProducersRequest, DescribeProducersResponse, TopicRequest,
-};
 
 use super::transactions::TxnCoordinator;
 use super::waits::CoordinatorWaits;

@@ -1,20 +1,20 @@
 //! The responses of a group coordinator. They may be delayed, and may turn into errors meanwhile.
 
-use klar_state::group::{GroupError, GroupReply, JoinGroupResult, SyncGroupResult};
-use klar_wire::ErrorCode;
-use klar_wire::messages::consumer_group_describe::ConsumerGroupDescribeResponse;
-use klar_wire::messages::consumer_group_heartbeat::ConsumerGroupHeartbeatResponse;
-use klar_wire::messages::delete_groups::DeleteGroupsResponse;
-use klar_wire::messages::heartbeat::HeartbeatResponse;
-use klar_wire::messages::join_group::{JoinGroupResponse, JoinGroupResponseMember};
-use klar_wire::messages::leave_group::LeaveGroupResponse;
-use klar_wire::messages::offset_commit::OffsetCommitResponse;
-use klar_wire::messages::offset_delete::OffsetDeleteResponse;
-use klar_wire::messages::offset_fetch::OffsetFetchResponse;
-use klar_wire::messages::sync_group::SyncGroupResponse;
-use klar_wire::messages::txn_offset_commit::{
+use klar_protocol::ErrorCode;
+use klar_protocol::messages::consumer_group_describe::ConsumerGroupDescribeResponse;
+use klar_protocol::messages::consumer_group_heartbeat::ConsumerGroupHeartbeatResponse;
+use klar_protocol::messages::delete_groups::DeleteGroupsResponse;
+use klar_protocol::messages::heartbeat::HeartbeatResponse;
+use klar_protocol::messages::join_group::{JoinGroupResponse, JoinGroupResponseMember};
+use klar_protocol::messages::leave_group::LeaveGroupResponse;
+use klar_protocol::messages::offset_commit::OffsetCommitResponse;
+use klar_protocol::messages::offset_delete::OffsetDeleteResponse;
+use klar_protocol::messages::offset_fetch::OffsetFetchResponse;
+use klar_protocol::messages::sync_group::SyncGroupResponse;
+use klar_protocol::messages::txn_offset_commit::{
     TxnOffsetCommitResponse, TxnOffsetCommitResponsePartition, TxnOffsetCommitResponseTopic,
 };
+use klar_state::group::{GroupError, GroupReply, JoinGroupResult, SyncGroupResult};
 
 use crate::request::{Disposition, HandlerResult, RequestContext};
 

@@ -12,7 +12,7 @@ use std::collections::BTreeSet;
 
 use klar_base::ids::{ProducerId, Time};
 use klar_base::plants::{PlantedBug, is_planted};
-use klar_inspect::EventKind;
+use klar_model::EventKind;
 use klar_state::group::{
     GroupError, GroupNotice, GroupOutput, GroupRecord, GroupShard, OFFSETS_TOPIC,
 };

@@ -9,9 +9,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use klar_base::ids::{LeaderEpoch, Offset, PartitionIndex, ProducerId, Time};
 use klar_base::plants::{PlantedBug, is_planted};
-use klar_inspect::{CoordinatorLoad, EventKind};
+use klar_model::{CoordinatorLoad, EventKind};
+use klar_protocol::records::{BatchView, ControlType, batches};
 use klar_storage::Log;
-use klar_wire::records::{BatchView, ControlType, batches};
 
 use crate::node::BrokerNode;
 use crate::partition_key::PartitionKey;

@@ -56,7 +56,7 @@ pub(crate) const TXN_INTERNAL_TOPIC: InternalTopic = InternalTopic {
     subject: "transaction",
 };
 pub(crate) const SHARE_STATE_INTERNAL_TOPIC: InternalTopic = InternalTopic {
-    name: klar_inspect::SHARE_STATE_TOPIC,
+    name: klar_model::SHARE_STATE_TOPIC,
     partitions: "share.coordinator.state.topic.num.partitions",
     replication_factor: "share.coordinator.state.topic.replication.factor",
     segment_bytes: "share.coordinator.state.topic.segment.bytes",

@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 
 use klar_base::ids::{BrokerId, PartitionIndex, Time};
-use klar_state::txn::{MarkerDestination, MarkerTarget, TxnMarker};
-use klar_wire::messages::write_txn_markers::{
+use klar_protocol::messages::write_txn_markers::{
     WritableTxnMarker, WritableTxnMarkerTopic, WriteTxnMarkersRequest, WriteTxnMarkersResponse,
 };
-use klar_wire::{ErrorCode, WireReader};
+use klar_protocol::{ErrorCode, WireReader};
+use klar_state::txn::{MarkerDestination, MarkerTarget, TxnMarker};
 
 use super::transactions::TxnCoordinator;
 use crate::effect::PeerChannel;

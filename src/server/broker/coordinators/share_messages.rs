@@ -4,15 +4,15 @@
 use std::collections::BTreeMap;
 
 use klar_base::ids::{Offset, TopicId};
-use klar_state::share_state::{
-    ShareStateBatch, ShareStateError, ShareStateRequest, StoredShareState, optional_offset,
-};
-use klar_wire::messages::{
+use klar_protocol::messages::{
     delete_share_group_state as delete, initialize_share_group_state as initialize,
     read_share_group_state as read, read_share_group_state_summary as summary,
     write_share_group_state as write,
 };
-use klar_wire::{ApiKey, DecodeError, EncodeError, ErrorCode, WireReader, WireWriter};
+use klar_protocol::{ApiKey, DecodeError, EncodeError, ErrorCode, WireReader, WireWriter};
+use klar_state::share_state::{
+    ShareStateBatch, ShareStateError, ShareStateRequest, StoredShareState, optional_offset,
+};
 
 use crate::partition_key::PartitionKey;
 

@@ -7,15 +7,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use klar_base::ids::{Offset, Time};
-use klar_state::group::PartitionSet;
-use klar_state::share_state::{SharePartitionKey, StoredShareState};
-use klar_wire::ErrorCode;
-use klar_wire::messages::alter_share_group_offsets::AlterShareGroupOffsetsResponse;
-use klar_wire::messages::delete_groups::DeleteGroupsResponse;
-use klar_wire::messages::delete_share_group_offsets::DeleteShareGroupOffsetsResponse;
-use klar_wire::messages::describe_share_group_offsets::{
+use klar_protocol::ErrorCode;
+use klar_protocol::messages::alter_share_group_offsets::AlterShareGroupOffsetsResponse;
+use klar_protocol::messages::delete_groups::DeleteGroupsResponse;
+use klar_protocol::messages::delete_share_group_offsets::DeleteShareGroupOffsetsResponse;
+use klar_protocol::messages::describe_share_group_offsets::{
     DescribeShareGroupOffsetsResponse, DescribeShareGroupOffsetsResponsePartition,
 };
+use klar_state::group::PartitionSet;
+use klar_state::share_state::{SharePartitionKey, StoredShareState};
 
 use super::end_offsets::EndOffsetLookups;
 use super::share_persister::{

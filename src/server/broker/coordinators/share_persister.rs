@@ -11,10 +11,10 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use klar_base::ids::{BrokerId, Time};
-use klar_inspect::SHARE_STATE_TOPIC;
+use klar_model::SHARE_STATE_TOPIC;
+use klar_protocol::{ApiKey, ErrorCode, WireReader};
 pub(crate) use klar_state::share_state::ShareStateRequest;
 use klar_state::share_state::{SharePartitionKey, ShareStateBatch};
-use klar_wire::{ApiKey, ErrorCode, WireReader};
 
 pub(crate) use super::share_messages::ShareStateFailure;
 use super::share_messages::{
@@ -205,7 +205,7 @@ impl SharePersister {
             let entries: Vec<_> = entries.collect();
             sent.extend(keys.iter().cloned());
             let (api, group) = (batch.api, batch.group.to_owned());
-            let version = *klar_wire::apis::api(api).versions().end();
+            let version = *klar_protocol::apis::api(api).versions().end();
             let purpose = PeerRequestPurpose::ShareState(api, keys);
             node.send_peer_request(now, to, version, purpose, |writer| {
                 encode_share_request(writer, (api, version), group, &entries)

@@ -1,12 +1,12 @@
 //! The responses about share groups and their stored state. They may be delayed, and may turn into errors meanwhile.
 
+use klar_protocol::ErrorCode;
+use klar_protocol::messages::alter_share_group_offsets::AlterShareGroupOffsetsResponse;
+use klar_protocol::messages::delete_share_group_offsets::DeleteShareGroupOffsetsResponse;
+use klar_protocol::messages::describe_share_group_offsets::DescribeShareGroupOffsetsResponse;
+use klar_protocol::messages::share_group_describe::{DescribedGroup, ShareGroupDescribeResponse};
+use klar_protocol::messages::share_group_heartbeat::ShareGroupHeartbeatResponse;
 use klar_state::group::GroupError;
-use klar_wire::ErrorCode;
-use klar_wire::messages::alter_share_group_offsets::AlterShareGroupOffsetsResponse;
-use klar_wire::messages::delete_share_group_offsets::DeleteShareGroupOffsetsResponse;
-use klar_wire::messages::describe_share_group_offsets::DescribeShareGroupOffsetsResponse;
-use klar_wire::messages::share_group_describe::{DescribedGroup, ShareGroupDescribeResponse};
-use klar_wire::messages::share_group_heartbeat::ShareGroupHeartbeatResponse;
 
 use super::group_responses::group_error_code;
 use super::share_messages::{ShareStateOutcome, encode_share_response};

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use klar_base::ids::Time;
 use klar_base::plants::{PlantedBug, is_planted};
-use klar_inspect::{EventKind, SHARE_STATE_TOPIC};
+use klar_model::{EventKind, SHARE_STATE_TOPIC};
 use klar_state::share_state::{ShareStateRecord, ShareStateShard};
 
 use super::loading::{CoordinatorShards, ShardState};

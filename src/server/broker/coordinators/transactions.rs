@@ -13,12 +13,12 @@ use std::sync::Arc;
 
 use klar_base::ids::{Offset, ProducerId, Time};
 use klar_base::plants::{PlantedBug, is_planted};
-use klar_inspect::EventKind;
+use klar_model::EventKind;
+use klar_protocol::{ApiKey, ErrorCode};
 use klar_state::txn::{
     MarkerQueue, TRANSACTION_STATE_TOPIC, TransactionConfig, TxnError, TxnNotice, TxnOutput,
     TxnRecord, TxnShard,
 };
-use klar_wire::{ApiKey, ErrorCode};
 
 use super::epoch_recovery::EpochRecovery;
 use super::group_responses::group_error_code;

@@ -1,15 +1,17 @@
 //! The responses of a transaction coordinator. They may be delayed, and may turn into errors meanwhile.
 
-use klar_state::group;
-use klar_state::txn::TxnError;
-use klar_wire::ErrorCode;
-use klar_wire::messages::add_offsets_to_txn::AddOffsetsToTxnResponse;
-use klar_wire::messages::add_partitions_to_txn::{
+use klar_protocol::ErrorCode;
+use klar_protocol::messages::add_offsets_to_txn::AddOffsetsToTxnResponse;
+use klar_protocol::messages::add_partitions_to_txn::{
     AddPartitionsToTxnResponse, AddPartitionsToTxnTopicResult,
 };
-use klar_wire::messages::describe_transactions::{DescribeTransactionsResponse, TransactionState};
-use klar_wire::messages::end_txn::EndTxnResponse;
-use klar_wire::messages::init_producer_id::InitProducerIdResponse;
+use klar_protocol::messages::describe_transactions::{
+    DescribeTransactionsResponse, TransactionState,
+};
+use klar_protocol::messages::end_txn::EndTxnResponse;
+use klar_protocol::messages::init_producer_id::InitProducerIdResponse;
+use klar_state::group;
+use klar_state::txn::TxnError;
 
 use super::group_responses::group_error_code;
 use crate::request::{Disposition, HandlerResult, RequestContext};

@@ -3,11 +3,11 @@
 use bytes::Bytes;
 use klar_base::ids::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, Time};
 use klar_base::wall_clock::WallOffset;
+use klar_protocol::EncodeError;
+use klar_protocol::records::BatchBuilder;
 use klar_state::group::GroupRecord;
 use klar_state::share_state::ShareStateRecord;
 use klar_state::txn::TxnRecord;
-use klar_wire::EncodeError;
-use klar_wire::records::BatchBuilder;
 
 use super::loading::CoordinatorShards;
 use crate::node::BrokerNode;

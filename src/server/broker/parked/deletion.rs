@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use klar_base::ids::Offset;
-use klar_wire::ErrorCode;
-use klar_wire::messages::delete_records::{
+use klar_protocol::ErrorCode;
+use klar_protocol::messages::delete_records::{
     DeleteRecordsPartitionResult, DeleteRecordsResponse, DeleteRecordsTopicResult,
 };
 

@@ -1,7 +1,7 @@
 //! A Fetch request that waits for records.
 
 use klar_base::ids::{BrokerEpoch, BrokerId};
-use klar_wire::records::GapMarker;
+use klar_protocol::records::GapMarker;
 
 use crate::fetch_sessions::{FetchContext, RequestedPartition};
 use crate::partition_key::PartitionKey;

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use klar_base::ids::{LeaderEpoch, Offset};
-use klar_wire::ErrorCode;
-use klar_wire::messages::write_txn_markers::{
+use klar_protocol::ErrorCode;
+use klar_protocol::messages::write_txn_markers::{
     WritableTxnMarkerPartitionResult, WritableTxnMarkerResult, WritableTxnMarkerTopicResult,
     WriteTxnMarkersResponse,
 };

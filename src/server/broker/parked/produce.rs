@@ -1,8 +1,8 @@
 //! A Produce request that waits for the disk, for replicas or for its transaction's coordinator.
 
 use klar_base::ids::{LeaderEpoch, Offset, Time};
-use klar_wire::ErrorCode;
-use klar_wire::messages::produce::{ProduceRequest, ProduceResponse};
+use klar_protocol::ErrorCode;
+use klar_protocol::messages::produce::{ProduceRequest, ProduceResponse};
 
 use crate::partition_key::PartitionKey;
 use crate::request::{HandlerResult, RequestContext};

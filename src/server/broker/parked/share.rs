@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use klar_base::ids::Time;
+use klar_protocol::{ErrorCode, RecordRanges};
 use klar_state::share_partition::{AcquireLimits, AcquiredRange};
-use klar_wire::{ErrorCode, RecordRanges};
 
 use crate::partition_key::PartitionKey;
 use crate::request::RequestContext;

@@ -1,6 +1,6 @@
 //! Finds the quota that applies to a client, and the clients with which it shares that quota.
 
-use klar_inspect::{ClientQuota, QuotaEntity};
+use klar_model::{ClientQuota, QuotaEntity};
 use klar_state::metadata::ClientMetadata;
 
 /// Names that agree in this many characters share a rate, which bounds the memory of a rate.

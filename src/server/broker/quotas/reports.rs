@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use klar_base::ids::{Offset, Time};
-use klar_inspect::{
+use klar_model::{
     ClientQuota, EventKind, MAX_THROTTLED_CLIENTS, ThrottledClient, quota_entity_text,
 };
 use klar_state::metadata::{ClientMetadata, MetadataRecord};

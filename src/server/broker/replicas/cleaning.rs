@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use klar_base::ids::{Offset, PartitionIndex, Time, TopicId};
 use klar_base::plants::{PlantedBug, is_planted};
 use klar_base::wall_clock::WallTime;
-use klar_inspect::{CleaningRun, CleaningSnapshot, Durability, EventKind};
+use klar_model::{CleaningRun, CleaningSnapshot, Durability, EventKind};
 use klar_storage::{CleanerConfig, CleanerRun, Log};
 use rand::Rng as _;
 

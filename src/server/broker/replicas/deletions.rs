@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use klar_base::ids::{Offset, PartitionIndex, TopicId};
-use klar_inspect::EventKind;
+use klar_model::EventKind;
 use klar_storage::{StorageError, delete_replica};
 
 use super::partition::{HostedPartition, checkpoint_log_name};

@@ -5,9 +5,9 @@
 //! depends on this.
 
 use klar_base::ids::{BrokerId, LeaderEpoch, PartitionIndex};
-use klar_inspect::EventKind;
+use klar_model::EventKind;
+use klar_protocol::messages::produce::ProduceResponse;
 use klar_state::metadata::PartitionImage;
-use klar_wire::messages::produce::ProduceResponse;
 
 use super::ReplicaManager;
 use super::partition::PartitionRole;

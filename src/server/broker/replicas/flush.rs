@@ -11,7 +11,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use klar_base::ids::{ConnectionId, Offset, Time};
-use klar_inspect::{Durability, EventKind};
+use klar_model::{Durability, EventKind};
 use klar_state::metadata::MetadataRecord;
 use klar_storage::{Log, SyncTicket};
 

@@ -6,10 +6,10 @@
 use bytes::Bytes;
 use klar_base::ids::{BrokerId, LeaderEpoch, Offset, PartitionIndex, Time};
 use klar_base::wall_clock::WallTime;
-use klar_inspect::EventKind;
+use klar_model::EventKind;
+use klar_protocol::messages::fetch::FetchResponse;
 use klar_replica::{FetchedPartition, LogTruncation, ReplicaLogView, ReplicationStep};
 use klar_storage::{Disk, Log, StorageError};
-use klar_wire::messages::fetch::FetchResponse;
 
 use super::ReplicaManager;
 use super::partition::{PartitionRole, checkpoint_log_name};

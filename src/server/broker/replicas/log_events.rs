@@ -1,7 +1,7 @@
 //! Turns the notes that a log has collected into events.
 
 use klar_base::ids::{Offset, Time};
-use klar_inspect::EventKind;
+use klar_model::EventKind;
 use klar_storage::{Log, LogNotice};
 
 use super::ReplicaManager;

@@ -9,11 +9,11 @@
 
 use klar_base::ids::{BrokerEpoch, BrokerId, LeaderEpoch, PartitionIndex, Time, TopicId};
 use klar_base::plants::{PlantedBug, is_planted};
-use klar_inspect::EventKind;
-use klar_storage::{Log, LogFault, LogOpenMode, set_damaged_aside};
-use klar_wire::messages::assign_replicas_to_dirs::{
+use klar_model::EventKind;
+use klar_protocol::messages::assign_replicas_to_dirs::{
     AssignReplicasToDirsRequest, DirectoryData, PartitionData, TopicData,
 };
+use klar_storage::{Log, LogFault, LogOpenMode, set_damaged_aside};
 
 use super::ReplicaManager;
 use super::partition::{PartitionRole, checkpoint_log_name};

@@ -4,7 +4,7 @@
 //! there are.
 
 use klar_base::ids::{Time, TopicId};
-use klar_inspect::EventKind;
+use klar_model::EventKind;
 use klar_storage::{Disk as _, MAX_TIMESTAMP_SCAN_BYTES};
 
 use super::ReplicaManager;

@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use klar_base::ids::{ConnectionId, LeaderEpoch, Offset, TopicId};
 use klar_base::plants::{PlantedBug, is_planted};
-use klar_inspect::TopicSnapshot;
+use klar_model::TopicSnapshot;
 use klar_replica::{PartitionFollower, PartitionLeader};
 use klar_state::metadata::TopicSettings;
 use klar_storage::{Log, LogConfig, LogOpenMode};

@@ -4,11 +4,11 @@
 //! back with the committed metadata. A missing response counts as an unknown outcome, never as a rejection (E7).
 
 use klar_base::ids::{BrokerEpoch, BrokerId, LeaderEpoch, Time};
-use klar_replica::{IsrProposal, IsrProposalId, IsrProposalOutcome, IsrRemovalReason};
-use klar_wire::messages::alter_partition::{
+use klar_protocol::messages::alter_partition::{
     AlterPartitionRequest, AlterPartitionResponse, BrokerState, PartitionData, TopicData,
 };
-use klar_wire::{ErrorCode, WireReader};
+use klar_protocol::{ErrorCode, WireReader};
+use klar_replica::{IsrProposal, IsrProposalId, IsrProposalOutcome, IsrRemovalReason};
 
 use super::ReplicaManager;
 use super::partition::PartitionRole;

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 
 use klar_base::ids::{BrokerEpoch, BrokerId, PartitionIndex, Time, TopicId};
 use klar_base::plants::{PlantedBug, is_planted};
-use klar_inspect::{Durability, EventKind};
+use klar_model::{Durability, EventKind};
 use klar_replica::{
     LeaderAndIsrState, LeaderConfig, PartitionFollower, PartitionLeader, ReplicaFetcher,
     ReplicaLogView, ReplicaRegistration,

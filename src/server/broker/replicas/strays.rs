@@ -1,7 +1,7 @@
 //! Directories that no topic owns. Those of deleted topics are deleted; others are renamed, never deleted.
 
 use klar_base::ids::PartitionIndex;
-use klar_inspect::EventKind;
+use klar_model::EventKind;
 use klar_storage::{delete_replica, set_aside};
 
 use super::ReplicaManager;

@@ -7,7 +7,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use klar_base::ids::{Offset, PartitionIndex, Time, TopicId};
-use klar_inspect::{Durability, EventKind};
+use klar_model::{Durability, EventKind};
 use klar_state::metadata::decide::is_internal;
 use klar_state::metadata::{ConfigResourceId, TopicSettings};
 use klar_storage::{

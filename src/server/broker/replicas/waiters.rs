@@ -1,9 +1,9 @@
 //! Requests that wait at a partition: fetches for records, and writes for the in-sync replicas.
 
 use klar_base::ids::{ConnectionId, LeaderEpoch, Offset};
+use klar_protocol::ErrorCode;
 use klar_replica::AckStatus;
 use klar_storage::Log;
-use klar_wire::ErrorCode;
 
 use super::ReplicaManager;
 use super::partition::PartitionRole;

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use klar_base::ids::{BrokerId, Offset, PartitionIndex, Time};
-use klar_inspect::{
+use klar_model::{
     ARCHIVED_RECORDS_SHOWN, ArchivedRecord, DeadLetterStatus, EventKind,
     MAX_SHARE_MEMBER_ACTIVITIES, ShareDeliveryCounts, ShareGroupSettings, ShareMemberActivity,
     SharePartitionSnapshot, ShareReturnCause,

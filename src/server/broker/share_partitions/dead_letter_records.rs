@@ -7,12 +7,12 @@ use std::collections::BTreeMap;
 
 use klar_base::ids::Offset;
 use klar_base::wall_clock::WallTime;
-use klar_inspect::ArchiveCause;
-use klar_state::share_partition::ArchivingRecord;
-use klar_storage::{Disk, Log};
-use klar_wire::records::{
+use klar_model::ArchiveCause;
+use klar_protocol::records::{
     BatchBuilder, BatchError, BatchHeader, BatchView, MAX_DECOMPRESSED_BYTES,
 };
+use klar_state::share_partition::ArchivingRecord;
+use klar_storage::{Disk, Log};
 
 use super::partition::LeaderSharePartition;
 

@@ -9,16 +9,16 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use klar_base::ids::{BrokerId, Offset, PartitionIndex, Time};
-use klar_inspect::{DeadLetterStatus, EventKind};
-use klar_state::share_partition::ArchivingRecord;
-use klar_storage::Disk;
-use klar_wire::messages::create_topics::{
+use klar_model::{DeadLetterStatus, EventKind};
+use klar_protocol::messages::create_topics::{
     CreatableTopic, CreatableTopicConfig, CreateTopicsRequest, CreateTopicsResponse,
 };
-use klar_wire::messages::produce::{
+use klar_protocol::messages::produce::{
     PartitionProduceData, ProduceRequest, ProduceResponse, TopicProduceData,
 };
-use klar_wire::{ApiKey, ErrorCode, WireReader};
+use klar_protocol::{ApiKey, ErrorCode, WireReader};
+use klar_state::share_partition::ArchivingRecord;
+use klar_storage::Disk;
 
 use super::SharePartitionLeader;
 use super::dead_letter_records::{MAX_DEAD_LETTERS_PER_BATCH, build_dead_letters};

@@ -23,9 +23,9 @@ use std::sync::Arc;
 use activity::ShareEventLimiters;
 use dead_letters::DeadLetterSender;
 use klar_base::ids::{ConnectionId, LeaderEpoch, Offset, Time};
-use klar_inspect::SharePartitionSnapshot;
+use klar_model::SharePartitionSnapshot;
+use klar_protocol::ErrorCode;
 use klar_state::share_state::SharePartitionKey;
-use klar_wire::ErrorCode;
 use partition::{GroupPartitionKey, LeaderSharePartition, check_leadership};
 
 use crate::coordinators::share_persister::{SharePersister, ShareStateOwner, ShareStateTicket};

@@ -5,11 +5,11 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use klar_base::ids::{ConnectionId, LeaderEpoch, Offset, Time};
-use klar_inspect::{Isolation, ShareGroupSettings, SharePartitionSnapshot};
+use klar_model::{Isolation, ShareGroupSettings, SharePartitionSnapshot};
+use klar_protocol::ErrorCode;
 use klar_state::share_partition::{SharePartition, ShareWriteToken};
 use klar_state::share_state::SharePartitionKey;
 use klar_storage::Log;
-use klar_wire::ErrorCode;
 
 use super::ShareWaiterUpdate;
 use super::activity::SharePartitionActivity;

@@ -8,11 +8,11 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use klar_base::ids::{Offset, ProducerId, Time};
-use klar_inspect::Isolation;
+use klar_model::Isolation;
+use klar_protocol::ErrorCode;
+use klar_protocol::records::{BatchHeader, batches};
 use klar_state::share_partition::{AcquireLimits, RecordAcquisition, SharePartition};
 use klar_storage::{Disk, Log, ReadError};
-use klar_wire::ErrorCode;
-use klar_wire::records::{BatchHeader, batches};
 
 use super::partition::LeaderSharePartition;
 use crate::parked::share::SharePartitionResult;

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use klar_base::ids::{ConnectionId, Time};
+use klar_protocol::{ErrorCode, RecordRanges};
 use klar_state::share_partition::{AcknowledgementRun, SharePartition};
-use klar_wire::{ErrorCode, RecordRanges};
 
 use super::SharePartitionLeader;
 use super::partition::{GroupPartitionKey, LeaderSharePartition, check_leadership};

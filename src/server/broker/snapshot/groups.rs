@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use klar_base::ids::{BrokerId, PartitionIndex, ProducerId, Time};
-use klar_inspect::{
+use klar_model::{
     GroupMember, GroupOffset, GroupSnapshot, GroupType, MemberReconciliation, PendingOffset,
     TopicPartitions,
 };

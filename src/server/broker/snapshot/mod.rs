@@ -19,7 +19,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use klar_base::ids::{BrokerEpoch, LeaderEpoch, Offset, PartitionIndex, Time, TopicId};
-use klar_inspect::{
+use klar_model::{
     BrokerSnapshot, BrokerState, ClusterTotals, ConfigValue, ConnectionSnapshot, CoordinatorLoad,
     GroupSnapshot, InFlightRequest, QuorumSnapshot, RecordLane, RecordLookup, RegistrationSnapshot,
     SegmentDetail, TopicSnapshot,
@@ -52,17 +52,17 @@ pub struct BrokerStateSnapshot {
     /// The groups that it coordinates, by name; the same `Arc` when none changed.
     pub groups: Arc<Vec<Arc<GroupSnapshot>>>,
     /// The share groups that it coordinates, by name, without their partitions; the same `Arc` when none changed.
-    pub share_groups: Arc<Vec<Arc<klar_inspect::ShareGroupSnapshot>>>,
+    pub share_groups: Arc<Vec<Arc<klar_model::ShareGroupSnapshot>>>,
     /// What it has in memory as a partition's leader, by group, topic and partition; the same `Arc` when none changed.
-    pub share_partitions: Arc<Vec<Arc<klar_inspect::SharePartitionSnapshot>>>,
+    pub share_partitions: Arc<Vec<Arc<klar_model::SharePartitionSnapshot>>>,
     /// What it has stored as a share coordinator, in the same order; the same `Arc` when none changed.
-    pub stored_share_partitions: Arc<Vec<Arc<klar_inspect::SharePartitionSnapshot>>>,
+    pub stored_share_partitions: Arc<Vec<Arc<klar_model::SharePartitionSnapshot>>>,
     /// The transactional ids it coordinates, by name; the same `Arc` when none changed.
     pub transactions: Arc<Vec<CoordinatedTransaction>>,
     /// The partitions of internal topics that it is still loading.
     pub loading: Vec<CoordinatorLoad>,
     /// The users, ACLs and quotas in its metadata, and what this broker has allowed, denied and throttled.
-    pub security: Arc<klar_inspect::SecuritySnapshot>,
+    pub security: Arc<klar_model::SecuritySnapshot>,
     pub totals: ClusterTotals,
     /// The metadata quorum as this broker sees it.
     pub quorum: QuorumSnapshot,
@@ -72,13 +72,13 @@ pub struct BrokerStateSnapshot {
     pub registrations: Vec<RegistrationSnapshot>,
     /// This broker's requests to other brokers, then its clients' requests; at most [`IN_FLIGHT_SHOWN`].
     ///
-    /// [`IN_FLIGHT_SHOWN`]: klar_inspect::IN_FLIGHT_SHOWN
+    /// [`IN_FLIGHT_SHOWN`]: klar_model::IN_FLIGHT_SHOWN
     pub in_flight: Vec<InFlightRequest>,
     /// The newest first, at most [`crate::MAX_CONNECTIONS_IN_SNAPSHOT`].
     pub connections: Arc<Vec<ConnectionSnapshot>>,
     /// Client connections that were closed, oldest first, at most [`MAX_CLOSED_CONNECTIONS`].
     ///
-    /// [`MAX_CLOSED_CONNECTIONS`]: klar_inspect::MAX_CLOSED_CONNECTIONS
+    /// [`MAX_CLOSED_CONNECTIONS`]: klar_model::MAX_CLOSED_CONNECTIONS
     pub closed_connections: Arc<Vec<ConnectionSnapshot>>,
     pub lanes: Vec<Arc<RecordLane>>,
     pub record: Option<Arc<RecordLookup>>,

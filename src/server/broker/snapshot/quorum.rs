@@ -1,12 +1,12 @@
 //! Snapshots of the quorum, of the brokers in this broker's metadata, and of requests in flight.
 
 use klar_base::ids::{ConnectionId, Offset, PartitionIndex, Time};
-use klar_inspect::{
+use klar_model::{
     BrokerSessionSnapshot, IN_FLIGHT_PARTITIONS, IN_FLIGHT_SHOWN, InFlightRequest,
     MetadataSnapshotId, QuorumReplica, QuorumSnapshot, RegistrationSnapshot, Requester, WaitReason,
 };
+use klar_protocol::ApiKey;
 use klar_state::quorum::{QuorumReplicaView, QuorumView};
-use klar_wire::ApiKey;
 
 use crate::connections::ConnectionTable;
 use crate::control::ControlPlane;
@@ -103,7 +103,7 @@ fn snapshot_parked_request(
     let keys = match waiting {
         ParkedRequest::Fetch(wait) if wait.is_from_follower() => return None,
         ParkedRequest::MetadataFetch(_) | ParkedRequest::Muted(_) => return None,
-        _ if !klar_wire::apis::api(api).on_broker => return None,
+        _ if !klar_protocol::apis::api(api).on_broker => return None,
         ParkedRequest::Fetch(wait) => &wait.watched[..],
         ParkedRequest::Share(wait) => &wait.watched[..],
         ParkedRequest::DeleteRecords(wait) => &wait.watched[..],

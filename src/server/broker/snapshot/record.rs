@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use klar_base::ids::{Offset, Time, TopicId};
-use klar_inspect::{BatchDetail, RecordFocus, RecordLookup};
+use klar_model::{BatchDetail, RecordFocus, RecordLookup};
+use klar_protocol::records::BatchView;
 use klar_state::contents::record_detail;
 use klar_storage::{Disk, Log};
-use klar_wire::records::BatchView;
 
 use super::{LogGeneration, SnapshotCache};
 use crate::node::BrokerNode;

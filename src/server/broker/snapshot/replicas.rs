@@ -2,7 +2,7 @@
 
 use klar_base::ids::{BrokerId, LeaderEpoch, Offset, PartitionIndex, Time};
 use klar_base::wall_clock::WallTime;
-use klar_inspect::{
+use klar_model::{
     DetailLevel, EPOCHS_SHOWN, OPEN_TRANSACTIONS, OpenTransaction, PartitionSnapshot,
     ReplicaSnapshot, ReplicaState, SegmentSnapshot,
 };

@@ -2,7 +2,7 @@
 
 use std::sync::{Arc, Weak};
 
-use klar_inspect::{AclBinding, SecuritySnapshot};
+use klar_model::{AclBinding, SecuritySnapshot};
 use klar_state::metadata::{AclBindingFilter, AclIndex, MetadataImage};
 
 use crate::authorizer::BrokerAuthorizer;

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use klar_base::ids::{LeaderEpoch, Offset, PartitionIndex};
-use klar_inspect::{
+use klar_model::{
     MAX_SHARE_RANGES_SHOWN, ShareGroupSnapshot, ShareMemberSnapshot, SharePartitionSnapshot,
     ShareRecordRange, ShareRecordState,
 };

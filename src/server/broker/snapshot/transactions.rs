@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use klar_base::ids::{BrokerId, PartitionIndex, Time};
-use klar_inspect::{
+use klar_model::{
     TRANSACTION_PARTITIONS, TRANSACTIONS_SHOWN, TransactionSnapshot, TransactionState,
 };
 use klar_state::txn::{self, TxnEntry};

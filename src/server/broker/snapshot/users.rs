@@ -3,9 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use klar_auth::{SaslMechanism, ScramHash};
 use klar_base::ids::Offset;
-use klar_inspect::SaslUser;
-use klar_security::{SaslMechanism, ScramHash};
+use klar_model::SaslUser;
 
 use crate::node::BrokerNode;
 

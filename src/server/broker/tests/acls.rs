@@ -4,17 +4,19 @@ use std::sync::Arc;
 
 use klar_base::ids::{BrokerId, ConnectionId, TopicId};
 use klar_broker::{BrokerSettings, ConnectionIdentity, ignored_with_reasons};
-use klar_inspect::AclOperation::{self, All, Describe, Read, Write};
-use klar_inspect::AclResourceType::{self, Cluster, Group, Topic};
-use klar_inspect::{
+use klar_model::AclOperation::{self, All, Describe, Read, Write};
+use klar_model::AclResourceType::{self, Cluster, Group, Topic};
+use klar_model::{
     AclAction, AclBinding, AclPatternType, AclPermission, AuthorizerSettings, DenialCause,
     Durability, EventKind, SecuritySnapshot, SnapshotFocus,
 };
+use klar_protocol::ErrorCode;
+use klar_protocol::messages::create_acls::{AclCreation, CreateAclsRequest, CreateAclsResponse};
+use klar_protocol::messages::delete_acls::{
+    DeleteAclsFilter, DeleteAclsRequest, DeleteAclsResponse,
+};
+use klar_protocol::messages::describe_acls::{DescribeAclsRequest, DescribeAclsResponse};
 use klar_state::metadata::{ClientAccess, MetadataImage, MetadataRecord};
-use klar_wire::ErrorCode;
-use klar_wire::messages::create_acls::{AclCreation, CreateAclsRequest, CreateAclsResponse};
-use klar_wire::messages::delete_acls::{DeleteAclsFilter, DeleteAclsRequest, DeleteAclsResponse};
-use klar_wire::messages::describe_acls::{DescribeAclsRequest, DescribeAclsResponse};
 
 use crate::rig::{TestBroker, ask};
 

@@ -1,7 +1,7 @@
 //! Admin requests to a broker without security and with one log directory, checked against the responses of Apache
 //! Kafka 4.4.
 
-use klar_wire::messages as m;
+use klar_protocol::messages as m;
 use m::alter_client_quotas as alter_quotas;
 use m::alter_replica_log_dirs::{
     AlterReplicaLogDir, AlterReplicaLogDirTopic, AlterReplicaLogDirsRequest,

@@ -4,11 +4,11 @@ use bytes::Bytes;
 use klar_base::ids::TopicId;
 use klar_broker::{acl_rules, supported_apis};
 use klar_inject::{MessageStruct, MessageValue};
-use klar_inspect::AclOperation::Write;
-use klar_inspect::AclResourceType::Topic;
-use klar_inspect::{AclBinding, Durability};
-use klar_wire::apis::api;
-use klar_wire::{ApiKey, ErrorCode, WireReader, response};
+use klar_model::AclOperation::Write;
+use klar_model::AclResourceType::Topic;
+use klar_model::{AclBinding, Durability};
+use klar_protocol::apis::api;
+use klar_protocol::{ApiKey, ErrorCode, WireReader, response};
 
 use crate::acls::allow;
 use crate::rig::{RequestOutcome, TestBroker};

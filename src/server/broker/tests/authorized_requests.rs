@@ -2,16 +2,16 @@
 
 use klar_base::ids::{BrokerId, ConnectionId, TopicId};
 use klar_broker::ConnectionIdentity;
-use klar_inspect::AclOperation::{ClusterAction, Create, Delete, Describe, Read, Write};
-use klar_inspect::AclResourceType::{Cluster, Group, Topic, TransactionalId};
-use klar_inspect::{AclBinding, DenialCause, EventKind};
-use klar_wire::messages::{
+use klar_model::AclOperation::{ClusterAction, Create, Delete, Describe, Read, Write};
+use klar_model::AclResourceType::{Cluster, Group, Topic, TransactionalId};
+use klar_model::{AclBinding, DenialCause, EventKind};
+use klar_protocol::messages::{
     add_partitions_to_txn::*, consumer_group_describe::*, consumer_group_heartbeat::*,
     create_acls::*, create_topics::*, delete_topics::*, describe_topic_partitions::*, envelope::*,
     fetch::*, find_coordinator::*, init_producer_id::*, list_groups::*, list_transactions::*,
     metadata::*, offset_commit::*, offset_fetch::*, produce::*,
 };
-use klar_wire::{ApiKey, ErrorCode};
+use klar_protocol::{ApiKey, ErrorCode};
 
 use crate::acls::{STANDARD_AUTHORIZER, action, allow, create_request, deny};
 use crate::authorization::small_broker;

@@ -1,13 +1,13 @@
 //! The basic path through the broker: connect, create, produce, fetch, list offsets, restart.
 
 use klar_base::ids::ConnectionId;
-use klar_inspect::EventKind;
-use klar_wire::messages::api_versions::{ApiVersionsRequest, ApiVersionsResponse};
-use klar_wire::messages::init_producer_id::{InitProducerIdRequest, InitProducerIdResponse};
-use klar_wire::messages::list_offsets::{
+use klar_model::EventKind;
+use klar_protocol::messages::api_versions::{ApiVersionsRequest, ApiVersionsResponse};
+use klar_protocol::messages::init_producer_id::{InitProducerIdRequest, InitProducerIdResponse};
+use klar_protocol::messages::list_offsets::{
     ListOffsetsPartition, ListOffsetsRequest, ListOffsetsResponse, ListOffsetsTopic,
 };
-use klar_wire::messages::metadata::{MetadataRequest, MetadataRequestTopic, MetadataResponse};
+use klar_protocol::messages::metadata::{MetadataRequest, MetadataRequestTopic, MetadataResponse};
 
 use crate::rig::{TestBroker, ask, idempotent};
 

@@ -1,10 +1,10 @@
 //! Which batches a broker refuses, with the errors of Apache Kafka 4.4.
 
 use bytes::Bytes;
-use klar_wire::messages::produce::{
+use klar_protocol::messages::produce::{
     PartitionProduceData, PartitionProduceResponse, ProduceResponse, TopicProduceData,
 };
-use klar_wire::records::{BatchBuilder, BatchHeader, CompressionCodec};
+use klar_protocol::records::{BatchBuilder, BatchHeader, CompressionCodec};
 
 use crate::rig::{TestBroker, ask, batch, idempotent, produce_request};
 

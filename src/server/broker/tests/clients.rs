@@ -8,7 +8,7 @@ use klar_client::{
     AdminClient, AdminRequest, AdminResponse, ClientAction, ClientConfig, ClientMachine, Consumer,
     ConsumerConfig, ConsumerEvent, LinkId, OffsetSpec, Producer, ProducerConfig, ProducerRecord,
 };
-use klar_inspect::{Acks, Compression, ProducerSettings};
+use klar_model::{Acks, Compression, ProducerSettings};
 
 use crate::quotas::set_quota;
 use crate::rig::{RequestOutcome, TestBroker};

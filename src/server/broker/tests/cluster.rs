@@ -11,22 +11,22 @@ use klar_broker::effect::{BrokerEffect, PeerChannel};
 use klar_broker::{
     Broker, BrokerConfig, BrokerListener, BrokerStateSnapshot, ConnectionIdentity, ConnectionInfo,
 };
-use klar_inspect::{Durability, EventKind, SnapshotFocus, TopicSnapshot};
-use klar_storage::{CleanerRun, Disk, MemoryDisk};
-use klar_wire::messages::create_topics::{
+use klar_model::{Durability, EventKind, SnapshotFocus, TopicSnapshot};
+use klar_protocol::messages::create_topics::{
     CreatableTopic, CreateTopicsRequest, CreateTopicsResponse,
 };
-use klar_wire::messages::delete_topics::{
+use klar_protocol::messages::delete_topics::{
     DeleteTopicState, DeleteTopicsRequest, DeleteTopicsResponse,
 };
-use klar_wire::messages::fetch::FetchResponse;
-use klar_wire::messages::init_producer_id::{InitProducerIdRequest, InitProducerIdResponse};
-use klar_wire::messages::metadata::{
+use klar_protocol::messages::fetch::FetchResponse;
+use klar_protocol::messages::init_producer_id::{InitProducerIdRequest, InitProducerIdResponse};
+use klar_protocol::messages::metadata::{
     MetadataRequest, MetadataRequestTopic, MetadataResponse, MetadataResponsePartition,
 };
-use klar_wire::messages::produce::ProduceResponse;
-use klar_wire::request::RequestHeader;
-use klar_wire::{ApiKey, WireReader, WireWriter, response};
+use klar_protocol::messages::produce::ProduceResponse;
+use klar_protocol::request::RequestHeader;
+use klar_protocol::{ApiKey, WireReader, WireWriter, response};
+use klar_storage::{CleanerRun, Disk, MemoryDisk};
 
 use crate::rig::{RequestOutcome, START, ask, batch, fetch_request, produce_request};
 use crate::snapshots::damage;

@@ -1,10 +1,10 @@
 //! The APIs only a cluster has, in every version, as admin clients use them.
 
 use klar_base::ids::BrokerId;
-use klar_inspect::Durability;
-use klar_wire::ApiKey;
-use klar_wire::apis::api;
-use klar_wire::messages as m;
+use klar_model::Durability;
+use klar_protocol::ApiKey;
+use klar_protocol::apis::api;
+use klar_protocol::messages as m;
 use m::alter_partition_reassignments as alter;
 use m::describe_cluster::{DescribeClusterRequest, DescribeClusterResponse};
 use m::describe_log_dirs::{

@@ -1,10 +1,10 @@
 //! A cluster's guarantees when topics are created, brokers shut down cleanly, and unclean elections lose records.
 
 use klar_base::ids::BrokerId;
-use klar_inspect::Durability;
-use klar_wire::ApiKey;
-use klar_wire::apis::api;
-use klar_wire::messages as m;
+use klar_model::Durability;
+use klar_protocol::ApiKey;
+use klar_protocol::apis::api;
+use klar_protocol::messages as m;
 use m::create_partitions as grow;
 use m::create_topics::{CreatableTopic, CreateTopicsRequest, CreateTopicsResponse};
 use m::describe_topic_partitions as pages;

@@ -1,7 +1,7 @@
 //! Topics with a `compression.type`: what is stored, as Apache Kafka 4.4 stores it.
 
-use klar_wire::messages::fetch::FetchResponse;
-use klar_wire::records::{CompressionCodec, batches};
+use klar_protocol::messages::fetch::FetchResponse;
+use klar_protocol::records::{CompressionCodec, batches};
 
 use crate::batches::compressed;
 use crate::rig::{TestBroker, ask, fetch_request};

@@ -2,14 +2,14 @@
 
 use bytes::Bytes;
 use klar_base::ids::{BrokerId, Offset, PartitionIndex, ProducerEpoch, ProducerId};
-use klar_inspect::{
+use klar_model::{
     CleaningSnapshot, Durability, EventKind, RecordFocus, RecordLookup, SnapshotFocus,
 };
-use klar_wire::messages::fetch::FetchResponse;
-use klar_wire::messages::offset_commit::OffsetCommitResponse;
-use klar_wire::messages::offset_fetch::OffsetFetchResponse;
-use klar_wire::messages::produce::ProduceResponse;
-use klar_wire::records::{BatchBuilder, CompressionCodec, batches};
+use klar_protocol::messages::fetch::FetchResponse;
+use klar_protocol::messages::offset_commit::OffsetCommitResponse;
+use klar_protocol::messages::offset_fetch::OffsetFetchResponse;
+use klar_protocol::messages::produce::ProduceResponse;
+use klar_protocol::records::{BatchBuilder, CompressionCodec, batches};
 
 use super::ask;
 use super::cluster::TestCluster;
@@ -349,7 +349,7 @@ fn committed_offsets_take_no_more_room_than_they_need() {
         FindCoordinator,
         6,
         find(),
-        klar_wire::messages::find_coordinator::FindCoordinatorResponse
+        klar_protocol::messages::find_coordinator::FindCoordinatorResponse
     );
     assert_eq!(found.coordinators[0].error_code, 0);
     for offset in 0..200 {

@@ -2,21 +2,21 @@
 //! a restart.
 
 use klar_base::ids::{ConnectionId, TopicId};
-use klar_wire::ErrorCode;
-use klar_wire::messages::consumer_group_describe::{
+use klar_protocol::ErrorCode;
+use klar_protocol::messages::consumer_group_describe::{
     ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse, DescribedGroup,
 };
-use klar_wire::messages::consumer_group_heartbeat::{
+use klar_protocol::messages::consumer_group_heartbeat::{
     ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse, TopicPartitions,
 };
-use klar_wire::messages::describe_groups::{DescribeGroupsRequest, DescribeGroupsResponse};
-use klar_wire::messages::find_coordinator::{FindCoordinatorRequest, FindCoordinatorResponse};
-use klar_wire::messages::list_groups::{ListGroupsRequest, ListGroupsResponse};
-use klar_wire::messages::offset_commit::{
+use klar_protocol::messages::describe_groups::{DescribeGroupsRequest, DescribeGroupsResponse};
+use klar_protocol::messages::find_coordinator::{FindCoordinatorRequest, FindCoordinatorResponse};
+use klar_protocol::messages::list_groups::{ListGroupsRequest, ListGroupsResponse};
+use klar_protocol::messages::offset_commit::{
     OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
     OffsetCommitResponse,
 };
-use klar_wire::messages::offset_fetch::{
+use klar_protocol::messages::offset_fetch::{
     OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchResponse,
 };
 

@@ -4,14 +4,14 @@ use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 use klar_base::ids::ConnectionId;
-use klar_inspect::{Durability, EventKind};
-use klar_storage::{Disk as _, DiskFault, DiskOperation, FaultPlan};
-use klar_wire::ApiKey;
-use klar_wire::messages::delete_records::{
+use klar_model::{Durability, EventKind};
+use klar_protocol::ApiKey;
+use klar_protocol::messages::delete_records::{
     DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsResponse, DeleteRecordsTopic,
 };
-use klar_wire::messages::metadata::{MetadataRequest, MetadataResponse};
-use klar_wire::messages::produce::ProduceResponse;
+use klar_protocol::messages::metadata::{MetadataRequest, MetadataResponse};
+use klar_protocol::messages::produce::ProduceResponse;
+use klar_storage::{Disk as _, DiskFault, DiskOperation, FaultPlan};
 
 use crate::rig::{TestBroker, ask, idempotent, produce_request};
 

@@ -2,11 +2,11 @@
 
 use std::io::ErrorKind;
 
-use klar_inspect::{Durability, EventKind};
+use klar_model::{Durability, EventKind};
+use klar_protocol::ApiKey;
+use klar_protocol::messages::create_topics::{CreatableTopic, CreateTopicsRequest};
+use klar_protocol::messages::produce::ProduceResponse;
 use klar_storage::{DiskFault, DiskOperation};
-use klar_wire::ApiKey;
-use klar_wire::messages::create_topics::{CreatableTopic, CreateTopicsRequest};
-use klar_wire::messages::produce::ProduceResponse;
 
 use crate::rig::{TestBroker, batch, idempotent, produce_request};
 
@@ -259,7 +259,7 @@ fn a_full_disk_is_an_error_and_writing_resumes_by_itself() {
 
 #[test]
 fn a_failed_metadata_write_changes_nothing() {
-    use klar_wire::messages::create_topics::{
+    use klar_protocol::messages::create_topics::{
         CreatableTopic, CreateTopicsRequest, CreateTopicsResponse,
     };
     let mut rig = TestBroker::new();

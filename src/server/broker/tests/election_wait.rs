@@ -1,9 +1,9 @@
 //! A Metadata response that would name a leader which has just died waits for its successor, within a limit.
 
 use klar_base::ids::BrokerId;
-use klar_inspect::{Durability, WaitReason};
-use klar_wire::ApiKey;
-use klar_wire::messages::metadata::{MetadataRequest, MetadataRequestTopic, MetadataResponse};
+use klar_model::{Durability, WaitReason};
+use klar_protocol::ApiKey;
+use klar_protocol::messages::metadata::{MetadataRequest, MetadataRequestTopic, MetadataResponse};
 
 use crate::cluster::{Client, TestCluster};
 

@@ -2,28 +2,28 @@
 //! Kafka 4.4.
 
 use klar_base::ids::TopicId;
-use klar_wire::messages::alter_partition_reassignments::{
+use klar_protocol::messages::alter_partition_reassignments::{
     AlterPartitionReassignmentsRequest, AlterPartitionReassignmentsResponse,
 };
-use klar_wire::messages::create_topics::{
+use klar_protocol::messages::create_topics::{
     CreatableTopic, CreatableTopicConfig, CreateTopicsRequest, CreateTopicsResponse,
 };
-use klar_wire::messages::delete_records::{
+use klar_protocol::messages::delete_records::{
     DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsResponse, DeleteRecordsTopic,
 };
-use klar_wire::messages::delete_topics::{DeleteTopicsRequest, DeleteTopicsResponse};
-use klar_wire::messages::describe_topic_partitions::{
+use klar_protocol::messages::delete_topics::{DeleteTopicsRequest, DeleteTopicsResponse};
+use klar_protocol::messages::describe_topic_partitions::{
     Cursor, DescribeTopicPartitionsRequest, DescribeTopicPartitionsResponse, TopicRequest,
 };
-use klar_wire::messages::elect_leaders::{
+use klar_protocol::messages::elect_leaders::{
     ElectLeadersRequest, ElectLeadersResponse, TopicPartitions,
 };
-use klar_wire::messages::find_coordinator::{FindCoordinatorRequest, FindCoordinatorResponse};
-use klar_wire::messages::metadata::{MetadataRequest, MetadataRequestTopic, MetadataResponse};
-use klar_wire::messages::offset_commit::{
+use klar_protocol::messages::find_coordinator::{FindCoordinatorRequest, FindCoordinatorResponse};
+use klar_protocol::messages::metadata::{MetadataRequest, MetadataRequestTopic, MetadataResponse};
+use klar_protocol::messages::offset_commit::{
     OffsetCommitRequest, OffsetCommitRequestTopic, OffsetCommitResponse,
 };
-use klar_wire::messages::produce::{ProduceRequest, ProduceResponse, TopicProduceData};
+use klar_protocol::messages::produce::{ProduceRequest, ProduceResponse, TopicProduceData};
 
 use crate::rig::{TestBroker, ask};
 

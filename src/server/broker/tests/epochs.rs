@@ -1,9 +1,9 @@
 //! The end offsets of leader epochs after leaders changed and nothing was written, checked against Apache Kafka 4.4.
 
 use klar_base::ids::BrokerId;
-use klar_inspect::Durability;
-use klar_wire::messages::fetch::FetchResponse;
-use klar_wire::messages::offset_for_leader_epoch::{
+use klar_model::Durability;
+use klar_protocol::messages::fetch::FetchResponse;
+use klar_protocol::messages::offset_for_leader_epoch::{
     OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse, OffsetForLeaderPartition,
     OffsetForLeaderTopic,
 };

@@ -1,7 +1,7 @@
 //! What three brokers report about their replicas, and which events they report with which causes.
 
 use klar_base::ids::{BrokerId, LeaderEpoch, Offset};
-use klar_inspect::{Durability, EventKind, ReplicaState, Requester, WaitReason};
+use klar_model::{Durability, EventKind, ReplicaState, Requester, WaitReason};
 
 use crate::cluster::TestCluster;
 
@@ -312,7 +312,7 @@ fn requests_in_flight_are_reported_by_their_senders() {
     let fetch = fetch.unwrap_or_else(|| panic!("{:?}", snapshot.in_flight));
     assert!(fetch.api.starts_with("Fetch v"), "{fetch:?}");
     assert_eq!(fetch.partitions[0].0, "orders");
-    let told_here = |one: &&klar_inspect::InFlightRequest| matches!(one.from, Requester::Client(_));
+    let told_here = |one: &&klar_model::InFlightRequest| matches!(one.from, Requester::Client(_));
     let waiting: Vec<_> = cluster.snapshot(leader).in_flight;
     assert_eq!(waiting.iter().filter(told_here).count(), 0, "{waiting:?}");
 

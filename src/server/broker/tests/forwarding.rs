@@ -3,13 +3,13 @@
 use bytes::Bytes;
 use klar_base::ids::BrokerId;
 use klar_broker::effect::{BrokerEffect, PeerChannel};
-use klar_inspect::{Durability, EventKind};
-use klar_wire::messages::create_topics::{
+use klar_model::{Durability, EventKind};
+use klar_protocol::messages::create_topics::{
     CreatableTopic, CreateTopicsRequest, CreateTopicsResponse,
 };
-use klar_wire::messages::envelope::{EnvelopeRequest, EnvelopeResponse};
-use klar_wire::request::{RequestHeader, decode_header};
-use klar_wire::{ApiKey, ErrorCode, WireReader, WireWriter, response};
+use klar_protocol::messages::envelope::{EnvelopeRequest, EnvelopeResponse};
+use klar_protocol::request::{RequestHeader, decode_header};
+use klar_protocol::{ApiKey, ErrorCode, WireReader, WireWriter, response};
 
 use crate::cluster::{Client, TestCluster};
 use crate::rig::ask;

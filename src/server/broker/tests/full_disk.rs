@@ -3,12 +3,12 @@
 use std::path::{Path, PathBuf};
 
 use klar_base::ids::BrokerId;
-use klar_inspect::{Durability, EventKind, SnapshotFocus};
-use klar_storage::{Disk as _, RESERVE_FILE};
-use klar_wire::messages::create_topics::{
+use klar_model::{Durability, EventKind, SnapshotFocus};
+use klar_protocol::messages::create_topics::{
     CreatableTopic, CreateTopicsRequest, CreateTopicsResponse,
 };
-use klar_wire::messages::produce::ProduceResponse;
+use klar_protocol::messages::produce::ProduceResponse;
+use klar_storage::{Disk as _, RESERVE_FILE};
 
 use crate::cluster::TestCluster;
 use crate::rig::{TestBroker, ask, batch, produce_request};

@@ -1,27 +1,27 @@
 //! Groups on whole brokers: who coordinates, what waits for replicas, and what another coordinator knows.
 
 use klar_base::ids::BrokerId;
-use klar_inspect::{Durability, EventKind, SnapshotFocus};
-use klar_storage::Disk as _;
-use klar_wire::messages::describe_groups::{DescribeGroupsRequest, DescribeGroupsResponse};
-use klar_wire::messages::find_coordinator::{FindCoordinatorRequest, FindCoordinatorResponse};
-use klar_wire::messages::heartbeat::{HeartbeatRequest, HeartbeatResponse};
-use klar_wire::messages::join_group::{
+use klar_model::{Durability, EventKind, SnapshotFocus};
+use klar_protocol::messages::describe_groups::{DescribeGroupsRequest, DescribeGroupsResponse};
+use klar_protocol::messages::find_coordinator::{FindCoordinatorRequest, FindCoordinatorResponse};
+use klar_protocol::messages::heartbeat::{HeartbeatRequest, HeartbeatResponse};
+use klar_protocol::messages::join_group::{
     JoinGroupRequest, JoinGroupRequestProtocol, JoinGroupResponse,
 };
-use klar_wire::messages::list_groups::{ListGroupsRequest, ListGroupsResponse};
-use klar_wire::messages::offset_commit::{
+use klar_protocol::messages::list_groups::{ListGroupsRequest, ListGroupsResponse};
+use klar_protocol::messages::offset_commit::{
     OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
     OffsetCommitResponse,
 };
-use klar_wire::messages::offset_fetch::{
+use klar_protocol::messages::offset_fetch::{
     OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchRequestTopic, OffsetFetchRequestTopics,
     OffsetFetchResponse,
 };
-use klar_wire::messages::sync_group::{
+use klar_protocol::messages::sync_group::{
     SyncGroupRequest, SyncGroupRequestAssignment, SyncGroupResponse,
 };
-use klar_wire::{ApiKey, ErrorCode};
+use klar_protocol::{ApiKey, ErrorCode};
+use klar_storage::Disk as _;
 
 use super::ask;
 use super::cluster::{Client, TestCluster};
@@ -702,7 +702,7 @@ fn commits_and_replication_count_neither_as_produced_nor_as_consumed() {
     let leader = cluster.leader(coordinator, "orders").unwrap();
     assert_eq!(cluster.produce(leader, "orders", &["a", "b"]), (0, 0));
     assert_eq!(cluster.fetch(leader, "orders").1, 2);
-    let mut totals = klar_inspect::ClusterTotals::default();
+    let mut totals = klar_model::ClusterTotals::default();
     for id in 1..=3 {
         totals.add(cluster.snapshot(BrokerId(id)).totals);
     }

@@ -2,13 +2,13 @@
 //! lost, and each request gets a response or a closed connection.
 
 use bytes::Bytes;
-use klar_inspect::{Durability, SnapshotFocus};
-use klar_wire::messages::fetch::FetchResponse;
-use klar_wire::messages::list_offsets::{
+use klar_model::{Durability, SnapshotFocus};
+use klar_protocol::messages::fetch::FetchResponse;
+use klar_protocol::messages::list_offsets::{
     ListOffsetsPartition, ListOffsetsRequest, ListOffsetsResponse, ListOffsetsTopic,
 };
-use klar_wire::messages::produce::{PartitionProduceData, ProduceResponse};
-use klar_wire::{ApiKey, apis::APIS};
+use klar_protocol::messages::produce::{PartitionProduceData, ProduceResponse};
+use klar_protocol::{ApiKey, apis::APIS};
 
 use crate::rig::{RequestOutcome, TestBroker, ask, batch, fetch_request, produce_request};
 

@@ -2,12 +2,12 @@
 
 use bytes::Bytes;
 use klar_base::ids::TopicId;
-use klar_inspect::EventKind;
-use klar_wire::messages::metadata::{
+use klar_model::EventKind;
+use klar_protocol::messages::metadata::{
     MetadataRequest, MetadataRequestTopic, MetadataResponse, MetadataResponseTopic,
 };
-use klar_wire::messages::produce::{PartitionProduceData, ProduceResponse};
-use klar_wire::records::{BatchBuilder, BatchHeader, CompressionCodec};
+use klar_protocol::messages::produce::{PartitionProduceData, ProduceResponse};
+use klar_protocol::records::{BatchBuilder, BatchHeader, CompressionCodec};
 
 use crate::rig::{TestBroker, ask, batch, produce_request};
 

@@ -2,7 +2,7 @@
 
 use klar_base::ids::BrokerId;
 use klar_broker::{AdvertisedListener, BrokerListener};
-use klar_wire::messages as m;
+use klar_protocol::messages as m;
 use m::api_versions::{ApiVersionsRequest, ApiVersionsResponse};
 use m::describe_cluster::{DescribeClusterRequest, DescribeClusterResponse};
 use m::describe_configs::{

@@ -3,9 +3,9 @@
 use std::path::PathBuf;
 
 use klar_base::ids::BrokerId;
-use klar_inspect::Durability;
+use klar_model::Durability;
+use klar_protocol::ErrorCode;
 use klar_storage::Disk as _;
-use klar_wire::ErrorCode;
 
 use crate::cluster::{Client, TestCluster};
 use crate::transactions::{CLIENT_VERSION, NO_PRODUCER, Producer};

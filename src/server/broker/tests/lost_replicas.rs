@@ -4,7 +4,7 @@
 use std::path::Path;
 
 use klar_base::ids::{BrokerId, Offset};
-use klar_inspect::{Durability, EventKind};
+use klar_model::{Durability, EventKind};
 use klar_storage::Disk as _;
 
 use crate::cluster::TestCluster;

@@ -3,14 +3,14 @@
 
 use bytes::Bytes;
 use klar_base::ids::{ConnectionId, ProducerEpoch, ProducerId};
-use klar_inspect::{Durability, EventKind, SnapshotFocus};
-use klar_wire::messages::describe_producers as described;
-use klar_wire::messages::fetch::{FetchRequest, FetchResponse, PartitionData};
-use klar_wire::messages::list_offsets as listed;
-use klar_wire::messages::produce::{ProduceRequest, ProduceResponse};
-use klar_wire::messages::write_txn_markers as marked;
-use klar_wire::records::BatchBuilder;
-use klar_wire::{ApiKey, WireWriter};
+use klar_model::{Durability, EventKind, SnapshotFocus};
+use klar_protocol::messages::describe_producers as described;
+use klar_protocol::messages::fetch::{FetchRequest, FetchResponse, PartitionData};
+use klar_protocol::messages::list_offsets as listed;
+use klar_protocol::messages::produce::{ProduceRequest, ProduceResponse};
+use klar_protocol::messages::write_txn_markers as marked;
+use klar_protocol::records::BatchBuilder;
+use klar_protocol::{ApiKey, WireWriter};
 
 use crate::rig::{TestBroker, ask, batch, fetch_request, idempotent, produce_request, values};
 
@@ -369,7 +369,7 @@ fn producers_and_their_transactions_are_described() {
 
 #[test]
 fn a_snapshot_shows_transactions_and_what_they_hold_up() {
-    use klar_inspect::{LaneFocus, TransactionOutcome};
+    use klar_model::{LaneFocus, TransactionOutcome};
 
     let mut rig = rig();
     let parts = [(7, 0, "a"), (8, 0, "b"), (7, 1, "c")];
@@ -432,9 +432,13 @@ fn plain_records_stay_readable_while_nothing_is_open() {
 
 #[test]
 fn a_standalone_broker_runs_a_whole_transaction() {
-    use klar_wire::messages::end_txn::{EndTxnRequest, EndTxnResponse};
-    use klar_wire::messages::find_coordinator::{FindCoordinatorRequest, FindCoordinatorResponse};
-    use klar_wire::messages::init_producer_id::{InitProducerIdRequest, InitProducerIdResponse};
+    use klar_protocol::messages::end_txn::{EndTxnRequest, EndTxnResponse};
+    use klar_protocol::messages::find_coordinator::{
+        FindCoordinatorRequest, FindCoordinatorResponse,
+    };
+    use klar_protocol::messages::init_producer_id::{
+        InitProducerIdRequest, InitProducerIdResponse,
+    };
 
     let mut rig = TestBroker::new();
     rig.create("t", 1, &[]);

@@ -1,9 +1,9 @@
 //! Produce requests that arrive on a connection while an earlier one waits for the followers.
 
 use klar_base::ids::BrokerId;
-use klar_inspect::Durability;
-use klar_wire::messages::produce::{ProduceRequest, ProduceResponse};
-use klar_wire::{ApiKey, ErrorCode};
+use klar_model::Durability;
+use klar_protocol::messages::produce::{ProduceRequest, ProduceResponse};
+use klar_protocol::{ApiKey, ErrorCode};
 
 use crate::cluster::{Client, TestCluster};
 use crate::rig::{batch, produce_request};

@@ -1,7 +1,7 @@
 //! Long polls: a fetch waits for enough bytes, or until its time is over.
 
-use klar_wire::ApiKey;
-use klar_wire::messages::fetch::{FetchRequest, FetchResponse};
+use klar_protocol::ApiKey;
+use klar_protocol::messages::fetch::{FetchRequest, FetchResponse};
 
 use crate::rig::{RequestOutcome, TestBroker, fetch_request, values};
 
@@ -151,7 +151,7 @@ fn hostile_waits_are_answered_at_once() {
 
 #[test]
 fn a_poll_ends_when_its_client_disconnects_or_its_topic_is_deleted() {
-    use klar_wire::messages::delete_topics::{DeleteTopicsRequest, DeleteTopicsResponse};
+    use klar_protocol::messages::delete_topics::{DeleteTopicsRequest, DeleteTopicsResponse};
     let mut rig = TestBroker::new();
     rig.create("t", 1, &[]);
     let gone = poll(&mut rig, &waiting(0, 1));

@@ -1,7 +1,7 @@
 //! What a power loss undoes: a metadata change that was not synced, and everything that followed from it.
 
-use klar_inspect::{Durability, SnapshotFocus};
-use klar_wire::messages::incremental_alter_configs::{
+use klar_model::{Durability, SnapshotFocus};
+use klar_protocol::messages::incremental_alter_configs::{
     AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
     IncrementalAlterConfigsResponse,
 };

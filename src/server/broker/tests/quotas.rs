@@ -5,18 +5,18 @@ use std::sync::Arc;
 use bytes::Bytes;
 use klar_base::ids::{BrokerId, ConnectionId};
 use klar_broker::{ConnectionIdentity, supported_apis};
-use klar_inspect::{Durability, EventKind, SecuritySnapshot, SnapshotFocus};
-use klar_wire::fields::{DecodedValue, FrameDirection, describe};
-use klar_wire::messages::alter_client_quotas::{
+use klar_model::{Durability, EventKind, SecuritySnapshot, SnapshotFocus};
+use klar_protocol::fields::{DecodedValue, FrameDirection, describe};
+use klar_protocol::messages::alter_client_quotas::{
     AlterClientQuotasRequest, AlterClientQuotasResponse, EntityData, EntryData, OpData,
 };
-use klar_wire::messages::api_versions::{ApiVersionsRequest, ApiVersionsResponse};
-use klar_wire::messages::fetch::FetchResponse;
-use klar_wire::messages::list_groups::{ListGroupsRequest, ListGroupsResponse};
-use klar_wire::messages::offset_delete::{OffsetDeleteRequest, OffsetDeleteResponse};
-use klar_wire::messages::produce::ProduceResponse;
-use klar_wire::request::RequestHeader;
-use klar_wire::{ApiKey, WireWriter, apis};
+use klar_protocol::messages::api_versions::{ApiVersionsRequest, ApiVersionsResponse};
+use klar_protocol::messages::fetch::FetchResponse;
+use klar_protocol::messages::list_groups::{ListGroupsRequest, ListGroupsResponse};
+use klar_protocol::messages::offset_delete::{OffsetDeleteRequest, OffsetDeleteResponse};
+use klar_protocol::messages::produce::ProduceResponse;
+use klar_protocol::request::RequestHeader;
+use klar_protocol::{ApiKey, WireWriter, apis};
 
 use crate::cluster::TestCluster;
 use crate::rig::{RequestOutcome, TestBroker, ask, batch, fetch_request, produce_request};
@@ -329,7 +329,7 @@ fn the_throttle_time_is_set_in_every_version_of_every_response_that_has_one() {
             // Zeros make empty lists and strings, and ones do in the flexible versions. Trailing bytes are ignored.
             let filler = u8::from(apis::api(api).is_flexible(version));
             let mut writer = WireWriter::new();
-            klar_wire::response::encode_header(&mut writer, api, version, 1);
+            klar_protocol::response::encode_header(&mut writer, api, version, 1);
             writer.raw_bytes(&vec![filler; 64].into());
             let set = klar_inject::with_throttle_time(api, version, &writer.finish_frame(), 777);
             let mut rows = apis::api(api).response.fields.iter();

@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use klar_base::ids::BrokerId;
 use klar_broker::{BrokerSettings, RACKS_SETTING, ignored_with_reasons};
-use klar_wire::messages::fetch::{FetchRequest, FetchResponse, PartitionData};
-use klar_wire::{ApiKey, ErrorCode};
+use klar_protocol::messages::fetch::{FetchRequest, FetchResponse, PartitionData};
+use klar_protocol::{ApiKey, ErrorCode};
 
 use crate::cluster::{Client, TestCluster};
 use crate::rig::{ask, fetch_request, values};

@@ -1,7 +1,7 @@
 //! The fields of Fetch and ListOffsets responses other than records, checked against Apache Kafka 4.4.
 
-use klar_wire::messages::fetch::{FetchRequest, FetchResponse, PartitionData};
-use klar_wire::messages::list_offsets::{
+use klar_protocol::messages::fetch::{FetchRequest, FetchResponse, PartitionData};
+use klar_protocol::messages::list_offsets::{
     ListOffsetsPartition, ListOffsetsRequest, ListOffsetsResponse, ListOffsetsTopic,
 };
 

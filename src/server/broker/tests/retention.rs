@@ -2,16 +2,16 @@
 
 use bytes::Bytes;
 use klar_base::ids::BrokerId;
-use klar_inspect::Durability;
-use klar_wire::messages::delete_records::{
+use klar_model::Durability;
+use klar_protocol::messages::delete_records::{
     DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsResponse, DeleteRecordsTopic,
 };
-use klar_wire::messages::fetch::FetchResponse;
-use klar_wire::messages::list_offsets::{
+use klar_protocol::messages::fetch::FetchResponse;
+use klar_protocol::messages::list_offsets::{
     ListOffsetsPartition, ListOffsetsRequest, ListOffsetsResponse, ListOffsetsTopic,
 };
-use klar_wire::messages::produce::ProduceResponse;
-use klar_wire::records::{BatchBuilder, CompressionCodec, batches};
+use klar_protocol::messages::produce::ProduceResponse;
+use klar_protocol::records::{BatchBuilder, CompressionCodec, batches};
 
 use crate::cluster::TestCluster;
 use crate::rig::{TestBroker, ask, fetch_request, produce_request};
@@ -263,7 +263,7 @@ fn a_client_that_goes_away_leaves_nothing_waiting() {
     let (mut cluster, leader) = three("t");
     assert_eq!(cluster.produce(leader, "t", &["a", "b"]).0, 0);
     let client = cluster.connect(leader);
-    cluster.post(client, klar_wire::ApiKey::DeleteRecords, 2, |writer| {
+    cluster.post(client, klar_protocol::ApiKey::DeleteRecords, 2, |writer| {
         deletion(1, 60_000).encode(writer, 2).unwrap();
     });
     cluster.with(leader, |broker, now| broker.on_disconnected(now, client.1));

@@ -9,16 +9,16 @@ use klar_base::ids::{
 };
 use klar_broker::effect::BrokerEffect;
 use klar_broker::{Broker, BrokerConfig, BrokerListener, ConnectionInfo};
-use klar_inspect::{Durability, EventKind};
-use klar_storage::{CleanerRun, Disk, FailingDisk, FaultPlan, MemoryDisk};
-use klar_wire::messages::create_topics::{
+use klar_model::{Durability, EventKind};
+use klar_protocol::messages::create_topics::{
     CreatableTopic, CreatableTopicConfig, CreateTopicsRequest, CreateTopicsResponse,
 };
-use klar_wire::messages::fetch::{FetchPartition, FetchRequest, FetchTopic};
-use klar_wire::messages::produce::{PartitionProduceData, ProduceRequest, TopicProduceData};
-use klar_wire::records::{BatchBuilder, batches};
-use klar_wire::request::RequestHeader;
-use klar_wire::{ApiKey, WireReader, WireWriter, response};
+use klar_protocol::messages::fetch::{FetchPartition, FetchRequest, FetchTopic};
+use klar_protocol::messages::produce::{PartitionProduceData, ProduceRequest, TopicProduceData};
+use klar_protocol::records::{BatchBuilder, batches};
+use klar_protocol::request::RequestHeader;
+use klar_protocol::{ApiKey, WireReader, WireWriter, response};
+use klar_storage::{CleanerRun, Disk, FailingDisk, FaultPlan, MemoryDisk};
 
 /// When every test begins: a day in 2026, so that default timestamps are not too old or too new.
 pub const START: Time = Time(1_770_000_000_000_000);
@@ -305,7 +305,7 @@ impl TestBroker {
     }
 
     pub fn delete(&mut self, name: &str) {
-        use klar_wire::messages::delete_topics::{
+        use klar_protocol::messages::delete_topics::{
             DeleteTopicState, DeleteTopicsRequest, DeleteTopicsResponse,
         };
         let connection = self.connect();
@@ -342,7 +342,7 @@ impl TestBroker {
         partition: i32,
         records: Bytes,
     ) -> (i16, i64) {
-        use klar_wire::messages::produce::ProduceResponse;
+        use klar_protocol::messages::produce::ProduceResponse;
         let request = produce_request(topic, partition, Some(records), -1);
         let response = ask!(self, connection, Produce, 9, request, ProduceResponse);
         let partition = &response.responses[0].partition_responses[0];
@@ -351,7 +351,7 @@ impl TestBroker {
 
     /// Fetches values from one partition without a session and without waiting.
     pub fn fetch(&mut self, topic: &str, partition: i32, from: i64) -> (i16, Vec<(i64, String)>) {
-        use klar_wire::messages::fetch::FetchResponse;
+        use klar_protocol::messages::fetch::FetchResponse;
         let connection = self.connect();
         let request = fetch_request(topic, partition, from);
         let response = ask!(self, connection, Fetch, 12, request, FetchResponse);
@@ -440,7 +440,7 @@ pub fn fetch_request(topic: &str, partition: i32, from: i64) -> FetchRequest {
 macro_rules! ask {
     ($rig:expr, $connection:expr, $api:ident, $version:expr, $request:expr, $response:ty) => {{
         let request = &$request;
-        let api = klar_wire::ApiKey::$api;
+        let api = klar_protocol::ApiKey::$api;
         $rig.send($connection, api, $version, |writer| {
             request.encode(writer, $version).unwrap();
         });

@@ -6,21 +6,23 @@ use std::sync::Arc;
 use base64::Engine as _;
 use base64::prelude::{BASE64_STANDARD as BASE64, BASE64_URL_SAFE_NO_PAD as BASE64_URL};
 use bytes::Bytes;
+use klar_auth::{ScramHash, ScramKeys, scram_salted_password};
 use klar_base::ids::ConnectionId;
 use klar_base::wall_clock::WallOffset;
 use klar_broker::{BrokerListener, BrokerStateSnapshot, ConnectionIdentity};
-use klar_inspect::{ConnectionHistory, EventKind, LoginFailure, SecurityProtocol, SnapshotFocus};
-use klar_security::{ScramHash, ScramKeys, scram_salted_password};
-use klar_state::quorum::METADATA_TOPIC_ID;
-use klar_wire::ApiKey;
-use klar_wire::messages::alter_user_scram_credentials::{
+use klar_model::{ConnectionHistory, EventKind, LoginFailure, SecurityProtocol, SnapshotFocus};
+use klar_protocol::ApiKey;
+use klar_protocol::messages::alter_user_scram_credentials::{
     AlterUserScramCredentialsRequest, AlterUserScramCredentialsResponse, ScramCredentialUpsertion,
 };
-use klar_wire::messages::api_versions::{ApiVersionsRequest, ApiVersionsResponse};
-use klar_wire::messages::fetch_snapshot::FetchSnapshotRequest;
-use klar_wire::messages::metadata::MetadataRequest;
-use klar_wire::messages::sasl_authenticate::{SaslAuthenticateRequest, SaslAuthenticateResponse};
-use klar_wire::messages::sasl_handshake::{SaslHandshakeRequest, SaslHandshakeResponse};
+use klar_protocol::messages::api_versions::{ApiVersionsRequest, ApiVersionsResponse};
+use klar_protocol::messages::fetch_snapshot::FetchSnapshotRequest;
+use klar_protocol::messages::metadata::MetadataRequest;
+use klar_protocol::messages::sasl_authenticate::{
+    SaslAuthenticateRequest, SaslAuthenticateResponse,
+};
+use klar_protocol::messages::sasl_handshake::{SaslHandshakeRequest, SaslHandshakeResponse};
+use klar_state::quorum::METADATA_TOPIC_ID;
 
 use crate::rig::{RequestOutcome, START, TestBroker, ask, fetch_request};
 use crate::security_settings::{PLAIN_USERS, SIGNED_TOKENS, listener_security};

@@ -1,11 +1,11 @@
 //! A listener's SASL settings, JAAS configurations and mapping rules: what is read, what stops the start, and that no mutation
 //! of them or of a SASL message causes a panic.
 
-use klar_base::wall_clock::WallTime;
-use klar_inspect::SecurityProtocol::{self, SaslPlaintext, Ssl};
-use klar_security::{
+use klar_auth::{
     ListenerSecurity, ListenerSettingLookup, LoginContext, SaslSession, SecuritySettingError,
 };
+use klar_base::wall_clock::WallTime;
+use klar_model::SecurityProtocol::{self, SaslPlaintext, Ssl};
 use rand::rngs::SmallRng;
 use rand::{Rng as _, SeedableRng as _};
 

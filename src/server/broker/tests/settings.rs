@@ -2,12 +2,12 @@
 //! with the same codes. The expected values come from Kafka's ConfigDefs and from a Kafka broker that got the same
 //! requests.
 
-use klar_inspect::Durability;
-use klar_wire::messages::describe_configs::{
+use klar_model::Durability;
+use klar_protocol::messages::describe_configs::{
     DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResourceResult,
     DescribeConfigsResponse,
 };
-use klar_wire::messages::incremental_alter_configs::{
+use klar_protocol::messages::incremental_alter_configs::{
     AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
     IncrementalAlterConfigsResponse,
 };

@@ -4,32 +4,32 @@ use std::sync::Arc;
 
 use klar_base::ids::{BrokerId, ConnectionId, TopicId};
 use klar_inject::MessageStruct;
-use klar_inspect::AclOperation::Read;
-use klar_inspect::AclResourceType::Group;
-use klar_inspect::{Durability, EventKind, SHARE_STATE_TOPIC, SnapshotFocus};
-use klar_wire::ErrorCode;
-use klar_wire::apis::{APIS, ApiSpec};
-use klar_wire::messages::alter_share_group_offsets::{
+use klar_model::AclOperation::Read;
+use klar_model::AclResourceType::Group;
+use klar_model::{Durability, EventKind, SHARE_STATE_TOPIC, SnapshotFocus};
+use klar_protocol::ErrorCode;
+use klar_protocol::apis::{APIS, ApiSpec};
+use klar_protocol::messages::alter_share_group_offsets::{
     AlterShareGroupOffsetsRequest, AlterShareGroupOffsetsRequestPartition,
     AlterShareGroupOffsetsRequestTopic, AlterShareGroupOffsetsResponse,
 };
-use klar_wire::messages::delete_groups::{DeleteGroupsRequest, DeleteGroupsResponse};
-use klar_wire::messages::delete_share_group_offsets::{
+use klar_protocol::messages::delete_groups::{DeleteGroupsRequest, DeleteGroupsResponse};
+use klar_protocol::messages::delete_share_group_offsets::{
     DeleteShareGroupOffsetsRequest, DeleteShareGroupOffsetsRequestTopic,
     DeleteShareGroupOffsetsResponse,
 };
-use klar_wire::messages::describe_share_group_offsets::{
+use klar_protocol::messages::describe_share_group_offsets::{
     DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsRequestGroup,
     DescribeShareGroupOffsetsResponse,
 };
-use klar_wire::messages::find_coordinator::{FindCoordinatorRequest, FindCoordinatorResponse};
-use klar_wire::messages::join_group::{JoinGroupRequest, JoinGroupResponse};
-use klar_wire::messages::list_groups::{ListGroupsRequest, ListGroupsResponse};
-use klar_wire::messages::offset_commit::OffsetCommitResponse;
-use klar_wire::messages::share_group_describe::{
+use klar_protocol::messages::find_coordinator::{FindCoordinatorRequest, FindCoordinatorResponse};
+use klar_protocol::messages::join_group::{JoinGroupRequest, JoinGroupResponse};
+use klar_protocol::messages::list_groups::{ListGroupsRequest, ListGroupsResponse};
+use klar_protocol::messages::offset_commit::OffsetCommitResponse;
+use klar_protocol::messages::share_group_describe::{
     DescribedGroup, ShareGroupDescribeRequest, ShareGroupDescribeResponse,
 };
-use klar_wire::messages::share_group_heartbeat::{
+use klar_protocol::messages::share_group_heartbeat::{
     ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse,
 };
 

@@ -1,16 +1,18 @@
 //! The share coordinator as brokers use it: what it stores, when it responds, and what survives.
 
 use klar_base::ids::{BrokerId, TopicId};
-use klar_inspect::{Durability, SHARE_STATE_TOPIC};
-use klar_wire::messages::delete_share_group_state::{self as delete, DeleteShareGroupStateRequest};
-use klar_wire::messages::find_coordinator::FindCoordinatorResponse;
-use klar_wire::messages::read_share_group_state::{
+use klar_model::{Durability, SHARE_STATE_TOPIC};
+use klar_protocol::messages::delete_share_group_state::{
+    self as delete, DeleteShareGroupStateRequest,
+};
+use klar_protocol::messages::find_coordinator::FindCoordinatorResponse;
+use klar_protocol::messages::read_share_group_state::{
     self as read, ReadShareGroupStateRequest, ReadShareGroupStateResponse,
 };
-use klar_wire::messages::write_share_group_state::{
+use klar_protocol::messages::write_share_group_state::{
     self as write, WriteShareGroupStateRequest, WriteShareGroupStateResponse,
 };
-use klar_wire::{ApiKey, ErrorCode};
+use klar_protocol::{ApiKey, ErrorCode};
 
 use crate::cluster::TestCluster;
 use crate::rig::{TestBroker, ask};

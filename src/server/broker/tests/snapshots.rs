@@ -2,9 +2,9 @@
 
 use std::path::Path;
 
-use klar_inspect::{Durability, EventKind, SnapshotFocus};
+use klar_model::{Durability, EventKind, SnapshotFocus};
+use klar_protocol::messages::metadata::{MetadataRequest, MetadataResponse};
 use klar_storage::{Disk, MemoryDisk};
-use klar_wire::messages::metadata::{MetadataRequest, MetadataResponse};
 
 use crate::rig::{TestBroker, ask};
 

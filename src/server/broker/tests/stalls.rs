@@ -1,9 +1,9 @@
 //! Time in which the brokers could not run, or waited for a busy disk, counts against none of them.
 
 use klar_base::ids::BrokerId;
-use klar_inspect::{Durability, EventKind};
-use klar_wire::ApiKey;
-use klar_wire::messages::init_producer_id::InitProducerIdRequest;
+use klar_model::{Durability, EventKind};
+use klar_protocol::ApiKey;
+use klar_protocol::messages::init_producer_id::InitProducerIdRequest;
 
 use crate::cluster::TestCluster;
 

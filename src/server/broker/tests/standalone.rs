@@ -1,10 +1,10 @@
 //! A standalone broker responds to the cluster requests of tools and user interfaces as a cluster of one.
 
 use klar_base::ids::{BrokerId, TopicId};
-use klar_inspect::Durability;
-use klar_wire::ApiKey;
-use klar_wire::apis::api;
-use klar_wire::messages as m;
+use klar_model::Durability;
+use klar_protocol::ApiKey;
+use klar_protocol::apis::api;
+use klar_protocol::messages as m;
 use m::alter_partition_reassignments as alter;
 use m::api_versions::{ApiVersionsRequest, ApiVersionsResponse};
 use m::broker_heartbeat::{BrokerHeartbeatRequest, BrokerHeartbeatResponse};

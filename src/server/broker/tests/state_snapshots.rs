@@ -5,12 +5,12 @@ use std::time::Instant;
 
 use bytes::Bytes;
 use klar_base::ids::{Offset, PartitionIndex};
-use klar_inspect::{
+use klar_model::{
     CellKind, KEY_BYTES, LANE_KEYS, LaneFocus, RecordFocus, RecordLookup, SegmentFocus,
     SnapshotFocus,
 };
-use klar_wire::messages::produce::ProduceResponse;
-use klar_wire::records::{BatchBuilder, BatchHeader, CompressionCodec, murmur2};
+use klar_protocol::messages::produce::ProduceResponse;
+use klar_protocol::records::{BatchBuilder, BatchHeader, CompressionCodec, murmur2};
 
 use crate::rig::{TestBroker, ask, batch, produce_request};
 

@@ -1,13 +1,13 @@
 //! Requests about topics, checked against the error codes, messages and full responses of Apache Kafka 4.4.
 
 use klar_base::ids::TopicId;
-use klar_wire::messages::create_topics::{
+use klar_protocol::messages::create_topics::{
     CreatableTopic, CreateTopicsRequest, CreateTopicsResponse,
 };
-use klar_wire::messages::delete_topics::{
+use klar_protocol::messages::delete_topics::{
     DeleteTopicState, DeleteTopicsRequest, DeleteTopicsResponse,
 };
-use klar_wire::messages::describe_topic_partitions::{
+use klar_protocol::messages::describe_topic_partitions::{
     DescribeTopicPartitionsRequest, DescribeTopicPartitionsResponse, TopicRequest,
 };
 

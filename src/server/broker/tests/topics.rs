@@ -1,29 +1,29 @@
 //! Topics and configurations: created, described, altered, extended, emptied, deleted, and all of it again after a
 //! restart.
 
-use klar_inspect::{Durability, EventKind};
-use klar_wire::messages::create_partitions::{
+use klar_model::{Durability, EventKind};
+use klar_protocol::messages::create_partitions::{
     CreatePartitionsRequest, CreatePartitionsResponse, CreatePartitionsTopic,
 };
-use klar_wire::messages::create_topics::{
+use klar_protocol::messages::create_topics::{
     CreatableTopic, CreateTopicsRequest, CreateTopicsResponse,
 };
-use klar_wire::messages::delete_records::{
+use klar_protocol::messages::delete_records::{
     DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsResponse, DeleteRecordsTopic,
 };
-use klar_wire::messages::describe_cluster::{DescribeClusterRequest, DescribeClusterResponse};
-use klar_wire::messages::describe_configs::{
+use klar_protocol::messages::describe_cluster::{DescribeClusterRequest, DescribeClusterResponse};
+use klar_protocol::messages::describe_configs::{
     DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResponse,
 };
-use klar_wire::messages::describe_topic_partitions::{
+use klar_protocol::messages::describe_topic_partitions::{
     Cursor, DescribeTopicPartitionsRequest, DescribeTopicPartitionsResponse,
 };
-use klar_wire::messages::find_coordinator::{FindCoordinatorRequest, FindCoordinatorResponse};
-use klar_wire::messages::incremental_alter_configs::{
+use klar_protocol::messages::find_coordinator::{FindCoordinatorRequest, FindCoordinatorResponse};
+use klar_protocol::messages::incremental_alter_configs::{
     AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
     IncrementalAlterConfigsResponse,
 };
-use klar_wire::messages::offset_for_leader_epoch::{
+use klar_protocol::messages::offset_for_leader_epoch::{
     OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse, OffsetForLeaderPartition,
     OffsetForLeaderTopic,
 };

@@ -1,16 +1,18 @@
 //! Offsets that a transaction commits (KIP-98, KIP-447), on whole brokers: when they are in force, and for whom.
 
 use klar_base::ids::BrokerId;
-use klar_inspect::Durability;
-use klar_wire::ErrorCode;
-use klar_wire::messages::add_offsets_to_txn::{AddOffsetsToTxnRequest, AddOffsetsToTxnResponse};
-use klar_wire::messages::end_txn::{EndTxnRequest, EndTxnResponse};
-use klar_wire::messages::find_coordinator::{FindCoordinatorRequest, FindCoordinatorResponse};
-use klar_wire::messages::init_producer_id::{InitProducerIdRequest, InitProducerIdResponse};
-use klar_wire::messages::offset_fetch::{
+use klar_model::Durability;
+use klar_protocol::ErrorCode;
+use klar_protocol::messages::add_offsets_to_txn::{
+    AddOffsetsToTxnRequest, AddOffsetsToTxnResponse,
+};
+use klar_protocol::messages::end_txn::{EndTxnRequest, EndTxnResponse};
+use klar_protocol::messages::find_coordinator::{FindCoordinatorRequest, FindCoordinatorResponse};
+use klar_protocol::messages::init_producer_id::{InitProducerIdRequest, InitProducerIdResponse};
+use klar_protocol::messages::offset_fetch::{
     OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchRequestTopics, OffsetFetchResponse,
 };
-use klar_wire::messages::txn_offset_commit::{
+use klar_protocol::messages::txn_offset_commit::{
     TxnOffsetCommitRequest, TxnOffsetCommitRequestPartition, TxnOffsetCommitRequestTopic,
     TxnOffsetCommitResponse,
 };

@@ -2,23 +2,27 @@
 //! coordinator finishes.
 
 use klar_base::ids::{BrokerId, ProducerEpoch, ProducerId};
-use klar_inspect::{Durability, EventKind, TransactionState};
-use klar_wire::ErrorCode;
-use klar_wire::messages::add_offsets_to_txn::{AddOffsetsToTxnRequest, AddOffsetsToTxnResponse};
-use klar_wire::messages::add_partitions_to_txn::{
+use klar_model::{Durability, EventKind, TransactionState};
+use klar_protocol::ErrorCode;
+use klar_protocol::messages::add_offsets_to_txn::{
+    AddOffsetsToTxnRequest, AddOffsetsToTxnResponse,
+};
+use klar_protocol::messages::add_partitions_to_txn::{
     AddPartitionsToTxnRequest, AddPartitionsToTxnResponse, AddPartitionsToTxnTopic,
     AddPartitionsToTxnTransaction,
 };
-use klar_wire::messages::describe_transactions::{
+use klar_protocol::messages::describe_transactions::{
     DescribeTransactionsRequest, DescribeTransactionsResponse, TransactionState as Described,
 };
-use klar_wire::messages::end_txn::{EndTxnRequest, EndTxnResponse};
-use klar_wire::messages::fetch::{FetchRequest, FetchResponse};
-use klar_wire::messages::find_coordinator::{FindCoordinatorRequest, FindCoordinatorResponse};
-use klar_wire::messages::init_producer_id::{InitProducerIdRequest, InitProducerIdResponse};
-use klar_wire::messages::list_transactions::{ListTransactionsRequest, ListTransactionsResponse};
-use klar_wire::messages::produce::{ProduceRequest, ProduceResponse};
-use klar_wire::records::BatchBuilder;
+use klar_protocol::messages::end_txn::{EndTxnRequest, EndTxnResponse};
+use klar_protocol::messages::fetch::{FetchRequest, FetchResponse};
+use klar_protocol::messages::find_coordinator::{FindCoordinatorRequest, FindCoordinatorResponse};
+use klar_protocol::messages::init_producer_id::{InitProducerIdRequest, InitProducerIdResponse};
+use klar_protocol::messages::list_transactions::{
+    ListTransactionsRequest, ListTransactionsResponse,
+};
+use klar_protocol::messages::produce::{ProduceRequest, ProduceResponse};
+use klar_protocol::records::BatchBuilder;
 
 use super::ask;
 use super::cluster::{Client, TestCluster};

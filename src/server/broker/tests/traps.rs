@@ -2,12 +2,12 @@
 
 use bytes::Bytes;
 use klar_base::ids::TopicId;
-use klar_wire::messages::api_versions::{ApiVersionsRequest, ApiVersionsResponse};
-use klar_wire::messages::fetch::{FetchResponse, ForgottenTopic};
-use klar_wire::messages::metadata::{MetadataRequest, MetadataRequestTopic, MetadataResponse};
-use klar_wire::messages::produce::ProduceResponse;
-use klar_wire::records::{BatchBuilder, BatchView};
-use klar_wire::{ApiKey, WireReader, WireWriter};
+use klar_protocol::messages::api_versions::{ApiVersionsRequest, ApiVersionsResponse};
+use klar_protocol::messages::fetch::{FetchResponse, ForgottenTopic};
+use klar_protocol::messages::metadata::{MetadataRequest, MetadataRequestTopic, MetadataResponse};
+use klar_protocol::messages::produce::ProduceResponse;
+use klar_protocol::records::{BatchBuilder, BatchView};
+use klar_protocol::{ApiKey, WireReader, WireWriter};
 
 use crate::rig::{RequestOutcome, TestBroker, ask, batch, fetch_request, produce_request};
 
@@ -165,7 +165,7 @@ fn metadata(rig: &mut TestBroker, name: &str, auto: bool) -> (i16, TopicId) {
 
 #[test]
 fn trap_04_metadata_creates_topics_and_produce_does_not() {
-    let mut rig = TestBroker::with(klar_inspect::Durability::Os, &[("num.partitions", "4")]);
+    let mut rig = TestBroker::with(klar_model::Durability::Os, &[("num.partitions", "4")]);
     assert_eq!(rig.produce("t", 0, &["a"]).0, 3);
     assert_eq!(metadata(&mut rig, "t", false).0, 3);
     assert_eq!(metadata(&mut rig, "not/legal", true).0, 17);
@@ -175,7 +175,7 @@ fn trap_04_metadata_creates_topics_and_produce_does_not() {
     assert_eq!(rig.produce("t", 3, &["a"]), (0, 0));
     assert_eq!(rig.produce("t", 4, &["a"]).0, 3);
     let mut rig = TestBroker::with(
-        klar_inspect::Durability::Os,
+        klar_model::Durability::Os,
         &[("auto.create.topics.enable", "false")],
     );
     assert_eq!(metadata(&mut rig, "t", true).0, 3);
@@ -183,7 +183,7 @@ fn trap_04_metadata_creates_topics_and_produce_does_not() {
 
 #[test]
 fn trap_04_a_recreated_topic_has_a_new_id_and_the_old_one_fails() {
-    use klar_wire::messages::delete_topics::{
+    use klar_protocol::messages::delete_topics::{
         DeleteTopicState, DeleteTopicsRequest, DeleteTopicsResponse,
     };
     let mut rig = TestBroker::new();

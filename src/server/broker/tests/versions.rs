@@ -1,8 +1,8 @@
 //! Every API in every version: a valid request gets a response that its client can read to the end.
 
-use klar_wire::ApiKey;
-use klar_wire::WireWriter;
-use klar_wire::messages as m;
+use klar_protocol::ApiKey;
+use klar_protocol::WireWriter;
+use klar_protocol::messages as m;
 
 use crate::rig::{RequestOutcome, TestBroker, batch, fetch_request, produce_request};
 
@@ -11,17 +11,17 @@ fn every_version(
     rig: &mut TestBroker,
     api: ApiKey,
     body: impl Fn(&TestBroker, i16, &mut WireWriter),
-    read: impl Fn(&mut klar_wire::WireReader, i16),
+    read: impl Fn(&mut klar_protocol::WireReader, i16),
 ) {
-    let row = klar_wire::apis::api(api);
+    let row = klar_protocol::apis::api(api);
     for version in row.min..=row.max {
         let connection = rig.connect();
         let frame = rig.frame(api, version, |writer| body(rig, version, writer));
         rig.send_frame(connection, frame);
         match rig.outcome(connection) {
             Some(RequestOutcome::Reply(frame)) => {
-                let mut reader = klar_wire::WireReader::new(frame);
-                klar_wire::response::decode_header(&mut reader, api, version).unwrap();
+                let mut reader = klar_protocol::WireReader::new(frame);
+                klar_protocol::response::decode_header(&mut reader, api, version).unwrap();
                 read(&mut reader, version);
                 assert_eq!(reader.remaining(), 0, "{api:?} v{version}");
             }

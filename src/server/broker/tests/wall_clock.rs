@@ -2,10 +2,10 @@
 
 use klar_base::ids::Time;
 use klar_base::wall_clock::WallOffset;
-use klar_inspect::SnapshotFocus;
-use klar_wire::ErrorCode;
-use klar_wire::messages::produce::ProduceResponse;
-use klar_wire::records::BatchBuilder;
+use klar_model::SnapshotFocus;
+use klar_protocol::ErrorCode;
+use klar_protocol::messages::produce::ProduceResponse;
+use klar_protocol::records::BatchBuilder;
 
 use crate::rig::{TestBroker, ask, batch, produce_request};
 

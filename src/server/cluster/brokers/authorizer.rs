@@ -3,7 +3,7 @@
 //! A broker that is paused or starting finds the order in its queue before it serves a request, and one that starts later
 //! is opened with it. Nothing is stored, so the next start of klar follows its settings again.
 
-use klar_inspect::{AuthorizerSettings, CommandId, one_line};
+use klar_model::{AuthorizerSettings, CommandId, one_line};
 use klar_runtime::BrokerThreadCommand;
 use tokio::sync::oneshot;
 

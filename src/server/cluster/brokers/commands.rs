@@ -4,8 +4,8 @@
 
 use klar_base::ids::BrokerId;
 use klar_base::links::{LinkEndpoint, LinkFaults};
-use klar_inspect::{BrokerState, CommandId, EventKind, Failure, FailureKind, MAX_LINK_DELAY_MS};
-use klar_system::retry_if_busy;
+use klar_model::{BrokerState, CommandId, EventKind, Failure, FailureKind, MAX_LINK_DELAY_MS};
+use klar_os::retry_if_busy;
 
 use super::ports::open_another;
 use super::{BrokerSupervisor, CommandResult, ManagedBroker};

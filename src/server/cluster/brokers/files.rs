@@ -8,12 +8,12 @@ use std::io;
 use std::path::Path;
 
 use klar_base::ids::{BrokerId, Offset};
-use klar_inspect::{
+use klar_model::{
     BrokerFile, BrokerFiles, DIRECTORIES_LISTED, DIRECTORY_FILES_LISTED, DirectoryFiles,
     FILES_LISTED, FileKind,
 };
+use klar_os::verbatim_path;
 use klar_storage::{RealDisk, read_log_extent};
-use klar_system::verbatim_path;
 
 /// Lists a broker's directory, up to the listing limits.
 pub fn list_broker_files(broker: BrokerId, dir: &Path) -> BrokerFiles {
@@ -138,7 +138,7 @@ fn error_message(path: &Path, error: &io::Error) -> String {
 
 #[cfg(test)]
 mod tests {
-    use klar_wire::records::BatchBuilder;
+    use klar_protocol::records::BatchBuilder;
 
     use super::*;
 

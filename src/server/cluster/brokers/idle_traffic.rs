@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use klar_base::ids::{BrokerId, ConnectionId};
 use klar_broker::BrokerStateSnapshot;
-use klar_inspect::{
+use klar_model::{
     ClusterTotals, ConnectionSnapshot, IdleRequestCount, InFlightRequest, PartitionSnapshot,
     QuorumSnapshot, ReplicaSnapshot, Requester, TopicSnapshot,
 };

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use klar_base::ids::BrokerId;
 use klar_broker::BrokerStateSnapshot;
-use klar_inspect::{BrokerState, ClusterTotals, PartitionSnapshot, TopicSnapshot};
+use klar_model::{BrokerState, ClusterTotals, PartitionSnapshot, TopicSnapshot};
 use klar_runtime::{
     BrokerExit, BrokerThread, BrokerThreadCommand, ListenSockets, ReservedPort, StorageMode,
 };

@@ -32,7 +32,7 @@ use klar_base::ids::{BrokerId, Time};
 use klar_base::links::{LinkEndpoint, LinkTable};
 use klar_broker::BrokerConfig;
 use klar_client::BrokerAddress;
-use klar_inspect::{
+use klar_model::{
     AuthorizerSettings, BrokerFiles, BrokerState, CommandId, Durability, EventKind, Failure,
     LinkSnapshot, ListenerSnapshot, PaceSnapshot, SnapshotFocus,
 };

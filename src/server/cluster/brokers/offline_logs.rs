@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use klar_base::ids::{BrokerId, PartitionIndex};
-use klar_inspect::BrokerFiles;
+use klar_model::BrokerFiles;
 use klar_storage::{Disk as _, LogExtent, RealDisk, read_log_extent};
 use tokio::sync::{mpsc, oneshot};
 

@@ -6,8 +6,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use klar_base::ids::{BrokerId, Offset};
-use klar_inspect::amounts::count;
-use klar_inspect::{CommandId, Durability, EventKind, POWER_LOSS_CAUSE, share};
+use klar_model::amounts::count;
+use klar_model::{CommandId, Durability, EventKind, POWER_LOSS_CAUSE, share};
 use klar_runtime::StorageMode;
 
 use super::commands::{USER_REQUEST, broker_failure, killed_event};

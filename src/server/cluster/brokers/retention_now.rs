@@ -2,8 +2,8 @@
 //!
 //! Kafka has no request for this. A broker only does early what it would have done at its next check.
 
-use klar_inspect::amounts::count;
-use klar_inspect::{CommandId, Failure};
+use klar_model::amounts::count;
+use klar_model::{CommandId, Failure};
 use klar_runtime::BrokerThreadCommand;
 
 use super::broadcast::BroadcastResponses;

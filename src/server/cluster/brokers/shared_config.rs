@@ -3,10 +3,10 @@
 use std::path::PathBuf;
 
 use klar_base::ids::BrokerId;
-use klar_inspect::Durability;
+use klar_model::Durability;
+use klar_os::{make_private_dir, restrict_to_owner};
 use klar_runtime::{InterceptorLink, StorageMode};
 use klar_storage::{BrokerDir, BrokerRoster, MemoryFiles, UnsyncedFiles};
-use klar_system::{make_private_dir, restrict_to_owner};
 
 use crate::listeners::ListenerPlan;
 

@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use klar_base::ids::BrokerId;
-use klar_inspect::{EventKind, Failure, HeldMessage, MAX_SLOWDOWN, PacePeriod, PaceSnapshot};
+use klar_model::{EventKind, Failure, HeldMessage, MAX_SLOWDOWN, PacePeriod, PaceSnapshot};
 use klar_runtime::{ClockSpeed, ClusterClock, HoldPolicy, TimeScale};
 use tokio::sync::watch;
 

@@ -1,6 +1,6 @@
 //! The user as whom one of klar's own producers or consumers acts (`Command::AsUser`).
 
-use klar_inspect::{Failure, FailureKind, one_line};
+use klar_model::{Failure, FailureKind, one_line};
 
 /// The longest name that fits into the proof with which klar's own clients connect.
 const MAX_USER_BYTES: usize = u8::MAX as usize;

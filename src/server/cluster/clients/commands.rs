@@ -6,8 +6,8 @@
 use klar_base::ids::Time;
 use klar_base::wall_clock::WallOffset;
 use klar_client::{AbortRequest, BrokerAddress, ClientMachine, GroupChange};
-use klar_formats::RecordEncoders;
-use klar_inspect::{
+use klar_files::RecordEncoders;
+use klar_model::{
     AcknowledgeType, CommandId, ConsumerPlan, EndTransaction, Failure, IsolatedPlan,
     ShareBehaviour, ShareConsumerPlan,
 };

@@ -9,10 +9,10 @@ use std::io;
 use std::net::{IpAddr, SocketAddr};
 
 use bytes::{Bytes, BytesMut};
-use klar_access::{ClusterAccess, DialError, MaybeTlsStream, SessionRenewal, dial_error};
 use klar_base::ids::Time;
 use klar_broker::ConnectionIdentity;
 use klar_client::{BrokerAddress, ClientAction, ClientConfig, ClientMachine, LinkId};
+use klar_connection::{ClusterAccess, DialError, MaybeTlsStream, SessionRenewal, dial_error};
 use klar_runtime::connect_internally;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, BufWriter};
 use tokio::net::TcpStream;

@@ -13,9 +13,9 @@ use klar_decode::{
     FilterError, FilterKind, FilterVerdict, InputHeaders, RecordDecoder, RecordFilter, RecordInput,
     SchemaLookup, SchemaNeeded,
 };
-use klar_formats::FileRecord;
-use klar_inspect::amounts::pluralize;
-use klar_inspect::{Failure, FailureKind, ResolvedSchema, TopicFormats};
+use klar_files::FileRecord;
+use klar_model::amounts::pluralize;
+use klar_model::{Failure, FailureKind, ResolvedSchema, TopicFormats};
 use klar_registry::{FetchedReferences, RegistryClient, RegistryClientError, describe_query};
 use tokio::sync::mpsc;
 

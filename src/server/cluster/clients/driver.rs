@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use klar_access::ClusterAccess;
 use klar_base::ids::Time;
 use klar_client::{BrokerAddress, ClientConfig, ClientMachine};
+use klar_connection::ClusterAccess;
 use klar_runtime::{ClusterClock, TimeScale};
 use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;

@@ -7,7 +7,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap, VecDeque};
 
 use klar_base::ids::{Offset, PartitionIndex};
-use klar_formats::FileRecord;
+use klar_files::FileRecord;
 
 /// A k-way merge of the buffered records of several partitions.
 #[derive(Debug, Default)]

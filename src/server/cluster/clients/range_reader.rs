@@ -9,7 +9,7 @@ use std::ops::Range;
 
 use klar_base::ids::{Offset, PartitionIndex, Time};
 use klar_client::{ClientError, Consumer, ConsumerEvent, FetchedRecords, OffsetQuery, OffsetSpec};
-use klar_inspect::NamedPartition;
+use klar_model::NamedPartition;
 
 use super::driver::ClientDriver;
 

@@ -9,9 +9,9 @@ use std::ops::Range;
 use klar_base::ids::{Offset, PartitionIndex, ProducerId};
 use klar_client::{ClientError, Consumer, ConsumerConfig, FetchedRecords, OffsetSpec, RecordView};
 use klar_decode::RecordInput;
-use klar_formats::FileRecord;
-use klar_inspect::{ExportEnd, ExportPlan, Failure, Isolation};
-use klar_wire::records::batches;
+use klar_files::FileRecord;
+use klar_model::{ExportEnd, ExportPlan, Failure, Isolation};
+use klar_protocol::records::batches;
 
 use super::decoding::{RangeFilter, UndecidedRecords};
 use super::merge::PartitionMerger;

@@ -3,8 +3,8 @@
 use std::fmt::{self, Write as _};
 use std::time::Duration;
 
-use klar_inspect::amounts::pluralize;
-use klar_inspect::{
+use klar_model::amounts::pluralize;
+use klar_model::{
     BrokerState, ClusterSnapshot, Failure, FailureKind, InjectionSnapshot, PartitionSnapshot,
 };
 

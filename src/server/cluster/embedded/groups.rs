@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use klar_client::{AdminClient, ClientError, GroupChange};
-use klar_inspect::GroupMember;
+use klar_model::GroupMember;
+use klar_protocol::ErrorCode;
 use klar_runtime::administration_client_ids::GROUPS;
-use klar_wire::ErrorCode;
 
 use super::ClusterError;
 use crate::Cluster;

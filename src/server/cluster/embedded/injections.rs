@@ -1,7 +1,7 @@
 //! Makes requests to an embedded cluster fail, and lets the test wait until that has happened.
 
-use klar_inspect::amounts::pluralize;
-use klar_inspect::{ClusterSnapshot, Command, Failure, InjectionRule, InjectionSnapshot};
+use klar_model::amounts::pluralize;
+use klar_model::{ClusterSnapshot, Command, Failure, InjectionRule, InjectionSnapshot};
 
 use super::error::{ClusterError, hit_counts};
 use crate::Cluster;

@@ -17,11 +17,11 @@ pub use error::ClusterError;
 pub use injections::InjectionHandle;
 use klar_base::ids::{BrokerId, PartitionIndex};
 use klar_client::failure_name;
-use klar_inspect::{
+use klar_model::{
     ClusterSnapshot, Command, CommandSuccess, Durability, Failure, FailureKind, PartitionSnapshot,
     RegistryCommand, StartFrom,
 };
-use klar_wire::ErrorCode;
+use klar_protocol::ErrorCode;
 pub use records::TopicRecord;
 use tokio::time::timeout_at;
 

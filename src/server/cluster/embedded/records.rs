@@ -7,12 +7,12 @@ use std::time::Instant;
 use klar_base::ids::{Offset, PartitionIndex};
 use klar_client::failure_name;
 use klar_decode::{InputHeaders, RecordExpression, RecordInput};
-use klar_inspect::{
+use klar_model::{
     Acks, BrokerSnapshot, ClusterSnapshot, Command, Failure, Isolation, NamedPartition,
     PartitionSnapshot, ProduceOne, ProducerSettings, TransactionSnapshot, TransactionState,
 };
+use klar_protocol::ErrorCode;
 use klar_state::txn::TRANSACTION_STATE_TOPIC;
-use klar_wire::ErrorCode;
 use tokio::task::coop::consume_budget;
 
 use super::ClusterError;

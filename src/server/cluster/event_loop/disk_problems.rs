@@ -9,9 +9,9 @@ use std::time::Duration;
 
 use klar_base::ids::BrokerId;
 use klar_client::ClientError;
-use klar_inspect::{CommandId, EventKind, Failure, FailureKind};
+use klar_model::{CommandId, EventKind, Failure, FailureKind};
+use klar_protocol::ErrorCode;
 use klar_storage::BrokerDir;
-use klar_wire::ErrorCode;
 use tokio::time::Instant;
 
 use super::ClusterLoop;

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use klar_base::ids::{BrokerId, Offset};
-use klar_inspect::{ClusterSnapshot, CommandId};
+use klar_model::{ClusterSnapshot, CommandId};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 

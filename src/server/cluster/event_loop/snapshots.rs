@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use klar_base::ids::BrokerId;
-use klar_inspect::ClusterSnapshot;
+use klar_model::ClusterSnapshot;
 use tokio::time::Instant;
 
 use super::ClusterLoop;

@@ -3,8 +3,8 @@
 
 use std::collections::VecDeque;
 
-use klar_formats::RecordEncoders;
-use klar_inspect::{CommandId, Failure, RecordSubjects};
+use klar_files::RecordEncoders;
+use klar_model::{CommandId, Failure, RecordSubjects};
 use tokio::sync::mpsc;
 
 use super::{JobContext, spawn_job};

@@ -12,8 +12,8 @@ use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-use klar_formats::RecordEncoders;
-use klar_inspect::{ClusterSnapshot, Command, CommandSuccess, Failure, RecordSubjects};
+use klar_files::RecordEncoders;
+use klar_model::{ClusterSnapshot, Command, CommandSuccess, Failure, RecordSubjects};
 use tokio::runtime::{Builder, LocalOptions};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;

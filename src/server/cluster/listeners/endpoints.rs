@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use klar_inspect::SecurityProtocol;
+use klar_model::SecurityProtocol;
 
 /// The hint in syntax errors.
 const SYNTAX: &str = "write it as NAME://HOST:PORT, such as PLAINTEXT://127.0.0.1:9092";

@@ -16,12 +16,12 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs as _};
 use std::sync::Arc;
 
 use endpoints::{ListenerEndpoint, parse_endpoints, parse_protocol_map, split_list};
-use klar_access::TlsServer;
+use klar_auth::{ListenerSettingLookup, SecuritySettingError};
 use klar_base::ids::BrokerId;
 use klar_broker::{AdvertisedListener, BrokerListener};
-use klar_inspect::{ListenerPort, ListenerSnapshot};
+use klar_connection::TlsServer;
+use klar_model::{ListenerPort, ListenerSnapshot};
 use klar_runtime::ReservedPort;
-use klar_security::{ListenerSettingLookup, SecuritySettingError};
 pub use protection::why_unused;
 use protection::{ListenerProtection, refuse_unsupported};
 
@@ -304,7 +304,7 @@ impl ListenerPlan {
     }
 
     /// How each listener authenticates its clients, by its name.
-    pub fn logins(&self) -> BTreeMap<String, Arc<klar_security::ListenerSecurity>> {
+    pub fn logins(&self) -> BTreeMap<String, Arc<klar_auth::ListenerSecurity>> {
         let named = |one: &PlannedListener| (one.name.clone(), Arc::clone(&one.protection.login));
         self.listeners.iter().map(named).collect()
     }

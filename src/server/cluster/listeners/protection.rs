@@ -3,9 +3,9 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use klar_access::{TlsServer, read_file};
-use klar_inspect::{ListenerRequirements, SecurityProtocol};
-use klar_security::{ListenerSecurity, ListenerSettingLookup, SecuritySettingError};
+use klar_auth::{ListenerSecurity, ListenerSettingLookup, SecuritySettingError};
+use klar_connection::{TlsServer, read_file};
+use klar_model::{ListenerRequirements, SecurityProtocol};
 use klar_state::metadata::security_configs::{listener_config_def, why_unsupported};
 
 use super::PlannedListener;

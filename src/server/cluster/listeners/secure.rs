@@ -8,15 +8,15 @@ use std::collections::BTreeSet;
 use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 
-use klar_access::{PemKeyPair, read_file};
+use klar_auth::ListenerSettingLookup;
 use klar_broker::AdvertisedListener;
-use klar_inspect::{
+use klar_connection::{PemKeyPair, read_file};
+use klar_model::{
     ClientLocation, Command, ListenerSnapshot, Route, STANDARD_AUTHORIZER, SecureClientFiles,
     SecurityCommand, SecurityProtocol, UserPassword,
 };
-use klar_security::ListenerSettingLookup;
+use klar_os::{AtomicFile, make_private_dir, restrict_to_owner};
 use klar_state::metadata::security_configs::{AUTHORIZER_CLASS_NAME, is_security_config};
-use klar_system::{AtomicFile, make_private_dir, restrict_to_owner};
 
 use super::protection::ListenerProtection;
 use super::{EXTERNAL, ListenerPlan, PlannedListener, PortPreference};

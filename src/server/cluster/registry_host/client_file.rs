@@ -4,7 +4,7 @@
 
 use std::{fs, io};
 
-use klar_inspect::SecureClientFiles;
+use klar_model::SecureClientFiles;
 
 /// Everything from this line on belongs to the registry.
 const MARKER: &str = "# The schema registry. klar adds these lines while it is on.\n";

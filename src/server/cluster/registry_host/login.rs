@@ -10,13 +10,13 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use klar_access::{
+use klar_auth::ListenerSecurity;
+use klar_connection::{
     ClusterAccess, ConnectionProfile, PasswordKind, Passwords, SecretString, TlsServer, dial_error,
 };
-use klar_inspect::{BrokerState, ClusterSnapshot, Failure, FailureKind, ListenerSnapshot};
+use klar_model::{BrokerState, ClusterSnapshot, Failure, FailureKind, ListenerSnapshot};
 use klar_registry::{HttpsPolicy, PasswordCheck, RestError};
 use klar_runtime::{ProofTime, own_client_proof_bytes};
-use klar_security::ListenerSecurity;
 use ring::hmac;
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout};

@@ -13,9 +13,9 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::thread::JoinHandle;
 
-use klar_access::TlsServer;
-use klar_inspect::{CommandId, Failure, ListenerSnapshot, RegistrySnapshot, RegistryStatus};
-use klar_security::ListenerSecurity;
+use klar_auth::ListenerSecurity;
+use klar_connection::TlsServer;
+use klar_model::{CommandId, Failure, ListenerSnapshot, RegistrySnapshot, RegistryStatus};
 use tokio::sync::mpsc;
 
 use self::login::RegistryProtection;

@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
-use klar_access::TlsServer;
-use klar_inspect::{DEFAULT_REGISTRY_PORT, Failure, ListenerSnapshot};
+use klar_connection::TlsServer;
+use klar_model::{DEFAULT_REGISTRY_PORT, Failure, ListenerSnapshot};
 use klar_registry::AllowedHosts;
 use klar_runtime::{ListenSockets, ReservedPort, bind_port_range};
 

@@ -16,13 +16,13 @@ use klar_base::ids::{LeaderEpoch, Offset, PartitionIndex, TopicId};
 use klar_client::{
     ClientConfig, Consumer, ConsumerConfig, OffsetSpec, Producer, ProducerConfig, ProducerRecord,
 };
-use klar_inspect::{
+use klar_model::{
     Acks, ClusterSnapshot, Command, Failure, FailureKind, NamedPartition, PartitionSnapshot,
     ProducerSettings, RegistrySnapshot, RegistryStatus, SCHEMAS_TOPIC,
 };
+use klar_protocol::ErrorCode;
+use klar_protocol::records::MAX_DECOMPRESSED_BYTES;
 use klar_registry::{EncodedRecord, MAX_RECORD_BYTES, SchemaRegistry};
-use klar_wire::ErrorCode;
-use klar_wire::records::MAX_DECOMPRESSED_BYTES;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::clients::driver::ClientDriver;

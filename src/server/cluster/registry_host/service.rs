@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use klar_base::ids::TopicId;
-use klar_inspect::{Failure, RegistrySnapshot};
+use klar_model::{Failure, RegistrySnapshot};
 use klar_registry::{
     HttpLimits, RegistryDecision, RestError, RestRequest, RestResponse, SchemaRegistry, serve_http,
 };

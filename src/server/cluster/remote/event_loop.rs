@@ -7,12 +7,12 @@ use std::time::Duration;
 use klar_base::ids::Time;
 use klar_base::wall_clock::WallTime;
 use klar_client::ClientMachine as _;
-use klar_formats::RecordEncoders;
-use klar_inspect::{
+use klar_files::RecordEncoders;
+use klar_model::{
     ClusterSnapshot, Command, CommandEffect, CommandId, Failure, PaceSnapshot, RemoteState,
 };
+use klar_remote::Survey;
 use klar_runtime::ClusterClock;
-use klar_survey::Survey;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 

@@ -1,7 +1,7 @@
 //! The write lock of a remote cluster. Every command that writes is rejected until the user unlocks the cluster.
 
 use klar_base::ids::Time;
-use klar_inspect::{CommandEffect, Failure, MAX_UNLOCKED_MIN};
+use klar_model::{CommandEffect, Failure, MAX_UNLOCKED_MIN};
 
 #[derive(Default)]
 pub struct WriteLock {

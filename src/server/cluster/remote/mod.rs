@@ -1,6 +1,6 @@
 //! A cluster that klar does not run, behind the same [`ClusterLink`] as its own.
 //!
-//! One thread drives a `survey` for the snapshots and klar's own clients for the commands. The cluster is read-only
+//! One thread drives a `Survey` for the snapshots and klar's own clients for the commands. The cluster is read-only
 //! unless it is unlocked, which lasts for a limited time (`lock`).
 
 mod event_loop;
@@ -12,10 +12,10 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 
 use klar_base::ids::Time;
-use klar_inspect::{ClusterSnapshot, Failure, RemoteSnapshot, RemoteState};
+use klar_model::{ClusterSnapshot, Failure, RemoteSnapshot, RemoteState};
+use klar_remote::Survey;
 use klar_runtime::ClusterClock;
 use klar_source::remote::RemoteClusterConfig;
-use klar_survey::Survey;
 use tokio::runtime::{Builder, LocalOptions};
 use tokio::sync::{mpsc, oneshot, watch};
 

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use klar_base::ids::{BrokerId, PartitionIndex, Time};
-use klar_inspect::{
+use klar_model::{
     BrokerFiles, BrokerSnapshot, BrokerState, BrowseSnapshot, CheckStatus, ClusterEvent,
     ClusterSnapshot, ClusterTotals, CommandOutcome, ConnectionSnapshot, ConsumerSnapshot,
     CoordinatorLoad, CreatedResources, EVENTS_KEPT, EventKind, GroupSnapshot, IdleRequestCount,

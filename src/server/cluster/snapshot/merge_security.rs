@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use klar_base::ids::BrokerId;
-use klar_inspect::{
+use klar_model::{
     AccessDenial, MAX_DENIALS, MAX_THROTTLED_CLIENTS, PrincipalUsage, SecuritySnapshot,
     ThrottledClient,
 };

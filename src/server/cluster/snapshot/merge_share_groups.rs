@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use klar_base::ids::PartitionIndex;
 use klar_broker::BrokerStateSnapshot;
-use klar_inspect::{SHARE_STATE_TOPIC, ShareGroupSnapshot, SharePartitionSnapshot, TopicSnapshot};
+use klar_model::{SHARE_STATE_TOPIC, ShareGroupSnapshot, SharePartitionSnapshot, TopicSnapshot};
 
 use super::merge::is_served;
 use super::merge_topics::leader_of;

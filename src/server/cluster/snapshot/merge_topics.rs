@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use klar_base::ids::{BrokerId, PartitionIndex};
 use klar_broker::BrokerStateSnapshot;
-use klar_inspect::{
+use klar_model::{
     LogSize, PartitionSnapshot, RecordLane, ReplicaSnapshot, ReplicaState, TopicSnapshot,
 };
 

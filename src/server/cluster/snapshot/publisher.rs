@@ -12,7 +12,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use klar_base::ids::BrokerId;
-use klar_inspect::ClusterSnapshot;
+use klar_model::ClusterSnapshot;
 use klar_runtime::SNAPSHOT_INTERVAL;
 use tokio::sync::watch;
 use tokio::time::Instant;

@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use klar_inspect::{ClusterSnapshot, Command, CommandId, SnapshotFocus};
+use klar_model::{ClusterSnapshot, Command, CommandId, SnapshotFocus};
 use klar_source::{SnapshotSource, SourceCapabilities};
 
 use crate::ClusterLink;

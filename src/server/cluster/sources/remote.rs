@@ -6,7 +6,7 @@
 use std::io;
 use std::sync::Arc;
 
-use klar_inspect::{ClusterSnapshot, Command, CommandId, SnapshotFocus, VisibleRows};
+use klar_model::{ClusterSnapshot, Command, CommandId, SnapshotFocus, VisibleRows};
 use klar_source::remote::RemoteClusterConfig;
 use klar_source::{SnapshotSource, SourceCapabilities};
 

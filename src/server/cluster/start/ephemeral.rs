@@ -8,8 +8,8 @@ use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
+use klar_os::{owner, retry_if_busy, verbatim_path};
 use klar_storage::DirLock;
-use klar_system::{owner, retry_if_busy, verbatim_path};
 
 use crate::entropy;
 

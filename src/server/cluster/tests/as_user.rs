@@ -1,7 +1,7 @@
 //! klar's own clients as users, and the authorizer that a command turns on and off.
 
 use klar_cluster::{Cluster, ClusterError};
-use klar_inspect::{
+use klar_model::{
     AuthorizerSettings, Command, ConsumerMode, ConsumerPlan, EventKind, ProduceOne, ReadFrom,
     SecurityCommand,
 };

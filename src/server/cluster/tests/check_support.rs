@@ -5,7 +5,7 @@ use std::time::Duration;
 use klar_base::ids::{Offset, PartitionIndex};
 use klar_cluster::{Cluster, ClusterError, TopicRecord};
 use klar_decode::RecordExpression;
-use klar_inspect::{
+use klar_model::{
     ClusterSnapshot, Command, EndTransaction, GroupMember, OneTransaction, ProduceOne, StartFrom,
 };
 

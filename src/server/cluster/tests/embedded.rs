@@ -7,7 +7,7 @@ use klar_base::ids::{BrokerId, Offset, PartitionIndex};
 use klar_cluster::Cluster;
 use klar_cluster::ClusterConfig;
 use klar_cluster::ClusterError;
-use klar_inspect::{ClusterSnapshot, Command};
+use klar_model::{ClusterSnapshot, Command};
 use klar_testing::PortBlock;
 
 fn values(cluster: &Cluster, topic: &str) -> Vec<String> {
@@ -146,7 +146,7 @@ fn a_dropped_cluster_leaves_no_brokers_and_no_directory() -> Result<(), ClusterE
     let memory = Cluster::start(ClusterConfig {
         port: ports[0].first,
         brokers: Some(2),
-        durability: klar_inspect::Durability::Memory,
+        durability: klar_model::Durability::Memory,
         ..ClusterConfig::default()
     })?;
     let files = Cluster::start(ClusterConfig {

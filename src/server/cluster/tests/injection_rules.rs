@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use klar_cluster::{Cluster, ClusterError};
-use klar_inspect::{Command, InjectionRule, MAX_INJECTIONS, StartFrom};
+use klar_model::{Command, InjectionRule, MAX_INJECTIONS, StartFrom};
 use klar_start_file::{StartFile, parse_delay_ms, parse_duration_ms};
 
 fn text_file(text: &str) -> StartFrom {

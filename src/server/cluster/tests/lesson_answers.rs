@@ -3,11 +3,11 @@
 use std::collections::BTreeSet;
 
 use klar_base::ids::{BrokerId, Offset, PartitionIndex, partition_for_key};
-use klar_inspect::{
+use klar_lessons::LessonRun;
+use klar_model::{
     ArchiveCause, ClusterSnapshot, ConsumerSnapshot, GroupMember, PartitionSnapshot,
     ShareRecordState,
 };
-use klar_lessons::LessonRun;
 
 /// A run whose step was just answered, with the snapshot that answered it.
 pub struct CompletedStep<'a> {
@@ -283,7 +283,7 @@ pub fn schemas(step: &CompletedStep<'_>) {
     let subject = registry.subject("klar-lesson-drinks").unwrap();
     assert_eq!(subject.versions.len(), [2, 3, 3, 3][step.index()]);
     assert_eq!(step.run.refused_schema().is_some(), step.index() >= 2);
-    let schema = |version| klar_inspect::ResolvedSchema {
+    let schema = |version| klar_model::ResolvedSchema {
         bundle: registry
             .bundle(subject.version(Some(version)).unwrap().schema.clone())
             .unwrap(),

@@ -9,11 +9,11 @@ use std::time::Instant;
 
 use klar_cluster::sources::LiveSource;
 use klar_cluster::{Cluster, ClusterConfig};
-use klar_inspect::{
+use klar_lessons::{ButtonPlace, Lesson, LessonPhase, LessonRecord, LessonRun};
+use klar_model::{
     AclBinding, AuthorizerSettings, BrokerState, ClusterSnapshot, Command, ConsumerState,
     InjectionRule, PaceSnapshot,
 };
-use klar_lessons::{ButtonPlace, Lesson, LessonPhase, LessonRecord, LessonRun};
 use klar_source::SnapshotSource;
 use klar_testing::{eventually_ok, steady_settings};
 

@@ -5,10 +5,10 @@ use std::sync::Arc;
 
 use klar_cluster::Cluster;
 use klar_cluster::sources::LiveSource;
-use klar_inspect::{
+use klar_lessons::{LessonPhase, LessonRun};
+use klar_model::{
     ClusterSnapshot, Command, EventKind, ShareBehaviour, ShareCommand, ShareConsumerPlan,
 };
-use klar_lessons::{LessonPhase, LessonRun};
 use klar_source::SnapshotSource;
 
 use crate::lessons::{config_for, leave, read, until};

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use klar_base::ids::{BrokerId, Time};
-use klar_inspect::{
+use klar_model::{
     BrokerSnapshot, ClusterSnapshot, InjectionRule, InjectionSnapshot, MAX_TRAFFIC_ROWS, TraceId,
     TracedRequest, TrafficFinding, TrafficPage, TrafficQuery, TrafficSnapshot,
 };

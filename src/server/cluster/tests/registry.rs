@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use klar_base::ids::{Offset, PartitionIndex};
 use klar_cluster::{Cluster, ClusterConfig, ClusterError};
-use klar_inspect::{ClusterSnapshot, Command, RegistryCommand, SCHEMAS_TOPIC};
+use klar_model::{ClusterSnapshot, Command, RegistryCommand, SCHEMAS_TOPIC};
 use klar_testing::{eventually, wait_until};
 use serde_json::{Value, json};
 

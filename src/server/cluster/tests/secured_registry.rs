@@ -2,11 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use klar_access::{ConnectionProfile, Passwords};
 use klar_cluster::{Cluster, ClusterConfig, ClusterError};
-use klar_inspect::{
-    Command, Failure, RegistryCommand, SchemaSource, SecurityCommand, UserPassword,
-};
+use klar_connection::{ConnectionProfile, Passwords};
+use klar_model::{Command, Failure, RegistryCommand, SchemaSource, SecurityCommand, UserPassword};
 use klar_registry::RegistryClient;
 use serde_json::Value;
 

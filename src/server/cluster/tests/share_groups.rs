@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use klar_base::ids::{Offset, PartitionIndex, Time};
 use klar_cluster::Cluster;
-use klar_inspect::*;
+use klar_model::*;
 use klar_source::recording::{SnapshotRecorder, SnapshotRecording};
 use klar_testing::TIMEOUT;
 

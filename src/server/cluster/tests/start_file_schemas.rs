@@ -4,7 +4,7 @@ use std::fs;
 use std::path::Path;
 
 use klar_cluster::{Cluster, ClusterError};
-use klar_inspect::{Command, CompatibilityLevel, StartFrom};
+use klar_model::{Command, CompatibilityLevel, StartFrom};
 use klar_start_file::StartFile;
 use serde_json::{Value, json};
 

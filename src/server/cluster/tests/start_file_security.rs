@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use klar_base::ids::Time;
 use klar_cluster::Cluster;
-use klar_inspect::{
+use klar_model::{
     ClusterSnapshot, Command, SecurityCommand, SecuritySnapshot, StartFrom, UserPassword,
 };
 use klar_source::recording::{SnapshotRecorder, SnapshotRecording};

@@ -1,7 +1,7 @@
 //! Share groups and share consumers in start files: applied, exported, reset and removed.
 
 use klar_cluster::Cluster;
-use klar_inspect::{ClusterSnapshot, Command, ConsumerState, ShareCommand, StartFrom};
+use klar_model::{ClusterSnapshot, Command, ConsumerState, ShareCommand, StartFrom};
 use klar_start_file::StartFile;
 
 use crate::share_groups::{await_start_offset, jobs, share, start_cluster};
@@ -87,7 +87,7 @@ fn a_reset_returns_to_the_start_offsets_and_settings_of_the_file() {
     assert!(apply(&cluster, other).ends_with("share group unused configured."));
     assert!(apply(&cluster, other).starts_with("Nothing to change"));
     for id in [1, 2] {
-        let behaviour = klar_inspect::ShareBehaviour::Accept;
+        let behaviour = klar_model::ShareBehaviour::Accept;
         let accept_all = share(ShareCommand::SetBehaviour { id, behaviour });
         cluster.run(accept_all).unwrap();
     }

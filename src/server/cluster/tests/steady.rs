@@ -1,7 +1,7 @@
 //! A cluster whose leaders stay where they are on a busy machine.
 
 use klar_cluster::{Cluster, ClusterConfig};
-use klar_inspect::Durability;
+use klar_model::Durability;
 use klar_testing::{TIMEOUT, steady_settings};
 
 /// Starts brokers in memory, for a test in which none of them fails.

@@ -7,7 +7,7 @@ use std::io;
 use std::sync::Arc;
 use std::sync::mpsc::{SyncSender, TrySendError, sync_channel};
 
-use klar_inspect::{ClusterEvent, CommandId, Failure, TrafficCommand, TrafficSnapshot};
+use klar_model::{ClusterEvent, CommandId, Failure, TrafficCommand, TrafficSnapshot};
 use klar_runtime::{InjectionRuleSet, InterceptorLink, TraceSender, trace_channel};
 use tokio::sync::{mpsc, watch};
 use tracer::{RequestTracer, TracerCommand};

@@ -9,7 +9,7 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::time::{Duration, Instant};
 
 use klar_base::ids::{BrokerId, TopicId};
-use klar_inspect::{
+use klar_model::{
     ClusterEvent, CommandId, CommandSuccess, Failure, MAX_TRAFFIC_ROWS, TrafficCommand,
     TrafficFilter, TrafficPage, TrafficQuery, TrafficSnapshot, is_broker_name,
 };

@@ -6,10 +6,10 @@ use bytes::Bytes;
 use klar_inject::{
     API_ERRORS, ApiErrors, ErrorGroup, ErrorLevel, RequestResources, possible_errors,
 };
-use klar_inspect::{InjectedFault, InjectionRule};
-use klar_wire::apis::{APIS, api};
-use klar_wire::fields::{DecodedField, DecodedValue, FrameDirection, describe};
-use klar_wire::{ApiKey, ErrorCode, WireReader};
+use klar_model::{InjectedFault, InjectionRule};
+use klar_protocol::apis::{APIS, api};
+use klar_protocol::fields::{DecodedField, DecodedValue, FrameDirection, describe};
+use klar_protocol::{ApiKey, ErrorCode, WireReader};
 
 use crate::samples::{PLAIN, SHAPES, SampleShape, topic_name};
 use crate::{fail, request_body, response_body, response_frame};
@@ -19,13 +19,13 @@ macro_rules! typed_decoders {
         /// Decodes a body to its last byte with the typed message.
         fn decode_typed(key: ApiKey, side: &str, version: i16, mut reader: WireReader) {
             $(if key as i16 == $key && side == stringify!($side) {
-                klar_wire::messages::$module::$name::decode(&mut reader, version).unwrap();
+                klar_protocol::messages::$module::$name::decode(&mut reader, version).unwrap();
             })*
             assert_eq!(reader.remaining(), 0, "{key:?} v{version} {side}");
         }
     };
 }
-klar_wire::every_message!(typed_decoders);
+klar_protocol::every_message!(typed_decoders);
 
 /// Each error of a response, with the arrays around it joined by dots.
 fn errors_in(key: ApiKey, version: i16, frame: &Bytes) -> Vec<(String, ErrorCode)> {

@@ -1,11 +1,11 @@
-//! Tests of `klar-inject`: frames go in, and the typed messages of `klar-wire` read what comes out.
+//! Tests of `klar-inject`: frames go in, and the typed messages of `klar-protocol` read what comes out.
 
 #![allow(clippy::unwrap_used)]
 
 /// A request frame without its length prefix.
 macro_rules! request_frame {
     ($api:ident, $version:expr, $message:expr) => {{
-        let mut writer = crate::samples::request_header(klar_wire::ApiKey::$api, $version);
+        let mut writer = crate::samples::request_header(klar_protocol::ApiKey::$api, $version);
         $message.encode(&mut writer, $version).unwrap();
         writer.finish_value()
     }};
@@ -14,7 +14,7 @@ macro_rules! request_frame {
 /// A response as a broker sends it.
 macro_rules! response_parts {
     ($api:ident, $version:expr, $message:expr) => {{
-        let mut writer = crate::samples::response_header(klar_wire::ApiKey::$api, $version);
+        let mut writer = crate::samples::response_header(klar_protocol::ApiKey::$api, $version);
         $message.encode(&mut writer, $version).unwrap();
         Some(writer.finish_frame())
     }};
@@ -34,8 +34,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 use klar_base::ids::{BrokerId, Time};
 use klar_inject::{ArmedRule, ArmedRules, ErrorResponseBuilder, FaultAction, IncomingRequest};
-use klar_inspect::{InjectionHit, InjectionRule, RequestOrigin};
-use klar_wire::{ApiKey, RecordRanges, WireReader, request, response};
+use klar_model::{InjectionHit, InjectionRule, RequestOrigin};
+use klar_protocol::{ApiKey, RecordRanges, WireReader, request, response};
 
 const SEED: u64 = 7;
 

@@ -2,9 +2,9 @@
 
 use bytes::Bytes;
 use klar_inject::{API_ERRORS, FaultAction, RequestResources, possible_errors};
-use klar_inspect::InjectionRule;
-use klar_wire::apis::api;
-use klar_wire::{ApiKey, RecordRanges};
+use klar_model::InjectionRule;
+use klar_protocol::apis::api;
+use klar_protocol::{ApiKey, RecordRanges};
 use proptest::prelude::*;
 use proptest::sample::Index;
 

@@ -5,8 +5,8 @@ use std::ops::RangeInclusive;
 use std::path::PathBuf;
 
 use klar_inject::{API_ERRORS, ApiErrors, ErrorGroup, ErrorLevel};
-use klar_wire::ApiKey;
-use klar_wire::apis::api;
+use klar_protocol::ApiKey;
+use klar_protocol::apis::api;
 
 /// Set by `make manual`: the tables are written instead of compared.
 const UPDATE_ENV_VAR: &str = "KLAR_WRITE_MANUAL";

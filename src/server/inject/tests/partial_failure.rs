@@ -1,17 +1,17 @@
 //! What the broker gets and what the client gets when only a part of a request fails.
 
 use bytes::Bytes;
-use klar_inspect::InjectionRule;
-use klar_wire::messages::add_partitions_to_txn::AddPartitionsToTxnResponse;
-use klar_wire::messages::fetch::*;
-use klar_wire::messages::find_coordinator::{FindCoordinatorRequest, FindCoordinatorResponse};
-use klar_wire::messages::init_producer_id::InitProducerIdResponse;
-use klar_wire::messages::join_group::JoinGroupResponse;
-use klar_wire::messages::metadata::MetadataResponse;
-use klar_wire::messages::offset_commit::OffsetCommitResponse;
-use klar_wire::messages::offset_fetch::*;
-use klar_wire::messages::produce::*;
-use klar_wire::{ApiKey, ErrorCode, WireReader};
+use klar_model::InjectionRule;
+use klar_protocol::messages::add_partitions_to_txn::AddPartitionsToTxnResponse;
+use klar_protocol::messages::fetch::*;
+use klar_protocol::messages::find_coordinator::{FindCoordinatorRequest, FindCoordinatorResponse};
+use klar_protocol::messages::init_producer_id::InitProducerIdResponse;
+use klar_protocol::messages::join_group::JoinGroupResponse;
+use klar_protocol::messages::metadata::MetadataResponse;
+use klar_protocol::messages::offset_commit::OffsetCommitResponse;
+use klar_protocol::messages::offset_fetch::*;
+use klar_protocol::messages::produce::*;
+use klar_protocol::{ApiKey, ErrorCode, WireReader};
 
 use crate::samples::{PLAIN, SampleShape, batch, topic_id};
 use crate::{arm, fail, incoming, request_body, response_body, response_frame};

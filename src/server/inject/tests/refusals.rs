@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use klar_inject::{api_by_name, resolve_rule};
-use klar_inspect::InjectionRule;
-use klar_wire::ApiKey;
+use klar_model::InjectionRule;
+use klar_protocol::ApiKey;
 
 #[test]
 fn names_are_accepted_in_any_case_and_errors_by_number() {

@@ -5,11 +5,11 @@
 
 use bytes::Bytes;
 use klar_base::ids::{ProducerEpoch, ProducerId, TopicId};
-use klar_wire::apis::api;
-use klar_wire::fields::{FieldSchema, MessageSchema, WireType};
-use klar_wire::records::BatchBuilder;
-use klar_wire::request::RequestHeader;
-use klar_wire::{ApiKey, WireWriter, response};
+use klar_protocol::apis::api;
+use klar_protocol::fields::{FieldSchema, MessageSchema, WireType};
+use klar_protocol::records::BatchBuilder;
+use klar_protocol::request::RequestHeader;
+use klar_protocol::{ApiKey, WireWriter, response};
 
 pub const CLIENT_ID: &str = "shop";
 pub const CORRELATION_ID: i32 = 4711;

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use klar_base::ids::{PartitionIndex, Time};
 use klar_inject::{FaultAction, RequestResources, presets, resolve_rule};
-use klar_inspect::{InjectionRule, RequestOrigin};
-use klar_wire::ApiKey;
+use klar_model::{InjectionRule, RequestOrigin};
+use klar_protocol::ApiKey;
 
 use crate::samples::{PLAIN, SHAPES, SampleShape, topic_id, topic_name};
 use crate::{arm, hits, incoming};

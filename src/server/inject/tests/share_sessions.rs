@@ -1,10 +1,12 @@
 //! Errors in ShareFetch and ShareAcknowledge, which must leave the share session intact.
 
 use bytes::Bytes;
-use klar_inspect::InjectionRule;
-use klar_wire::messages::share_acknowledge::{ShareAcknowledgeRequest, ShareAcknowledgeResponse};
-use klar_wire::messages::share_fetch::*;
-use klar_wire::{ApiKey, ErrorCode};
+use klar_model::InjectionRule;
+use klar_protocol::messages::share_acknowledge::{
+    ShareAcknowledgeRequest, ShareAcknowledgeResponse,
+};
+use klar_protocol::messages::share_fetch::*;
+use klar_protocol::{ApiKey, ErrorCode};
 
 use crate::samples::{PLAIN, batch, topic_id};
 use crate::{fail, hits, request_body, response_body, response_frame};

@@ -2,7 +2,7 @@
 
 use klar_base::ids::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, Time};
 use klar_base::plants::{PlantedBug, is_planted};
-use klar_wire::ErrorCode;
+use klar_protocol::ErrorCode;
 
 use super::PartitionLeader;
 use crate::in_sync::FollowerProgress;

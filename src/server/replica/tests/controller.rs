@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use klar_base::ids::{BrokerEpoch, BrokerId, LeaderEpoch};
-use klar_wire::ErrorCode;
+use klar_protocol::ErrorCode;
 
 use super::super::{IsrProposal, IsrProposalOutcome, ReplicaRegistration};
 

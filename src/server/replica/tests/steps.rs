@@ -2,9 +2,9 @@
 
 use bytes::Bytes;
 use klar_base::ids::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, Time};
+use klar_protocol::ErrorCode;
+use klar_protocol::records::BatchBuilder;
 use klar_storage::LeaderEpochCache;
-use klar_wire::ErrorCode;
-use klar_wire::records::BatchBuilder;
 
 use super::super::*;
 

@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use klar_base::ids::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, Time};
+use klar_protocol::ErrorCode;
+use klar_protocol::records::{BatchBuilder, batches};
 use klar_storage::LeaderEpochCache;
-use klar_wire::ErrorCode;
-use klar_wire::records::{BatchBuilder, batches};
 use rand::rngs::SmallRng;
 use rand::{Rng as _, SeedableRng as _};
 

@@ -6,7 +6,7 @@
 use std::collections::VecDeque;
 
 use bytes::Bytes;
-use klar_inspect::RequestEnding;
+use klar_model::RequestEnding;
 
 use super::{ClientConnection, DisconnectReason};
 use crate::frame_reader::FrameReader;

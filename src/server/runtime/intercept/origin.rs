@@ -7,9 +7,9 @@ use std::net::SocketAddr;
 use bytes::Bytes;
 use klar_base::ids::ConnectionId;
 use klar_broker::ConnectionIdentity;
-use klar_inspect::RequestOrigin;
-use klar_wire::WireReader;
-use klar_wire::request::decode_header;
+use klar_model::RequestOrigin;
+use klar_protocol::WireReader;
+use klar_protocol::request::decode_header;
 
 /// The client ids with which klar administers its cluster and shows its records. Its other clients, which produce, consume,
 /// import and export, act for the user.

@@ -9,9 +9,9 @@ use klar_base::ids::{BrokerId, Offset, Time};
 use klar_base::wall_clock::WallOffset;
 use klar_broker::Broker;
 use klar_inject::{FaultAction, IncomingRequest};
-use klar_inspect::{InjectedFault, RequestEnding, RequestOrigin, RequestStages};
+use klar_model::{InjectedFault, RequestEnding, RequestOrigin, RequestStages};
+use klar_protocol::ApiKey;
 use klar_traffic::CapturedRequest;
-use klar_wire::ApiKey;
 use tokio::sync::watch;
 use tokio::task::spawn_local;
 

@@ -13,8 +13,8 @@ use bytes::Bytes;
 use klar_base::ids::BrokerId;
 use klar_base::links::{DeliveryOutcome, LinkEndpoint, LinkTable};
 use klar_broker::effect::PeerChannel;
-use klar_inspect::HeldMessage;
-use klar_wire::ApiKey;
+use klar_model::HeldMessage;
+use klar_protocol::ApiKey;
 use tokio::sync::watch;
 
 use super::PeerDirectory;

@@ -5,12 +5,12 @@ use std::time::Duration;
 
 use klar_base::links::{LinkEndpoint, LinkFaults};
 use klar_broker::{BrokerConfig, BrokerListener};
-use klar_inspect::{Durability, HeldMessage};
+use klar_model::{Durability, HeldMessage};
+use klar_protocol::messages::api_versions::ApiVersionsRequest;
+use klar_protocol::request::RequestHeader;
+use klar_protocol::{ApiKey, WireWriter};
 use klar_storage::MemoryFiles;
 use klar_testing::{TIMEOUT, wait_until};
-use klar_wire::messages::api_versions::ApiVersionsRequest;
-use klar_wire::request::RequestHeader;
-use klar_wire::{ApiKey, WireWriter};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::runtime::{Builder, LocalOptions};

@@ -6,11 +6,11 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use klar_base::ids::{Offset, PartitionIndex, ProducerId};
-use klar_inspect::{
+use klar_model::{
     CellKind, KEY_BYTES, KeyPrefix, LANE_KEYS, PREVIEW_VALUE_BYTES, PREVIEWED_CELLS, RecordCell,
     RecordLane, RecordPreview, TransactionOutcome, TransactionSpan, count_keys,
 };
-use klar_wire::records::{BatchView, CompressionCodec, ControlType, RecordSummary, murmur2};
+use klar_protocol::records::{BatchView, CompressionCodec, ControlType, RecordSummary, murmur2};
 
 use super::spans::{LaneBatch, spans};
 

@@ -1,8 +1,8 @@
 //! One record with its batch, in full.
 
 use klar_base::ids::PartitionIndex;
-use klar_inspect::{BatchDetail, DETAIL_BYTES, RecordDetail, RecordFocus, RecordLookup};
-use klar_wire::records::{
+use klar_model::{BatchDetail, DETAIL_BYTES, RecordDetail, RecordFocus, RecordLookup};
+use klar_protocol::records::{
     BatchError, BatchView, MAX_DECOMPRESSED_BYTES, RecordView, partition_for_key,
 };
 

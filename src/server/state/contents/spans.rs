@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use klar_base::ids::{Offset, ProducerEpoch, ProducerId};
-use klar_inspect::{TransactionOutcome, TransactionSpan};
-use klar_wire::records::{BatchView, EndMarker};
+use klar_model::{TransactionOutcome, TransactionSpan};
+use klar_protocol::records::{BatchView, EndMarker};
 
 /// A batch in a lane.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -7,9 +7,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use klar_base::ids::{ConnectionId, Time};
-use klar_wire::WireReader;
-use klar_wire::messages::consumer_protocol_assignment::ConsumerProtocolAssignment;
-use klar_wire::messages::consumer_protocol_subscription::ConsumerProtocolSubscription;
+use klar_protocol::WireReader;
+use klar_protocol::messages::consumer_protocol_assignment::ConsumerProtocolAssignment;
+use klar_protocol::messages::consumer_protocol_subscription::ConsumerProtocolSubscription;
 
 use super::output::{GroupContext, GroupNotice, GroupOutput, GroupReply};
 use super::record::{ClassicRecord, GroupRecord, MemberRecord};

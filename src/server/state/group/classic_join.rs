@@ -4,7 +4,7 @@
 //! response leaves no member behind. A restarted member with a `group.instance.id` takes its old place (KIP-345).
 
 use bytes::Bytes;
-use klar_wire::messages::join_group::JoinGroupRequest;
+use klar_protocol::messages::join_group::JoinGroupRequest;
 
 use super::classic::{ClassicGroup, ClassicMember, ClassicState, protocols_bytes};
 use super::output::{GroupCaller, GroupContext, GroupReply};

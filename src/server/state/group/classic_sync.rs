@@ -3,8 +3,8 @@
 use bytes::Bytes;
 use klar_base::ids::Time;
 use klar_base::plants::{PlantedBug, is_planted};
-use klar_wire::messages::heartbeat::HeartbeatRequest;
-use klar_wire::messages::sync_group::SyncGroupRequest;
+use klar_protocol::messages::heartbeat::HeartbeatRequest;
+use klar_protocol::messages::sync_group::SyncGroupRequest;
 
 use super::classic::{ClassicGroup, ClassicState};
 use super::output::{GroupCaller, GroupContext, GroupReply};

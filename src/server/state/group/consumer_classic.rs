@@ -7,13 +7,13 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
-use klar_wire::WireWriter;
-use klar_wire::messages::consumer_protocol_assignment::{
+use klar_protocol::WireWriter;
+use klar_protocol::messages::consumer_protocol_assignment::{
     ConsumerProtocolAssignment, TopicPartition,
 };
-use klar_wire::messages::consumer_protocol_subscription::ConsumerProtocolSubscription;
-use klar_wire::messages::heartbeat::HeartbeatRequest;
-use klar_wire::messages::sync_group::SyncGroupRequest;
+use klar_protocol::messages::consumer_protocol_subscription::ConsumerProtocolSubscription;
+use klar_protocol::messages::heartbeat::HeartbeatRequest;
+use klar_protocol::messages::sync_group::SyncGroupRequest;
 
 use super::classic::{CONSUMER, MAX_SUBSCRIPTION_VERSION, read_subscription};
 use super::classic_join::{JoinAttempt, JoinError, JoinGroupResult};

@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use klar_base::ids::TopicId;
-use klar_inspect::{AclOperation, AclResourceType};
+use klar_model::{AclOperation, AclResourceType};
 
 use super::assignor::{AssignorMember, ServerAssignor};
 use super::consumer::{ConsumerGroup, ConsumerMember};

@@ -4,7 +4,7 @@
 //! a while; otherwise the epoch is the one it last received. Omitted fields keep their values.
 
 use klar_base::ids::Time;
-use klar_wire::messages::consumer_group_heartbeat::{
+use klar_protocol::messages::consumer_group_heartbeat::{
     ConsumerGroupHeartbeatRequest, TopicPartitions,
 };
 

@@ -1,6 +1,6 @@
 //! Leaving a group of the new protocol: voluntarily, temporarily, or by timeout.
 
-use klar_wire::messages::consumer_group_heartbeat::ConsumerGroupHeartbeatRequest;
+use klar_protocol::messages::consumer_group_heartbeat::ConsumerGroupHeartbeatRequest;
 
 use super::GroupError;
 use super::consumer::{ConsumerGroup, MemberDeadlines, STATIC_LEAVE_EPOCH};

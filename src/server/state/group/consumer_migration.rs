@@ -8,7 +8,7 @@ use std::cmp::Ordering;
 use std::collections::BTreeSet;
 
 use klar_base::ids::{Time, TopicId};
-use klar_wire::messages::consumer_protocol_subscription::ConsumerProtocolSubscription;
+use klar_protocol::messages::consumer_protocol_subscription::ConsumerProtocolSubscription;
 
 use super::classic::{
     CONSUMER, ClassicGroup, ClassicMember, ClassicState, read_assignment, read_subscription,

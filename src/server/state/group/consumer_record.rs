@@ -4,21 +4,21 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use klar_base::ids::TopicId;
-use klar_wire::messages::consumer_group_current_member_assignment_key as current_key;
-use klar_wire::messages::consumer_group_current_member_assignment_value as current_value;
-use klar_wire::messages::consumer_group_member_metadata_key::ConsumerGroupMemberMetadataKey;
-use klar_wire::messages::consumer_group_member_metadata_value::{
+use klar_protocol::messages::consumer_group_current_member_assignment_key as current_key;
+use klar_protocol::messages::consumer_group_current_member_assignment_value as current_value;
+use klar_protocol::messages::consumer_group_member_metadata_key::ConsumerGroupMemberMetadataKey;
+use klar_protocol::messages::consumer_group_member_metadata_value::{
     ClassicMemberMetadata, ClassicProtocol, ConsumerGroupMemberMetadataValue,
 };
-use klar_wire::messages::consumer_group_metadata_key::ConsumerGroupMetadataKey;
-use klar_wire::messages::consumer_group_metadata_value::ConsumerGroupMetadataValue;
-use klar_wire::messages::consumer_group_regular_expression_key::ConsumerGroupRegularExpressionKey;
-use klar_wire::messages::consumer_group_regular_expression_value::ConsumerGroupRegularExpressionValue;
-use klar_wire::messages::consumer_group_target_assignment_member_key::ConsumerGroupTargetAssignmentMemberKey;
-use klar_wire::messages::consumer_group_target_assignment_member_value as target_value;
-use klar_wire::messages::consumer_group_target_assignment_metadata_key::ConsumerGroupTargetAssignmentMetadataKey;
-use klar_wire::messages::consumer_group_target_assignment_metadata_value::ConsumerGroupTargetAssignmentMetadataValue;
-use klar_wire::{EncodeError, WireReader, WireWriter, encode_versioned};
+use klar_protocol::messages::consumer_group_metadata_key::ConsumerGroupMetadataKey;
+use klar_protocol::messages::consumer_group_metadata_value::ConsumerGroupMetadataValue;
+use klar_protocol::messages::consumer_group_regular_expression_key::ConsumerGroupRegularExpressionKey;
+use klar_protocol::messages::consumer_group_regular_expression_value::ConsumerGroupRegularExpressionValue;
+use klar_protocol::messages::consumer_group_target_assignment_member_key::ConsumerGroupTargetAssignmentMemberKey;
+use klar_protocol::messages::consumer_group_target_assignment_member_value as target_value;
+use klar_protocol::messages::consumer_group_target_assignment_metadata_key::ConsumerGroupTargetAssignmentMetadataKey;
+use klar_protocol::messages::consumer_group_target_assignment_metadata_value::ConsumerGroupTargetAssignmentMetadataValue;
+use klar_protocol::{EncodeError, WireReader, WireWriter, encode_versioned};
 
 use super::classic::protocols_bytes;
 use super::partitions::PartitionSet;

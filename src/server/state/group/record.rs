@@ -6,11 +6,11 @@
 
 use bytes::Bytes;
 use klar_base::ids::{LeaderEpoch, Offset, TopicId};
-use klar_wire::messages::group_metadata_key::GroupMetadataKey;
-use klar_wire::messages::group_metadata_value::{GroupMetadataValue, MemberMetadata};
-use klar_wire::messages::offset_commit_key::OffsetCommitKey;
-use klar_wire::messages::offset_commit_value::OffsetCommitValue;
-use klar_wire::{DecodeError, EncodeError, WireReader, encode_versioned, split_version};
+use klar_protocol::messages::group_metadata_key::GroupMetadataKey;
+use klar_protocol::messages::group_metadata_value::{GroupMetadataValue, MemberMetadata};
+use klar_protocol::messages::offset_commit_key::OffsetCommitKey;
+use klar_protocol::messages::offset_commit_value::OffsetCommitValue;
+use klar_protocol::{DecodeError, EncodeError, WireReader, encode_versioned, split_version};
 
 use super::consumer_record::{self, ConsumerPart};
 use super::offsets::CommittedOffset;

@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use klar_base::ids::{ProducerId, Time};
-use klar_wire::messages::heartbeat::HeartbeatRequest;
-use klar_wire::messages::join_group::JoinGroupRequest;
-use klar_wire::messages::sync_group::SyncGroupRequest;
+use klar_protocol::messages::heartbeat::HeartbeatRequest;
+use klar_protocol::messages::join_group::JoinGroupRequest;
+use klar_protocol::messages::sync_group::SyncGroupRequest;
 
 use super::GroupError;
 use super::assignor::ServerAssignor;

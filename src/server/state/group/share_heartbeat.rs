@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use klar_wire::messages::share_group_heartbeat::ShareGroupHeartbeatRequest;
+use klar_protocol::messages::share_group_heartbeat::ShareGroupHeartbeatRequest;
 
 use super::assignor::{AssignorMember, assign_shared};
 use super::consumer_epoch::hash_topics;

@@ -4,15 +4,15 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use klar_base::ids::TopicId;
-use klar_wire::messages::share_group_current_member_assignment_value as current_value;
-use klar_wire::messages::share_group_member_metadata_key::ShareGroupMemberMetadataKey;
-use klar_wire::messages::share_group_member_metadata_value::ShareGroupMemberMetadataValue;
-use klar_wire::messages::share_group_metadata_key::ShareGroupMetadataKey;
-use klar_wire::messages::share_group_metadata_value::ShareGroupMetadataValue;
-use klar_wire::messages::share_group_state_partition_metadata_value as state_value;
-use klar_wire::messages::share_group_target_assignment_member_value as target_value;
-use klar_wire::messages::share_group_target_assignment_metadata_value::ShareGroupTargetAssignmentMetadataValue;
-use klar_wire::{DecodeError, EncodeError, WireReader, WireWriter, encode_versioned};
+use klar_protocol::messages::share_group_current_member_assignment_value as current_value;
+use klar_protocol::messages::share_group_member_metadata_key::ShareGroupMemberMetadataKey;
+use klar_protocol::messages::share_group_member_metadata_value::ShareGroupMemberMetadataValue;
+use klar_protocol::messages::share_group_metadata_key::ShareGroupMetadataKey;
+use klar_protocol::messages::share_group_metadata_value::ShareGroupMetadataValue;
+use klar_protocol::messages::share_group_state_partition_metadata_value as state_value;
+use klar_protocol::messages::share_group_target_assignment_member_value as target_value;
+use klar_protocol::messages::share_group_target_assignment_metadata_value::ShareGroupTargetAssignmentMetadataValue;
+use klar_protocol::{DecodeError, EncodeError, WireReader, WireWriter, encode_versioned};
 
 use super::consumer_record::GroupEpoch;
 use super::partitions::PartitionSet;

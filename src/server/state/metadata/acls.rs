@@ -7,12 +7,12 @@ use std::ops::Bound;
 use std::sync::Arc;
 
 use klar_base::ids::TopicId;
-use klar_inspect::{
+use klar_model::{
     ACL_WILDCARD, AclBinding, AclOperation, AclPatternType, AclPermission, AclResourceType,
 };
-use klar_wire::messages::access_control_entry_record::AccessControlEntryRecord;
-use klar_wire::messages::remove_access_control_entry_record::RemoveAccessControlEntryRecord;
-use klar_wire::{EncodeError, WireWriter};
+use klar_protocol::messages::access_control_entry_record::AccessControlEntryRecord;
+use klar_protocol::messages::remove_access_control_entry_record::RemoveAccessControlEntryRecord;
+use klar_protocol::{EncodeError, WireWriter};
 
 use super::record::MetadataRecord;
 

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use klar_inspect::{
+use klar_model::{
     AclBinding, AclOperation, AclPatternType, AclPermission, AclResourceType, AuthorizerSettings,
     DenialCause, STANDARD_AUTHORIZER, WILDCARD_PRINCIPAL, acl_host_matches,
 };

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use klar_inspect::QuotaEntity;
+use klar_model::QuotaEntity;
 
 use super::record::MetadataRecord;
 use super::scram_credential::StoredScramCredential;

@@ -3,7 +3,7 @@
 //! `record_bytes` defines their format in the metadata log.
 
 use klar_base::ids::{BrokerEpoch, BrokerId, PartitionIndex, ProducerId, TopicId};
-use klar_inspect::{AclBinding, QuotaEntity};
+use klar_model::{AclBinding, QuotaEntity};
 
 use super::broker_image::BrokerImage;
 use super::clients::QuotaValue;

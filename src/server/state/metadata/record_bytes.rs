@@ -6,22 +6,22 @@
 
 use bytes::Bytes;
 use klar_base::ids::{BrokerEpoch, BrokerId, PartitionIndex, ProducerId};
-use klar_wire::messages::access_control_entry_record::AccessControlEntryRecord;
-use klar_wire::messages::broker_registration_change_record::BrokerRegistrationChangeRecord;
-use klar_wire::messages::client_quota_record::ClientQuotaRecord;
-use klar_wire::messages::config_record::ConfigRecord;
-use klar_wire::messages::feature_level_record::FeatureLevelRecord;
-use klar_wire::messages::partition_change_record::PartitionChangeRecord;
-use klar_wire::messages::partition_record::PartitionRecord;
-use klar_wire::messages::producer_ids_record::ProducerIdsRecord;
-use klar_wire::messages::register_broker_record::RegisterBrokerRecord;
-use klar_wire::messages::remove_access_control_entry_record::RemoveAccessControlEntryRecord;
-use klar_wire::messages::remove_topic_record::RemoveTopicRecord;
-use klar_wire::messages::remove_user_scram_credential_record::RemoveUserScramCredentialRecord;
-use klar_wire::messages::topic_record::TopicRecord;
-use klar_wire::messages::unregister_broker_record::UnregisterBrokerRecord;
-use klar_wire::messages::user_scram_credential_record::UserScramCredentialRecord;
-use klar_wire::{DecodeError, EncodeError, WireReader, WireWriter};
+use klar_protocol::messages::access_control_entry_record::AccessControlEntryRecord;
+use klar_protocol::messages::broker_registration_change_record::BrokerRegistrationChangeRecord;
+use klar_protocol::messages::client_quota_record::ClientQuotaRecord;
+use klar_protocol::messages::config_record::ConfigRecord;
+use klar_protocol::messages::feature_level_record::FeatureLevelRecord;
+use klar_protocol::messages::partition_change_record::PartitionChangeRecord;
+use klar_protocol::messages::partition_record::PartitionRecord;
+use klar_protocol::messages::producer_ids_record::ProducerIdsRecord;
+use klar_protocol::messages::register_broker_record::RegisterBrokerRecord;
+use klar_protocol::messages::remove_access_control_entry_record::RemoveAccessControlEntryRecord;
+use klar_protocol::messages::remove_topic_record::RemoveTopicRecord;
+use klar_protocol::messages::remove_user_scram_credential_record::RemoveUserScramCredentialRecord;
+use klar_protocol::messages::topic_record::TopicRecord;
+use klar_protocol::messages::unregister_broker_record::UnregisterBrokerRecord;
+use klar_protocol::messages::user_scram_credential_record::UserScramCredentialRecord;
+use klar_protocol::{DecodeError, EncodeError, WireReader, WireWriter};
 
 use super::acls::{acl_from_record, encode_acl_record};
 use super::record::{ConfigResourceId, MetadataRecord};

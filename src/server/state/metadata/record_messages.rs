@@ -3,12 +3,12 @@
 //! Log directories are left out: each broker has one.
 
 use klar_base::ids::{BrokerEpoch, BrokerId, IncarnationId, LeaderEpoch, PartitionIndex, TopicId};
-use klar_inspect::QuotaEntity;
-use klar_wire::messages::broker_registration_change_record::BrokerRegistrationChangeRecord;
-use klar_wire::messages::client_quota_record::{ClientQuotaRecord, EntityData};
-use klar_wire::messages::partition_change_record::PartitionChangeRecord;
-use klar_wire::messages::partition_record::PartitionRecord;
-use klar_wire::messages::register_broker_record::{BrokerEndpoint, RegisterBrokerRecord};
+use klar_model::QuotaEntity;
+use klar_protocol::messages::broker_registration_change_record::BrokerRegistrationChangeRecord;
+use klar_protocol::messages::client_quota_record::{ClientQuotaRecord, EntityData};
+use klar_protocol::messages::partition_change_record::PartitionChangeRecord;
+use klar_protocol::messages::partition_record::PartitionRecord;
+use klar_protocol::messages::register_broker_record::{BrokerEndpoint, RegisterBrokerRecord};
 
 use super::broker_image::{BrokerImage, RegisteredEndpoint};
 use super::clients::QuotaValue;

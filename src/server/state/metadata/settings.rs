@@ -7,8 +7,8 @@
 use std::collections::BTreeMap;
 
 use klar_base::ids::BrokerId;
-use klar_inspect::AuthorizerSettings;
-use klar_wire::records::{CompressionCodec, TargetCompression};
+use klar_model::AuthorizerSettings;
+use klar_protocol::records::{CompressionCodec, TargetCompression};
 
 use super::authorizer::{AUTHORIZER_CONFIGS, parse_authorizer_settings};
 use super::configs::{

@@ -1,6 +1,6 @@
 //! Resolves the settings of a share group from its own configurations and the broker's.
 
-use klar_inspect::{Isolation, ShareGroupSettings};
+use klar_model::{Isolation, ShareGroupSettings};
 
 use super::config_syntax::parse_reset_duration_ms;
 use super::image::MetadataImage;

@@ -3,11 +3,11 @@
 use std::collections::BTreeSet;
 
 use klar_base::ids::{BrokerId, LeaderEpoch, Offset};
-use klar_wire::messages::begin_quorum_epoch::BeginQuorumEpochRequest;
-use klar_wire::messages::end_quorum_epoch::EndQuorumEpochRequest;
-use klar_wire::messages::fetch::FetchRequest;
-use klar_wire::messages::fetch_snapshot::FetchSnapshotRequest;
-use klar_wire::messages::vote::VoteRequest;
+use klar_protocol::messages::begin_quorum_epoch::BeginQuorumEpochRequest;
+use klar_protocol::messages::end_quorum_epoch::EndQuorumEpochRequest;
+use klar_protocol::messages::fetch::FetchRequest;
+use klar_protocol::messages::fetch_snapshot::FetchSnapshotRequest;
+use klar_protocol::messages::vote::VoteRequest;
 
 use super::ElectionState;
 

@@ -5,11 +5,11 @@
 //! leader's log start gets a snapshot id instead (`snapshots`).
 
 use klar_base::ids::{BrokerId, LeaderEpoch, Offset};
-use klar_wire::messages::fetch::{
+use klar_protocol::messages::fetch::{
     EpochEndOffset, FetchPartition, FetchRequest, FetchResponse, FetchTopic,
     FetchableTopicResponse, LeaderIdAndEpoch, PartitionData, ReplicaState, SnapshotId as WireId,
 };
-use klar_wire::{ErrorCode, RecordRanges};
+use klar_protocol::{ErrorCode, RecordRanges};
 
 use super::SnapshotId;
 use super::requests::{METADATA_TOPIC_ID, broker, broker_field, top_level_error};

@@ -6,7 +6,7 @@
 
 use klar_base::ids::{BrokerId, LeaderEpoch, Offset, Time};
 use klar_base::plants::{PlantedBug, is_planted};
-use klar_wire::ErrorCode;
+use klar_protocol::ErrorCode;
 
 use super::channels::SentQuorumRequest;
 use super::log_view::epoch_end;

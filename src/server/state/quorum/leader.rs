@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use klar_base::ids::{BrokerId, LeaderEpoch, Offset, Time};
 use klar_base::plants::{PlantedBug, is_planted};
-use klar_wire::ErrorCode;
+use klar_protocol::ErrorCode;
 
 use super::log_view::epoch_end;
 use super::role::{LeaderRoleState, QuorumReplicaProgress, ResignedState};

@@ -55,7 +55,7 @@ pub use fetches::{
 };
 use klar_base::ids::{BrokerId, LeaderEpoch, Offset, Time};
 use klar_base::plants::{PlantedBug, is_planted};
-use klar_wire::ErrorCode;
+use klar_protocol::ErrorCode;
 pub use log_view::LogView;
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};

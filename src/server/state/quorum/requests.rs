@@ -4,10 +4,10 @@
 //! a broker has one directory and voters are identified by id alone.
 
 use klar_base::ids::{BrokerId, LeaderEpoch, Offset, TopicId};
-use klar_wire::messages::begin_quorum_epoch::{self, BeginQuorumEpochRequest};
-use klar_wire::messages::end_quorum_epoch::{self, EndQuorumEpochRequest};
-use klar_wire::messages::vote::{self, VoteRequest, VoteResponse};
-use klar_wire::{ErrorCode, messages};
+use klar_protocol::messages::begin_quorum_epoch::{self, BeginQuorumEpochRequest};
+use klar_protocol::messages::end_quorum_epoch::{self, EndQuorumEpochRequest};
+use klar_protocol::messages::vote::{self, VoteRequest, VoteResponse};
+use klar_protocol::{ErrorCode, messages};
 
 /// The metadata topic's name.
 pub const METADATA_TOPIC: &str = "__cluster_metadata";

@@ -7,11 +7,11 @@
 
 use klar_base::ids::{BrokerId, LeaderEpoch, Offset, Time};
 use klar_base::plants::{PlantedBug, is_planted};
-use klar_wire::messages::fetch_snapshot::{
+use klar_protocol::messages::fetch_snapshot::{
     self, FetchSnapshotRequest, FetchSnapshotResponse, LeaderIdAndEpoch, PartitionSnapshot,
     PartitionSnapshotResult, TopicSnapshot, TopicSnapshotResult,
 };
-use klar_wire::{ErrorCode, RecordRanges};
+use klar_protocol::{ErrorCode, RecordRanges};
 
 use super::channels::SentQuorumRequest;
 use super::follower::REFUSED_BACKOFF_MS;

@@ -9,10 +9,12 @@ use std::collections::BTreeSet;
 
 use klar_base::ids::{BrokerId, LeaderEpoch, Time};
 use klar_base::plants::{PlantedBug, is_planted};
-use klar_wire::ErrorCode;
-use klar_wire::messages::begin_quorum_epoch::{BeginQuorumEpochRequest, BeginQuorumEpochResponse};
-use klar_wire::messages::end_quorum_epoch::{EndQuorumEpochRequest, EndQuorumEpochResponse};
-use klar_wire::messages::vote::{VoteRequest, VoteResponse};
+use klar_protocol::ErrorCode;
+use klar_protocol::messages::begin_quorum_epoch::{
+    BeginQuorumEpochRequest, BeginQuorumEpochResponse,
+};
+use klar_protocol::messages::end_quorum_epoch::{EndQuorumEpochRequest, EndQuorumEpochResponse};
+use klar_protocol::messages::vote::{VoteRequest, VoteResponse};
 
 use super::requests::{self, ElectionResponse, EpochAnnouncement, VoteSolicitation};
 use super::{

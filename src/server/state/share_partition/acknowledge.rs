@@ -7,8 +7,8 @@ use std::sync::Arc;
 
 use klar_base::ids::{Offset, Time};
 use klar_base::plants::{PlantedBug, is_planted};
-use klar_inspect::{ArchiveCause, ShareGroupSettings, ShareReturnCause};
-use klar_wire::ErrorCode;
+use klar_model::{ArchiveCause, ShareGroupSettings, ShareReturnCause};
+use klar_protocol::ErrorCode;
 
 use super::SharePartition;
 use super::ranges::{AcquisitionLock, TrackedRange, TrackedState};

@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 use klar_base::ids::{Offset, Time};
 use klar_base::plants::{PlantedBug, is_planted};
-use klar_inspect::{ArchiveCause, ShareGroupSettings};
+use klar_model::{ArchiveCause, ShareGroupSettings};
 
 use super::SharePartition;
 use super::ranges::{AcquisitionLock, TrackedRange, TrackedState};

@@ -26,7 +26,7 @@ pub use acknowledge::{
 pub use acquire::{AcquireLimits, AcquiredRange, RecordAcquisition};
 use klar_base::ids::{Offset, Time};
 use klar_base::plants::{PlantedBug, is_planted};
-use klar_inspect::{
+use klar_model::{
     ArchiveCause, COMPLETED_SHARE_RANGES_SHOWN, MAX_SHARE_RANGES_SHOWN, SharePartitionSnapshot,
     ShareRecordRange, ShareReturnCause,
 };

@@ -5,7 +5,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use klar_base::ids::{Offset, Time};
-use klar_inspect::{ArchiveCause, ShareGroupSettings, ShareRecordState, ShareReturnCause};
+use klar_model::{ArchiveCause, ShareGroupSettings, ShareRecordState, ShareReturnCause};
 
 use crate::share_state::StoredDeliveryState;
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use klar_base::ids::{Offset, PartitionIndex, Time};
 use klar_base::plants::{PlantedBug, plant_bug};
-use klar_inspect::{MAX_SHARE_RANGES_SHOWN, ShareGroupSettings, SharePartitionSnapshot};
+use klar_model::{MAX_SHARE_RANGES_SHOWN, ShareGroupSettings, SharePartitionSnapshot};
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
 

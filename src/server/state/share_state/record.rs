@@ -2,10 +2,10 @@
 
 use bytes::Bytes;
 use klar_base::ids::Offset;
-use klar_wire::messages::share_snapshot_key::ShareSnapshotKey;
-use klar_wire::messages::share_snapshot_value::{self, ShareSnapshotValue};
-use klar_wire::messages::share_update_value::{self, ShareUpdateValue};
-use klar_wire::{DecodeError, EncodeError, WireReader, encode_versioned, split_version};
+use klar_protocol::messages::share_snapshot_key::ShareSnapshotKey;
+use klar_protocol::messages::share_snapshot_value::{self, ShareSnapshotValue};
+use klar_protocol::messages::share_update_value::{self, ShareUpdateValue};
+use klar_protocol::{DecodeError, EncodeError, WireReader, encode_versioned, split_version};
 
 use super::state::{SharePartitionKey, ShareStateBatch, StoredShareState, optional_offset};
 

@@ -2,9 +2,9 @@
 
 use bytes::Bytes;
 use klar_base::ids::{ProducerEpoch, ProducerId};
-use klar_wire::messages::transaction_log_key::TransactionLogKey;
-use klar_wire::messages::transaction_log_value::{PartitionsSchema, TransactionLogValue};
-use klar_wire::{DecodeError, EncodeError, encode_versioned, split_version};
+use klar_protocol::messages::transaction_log_key::TransactionLogKey;
+use klar_protocol::messages::transaction_log_value::{PartitionsSchema, TransactionLogValue};
+use klar_protocol::{DecodeError, EncodeError, encode_versioned, split_version};
 
 use super::transaction::{TransactionMetadata, TxnPartitions, TxnProducer, TxnState};
 

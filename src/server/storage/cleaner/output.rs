@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use klar_base::ids::{LeaderEpoch, Offset};
 use klar_base::wall_clock::WallTime;
-use klar_wire::records::{BatchHeader, filler_batch};
+use klar_protocol::records::{BatchHeader, filler_batch};
 
 use crate::aborted::{AbortedIndex, AbortedTransaction};
 use crate::disk::Disk;

@@ -11,7 +11,7 @@ use std::path::PathBuf;
 use klar_base::ids::Offset;
 use klar_base::plants::{PlantedBug, is_planted};
 use klar_base::wall_clock::WallTime;
-use klar_wire::records::{
+use klar_protocol::records::{
     BatchHeader, BatchView, DeleteHorizon, MAX_DECOMPRESSED_BYTES, RecordSummary, filter_batch,
     without_records,
 };

@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use klar_base::ids::{Offset, ProducerEpoch, ProducerId};
-use klar_wire::records::{BatchHeader, BatchView, ControlType};
+use klar_protocol::records::{BatchHeader, BatchView, ControlType};
 
 use crate::aborted::AbortedTransaction;
 use crate::producers::ProducerStateTable;
@@ -132,7 +132,7 @@ impl LastProducerBatches {
 
 #[cfg(test)]
 mod tests {
-    use klar_wire::records::{BatchBuilder, without_records};
+    use klar_protocol::records::{BatchBuilder, without_records};
 
     use super::*;
 

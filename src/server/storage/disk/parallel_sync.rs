@@ -46,7 +46,7 @@ pub fn sync_paths(
 }
 
 fn sync_path(path: &Path) -> io::Result<()> {
-    match klar_system::sync_path(path) {
+    match klar_os::sync_path(path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
         synced => synced,
     }

@@ -13,7 +13,7 @@ use std::time::UNIX_EPOCH;
 
 use bytes::Bytes;
 use klar_base::wall_clock::WallTime;
-use klar_system::{HeldDirectory, retry_if_busy, verbatim_path};
+use klar_os::{HeldDirectory, retry_if_busy, verbatim_path};
 use memmap2::MmapOptions;
 
 use super::buffers::BufferPool;
@@ -122,9 +122,9 @@ impl<T> PathLru<T> {
 impl Default for RealDisk {
     fn default() -> Self {
         RealDisk {
-            max_open_files: RealDisk::open_file_limit(klar_system::open_files()),
+            max_open_files: RealDisk::open_file_limit(klar_os::open_files()),
             files: PathLru::default(),
-            use_mmap: klar_system::MAPS_FILES,
+            use_mmap: klar_os::MAPS_FILES,
             maps: PathLru::default(),
             buffers: BufferPool::default(),
             watched: None,
@@ -227,7 +227,7 @@ impl Disk for RealDisk {
         if !self.use_mmap {
             self.maps.forget(path);
         }
-        klar_system::write_all_at(self.file(path, true)?, bytes, at)
+        klar_os::write_all_at(self.file(path, true)?, bytes, at)
     }
 
     fn read_at(&mut self, path: &Path, at: u64, len: usize) -> io::Result<Bytes> {
@@ -235,7 +235,7 @@ impl Disk for RealDisk {
         let file = self.file(path, false)?;
         let mut filled = 0;
         while filled < len {
-            match klar_system::read_at(
+            match klar_os::read_at(
                 file,
                 &mut buffer.as_mut_slice()[filled..len],
                 at + filled as u64,
@@ -277,7 +277,7 @@ impl Disk for RealDisk {
     fn sync(&mut self, path: &Path) -> io::Result<()> {
         match self.files.get(path) {
             Some(file) => file.sync_data(),
-            None => klar_system::sync_path(path),
+            None => klar_os::sync_path(path),
         }
     }
 
@@ -330,7 +330,7 @@ impl Disk for RealDisk {
     }
 
     fn volume_space(&mut self, path: &Path) -> io::Result<Option<VolumeSpace>> {
-        let volume = klar_system::volume(path)?;
+        let volume = klar_os::volume(path)?;
         Ok(Some(VolumeSpace {
             total_bytes: volume.total,
             usable_bytes: volume.usable,
@@ -427,7 +427,7 @@ mod tests {
         for maps_files in [true, false] {
             let dir = tempfile::tempdir().unwrap();
             let mut disk = RealDisk {
-                use_mmap: maps_files && klar_system::MAPS_FILES,
+                use_mmap: maps_files && klar_os::MAPS_FILES,
                 ..RealDisk::new()
             };
             let path = dir.path().join("00.index");

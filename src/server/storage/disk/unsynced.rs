@@ -13,7 +13,7 @@ use std::rc::Rc;
 
 use bytes::Bytes;
 use klar_base::wall_clock::WallTime;
-use klar_system::verbatim_path;
+use klar_os::verbatim_path;
 
 use super::{DirEntryInfo, Disk, RESERVE_FILE, RealDisk, VolumeSpace};
 

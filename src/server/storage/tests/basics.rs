@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use klar_base::ids::{LeaderEpoch, Offset};
 use klar_base::wall_clock::WallTime;
-use klar_wire::records::{BatchHeader, BatchView, batches};
+use klar_protocol::records::{BatchHeader, BatchView, batches};
 
 use super::support::*;
 use crate::{

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use klar_base::ids::{LeaderEpoch, Offset, ProducerEpoch, ProducerId};
 use klar_base::wall_clock::WallTime;
-use klar_wire::records::{
+use klar_protocol::records::{
     BatchBuilder, BatchHeader, BatchView, CompressionCodec, DeleteHorizon, EndMarker, GapMarker,
     OwnedRecord, batches, filler_batch, filter_batch,
 };

@@ -7,7 +7,7 @@ use std::path::Path;
 use bytes::Bytes;
 use klar_base::ids::{BrokerId, LeaderEpoch, Offset};
 use klar_base::wall_clock::WallTime;
-use klar_wire::records::BatchHeader;
+use klar_protocol::records::BatchHeader;
 
 use super::support::*;
 use crate::{
@@ -91,7 +91,7 @@ fn append(
     let sequence = base.0 as i32;
     let batch = produced(2, 77, 0, sequence);
     let mut stored = batch.to_vec();
-    klar_wire::records::set_base(&mut stored, base, epoch);
+    klar_protocol::records::set_base(&mut stored, base, epoch);
     acknowledged.in_flight = Some(stored.into());
     log.append(disk, WallTime(NOW.0 + i64::from(n)), batch, epoch)?;
     let stored = acknowledged.in_flight.take().expect("set above");

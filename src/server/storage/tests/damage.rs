@@ -239,7 +239,7 @@ fn a_batch_hidden_in_a_damaged_record_is_ignored() {
     let mut disk = MemoryDisk::new();
     let mut log = fresh(&mut disk, one_segment());
     let mut hidden = batch(1, b"hidden", 0).to_vec();
-    klar_wire::records::set_base(&mut hidden, Offset(2), EPOCH);
+    klar_protocol::records::set_base(&mut hidden, Offset(2), EPOCH);
     let outer = batch(3, &hidden, 0);
     log.append(&mut disk, NOW, outer, EPOCH).unwrap();
     log.append(&mut disk, NOW, batch(3, b"next", 0), EPOCH)

@@ -32,7 +32,7 @@ fn raw_writes(dir: &Path, piece: &[u8]) -> f64 {
     let file = File::create(&path).unwrap();
     let started = busy_s();
     for n in 0..TOTAL_BYTES / piece.len() {
-        klar_system::write_all_at(&file, piece, (n * piece.len()) as u64).unwrap();
+        klar_os::write_all_at(&file, piece, (n * piece.len()) as u64).unwrap();
     }
     let rate = mb_per_s(TOTAL_BYTES, started);
     std::fs::remove_file(path).unwrap();
@@ -66,7 +66,7 @@ fn read_everything(disk: &mut RealDisk, log: &mut Log, sink: &mut [u8]) -> f64 {
         for piece in log.read(disk, at, end, sink.len(), true).unwrap() {
             sink[..piece.len()].copy_from_slice(&piece);
             total += piece.len();
-            for batch in klar_wire::records::batches(&piece).flatten() {
+            for batch in klar_protocol::records::batches(&piece).flatten() {
                 at = batch.header().next_offset();
             }
         }

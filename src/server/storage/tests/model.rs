@@ -7,7 +7,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use klar_base::ids::{BrokerId, LeaderEpoch, Offset};
 use klar_base::wall_clock::WallTime;
-use klar_wire::records::BatchHeader;
+use klar_protocol::records::BatchHeader;
 use proptest::prelude::*;
 
 use super::support::*;
@@ -134,7 +134,7 @@ impl LogAndModel {
             .append(&mut self.disk, NOW, sent.clone(), self.epoch)
             .unwrap();
         let mut stored = sent.to_vec();
-        klar_wire::records::set_base(&mut stored, self.model.end, self.epoch);
+        klar_protocol::records::set_base(&mut stored, self.model.end, self.epoch);
         assert_eq!(appended.base, self.model.end);
         for n in 0..records as i64 {
             self.model.timestamps.insert(appended.base.0 + n, ms + n);

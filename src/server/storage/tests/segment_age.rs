@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use klar_base::ids::{LeaderEpoch, Offset};
 use klar_base::wall_clock::WallTime;
-use klar_wire::records::{BatchBuilder, CompressionCodec, with_latest_timestamp};
+use klar_protocol::records::{BatchBuilder, CompressionCodec, with_latest_timestamp};
 
 use super::support::*;
 use crate::offset_index::{self, HeaderTimestamps};

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use klar_base::ids::{LeaderEpoch, Offset, ProducerEpoch, ProducerId};
 use klar_base::wall_clock::WallTime;
-use klar_wire::records::{BatchBuilder, batches};
+use klar_protocol::records::{BatchBuilder, batches};
 
 use crate::{Disk, Log, LogConfig, LogOpenMode, MemoryDisk, RecoveryReport};
 

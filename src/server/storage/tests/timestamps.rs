@@ -3,7 +3,7 @@
 
 use bytes::Bytes;
 use klar_base::ids::Offset;
-use klar_wire::records::{BatchBuilder, CompressionCodec};
+use klar_protocol::records::{BatchBuilder, CompressionCodec};
 
 use super::support::*;
 use crate::{Log, LogConfig, MemoryDisk, TimestampSearchBudget};

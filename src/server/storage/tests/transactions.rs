@@ -4,7 +4,7 @@
 use bytes::Bytes;
 use klar_base::ids::{LeaderEpoch, Offset, ProducerEpoch, ProducerId};
 use klar_base::wall_clock::WallTime;
-use klar_wire::records::{BatchBuilder, EndMarker, set_base};
+use klar_protocol::records::{BatchBuilder, EndMarker, set_base};
 use proptest::prelude::*;
 
 use super::support::*;

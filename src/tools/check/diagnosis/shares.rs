@@ -1,7 +1,7 @@
 //! Finds why a record that came through a share group (KIP-932) was lost or duplicated.
 
-use klar_inspect::AcknowledgeType;
-use klar_wire::ApiKey;
+use klar_model::AcknowledgeType;
+use klar_protocol::ApiKey;
 
 use super::{RecordDiagnosis, RecordHistory, diagnosis, failure_text, interruption_text};
 use crate::history::{HistoryEntry, HistoryEvent, RequestOutcome, TransactionEnd};

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use klar_base::ids::{BrokerId, PartitionIndex, ProducerEpoch, ProducerId};
-use klar_inspect::AcknowledgeType;
-use klar_wire::{ApiKey, ErrorCode};
+use klar_model::AcknowledgeType;
+use klar_protocol::{ApiKey, ErrorCode};
 
 use super::*;
 use crate::history::{InputAcknowledgement, InputCommit};

@@ -5,11 +5,13 @@ use std::ops::Range;
 use std::time::Duration;
 
 use klar_base::ids::{Offset, PartitionIndex, TopicId};
-use klar_inspect::{AcknowledgeType, RequestEnding};
-use klar_wire::ApiKey;
-use klar_wire::messages::share_acknowledge::{ShareAcknowledgeRequest, ShareAcknowledgeResponse};
-use klar_wire::messages::share_fetch::{ShareFetchRequest, ShareFetchResponse};
-use klar_wire::messages::share_group_heartbeat::ShareGroupHeartbeatRequest;
+use klar_model::{AcknowledgeType, RequestEnding};
+use klar_protocol::ApiKey;
+use klar_protocol::messages::share_acknowledge::{
+    ShareAcknowledgeRequest, ShareAcknowledgeResponse,
+};
+use klar_protocol::messages::share_fetch::{ShareFetchRequest, ShareFetchResponse};
+use klar_protocol::messages::share_group_heartbeat::ShareGroupHeartbeatRequest;
 
 use super::{MAX_HISTORY_BYTES, ProgramRequest, RequestTracker, insert_name};
 use crate::history::{HistoryEvent, InputAcknowledgement, RequestOutcome};

@@ -5,7 +5,7 @@
 use std::time::Duration;
 
 use klar_base::ids::{BrokerId, PartitionIndex};
-use klar_inspect::{Command, InjectionRule, SHARE_STATE_TOPIC, ShareCommand, ShareRecordState};
+use klar_model::{Command, InjectionRule, SHARE_STATE_TOPIC, ShareCommand, ShareRecordState};
 use klar_state::group::partition_for_group;
 use klar_state::share_state::SharePartitionKey;
 

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use klar_base::ids::BrokerId;
-use klar_inspect::{ClusterEvent, ClusterSnapshot, EventKind};
+use klar_model::{ClusterEvent, ClusterSnapshot, EventKind};
 
 use super::FailoverCause;
 

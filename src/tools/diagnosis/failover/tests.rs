@@ -1,5 +1,5 @@
 use klar_base::ids::{BrokerEpoch, LeaderEpoch};
-use klar_inspect::{BrokerSnapshot, RegistrationSnapshot, TopicSnapshot};
+use klar_model::{BrokerSnapshot, RegistrationSnapshot, TopicSnapshot};
 
 use super::*;
 

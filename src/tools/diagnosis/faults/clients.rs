@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use klar_base::ids::{Offset, PartitionIndex};
-use klar_inspect::amounts::pluralize;
-use klar_inspect::{ClusterSnapshot, ConsumerSnapshot, NamedPartition};
+use klar_model::amounts::pluralize;
+use klar_model::{ClusterSnapshot, ConsumerSnapshot, NamedPartition};
 
 use super::phrases::list;
 

@@ -5,7 +5,7 @@ mod snapshot_updates;
 use std::collections::BTreeMap;
 
 use klar_base::ids::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, PartitionIndex, Time};
-use klar_inspect::{ClusterEvent, ClusterSnapshot, Durability, EventKind, NamedPartition};
+use klar_model::{ClusterEvent, ClusterSnapshot, Durability, EventKind, NamedPartition};
 
 use super::clients::ClientImpact;
 use super::losses::{DivergentTail, LostRange, ProducerAcks};

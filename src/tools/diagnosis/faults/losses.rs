@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use klar_base::ids::{BrokerId, LeaderEpoch, Offset, PartitionIndex};
-use klar_inspect::amounts::count;
-use klar_inspect::{Acks, ClusterSnapshot, PartitionSnapshot};
+use klar_model::amounts::count;
+use klar_model::{Acks, ClusterSnapshot, PartitionSnapshot};
 
 /// A range of offsets whose records were lost. Other records may have reused the offsets since.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -18,7 +18,7 @@ use std::sync::Arc;
 
 use klar_base::event_cause::EventCause;
 use klar_base::ids::{BrokerId, Time};
-use klar_inspect::{ClusterEvent, ClusterSnapshot, EventKind};
+use klar_model::{ClusterEvent, ClusterSnapshot, EventKind};
 
 pub use fault::{FaultKind, TrackedFault};
 pub use losses::LostRange;
@@ -37,8 +37,8 @@ pub use self::{
     FaultTracker as Faults, LeaderAvailability as Leads, LostRange as Lost, TrackedFault as Fault,
     format_elapsed as took,
 };
-/// The earlier name of [`count`](klar_inspect::amounts::count).
-pub use klar_inspect::amounts::count as grouped;
+/// The earlier name of [`count`](klar_model::amounts::count).
+pub use klar_model::amounts::count as grouped;
 
 /// The most faults that are kept. A new one replaces the oldest.
 pub const FAULTS_KEPT: usize = 16;

@@ -3,7 +3,7 @@
 //! Finished steps come from events. The countdown comes from the controller's deadline in the snapshot.
 
 use klar_base::ids::{BrokerId, PartitionIndex, Time};
-use klar_inspect::{BrokerSessionSnapshot, ClusterSnapshot};
+use klar_model::{BrokerSessionSnapshot, ClusterSnapshot};
 
 use super::fault::{FaultKind, TrackedFault};
 use super::phrases::{brokers, brokers_capitalized, format_elapsed};

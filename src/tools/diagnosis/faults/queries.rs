@@ -1,9 +1,7 @@
 //! Snapshot queries that fault tracking needs.
 
 use klar_base::ids::BrokerId;
-use klar_inspect::{
-    BrokerState, ClusterSnapshot, ConnectionSnapshot, NamedPartition, TopicSnapshot,
-};
+use klar_model::{BrokerState, ClusterSnapshot, ConnectionSnapshot, NamedPartition, TopicSnapshot};
 
 /// Whether an external client has produced over this connection.
 pub fn is_external_producer(connection: &ConnectionSnapshot) -> bool {

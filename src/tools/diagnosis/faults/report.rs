@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 
 use klar_base::ids::{BrokerId, Time};
-use klar_inspect::amounts::pluralize;
-use klar_inspect::{Durability, NamedPartition, one_line};
+use klar_model::amounts::pluralize;
+use klar_model::{Durability, NamedPartition, one_line};
 
 use super::fault::{FailureDetection, FaultKind, PartitionOutage, TrackedFault, UnderMinIsr};
 use super::losses::{LostRange, ProducerAcks};

@@ -1,7 +1,7 @@
 //! Tests the report for each kind of fault.
 
 use klar_base::ids::{BrokerEpoch, ConnectionId, LeaderEpoch, Offset, PartitionIndex, ProducerId};
-use klar_inspect::{
+use klar_model::{
     Acks, BrokerSnapshot, BrokerState, ConfigValue, Durability, InFlightRequest, LinkSnapshot,
     POWER_LOSS_CAUSE, PartitionSnapshot, ProducerPlan, ProducerSettings, ProducerSnapshot,
     QuorumReplica, QuorumSnapshot, ReplicaSnapshot, ReplicaState, Requester, TopicSnapshot,

@@ -3,7 +3,7 @@
 use std::fmt::Write as _;
 
 use klar_base::ids::Time;
-use klar_inspect::NamedPartition;
+use klar_model::NamedPartition;
 
 use super::fault::{FaultKind, TrackedFault};
 

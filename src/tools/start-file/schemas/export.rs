@@ -4,7 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use klar_inspect::{CompatibilityLevel, RegistrySnapshot, SubjectSnapshot, SubjectVersion};
+use klar_model::{CompatibilityLevel, RegistrySnapshot, SubjectSnapshot, SubjectVersion};
 use klar_schema::{LabelledSchema, ParsedSchema, check_compatibility};
 
 use super::{StartRegistry, StartSchema, type_names};
@@ -137,7 +137,7 @@ pub fn move_to_files(registry: &mut StartRegistry, stem: &str) -> Vec<(String, V
             type_names(source.schema_type).1[0]
         );
         let text = klar_schema::pretty_text(source);
-        let text = if text.len() > klar_inspect::MAX_SCHEMA_BYTES {
+        let text = if text.len() > klar_model::MAX_SCHEMA_BYTES {
             &*source.text
         } else {
             &text

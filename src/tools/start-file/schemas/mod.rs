@@ -5,8 +5,8 @@ pub mod export;
 
 use std::path::Path;
 
-use klar_formats::read_schema_file;
-use klar_inspect::{
+use klar_files::read_schema_file;
+use klar_model::{
     CompatibilityLevel, MAX_SCHEMA_REFERENCES, ReferenceError, SchemaBundle, SchemaReference,
     SchemaSource, SchemaType,
 };

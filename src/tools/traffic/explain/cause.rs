@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use klar_base::ids::{PartitionIndex, Time};
-use klar_inspect::amounts;
-use klar_inspect::{ClusterEvent, EventKind, RequestEnding, TracedError};
-use klar_wire::fields::{DecodedField, FrameDirection};
-use klar_wire::{ApiKey, ErrorCode};
+use klar_model::amounts;
+use klar_model::{ClusterEvent, EventKind, RequestEnding, TracedError};
+use klar_protocol::fields::{DecodedField, FrameDirection};
+use klar_protocol::{ApiKey, ErrorCode};
 
 use super::share_errors::{FailedAcknowledgement, share_advice};
 use super::{ending, offsets_text};

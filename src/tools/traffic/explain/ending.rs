@@ -3,7 +3,7 @@
 //! A hit is only the rule's plan: the broker can go down or the client can leave before it is carried out. The sentences
 //! therefore come from the ending and the response.
 
-use klar_inspect::{InjectedFault, InjectionHit, RequestEnding, TracedRequest};
+use klar_model::{InjectedFault, InjectionHit, RequestEnding, TracedRequest};
 
 use super::offsets_text;
 use crate::entry::LogEntry;

@@ -13,7 +13,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use klar_base::ids::Offset;
-use klar_inspect::{ClusterEvent, ErrorExplanation, RequestEnding};
+use klar_model::{ClusterEvent, ErrorExplanation, RequestEnding};
 
 use crate::entry::LogEntry;
 use crate::ring::RequestRing;

@@ -4,9 +4,9 @@
 //! a step says so.
 
 use klar_base::ids::PartitionIndex;
-use klar_inspect::amounts::pluralize;
-use klar_inspect::{ClientReaction, RequestEnding, TraceId, TracedRequest};
-use klar_wire::{ApiKey, ErrorCode};
+use klar_model::amounts::pluralize;
+use klar_model::{ClientReaction, RequestEnding, TraceId, TracedRequest};
+use klar_protocol::{ApiKey, ErrorCode};
 
 use super::retry::BatchAttempt;
 use crate::entry::LogEntry;

@@ -1,7 +1,7 @@
 //! Follows the batch of a failed Produce request through its retries, and says whether it was written twice.
 
 use klar_base::ids::Offset;
-use klar_inspect::amounts::pluralize;
+use klar_model::amounts::pluralize;
 
 use super::offsets_text;
 use crate::entry::LogEntry;

@@ -3,9 +3,9 @@
 use std::ops::Range;
 
 use klar_base::ids::{Offset, PartitionIndex};
-use klar_inspect::EventKind;
-use klar_wire::fields::{DecodedField, FrameDirection};
-use klar_wire::{ApiKey, ErrorCode};
+use klar_model::EventKind;
+use klar_protocol::fields::{DecodedField, FrameDirection};
+use klar_protocol::{ApiKey, ErrorCode};
 
 use super::offsets_text;
 use crate::entry::LogEntry;

@@ -4,8 +4,8 @@
 //! the client had already fetched.
 
 use klar_inject::TopicNameLookup;
-use klar_wire::messages::fetch::FetchRequest;
-use klar_wire::messages::offset_commit::OffsetCommitRequest;
+use klar_protocol::messages::fetch::FetchRequest;
+use klar_protocol::messages::offset_commit::OffsetCommitRequest;
 
 use super::SECOND_US;
 use super::kinds::{COMMIT_PER_RECORD, TIGHT_POLLING};

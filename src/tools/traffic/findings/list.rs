@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use klar_inspect::{TraceId, TrafficFinding};
+use klar_model::{TraceId, TrafficFinding};
 
 use super::SECOND_US;
 use super::kinds::{ClientLibrary, FindingKind};

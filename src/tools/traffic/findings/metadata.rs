@@ -2,10 +2,10 @@
 
 use std::collections::VecDeque;
 
-use klar_inspect::amounts::count;
-use klar_inspect::{RequestOrigin, TraceId};
-use klar_wire::ErrorCode;
-use klar_wire::messages::metadata::MetadataResponse;
+use klar_model::amounts::count;
+use klar_model::{RequestOrigin, TraceId};
+use klar_protocol::ErrorCode;
+use klar_protocol::messages::metadata::MetadataResponse;
 
 use super::SECOND_US;
 use super::kinds::{METADATA_STORM, MISSING_TOPIC};

@@ -22,14 +22,14 @@ mod throttling;
 use std::sync::Arc;
 
 use klar_inject::TopicNameLookup;
-use klar_inspect::{RequestOrigin, TracedRequest, TrafficFinding};
-use klar_wire::ApiKey;
-use klar_wire::messages::consumer_group_heartbeat::ConsumerGroupHeartbeatRequest;
-use klar_wire::messages::join_group::{JoinGroupRequest, JoinGroupResponse};
-use klar_wire::messages::leave_group::LeaveGroupRequest;
-use klar_wire::messages::metadata::MetadataResponse;
-use klar_wire::messages::offset_commit::OffsetCommitRequest;
-use klar_wire::messages::produce::ProduceRequest;
+use klar_model::{RequestOrigin, TracedRequest, TrafficFinding};
+use klar_protocol::ApiKey;
+use klar_protocol::messages::consumer_group_heartbeat::ConsumerGroupHeartbeatRequest;
+use klar_protocol::messages::join_group::{JoinGroupRequest, JoinGroupResponse};
+use klar_protocol::messages::leave_group::LeaveGroupRequest;
+use klar_protocol::messages::metadata::MetadataResponse;
+use klar_protocol::messages::offset_commit::OffsetCommitRequest;
+use klar_protocol::messages::produce::ProduceRequest;
 
 use crate::CapturedRequest;
 use consumers::ConsumerDetector;

@@ -1,8 +1,8 @@
 //! Prepares a captured request for the detectors: its client's library, its run, and its decoded messages.
 
-use klar_inspect::{RequestEnding, TraceId, TracedRequest};
-use klar_wire::messages::api_versions::ApiVersionsRequest;
-use klar_wire::{ApiKey, ErrorCode, Item, WireReader, request};
+use klar_model::{RequestEnding, TraceId, TracedRequest};
+use klar_protocol::messages::api_versions::ApiVersionsRequest;
+use klar_protocol::{ApiKey, ErrorCode, Item, WireReader, request};
 
 use super::kinds::{ClientLibrary, FindingKind};
 use super::list::FindingReport;

@@ -4,9 +4,9 @@
 //! known hash with all its keys.
 
 use klar_base::ids::{PartitionIndex, partition_by_librdkafka, partition_for_key};
-use klar_inspect::TraceId;
-use klar_inspect::amounts::pluralize;
-use klar_wire::messages::metadata::MetadataResponse;
+use klar_model::TraceId;
+use klar_model::amounts::pluralize;
+use klar_protocol::messages::metadata::MetadataResponse;
 
 use super::SECOND_US;
 use super::kinds::{ClientLibrary, PARTITIONER_MISMATCH};

@@ -4,7 +4,7 @@
 //! background. The wire shows the limit (the rebalance timeout), the time between commits, and that a member leaves its
 //! group. The evidence claims no more than that.
 
-use klar_inspect::TraceId;
+use klar_model::TraceId;
 
 use super::SECOND_US;
 use super::consumers::CommitProgress;

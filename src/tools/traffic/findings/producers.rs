@@ -4,9 +4,9 @@ use std::ops::Range;
 
 use klar_base::ids::{BrokerId, Offset, PartitionIndex};
 use klar_inject::TopicNameLookup;
-use klar_inspect::{InjectedFault, RequestEnding, TraceId};
-use klar_wire::messages::produce::ProduceRequest;
-use klar_wire::records::BatchView;
+use klar_model::{InjectedFault, RequestEnding, TraceId};
+use klar_protocol::messages::produce::ProduceRequest;
+use klar_protocol::records::BatchView;
 
 use super::SECOND_US;
 use super::kinds::{PRODUCER_PER_RECORD, RETRY_WITHOUT_IDEMPOTENCE, TINY_BATCHES};

@@ -5,10 +5,10 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use klar_inspect::TraceId;
-use klar_inspect::amounts::pluralize;
-use klar_wire::messages::consumer_group_heartbeat::ConsumerGroupHeartbeatRequest;
-use klar_wire::messages::join_group::JoinGroupResponse;
+use klar_model::TraceId;
+use klar_model::amounts::pluralize;
+use klar_protocol::messages::consumer_group_heartbeat::ConsumerGroupHeartbeatRequest;
+use klar_protocol::messages::join_group::JoinGroupResponse;
 
 use super::SECOND_US;
 use super::kinds::{ClientLibrary, REBALANCE_LOOP};

@@ -1,6 +1,6 @@
 //! Counts how many of a run's requests show a mistake, and how fast they came.
 
-use klar_inspect::TraceId;
+use klar_model::TraceId;
 
 use super::observed::ObservedRequest;
 

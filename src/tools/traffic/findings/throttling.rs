@@ -1,7 +1,7 @@
 //! The finding about a client that a quota has throttled. One response with a throttle time is proof.
 
 use klar_inject::throttle_time_ms;
-use klar_wire::ApiKey;
+use klar_protocol::ApiKey;
 
 use super::kinds::THROTTLED_CLIENT;
 use super::list::{FindingList, FindingReport};

@@ -7,12 +7,12 @@ use klar_base::ids::{
     BrokerId, ConnectionId, LeaderEpoch, Offset, ProducerEpoch, ProducerId, Time, TopicId,
 };
 use klar_base::wall_clock::WallOffset;
-use klar_inspect::{RequestEnding, RequestOrigin, RequestStages};
+use klar_model::{RequestEnding, RequestOrigin, RequestStages};
+use klar_protocol::messages::{fetch, produce};
+use klar_protocol::records::BatchBuilder;
+use klar_protocol::request::RequestHeader;
+use klar_protocol::{ApiKey, ErrorCode, Item, WireWriter, apis, response};
 use klar_traffic::CapturedRequest;
-use klar_wire::messages::{fetch, produce};
-use klar_wire::records::BatchBuilder;
-use klar_wire::request::RequestHeader;
-use klar_wire::{ApiKey, ErrorCode, Item, WireWriter, apis, response};
 
 /// The id of the topic `orders`, the only one that [`topic_names`] knows.
 pub const ORDERS_ID: TopicId = TopicId([7; 16]);

@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
-use klar_inspect::{FrameDetail, RequestDetail, RequestSelection};
+use klar_model::{FrameDetail, RequestDetail, RequestSelection};
+use klar_protocol::messages::{join_group, list_offsets};
+use klar_protocol::{ApiKey, ErrorCode};
 use klar_traffic::{CapturedRequest, TrafficLog};
-use klar_wire::messages::{join_group, list_offsets};
-use klar_wire::{ApiKey, ErrorCode};
 
 use crate::captures::{TestConnection, record_batch};
 use crate::pages::{push, select};

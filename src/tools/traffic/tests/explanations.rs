@@ -7,13 +7,13 @@ use klar_base::ids::{
     BrokerId, LeaderEpoch, Offset, PartitionIndex, ProducerEpoch, ProducerId, Time,
 };
 use klar_base::wall_clock::WallOffset;
-use klar_inspect::{
+use klar_model::{
     ClusterEvent, EventKind, InjectedFault, RequestEnding, RequestOrigin, RequestSelection,
     TraceId, TrafficFilter,
 };
+use klar_protocol::messages::{create_topics, end_txn, init_producer_id};
+use klar_protocol::{ApiKey, ErrorCode};
 use klar_traffic::{CapturedRequest, PageRequest, TrafficLimits, TrafficLog, result_text};
-use klar_wire::messages::{create_topics, end_txn, init_producer_id};
-use klar_wire::{ApiKey, ErrorCode};
 
 use crate::captures::{TestConnection, record_batch};
 use crate::pages::{flood, push};

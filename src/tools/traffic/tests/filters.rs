@@ -1,8 +1,8 @@
 //! The filter's text, and the rows that it selects.
 
 use klar_base::ids::BrokerId;
+use klar_protocol::ErrorCode;
 use klar_traffic::{TrafficLog, filter_text, parse_filter};
-use klar_wire::ErrorCode;
 
 use crate::captures::{TestConnection, record_batch};
 use crate::pages::{push, read};

@@ -6,14 +6,14 @@ use bytes::Bytes;
 use klar_base::ids::{
     BrokerId, ProducerEpoch, ProducerId, Time, partition_by_librdkafka, partition_for_key,
 };
-use klar_inspect::{InjectedFault, InjectionHit, RequestEnding, RequestOrigin, TrafficFinding};
-use klar_traffic::{CapturedRequest, FindingDetector, TrafficLog};
-use klar_wire::messages::{
+use klar_model::{InjectedFault, InjectionHit, RequestEnding, RequestOrigin, TrafficFinding};
+use klar_protocol::messages::{
     api_versions, consumer_group_heartbeat, create_topics, fetch, heartbeat, join_group,
     leave_group, metadata, offset_commit, produce,
 };
-use klar_wire::records::{BatchBuilder, CompressionCodec};
-use klar_wire::{ApiKey, ErrorCode};
+use klar_protocol::records::{BatchBuilder, CompressionCodec};
+use klar_protocol::{ApiKey, ErrorCode};
+use klar_traffic::{CapturedRequest, FindingDetector, TrafficLog};
 use proptest::prelude::*;
 
 use crate::captures::{TestConnection, record_batch, topic_names};

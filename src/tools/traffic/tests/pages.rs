@@ -3,13 +3,13 @@
 use std::sync::Arc;
 
 use klar_base::ids::{Offset, PartitionIndex, Time};
-use klar_inspect::{
+use klar_model::{
     InjectedFault, RequestDetail, RequestOrigin, RequestSelection, TraceId, TrafficFilter,
     TrafficPage,
 };
+use klar_protocol::messages::{broker_heartbeat, consumer_group_heartbeat};
+use klar_protocol::{ApiKey, ErrorCode};
 use klar_traffic::{CapturedRequest, PageRequest, TrafficLimits, TrafficLog, result_text};
-use klar_wire::messages::{broker_heartbeat, consumer_group_heartbeat};
-use klar_wire::{ApiKey, ErrorCode};
 
 use crate::captures::{TestConnection, record_batch, topic_names};
 use crate::summaries::{classic_heartbeat, join, with_fault};
@@ -106,7 +106,7 @@ fn a_reader_gets_each_request_once_and_the_window_gets_the_newest() {
 
 #[test]
 fn a_commit_folds_if_it_repeats_one_that_succeeded() {
-    use klar_wire::messages::offset_commit::{OffsetCommitRequest, OffsetCommitResponse};
+    use klar_protocol::messages::offset_commit::{OffsetCommitRequest, OffsetCommitResponse};
 
     let log = &mut TrafficLog::default();
     let client = &mut TestConnection::new("shop", 1);
@@ -333,7 +333,7 @@ fn a_record_links_to_the_request_that_appended_it() {
 
 #[test]
 fn a_fetch_that_takes_on_a_partition_starts_a_new_row() {
-    use klar_wire::messages::fetch::{FetchRequest, FetchResponse};
+    use klar_protocol::messages::fetch::{FetchRequest, FetchResponse};
     let log = &mut TrafficLog::default();
     let client = &mut TestConnection::new("shop", 1);
     let (request, response) = (FetchRequest::default(), FetchResponse::default());

@@ -1,12 +1,12 @@
 //! No frame, however malformed, makes the log panic or gives a field outside its frame.
 
 use bytes::Bytes;
-use klar_inspect::RequestSelection;
+use klar_model::RequestSelection;
+use klar_protocol::{ErrorCode, apis};
 use klar_traffic::{
     CapturedRequest, TrafficLimits, TrafficLog, filter_text, parse_filter, result_text, rule_like,
     subject_text,
 };
-use klar_wire::{ErrorCode, apis};
 use proptest::collection::vec;
 use proptest::prelude::*;
 use proptest::sample::{Index, select as one_of};

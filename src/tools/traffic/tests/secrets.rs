@@ -1,14 +1,14 @@
 //! No credential or secret setting is stored or shown.
 
 use bytes::Bytes;
-use klar_inspect::{RequestOrigin, RequestSelection};
-use klar_state::quorum::METADATA_TOPIC_ID;
-use klar_traffic::{CapturedRequest, TrafficLog};
-use klar_wire::ApiKey;
-use klar_wire::messages::{
+use klar_model::{RequestOrigin, RequestSelection};
+use klar_protocol::ApiKey;
+use klar_protocol::messages::{
     alter_configs, alter_user_scram_credentials as scram, create_topics, describe_configs,
     envelope, fetch, fetch_snapshot, incremental_alter_configs, sasl_authenticate,
 };
+use klar_state::quorum::METADATA_TOPIC_ID;
+use klar_traffic::{CapturedRequest, TrafficLog};
 
 use crate::captures::{TestConnection, record_batch};
 use crate::details::{detail_of, outline};

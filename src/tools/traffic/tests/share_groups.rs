@@ -1,10 +1,10 @@
 //! The requests of share consumers: their rows, folding, details and explanations.
 
 use klar_base::ids::{Offset, PartitionIndex};
-use klar_inspect::{EventKind, RequestSelection, TraceId, TrafficFilter};
+use klar_model::{EventKind, RequestSelection, TraceId, TrafficFilter};
+use klar_protocol::messages::{share_acknowledge, share_fetch, share_group_heartbeat};
+use klar_protocol::{ApiKey, ErrorCode};
 use klar_traffic::{CapturedRequest, FindingDetector, PageRequest, TrafficLog, result_text};
-use klar_wire::messages::{share_acknowledge, share_fetch, share_group_heartbeat};
-use klar_wire::{ApiKey, ErrorCode};
 
 use crate::captures::{ORDERS_ID, TestConnection, record_batch, topic_names};
 use crate::explanations::{log_of, story};

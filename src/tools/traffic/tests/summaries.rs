@@ -2,14 +2,14 @@
 
 use bytes::Bytes;
 use klar_base::ids::Offset;
-use klar_inspect::{
+use klar_model::{
     InjectedFault, InjectionHit, InjectionRule, MAX_TRACED_PARTITIONS, RequestEnding, TracedRequest,
 };
-use klar_traffic::{CapturedRequest, TrafficLog, result_text, rule_like, subject_text};
-use klar_wire::messages::{
+use klar_protocol::messages::{
     api_versions, fetch, find_coordinator, heartbeat, join_group, metadata, offset_commit,
 };
-use klar_wire::{ApiKey, ErrorCode};
+use klar_protocol::{ApiKey, ErrorCode};
+use klar_traffic::{CapturedRequest, TrafficLog, result_text, rule_like, subject_text};
 
 use crate::captures::{
     ORDERS_ID, TestConnection, record_batch, request_frame, response_parts, topic_names,
@@ -197,7 +197,7 @@ fn errors_that_healthy_clients_meet_are_no_failures() {
     )
     .to_vec();
     too_new[3] = 99;
-    let refusal = klar_wire::apis::api_versions(99, |_| true, 0);
+    let refusal = klar_protocol::apis::api_versions(99, |_| true, 0);
     let refusal = response_parts(ApiKey::ApiVersions, 0, &refusal);
     let rebalance = classic_heartbeat(client, RebalanceInProgress);
     let injected = InjectedFault::Error("REBALANCE_IN_PROGRESS".into());

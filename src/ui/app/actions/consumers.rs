@@ -1,6 +1,6 @@
 //! Actions on one of klar's built-in consumers.
 
-use klar_inspect::Command;
+use klar_model::Command;
 
 use crate::query::consumers::{AnyConsumer, ConsumerAction, available_actions};
 use crate::query::undo::{self, UndoOffer};

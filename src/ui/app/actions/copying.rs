@@ -1,6 +1,6 @@
 //! Actions that start, cancel and resume copies between clusters.
 
-use klar_inspect::CopyState;
+use klar_model::CopyState;
 
 use super::UiAction;
 use super::transfers::current_topic;

@@ -2,7 +2,7 @@
 
 use egui::Key;
 use klar_base::ids::BrokerId;
-use klar_inspect::Command;
+use klar_model::Command;
 
 use super::{KeyEffect, KeyShortcut, UiAction};
 use crate::query::faults::{self, ClusterOperation, OperationKind};

@@ -1,7 +1,7 @@
 //! Following one record key through every view.
 
 use egui::Key;
-use klar_inspect::RecordLookup;
+use klar_model::RecordLookup;
 
 use super::{KeyShortcut, UiAction};
 use crate::query::key_colours::{RecordKey, key_of};

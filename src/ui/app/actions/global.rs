@@ -1,7 +1,7 @@
 //! Actions that work in every view.
 
 use egui::Key;
-use klar_inspect::Command;
+use klar_model::Command;
 
 use super::consumers::{can_perform, perform_on_selected};
 use super::replay::can_go_back;

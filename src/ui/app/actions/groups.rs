@@ -2,7 +2,7 @@
 
 use egui::Key;
 use klar_base::ids::PartitionIndex;
-use klar_inspect::{Command, GroupSnapshot};
+use klar_model::{Command, GroupSnapshot};
 
 use super::{KeyShortcut, UiAction, next_row, previous_row, without_shortcut};
 use crate::query::any_group::AnyGroup;

@@ -1,6 +1,6 @@
 //! Actions on the transaction of one of klar's built-in producers.
 
-use klar_inspect::{Command, EndTransaction};
+use klar_model::{Command, EndTransaction};
 
 use super::UiAction;
 use crate::state::SelectedItem;

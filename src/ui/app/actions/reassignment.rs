@@ -2,7 +2,7 @@
 
 use egui::Key;
 use klar_base::ids::BrokerId;
-use klar_inspect::{Command, PartitionSnapshot};
+use klar_model::{Command, PartitionSnapshot};
 
 use super::faults::perform;
 use super::{KeyShortcut, UiAction};

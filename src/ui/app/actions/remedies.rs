@@ -1,6 +1,6 @@
 //! The remedies that an empty list offers below its explanation of why it is empty.
 
-use klar_inspect::{Command, ConsumerMode, ConsumerSnapshot, ReadFrom};
+use klar_model::{Command, ConsumerMode, ConsumerSnapshot, ReadFrom};
 
 use crate::query::any_group::AnyGroup;
 use crate::query::consumers::start_command;

@@ -1,7 +1,7 @@
 //! Actions that only a remote cluster has: its lock, and the tabs of its Cluster view.
 
 use egui::Key;
-use klar_inspect::Command;
+use klar_model::Command;
 
 use super::{KeyShortcut, UiAction, with_shortcut};
 use crate::query::reported::is_current;

@@ -3,7 +3,7 @@
 use egui::Key;
 use klar_base::ids::Time;
 use klar_diagnosis::failover::Failover;
-use klar_inspect::ClusterEvent;
+use klar_model::ClusterEvent;
 
 use super::{KeyShortcut, UiAction, with_shortcut};
 use crate::state::{DialogKind, PLAYBACK_SLOWDOWNS, PlaybackPosition, ViewKey};

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use klar_inspect::{Command, RegistryCommand, RegistryStatus, SubjectSnapshot};
+use klar_model::{Command, RegistryCommand, RegistryStatus, SubjectSnapshot};
 
 use super::{UiAction, without_shortcut};
 use crate::forms::schema_draft::SchemaDraft;

@@ -1,7 +1,7 @@
 //! Actions on ACLs, users, quotas and the authorizer. Whatever is deleted without a question can be undone.
 
 use egui::Key;
-use klar_inspect::{AuthorizerSettings, Command, SecurityCommand};
+use klar_model::{AuthorizerSettings, Command, SecurityCommand};
 
 use super::{KeyShortcut, UiAction, with_shortcut, without_shortcut};
 use crate::query::security::DenialRemedy;

@@ -1,6 +1,6 @@
 //! Actions on one of klar's own share consumers. `consumers` has those that pause, crash and remove it.
 
-use klar_inspect::{
+use klar_model::{
     AcknowledgeType, Command, ConsumerState, ShareBehaviour, ShareCommand, ShareConsumerSnapshot,
 };
 

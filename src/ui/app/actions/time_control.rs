@@ -1,7 +1,7 @@
 //! Actions that pause, slow down and step the cluster's time.
 
 use egui::Key;
-use klar_inspect::Command;
+use klar_model::Command;
 
 use super::{KeyEffect, KeyShortcut, UiAction, with_shortcut};
 use crate::query::time_control::{SLOWDOWNS, nearest_slowdown_index};

@@ -1,7 +1,7 @@
 //! Actions of the Timeline view.
 
 use klar_diagnosis::EventFilter;
-use klar_inspect::EventCategory;
+use klar_model::EventCategory;
 
 use super::UiAction;
 use crate::query::reported;

@@ -1,7 +1,7 @@
 //! Actions of the Traffic view and of a selected request.
 
 use egui::Key;
-use klar_inspect::{Command, TracedRequest, TrafficCommand, TrafficFilter};
+use klar_model::{Command, TracedRequest, TrafficCommand, TrafficFilter};
 
 use super::{KeyShortcut, UiAction, next_row, previous_row, with_shortcut, without_shortcut};
 use crate::state::{DialogKind, SelectedItem, TrafficTab};

@@ -1,7 +1,7 @@
 //! Actions that start, end and show imports and exports of records.
 
 use egui::Key;
-use klar_inspect::{Command, TransferDirection, TransferSnapshot, TransferState};
+use klar_model::{Command, TransferDirection, TransferSnapshot, TransferState};
 
 use super::{KeyShortcut, UiAction, with_shortcut};
 use crate::query::transfers::visible_transfers;

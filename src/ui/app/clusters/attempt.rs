@@ -1,9 +1,9 @@
 //! One attempt to connect to a cluster. It waits for the keyring, the disk and the network, so it runs on its own
 //! thread. It changes nothing, so cancelling it only discards its result.
 
-use klar_access::{ClusterAccess, ConnectionProfile, PasswordKind, Passwords};
-use klar_inspect::Failure;
-use klar_system::DesktopKeyring;
+use klar_connection::{ClusterAccess, ConnectionProfile, PasswordKind, Passwords};
+use klar_model::Failure;
+use klar_os::DesktopKeyring;
 
 use super::passwords;
 
@@ -63,7 +63,7 @@ impl ConnectAttempt {
 fn verify_access(access: ClusterAccess) -> Result<ClusterAccess, Failure> {
     match access.check() {
         Ok(()) => Ok(access),
-        Err(error) => Err(match klar_access::dial_error(&error) {
+        Err(error) => Err(match klar_connection::dial_error(&error) {
             Some(trouble) => trouble.failure.clone(),
             None => open_failure(error),
         }),

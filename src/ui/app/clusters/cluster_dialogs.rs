@@ -2,8 +2,8 @@
 //! cluster it shows.
 
 use egui::{Context, Ui};
-use klar_access::ClusterAccess;
-use klar_inspect::Failure;
+use klar_connection::ClusterAccess;
+use klar_model::Failure;
 
 use super::form::{ConnectionForm, ConnectionFormOutcome, ConnectionFormStatus};
 use super::list::{self, ClusterListAction, ClusterListRow};

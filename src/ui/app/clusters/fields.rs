@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use egui::{Response, Ui};
-use klar_access::{
+use klar_connection::{
     ConnectionProfile, MECHANISMS, PROTOCOLS, PasswordKind, Passwords, REGISTRY_URL_KEY,
     REGISTRY_USER_KEY, RegistryAccess, TOKEN_URL,
 };

@@ -1,9 +1,9 @@
 //! The dialog *Open a cluster*, which also edits a known one.
 
 use egui::{Context, ScrollArea, Ui};
-use klar_access::{ClusterAccess, ConnectionProfile, PasswordKind, Passwords, parse_addresses};
-use klar_inspect::{Failure, FailureKind, one_line};
-use klar_system::DesktopKeyring;
+use klar_connection::{ClusterAccess, ConnectionProfile, PasswordKind, Passwords, parse_addresses};
+use klar_model::{Failure, FailureKind, one_line};
+use klar_os::DesktopKeyring;
 
 use super::attempt::{ConnectAttempt, ConnectAttemptResult, open_failure};
 use super::fields::{ConnectionFieldFocus, ConnectionFields};

@@ -1,7 +1,7 @@
 //! The list of all clusters, open and saved, and the confirmations before one is closed or forgotten.
 
 use egui::{Align, Layout, ScrollArea, Ui};
-use klar_inspect::{Failure, one_line};
+use klar_model::{Failure, one_line};
 
 use crate::dialogs::show_failure;
 use crate::input::enter_key;

@@ -15,11 +15,11 @@ mod tabs;
 use std::time::Duration;
 
 use egui::{Context, Ui, ViewportCommand};
-use klar_access::{ClusterAccess, Passwords, RegistryAccess, parse_addresses};
 use klar_base::ids::Time;
-use klar_inspect::{Command, EventSeverity, Failure, RegistryCommand, TransferState};
+use klar_connection::{ClusterAccess, Passwords, RegistryAccess, parse_addresses};
+use klar_model::{Command, EventSeverity, Failure, RegistryCommand, TransferState};
+use klar_os::DesktopKeyring;
 use klar_source::remote::{RemoteBackend, RemoteClusterConfig};
-use klar_system::DesktopKeyring;
 
 use self::attempt::open_failure;
 use self::cluster_dialogs::ClusterDialog;

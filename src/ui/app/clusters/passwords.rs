@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, VecDeque};
 use std::io;
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use klar_access::{PasswordKind, Passwords, SecretString};
-use klar_inspect::Failure;
-use klar_system::DesktopKeyring;
+use klar_connection::{PasswordKind, Passwords, SecretString};
+use klar_model::Failure;
+use klar_os::DesktopKeyring;
 
 use crate::desktop::background_task::BackgroundTask;
 

@@ -6,9 +6,9 @@
 use std::io::{self, Read as _, Write as _};
 use std::path::{Path, PathBuf};
 
-use klar_access::{ConnectionProfile, parse_addresses};
-use klar_inspect::Failure;
-use klar_system::{AtomicFile, open_regular};
+use klar_connection::{ConnectionProfile, parse_addresses};
+use klar_model::Failure;
+use klar_os::{AtomicFile, open_regular};
 use serde::{Deserialize, Serialize};
 
 const VERSION: u32 = 1;

@@ -4,7 +4,7 @@ use egui::{
     Align2, Color32, Context, CornerRadius, Frame, Id, LayerId, Margin, Order, Panel, Role, Sense,
     Stroke, StrokeKind, Ui, WidgetInfo, vec2,
 };
-use klar_inspect::one_line;
+use klar_model::one_line;
 
 use crate::state::{ClusterListRequest, OpenCluster};
 use crate::theme::{self, ColorTheme, radius, size, space};

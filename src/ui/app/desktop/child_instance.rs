@@ -8,8 +8,8 @@ use std::process::{Child, Command, ExitStatus, Stdio};
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::mpsc::{Receiver, Sender, channel};
 
-use klar_inspect::Failure;
-use klar_system::without_console;
+use klar_model::Failure;
+use klar_os::without_console;
 
 /// How many bytes are read from the end of the child's stderr.
 const STDERR_TAIL_BYTES: i64 = 4 * 1024;

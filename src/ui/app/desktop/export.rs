@@ -5,8 +5,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, Sender, TryRecvError, channel};
 
-use klar_inspect::{ClusterEvent, EventFormat, Failure};
-use klar_system::AtomicFile;
+use klar_model::{ClusterEvent, EventFormat, Failure};
+use klar_os::AtomicFile;
 
 use crate::format;
 
@@ -112,7 +112,7 @@ fn failure(path: &Path, error: &io::Error) -> Failure {
 #[cfg(test)]
 mod tests {
     use klar_base::ids::{BrokerId, Time};
-    use klar_inspect::EventKind;
+    use klar_model::EventKind;
 
     use super::*;
 

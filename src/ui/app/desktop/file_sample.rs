@@ -4,8 +4,8 @@ use std::fs::File;
 use std::io::{self, Read as _};
 use std::path::Path;
 
-use klar_formats::{FormatSample, RecordFormatError, SAMPLE_BYTES, sample};
-use klar_inspect::FileReadSettings;
+use klar_files::{FormatSample, RecordFormatError, SAMPLE_BYTES, sample};
+use klar_model::FileReadSettings;
 
 /// A file's size and a sample of its records.
 #[derive(Debug, Clone, PartialEq, Eq)]

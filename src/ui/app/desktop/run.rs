@@ -4,12 +4,12 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::PathBuf;
 use std::time::Duration;
 
-use klar_access::ClusterAccess;
-use klar_inspect::CommandId;
+use klar_connection::ClusterAccess;
+use klar_model::CommandId;
+use klar_os::{DesktopKeyring, ScreenPointer};
 use klar_source::SnapshotSource;
 use klar_source::recording::SnapshotRecording;
 use klar_source::remote::RemoteBackend;
-use klar_system::{DesktopKeyring, ScreenPointer};
 
 use super::placement::fit_to_screen;
 use crate::input::file_drop;

@@ -2,7 +2,7 @@
 //! user to type the name.
 
 use egui::{Label, RichText, ScrollArea, Ui};
-use klar_inspect::{Command, SecurityCommand, one_line};
+use klar_model::{Command, SecurityCommand, one_line};
 
 use super::{delete_schema, draw_command_failure, group, is_command_pending, unlock};
 use crate::input::enter_key;

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use egui::{
     Align, CornerRadius, Frame, Label, Layout, Margin, RichText, Role, ScrollArea, Ui, WidgetInfo,
 };
-use klar_inspect::{ClientLocation, ClusterSnapshot, ListenerSnapshot, Route};
+use klar_model::{ClientLocation, ClusterSnapshot, ListenerSnapshot, Route};
 
 use crate::actions::schemas::copy_address;
 use crate::query::security::{is_bootstrap_listener, open_without_login};

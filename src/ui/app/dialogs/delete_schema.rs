@@ -1,7 +1,7 @@
 //! The dialog that confirms deleting a subject, or one of its versions.
 
 use egui::Ui;
-use klar_inspect::{Command, RegistryCommand, one_line};
+use klar_model::{Command, RegistryCommand, one_line};
 
 use super::draw_confirm_buttons;
 use crate::query::destructive::SOFT_DELETE_WARNING;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use egui::Ui;
 use klar_base::ids::Time;
-use klar_inspect::{ClusterEvent, EventFormat};
+use klar_model::{ClusterEvent, EventFormat};
 
 use super::file_field::{FileField, FilePurpose, timestamped_path};
 use super::file_write::DialogFileWrite;

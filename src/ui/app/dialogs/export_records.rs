@@ -2,7 +2,7 @@
 
 use egui::{ComboBox, Label, RichText, Role, Ui, WidgetInfo};
 use klar_base::ids::Time;
-use klar_inspect::{BrowseQuery, ExportPlan, TopicSnapshot, one_line};
+use klar_model::{BrowseQuery, ExportPlan, TopicSnapshot, one_line};
 
 use super::file_field::{FileField, FilePurpose, timestamped_path};
 use crate::desktop::background_task::BackgroundTask;

@@ -5,7 +5,7 @@ use std::task::Poll;
 
 use egui::Ui;
 use klar_base::ids::Time;
-use klar_inspect::file_name_part;
+use klar_model::file_name_part;
 
 use crate::desktop::file_picker::NativeFilePicker;
 use crate::{format, widgets};

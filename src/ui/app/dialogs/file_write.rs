@@ -1,7 +1,7 @@
 //! Writes a file for a dialog and keeps the result.
 
 use egui::Ui;
-use klar_inspect::Failure;
+use klar_model::Failure;
 
 use super::show_failure;
 use crate::desktop::export::FileExportTask;

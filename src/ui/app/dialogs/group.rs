@@ -2,7 +2,7 @@
 
 use egui::Ui;
 use klar_base::ids::PartitionIndex;
-use klar_inspect::{Command, GroupSnapshot, ShareCommand};
+use klar_model::{Command, GroupSnapshot, ShareCommand};
 
 use super::draw_confirm_buttons;
 use crate::query::consumers::share_command;

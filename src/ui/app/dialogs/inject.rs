@@ -1,7 +1,7 @@
 //! The dialog "Make requests fail". It arms one injection rule, and says in a sentence what that rule will do.
 
 use egui::{Popup, ScrollArea, Ui};
-use klar_inspect::{ClusterSnapshot, Command, one_line};
+use klar_model::{ClusterSnapshot, Command, one_line};
 
 use super::{draw_command_failure, is_command_pending};
 use crate::actions::injections::{MAKE_REQUESTS_FAIL, why_unavailable};

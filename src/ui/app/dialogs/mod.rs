@@ -31,7 +31,7 @@ mod transaction;
 mod unlock;
 
 use egui::{Align2, Context, CornerRadius, Frame, Id, Label, Margin, Modal, RichText, Ui, vec2};
-use klar_inspect::Failure;
+use klar_model::Failure;
 
 use super::forms::sent_command::SentCommand;
 use super::input::enter_key;

@@ -3,7 +3,7 @@
 
 use egui::{Label, RichText, Role, Ui, WidgetInfo};
 use klar_base::ids::{BrokerId, PartitionIndex};
-use klar_inspect::{BrokerSnapshot, ClusterSnapshot, PartitionSnapshot};
+use klar_model::{BrokerSnapshot, ClusterSnapshot, PartitionSnapshot};
 
 use super::{draw_command_failure, is_command_pending};
 use crate::actions::faults::perform;

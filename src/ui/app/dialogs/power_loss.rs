@@ -1,7 +1,7 @@
 //! The dialog that confirms a simulated power loss, and says what an ack guarantees in that case.
 
 use egui::Ui;
-use klar_inspect::{Command, Durability};
+use klar_model::{Command, Durability};
 
 use super::draw_confirm_buttons;
 use crate::view_context::ViewContext;

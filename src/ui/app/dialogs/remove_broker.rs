@@ -2,7 +2,7 @@
 
 use egui::Ui;
 use klar_base::ids::BrokerId;
-use klar_inspect::{BrokerState, ClusterSnapshot, Command, PartitionSnapshot};
+use klar_model::{BrokerState, ClusterSnapshot, Command, PartitionSnapshot};
 
 use super::draw_confirm_buttons;
 use crate::query::replicas::is_up;
@@ -130,7 +130,7 @@ fn describe_lost_partitions(only_here: &[String]) -> String {
 mod tests {
     use std::sync::Arc;
 
-    use klar_inspect::{BrokerSnapshot, ReplicaSnapshot, TopicSnapshot};
+    use klar_model::{BrokerSnapshot, ReplicaSnapshot, TopicSnapshot};
 
     use super::*;
 

@@ -4,7 +4,7 @@ use std::io::Write;
 use std::sync::Arc;
 
 use egui::Ui;
-use klar_inspect::TracedRequest;
+use klar_model::TracedRequest;
 
 use super::file_field::{FileField, FilePurpose, timestamped_path};
 use super::file_write::DialogFileWrite;

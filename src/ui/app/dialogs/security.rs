@@ -1,7 +1,7 @@
 //! The dialogs that add an ACL, a user or a quota, and the one that confirms deleting a user.
 
 use egui::{Response, Ui};
-use klar_inspect::{
+use klar_model::{
     AclPatternType, AclPermission, AclResourceType, Command, SecurityCommand, one_line,
 };
 

@@ -3,7 +3,7 @@
 use egui::{ScrollArea, Ui};
 use klar_base::ids::BrokerId;
 use klar_diagnosis::{MAX_SPREAD_MOVES, ReplicaSpreadPlan};
-use klar_inspect::ClusterSnapshot;
+use klar_model::ClusterSnapshot;
 
 use super::draw_confirm_buttons;
 use crate::theme::{size, space};

@@ -1,7 +1,7 @@
 //! The dialogs that apply a start file and write one.
 
 use egui::Ui;
-use klar_inspect::{Command, StartFrom};
+use klar_model::{Command, StartFrom};
 
 use super::file_field::{FileField, FilePurpose, home_dir};
 use super::{draw_command_failure, is_command_pending};

@@ -1,7 +1,7 @@
 //! The dialogs that change a topic: more partitions, emptying it, retention and compaction.
 
 use egui::{DragValue, Label, RichText, Ui};
-use klar_inspect::{Command, TopicSnapshot};
+use klar_model::{Command, TopicSnapshot};
 
 use super::{MAX_PARTITIONS, draw_confirm_buttons};
 use crate::query::compaction::{min_dirty_ratio, percent};

@@ -1,7 +1,7 @@
 //! The dialog that chooses how a topic's keys and values are decoded.
 
 use egui::Ui;
-use klar_inspect::{FormatChoice, TopicFormats};
+use klar_model::{FormatChoice, TopicFormats};
 
 use super::file_field::{FileField, FilePurpose};
 use crate::theme::{size, space};

@@ -2,7 +2,7 @@
 
 use egui::Ui;
 use klar_base::ids::ProducerId;
-use klar_inspect::Command;
+use klar_model::Command;
 
 use super::draw_confirm_buttons;
 use crate::query::transactions::OpenTransactionInfo;

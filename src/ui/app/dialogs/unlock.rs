@@ -1,7 +1,7 @@
 //! The dialog that asks for how long klar may change a remote cluster.
 
 use egui::Ui;
-use klar_inspect::{Command, MAX_UNLOCKED_MIN};
+use klar_model::{Command, MAX_UNLOCKED_MIN};
 
 use super::draw_command_failure;
 use crate::theme::{self, ColorTheme, space};

@@ -1,7 +1,7 @@
 //! The form of the consume panel, which starts a group member, a share consumer or a standalone consumer.
 
 use klar_base::ids::{Offset, PartitionIndex, Time};
-use klar_inspect::{
+use klar_model::{
     AutoOffsetReset, ClassicAssignor, ClusterSnapshot, Command, CommitWhen, ConsumerMode,
     ConsumerPlan, GroupSnapshot, GroupType, Isolation, MAX_CONSUMER_RATE, MAX_POLL_RECORDS,
     MAX_RUNNING_CONSUMERS, MAX_SHARE_POLL_RECORDS, MAX_SHARE_PROCESSING_MS, MemberPlan,

@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use klar_inspect::{
+use klar_model::{
     CopyGroups, CopyPlan, CopySlice, CopyTopic, FieldChange, FieldRule, MAX_LAST_RECORDS,
 };
 

@@ -1,6 +1,6 @@
 //! The form that creates a topic.
 
-use klar_inspect::{ClusterSnapshot, Command};
+use klar_model::{ClusterSnapshot, Command};
 
 use super::config_value::value_to_send;
 
@@ -119,7 +119,7 @@ mod tests {
     use std::sync::Arc;
 
     use klar_base::ids::BrokerId;
-    use klar_inspect::{BrokerSnapshot, TopicSnapshot};
+    use klar_model::{BrokerSnapshot, TopicSnapshot};
 
     use super::*;
 

@@ -3,8 +3,8 @@
 use std::path::{Path, PathBuf};
 
 use klar_base::ids::{Offset, PartitionIndex};
-use klar_formats::RecordWriter;
-use klar_inspect::{
+use klar_files::RecordWriter;
+use klar_model::{
     BrowseFrom, BrowseQuery, ClusterSnapshot, Command, ExportDecoding, ExportEnd, ExportPlan,
     FileFormat, Isolation, TopicSnapshot,
 };
@@ -207,7 +207,7 @@ pub fn max_record_count(topic: &TopicSnapshot, plan: &ExportPlan) -> Option<u64>
 
 #[cfg(test)]
 mod tests {
-    use klar_inspect::PartitionSnapshot;
+    use klar_model::PartitionSnapshot;
 
     use super::*;
 

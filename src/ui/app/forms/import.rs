@@ -2,8 +2,8 @@
 
 use std::path::PathBuf;
 
-use klar_formats::{BASE64_SUFFIX, SINGLE_COLUMN_USES};
-use klar_inspect::{
+use klar_files::{BASE64_SUFFIX, SINGLE_COLUMN_USES};
+use klar_model::{
     ClusterSnapshot, ColumnUse, Command, DateOrder, FileFormat, FileReadSettings, ImportColumn,
     ImportPlan, ProducerSettings,
 };
@@ -291,7 +291,7 @@ mod tests {
     #[test]
     fn a_new_topic_is_created_and_an_internal_one_refused() {
         let topic = |name: &str, internal| {
-            std::sync::Arc::new(klar_inspect::TopicSnapshot {
+            std::sync::Arc::new(klar_model::TopicSnapshot {
                 name: name.into(),
                 internal,
                 ..Default::default()
@@ -323,7 +323,7 @@ mod tests {
     fn records_that_retention_would_delete_are_kept_where_that_is_wanted() {
         let week_ms = DEFAULT_RETENTION_MS;
         let snapshot = ClusterSnapshot {
-            topics: vec![std::sync::Arc::new(klar_inspect::TopicSnapshot {
+            topics: vec![std::sync::Arc::new(klar_model::TopicSnapshot {
                 name: "orders".into(),
                 ..Default::default()
             })],

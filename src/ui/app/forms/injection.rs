@@ -2,7 +2,7 @@
 
 use klar_base::ids::{BrokerId, PartitionIndex};
 use klar_inject::{PossibleError, api_by_name, possible_errors, resolve_rule, selectable_apis};
-use klar_inspect::{
+use klar_model::{
     InjectedFault, InjectionRule, InjectionSchedule, MAX_INJECTED_DELAY_MS, RequestSelector,
     shell_word,
 };

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use klar_base::ids::PartitionIndex;
-use klar_inspect::{
+use klar_model::{
     Acks, Command, Compression, DETAIL_BYTES, MAX_PRODUCER_RATE, PartitionBy, ProduceOne,
     ProducerPlan, ProducerSettings, RecordSubjects,
 };

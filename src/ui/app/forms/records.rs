@@ -2,7 +2,7 @@
 
 use klar_base::ids::{Offset, PartitionIndex};
 use klar_decode::{FilterKind, RecordFilter, SearchScope, equality_filter, literal_filter};
-use klar_inspect::{BrowseFrom, BrowseQuery, BrowseSnapshot, BrowseState, FieldPath, FieldValue};
+use klar_model::{BrowseFrom, BrowseQuery, BrowseSnapshot, BrowseState, FieldPath, FieldValue};
 use serde::{Deserialize, Serialize};
 
 use crate::format;

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use klar_base::ids::{Offset, Time};
 use klar_diagnosis::{ResetRow, ResetTo};
-use klar_inspect::{ClusterSnapshot, Command, GroupSnapshot, NamedPartition, ShareCommand};
+use klar_model::{ClusterSnapshot, Command, GroupSnapshot, NamedPartition, ShareCommand};
 
 use super::sent_command::SentCommand;
 use crate::query::consumers::share_command;
@@ -203,7 +203,7 @@ pub fn undo_command(group: &str, rows: &[ResetRow]) -> Command {
 }
 
 fn committed(group: &GroupSnapshot) -> BTreeMap<NamedPartition, Offset> {
-    let place = |offset: &klar_inspect::GroupOffset| {
+    let place = |offset: &klar_model::GroupOffset| {
         ((offset.topic.clone(), offset.partition), offset.committed)
     };
     group.offsets.iter().map(place).collect()

@@ -1,6 +1,6 @@
 //! The form of the schema editor: a new subject, or a new version of one.
 
-use klar_inspect::{
+use klar_model::{
     MAX_SCHEMA_BYTES, SchemaReference, SchemaSource, SchemaType, SubjectSnapshot, is_hidden,
 };
 

@@ -1,6 +1,6 @@
 //! The forms for a new ACL, user and quota.
 
-use klar_inspect::{
+use klar_model::{
     ACL_WILDCARD, AclBinding, AclOperation, AclPatternType, AclPermission, AclResourceType,
     CLUSTER_RESOURCE_NAME, SecurityCommand, UserPassword, full_principal,
 };

@@ -2,7 +2,7 @@
 //!
 //! Snapshots carry only the newest results, so the result is kept here once it has been seen.
 
-use klar_inspect::{ClusterSnapshot, CommandId, CommandSuccess, Failure, OUTCOMES_KEPT};
+use klar_model::{ClusterSnapshot, CommandId, CommandSuccess, Failure, OUTCOMES_KEPT};
 
 /// A sent command and, once a snapshot has reported it, its result.
 #[derive(Debug, Clone, PartialEq)]

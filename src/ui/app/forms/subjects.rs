@@ -4,8 +4,8 @@
 
 use std::sync::Arc;
 
-use klar_formats::SubjectEncoder;
-use klar_inspect::{RecordPart, RecordSubjects, RegistrySnapshot, ResolvedSchema, SubjectChoice};
+use klar_files::SubjectEncoder;
+use klar_model::{RecordPart, RecordSubjects, RegistrySnapshot, ResolvedSchema, SubjectChoice};
 
 /// The subjects for a record's key and value.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]

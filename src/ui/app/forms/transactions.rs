@@ -1,6 +1,6 @@
 //! The transaction fields of the produce form: the transactional id, how long each transaction lasts and how it ends.
 
-use klar_inspect::{ProducerPlan, TransactionalPlan};
+use klar_model::{ProducerPlan, TransactionalPlan};
 
 use super::number::parse_number;
 

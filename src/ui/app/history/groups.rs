@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 
 use klar_base::ids::{PartitionIndex, Time};
-use klar_inspect::{ClusterSnapshot, EventKind, GroupSnapshot};
+use klar_model::{ClusterSnapshot, EventKind, GroupSnapshot};
 
 use crate::query::any_group::AnyGroup;
 use crate::query::groups::committed_lags;

@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 pub use groups::{GroupLagHistory, LagSample, LagTrend, OwnershipSpan, RebalanceRecord};
 use klar_base::ids::{BrokerId, ConnectionId, Time, TopicId};
-use klar_inspect::{
+use klar_model::{
     ClusterSnapshot, ClusterTotals, ConnectionSnapshot, ConsumerSnapshot, ProducerSnapshot,
     TopicSnapshot, VisibleRows,
 };

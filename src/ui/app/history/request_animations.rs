@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use klar_base::ids::{BrokerId, ConnectionId, Time};
-use klar_inspect::ClusterSnapshot;
+use klar_model::ClusterSnapshot;
 
 use crate::query::replicas::peer_broker;
 
@@ -129,7 +129,7 @@ impl RequestAnimations {
 
 #[cfg(test)]
 mod tests {
-    use klar_inspect::{ConnectionSnapshot, IdleRequestCount};
+    use klar_model::{ConnectionSnapshot, IdleRequestCount};
 
     use super::*;
 
@@ -151,7 +151,7 @@ mod tests {
                 errors: 0,
                 last_api: last_api.into(),
                 own: false,
-                contact: klar_inspect::ConnectionHistory::default(),
+                contact: klar_model::ConnectionHistory::default(),
             }],
             ..ClusterSnapshot::default()
         })

@@ -1,5 +1,5 @@
 use klar_base::ids::TopicId;
-use klar_inspect::PartitionSnapshot;
+use klar_model::PartitionSnapshot;
 
 use super::*;
 

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use klar_base::ids::Time;
-use klar_inspect::{MAX_VISIBLE_ROWS, TopicSnapshot};
+use klar_model::{MAX_VISIBLE_ROWS, TopicSnapshot};
 
 /// A rate is averaged over about this window.
 const RATE_WINDOW_US: u64 = 10_000_000;

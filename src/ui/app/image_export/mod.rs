@@ -15,7 +15,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 use klar_base::ids::Time;
 use klar_diagnosis::failover::Failover;
-use klar_inspect::ClusterSnapshot;
+use klar_model::ClusterSnapshot;
 use klar_source::recording::SnapshotRecording;
 
 use self::gif_writer::GifWriter;
@@ -166,7 +166,7 @@ fn write_png(file: &mut dyn Write, image: &RasterImage) -> io::Result<()> {
 
 #[cfg(test)]
 mod tests {
-    use klar_inspect::BrokerSnapshot;
+    use klar_model::BrokerSnapshot;
     use klar_source::recording::SnapshotRecorder;
 
     use super::*;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use egui::{Context, FullOutput, Pos2, RawInput, Rect, Theme, Vec2};
 use klar_base::ids::Time;
-use klar_inspect::{ClusterSnapshot, SnapshotFocus, VisibleRows};
+use klar_model::{ClusterSnapshot, SnapshotFocus, VisibleRows};
 use klar_source::SourceCapabilities;
 use klar_source::recorded::RecordedSource;
 use klar_source::recording::SnapshotRecording;

@@ -9,7 +9,7 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 
 use egui::accesskit::{Action, Role};
 use egui::{Context, Event, FullOutput, Id, LayerId, Plugin, Pos2, RawInput, Ui, UiBuilder, vec2};
-use klar_inspect::{ClusterSnapshot, Command, CommandId, CommandProperty};
+use klar_model::{ClusterSnapshot, Command, CommandId, CommandProperty};
 
 /// How long after a click its position is guarded, in seconds.
 const GUARD_S: f64 = 1.0;
@@ -227,7 +227,7 @@ impl DuplicateCommandFilter {
 #[cfg(test)]
 mod tests {
     use egui::pos2;
-    use klar_inspect::{CommandOutcome, Failure, ProduceOne};
+    use klar_model::{CommandOutcome, Failure, ProduceOne};
 
     use super::*;
 

@@ -2,7 +2,7 @@
 
 use egui::{Context, Id, Memory};
 use klar_base::ids::BrokerId;
-use klar_inspect::ClusterSnapshot;
+use klar_model::ClusterSnapshot;
 
 /// The widget id of the replica tiles on a broker's card.
 pub fn tiles_id(broker: BrokerId) -> Id {

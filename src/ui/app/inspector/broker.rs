@@ -2,7 +2,7 @@
 
 use egui::{Color32, Role, Ui, WidgetInfo};
 use klar_base::ids::BrokerId;
-use klar_inspect::{BrokerSnapshot, BrokerState, ClusterSnapshot, Durability};
+use klar_model::{BrokerSnapshot, BrokerState, ClusterSnapshot, Durability};
 
 use super::{draw_fault_actions, draw_recent_events, header, missing_item_panel};
 use crate::input::click_guard;

@@ -2,7 +2,7 @@
 
 use egui::Ui;
 use klar_base::ids::{BrokerId, ConnectionId};
-use klar_inspect::{TrafficFilter, one_line};
+use klar_model::{TrafficFilter, one_line};
 
 use super::{header, missing_item_panel};
 use crate::query::replicas::is_inter_broker;

@@ -1,7 +1,7 @@
 //! The inspector for one of klar's own consumers.
 
 use egui::Ui;
-use klar_inspect::{CommitWhen, ConsumerMode, ConsumerSnapshot};
+use klar_model::{CommitWhen, ConsumerMode, ConsumerSnapshot};
 
 use super::{header, missing_item_panel};
 use crate::panels::consume_running::{draw_idle_reason, draw_records};

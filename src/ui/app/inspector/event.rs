@@ -42,7 +42,7 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, number: u64) {
     if can && widgets::button(ui, "Replay at 1/50 speed").clicked() {
         replay_from(view, event.time);
     }
-    let is_denial = matches!(event.kind, klar_inspect::EventKind::AccessDenied { .. });
+    let is_denial = matches!(event.kind, klar_model::EventKind::AccessDenied { .. });
     if is_denial
         && view.state.view != ViewKey::Security
         && widgets::button(ui, "Show the denial").clicked()

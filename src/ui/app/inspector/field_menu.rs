@@ -5,7 +5,7 @@ use std::sync::Arc;
 use egui::containers::menu::menu_style;
 use egui::{Align, Id, Layout, Popup, PopupAnchor, PopupKind, SetOpenCommand, Ui};
 use klar_decode::equality_filter;
-use klar_inspect::{FieldPath, FieldTree, FieldTreeLimit, FieldValue, RecordPart};
+use klar_model::{FieldPath, FieldTree, FieldTreeLimit, FieldValue, RecordPart};
 
 use crate::query::record_fields::{clipboard_text, is_container};
 use crate::state::RecordsRequest;

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use egui::Ui;
-use klar_inspect::{ClusterSnapshot, ConsumerSnapshot, ConsumerState, GroupSnapshot};
+use klar_model::{ClusterSnapshot, ConsumerSnapshot, ConsumerState, GroupSnapshot};
 
 use super::{draw_recent_events, header, missing_item_panel};
 use crate::panels::consume_running::state_badge;

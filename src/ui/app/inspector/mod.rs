@@ -24,7 +24,7 @@ mod transaction;
 use std::sync::Arc;
 
 use egui::{Role, ScrollArea, Ui, WidgetInfo};
-use klar_inspect::{ClusterEvent, ClusterSnapshot, EventKind};
+use klar_model::{ClusterEvent, ClusterSnapshot, EventKind};
 
 use super::format;
 use super::panels::{consume_running, consume_share};
@@ -249,7 +249,7 @@ fn coalesce_events<'a>(
         let alike = |(last, _): &&mut (&ClusterEvent, u64)| {
             let same = std::mem::discriminant(&last.kind) == std::mem::discriminant(&event.kind);
             // The steps of a check share a kind, but each says something else.
-            let is_step = matches!(event.kind, klar_inspect::EventKind::CheckStep { .. });
+            let is_step = matches!(event.kind, klar_model::EventKind::CheckStep { .. });
             same && !is_step && last.time.since_us(event.time) < COALESCE_WINDOW_US
         };
         let full = listed.len() == MAX_LISTED_EVENTS;

@@ -2,7 +2,7 @@
 
 use egui::{Role, Ui, WidgetInfo};
 use klar_base::ids::{BrokerId, Offset, PartitionIndex};
-use klar_inspect::{EventKind, PartitionSnapshot, ReplicaSnapshot};
+use klar_model::{EventKind, PartitionSnapshot, ReplicaSnapshot};
 
 use super::{draw_recent_events, header, missing_item_panel};
 use crate::actions::faults::perform;

@@ -1,7 +1,7 @@
 //! The inspector for one of klar's own producers.
 
 use egui::Ui;
-use klar_inspect::Command;
+use klar_model::Command;
 
 use super::{header, missing_item_panel};
 use crate::panels::open_transaction;

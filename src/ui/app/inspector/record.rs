@@ -2,7 +2,7 @@
 
 use egui::{Id, RichText, Ui};
 use klar_base::ids::{Offset, PartitionIndex};
-use klar_inspect::{
+use klar_model::{
     CellKind, DecodedPart, FocusedRecordFields, ProduceOne, RecordDetail, RecordFocus,
     RecordFormat, RecordLookup, RecordPart, RecordSubjects, SchemaType, SubjectChoice,
 };
@@ -156,7 +156,7 @@ fn draw_consumer_groups(ui: &mut Ui, view: &mut ViewContext<'_>, record: &Record
         for (group, position) in groups.iter().take(MAX_LISTED_GROUPS) {
             ui.horizontal_wrapped(|ui| {
                 ui.spacing_mut().item_spacing = egui::vec2(space::XS, 0.0);
-                if widgets::link(ui, &klar_inspect::one_line(group)).clicked() {
+                if widgets::link(ui, &klar_model::one_line(group)).clicked() {
                     view.state.open_group(group);
                 }
                 widgets::muted(ui, position);
@@ -480,7 +480,7 @@ fn short_file_name(name: &str) -> String {
 #[cfg(test)]
 mod tests {
     use klar_base::ids::{LeaderEpoch, ProducerEpoch, ProducerId};
-    use klar_inspect::BatchDetail;
+    use klar_model::BatchDetail;
 
     use super::*;
 

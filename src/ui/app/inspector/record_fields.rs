@@ -8,7 +8,7 @@ use std::sync::Arc;
 use egui::text::{LayoutJob, TextFormat};
 use egui::{CornerRadius, Frame, Id, Label, Margin, RichText, Ui};
 use klar_decode::{RecordDecoder, RecordInput, SchemaNeeded};
-use klar_inspect::{
+use klar_model::{
     DecodedPart, FieldTree, FieldTreeLimit, FieldValue, FocusedRecordFields, RecordDetail,
     RecordFocus, RecordPart,
 };

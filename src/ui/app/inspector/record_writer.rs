@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use egui::{Id, Ui};
-use klar_inspect::{CellKind, RecordDetail, RequestSelection, one_line};
+use klar_model::{CellKind, RecordDetail, RequestSelection, one_line};
 
 use crate::theme::{size, space};
 use crate::view_context::ViewContext;

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use egui::{Color32, Label, RichText, Ui};
 use klar_base::ids::TopicId;
-use klar_inspect::{
+use klar_model::{
     BrokerSnapshot, ClusterSnapshot, GroupSnapshot, PartitionSnapshot, TopicSnapshot, one_line,
 };
 

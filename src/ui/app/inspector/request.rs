@@ -1,7 +1,7 @@
 //! The inspector for a traced request: its bytes, why it failed, where it spent its time, and what it concerns.
 
 use egui::{Button, Label, RichText, Sense, Ui, vec2};
-use klar_inspect::{ErrorExplanation, RequestSelection, TracedPartition, TracedRequest, one_line};
+use klar_model::{ErrorExplanation, RequestSelection, TracedPartition, TracedRequest, one_line};
 
 use super::{header, missing_item_panel, request_bytes};
 use crate::actions::traffic::{follow_client, inject_like_selected};

@@ -5,7 +5,7 @@ use std::ops::Range;
 
 use egui::text::{LayoutJob, TextFormat};
 use egui::{Id, Label, RichText, Role, Sense, Ui, WidgetInfo, vec2};
-use klar_inspect::{FrameDetail, RequestDetail, one_line};
+use klar_model::{FrameDetail, RequestDetail, one_line};
 
 use crate::query::record_text::{hex_bytes_per_row, hex_row, hex_row_count};
 use crate::query::requests::{FrameSide, field_at, has_children};

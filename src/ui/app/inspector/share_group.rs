@@ -1,7 +1,7 @@
 //! The facts of a share group, of one of its members, and of one of klar's own share consumers.
 
 use egui::Ui;
-use klar_inspect::{
+use klar_model::{
     ConsumerState, ShareBehaviour, ShareConsumerSnapshot, ShareGroupSnapshot, TopicPartitions,
 };
 

@@ -3,7 +3,7 @@
 use egui::{CornerRadius, Rect, Role, Sense, Ui, WidgetInfo, vec2};
 use klar_base::ids::ProducerId;
 use klar_base::word_lists::join_with_and;
-use klar_inspect::{ClusterSnapshot, TransactionSnapshot, TransactionState};
+use klar_model::{ClusterSnapshot, TransactionSnapshot, TransactionState};
 
 use super::{draw_recent_events, header, missing_item_panel};
 use crate::actions::transactions::{

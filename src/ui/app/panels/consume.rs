@@ -4,7 +4,7 @@ use egui::{
     Color32, ComboBox, DragValue, Frame, Label, Panel, Response, RichText, Role, ScrollArea, Ui,
     WidgetInfo, vec2,
 };
-use klar_inspect::{
+use klar_model::{
     AutoOffsetReset, ClassicAssignor, Isolation, MAX_CONSUMER_RATE, MAX_RUNNING_CONSUMERS,
 };
 

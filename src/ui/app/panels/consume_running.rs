@@ -1,7 +1,7 @@
 //! klar's own consumers as the consume panel lists them: each one's state, last records and actions.
 
 use egui::{Align, Layout, Role, Ui, WidgetInfo};
-use klar_inspect::{ConsumedRecord, ConsumerSnapshot, ConsumerState};
+use klar_model::{ConsumedRecord, ConsumerSnapshot, ConsumerState};
 
 use super::consume_share;
 use crate::actions::consumers::perform;

@@ -1,7 +1,7 @@
 //! The parts of the consume panel for klar's own share consumers: the form's fields, and a consumer's card and buttons.
 
 use egui::{Align, Layout, Role, Ui, WidgetInfo};
-use klar_inspect::{
+use klar_model::{
     AcknowledgeType, HeldRecord, ShareBehaviour, ShareCommand, ShareConsumerSnapshot,
 };
 
@@ -110,7 +110,7 @@ pub(super) fn draw_card(ui: &mut Ui, view: &mut ViewContext<'_>, own: &ShareCons
         });
     });
     let group = &own.plan.group;
-    let name = format!("Share group {}", klar_inspect::one_line(group));
+    let name = format!("Share group {}", klar_model::one_line(group));
     if view.snapshot.share_group(group).is_none() {
         widgets::small(ui, &name);
     } else if widgets::small_link(ui, &name).clicked() {

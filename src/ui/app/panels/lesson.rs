@@ -7,8 +7,8 @@ use egui::{
     Sense, Stroke, StrokeKind, Ui, WidgetInfo, pos2, vec2,
 };
 use klar_base::word_lists::join_with_or;
-use klar_inspect::{Command, Failure, FailureKind};
 use klar_lessons::{ButtonPlace, LessonPhase};
+use klar_model::{Command, Failure, FailureKind};
 
 use crate::query::lessons::LessonStall;
 use crate::state::DialogKind;

@@ -2,7 +2,7 @@
 
 use egui::{Role, Ui, WidgetInfo};
 use klar_base::ids::Time;
-use klar_inspect::{EndTransaction, ProducerSnapshot, TransactionalSnapshot};
+use klar_model::{EndTransaction, ProducerSnapshot, TransactionalSnapshot};
 
 use crate::actions::producers::{TRANSACTION_ENDINGS, end_transaction};
 use crate::format;

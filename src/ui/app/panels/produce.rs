@@ -2,7 +2,7 @@
 
 use egui::{ComboBox, DragValue, Frame, Label, Panel, RichText, ScrollArea, Ui};
 use klar_base::ids::{PartitionIndex, partition_by_librdkafka, partition_for_key};
-use klar_inspect::{Acks, MAX_PRODUCER_RATE, PartitionBy, RecordPart, TopicSnapshot};
+use klar_model::{Acks, MAX_PRODUCER_RATE, PartitionBy, RecordPart, TopicSnapshot};
 
 use super::{produce_field, produce_footer, produce_schema, produce_transactions};
 use crate::forms::produce::{

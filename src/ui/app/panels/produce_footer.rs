@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use egui::{Color32, Label, RichText, Ui};
-use klar_formats::with_encoding;
-use klar_inspect::{Command, CommandSuccess, Failure, ProducerSnapshot, one_line};
+use klar_files::with_encoding;
+use klar_model::{Command, CommandSuccess, Failure, ProducerSnapshot, one_line};
 
 use super::{open_transaction, produce_schema};
 use crate::forms::produce::{ProduceForm, ProduceMode, apply_expanded_templates};

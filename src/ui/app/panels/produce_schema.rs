@@ -1,7 +1,7 @@
 //! The produce panel's part for schemas: the subject of the key or value, an example, and whether the JSON fits.
 
 use egui::Ui;
-use klar_inspect::{RecordPart, RegistryStatus};
+use klar_model::{RecordPart, RegistryStatus};
 
 use super::subject_choice;
 use crate::format;

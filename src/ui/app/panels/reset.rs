@@ -8,7 +8,7 @@ use klar_base::ids::Offset;
 use klar_base::typed_time::INVALID_TIME;
 use klar_base::word_lists::join_at_most;
 use klar_diagnosis::{ResetRow, reset_effect};
-use klar_inspect::{
+use klar_model::{
     ClusterSnapshot, Command, ConsumerState, Failure, GroupSnapshot, NamedPartition, shell_word,
 };
 

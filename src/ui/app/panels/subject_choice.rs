@@ -2,7 +2,7 @@
 //! the import dialog share them.
 
 use egui::Ui;
-use klar_inspect::{RecordPart, RegistrySnapshot, SubjectChoice, SubjectSnapshot, one_line};
+use klar_model::{RecordPart, RegistrySnapshot, SubjectChoice, SubjectSnapshot, one_line};
 
 use crate::format;
 use crate::forms::subjects::{SubjectInput, latest_of};

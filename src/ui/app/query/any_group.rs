@@ -1,7 +1,7 @@
 //! A group of any type, for the places that list consumer groups and share groups together.
 
 use klar_base::ids::BrokerId;
-use klar_inspect::{ClusterSnapshot, GroupSnapshot, ShareGroupSnapshot};
+use klar_model::{ClusterSnapshot, GroupSnapshot, ShareGroupSnapshot};
 
 use super::groups::{can_join, group_type_label, total_lag};
 use super::reported;

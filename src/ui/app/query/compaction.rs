@@ -4,7 +4,7 @@
 use std::collections::HashSet;
 
 use klar_base::ids::{Offset, Time};
-use klar_inspect::{
+use klar_model::{
     CleaningRun, CleaningSnapshot, Isolation, PartitionSnapshot, RecordLane, TopicSnapshot,
 };
 
@@ -132,7 +132,7 @@ pub fn last_run_text(now: Time, run: &CleaningRun) -> String {
 
 #[cfg(test)]
 mod tests {
-    use klar_inspect::{ConfigValue, SegmentSnapshot};
+    use klar_model::{ConfigValue, SegmentSnapshot};
 
     use super::*;
 
@@ -168,7 +168,7 @@ mod tests {
     #[test]
     fn a_record_is_obsolete_once_a_later_one_of_its_key_is_committed() {
         use CellKind::{Abort, Record, Tombstone};
-        use klar_inspect::{CellKind, RecordCell, TransactionOutcome, TransactionSpan};
+        use klar_model::{CellKind, RecordCell, TransactionOutcome, TransactionSpan};
         let log = [
             (Some(1), Record),
             (Some(2), Record),

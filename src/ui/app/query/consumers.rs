@@ -1,7 +1,7 @@
 //! Describes klar's built-in consumers and the actions available on them.
 
 use klar_base::ids::Time;
-use klar_inspect::{
+use klar_model::{
     ClusterSnapshot, Command, ConsumerMode, ConsumerPlan, ConsumerSnapshot, ConsumerState, Failure,
     GroupLag, IsolatedPlan, Isolation, MemberProtocol, ShareCommand, ShareConsumerSnapshot,
 };
@@ -252,7 +252,7 @@ pub fn assignment_text(consumer: &ConsumerSnapshot) -> String {
 
 /// Records between its positions and the high watermarks of its partitions; `None` if that is unknown for all of them.
 pub fn lag(consumer: &ConsumerSnapshot, snapshot: &ClusterSnapshot) -> Option<i64> {
-    let one = |shown: &klar_inspect::ConsumedPartition| {
+    let one = |shown: &klar_model::ConsumedPartition| {
         let partition = snapshot.partition(&shown.topic, shown.partition);
         let partition = partition.filter(|p| has_offsets(p))?;
         GroupLag::new(&shown.topic, partition, shown.position).to_receive()

@@ -8,7 +8,7 @@ mod share_groups;
 
 use klar_base::ids::{BrokerId, Offset, PartitionIndex};
 use klar_diagnosis::ResetRow;
-use klar_inspect::{
+use klar_model::{
     ClusterSnapshot, Command, CommandProperty, FactKind, PartitionSnapshot, RegistryCommand,
 };
 

@@ -1,7 +1,7 @@
 //! Explains from the snapshot why a view or list is empty, and suggests one remedy.
 
 use klar_base::ids::Offset;
-use klar_inspect::{
+use klar_model::{
     AutoOffsetReset, BrowseFrom, BrowseQuery, ClusterSnapshot, CommitWhen, ConsumedPartition,
     ConsumerMode, ConsumerSnapshot, ConsumerState, EventKind, GroupSnapshot, Isolation,
     PartitionSnapshot, ReadFrom, TopicSnapshot,
@@ -355,7 +355,7 @@ pub fn no_offsets(snapshot: &ClusterSnapshot, group: &GroupSnapshot) -> EmptySta
 /// Explains that a healthy group is idle because it has no lag.
 pub fn caught_up(snapshot: &ClusterSnapshot, group: &GroupSnapshot) -> Option<EmptyState> {
     let all = partitions(group, snapshot);
-    let done = |lag: &klar_inspect::GroupLag<'_>| lag.lag() == Some(0);
+    let done = |lag: &klar_model::GroupLag<'_>| lag.lag() == Some(0);
     if group.members.is_empty() || all.is_empty() || !all.iter().all(done) {
         return None;
     }
@@ -391,7 +391,7 @@ mod tests {
     use std::sync::Arc;
 
     use klar_base::ids::{PartitionIndex, Time};
-    use klar_inspect::ClusterEvent;
+    use klar_model::ClusterEvent;
 
     use super::*;
 

@@ -5,7 +5,7 @@
 //! from the snapshot, so each is shown for exactly as long as it lasts, no matter who caused it.
 
 use klar_base::ids::{BrokerId, PartitionIndex};
-use klar_inspect::{BrokerSnapshot, BrokerState, ClusterSnapshot, Command, PartitionSnapshot};
+use klar_model::{BrokerSnapshot, BrokerState, ClusterSnapshot, Command, PartitionSnapshot};
 
 use super::replicas::{ReplicaDisplayRole, is_up};
 use super::{injections, reassignment};
@@ -338,7 +338,7 @@ pub fn recovery_operations(snapshot: &ClusterSnapshot) -> Vec<ClusterOperation> 
 
 #[cfg(test)]
 mod tests {
-    use klar_inspect::LinkSnapshot;
+    use klar_model::LinkSnapshot;
 
     use super::*;
 

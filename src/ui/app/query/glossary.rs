@@ -104,7 +104,7 @@ mod tests {
     use std::collections::BTreeSet;
 
     use klar_base::ids::Time;
-    use klar_inspect::ClusterSnapshot;
+    use klar_model::ClusterSnapshot;
 
     use super::*;
 

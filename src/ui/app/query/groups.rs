@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use klar_base::ids::ProducerId;
-use klar_inspect::{
+use klar_model::{
     ClusterSnapshot, ConsumerState, GroupLag, GroupMember, GroupSnapshot, GroupType,
     TopicPartitions,
 };

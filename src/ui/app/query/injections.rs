@@ -1,6 +1,6 @@
 //! Injection rules in words: what a rule will do, and a summary of those that are armed.
 
-use klar_inspect::{
+use klar_model::{
     ClusterSnapshot, Command, InjectedFault, InjectionRule, InjectionSchedule, InjectionSnapshot,
     RequestSelector, TrafficFilter, one_line,
 };

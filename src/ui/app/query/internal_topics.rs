@@ -5,9 +5,7 @@
 
 use std::sync::Arc;
 
-use klar_inspect::{
-    ClusterEvent, ClusterSnapshot, PartitionSnapshot, SCHEMAS_TOPIC, TopicSnapshot,
-};
+use klar_model::{ClusterEvent, ClusterSnapshot, PartitionSnapshot, SCHEMAS_TOPIC, TopicSnapshot};
 
 use super::replicas::PartitionProblems;
 

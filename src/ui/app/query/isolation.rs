@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use klar_base::ids::{Offset, PartitionIndex};
-use klar_inspect::{
+use klar_model::{
     CellKind, ClusterSnapshot, GroupSnapshot, Isolation, PartitionSnapshot, RecordLane,
     TransactionOutcome,
 };
@@ -200,7 +200,7 @@ pub fn consuming_groups<'a>(
 #[cfg(test)]
 mod tests {
     use klar_base::ids::{ProducerEpoch, ProducerId};
-    use klar_inspect::{RecordCell, TransactionSpan};
+    use klar_model::{RecordCell, TransactionSpan};
 
     use super::*;
 

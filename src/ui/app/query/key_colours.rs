@@ -8,7 +8,7 @@ use std::cmp::Reverse;
 use std::sync::Arc;
 
 use klar_base::ids::murmur2;
-use klar_inspect::{
+use klar_model::{
     BrowseSnapshot, CellKind, ClusterSnapshot, ConsumedRecord, KEY_BYTES, KeyPrefix, RecordDetail,
     RecordLane, count_keys,
 };

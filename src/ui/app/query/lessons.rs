@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use klar_diagnosis::faults::list;
-use klar_inspect::{AclResourceType, BrokerSnapshot, BrokerState, ClusterSnapshot, Command};
 use klar_lessons::Lesson;
+use klar_model::{AclResourceType, BrokerSnapshot, BrokerState, ClusterSnapshot, Command};
 
 use super::faults::{self, ClusterOperation, OperationKind};
 use super::internal_topics;
@@ -201,7 +201,7 @@ mod tests {
     use std::sync::Arc;
 
     use klar_base::ids::{BrokerId, TopicId};
-    use klar_inspect::{BrokerSnapshot, CreatedResources, TopicSnapshot};
+    use klar_model::{BrokerSnapshot, CreatedResources, TopicSnapshot};
 
     use super::*;
 

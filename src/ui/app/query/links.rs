@@ -1,7 +1,7 @@
 //! Describes the links between brokers: their faults and the requests in flight on them.
 
 use klar_base::ids::{BrokerId, Time};
-use klar_inspect::{BrokerState, ClusterSnapshot, InFlightRequest, Requester, WaitReason};
+use klar_model::{BrokerState, ClusterSnapshot, InFlightRequest, Requester, WaitReason};
 
 use crate::format;
 use crate::query::replicas::{broker_state_label, is_up};

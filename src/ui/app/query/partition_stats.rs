@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use klar_base::ids::{BrokerId, TopicId};
 use klar_diagnosis::AvailabilityCheck;
-use klar_inspect::{ClusterSnapshot, TopicSnapshot};
+use klar_model::{ClusterSnapshot, TopicSnapshot};
 
 use super::internal_topics::ProblemsByTopicKind;
 use super::reassignment::{can_elect_preferred, is_reassigning};

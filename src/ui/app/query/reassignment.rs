@@ -5,7 +5,7 @@
 //! deleted.
 
 use klar_base::ids::{BrokerId, Offset, PartitionIndex, Time};
-use klar_inspect::{
+use klar_model::{
     BrokerState, ClusterSnapshot, Command, CommandId, PartitionSnapshot, TopicSnapshot,
 };
 

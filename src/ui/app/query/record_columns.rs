@@ -6,9 +6,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use klar_inspect::{
-    BrowseRow, DecodedPart, FieldPath, FieldTree, FieldValue, PathStep, RecordPart,
-};
+use klar_model::{BrowseRow, DecodedPart, FieldPath, FieldTree, FieldValue, PathStep, RecordPart};
 use serde::{Deserialize, Serialize};
 
 use super::record_fields::{short_text, subject_text, value_text};

@@ -3,7 +3,7 @@
 //! Brokers report offsets, not records. The two differ where compaction has removed records or transaction markers take
 //! up offsets, and the count is then shown as an upper bound.
 
-use klar_inspect::{ClusterSnapshot, TopicSnapshot};
+use klar_model::{ClusterSnapshot, TopicSnapshot};
 use klar_state::txn::TRANSACTION_STATE_TOPIC;
 
 use super::compaction::is_compacted;

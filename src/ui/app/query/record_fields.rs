@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 
 use klar_decode::node_json;
-use klar_inspect::{DecodedPart, FieldTree, FieldValue, RecordFormat};
+use klar_model::{DecodedPart, FieldTree, FieldValue, RecordFormat};
 
 use super::record_text::{
     EscapeStyle, SyntaxStyle, WrappedText, WrappedTextWriter, hex_preview, preview,

@@ -6,7 +6,7 @@
 use std::fmt::Write as _;
 use std::ops::Range;
 
-use klar_inspect::is_hidden;
+use klar_model::is_hidden;
 
 /// The longest run of record text that is laid out at once; longer ones freeze the layout.
 pub const MAX_RUN_BYTES: usize = 16 * 1024;

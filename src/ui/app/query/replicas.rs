@@ -7,7 +7,7 @@ use std::sync::Arc;
 use klar_base::ids::{BrokerId, Offset, Time};
 use klar_base::word_lists::join_with_and;
 use klar_diagnosis::{AvailabilityCheck, PartitionAvailability};
-use klar_inspect::{
+use klar_model::{
     BrokerSnapshot, BrokerState, ClusterEvent, ClusterSnapshot, ConnectionSnapshot, EventKind,
     PartitionSnapshot, ReplicaSnapshot, ReplicaState, TopicSnapshot,
 };

@@ -3,7 +3,7 @@
 //! klar's own brokers report everything, so for them each function returns the plain number.
 
 use klar_base::ids::{BrokerId, Offset};
-use klar_inspect::{
+use klar_model::{
     BrokerSnapshot, ClusterSnapshot, DetailLevel, EventCategory, FactKind, GroupSnapshot,
     PartitionSnapshot, RemoteBroker, RemoteState, TopicSnapshot,
 };

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use klar_inspect::{
+use klar_model::{
     FrameDetail, FrameField, RequestDetail, RequestStages, TracedRequest, TrafficPage,
     TrafficQuery, one_line,
 };

@@ -3,7 +3,7 @@
 //!
 //! A scene is an ordinary start file (`assets/scenes/`) that is built into the program.
 
-use klar_inspect::{ClusterSnapshot, Command, StartFrom};
+use klar_model::{ClusterSnapshot, Command, StartFrom};
 
 use super::internal_topics;
 

@@ -2,7 +2,7 @@
 
 use klar_base::ids::Offset;
 use klar_decode::{node_json, read_with_schema};
-use klar_inspect::{
+use klar_model::{
     ConsumedRecord, FieldTree, FieldValue, ResolvedSchema, SchemaBundle, SchemaSource,
     SubjectSnapshot, SubjectVersion,
 };

@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use klar_inspect::{
+use klar_model::{
     CompatibilityLevel, RegistrySnapshot, SchemaSource, SubjectVersion, one_line, plain_text,
 };
 use klar_schema::{

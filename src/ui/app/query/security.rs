@@ -2,7 +2,7 @@
 //! throttled.
 
 use klar_base::ids::Time;
-use klar_inspect::{
+use klar_model::{
     ACL_WILDCARD, ANONYMOUS_PRINCIPAL, AccessDenial, AclBinding, AclOperation, AclPatternType,
     AclPermission, ClientLocation, ClientQuota, ClusterSnapshot, ConnectionSnapshot, DenialCause,
     ListenerSnapshot, Route, SecurityProtocol, SecuritySnapshot, ThrottledClient,
@@ -161,7 +161,7 @@ pub fn open_without_login(snapshot: &ClusterSnapshot) -> Option<String> {
         .listeners
         .iter()
         .filter(|one| !one.security.authenticates());
-    let listeners = klar_inspect::open_to_others(&open.cloned().collect::<Vec<_>>());
+    let listeners = klar_model::open_to_others(&open.cloned().collect::<Vec<_>>());
     let registry = (snapshot.registry.as_ref()).and_then(|one| one.open_without_login());
     let open: Vec<String> = listeners.into_iter().chain(registry).collect();
     (!open.is_empty()).then(|| open.join("; "))

@@ -3,7 +3,7 @@
 //! No program contains a password. For the listener of `--secure` they read the generated files; for any other, what
 //! klar cannot know is a placeholder in angle brackets. `tests/clients/snippets.rs` runs them.
 
-use klar_inspect::{ListenerRequirements, shell_word};
+use klar_model::{ListenerRequirements, shell_word};
 
 /// Topic the snippets use when none is selected.
 pub const DEFAULT_TOPIC: &str = "orders";

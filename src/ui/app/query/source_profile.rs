@@ -3,7 +3,7 @@
 //! The profile follows from the snapshot, so a recording and the past look like the cluster that they were taken of.
 //! `SourceCapabilities` says which changes the source accepts at this moment.
 
-use klar_inspect::ClusterSnapshot;
+use klar_model::ClusterSnapshot;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct SourceProfile {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use klar_inspect::{ClusterSnapshot, Command, PaceSnapshot};
+use klar_model::{ClusterSnapshot, Command, PaceSnapshot};
 
 use super::replicas::is_inter_broker;
 use crate::format;

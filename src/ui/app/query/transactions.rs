@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use klar_base::ids::{Offset, PartitionIndex, ProducerEpoch, ProducerId, Time};
 use klar_base::wall_clock::WallTime;
-use klar_inspect::{
+use klar_model::{
     ClusterSnapshot, FactKind, Isolation, OpenTransaction, PartitionSnapshot, RecordLane,
     TopicSnapshot, TransactionOutcome, TransactionSnapshot, TransactionSpan, TransactionState,
 };

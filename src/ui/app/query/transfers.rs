@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use klar_base::ids::Time;
-use klar_inspect::{TransferDirection, TransferSnapshot, TransferState};
+use klar_model::{TransferDirection, TransferSnapshot, TransferState};
 
 use crate::format;
 
@@ -113,7 +113,7 @@ fn rough_duration(ms: u64) -> String {
 
 #[cfg(test)]
 mod tests {
-    use klar_inspect::Failure;
+    use klar_model::Failure;
 
     use super::*;
 

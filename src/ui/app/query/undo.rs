@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use klar_base::ids::Time;
 use klar_diagnosis::ResetRow;
-use klar_inspect::{ClusterSnapshot, Command, GroupSnapshot};
+use klar_model::{ClusterSnapshot, Command, GroupSnapshot};
 
 /// How long an election or a reassignment can be undone.
 pub const MOVE_MS: i64 = 10_000;

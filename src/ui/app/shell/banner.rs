@@ -5,7 +5,7 @@
 //! it gets none of those.
 
 use egui::{Color32, CornerRadius, Frame, Label, Margin, RichText, Role, Stroke, Ui, WidgetInfo};
-use klar_inspect::{BrokerSnapshot, BrokerState, PartitionSnapshot};
+use klar_model::{BrokerSnapshot, BrokerState, PartitionSnapshot};
 
 use crate::actions::faults::perform;
 use crate::query::compaction::percent;

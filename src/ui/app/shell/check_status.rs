@@ -1,7 +1,7 @@
 //! A box above the view during `klar check` and in its recordings: the scenario, and then the verdict.
 
 use egui::{Label, RichText, ScrollArea, Ui};
-use klar_inspect::{CheckPhase, one_line};
+use klar_model::{CheckPhase, one_line};
 
 use super::transfers::frame;
 use crate::theme::{self, ColorTheme, space};

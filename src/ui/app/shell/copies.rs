@@ -1,7 +1,7 @@
 //! A line above the view for each copy between clusters: its progress, then how it ended.
 
 use egui::{Align, Color32, Label, Layout, RichText, ScrollArea, Ui, vec2};
-use klar_inspect::{CopyProgress, CopyState, one_line};
+use klar_model::{CopyProgress, CopyState, one_line};
 
 use super::transfers::{close_button, frame, progress_bar};
 use crate::actions::copying::{can_copy, is_unfinished, open};

@@ -1,8 +1,8 @@
-//! The labels of events on the expanded timeline. An event's full sentence comes from `klar-inspect`.
+//! The labels of events on the expanded timeline. An event's full sentence comes from `klar-model`.
 
 use klar_base::event_cause::EventCause;
 use klar_base::ids::BrokerId;
-use klar_inspect::{ClusterEvent, EventKind};
+use klar_model::{ClusterEvent, EventKind};
 
 /// An event in a few words.
 #[expect(clippy::too_many_lines, reason = "a table: one arm per kind of event")]
@@ -35,7 +35,7 @@ pub fn short_label(event: &ClusterEvent) -> String {
         InjectionAdded { id, .. } => format!("rule {id} armed"),
         InjectionFired { id, .. } => format!("rule {id} fired"),
         InjectionEnded { id, .. } => format!("rule {id} ended"),
-        CheckStep { step, .. } => klar_inspect::one_line(step.trim_end_matches('.')).to_string(),
+        CheckStep { step, .. } => klar_model::one_line(step.trim_end_matches('.')).to_string(),
         TimeSlowed { times: 1, .. } => "full speed".to_owned(),
         TimeSlowed { times, .. } => format!("speed 1/{times}"),
         MachineOverloaded { .. } => "machine overloaded".to_owned(),

@@ -3,7 +3,7 @@
 use egui::{
     Align2, Area, Context, CornerRadius, Id, LayerId, Order, Pos2, Rect, Stroke, StrokeKind, vec2,
 };
-use klar_inspect::Failure;
+use klar_model::Failure;
 
 use super::notices::frame;
 use crate::actions::transfers::import_blocker;

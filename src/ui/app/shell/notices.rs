@@ -2,7 +2,7 @@
 //! They cover neither the inspector's buttons nor those below the log lanes.
 
 use egui::{Align2, Area, Button, CornerRadius, Frame, Id, Margin, Order, RichText, Ui, vec2};
-use klar_inspect::{Command, EventSeverity};
+use klar_model::{Command, EventSeverity};
 
 use super::presenter::TIMELINE_HEIGHT;
 use crate::state::ViewKey;

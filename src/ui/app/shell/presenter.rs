@@ -12,7 +12,7 @@ use egui::{
     Align, Button, Context, Frame, Id, LayerId, Layout, Margin, Order, Panel, RichText, Sense,
     Stroke, Ui, ViewportCommand, vec2,
 };
-use klar_inspect::Command;
+use klar_model::Command;
 
 use super::{draw_central_area, draw_side_panel, replay_bar, timeline, topbar};
 use crate::actions::replay::{last_failover, replay_from};

@@ -2,7 +2,7 @@
 
 use egui::{Button, Color32, RichText, Stroke, Ui, vec2};
 use klar_base::ids::BrokerId;
-use klar_inspect::RemoteState;
+use klar_model::RemoteState;
 
 use super::banner::draw_banner;
 use crate::actions::remote::{self, can_unlock};

@@ -4,7 +4,7 @@ use egui::{
     Align, Color32, CornerRadius, Layout, Rect, Response, RichText, Role, Sense, Slider, Ui,
     WidgetInfo, pos2, vec2,
 };
-use klar_inspect::Command;
+use klar_model::Command;
 
 use super::topbar::chip;
 use crate::actions::time_control::toggle_pause;

@@ -12,7 +12,7 @@ use egui::{
     Sense, Shape, Stroke, Ui, WidgetInfo, pos2,
 };
 use klar_base::ids::Time;
-use klar_inspect::{ClusterEvent, ClusterSnapshot, EventKind};
+use klar_model::{ClusterEvent, ClusterSnapshot, EventKind};
 
 use super::event_labels::short_label;
 use super::playhead;

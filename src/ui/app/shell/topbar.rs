@@ -3,7 +3,7 @@
 use egui::{
     Align, Button, Color32, Frame, Layout, Margin, RichText, Role, Sense, Ui, WidgetInfo, vec2,
 };
-use klar_inspect::BrokerState;
+use klar_model::BrokerState;
 
 use super::remote;
 use super::time_controls;

@@ -5,7 +5,7 @@ use egui::{
     Align, Button, Color32, CornerRadius, Frame, Label, Layout, Margin, Rect, Response, RichText,
     Role, Sense, Stroke, Ui, WidgetInfo, vec2,
 };
-use klar_inspect::{TransferDirection, TransferSnapshot, TransferState};
+use klar_model::{TransferDirection, TransferSnapshot, TransferState};
 
 use crate::actions::transfers::{cancel, copy_path, show_imported_records};
 use crate::query::transfers::{file_name, fraction_done, progress, title, visible_transfers};

@@ -4,10 +4,10 @@
 //! allowed. The verdict is the broker's; only the rule is looked up here.
 
 use egui::{Align2, Color32, Pos2, Rect, Role, Sense, Stroke, Ui, WidgetInfo, pos2, vec2};
-use klar_inspect::{
+use klar_lessons::AccessAttempt;
+use klar_model::{
     AclBinding, AclOperation, AclPermission, AclResourceType, WILDCARD_PRINCIPAL, one_line,
 };
-use klar_lessons::AccessAttempt;
 
 use super::canvas::{PanelEdge, StageCanvas, draw_arrow, draw_phrases, draw_text, take_top};
 use super::record_row::{OffsetColumns, draw_offset};

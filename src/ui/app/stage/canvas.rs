@@ -6,8 +6,8 @@ use egui::{
     Vec2, WidgetInfo, pos2, vec2,
 };
 use klar_base::ids::{Offset, PartitionIndex, Time};
-use klar_inspect::{ClusterSnapshot, PartitionSnapshot, TopicSnapshot};
 use klar_lessons::{ButtonPlace, LessonRecord, LessonRun, StageDetail};
+use klar_model::{ClusterSnapshot, PartitionSnapshot, TopicSnapshot};
 
 use crate::query::key_colours::KeyPalette;
 use crate::state::SelectedItem;

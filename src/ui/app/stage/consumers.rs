@@ -2,10 +2,10 @@
 
 use egui::{Align2, Color32, Rangef, Rect, Ui, pos2};
 use klar_base::ids::Offset;
-use klar_inspect::{
+use klar_lessons::{ButtonPlace, StageDetail, is_same_record};
+use klar_model::{
     CellKind, ConsumedRecord, ConsumerSnapshot, ConsumerState, Isolation, PartitionSnapshot,
 };
-use klar_lessons::{ButtonPlace, StageDetail, is_same_record};
 
 use super::canvas::{PanelEdge, StageCanvas, draw_arrow, draw_text, take_top};
 use super::log::RowLayout;
@@ -322,9 +322,8 @@ impl AlignedInbox<'_, '_> {
         let Some(record) = canvas.memory.record(index, offset) else {
             return;
         };
-        let is_record = |cell: &klar_inspect::RecordCell| {
-            cell.offset == offset && cell.kind == CellKind::Record
-        };
+        let is_record =
+            |cell: &klar_model::RecordCell| cell.offset == offset && cell.kind == CellKind::Record;
         if consumer.isolation == Isolation::ReadCommitted
             && offset < self.partition.high_watermark
             && lane.is_some_and(|lane| lane.cells.iter().any(is_record))

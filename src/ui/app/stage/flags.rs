@@ -2,8 +2,8 @@
 
 use egui::{Color32, Rect, Ui};
 use klar_base::ids::Offset;
-use klar_inspect::PartitionSnapshot;
 use klar_lessons::StageDetail;
+use klar_model::PartitionSnapshot;
 
 use super::canvas::{StageCanvas, take_top};
 use super::record_row::{OffsetColumns, draw_flag};

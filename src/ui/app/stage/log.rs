@@ -3,8 +3,8 @@
 //! With one partition, all rows share their columns, so a record stands directly above its copies in the inboxes.
 
 use egui::{Align2, Color32, Rangef, Rect, Stroke, StrokeKind, Ui, vec2};
-use klar_inspect::{Isolation, PartitionSnapshot, TransactionOutcome};
 use klar_lessons::StageDetail;
+use klar_model::{Isolation, PartitionSnapshot, TransactionOutcome};
 
 use super::canvas::{PanelEdge, StageCanvas, draw_phrases, draw_text, take_top};
 use super::record_row::{OffsetColumns, draw_bracket, draw_note, draw_offset};

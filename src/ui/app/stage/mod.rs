@@ -21,8 +21,8 @@ use std::sync::Arc;
 
 use egui::Ui;
 use klar_base::ids::Offset;
-use klar_inspect::{LaneFocus, PREVIEWED_CELLS, TopicSnapshot};
 use klar_lessons::{StageDetail, StageLayout};
+use klar_model::{LaneFocus, PREVIEWED_CELLS, TopicSnapshot};
 
 use self::canvas::StageCanvas;
 use crate::state::SelectedItem;

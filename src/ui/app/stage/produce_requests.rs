@@ -6,10 +6,10 @@ use std::ops::Range;
 
 use egui::{Align2, Color32, Pos2, Rect, Stroke, Ui, pos2, vec2};
 use klar_base::ids::{Offset, PartitionIndex};
-use klar_inspect::{
+use klar_model::{
     InjectedFault, RecordFocus, RequestEnding, TracedError, TracedRequest, TrafficFilter,
 };
-use klar_wire::ErrorCode;
+use klar_protocol::ErrorCode;
 
 use super::canvas::{PanelEdge, StageCanvas, draw_arrow, draw_phrases, draw_text, take_top};
 use crate::format;
@@ -223,7 +223,7 @@ fn draw_producer(
     };
     let mut producers = canvas.snapshot.producers.iter();
     let Some(own) = producers.find(|one| one.client_id() == *client_id) else {
-        let name = klar_inspect::one_line(client_id);
+        let name = klar_model::one_line(client_id);
         return draw_line(&name, theme::headline(), theme.text);
     };
     let setting = if own.plan.settings.idempotence {

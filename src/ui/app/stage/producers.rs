@@ -2,8 +2,8 @@
 
 use egui::{Align, Align2, Color32, Key, Layout, Pos2, Rect, Stroke, Ui, UiBuilder, pos2, vec2};
 use klar_base::ids::PartitionIndex;
-use klar_inspect::{Acks, ProducerSnapshot};
 use klar_lessons::{StageDetail, StageLayout, last_produce_error};
+use klar_model::{Acks, ProducerSnapshot};
 
 use super::canvas::{
     PanelEdge, StageCanvas, draw_arrow, draw_phrases, draw_text, draw_wire, take_top,

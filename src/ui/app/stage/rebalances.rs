@@ -2,7 +2,7 @@
 
 use egui::{Align2, Color32, Rangef, Rect, Ui, pos2, vec2};
 use klar_base::ids::Time;
-use klar_inspect::ConsumerState;
+use klar_model::ConsumerState;
 
 use super::canvas::{PanelEdge, StageCanvas, draw_arrow, draw_phrases, draw_text, take_top};
 use super::consumers::{self, StageConsumer};

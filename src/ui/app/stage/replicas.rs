@@ -4,8 +4,8 @@ use std::ops::Range;
 
 use egui::{Align2, Color32, Rangef, Rect, Stroke, Ui, pos2, vec2};
 use klar_base::ids::Offset;
-use klar_inspect::{BrokerSnapshot, BrokerState, PartitionSnapshot, ReplicaSnapshot};
 use klar_lessons::{ButtonPlace, StageDetail};
+use klar_model::{BrokerSnapshot, BrokerState, PartitionSnapshot, ReplicaSnapshot};
 
 use super::canvas::{PanelEdge, StageCanvas, draw_arrow, draw_phrases, draw_text, take_top};
 use super::producers;

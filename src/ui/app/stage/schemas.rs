@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use egui::{Align2, Color32, Rect, Role, Sense, Stroke, StrokeKind, Ui, WidgetInfo, pos2};
-use klar_inspect::SchemaSource;
+use klar_model::SchemaSource;
 
 use super::canvas::{PanelEdge, StageCanvas, draw_text, take_top};
 use crate::query::schema_stage::{FieldCard, FieldLine, SchemaStageCards, schema_card};

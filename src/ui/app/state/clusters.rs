@@ -1,6 +1,6 @@
 //! The list of clusters that are open in this window, and requests to change it.
 
-use klar_access::ClusterAccess;
+use klar_connection::ClusterAccess;
 
 /// A cluster that is open in this window.
 #[derive(Debug, Clone)]

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use klar_base::ids::Time;
-use klar_inspect::ClusterSnapshot;
+use klar_model::ClusterSnapshot;
 use klar_source::copying::{CopyHandle, CopyRequest};
 use klar_source::remote::RemoteBackend;
 

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use klar_base::ids::{PartitionIndex, Time};
 use klar_diagnosis::faults::{FaultTracker, LostRange, TrackedFault};
-use klar_inspect::ClusterSnapshot;
+use klar_model::ClusterSnapshot;
 
 use crate::query::source_profile::SourceProfile;
 

@@ -1,6 +1,6 @@
 //! Opens the dialog "Make requests fail" and the list of rules.
 
-use klar_inspect::InjectionRule;
+use klar_model::InjectionRule;
 
 use super::{DialogKind, TrafficTab, UiState};
 use crate::forms::injection::InjectionForm;

@@ -5,8 +5,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use klar_inspect::{AclBinding, ClusterSnapshot, Command, SecurityCommand, ShareCommand};
 use klar_lessons::Lesson;
+use klar_model::{AclBinding, ClusterSnapshot, Command, SecurityCommand, ShareCommand};
 use serde::{Deserialize, Serialize};
 
 /// The maximum number of clusters whose leftovers are saved.
@@ -173,7 +173,7 @@ mod tests {
     use std::sync::Arc;
 
     use klar_base::ids::{BrokerId, LeaderEpoch, Offset, PartitionIndex, Time, TopicId};
-    use klar_inspect::{
+    use klar_model::{
         BrokerSnapshot, CommandId, GroupMember, GroupOffset, GroupSnapshot, GroupType,
         TopicSnapshot,
     };

@@ -6,8 +6,8 @@
 use std::sync::{Arc, LazyLock};
 
 use klar_base::ids::Time;
-use klar_inspect::{ClusterSnapshot, Command};
 use klar_lessons::{Lesson, LessonPhase, LessonRecord, LessonRun, SendCommand, StageLayout};
+use klar_model::{ClusterSnapshot, Command};
 
 use super::lesson_leftovers::{LessonLeftovers, MAX_CLEANUP_ATTEMPTS};
 use super::stage_memory::StageMemory;

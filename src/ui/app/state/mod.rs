@@ -25,7 +25,7 @@ use std::path::PathBuf;
 
 use klar_base::ids::{BrokerId, PartitionIndex, ProducerId, Time};
 use klar_diagnosis::EventFilter;
-use klar_inspect::{BrowseQuery, ClusterSnapshot, Command, CommandId, ProduceOne};
+use klar_model::{BrowseQuery, ClusterSnapshot, Command, CommandId, ProduceOne};
 
 pub use self::clusters::{ClusterListRequest, OpenCluster};
 pub use self::copies::{CopyDialogMode, CopyList, CopyStatusLine, MAX_COPIES};

@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use klar_base::ids::Time;
-use klar_inspect::{
+use klar_model::{
     ClusterSnapshot, CommandId, ConsumerState, EventKind, EventSeverity, Failure, OUTCOMES_KEPT,
 };
 
@@ -222,7 +222,7 @@ impl NoticeQueue {
 
     /// Reports once that the requested ports were taken. That happens before the window exists.
     fn check_ports(&mut self, now: Time, snapshot: &ClusterSnapshot) {
-        let taken = |event: &&std::sync::Arc<klar_inspect::ClusterEvent>| {
+        let taken = |event: &&std::sync::Arc<klar_model::ClusterEvent>| {
             matches!(event.kind, EventKind::PortsTaken { .. })
         };
         let (false, Some(event)) = (self.ports_notified, snapshot.events.iter().find(taken)) else {
@@ -264,7 +264,7 @@ fn is_shown_by_transfer(failure: &Failure, snapshot: &ClusterSnapshot) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use klar_inspect::ClusterEvent;
+    use klar_model::ClusterEvent;
 
     use super::*;
 

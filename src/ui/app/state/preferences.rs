@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use klar_inspect::TopicFormats;
+use klar_model::TopicFormats;
 use serde::{Deserialize, Serialize};
 
 use super::lesson_leftovers::{LessonLeftovers, MAX_CLUSTERS_WITH_LEFTOVERS};

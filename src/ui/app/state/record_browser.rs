@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use klar_decode::literal_filter;
-use klar_inspect::{BrowseQuery, ClusterSnapshot, Command, CommandId, FieldPath, TopicFormats};
+use klar_model::{BrowseQuery, ClusterSnapshot, Command, CommandId, FieldPath, TopicFormats};
 
 use super::{MAX_SAVED_TOPICS, SavedTopicFormats, TopicTab, UiState, ViewKey};
 

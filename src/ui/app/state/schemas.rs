@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Weak};
 
-use klar_inspect::{
+use klar_model::{
     BrowseSnapshot, ClusterSnapshot, DecodedRecord, ProduceOne, RecordPart, RecordSubjects,
 };
 

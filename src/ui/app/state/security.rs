@@ -1,6 +1,6 @@
 //! What is open and selected in the Security view.
 
-use klar_inspect::{AclBinding, ClusterEvent, ClusterSnapshot, EventKind, QuotaEntity};
+use klar_model::{AclBinding, ClusterEvent, ClusterSnapshot, EventKind, QuotaEntity};
 
 use super::{SelectedItem, UiState, ViewKey};
 

@@ -2,7 +2,7 @@
 
 use klar_base::ids::{BrokerId, ConnectionId, Offset, PartitionIndex, ProducerId, Time};
 use klar_diagnosis::EventSubject;
-use klar_inspect::{ClusterEvent, ClusterSnapshot, EventCategory, RequestSelection};
+use klar_model::{ClusterEvent, ClusterSnapshot, EventCategory, RequestSelection};
 
 use crate::query::any_group::AnyGroup;
 use crate::query::consumers::AnyConsumer;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use klar_inspect::{NamedPartition, ShareBehaviour};
+use klar_model::{NamedPartition, ShareBehaviour};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum ShareGroupTab {

@@ -6,12 +6,12 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use klar_base::ids::{BrokerId, LeaderEpoch, Offset, PartitionIndex, Time};
-use klar_inspect::{
+use klar_lessons::{LessonPhase, LessonRun, StageLayout};
+use klar_model::{
     AcknowledgeType, ClassicAssignor, ClusterSnapshot, ConsumedRecord, ConsumerMode,
     ConsumerSnapshot, MemberProtocol, PartitionSnapshot, RecordLane, RecordLookup,
     ShareConsumerSnapshot, TopicSnapshot,
 };
-use klar_lessons::{LessonPhase, LessonRun, StageLayout};
 
 use crate::query::key_colours::KeyPalette;
 use crate::widgets::record_card::RecordCard;

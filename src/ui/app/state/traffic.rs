@@ -2,7 +2,7 @@
 //!
 //! The selected request is the window's selection, [`SelectedItem::Request`]. Leaving the view clears it.
 
-use klar_inspect::{
+use klar_model::{
     Command, CommandId, Failure, RequestSelection, TrafficCommand, TrafficFilter, TrafficQuery,
 };
 use klar_traffic::{filter_text, parse_filter};

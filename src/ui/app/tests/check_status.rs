@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use egui_kittest::kittest::Queryable as _;
-use klar_inspect::{CheckPhase, CheckStatus, ClusterSnapshot};
+use klar_model::{CheckPhase, CheckStatus, ClusterSnapshot};
 use klar_source::SnapshotSource as _;
 
 use crate::cluster::{healthy, orders, show};

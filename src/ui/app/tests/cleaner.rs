@@ -6,7 +6,7 @@ use std::sync::Arc;
 use egui_kittest::kittest::Queryable;
 use klar_app::state::{DialogKind, SelectedItem, TopicTab, UiState};
 use klar_base::ids::*;
-use klar_inspect::*;
+use klar_model::*;
 
 use crate::fixture::{Fixture, NOW_MS, fake_topic, scatter};
 use crate::harness::{SIZES, check_themes_and_sizes, open};

@@ -7,7 +7,7 @@ use klar_app::App;
 use klar_app::input::shortcut_scope::ShortcutScope;
 use klar_app::state::{DialogKind, FormPanel, SelectedItem, ThemeChoice, UiState, ViewKey};
 use klar_base::ids::{BrokerId, Offset, PartitionIndex};
-use klar_inspect::*;
+use klar_model::*;
 
 use crate::fixture::Fixture;
 use crate::harness::{SIZES, Window, open, window_on};

@@ -6,7 +6,7 @@ use egui_kittest::kittest::Queryable;
 use klar_app::App;
 use klar_app::state::{DialogKind, SelectedItem, ViewKey};
 use klar_base::ids::{BrokerId, Offset, PartitionIndex, Time};
-use klar_inspect::*;
+use klar_model::*;
 use klar_source::SnapshotSource as _;
 
 use crate::failover_story::LiveWindow;

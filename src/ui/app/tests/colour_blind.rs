@@ -17,7 +17,7 @@ use klar_app::views::cluster::{heatmap, lanes, link_lines, state_icon};
 use klar_app::widgets::lane::{ColorRole, LaneQuad, QuadStyle};
 use klar_app::widgets::lane_paint;
 use klar_base::ids::BrokerId;
-use klar_inspect::BrokerState;
+use klar_model::BrokerState;
 
 use crate::cluster::show;
 use crate::fixture::Fixture;

@@ -4,7 +4,7 @@ use egui::OutputCommand;
 use egui_kittest::kittest::Queryable as _;
 use klar_app::state::UiState;
 use klar_base::ids::Time;
-use klar_inspect::{Failure, shell_word};
+use klar_model::{Failure, shell_word};
 
 use crate::groups;
 use crate::harness::{SIZES, Window, check_themes_and_sizes, open};

@@ -8,7 +8,7 @@ use egui_kittest::kittest::Queryable;
 use klar_app::forms::consume::ConsumePanelPage;
 use klar_app::state::{FormPanel, SelectedItem, ViewKey};
 use klar_base::ids::*;
-use klar_inspect::*;
+use klar_model::*;
 
 use crate::cluster::palette;
 use crate::failover_story::LiveWindow;

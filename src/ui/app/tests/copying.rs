@@ -4,14 +4,14 @@ use std::net::SocketAddr;
 use std::num::NonZeroU32;
 
 use egui_kittest::kittest::Queryable as _;
-use klar_access::ClusterAccess;
 use klar_app::state::{
     CopyDialogMode, CopyStatusLine, DialogKind, OpenCluster, ThemeChoice, UiState,
 };
 use klar_base::ids::{Offset, PartitionIndex};
 use klar_cluster::Cluster;
+use klar_connection::ClusterAccess;
 use klar_copy::{CopyEndpoint, CopyRequest, plan_copy};
-use klar_inspect::{Command, Compression, CopyPlan, CopyTopic};
+use klar_model::{Command, Compression, CopyPlan, CopyTopic};
 
 use crate::harness::{
     SIZES, Window, save_screenshot, screenshots_are_wanted, settle_on_text, step_until,

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use egui_kittest::kittest::Queryable as _;
 use klar_app::state::{ClientsTab, ViewKey};
 use klar_base::ids::*;
-use klar_inspect::*;
+use klar_model::*;
 
 use crate::fixture::{Fixture, NOW_MS};
 use crate::harness::{SIZES, Window, check_themes_and_sizes, open};

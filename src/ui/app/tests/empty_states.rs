@@ -8,7 +8,7 @@ use klar_app::forms::consume::ConsumePanelPage;
 use klar_app::forms::reset::ResetStrategy;
 use klar_app::state::{BrowseStart, FormPanel, TopicTab, TopicViewOptions, ViewKey};
 use klar_base::ids::*;
-use klar_inspect::*;
+use klar_model::*;
 
 use crate::cluster::{healthy, orders, show};
 use crate::fixture::{Fixture, fake_topic};

@@ -4,7 +4,7 @@ use egui::{Event, Key, Modifiers};
 use egui_kittest::kittest::Queryable;
 use klar_app::state::{DialogKind, SelectedItem};
 use klar_base::ids::{BrokerId, PartitionIndex};
-use klar_inspect::Command;
+use klar_model::Command;
 
 use crate::fixture::Fixture;
 use crate::harness::{SIZES, Window, open};

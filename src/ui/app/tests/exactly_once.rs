@@ -10,7 +10,7 @@ use klar_app::forms::produce::{BytesField, ProduceMode};
 use klar_app::forms::transactions::TransactionEndMode;
 use klar_app::state::{GroupTab, SelectedItem, UiState, ViewKey};
 use klar_base::ids::*;
-use klar_inspect::*;
+use klar_model::*;
 use klar_source::SnapshotSource as _;
 
 use crate::cluster::palette;

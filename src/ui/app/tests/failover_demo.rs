@@ -14,7 +14,7 @@ use klar_app::query::scenes::SCENES;
 use klar_app::state::{PlaybackPosition, ThemeChoice, ViewKey};
 use klar_base::ids::{BrokerId, PartitionIndex, ProducerId, Time};
 use klar_diagnosis::failover::{Failover, FailoverStage};
-use klar_inspect::*;
+use klar_model::*;
 use klar_source::{SnapshotSource, SourceCapabilities};
 
 use crate::cluster::{healthy_with, show};

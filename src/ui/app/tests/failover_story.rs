@@ -15,7 +15,7 @@ use klar_base::ids::{BrokerId, PartitionIndex};
 use klar_cluster::sources::LiveSource;
 use klar_cluster::{Cluster, ClusterConfig, ClusterEnd};
 use klar_diagnosis::failover::{self, Failover};
-use klar_inspect::*;
+use klar_model::*;
 use klar_source::{SnapshotSource, SourceCapabilities};
 
 use crate::harness::{

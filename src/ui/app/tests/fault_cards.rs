@@ -6,7 +6,7 @@ use klar_app::query::fault_text::text;
 use klar_app::state::{SelectedItem, ViewKey};
 use klar_app::theme::{cluster, size as measure, space};
 use klar_base::ids::{BrokerId, Offset, PartitionIndex, Time};
-use klar_inspect::*;
+use klar_model::*;
 
 use crate::cluster::{palette, show};
 use crate::fixture::{Fixture, NOW_MS};

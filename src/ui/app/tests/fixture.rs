@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use klar_base::ids::*;
 use klar_decode::{InputHeaders, RecordDecoder, RecordInput};
-use klar_inspect::*;
+use klar_model::*;
 use klar_source::{SnapshotSource, SourceCapabilities};
 
 /// The time of the newest snapshot: 2026-11-21 22:17:05.413 UTC.
@@ -718,9 +718,9 @@ fn lane(
         let (key, value) = (key.unwrap_or("").as_bytes(), value.unwrap_or_default());
         let timestamp_ms = partition.max_timestamp_ms - (partition.log_end - cell.offset) * 20;
         let (key_len, value_len) = (key.len() as u32, value.len() as u32);
-        klar_inspect::RecordPreview::new(timestamp_ms, (key, key_len), (&value, value_len))
+        klar_model::RecordPreview::new(timestamp_ms, (key, key_len), (&value, value_len))
     };
-    let is_previewed = cells.len() <= klar_inspect::PREVIEWED_CELLS as usize;
+    let is_previewed = cells.len() <= klar_model::PREVIEWED_CELLS as usize;
     Some(Arc::new(RecordLane {
         previews: cells.iter().filter(|_| is_previewed).map(preview).collect(),
         transactions: Vec::new(),

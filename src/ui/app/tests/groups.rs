@@ -8,7 +8,7 @@ use klar_app::forms::reset::ResetStrategy;
 use klar_app::state::{GroupTab, SelectedItem, ViewKey};
 use klar_base::ids::*;
 use klar_diagnosis::{ResetRow, ResetTo};
-use klar_inspect::*;
+use klar_model::*;
 use klar_source::SnapshotSource as _;
 
 use crate::cluster::palette;
@@ -30,7 +30,7 @@ pub fn member(name: &str, topics: &[&str], assigned: &[(&str, &[i32])]) -> Group
         instance: None,
         client_id: name.into(),
         host: "/127.0.0.1".into(),
-        protocol: klar_inspect::GroupType::Classic,
+        protocol: klar_model::GroupType::Classic,
         subscribed: topics.iter().map(|topic| (*topic).into()).collect(),
         assigned: assigned.iter().map(owned).collect(),
         session_timeout_ms: 45_000,
@@ -675,7 +675,7 @@ fn a_reset_is_not_undone_after_a_later_commit() {
 #[test]
 fn a_partition_belongs_to_its_member_until_it_is_revoked() {
     let mut giving = member("c1", &["orders"], &[("orders", &[0])]);
-    giving.reconciliation = Some(klar_inspect::MemberReconciliation {
+    giving.reconciliation = Some(klar_model::MemberReconciliation {
         state: "UNREVOKED_PARTITIONS".into(),
         revoking: member("c1", &[], &[("orders", &[1])]).assigned,
         target: giving.assigned.clone(),

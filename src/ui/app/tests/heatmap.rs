@@ -7,7 +7,7 @@ use egui::{Key, Rect};
 use egui_kittest::kittest::Queryable;
 use klar_app::state::{SelectedItem, ViewKey};
 use klar_base::ids::{BrokerId, PartitionIndex};
-use klar_inspect::*;
+use klar_model::*;
 use klar_source::SnapshotSource as _;
 
 use crate::cluster::{healthy, show};

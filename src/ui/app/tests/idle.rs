@@ -15,7 +15,7 @@ use klar_base::ids::BrokerId;
 use klar_cluster::control::socket_path;
 use klar_cluster::sources::LiveSource;
 use klar_cluster::{Cluster, ClusterConfig, ClusterEnd};
-use klar_inspect::*;
+use klar_model::*;
 use klar_source::SnapshotSource as _;
 
 use crate::harness::SIZES;

@@ -9,7 +9,7 @@ use klar_app::image_export::{ANIMATION_SIZE, DIAGRAM_SIZE};
 use klar_app::state::{DialogKind, ImageKind, ViewKey};
 use klar_app::theme::ColorTheme;
 use klar_diagnosis::failover::{Failover, FailoverStage};
-use klar_inspect::Command;
+use klar_model::Command;
 use klar_source::SnapshotSource as _;
 
 use crate::cluster::{healthy, palette, show};

@@ -8,7 +8,7 @@ use klar_app::forms::injection::{CheckedRule, FrequencyChoice, InjectionForm, ct
 use klar_app::query::injections::prediction;
 use klar_app::state::{DialogKind, TrafficTab, UiState, ViewKey};
 use klar_base::ids::{BrokerId, Time};
-use klar_inspect::{
+use klar_model::{
     ClusterSnapshot, Command, DetailLevel, InjectionRule, InjectionSnapshot, LinkSnapshot,
     ProducerPlan,
 };
@@ -129,7 +129,7 @@ fn a_custom_fault_fires_once_unless_told_otherwise() {
     );
     window.get_by_label("Copy as command").click_accesskit();
     window.step();
-    let client = klar_inspect::shell_word("-my shop");
+    let client = klar_model::shell_word("-my shop");
     let command = format!(
         "klar ctl inject --drop-response --api=Produce --client={client} --topic=payments --times=1"
     );

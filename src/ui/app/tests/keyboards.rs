@@ -4,7 +4,7 @@ use egui::{Event, Key, Modifiers};
 use klar_app::actions::{ACTION_TABLE, KeyShortcut, VIEW_KEYS};
 use klar_app::input::key_press::KeyPress;
 use klar_app::state::ViewKey;
-use klar_inspect::Command;
+use klar_model::Command;
 
 use crate::harness::{SIZES, a_second_later, open};
 use crate::three_brokers;

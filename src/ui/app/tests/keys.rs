@@ -11,7 +11,7 @@ use klar_app::query::key_colours::RecordKey;
 use klar_app::state::{FormPanel, SelectedItem, TopicTab, TopicViewOptions, ViewKey};
 use klar_app::theme::{ColorTheme, size};
 use klar_base::ids::*;
-use klar_inspect::*;
+use klar_model::*;
 use klar_source::SnapshotSource as _;
 
 use crate::cluster::{healthy, palette, show};

@@ -12,8 +12,8 @@ use klar_app::state::lessons::{self, ActiveLesson};
 use klar_app::state::{LessonLeftovers, SelectedItem, UiState, ViewKey};
 use klar_base::ids::{BrokerId, Offset};
 use klar_cluster::ClusterConfig;
-use klar_inspect::*;
 use klar_lessons::LessonPhase;
+use klar_model::*;
 use klar_source::SnapshotSource as _;
 
 use crate::cluster::{healthy, orders};

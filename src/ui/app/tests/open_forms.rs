@@ -10,7 +10,7 @@ use klar_app::state::{
     CopyDialogMode, DialogKind, FormPanel, SelectedItem, TopicTab, UiState, ViewKey,
 };
 use klar_base::ids::{BrokerId, PartitionIndex, ProducerId};
-use klar_inspect::{Command, LinkSnapshot};
+use klar_model::{Command, LinkSnapshot};
 
 use crate::fixture::Fixture;
 use crate::harness::{SIZES, Window, window_on};

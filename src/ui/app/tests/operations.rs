@@ -4,7 +4,7 @@
 use egui_kittest::kittest::Queryable;
 use klar_app::state::{DialogKind, ViewKey};
 use klar_base::ids::BrokerId;
-use klar_inspect::*;
+use klar_model::*;
 use klar_source::SnapshotSource as _;
 
 use crate::cluster::{healthy_with, palette, show};

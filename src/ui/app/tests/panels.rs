@@ -5,7 +5,7 @@ use egui_kittest::kittest::Queryable;
 use klar_app::forms::produce::{BytesField, FieldEncoding, HeaderInput, ProduceMode};
 use klar_app::state::{DialogKind, SelectedItem};
 use klar_base::ids::{Offset, PartitionIndex, ProducerId};
-use klar_inspect::*;
+use klar_model::*;
 use klar_source::SnapshotSource as _;
 
 use crate::fixture::{Fixture, NOW_MS, fake_topic};

@@ -12,7 +12,7 @@ use egui::Vec2;
 use klar_app::App;
 use klar_cluster::Cluster;
 use klar_cluster::sources::LiveSource;
-use klar_inspect::{ClusterSnapshot, Command, CommandId, SnapshotFocus, VisibleRows};
+use klar_model::{ClusterSnapshot, Command, CommandId, SnapshotFocus, VisibleRows};
 use klar_source::{SnapshotSource, SourceCapabilities};
 
 use crate::fixture::{Fixture, NOW_MS};

@@ -5,7 +5,7 @@ use egui_kittest::kittest::Queryable;
 use klar_app::state::{SelectedItem, ViewKey};
 use klar_app::theme;
 use klar_base::ids::BrokerId;
-use klar_inspect::Command;
+use klar_model::Command;
 
 use crate::fixture::Fixture;
 use crate::harness::{Window, open, press_on_view, save_and_check};

@@ -7,7 +7,7 @@ use egui_kittest::kittest::Queryable;
 use klar_app::state::{SelectedItem, ViewKey};
 use klar_app::theme::{DARK, size};
 use klar_base::ids::{BrokerEpoch, BrokerId, LeaderEpoch, PartitionIndex, Time};
-use klar_inspect::{ClusterEvent, Command, CommandId, CommandOutcome, CommandSuccess, EventKind};
+use klar_model::{ClusterEvent, Command, CommandId, CommandOutcome, CommandSuccess, EventKind};
 use klar_source::SnapshotSource as _;
 
 use crate::fixture::{Fixture, NOW_MS};

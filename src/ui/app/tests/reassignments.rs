@@ -7,7 +7,7 @@ use egui::{Key, Pos2};
 use egui_kittest::kittest::Queryable;
 use klar_app::state::{DialogKind, SelectedItem};
 use klar_base::ids::{BrokerId, Offset, PartitionIndex};
-use klar_inspect::*;
+use klar_model::*;
 use klar_source::SnapshotSource as _;
 
 use crate::cluster::{healthy, palette, show};

@@ -7,7 +7,7 @@ use egui_kittest::kittest::Queryable;
 use klar_app::state::notices::NoticePolicy;
 use klar_app::state::{DialogKind, TopicTab, TopicViewOptions, ViewKey};
 use klar_base::ids::Time;
-use klar_inspect::*;
+use klar_model::*;
 
 use crate::fixture::{Fixture, NOW_MS};
 use crate::harness::{

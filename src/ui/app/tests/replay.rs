@@ -9,7 +9,7 @@ use klar_app::actions::ACTION_TABLE;
 use klar_app::input::shortcut_scope::ShortcutScope;
 use klar_app::state::{DialogKind, PlaybackPosition, SelectedItem, ViewKey};
 use klar_base::ids::{BrokerId, LeaderEpoch, PartitionIndex, Time};
-use klar_inspect::{BrokerState, ClusterEvent, ClusterSnapshot, EventKind};
+use klar_model::{BrokerState, ClusterEvent, ClusterSnapshot, EventKind};
 use klar_source::SnapshotSource as _;
 use klar_source::recorded::RecordedSource;
 use klar_source::recording::SnapshotRecording;

@@ -16,7 +16,7 @@ use klar_app::state::{
 use klar_base::ids::PartitionIndex;
 use klar_cluster::ClusterConfig;
 use klar_diagnosis::failover::{self, Failover};
-use klar_inspect::*;
+use klar_model::*;
 use klar_source::SnapshotSource as _;
 
 use crate::failover_story::LiveWindow;

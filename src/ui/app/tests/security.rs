@@ -9,7 +9,7 @@ use klar_app::query::security::{DenialRemedy, plaintext_bootstrap};
 use klar_app::query::snippets::SNIPPETS;
 use klar_app::state::{ClientsTab, DialogKind, SecurityItem, SecurityTab, SelectedItem, ViewKey};
 use klar_base::ids::*;
-use klar_inspect::*;
+use klar_model::*;
 
 use crate::fixture::{Fixture, NOW_MS};
 use crate::harness::{

@@ -6,7 +6,7 @@ use egui::{Key, Modifiers};
 use egui_kittest::kittest::Queryable;
 use klar_app::state::{DialogKind, SelectedItem, ThemeChoice, ViewKey};
 use klar_base::ids::{BrokerId, ConnectionId, PartitionIndex, Time};
-use klar_inspect::{Command, Failure, ListenerPort, ListenerSnapshot};
+use klar_model::{Command, Failure, ListenerPort, ListenerSnapshot};
 
 use crate::fixture::{Fixture, NOW_MS};
 use crate::harness::{SIZES, Window, check_themes_and_sizes, open, press_on_view};
@@ -378,11 +378,11 @@ fn a_deletion_that_can_be_undone_is_reported_once() {
     press_on_view(&mut window, Modifiers::SHIFT, Key::Delete);
     fixture.edit(|snapshot| {
         snapshot.deleting = vec![("payments".into(), snapshot.time.plus_ms(7_400))];
-        snapshot.outcomes = vec![klar_inspect::CommandOutcome {
-            id: klar_inspect::CommandId(1),
-            result: Ok(klar_inspect::CommandSuccess {
+        snapshot.outcomes = vec![klar_model::CommandOutcome {
+            id: klar_model::CommandId(1),
+            result: Ok(klar_model::CommandSuccess {
                 sentence: "Topic payments goes in 10 s.".into(),
-                ..klar_inspect::CommandSuccess::default()
+                ..klar_model::CommandSuccess::default()
             }),
         }];
     });

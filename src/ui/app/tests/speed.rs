@@ -14,7 +14,7 @@ use klar_app::state::{
 };
 use klar_app::{App, theme};
 use klar_base::ids::{Offset, PartitionIndex};
-use klar_inspect::{FocusedRecordFields, MAX_BROWSE_ROWS, RecordLookup};
+use klar_model::{FocusedRecordFields, MAX_BROWSE_ROWS, RecordLookup};
 use klar_source::SnapshotSource;
 
 use crate::fixture::{Fixture, NOW_MS, fake_topic};
@@ -148,7 +148,7 @@ fn frame_cost_of_5_000_rows_of_30_fields_with_a_running_filter() {
 #[test]
 #[ignore = "prints figures, which are not tests: make frames runs it optimised"]
 fn frame_cost_of_a_full_page_of_requests_that_is_new_in_every_frame() {
-    let (fixture, rows) = (Fixture::shop(), klar_inspect::MAX_TRAFFIC_ROWS as u64);
+    let (fixture, rows) = (Fixture::shop(), klar_model::MAX_TRAFFIC_ROWS as u64);
     crate::traffic::fake::serve(&fixture, move |now| {
         let first = rows * (1 + ((now.as_ms() - NOW_MS) / FRAME_MS) as u64);
         // The selected request stays in the buffer.
@@ -156,7 +156,7 @@ fn frame_cost_of_a_full_page_of_requests_that_is_new_in_every_frame() {
         ids.collect()
     });
     measure("2,000 new requests, one selected", &fixture, |state| {
-        state.open_request(klar_inspect::RequestSelection::Id(FAILED));
+        state.open_request(klar_model::RequestSelection::Id(FAILED));
         state.traffic.is_paused = false;
     });
 }

@@ -11,8 +11,8 @@ use klar_app::query::scenes::is_cluster_empty;
 use klar_app::state::lessons::{self, ALL_LESSONS, ActiveLesson};
 use klar_app::state::{ThemeChoice, UiState, ViewKey};
 use klar_cluster::ClusterConfig;
-use klar_inspect::{Command, InjectionRule, SecurityCommand, ShareCommand, ShareConsumerPlan};
 use klar_lessons::LessonPhase;
+use klar_model::{Command, InjectionRule, SecurityCommand, ShareCommand, ShareConsumerPlan};
 use klar_source::SnapshotSource as _;
 use klar_testing::steady_settings;
 

@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
 use klar_base::ids::BrokerId;
-use klar_inspect::*;
+use klar_model::*;
 use klar_source::SnapshotSource as _;
 
 use crate::numbers::{CheckedWindow, TOPIC, all_in_sync, partitions, producer, topic};

@@ -7,7 +7,7 @@ use klar_app::App;
 use klar_app::query::scenes::{SCENES, is_cluster_empty};
 use klar_app::state::{DialogKind, ViewKey};
 use klar_app::theme::size as measure;
-use klar_inspect::*;
+use klar_model::*;
 
 use crate::cluster::{healthy, orders};
 use crate::failover_story::LiveWindow;

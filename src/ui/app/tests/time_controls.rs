@@ -2,7 +2,7 @@
 
 use egui_kittest::kittest::Queryable;
 use klar_base::ids::BrokerId;
-use klar_inspect::{ClusterSnapshot, Command, HeldMessage, PaceSnapshot};
+use klar_model::{ClusterSnapshot, Command, HeldMessage, PaceSnapshot};
 use klar_source::SnapshotSource as _;
 
 use crate::cluster::{healthy, orders, palette, show};

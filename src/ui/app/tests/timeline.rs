@@ -7,7 +7,7 @@ use egui_kittest::kittest::{NodeT as _, Queryable};
 use klar_app::state::{DialogKind, SelectedItem, ViewKey};
 use klar_base::ids::{BrokerId, PartitionIndex};
 use klar_diagnosis::EventSubject;
-use klar_inspect::{ClusterEvent, ClusterSnapshot, EventCategory, EventKind};
+use klar_model::{ClusterEvent, ClusterSnapshot, EventCategory, EventKind};
 use klar_source::SnapshotSource as _;
 
 use crate::fixture::Fixture;

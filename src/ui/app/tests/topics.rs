@@ -6,7 +6,7 @@ use klar_app::state::{
     BrowseStart, SelectedItem, TopicTab, TopicViewOptions, UiState, ValueFormat, ViewKey,
 };
 use klar_base::ids::{Offset, PartitionIndex};
-use klar_inspect::{
+use klar_model::{
     BrowseFrom, BrowseState, Command, CommandId, CommandOutcome, CommandSuccess, Failure,
 };
 

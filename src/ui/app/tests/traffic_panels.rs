@@ -7,7 +7,7 @@ use egui::{Rect, Role};
 use egui_kittest::kittest::Queryable as _;
 use klar_app::state::{SelectedItem, TrafficTab, UiState};
 use klar_base::ids::{BrokerId, Time};
-use klar_inspect::*;
+use klar_model::*;
 use klar_source::SnapshotSource as _;
 
 use crate::fixture::{Fixture, NOW_MS};

@@ -11,7 +11,7 @@ use klar_app::state::{
     TopicViewOptions, UiState, ViewKey,
 };
 use klar_base::ids::*;
-use klar_inspect::*;
+use klar_model::*;
 
 use crate::cluster::healthy_with;
 use crate::fixture::{Fixture, NOW_MS, fake_topic};

@@ -6,7 +6,7 @@ use egui::{Rect, pos2};
 use egui_kittest::kittest::Queryable;
 use klar_app::state::{DialogKind, TopicTab, ViewKey};
 use klar_app::theme::size;
-use klar_inspect::EventKind;
+use klar_model::EventKind;
 
 use crate::fixture::Fixture;
 use crate::harness::{Window, check_themes_and_sizes};

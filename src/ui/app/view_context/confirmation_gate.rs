@@ -3,7 +3,7 @@
 //!
 //! The source is private to this file, so no button, key, undo chip or dialog can bypass it.
 
-use klar_inspect::{Command, CommandId, one_line};
+use klar_model::{Command, CommandId, one_line};
 use klar_source::SnapshotSource;
 
 use super::ViewContext;

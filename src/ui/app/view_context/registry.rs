@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use klar_inspect::{Command, Failure, RegistryCommand, RegistrySnapshot, RegistryStatus};
+use klar_model::{Command, Failure, RegistryCommand, RegistrySnapshot, RegistryStatus};
 
 use super::ViewContext;
 use crate::forms::sent_command::SentCommand;

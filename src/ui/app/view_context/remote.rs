@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use klar_inspect::{MAX_VISIBLE_ROWS, RemoteSnapshot, RemoteState, TopicSnapshot, VisibleRows};
+use klar_model::{MAX_VISIBLE_ROWS, RemoteSnapshot, RemoteState, TopicSnapshot, VisibleRows};
 
 use super::ViewContext;
 use crate::format;

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use klar_inspect::{RequestDetail, RequestSelection, TrafficPage, TrafficQuery};
+use klar_model::{RequestDetail, RequestSelection, TrafficPage, TrafficQuery};
 
 use super::ViewContext;
 

@@ -2,7 +2,7 @@
 //! presenter mode and on a lesson's stage. A click lists the rules, each with a button that removes it.
 
 use egui::{Align, Button, Label, Layout, Popup, ScrollArea, Stroke, Ui, vec2};
-use klar_inspect::{Command, InjectionSnapshot};
+use klar_model::{Command, InjectionSnapshot};
 
 use crate::query::injections::{armed, armed_summaries, chip_texts};
 use crate::theme::{self, ColorTheme, injections as measure, size, space};

@@ -1,7 +1,7 @@
 //! The first view of a remote cluster: how klar is connected, the load it causes, and what it cannot see.
 
 use egui::{Label, RichText, ScrollArea, Ui};
-use klar_inspect::{FactKind, RemoteSnapshot, RemoteState, one_line};
+use klar_model::{FactKind, RemoteSnapshot, RemoteState, one_line};
 
 use crate::format;
 use crate::query::reported::{fact_name, has_never_connected};

@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 
 use egui::{Ui, vec2};
 use klar_base::ids::BrokerId;
-use klar_inspect::{ClusterSnapshot, FactKind, LogDir, TopicSnapshot};
+use klar_model::{ClusterSnapshot, FactKind, LogDir, TopicSnapshot};
 
 use super::sort_throttle::SortThrottle;
 use crate::format;

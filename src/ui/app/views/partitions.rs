@@ -2,7 +2,7 @@
 
 use egui::Ui;
 use klar_base::ids::BrokerId;
-use klar_inspect::PartitionSnapshot;
+use klar_model::PartitionSnapshot;
 
 use crate::format;
 use crate::query::replicas::{ReplicaDisplayRole, is_under_replicated};

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use egui::Ui;
 use klar_base::ids::Time;
-use klar_inspect::ClusterSnapshot;
+use klar_model::ClusterSnapshot;
 
 use crate::view_context::ViewContext;
 

@@ -8,7 +8,7 @@ use egui::{
     Align, CornerRadius, Layout, Rect, ScrollArea, Sense, StrokeKind, Ui, UiBuilder, Vec2, vec2,
 };
 use klar_base::ids::Time;
-use klar_inspect::{BrokerState, ClusterSnapshot};
+use klar_model::{BrokerState, ClusterSnapshot};
 
 use super::MainView;
 use crate::actions::replay::play_all;
@@ -268,7 +268,7 @@ fn draw_start_file_card(ui: &mut Ui, view: &mut ViewContext<'_>) {
 #[cfg(test)]
 mod tests {
     use klar_base::ids::BrokerId;
-    use klar_inspect::BrokerSnapshot;
+    use klar_model::BrokerSnapshot;
 
     use super::*;
 

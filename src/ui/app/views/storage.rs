@@ -5,7 +5,7 @@
 use std::sync::Arc;
 
 use egui::{Align2, CornerRadius, Rect, Role, Sense, Stroke, Ui, WidgetInfo, pos2, vec2};
-use klar_inspect::{ClusterSnapshot, Durability, PartitionSnapshot, TopicSnapshot};
+use klar_model::{ClusterSnapshot, Durability, PartitionSnapshot, TopicSnapshot};
 
 use super::MainView;
 use super::log_dirs::{self, RemoteStorageView};

@@ -2,7 +2,7 @@
 
 use egui::Ui;
 use klar_base::ids::Time;
-use klar_inspect::{ClusterSnapshot, TransactionOutcome, TransactionSnapshot};
+use klar_model::{ClusterSnapshot, TransactionOutcome, TransactionSnapshot};
 
 use crate::format;
 use crate::query::source_profile::SourceProfile;

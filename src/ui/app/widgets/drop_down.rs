@@ -1,7 +1,7 @@
 //! A drop-down list with an accessible name, and the field for a topic setting, which is one if the setting has choices.
 
 use egui::{ComboBox, Response, Role, Ui, WidgetInfo};
-use klar_inspect::one_line;
+use klar_model::one_line;
 
 use crate::forms::config_value::config_choices;
 use crate::theme::size;

@@ -13,7 +13,7 @@ use klar_decode::{
     FilterCompletion, FilterError, FilterTokenKind, RecordFilter, SearchScope, complete_filter,
     filter_tokens,
 };
-use klar_inspect::FieldPath;
+use klar_model::FieldPath;
 
 use super::{ListRow, row};
 use crate::theme::records::{COMPLETION_HEIGHT, COMPLETION_WIDTH, MONO_CHAR};

@@ -7,7 +7,7 @@
 
 use egui::{Align2, Pos2, Rect, Vec2, pos2, vec2};
 use klar_base::ids::{Offset, PartitionIndex, ProducerId};
-use klar_inspect::{LANE_CELLS, LaneFocus, MAX_SNAPSHOT_CELLS, PartitionSnapshot, RecordLane};
+use klar_model::{LANE_CELLS, LaneFocus, MAX_SNAPSHOT_CELLS, PartitionSnapshot, RecordLane};
 
 use super::lane_flags::CommitFlag;
 use super::lane_parts::RowPlacement;

@@ -2,7 +2,7 @@
 //! `MAX_BAR_ROWS` one square each, brighter with a higher write rate. Shows no record contents.
 
 use egui::{Align2, Rect, pos2};
-use klar_inspect::TransactionOutcome;
+use klar_model::TransactionOutcome;
 
 use super::lane::{
     ColorRole, HEAT_LEVELS, HeatGrid, LabelStyle, LaneCanvas, LaneLayout, LaneMetrics, LaneRow,
@@ -92,7 +92,7 @@ pub(super) fn layout_row(
 }
 
 /// The label of a partition that has no leader or too few replicas in sync.
-fn problem_label(p: &klar_inspect::PartitionSnapshot) -> Option<(String, LabelStyle)> {
+fn problem_label(p: &klar_model::PartitionSnapshot) -> Option<(String, LabelStyle)> {
     match (p.leader, is_under_replicated(p)) {
         (None, _) => Some(("no leader".to_owned(), LabelStyle::Trouble)),
         (Some(_), true) => {

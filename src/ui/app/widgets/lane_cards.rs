@@ -3,7 +3,7 @@
 //! A short log starts like this, and any log gets there by zooming in.
 
 use egui::Rect;
-use klar_inspect::{PREVIEWED_CELLS, RecordCell, RecordLane};
+use klar_model::{PREVIEWED_CELLS, RecordCell, RecordLane};
 
 use super::lane::{LaneLayout, LaneMetrics};
 use super::lane_viewport::{LaneViewport, ViewportBounds};

@@ -5,7 +5,7 @@
 
 use egui::{Align2, Rect, pos2};
 use klar_base::ids::Offset;
-use klar_inspect::{CellKind, RecordCell, RecordLane, TransactionOutcome};
+use klar_model::{CellKind, RecordCell, RecordLane, TransactionOutcome};
 
 use super::lane::{
     ColorRole, LabelStyle, LaneCanvas, LaneLayout, LaneMetrics, LaneRow, QuadStyle, anchor, snap,

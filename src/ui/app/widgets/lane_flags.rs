@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use egui::{Align2, Rect, pos2};
 use klar_base::ids::{Offset, PartitionIndex};
 use klar_base::word_lists::comma_list_at_most;
-use klar_inspect::ClusterSnapshot;
+use klar_model::ClusterSnapshot;
 
 use super::lane::{ColorRole, LabelStyle, LaneLayout, LaneMetrics, QuadStyle};
 use crate::format::signed;

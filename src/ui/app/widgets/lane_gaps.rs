@@ -1,6 +1,6 @@
 //! Finds the offsets of a lane that have no record, usually because of compaction.
 
-use klar_inspect::RecordLane;
+use klar_model::RecordLane;
 
 /// The half-open ranges without a record between two offsets, as far as the lane covers them.
 pub fn find(lane: &RecordLane, from: i64, to: i64) -> Vec<(i64, i64)> {
@@ -21,7 +21,7 @@ pub fn find(lane: &RecordLane, from: i64, to: i64) -> Vec<(i64, i64)> {
 #[cfg(test)]
 mod tests {
     use klar_base::ids::{Offset, PartitionIndex};
-    use klar_inspect::{CellKind, RecordCell};
+    use klar_model::{CellKind, RecordCell};
 
     use super::*;
 

@@ -5,7 +5,7 @@
 
 use egui::{Align2, Rect, pos2};
 use klar_base::ids::Offset;
-use klar_inspect::{Isolation, RecordLane, TransactionOutcome};
+use klar_model::{Isolation, RecordLane, TransactionOutcome};
 
 use super::lane::{ColorRole, LabelStyle, LaneHotspot, LaneLayout, LaneRow, QuadStyle};
 use super::lane_cells::OffsetScale;

@@ -100,7 +100,7 @@ fn flag(layout: &mut LaneLayout, words: String, at: egui::Pos2, inside: f32, m: 
 #[cfg(test)]
 mod tests {
     use klar_base::ids::PartitionIndex;
-    use klar_inspect::PartitionSnapshot;
+    use klar_model::PartitionSnapshot;
 
     use super::*;
     use crate::query::key_colours::KeyPalette;

@@ -1,7 +1,7 @@
 //! Lays out what marks the structure of a log around a row of cells: leader epochs, the high watermark and segments.
 
 use egui::{Align2, Rect, pos2};
-use klar_inspect::{PartitionSnapshot, SegmentSnapshot};
+use klar_model::{PartitionSnapshot, SegmentSnapshot};
 
 use super::lane::{ColorRole, LabelStyle, LaneLayout, LaneRow, QuadStyle};
 use super::lane_cells::OffsetScale;

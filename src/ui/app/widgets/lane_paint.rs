@@ -3,7 +3,7 @@
 //! This is the only place where colour roles become theme colours. It decides nothing about what is shown.
 
 use egui::{Color32, FontId, Mesh, Painter, Pos2, Rect, Shape, Ui, UiBuilder, Vec2, pos2, vec2};
-use klar_inspect::TransactionOutcome;
+use klar_model::TransactionOutcome;
 
 use super::lane::{
     ColorRole, HEAT_LEVELS, LabelStyle, LaneLabel, LaneLayout, LaneMetrics, LaneQuad, QuadStyle,

@@ -1,7 +1,7 @@
 //! The quads and labels that a lane layout consists of, with the roles and styles that `lane_paint` draws them by.
 
 use egui::{Align2, Pos2, Rect};
-use klar_inspect::TransactionOutcome;
+use klar_model::TransactionOutcome;
 
 use crate::query::key_colours::KeyShade;
 use crate::query::replicas::ReplicaDisplayRole;

@@ -2,7 +2,7 @@
 
 use egui::{Rect, pos2};
 use klar_base::ids::{BrokerId, LeaderEpoch};
-use klar_inspect::{CellKind, RecordCell, ReplicaSnapshot, SegmentSnapshot};
+use klar_model::{CellKind, RecordCell, ReplicaSnapshot, SegmentSnapshot};
 
 use super::*;
 

@@ -6,7 +6,7 @@
 
 use egui::{Align2, Rangef, Rect, pos2};
 use klar_base::ids::{Offset, ProducerId, Time};
-use klar_inspect::{PartitionSnapshot, TransactionOutcome};
+use klar_model::{PartitionSnapshot, TransactionOutcome};
 
 use super::lane::{
     ColorRole, LabelStyle, LaneHotspot, LaneLayout, LaneMetrics, LaneQuad, LaneRow, QuadStyle,

@@ -3,7 +3,7 @@
 //! Every view that has space for it draws records with this. The caller decides where a card goes and how large it is.
 
 use egui::{Color32, FontId, Rect, Shape, Stroke, StrokeKind, Ui, pos2};
-use klar_inspect::{
+use klar_model::{
     CONSUMED_BYTES, CellKind, ConsumedRecord, RecordCell, RecordLane, TransactionOutcome,
 };
 
@@ -48,7 +48,7 @@ pub struct RecordCard {
 
 impl RecordCard {
     /// The card of a committed record in a lane. Only a short lane has values, and all keys; see
-    /// [`klar_inspect::PREVIEWED_CELLS`].
+    /// [`klar_model::PREVIEWED_CELLS`].
     pub fn of_cell(lane: &RecordLane, cell: &RecordCell, keys: &KeyPalette) -> RecordCard {
         let marker = |text: &str, style| RecordCard {
             key: text.to_owned(),

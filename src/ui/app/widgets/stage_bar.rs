@@ -1,7 +1,7 @@
 //! Where a request spent its time: as a bar, and as a list with the bar's colours.
 
 use egui::{Align, Rect, Role, Sense, Ui, WidgetInfo, vec2};
-use klar_inspect::RequestStages;
+use klar_model::RequestStages;
 
 use super::{key_mark, paint_cell_text};
 use crate::query::requests::{duration_text, named_stages};

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use egui::text::{LayoutJob, TextWrapping};
 use egui::{Align, Color32, FontId, Galley, Label, Layout, Response, RichText, Ui};
-use klar_inspect::one_line;
+use klar_model::one_line;
 
 use super::inline_code_job;
 use crate::theme::{self, ColorTheme, space};

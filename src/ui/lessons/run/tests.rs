@@ -1,6 +1,6 @@
 //! Tests of a lesson's run on fake snapshots.
 
-use klar_inspect::{CommandOutcome, CommandSuccess};
+use klar_model::{CommandOutcome, CommandSuccess};
 
 use super::*;
 

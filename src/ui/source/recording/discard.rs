@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::mpsc::{SyncSender, sync_channel};
 use std::thread;
 
-use klar_inspect::ClusterSnapshot;
+use klar_model::ClusterSnapshot;
 
 use super::RecordedFrame;
 

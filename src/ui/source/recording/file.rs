@@ -15,7 +15,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use klar_base::ids::Time;
-use klar_inspect::{
+use klar_model::{
     BrokerFiles, ClusterEvent, ClusterSnapshot, GroupSnapshot, RecordLane, RecordLookup,
     SecuritySnapshot, SegmentDetail, ShareGroupSnapshot, SharePartitionSnapshot, TopicSnapshot,
     one_line,

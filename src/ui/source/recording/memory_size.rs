@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use std::fmt::Error;
 use std::sync::Arc;
 
-use klar_inspect::{
+use klar_model::{
     ClusterSnapshot, ConfigValue, SecuritySnapshot, ShareGroupSnapshot, TopicSnapshot,
     TracedRequest,
 };
@@ -403,7 +403,7 @@ impl ser::SerializeMap for &mut SizeCounter {
 #[cfg(test)]
 mod tests {
     use klar_base::ids::{Offset, PartitionIndex};
-    use klar_inspect::{CellKind, RecordCell, RecordLane};
+    use klar_model::{CellKind, RecordCell, RecordLane};
 
     use super::*;
 

@@ -14,7 +14,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use klar_base::ids::Time;
-use klar_inspect::{ClusterEvent, ClusterSnapshot, EVENTS_KEPT, EventCategory, EventSeverity};
+use klar_model::{ClusterEvent, ClusterSnapshot, EVENTS_KEPT, EventCategory, EventSeverity};
 
 pub use self::file::RecordingError;
 pub use self::recorder::{KEPT_BYTES, KEPT_US, SnapshotRecorder};

@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use klar_base::ids::Time;
-use klar_inspect::{ClusterEvent, ClusterSnapshot, EventCategory};
+use klar_model::{ClusterEvent, ClusterSnapshot, EventCategory};
 
 use super::SnapshotRecording;
 use super::discard::{BackgroundDropper, DiscardedSnapshot};

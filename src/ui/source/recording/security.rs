@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use klar_inspect::SecuritySnapshot;
+use klar_model::SecuritySnapshot;
 use serde::{Deserialize, Serialize};
 
 /// Which lists of a snapshot are those of the snapshot before it. The file stores them as empty.

@@ -1,7 +1,7 @@
 //! Tests which synthetic snapshots are kept, and that each comes back unchanged.
 
 use klar_base::ids::{BrokerId, PartitionIndex, TopicId};
-use klar_inspect::{BrokerSnapshot, EventKind, PartitionSnapshot, TopicSnapshot};
+use klar_model::{BrokerSnapshot, EventKind, PartitionSnapshot, TopicSnapshot};
 
 use super::*;
 

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use klar_inspect::{ClusterSnapshot, TrafficPage, TrafficSnapshot};
+use klar_model::{ClusterSnapshot, TrafficPage, TrafficSnapshot};
 
 /// The most traced requests in a recorded snapshot: about as many as the Traffic view shows without scrolling.
 pub const MAX_RECORDED_REQUESTS: usize = 30;

@@ -1,6 +1,6 @@
 //! Tests of the classic rebalance protocol.
 
-use klar_wire::{ApiKey, ErrorCode};
+use klar_protocol::{ApiKey, ErrorCode};
 
 use super::super::*;
 use super::harness::GroupHarness;

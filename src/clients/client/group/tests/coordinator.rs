@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, VecDeque};
 
 use bytes::Bytes;
 use klar_base::ids::{Time, TopicId};
-use klar_wire::messages::*;
-use klar_wire::{ApiKey, EncodeError, ErrorCode, WireReader, WireWriter, response};
+use klar_protocol::messages::*;
+use klar_protocol::{ApiKey, EncodeError, ErrorCode, WireReader, WireWriter, response};
 
 use super::kip848_coordinator::MockKip848Group;
 

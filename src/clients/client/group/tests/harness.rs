@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use bytes::Bytes;
-use klar_wire::ApiKey;
+use klar_protocol::ApiKey;
 
 use super::super::*;
 use crate::tests::{FIRST_PORT, MockCluster, START_MS};
@@ -190,7 +190,7 @@ impl GroupHarness {
             any |= !pieces.is_empty();
             for piece in &pieces {
                 let place = (piece.topic.clone(), piece.partition.0);
-                let add = |r: &klar_wire::records::RecordView<'_>| {
+                let add = |r: &klar_protocol::records::RecordView<'_>| {
                     member_index
                         .records
                         .push((place.0.clone(), place.1, r.offset.0));

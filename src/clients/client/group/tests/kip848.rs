@@ -1,7 +1,7 @@
 //! Tests of the KIP-848 rebalance protocol.
 
 use klar_base::ids::BrokerId;
-use klar_wire::{ApiKey, ErrorCode};
+use klar_protocol::{ApiKey, ErrorCode};
 
 use super::super::*;
 use super::harness::GroupHarness;

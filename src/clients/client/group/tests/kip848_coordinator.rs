@@ -4,8 +4,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use klar_base::ids::{Time, TopicId};
-use klar_wire::messages::consumer_group_heartbeat as beat;
-use klar_wire::{ErrorCode, WireReader};
+use klar_protocol::messages::consumer_group_heartbeat as beat;
+use klar_protocol::{ErrorCode, WireReader};
 
 use super::coordinator::{MockGroup, MockRequest};
 

@@ -1,7 +1,7 @@
 //! Tests changing a share group's offsets and configurations.
 
 use klar_base::ids::{Offset, PartitionIndex};
-use klar_wire::{ApiKey, ErrorCode};
+use klar_protocol::{ApiKey, ErrorCode};
 
 use crate::tests::{ClientRig, MockCluster, client_config};
 use crate::{AdminClient, AdminResponse, ClientError, GroupChange};

@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use bytes::Bytes;
 use klar_base::ids::TopicId;
-use klar_wire::messages::*;
-use klar_wire::{ApiKey, ErrorCode, WireReader, WireWriter};
+use klar_protocol::messages::*;
+use klar_protocol::{ApiKey, ErrorCode, WireReader, WireWriter};
 
 use crate::tests::MockCluster;
 

@@ -1,10 +1,10 @@
 //! Tests the share consumer's sessions, deliveries, acknowledgements and membership.
 
 use klar_base::ids::{LeaderEpoch, Offset};
-use klar_inspect::AcknowledgeType::{self, Accept, Reject, Release, Renew};
-use klar_wire::messages::share_fetch::AcquiredRecords;
-use klar_wire::records::{BatchBuilder, BatchError, ControlType};
-use klar_wire::{ApiKey, ErrorCode};
+use klar_model::AcknowledgeType::{self, Accept, Reject, Release, Renew};
+use klar_protocol::messages::share_fetch::AcquiredRecords;
+use klar_protocol::records::{BatchBuilder, BatchError, ControlType};
+use klar_protocol::{ApiKey, ErrorCode};
 
 use crate::share::acquired::{DeliveryBudget, read_acquired};
 use crate::tests::{ClientRig, FIRST_PORT, MockCluster, client_config, fill};

@@ -1,10 +1,10 @@
 //! Dead letters (KIP-1191): their contents, the rules for their topic, and a leader that dies while it writes them.
 
 use klar_base::ids::{BrokerId, Offset, PartitionIndex};
-use klar_inspect::{DeadLetterStatus, EventKind};
-use klar_wire::ErrorCode;
-use klar_wire::messages::fetch::FetchResponse;
-use klar_wire::records::{BatchBuilder, CompressionCodec, batches};
+use klar_model::{DeadLetterStatus, EventKind};
+use klar_protocol::ErrorCode;
+use klar_protocol::messages::fetch::FetchResponse;
+use klar_protocol::records::{BatchBuilder, CompressionCodec, batches};
 
 use super::{ACCEPT, FetchingTestMember, ONE, REJECT, RELEASE, ShareCluster};
 use crate::rig::{ask, fetch_request, produce_request};

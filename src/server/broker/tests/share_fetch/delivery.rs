@@ -3,17 +3,17 @@
 use std::sync::Arc;
 
 use klar_base::ids::{Offset, ProducerEpoch, ProducerId};
-use klar_inspect::{ArchiveCause, DeadLetterStatus, EventKind, ShareRecordState};
-use klar_wire::ErrorCode;
-use klar_wire::messages::delete_records::{
+use klar_model::{ArchiveCause, DeadLetterStatus, EventKind, ShareRecordState};
+use klar_protocol::ErrorCode;
+use klar_protocol::messages::delete_records::{
     DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsResponse, DeleteRecordsTopic,
 };
-use klar_wire::messages::produce::ProduceRequest;
-use klar_wire::messages::share_fetch::ShareFetchRequest;
-use klar_wire::messages::write_txn_markers::{
+use klar_protocol::messages::produce::ProduceRequest;
+use klar_protocol::messages::share_fetch::ShareFetchRequest;
+use klar_protocol::messages::write_txn_markers::{
     WritableTxnMarker, WritableTxnMarkerTopic, WriteTxnMarkersRequest, WriteTxnMarkersResponse,
 };
-use klar_wire::records::BatchBuilder;
+use klar_protocol::records::BatchBuilder;
 
 use super::{
     ACCEPT, GAP, LOCK_MS, ONE, REJECT, RELEASE, RENEW, ShareCluster, delivered, partitions,

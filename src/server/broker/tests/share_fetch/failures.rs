@@ -1,11 +1,11 @@
 //! Share partitions whose leader or coordinator dies, whose offsets are reset, or whose topic is deleted.
 
 use klar_base::ids::{BrokerId, Offset};
-use klar_wire::ErrorCode;
-use klar_wire::messages::delete_share_group_state::{
+use klar_protocol::ErrorCode;
+use klar_protocol::messages::delete_share_group_state::{
     DeleteShareGroupStateRequest, DeleteShareGroupStateResponse, DeleteStateData, PartitionData,
 };
-use klar_wire::messages::share_fetch::ShareFetchRequest;
+use klar_protocol::messages::share_fetch::ShareFetchRequest;
 
 use super::{
     ACCEPT, FetchingTestMember, ONE, REJECT, RELEASE, ShareCluster, delivered, error, partitions,

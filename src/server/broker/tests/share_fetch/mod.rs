@@ -8,23 +8,23 @@ mod sessions;
 use std::sync::Arc;
 
 use klar_base::ids::{BrokerId, TopicId};
-use klar_inspect::{EventKind, SharePartitionSnapshot};
-use klar_wire::messages::create_topics::{
+use klar_model::{EventKind, SharePartitionSnapshot};
+use klar_protocol::messages::create_topics::{
     CreatableTopic, CreatableTopicConfig, CreateTopicsRequest, CreateTopicsResponse,
 };
-use klar_wire::messages::find_coordinator::{FindCoordinatorRequest, FindCoordinatorResponse};
-use klar_wire::messages::incremental_alter_configs::{
+use klar_protocol::messages::find_coordinator::{FindCoordinatorRequest, FindCoordinatorResponse};
+use klar_protocol::messages::incremental_alter_configs::{
     AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
     IncrementalAlterConfigsResponse,
 };
-use klar_wire::messages::initialize_share_group_state as initialize;
-use klar_wire::messages::produce::{ProduceRequest, ProduceResponse};
-use klar_wire::messages::share_acknowledge::{self, ShareAcknowledgeResponse};
-use klar_wire::messages::share_fetch::{
+use klar_protocol::messages::initialize_share_group_state as initialize;
+use klar_protocol::messages::produce::{ProduceRequest, ProduceResponse};
+use klar_protocol::messages::share_acknowledge::{self, ShareAcknowledgeResponse};
+use klar_protocol::messages::share_fetch::{
     AcknowledgementBatch, FetchPartition, FetchTopic, PartitionData, ShareFetchRequest,
     ShareFetchResponse,
 };
-use klar_wire::{ApiKey, ErrorCode};
+use klar_protocol::{ApiKey, ErrorCode};
 
 use crate::cluster::{Client, TestCluster};
 use crate::rig::{ask, batch, produce_request};

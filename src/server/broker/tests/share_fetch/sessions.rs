@@ -2,14 +2,14 @@
 
 use klar_base::ids::TopicId;
 use klar_broker::ConnectionIdentity;
-use klar_inspect::AclOperation::Read;
-use klar_inspect::AclResourceType::{Group, Topic};
-use klar_wire::ErrorCode;
-use klar_wire::messages::alter_client_quotas::{
+use klar_model::AclOperation::Read;
+use klar_model::AclResourceType::{Group, Topic};
+use klar_protocol::ErrorCode;
+use klar_protocol::messages::alter_client_quotas::{
     AlterClientQuotasRequest, AlterClientQuotasResponse, EntityData, EntryData, OpData,
 };
-use klar_wire::messages::create_acls::CreateAclsResponse;
-use klar_wire::messages::share_fetch::{
+use klar_protocol::messages::create_acls::CreateAclsResponse;
+use klar_protocol::messages::share_fetch::{
     FetchPartition, ForgottenTopic, ShareFetchRequest, ShareFetchResponse,
 };
 

@@ -1,7 +1,7 @@
 //! Tests which changes between snapshots count as visible, with made-up snapshots.
 
 use klar_base::ids::{LeaderEpoch, Offset, Time, TopicId};
-use klar_inspect::{BrokerSnapshot, QuorumReplica, WaitReason};
+use klar_model::{BrokerSnapshot, QuorumReplica, WaitReason};
 
 use super::*;
 
@@ -17,7 +17,7 @@ fn connection(id: u64, client_id: &str, requests: u64) -> ConnectionSnapshot {
         errors: 0,
         last_api: "Fetch v18".into(),
         own: client_id == "klar",
-        contact: klar_inspect::ConnectionHistory::default(),
+        contact: klar_model::ConnectionHistory::default(),
     }
 }
 

@@ -6,10 +6,10 @@ use std::collections::VecDeque;
 
 use klar_base::ids::{BrokerId, PartitionIndex};
 use klar_client::{ClientError, PartitionPlacement, PlacementRequest};
-use klar_inspect::amounts::pluralize;
-use klar_inspect::{Failure, NamedPartition};
+use klar_model::amounts::pluralize;
+use klar_model::{Failure, NamedPartition};
+use klar_protocol::ErrorCode;
 use klar_state::metadata::decide::is_internal;
-use klar_wire::ErrorCode;
 
 /// What a batch does after a response.
 pub enum BatchProgress {

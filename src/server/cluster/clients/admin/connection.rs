@@ -2,17 +2,17 @@
 
 use std::time::Duration;
 
-use klar_access::ClusterAccess;
 use klar_base::ids::{BrokerId, Time};
 use klar_client::{
     AdminClient, AdminRequest, AdminResponse, ClientError, GroupChange, RawClient, RawRequest,
     admin_requests,
 };
-use klar_wire::messages::metadata::MetadataResponse;
-use klar_wire::messages::share_group_heartbeat::{
+use klar_connection::ClusterAccess;
+use klar_protocol::messages::metadata::MetadataResponse;
+use klar_protocol::messages::share_group_heartbeat::{
     ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse,
 };
-use klar_wire::{ApiKey, DecodeError, WireReader};
+use klar_protocol::{ApiKey, DecodeError, WireReader};
 use tokio::time::{Instant, timeout_at};
 
 use crate::clients::driver::ClientDriver;

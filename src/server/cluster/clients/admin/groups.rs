@@ -11,9 +11,9 @@ use klar_client::{
     AdminClient, ClientConfig, ClientError, ClientMachine as _, Consumer, ConsumerConfig,
     ConsumerEvent, GroupChange, OffsetQuery, OffsetSpec, OperationId,
 };
-use klar_inspect::amounts::pluralize;
-use klar_inspect::{CommandId, CommandSuccess, Failure, one_line};
-use klar_wire::ErrorCode;
+use klar_model::amounts::pluralize;
+use klar_model::{CommandId, CommandSuccess, Failure, one_line};
+use klar_protocol::ErrorCode;
 
 use crate::clients::connections::OwnClientId;
 use crate::command_result::CommandResult;

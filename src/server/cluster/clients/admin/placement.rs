@@ -7,8 +7,8 @@ use std::fmt::Write as _;
 
 use klar_base::ids::{BrokerId, PartitionIndex};
 use klar_client::{AdminRequest, AdminResponse, ClientError, PartitionPlacement, PlacementRequest};
-use klar_inspect::{Failure, FailureKind};
-use klar_wire::ErrorCode;
+use klar_model::{Failure, FailureKind};
+use klar_protocol::ErrorCode;
 
 use super::batches::{BatchProgress, PartitionBatch};
 

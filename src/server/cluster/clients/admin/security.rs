@@ -5,13 +5,13 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use klar_auth::scram_salted_password;
 use klar_base::ids::Time;
 use klar_client::{AdminClient, ClientError, OperationId, SecurityRequest};
-use klar_inspect::{
+use klar_model::{
     AclBinding, CommandId, Failure, SecurityCommand, UserPassword, one_line, quota_entity_text,
 };
-use klar_security::scram_salted_password;
-use klar_wire::ErrorCode;
+use klar_protocol::ErrorCode;
 
 use crate::command_result::CommandResult;
 use crate::entropy::secret_bytes;

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use klar_base::ids::{BrokerId, PartitionIndex, Time};
 use klar_client::{AdminClient, AdminRequest, AdminResponse, ClientConfig, OperationId};
-use klar_inspect::{CommandId, Failure, SecurityCommand, UNDO_DELETE_MS};
+use klar_model::{CommandId, Failure, SecurityCommand, UNDO_DELETE_MS};
 
 use super::batches::PartitionBatch;
 use super::placement::{PlacementProgress, PlacementStep};

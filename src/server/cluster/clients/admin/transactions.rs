@@ -6,8 +6,8 @@ use klar_base::ids::Time;
 use klar_client::{
     AbortRequest, AbortResponse, ClientConfig, ClientError, OperationId, TransactionAdmin,
 };
-use klar_inspect::{CommandId, Failure, one_line};
-use klar_wire::ErrorCode;
+use klar_model::{CommandId, Failure, one_line};
+use klar_protocol::ErrorCode;
 
 use crate::command_result::CommandResult;
 

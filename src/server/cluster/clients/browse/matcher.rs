@@ -8,10 +8,10 @@ use klar_decode::{
     FilterVerdict, RecordDecoder, RecordFilter, RecordInput, SchemaLookup, SchemaNeeded,
     SearchScope,
 };
-use klar_inspect::{
+use klar_model::{
     BrowseQuery, BrowseRow, DecodedPart, Failure, FieldTreeLimit, ROW_BYTES, TopicFormats,
 };
-use klar_wire::records::{RecordView, murmur2};
+use klar_protocol::records::{RecordView, murmur2};
 
 use crate::clients::registry_client::SchemaResult;
 

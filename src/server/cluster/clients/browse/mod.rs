@@ -20,11 +20,11 @@ use klar_client::{
     OffsetSpec,
 };
 use klar_decode::{SchemaLookup, SchemaNeeded};
-use klar_inspect::{
+use klar_model::{
     BrowseFrom, BrowseQuery, BrowseRow, BrowseSnapshot, BrowseState, Failure, MAX_BROWSE_ROWS,
     TopicFormats,
 };
-use klar_wire::records::BatchError;
+use klar_protocol::records::BatchError;
 use matcher::RecordMatcher;
 pub use plan::SearchPlan;
 use scan::PartitionScan;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use klar_inspect::{BrowseQuery, TopicFormats};
+use klar_model::{BrowseQuery, TopicFormats};
 
 use super::matcher::SearchMode;
 use super::topic_queue::TopicQueue;

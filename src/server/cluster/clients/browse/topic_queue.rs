@@ -1,7 +1,7 @@
 //! The topics that a search of all topics has yet to read, and those that it could not read.
 
-use klar_inspect::amounts::pluralize;
-use klar_inspect::{ClusterSnapshot, Failure, SCHEMAS_TOPIC};
+use klar_model::amounts::pluralize;
+use klar_model::{ClusterSnapshot, Failure, SCHEMAS_TOPIC};
 
 /// Topics are read one after the other, which keeps the load on a remote cluster low.
 #[derive(Default)]

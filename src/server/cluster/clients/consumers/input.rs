@@ -10,12 +10,12 @@ use klar_client::{
     ConsumerEvent, FetchedRecords, GroupConsumer, GroupConsumerConfig, GroupEvent, GroupProtocol,
     GroupSubscription, MemberState, OffsetReset, OffsetSpec, PartitionAssignor, failure_name,
 };
-use klar_inspect::{
+use klar_model::{
     AutoOffsetReset, ClassicAssignor, CommitWhen, ConsumedPartition, ConsumerMode, Failure,
     Isolation, MemberPlan, MemberProtocol, MembershipSnapshot, NamedPartition, ReadFrom,
     TopicSubscription,
 };
-use klar_wire::ErrorCode;
+use klar_protocol::ErrorCode;
 
 use crate::entropy;
 

@@ -12,7 +12,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 use klar_base::ids::Time;
 use klar_client::{BrokerAddress, ClientConfig, ClientMachine};
-use klar_inspect::{
+use klar_model::{
     AcknowledgeType, CommandId, CommandSuccess, ConsumerMode, ConsumerPlan, ConsumerState, Failure,
     FailureKind, IsolatedPlan, Isolation, MAX_ENDED_CONSUMERS, MAX_RUNNING_CONSUMERS,
     ShareBehaviour, ShareConsumerPlan, one_line,
@@ -406,7 +406,7 @@ fn started_message(activity: &str, consumers: &[u64]) -> String {
 
 #[cfg(test)]
 mod tests {
-    use klar_inspect::{
+    use klar_model::{
         AutoOffsetReset, ClassicAssignor, CommitWhen, MemberPlan, MemberProtocol, TopicSubscription,
     };
 

@@ -2,7 +2,7 @@
 
 use klar_base::ids::Time;
 use klar_client::ClientMachine;
-use klar_inspect::{ConsumerSnapshot, ConsumerState, ShareConsumerSnapshot};
+use klar_model::{ConsumerSnapshot, ConsumerState, ShareConsumerSnapshot};
 
 use crate::clients::consumers::share_worker::ShareWorker;
 use crate::clients::consumers::worker::ConsumerWorker;

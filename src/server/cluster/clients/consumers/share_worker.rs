@@ -12,13 +12,13 @@ use klar_client::{
     AcknowledgeOutcome, ClientConfig, ClientError, ClientMachine as _, ShareAcquireMode,
     ShareConsumer, ShareConsumerConfig, ShareDelivery, ShareEvent, ShareRecord,
 };
-use klar_inspect::{
+use klar_model::{
     AcknowledgeType, BrokerState, CONSUMED_BYTES, CommandId, ConsumedRecord, ConsumerState,
     Failure, HeldRecord, MAX_SHARE_POLL_RECORDS, RECORDS_SHOWN, ShareBehaviour, ShareConsumerPlan,
     ShareConsumerSnapshot, ShareDeliveryCounts, ShareRecordState,
 };
-use klar_wire::ErrorCode;
-use klar_wire::records::murmur2;
+use klar_protocol::ErrorCode;
+use klar_protocol::records::murmur2;
 
 use crate::brokers::member::BrokerView;
 use crate::clients::as_user::{ActingUser, explain_denial};

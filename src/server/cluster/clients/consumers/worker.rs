@@ -9,12 +9,12 @@ use std::sync::Arc;
 
 use klar_base::ids::{Offset, Time};
 use klar_client::{ClientConfig, FetchedRecords};
-use klar_inspect::{
+use klar_model::{
     CONSUMED_BYTES, ConsumedRecord, ConsumerMode, ConsumerPlan, ConsumerSnapshot, ConsumerState,
     Failure, Isolation, MAX_CONSUMED_PARTITIONS, MAX_CONSUMER_RATE, MAX_POLL_RECORDS,
     NamedPartition, RECORDS_SHOWN,
 };
-use klar_wire::records::{MAX_DECOMPRESSED_BYTES, murmur2};
+use klar_protocol::records::{MAX_DECOMPRESSED_BYTES, murmur2};
 
 use super::input::{ConsumerInput, ConsumerNotice};
 use crate::clients::as_user::{ActingUser, explain_denial};
@@ -331,7 +331,7 @@ impl ConsumerWorker {
 
 fn to_polled_record(
     chunk: &FetchedRecords,
-    record: &klar_wire::records::RecordView<'_>,
+    record: &klar_protocol::records::RecordView<'_>,
 ) -> PolledRecord {
     let prefix = |bytes: &[u8]| bytes[..bytes.len().min(CONSUMED_BYTES)].to_vec();
     let length = |bytes: Option<&[u8]>| bytes.map_or(0, <[u8]>::len) as u64;

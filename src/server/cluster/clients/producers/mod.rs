@@ -14,8 +14,8 @@ use klar_client::{
     BrokerAddress, ClientConfig, ClientMachine, DeliveryReport, Producer, ProducerConfig,
     ProducerRecord, SendId,
 };
-use klar_formats::RecordEncoders;
-use klar_inspect::{
+use klar_files::RecordEncoders;
+use klar_model::{
     CommandId, CommandSuccess, EndTransaction, Failure, FailureKind, OneTransaction, PartitionBy,
     ProduceOne, ProducerPlan, ProducerSettings, ProducerSnapshot, TransactionalPlan, one_line,
     producer_client_id,

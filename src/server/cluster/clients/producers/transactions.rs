@@ -5,8 +5,8 @@
 
 use klar_base::ids::{Offset, PartitionIndex, Time};
 use klar_client::{DeliveryReport, Producer, TransactionEvent, TransactionPhase};
-use klar_inspect::amounts::pluralize;
-use klar_inspect::{
+use klar_model::amounts::pluralize;
+use klar_model::{
     CommandId, CommandSuccess, EndTransaction, Failure, TransactionalPlan, TransactionalSnapshot,
 };
 

@@ -8,8 +8,8 @@ use klar_client::{
     ClientConfig, ClientError, ClientMachine as _, Producer, ProducerConfig, ProducerRecord,
     RecordTemplate, SendError, TransactionPhase,
 };
-use klar_formats::RecordEncoders;
-use klar_inspect::{
+use klar_files::RecordEncoders;
+use klar_model::{
     CommandId, Failure, MAX_PRODUCER_RATE, OneTransaction, ProducerPlan, ProducerSettings,
     ProducerSnapshot, TransactionalPlan,
 };
@@ -465,7 +465,7 @@ fn parse_template(text: &str) -> Result<RecordTemplate, Failure> {
 
 #[cfg(test)]
 mod tests {
-    use klar_inspect::ProducerSettings;
+    use klar_model::ProducerSettings;
 
     use super::*;
 

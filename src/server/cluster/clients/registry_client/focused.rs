@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use klar_decode::{RecordDecoder, RecordInput, SchemaLookup, SchemaNeeded};
-use klar_inspect::{
+use klar_model::{
     CellKind, DETAIL_BYTES, DecodedPart, DecodedRecord, FieldTreeLimit, FocusedRecordFields,
     RecordDetail, RecordFormat, RecordLookup, TopicFormats,
 };

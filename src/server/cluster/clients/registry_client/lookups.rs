@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use klar_decode::SchemaLookup;
-use klar_inspect::{Failure, ResolvedSchema, SchemaQuery};
+use klar_model::{Failure, ResolvedSchema, SchemaQuery};
 use klar_registry::{FetchedReferences, RegistryClient, RegistryClientError};
 use tokio::sync::mpsc;
 

@@ -12,10 +12,10 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use klar_access::RegistryAccess;
 use klar_broker::ConnectionIdentity;
+use klar_connection::RegistryAccess;
 use klar_decode::SchemaLookup;
-use klar_inspect::{
+use klar_model::{
     ClusterSnapshot, CommandId, Failure, FailureKind, RegistryCommand, RegistrySnapshot,
     TopicFormats,
 };

@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use klar_access::RegistryAccess;
-use klar_inspect::{Failure, RegistrySnapshot, RegistryStatus, SubjectSnapshot};
+use klar_connection::RegistryAccess;
+use klar_model::{Failure, RegistrySnapshot, RegistryStatus, SubjectSnapshot};
 use klar_registry::RegistryClient;
 
 use crate::link::RegistryChange;

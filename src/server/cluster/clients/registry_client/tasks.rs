@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use klar_decode::SchemaLookup;
-use klar_formats::read_schema_file;
-use klar_inspect::{
+use klar_files::read_schema_file;
+use klar_model::{
     CommandSuccess, Failure, MAX_SCHEMA_REFERENCES, RegistryCommand, ResolvedSchema, SchemaQuery,
 };
 use klar_registry::{FetchedReferences, RegistryClient, RegistryClientError};

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use klar_base::ids::PartitionIndex;
-use klar_formats::import::{TopicLimits, skipped_note};
-use klar_inspect::{
+use klar_files::import::{TopicLimits, skipped_note};
+use klar_model::{
     ClusterSnapshot, Command, CommandSuccess, Failure, FailureKind, IsolatedPlan, ReplicaState,
     TopicSnapshot,
 };

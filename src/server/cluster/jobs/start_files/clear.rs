@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use klar_base::ids::TopicId;
-use klar_inspect::{
+use klar_model::{
     AuthorizerSettings, BrokerState, ClusterSnapshot, Command, CreatedResources, Failure,
     ProducerSnapshot, SCHEMAS_TOPIC, TopicSnapshot, TrafficCommand,
 };

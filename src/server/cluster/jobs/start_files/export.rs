@@ -7,17 +7,17 @@ use std::path::{Path, PathBuf};
 use klar_base::ids::{Offset, PartitionIndex};
 use klar_broker::ignored_with_reasons;
 use klar_broker::security_configs::is_security_config;
-use klar_formats::{FileRecord, RecordWriter};
-use klar_inspect::amounts::pluralize;
-use klar_inspect::{
+use klar_files::{FileRecord, RecordWriter};
+use klar_model::amounts::pluralize;
+use klar_model::{
     ClusterSnapshot, CommandSuccess, Failure, FileFormat, GroupSnapshot, Isolation, SCHEMAS_TOPIC,
     ShareGroupSnapshot, StartFrom, TopicSnapshot,
 };
+use klar_os::AtomicFile;
 use klar_start_file::{
     GroupStartPosition, RecordsOrigin, StartConsumers, StartFile, StartGroup, StartProducer,
     StartShareGroup, StartTopic, armed_rules, describe_registry, keeps_ids, move_to_files, plan,
 };
-use klar_system::AtomicFile;
 
 use super::read_records::{RecordsByPartition, read_spans, spans};
 use super::security;
@@ -304,7 +304,7 @@ fn start_positions(
         .iter()
         .filter(|topic| is_exported(topic, snapshot))
     {
-        let position = |partition: &klar_inspect::PartitionSnapshot| {
+        let position = |partition: &klar_model::PartitionSnapshot| {
             let committed = offset_of(&topic.name, partition.index)?;
             let records = exported.get(&(topic.name.clone(), partition.index));
             let before = |records: &Vec<(_, FileRecord)>| {

@@ -17,7 +17,7 @@ use std::collections::VecDeque;
 use std::path::PathBuf;
 use std::time::Instant;
 
-use klar_inspect::{
+use klar_model::{
     AuthorizerSettings, CommandId, CommandSuccess, CreatedResources, Failure, FailureKind,
     MAX_APPLIED_START_FILES, MAX_INJECTIONS, StartFrom,
 };

@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use klar_base::ids::Offset;
 use klar_client::{Consumer, ConsumerConfig, FetchedRecords};
-use klar_formats::FileRecord;
-use klar_inspect::{ExportPlan, Failure, Isolation, NamedPartition, TopicSnapshot};
+use klar_files::FileRecord;
+use klar_model::{ExportPlan, Failure, Isolation, NamedPartition, TopicSnapshot};
+use klar_protocol::records::MAX_DECOMPRESSED_BYTES;
 use klar_start_file::MAX_RECORDS_BYTES;
-use klar_wire::records::MAX_DECOMPRESSED_BYTES;
 
 use super::CLIENT_ID;
 use crate::clients::driver::ClientDriver;
@@ -28,11 +28,11 @@ pub type RecordsByPartition = BTreeMap<NamedPartition, Vec<(Offset, FileRecord)>
 /// Chooses the offsets of at most `limit` records of a topic: the newest ones, in proportion to the partitions'
 /// lengths.
 pub fn spans(topic: &TopicSnapshot, limit: u64) -> Vec<(NamedPartition, OffsetSpan)> {
-    let length = |p: &klar_inspect::PartitionSnapshot| {
+    let length = |p: &klar_model::PartitionSnapshot| {
         u64::try_from(p.high_watermark - p.log_start).unwrap_or(0)
     };
     let lengths: Vec<u64> = topic.partitions.iter().map(length).collect();
-    let span = |(p, share): (&klar_inspect::PartitionSnapshot, u64)| {
+    let span = |(p, share): (&klar_model::PartitionSnapshot, u64)| {
         let end = p.high_watermark;
         let start = Offset(end.0 - i64::try_from(share).unwrap_or(i64::MAX));
         ((topic.name.clone(), p.index), (start.max(p.log_start), end))

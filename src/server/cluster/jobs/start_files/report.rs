@@ -1,7 +1,7 @@
 //! Collects a job's successes and failures into its single result.
 
 use klar_base::word_lists::comma_list_at_most;
-use klar_inspect::{CommandSuccess, CreatedResources, Failure, FailureKind};
+use klar_model::{CommandSuccess, CreatedResources, Failure, FailureKind};
 
 use crate::link::CreatedSecurity;
 

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use klar_base::ids::TopicId;
-use klar_inspect::{
+use klar_model::{
     ClusterSnapshot, Command, CommandSuccess, Failure, RegistryCommand, RegistrySnapshot,
 };
 use klar_start_file::{LATEST_VERSION, StartRegistry, StartSchema};

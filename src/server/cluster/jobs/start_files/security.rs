@@ -2,8 +2,8 @@
 //!
 //! Each command succeeds only once the brokers have applied it, so the steps that follow can rely on it.
 
-use klar_inspect::amounts::pluralize;
-use klar_inspect::{
+use klar_model::amounts::pluralize;
+use klar_model::{
     AclBinding, AuthorizerSettings, ClusterSnapshot, Command, QuotaEntity, SaslUser,
     SecurityCommand, SecuritySnapshot, one_line, quota_entity_text,
 };

@@ -9,15 +9,15 @@ use std::time::Duration;
 use klar_base::ids::{Offset, PartitionIndex};
 use klar_client::admin_requests::{GROUP_RESOURCE, SOURCE_GROUP, describe_configs};
 use klar_client::{ClientError, RawRequest};
-use klar_inspect::{
+use klar_model::{
     ClusterSnapshot, Command, Failure, SHARE_STATE_TOPIC, ShareCommand, ShareGroupSnapshot,
 };
-use klar_start_file::{MAX_ENTRIES, StartFile, StartShareConsumers, StartShareGroup, plan};
-use klar_wire::ApiKey;
-use klar_wire::messages::describe_configs::DescribeConfigsResponse;
-use klar_wire::messages::list_config_resources::{
+use klar_protocol::ApiKey;
+use klar_protocol::messages::describe_configs::DescribeConfigsResponse;
+use klar_protocol::messages::list_config_resources::{
     ListConfigResourcesRequest, ListConfigResourcesResponse,
 };
+use klar_start_file::{MAX_ENTRIES, StartFile, StartShareConsumers, StartShareGroup, plan};
 
 use super::CLIENT_ID;
 use super::report::StartFileReport;

@@ -5,11 +5,11 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use klar_client::{ClientError, Producer, ProducerConfig, ProducerRecord, SendError};
-use klar_formats::import::{MAX_SENT_RECORD_BYTES, TopicLimits, skipped_note};
-use klar_formats::{FileRecord, SCHEMA_MISMATCH};
-use klar_inspect::{Acks, BrokerState, Compression, Failure, ProducerSettings, RecordSubjects};
+use klar_files::import::{MAX_SENT_RECORD_BYTES, TopicLimits, skipped_note};
+use klar_files::{FileRecord, SCHEMA_MISMATCH};
+use klar_model::{Acks, BrokerState, Compression, Failure, ProducerSettings, RecordSubjects};
+use klar_protocol::ErrorCode;
 use klar_start_file::{StartFile, StartTopic, assign_partitions};
-use klar_wire::ErrorCode;
 
 use super::CLIENT_ID;
 use super::report::StartFileReport;

@@ -6,13 +6,13 @@ use std::io::{self, Write as _};
 
 use klar_base::ids::Offset;
 use klar_decode::{FilterKind, RecordEncoder, RecordFilter, SchemaLookup, SearchScope};
-use klar_formats::{DecodedPayload, FileRecord, RecordWriter};
-use klar_inspect::amounts::pluralize;
-use klar_inspect::{
+use klar_files::{DecodedPayload, FileRecord, RecordWriter};
+use klar_model::amounts::pluralize;
+use klar_model::{
     CommandSuccess, ExportPlan, Failure, FileFormat, FormatChoice, RecordFormat, RecordPart,
     SchemaQuery,
 };
-use klar_system::AtomicFile;
+use klar_os::AtomicFile;
 use tokio::sync::mpsc;
 
 use super::{CancelSignal, ProgressReporter, cancelled_failure};

@@ -11,17 +11,17 @@ use std::time::{Duration, Instant};
 use klar_base::ids::{PartitionIndex, Time};
 use klar_base::wall_clock::WallTime;
 use klar_client::{ClientError, Producer, ProducerConfig, ProducerRecord};
-use klar_formats::import::failures::{
+use klar_files::import::failures::{
     check_failure, invalid_record_failure, no_partition_failure, not_sent_failure,
     reader_stopped_failure, unreadable_failure,
 };
-use klar_formats::import::{
+use klar_files::import::{
     FileCheck, MAX_SENT_RECORD_BYTES, ReadEnd, RecordChunk, SampledFile, TopicLimits, display_name,
     open_chunks, skipped_note,
 };
-use klar_formats::{FileEncoder, FileRecord, RecordEncoders, RecordFormatError, sample};
-use klar_inspect::amounts::{count, pluralize};
-use klar_inspect::{
+use klar_files::{FileEncoder, FileRecord, RecordEncoders, RecordFormatError, sample};
+use klar_model::amounts::{count, pluralize};
+use klar_model::{
     Acks, Command, CommandSuccess, Failure, FailureKind, ImportPlan, ProducerSettings,
 };
 use tokio::sync::mpsc;

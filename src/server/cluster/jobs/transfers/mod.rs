@@ -12,7 +12,7 @@ use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use klar_base::ids::Time;
-use klar_inspect::{
+use klar_model::{
     CommandId, Failure, FailureKind, ImportPlan, RecordSubjects, TransferDirection,
     TransferSnapshot, TransferState,
 };

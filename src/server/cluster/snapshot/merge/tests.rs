@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 
 use klar_base::ids::{BrokerId, LeaderEpoch, Offset, PartitionIndex, TopicId};
 use klar_broker::BrokerStateSnapshot;
-use klar_inspect::{LogSize, PartitionSnapshot, ReplicaSnapshot, ReplicaState, TopicSnapshot};
+use klar_model::{LogSize, PartitionSnapshot, ReplicaSnapshot, ReplicaState, TopicSnapshot};
 
 use super::*;
 
@@ -281,7 +281,7 @@ fn registrations_come_from_the_newest_metadata() {
         snapshot_of(1, 7, Some(1), 90),
         snapshot_of(2, 9, Some(1), 80),
     );
-    new.registrations = vec![klar_inspect::RegistrationSnapshot {
+    new.registrations = vec![klar_model::RegistrationSnapshot {
         broker: BrokerId(1),
         epoch: klar_base::ids::BrokerEpoch(4),
         fenced: true,
@@ -360,7 +360,7 @@ fn a_partition_without_a_leader_keeps_the_offsets_of_its_furthest_replica() {
 #[test]
 fn transaction_comes_from_a_dead_coordinator_until_another_takes_over() {
     use klar_base::ids::{ProducerEpoch, ProducerId};
-    use klar_inspect::TransactionState;
+    use klar_model::TransactionState;
     let transaction = |coordinator: i32, state| TransactionSnapshot {
         id: "pay".into(),
         coordinator: BrokerId(coordinator),

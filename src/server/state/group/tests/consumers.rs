@@ -10,7 +10,7 @@ mod stored_state;
 mod subscriptions;
 
 use klar_base::ids::{BrokerId, ConnectionId, PartitionIndex, TopicId};
-use klar_wire::messages::consumer_group_heartbeat::{
+use klar_protocol::messages::consumer_group_heartbeat::{
     ConsumerGroupHeartbeatRequest, TopicPartitions,
 };
 

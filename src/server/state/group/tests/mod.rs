@@ -11,11 +11,11 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use klar_base::ids::{ConnectionId, ProducerId};
-use klar_wire::WireWriter;
-use klar_wire::messages::consumer_protocol_subscription::ConsumerProtocolSubscription;
-use klar_wire::messages::heartbeat::HeartbeatRequest;
-use klar_wire::messages::join_group::{JoinGroupRequest, JoinGroupRequestProtocol};
-use klar_wire::messages::sync_group::{SyncGroupRequest, SyncGroupRequestAssignment};
+use klar_protocol::WireWriter;
+use klar_protocol::messages::consumer_protocol_subscription::ConsumerProtocolSubscription;
+use klar_protocol::messages::heartbeat::HeartbeatRequest;
+use klar_protocol::messages::join_group::{JoinGroupRequest, JoinGroupRequestProtocol};
+use klar_protocol::messages::sync_group::{SyncGroupRequest, SyncGroupRequestAssignment};
 
 use super::*;
 use crate::metadata::MetadataImage;

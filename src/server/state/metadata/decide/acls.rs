@@ -1,6 +1,6 @@
 //! Validates new ACLs, with the messages of Kafka's controller.
 
-use klar_inspect::{AclBinding, AclResourceType, CLUSTER_RESOURCE_NAME, parse_cidr};
+use klar_model::{AclBinding, AclResourceType, CLUSTER_RESOURCE_NAME, parse_cidr};
 
 use super::ControllerError;
 

@@ -1,6 +1,6 @@
 //! Changing client quotas and SCRAM credentials.
 
-use klar_inspect::QuotaEntity;
+use klar_model::QuotaEntity;
 
 use super::{ControllerError, DecisionContext};
 use crate::metadata::{MetadataRecord, StoredScramCredential};

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use klar_base::ids::{BrokerId, LeaderEpoch, Offset, Time};
-use klar_wire::{ErrorCode, RecordRanges};
+use klar_protocol::{ErrorCode, RecordRanges};
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
 

@@ -7,12 +7,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::{Bytes, BytesMut};
 use klar_base::ids::{BrokerId, LeaderEpoch, Offset, Time};
-use klar_wire::messages::begin_quorum_epoch::BeginQuorumEpochResponse;
-use klar_wire::messages::end_quorum_epoch::EndQuorumEpochResponse;
-use klar_wire::messages::fetch::{FetchRequest, FetchResponse};
-use klar_wire::messages::fetch_snapshot::{FetchSnapshotRequest, FetchSnapshotResponse};
-use klar_wire::messages::vote::VoteResponse;
-use klar_wire::{ErrorCode, RecordRanges, WireReader, WireWriter};
+use klar_protocol::messages::begin_quorum_epoch::BeginQuorumEpochResponse;
+use klar_protocol::messages::end_quorum_epoch::EndQuorumEpochResponse;
+use klar_protocol::messages::fetch::{FetchRequest, FetchResponse};
+use klar_protocol::messages::fetch_snapshot::{FetchSnapshotRequest, FetchSnapshotResponse};
+use klar_protocol::messages::vote::VoteResponse;
+use klar_protocol::{ErrorCode, RecordRanges, WireReader, WireWriter};
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
 
@@ -954,7 +954,7 @@ impl Node {
 }
 
 fn encoded(request: QuorumRequest) -> QuorumRequest {
-    use klar_wire::messages as m;
+    use klar_protocol::messages as m;
     let version = request.version();
     match request {
         QuorumRequest::Vote(r) => {

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use klar_base::ids::Time;
-use klar_inspect::{BrokerState, ClusterSnapshot, NamedPartition};
+use klar_model::{BrokerState, ClusterSnapshot, NamedPartition};
 
 use super::{FaultKind, MAX_TRACKED_PARTITIONS, TrackedFault};
 use crate::faults::losses::LostRange;

@@ -1,7 +1,7 @@
 //! The input fields of the forms for moving topics and for copying a slice.
 
 use egui::{ScrollArea, TextWrapMode, Ui};
-use klar_inspect::{Compression, one_line};
+use klar_model::{Compression, one_line};
 
 use crate::forms::copying::{
     FieldRuleKind, FieldRuleRow, MAX_RULES, MoveTopicsForm, SliceForm, TargetTopicOptions,

@@ -11,7 +11,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use egui::{Color32, Label, RichText, ScrollArea, Ui};
-use klar_inspect::{Compression, CopyPlan, Failure, UnfinishedCopy, one_line};
+use klar_model::{Compression, CopyPlan, Failure, UnfinishedCopy, one_line};
 use klar_source::copying::{CopyEndpoint, CopyRequest};
 
 use self::plan::{CopyPlanReview, PlanReviewAction};

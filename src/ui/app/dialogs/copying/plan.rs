@@ -1,7 +1,7 @@
 //! The plan of a copy, and the button that confirms it.
 
 use egui::{Button, Label, RichText, ScrollArea, Ui, vec2};
-use klar_inspect::{CopyForecast, CopyState, one_line};
+use klar_model::{CopyForecast, CopyState, one_line};
 
 use super::colored_line;
 use crate::dialogs::show_failure;

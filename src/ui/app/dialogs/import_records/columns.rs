@@ -2,8 +2,8 @@
 //! becomes.
 
 use egui::{Align, ComboBox, Layout, Rect, Role, ScrollArea, Ui, UiBuilder, WidgetInfo, vec2};
-use klar_formats::FormatSample;
-use klar_inspect::{ColumnUse, ImportColumn};
+use klar_files::FormatSample;
+use klar_model::{ColumnUse, ImportColumn};
 
 use crate::forms::import::ImportForm;
 use crate::theme::{self, ColorTheme, size, space};

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use egui::Ui;
-use klar_formats::{FileEncoder, FormatSample, RecordFormatError, SubjectEncoder};
-use klar_inspect::{RecordPart, RecordSubjects, one_line};
+use klar_files::{FileEncoder, FormatSample, RecordFormatError, SubjectEncoder};
+use klar_model::{RecordPart, RecordSubjects, one_line};
 
 use crate::forms::subjects::SubjectInputs;
 use crate::panels::subject_choice;

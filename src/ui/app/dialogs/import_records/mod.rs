@@ -10,9 +10,9 @@ use std::path::{Path, PathBuf};
 use egui::{
     Align, ComboBox, DragValue, Event, Label, Layout, RichText, Role, ScrollArea, Ui, WidgetInfo,
 };
-use klar_formats::with_encoding;
-use klar_formats::{FileRecord, FormatSample, RecordFormatError};
-use klar_inspect::{Command, FileReadSettings};
+use klar_files::with_encoding;
+use klar_files::{FileRecord, FormatSample, RecordFormatError};
+use klar_model::{Command, FileReadSettings};
 
 use super::file_field::{FileField, FilePurpose};
 use super::{MAX_PARTITIONS, draw_command_failure, is_command_pending};

@@ -1,8 +1,8 @@
 //! The settings for reading a file. klar detects them, and the user can change each one.
 
 use egui::{ComboBox, Role, Ui, WidgetInfo};
-use klar_formats::FormatSample;
-use klar_inspect::{ColumnUse, DateOrder, FileFormat, FileReadSettings};
+use klar_files::FormatSample;
+use klar_model::{ColumnUse, DateOrder, FileFormat, FileReadSettings};
 
 use crate::forms::import::ImportForm;
 use crate::theme::size;

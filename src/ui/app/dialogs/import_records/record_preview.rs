@@ -2,7 +2,7 @@
 
 use egui::Ui;
 use klar_base::ids::partition_for_key;
-use klar_formats::{FileRecord, FormatSample};
+use klar_files::{FileRecord, FormatSample};
 
 use crate::format;
 use crate::query::record_text::preview;

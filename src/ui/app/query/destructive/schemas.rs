@@ -1,6 +1,6 @@
 //! Which commands for a remote cluster's schema registry need a typed name, and what they change.
 
-use klar_inspect::{CompatibilityLevel, RegistrySnapshot};
+use klar_model::{CompatibilityLevel, RegistrySnapshot};
 
 use super::{ConfirmedResourceKind, DestructivePreview, row};
 use crate::format;

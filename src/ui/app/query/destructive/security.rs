@@ -1,6 +1,6 @@
 //! What a change of ACLs, users or quotas would do to the clients of a remote cluster.
 
-use klar_inspect::{
+use klar_model::{
     AclBinding, AclPermission, ClientQuota, SecurityCommand, SecuritySnapshot, quota_entity_text,
 };
 
@@ -85,7 +85,7 @@ pub fn preview(
 fn rule_text(acl: &AclBinding) -> String {
     let rule = format!("{} {} {}", acl.permission, acl.principal, acl.operation);
     match acl.host.as_str() {
-        klar_inspect::ACL_WILDCARD => rule,
+        klar_model::ACL_WILDCARD => rule,
         host => format!("{rule} from {host}"),
     }
 }

@@ -1,6 +1,6 @@
 //! What a command for a share group would destroy on a remote cluster.
 
-use klar_inspect::{ClusterSnapshot, ShareCommand};
+use klar_model::{ClusterSnapshot, ShareCommand};
 
 use super::{
     ConfirmedResourceKind, DestructivePreview, config_change, delete_offsets, join_group,

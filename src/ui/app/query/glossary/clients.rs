@@ -1,6 +1,6 @@
 //! Terms about producers and consumers.
 
-use klar_inspect::{Acks, AutoOffsetReset, ConsumerMode, MemberPlan};
+use klar_model::{Acks, AutoOffsetReset, ConsumerMode, MemberPlan};
 
 use super::{ExampleContext, GlossaryEntry};
 use crate::format;

@@ -1,7 +1,7 @@
 //! Terms about brokers and the controller.
 
 use klar_base::ids::BrokerId;
-use klar_inspect::EventKind;
+use klar_model::EventKind;
 
 use super::{ExampleContext, GlossaryEntry};
 use crate::format;

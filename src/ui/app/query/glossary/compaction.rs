@@ -1,6 +1,6 @@
 //! Terms about compacted topics.
 
-use klar_inspect::CleaningSnapshot;
+use klar_model::CleaningSnapshot;
 
 use super::{ExampleContext, GlossaryEntry};
 use crate::format;

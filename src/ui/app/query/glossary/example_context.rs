@@ -2,7 +2,7 @@
 //! the most instructive item.
 
 use klar_base::ids::{BrokerId, PartitionIndex, Time};
-use klar_inspect::{
+use klar_model::{
     BrokerSnapshot, ClusterSnapshot, ConsumerSnapshot, GroupMember, GroupSnapshot,
     PartitionSnapshot, ProducerSnapshot, RecordDetail, RecordLookup, ShareGroupSnapshot,
     TopicSnapshot,

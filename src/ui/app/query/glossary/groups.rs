@@ -1,6 +1,6 @@
 //! Terms about consumer groups.
 
-use klar_inspect::{GroupMember, GroupType};
+use klar_model::{GroupMember, GroupType};
 
 use super::GlossaryEntry;
 use crate::format;

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use klar_base::ids::BrokerId;
-use klar_inspect::{ClusterEvent, EventKind, PartitionSnapshot};
+use klar_model::{ClusterEvent, EventKind, PartitionSnapshot};
 
 use super::{ExampleContext, GlossaryEntry};
 use crate::format;

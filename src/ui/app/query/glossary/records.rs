@@ -1,7 +1,7 @@
 //! Terms about records and logs.
 
 use klar_base::ids::Offset;
-use klar_inspect::{CellKind, PartitionSnapshot, TopicSnapshot};
+use klar_model::{CellKind, PartitionSnapshot, TopicSnapshot};
 
 use super::{ExampleContext, GlossaryEntry};
 use crate::format;

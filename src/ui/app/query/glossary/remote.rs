@@ -1,6 +1,6 @@
 //! Decides which glossary examples are valid on a remote cluster, whose snapshots lack many numbers.
 
-use klar_inspect::FactKind;
+use klar_model::FactKind;
 
 use super::{ExampleContext, GlossaryEntry};
 use crate::query::reported::{self, has_lag, has_offsets, is_described, withheld_reason};

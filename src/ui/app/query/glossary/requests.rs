@@ -1,6 +1,6 @@
 //! Terms about the protocol's requests.
 
-use klar_inspect::TracedRequest;
+use klar_model::TracedRequest;
 
 use super::{ExampleContext, GlossaryEntry};
 use crate::query::requests::duration_text;

@@ -1,6 +1,6 @@
 //! Terms about the schema registry.
 
-use klar_inspect::{RecordPart, SCHEMAS_TOPIC, SubjectSnapshot, SubjectVersion};
+use klar_model::{RecordPart, SCHEMAS_TOPIC, SubjectSnapshot, SubjectVersion};
 
 use super::{ExampleContext, GlossaryEntry};
 use crate::format;

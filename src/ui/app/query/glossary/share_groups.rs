@@ -1,6 +1,6 @@
 //! Terms about share groups.
 
-use klar_inspect::SHARE_STATE_TOPIC;
+use klar_model::SHARE_STATE_TOPIC;
 
 use super::GlossaryEntry;
 use crate::format;

@@ -1,6 +1,6 @@
 //! Terms about transactions.
 
-use klar_inspect::{CellKind, EventKind, TransactionSnapshot};
+use klar_model::{CellKind, EventKind, TransactionSnapshot};
 
 use super::records::visible_cells_example;
 use super::{ExampleContext, GlossaryEntry};

@@ -1,5 +1,5 @@
 use klar_base::ids::{Offset, PartitionIndex};
-use klar_inspect::RecordCell;
+use klar_model::RecordCell;
 
 use super::*;
 

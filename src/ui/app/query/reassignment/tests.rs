@@ -1,6 +1,6 @@
 use std::sync::Arc;
 
-use klar_inspect::{
+use klar_model::{
     BrokerSnapshot, CommandOutcome, ConfigValue, Failure, RegistrationSnapshot, ReplicaSnapshot,
 };
 
@@ -21,7 +21,7 @@ fn partition(replicas: &[(i32, i64)], isr: &[i32]) -> PartitionSnapshot {
     let replica = |(number, end): &(i32, i64)| ReplicaSnapshot {
         log_end: Offset(*end),
         in_sync: isr.contains(number),
-        state: klar_inspect::ReplicaState::Follower,
+        state: klar_model::ReplicaState::Follower,
         ..ReplicaSnapshot::unknown(id(*number))
     };
     PartitionSnapshot {

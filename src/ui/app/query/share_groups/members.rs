@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use klar_base::ids::{PartitionIndex, Time};
-use klar_inspect::{
+use klar_model::{
     ClusterSnapshot, ConsumerState, HeldRecord, ShareBehaviour, ShareConsumerSnapshot,
     ShareDeliveryCounts, ShareGroupSnapshot, ShareMemberSnapshot, SharePartitionSnapshot,
 };

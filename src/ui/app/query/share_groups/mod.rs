@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use klar_base::ids::{BrokerId, LeaderEpoch, Offset, PartitionIndex, Time};
-use klar_inspect::{
+use klar_model::{
     ClusterSnapshot, GroupMember, GroupOffset, GroupSnapshot, GroupType, ShareGroupSnapshot,
     ShareMemberSnapshot, SharePartitionSnapshot,
 };

@@ -1,7 +1,7 @@
 //! What has become of one record in a share group, as far as the snapshot says.
 
 use klar_base::ids::{Offset, Time};
-use klar_inspect::{ArchiveCause, SharePartitionSnapshot, ShareRecordState, ShareReturnCause};
+use klar_model::{ArchiveCause, SharePartitionSnapshot, ShareRecordState, ShareReturnCause};
 
 use crate::format;
 

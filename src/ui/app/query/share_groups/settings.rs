@@ -1,7 +1,7 @@
 //! A share group's settings, in the form in which the Config tab lists them, and whether its dead-letter topic can be used.
 
 use klar_diagnosis::{DEAD_LETTERS_ENABLED_CONFIG, DeadLetterTopicFault};
-use klar_inspect::{ClusterSnapshot, ConfigValue, ShareGroupSettings};
+use klar_model::{ClusterSnapshot, ConfigValue, ShareGroupSettings};
 
 pub const AUTO_OFFSET_RESET: &str = "share.auto.offset.reset";
 

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use klar_base::ids::{BrokerId, LeaderEpoch};
-use klar_inspect::{
+use klar_model::{
     CellKind, ConsumerMode, ConsumerPlan, ConsumerSnapshot, ConsumerState, GroupMember,
     GroupOffset, GroupSnapshot, GroupType, PacePeriod, PendingOffset, ReadFrom, RecordCell,
     TopicSnapshot,

@@ -28,7 +28,7 @@ use klar_base::ids::{BrokerId, LeaderEpoch, Offset, PartitionIndex};
 use klar_cluster::control::{ControlRequest, socket_path};
 use klar_cluster::sources::LiveSource;
 use klar_cluster::{Cluster, ClusterConfig, ClusterEnd};
-use klar_inspect::*;
+use klar_model::*;
 use klar_source::SnapshotSource;
 use printed_snapshot::PrintedSnapshot;
 pub use rules::{TOPIC, TestScreen};

@@ -4,7 +4,7 @@
 
 use klar_app::format;
 use klar_base::ids::Time;
-use klar_inspect::ClusterSnapshot;
+use klar_model::ClusterSnapshot;
 use serde_json::Value;
 
 #[derive(Debug, Clone)]

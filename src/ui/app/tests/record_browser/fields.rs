@@ -7,7 +7,7 @@ use klar_app::format;
 use klar_app::query::record_fields::{json_lines, tree_rows};
 use klar_app::state::PlaybackPosition;
 use klar_base::ids::{Offset, PartitionIndex, Time};
-use klar_inspect::{FieldTree, RecordLookup};
+use klar_model::{FieldTree, RecordLookup};
 
 use super::shop::{TRACE_ID, UNDECODABLE, avro_shop, decode_whole};
 use super::*;
@@ -190,7 +190,7 @@ fn a_recorded_record_without_fields_is_decoded_by_the_window() {
     let fixture = Fixture::shop();
     // The fields of another record keep the fixture from adding this one's.
     fixture.edit(|snapshot| {
-        snapshot.record_fields = Some(Arc::new(klar_inspect::FocusedRecordFields {
+        snapshot.record_fields = Some(Arc::new(klar_model::FocusedRecordFields {
             topic: "payments".into(),
             partition: PartitionIndex(0),
             offset: Offset(0),

@@ -2,7 +2,7 @@
 
 use klar_cluster::Cluster;
 use klar_decode::RecordEncoder;
-use klar_inspect::RegistryCommand;
+use klar_model::RegistryCommand;
 
 use super::shop::{order_id, order_json, order_schema};
 use super::*;

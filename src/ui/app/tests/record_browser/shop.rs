@@ -7,7 +7,7 @@ use klar_decode::{
     FilterVerdict, RecordDecoder, RecordEncoder, RecordFilter, RecordInput, SchemaLookup,
     SearchScope,
 };
-use klar_inspect::*;
+use klar_model::*;
 
 use crate::fixture::{Fixture, NOW_MS, fake_topic, input_of};
 use crate::groups::{commit, group};

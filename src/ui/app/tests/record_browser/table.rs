@@ -3,7 +3,7 @@
 use egui::{Key, Modifiers};
 use egui_kittest::kittest::Queryable;
 use klar_app::state::{DialogKind, SelectedItem, TopicTab, ViewKey};
-use klar_inspect::{Command, FormatChoice, TopicFormats};
+use klar_model::{Command, FormatChoice, TopicFormats};
 
 use super::shop::{self, avro_shop, order_id, rows_with, set_rows};
 use super::*;
@@ -188,7 +188,7 @@ fn rarely_used_options_are_in_a_menu() {
         click(&mut window, label);
     }
     let search = searches(&fixture).pop().unwrap();
-    assert!(matches!(search.from, klar_inspect::BrowseFrom::Offset(_)));
+    assert!(matches!(search.from, klar_model::BrowseFrom::Offset(_)));
     assert_eq!(search.partition, None);
 }
 

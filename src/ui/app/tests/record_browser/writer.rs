@@ -3,7 +3,7 @@
 use egui_kittest::kittest::Queryable;
 use klar_app::state::{SelectedItem, TopicTab, ViewKey};
 use klar_base::ids::{Offset, PartitionIndex};
-use klar_inspect::{
+use klar_model::{
     ClusterSnapshot, Command, PartitionBy, ProduceOne, ProducerSettings, TracedRequest,
     TrafficCommand, TrafficPage, TrafficQuery,
 };

@@ -5,7 +5,7 @@ use egui_kittest::kittest::{NodeT, Queryable};
 use klar_app::query::destructive;
 use klar_app::state::{DialogKind, UndoOffer};
 use klar_base::ids::{BrokerId, Offset, PartitionIndex, Time};
-use klar_inspect::{Command, DetailLevel};
+use klar_model::{Command, DetailLevel};
 use klar_source::SnapshotSource;
 
 use super::fake::{FIRST, shop, unlocked};

@@ -1,10 +1,10 @@
 //! The window over Kafka's protocol, on a running cluster.
 
 use egui_kittest::kittest::Queryable;
-use klar_access::ClusterAccess;
 use klar_app::state::ViewKey;
 use klar_cluster::Cluster;
 use klar_cluster::sources::{RemoteClusterConfig, RemoteSource};
+use klar_connection::ClusterAccess;
 
 use crate::harness::{SIZES, Window, a_second_later, settle_on_text};
 use crate::pinned_source::PinnedSource;

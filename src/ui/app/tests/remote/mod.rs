@@ -14,7 +14,7 @@ use klar_app::query::glossary::{self, ExampleContext};
 use klar_app::query::partition_stats::PartitionStats;
 use klar_app::state::*;
 use klar_base::ids::{BrokerId, PartitionIndex, Time};
-use klar_inspect::{ClusterSnapshot, DetailLevel, FactKind, MissingFact, RemoteState, VisibleRows};
+use klar_model::{ClusterSnapshot, DetailLevel, FactKind, MissingFact, RemoteState, VisibleRows};
 use klar_source::SnapshotSource;
 use klar_source::recorded::RecordedSource;
 use klar_source::recording::SnapshotRecorder;

@@ -12,7 +12,7 @@ use klar_app::App;
 use klar_app::query::glossary::{self, ExampleContext};
 use klar_app::query::schemas::{SchemaLineKind, check_new_version, list_version};
 use klar_app::state::{DialogKind, TopicTab, UiState, ViewKey};
-use klar_inspect::*;
+use klar_model::*;
 use klar_source::SnapshotSource as _;
 
 use crate::fixture::{Fixture, fake_topic};

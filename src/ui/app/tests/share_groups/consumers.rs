@@ -3,7 +3,7 @@
 use egui_kittest::kittest::{NodeT, Queryable};
 use klar_app::forms::consume::{ConsumePanelPage, ConsumerKind};
 use klar_app::state::{SelectedItem, ShareGroupTab, UiState, ViewKey};
-use klar_inspect::*;
+use klar_model::*;
 
 use super::fake::{self, GROUP, TOPIC};
 use super::{alter, check_screen, click, click_containing, on_tab, open, share, state};

@@ -10,7 +10,7 @@ use klar_app::query::key_colours::KeyPalette;
 use klar_app::theme::ColorTheme;
 use klar_app::widgets::share_diagram::{ShareDiagram, ShareDiagramClick};
 use klar_base::ids::Offset;
-use klar_inspect::{ArchiveCause, ShareRecordState, ShareReturnCause, SnapshotFocus};
+use klar_model::{ArchiveCause, ShareRecordState, ShareReturnCause, SnapshotFocus};
 use klar_source::SnapshotSource;
 
 use super::fake::{self, DEAD_LETTERS, FIRST, GROUP, TOPIC};

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use klar_base::ids::{BrokerId, Offset, PartitionIndex, Time, murmur2};
-use klar_inspect::*;
+use klar_model::*;
 
 use crate::fixture::{Fixture, NOW_MS, fake_topic};
 

@@ -10,7 +10,7 @@ mod warnings;
 use egui_kittest::kittest::Queryable;
 use klar_app::App;
 use klar_app::state::{ShareGroupTab, ThemeChoice, UiState};
-use klar_inspect::{Command, ShareCommand};
+use klar_model::{Command, ShareCommand};
 
 use crate::fixture::Fixture;
 use crate::harness::{SIZES, Window, a_second_later, save_and_check, themes_and_sizes, window_on};

@@ -8,7 +8,7 @@ use egui_kittest::kittest::{NodeT, Queryable};
 use klar_app::state::{DialogKind, SelectedItem, ShareGroupTab, TopicTab, ViewKey};
 use klar_app::{App, theme};
 use klar_base::ids::{Offset, PartitionIndex};
-use klar_inspect::*;
+use klar_model::*;
 use klar_source::SnapshotSource;
 
 use super::fake::{self, DEAD_LETTERS, FIRST, GROUP, TOPIC};

@@ -7,7 +7,7 @@ use klar_app::query::destructive;
 use klar_app::state::{ShareGroupTab, ViewKey};
 use klar_base::ids::{Offset, Time};
 use klar_diagnosis::DeadLetterTopicFault;
-use klar_inspect::*;
+use klar_model::*;
 use klar_source::SnapshotSource;
 
 use super::fake::{self, FIRST, GROUP, TOPIC};

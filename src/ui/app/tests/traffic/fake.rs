@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use klar_base::ids::{BrokerId, ConnectionId, Offset, PartitionIndex, Time};
-use klar_inspect::*;
+use klar_model::*;
 
 use crate::fixture::{Fixture, NOW_MS};
 

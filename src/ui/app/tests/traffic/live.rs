@@ -3,7 +3,7 @@
 use egui_kittest::kittest::Queryable;
 use klar_app::state::ViewKey;
 use klar_base::ids::{Offset, PartitionIndex};
-use klar_inspect::*;
+use klar_model::*;
 
 use super::state;
 use crate::failover_story::LiveWindow;

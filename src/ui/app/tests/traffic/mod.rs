@@ -10,7 +10,7 @@ use egui_kittest::kittest::{NodeT as _, Queryable};
 use klar_app::state::{DialogKind, SelectedItem, TrafficTab, UiState, ViewKey};
 use klar_app::{format, theme};
 use klar_base::ids::{BrokerId, ConnectionId, Offset, PartitionIndex};
-use klar_inspect::*;
+use klar_model::*;
 
 use self::fake::{FAILED, FIRST_WRITTEN, RETRY, serve_ids, shop};
 use crate::fixture::Fixture;

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use egui::{Align, Layout as Place, ScrollArea, Ui};
 use klar_base::ids::Time;
-use klar_inspect::{AddressContact, ApiUsage, ClientDiagnosis, ClientFinding};
+use klar_model::{AddressContact, ApiUsage, ClientDiagnosis, ClientFinding};
 
 use crate::format;
 use crate::query::empty_state::no_filter_match;

@@ -1,7 +1,7 @@
 //! The table of klar's own share consumers.
 
 use egui::Ui;
-use klar_inspect::ConsumerState;
+use klar_model::ConsumerState;
 
 use super::CLIENT_ID_WIDTH;
 use crate::format;

@@ -1,7 +1,7 @@
 //! The transactions of the whole cluster, as their coordinators and the partitions report them.
 
 use egui::Ui;
-use klar_inspect::FactKind;
+use klar_model::FactKind;
 
 use crate::actions::remedies;
 use crate::query::empty_state::{no_filter_match, no_transactions};

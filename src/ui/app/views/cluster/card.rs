@@ -8,7 +8,7 @@ use egui::{
 };
 use klar_diagnosis::AvailabilityCheck;
 use klar_diagnosis::faults::LostRange;
-use klar_inspect::{BrokerSnapshot, BrokerState};
+use klar_model::{BrokerSnapshot, BrokerState};
 
 use super::drag::DraggedReplica;
 use super::lanes::{self, LaneColumns, LaneShapes, ReplicaRowRects};

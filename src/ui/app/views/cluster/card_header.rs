@@ -5,7 +5,7 @@ use egui::{
     WidgetInfo, vec2,
 };
 use klar_base::ids::Time;
-use klar_inspect::{BrokerSnapshot, BrokerState, ClusterSnapshot};
+use klar_model::{BrokerSnapshot, BrokerState, ClusterSnapshot};
 
 use super::card::BrokerCard;
 use super::rows::ReplicaRow;

@@ -11,7 +11,7 @@ use egui::{
 };
 use klar_base::ids::{BrokerId, PartitionIndex};
 use klar_diagnosis::AvailabilityCheck;
-use klar_inspect::{ClusterSnapshot, ConnectionSnapshot, InFlightRequest, Requester, WaitReason};
+use klar_model::{ClusterSnapshot, ConnectionSnapshot, InFlightRequest, Requester, WaitReason};
 
 use super::curve::LinkCurve;
 use super::diagram::DiagramScope;

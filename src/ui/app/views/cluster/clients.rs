@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use egui::{Rect, Ui};
 use klar_base::ids::BrokerId;
 use klar_diagnosis::{AvailabilityCheck, PartitionAvailability};
-use klar_inspect::{ClusterSnapshot, ConnectionSnapshot, ProducerSnapshot};
+use klar_model::{ClusterSnapshot, ConnectionSnapshot, ProducerSnapshot};
 
 use super::client_boxes::{
     BrokerCards, BrokerConnector, ClientBox, ClientBoxLine, pending_requests,

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use egui::{Rect, ScrollArea, Ui, UiBuilder, vec2};
 use klar_base::ids::BrokerId;
 use klar_diagnosis::AvailabilityCheck;
-use klar_inspect::ClusterSnapshot;
+use klar_model::ClusterSnapshot;
 
 use super::card::BrokerCard;
 use super::client_boxes::{self, BrokerCards};

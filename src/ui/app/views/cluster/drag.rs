@@ -10,7 +10,7 @@ use egui::{
     Color32, CornerRadius, CursorIcon, DragAndDrop, Pos2, Rect, Shape, Stroke, StrokeKind, Ui, vec2,
 };
 use klar_base::ids::{BrokerId, PartitionIndex};
-use klar_inspect::{ClusterSnapshot, EventSeverity};
+use klar_model::{ClusterSnapshot, EventSeverity};
 
 use super::layout::CardsLayout;
 use crate::actions::faults::perform;

@@ -2,7 +2,7 @@
 
 use klar_base::ids::BrokerId;
 use klar_diagnosis::AvailabilityCheck;
-use klar_inspect::{ClusterSnapshot, PartitionSnapshot};
+use klar_model::{ClusterSnapshot, PartitionSnapshot};
 
 use super::rows::{NoteUrgency, ReplicaRow};
 use crate::query::replicas::{ReplicaDisplayRole, is_up};

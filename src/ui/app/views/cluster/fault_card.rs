@@ -12,7 +12,7 @@ use egui::{
 };
 use klar_base::ids::BrokerId;
 use klar_diagnosis::faults::{FaultReport, SETTINGS, TrackedFault};
-use klar_inspect::one_line;
+use klar_model::one_line;
 
 use super::fault_steps;
 use crate::actions::cluster::copy_fault;

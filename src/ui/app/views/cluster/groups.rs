@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use egui::{Rect, Ui};
 use klar_base::ids::{BrokerId, PartitionIndex};
 use klar_diagnosis::AvailabilityCheck;
-use klar_inspect::{ClusterSnapshot, ConnectionSnapshot, ConsumerSnapshot};
+use klar_model::{ClusterSnapshot, ConnectionSnapshot, ConsumerSnapshot};
 
 use super::client_boxes::{BrokerCards, BrokerConnector, ClientBox, ClientBoxLine};
 use super::clients::{connections_to_broker, describe_pending_requests, has_produced};

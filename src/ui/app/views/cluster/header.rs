@@ -3,7 +3,7 @@
 //! [`header_buttons`] lists the buttons. Those that do not fit go into a *More* menu, so the header is always one row.
 
 use egui::{Align, Layout, Ui, UiBuilder, vec2};
-use klar_inspect::Command;
+use klar_model::Command;
 
 use super::ClusterOverview;
 use crate::actions::{images, injections, reassignment};

@@ -7,7 +7,7 @@
 use egui::{
     EventFilter, Key, Modifiers, Rect, Response, Role, Sense, Ui, Vec2, WidgetInfo, pos2, vec2,
 };
-use klar_inspect::BrokerSnapshot;
+use klar_model::BrokerSnapshot;
 
 use super::card::BrokerCard;
 use super::layout::heatmap_body;
@@ -341,7 +341,7 @@ pub fn push_legend_tile(
 #[cfg(test)]
 mod tests {
     use klar_base::ids::{BrokerId, PartitionIndex};
-    use klar_inspect::{PartitionSnapshot, ReplicaSnapshot, TopicSnapshot};
+    use klar_model::{PartitionSnapshot, ReplicaSnapshot, TopicSnapshot};
 
     use super::*;
 

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use egui::{FontId, Rect, Ui, Vec2, pos2, vec2};
 use klar_base::ids::{BrokerId, Offset};
-use klar_inspect::{GroupSnapshot, LaneFocus, PartitionSnapshot, RecordLane};
+use klar_model::{GroupSnapshot, LaneFocus, PartitionSnapshot, RecordLane};
 
 use super::layout::{CardsLayout, ReplicaDetailLevel, card_body};
 use super::rows::ReplicaRow;

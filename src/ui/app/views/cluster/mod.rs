@@ -5,7 +5,7 @@
 //! same on every card. Everything above and below the diagram has a fixed height, so that a fault moves nothing.
 
 use egui::{Align, Layout, Rect, Sense, Ui, UiBuilder};
-use klar_inspect::BrokerSnapshot;
+use klar_model::BrokerSnapshot;
 
 pub(crate) use self::clients::waiting_records;
 use super::MainView;

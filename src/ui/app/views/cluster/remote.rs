@@ -1,7 +1,7 @@
 //! The Cluster view of a remote cluster: the map of replicas where it fits, and tables for any size.
 
 use egui::Ui;
-use klar_inspect::{BrokerSnapshot, FactKind, PartitionSnapshot, QuorumReplica};
+use klar_model::{BrokerSnapshot, FactKind, PartitionSnapshot, QuorumReplica};
 
 use super::ClusterOverview;
 use crate::format;

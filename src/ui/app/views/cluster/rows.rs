@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use klar_base::ids::{BrokerId, Offset};
-use klar_inspect::{PartitionSnapshot, ReplicaSnapshot, TopicSnapshot};
+use klar_model::{PartitionSnapshot, ReplicaSnapshot, TopicSnapshot};
 
 use crate::format::{duration_ms, signed};
 use crate::query::reassignment::ReplicaCatchUp;
@@ -293,7 +293,7 @@ mod tests {
     use std::sync::LazyLock;
 
     use klar_base::ids::LeaderEpoch;
-    use klar_inspect::ReplicaState;
+    use klar_model::ReplicaState;
 
     use super::*;
 

@@ -1,7 +1,7 @@
 //! The icon for a broker's state. Each state has its own shape.
 
 use egui::{Painter, Rect, Stroke, pos2};
-use klar_inspect::BrokerState;
+use klar_model::BrokerState;
 
 use crate::theme::{ColorTheme, size};
 

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use egui::Ui;
-use klar_inspect::{GroupLag, GroupSnapshot};
+use klar_model::{GroupLag, GroupSnapshot};
 
 use super::{lag_chart, matrix};
 use crate::actions::remedies;

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use egui::{Color32, Frame, Rect, Role, Sense, Stroke, Ui, WidgetInfo, pos2, vec2};
 use egui_plot::{AxisHints, Line, Plot, PlotPoint, PlotPoints, VLine};
 use klar_base::ids::Time;
-use klar_inspect::{GroupLag, GroupSnapshot};
+use klar_model::{GroupLag, GroupSnapshot};
 
 use crate::format;
 use crate::history::{GroupLagHistory, RebalanceRecord};

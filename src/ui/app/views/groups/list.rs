@@ -7,7 +7,7 @@ use std::cmp::Reverse;
 use std::sync::Arc;
 
 use egui::Ui;
-use klar_inspect::FactKind;
+use klar_model::FactKind;
 
 use crate::format;
 use crate::history::{LagSample, LagTrend};

@@ -9,7 +9,7 @@ use egui::{
     Align2, Color32, CornerRadius, Rect, Role, ScrollArea, Sense, Stroke, StrokeKind, Ui,
     WidgetInfo, pos2, vec2,
 };
-use klar_inspect::{GroupLag, GroupMember, GroupSnapshot};
+use klar_model::{GroupLag, GroupMember, GroupSnapshot};
 
 use super::matrix_layout::MatrixLayout;
 use crate::format;

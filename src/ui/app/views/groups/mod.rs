@@ -4,7 +4,7 @@
 //! Guarantees: a frame's cost depends on what is visible, not on how many groups or partitions there are.
 
 use egui::Ui;
-use klar_inspect::FactKind;
+use klar_model::FactKind;
 
 use super::MainView;
 use crate::format;

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use egui::Ui;
-use klar_inspect::{GroupLag, GroupMember, GroupSnapshot};
+use klar_model::{GroupLag, GroupMember, GroupSnapshot};
 
 use crate::actions::remedies;
 use crate::format;

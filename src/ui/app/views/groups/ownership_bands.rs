@@ -8,7 +8,7 @@ use egui::{
     WidgetInfo, pos2, vec2,
 };
 use klar_base::ids::{PartitionIndex, Time};
-use klar_inspect::GroupSnapshot;
+use klar_model::GroupSnapshot;
 
 use crate::format;
 use crate::history::{OwnershipSpan, RebalanceRecord};

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use egui::{Align, Layout, Ui};
-use klar_inspect::{FactKind, GroupSnapshot, GroupType};
+use klar_model::{FactKind, GroupSnapshot, GroupType};
 
 use super::{assignment, offsets, rebalances};
 use crate::actions::groups::selected_offset;

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use egui::Ui;
-use klar_inspect::GroupSnapshot;
+use klar_model::GroupSnapshot;
 
 use super::ownership_bands;
 use crate::format;

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use egui::{Align, Event, Frame, Id, Label, Layout, Panel, ScrollArea, TextEdit, Ui};
-use klar_inspect::{
+use klar_model::{
     Command, MAX_SCHEMA_REFERENCES, RegistryCommand, RegistrySnapshot, SchemaSource, SchemaType,
 };
 

@@ -1,9 +1,7 @@
 //! The compatibility level of a subject or of the whole registry: its choice, and what it means.
 
 use egui::Ui;
-use klar_inspect::{
-    Command, CompatibilityLevel, RegistryCommand, RegistrySnapshot, SubjectSnapshot,
-};
+use klar_model::{Command, CompatibilityLevel, RegistryCommand, RegistrySnapshot, SubjectSnapshot};
 
 use crate::query::schemas::level_sentence;
 use crate::view_context::ViewContext;

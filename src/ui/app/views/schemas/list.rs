@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use egui::{Align, Layout, Ui};
-use klar_inspect::{RegistrySnapshot, SubjectSnapshot};
+use klar_model::{RegistrySnapshot, SubjectSnapshot};
 
 use super::{level, status};
 use crate::format;

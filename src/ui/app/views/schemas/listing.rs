@@ -3,7 +3,7 @@
 use egui::{
     Align2, CornerRadius, Frame, Label, Margin, Rect, RichText, ScrollArea, Sense, Ui, vec2,
 };
-use klar_inspect::one_line;
+use klar_model::one_line;
 
 use crate::format;
 use crate::query::schemas::{CompatibilityVerdict, SchemaLine, SchemaLineKind};

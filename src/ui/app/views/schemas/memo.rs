@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use klar_inspect::{RegistrySnapshot, SchemaSource};
+use klar_model::{RegistrySnapshot, SchemaSource};
 
 use crate::desktop::background_task::BackgroundTask;
 

@@ -1,7 +1,7 @@
 //! The state of the registry: its address and switch, and what is shown instead of subjects while there are none to read.
 
 use egui::{Align, Label, Layout, RichText, Ui};
-use klar_inspect::{Failure, RegistrySnapshot, RegistryStatus, one_line};
+use klar_model::{Failure, RegistrySnapshot, RegistryStatus, one_line};
 
 use crate::actions::schemas::{
     can_refresh, can_switch, confirm_address, copy_address, refresh, switch_registry,

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use egui::{Align, Label, Layout, ScrollArea, Ui};
-use klar_inspect::{RegistrySnapshot, SubjectSnapshot, SubjectVersion, one_line};
+use klar_model::{RegistrySnapshot, SubjectSnapshot, SubjectVersion, one_line};
 
 use super::memo::RegistryMemo;
 use super::{level, listing, status};

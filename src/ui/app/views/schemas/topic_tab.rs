@@ -1,7 +1,7 @@
 //! The Schema tab of a topic: the subjects that its keys and values use.
 
 use egui::{Align, Layout, Ui};
-use klar_inspect::{RecordPart, one_line};
+use klar_model::{RecordPart, one_line};
 
 use super::status;
 use super::subject::{self, SubjectPage};

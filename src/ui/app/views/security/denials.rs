@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use egui::{Align, Color32, FontId, Layout, Sense, Ui, UiBuilder, vec2};
-use klar_inspect::{AccessDenial, DenialCause, SecuritySnapshot, plain_text};
+use klar_model::{AccessDenial, DenialCause, SecuritySnapshot, plain_text};
 
 use crate::actions::security::allow;
 use crate::query::empty_state::no_filter_match;

@@ -1,7 +1,7 @@
 //! What each listener requires of its clients.
 
 use egui::{ScrollArea, Ui};
-use klar_inspect::{ListenerSnapshot, one_line};
+use klar_model::{ListenerSnapshot, one_line};
 
 use crate::state::DialogKind;
 use crate::theme::space;

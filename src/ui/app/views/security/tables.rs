@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use egui::{ScrollArea, Ui};
-use klar_inspect::{
+use klar_model::{
     ACL_WILDCARD, AclBinding, AclPermission, ClientQuota, SaslUser, ThrottledClient, one_line,
     quota_entity_text,
 };

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use egui::{ComboBox, Role, Ui, WidgetInfo};
 use klar_diagnosis::{EventFilter, EventSubject};
-use klar_inspect::{ClusterSnapshot, EventCategory};
+use klar_model::{ClusterSnapshot, EventCategory};
 
 use super::FilteredEvents;
 use crate::query::reported;

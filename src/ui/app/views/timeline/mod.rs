@@ -7,7 +7,7 @@ use std::sync::Arc;
 use egui::{Align, CornerRadius, Layout, Rect, Role, Sense, Ui, WidgetInfo, pos2, vec2};
 use klar_base::ids::Time;
 use klar_diagnosis::EventFilter;
-use klar_inspect::{ClusterEvent, ClusterSnapshot, EventCategory, EventSeverity};
+use klar_model::{ClusterEvent, ClusterSnapshot, EventCategory, EventSeverity};
 
 use super::MainView;
 use crate::query::internal_topics;

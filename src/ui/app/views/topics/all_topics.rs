@@ -3,7 +3,7 @@
 //! It reads every record of the cluster, so it starts only on `Enter`, and ends when its page is closed.
 
 use egui::{Align, Layout, Ui};
-use klar_inspect::{BrowseState, RecordPart, TopicFormats};
+use klar_model::{BrowseState, RecordPart, TopicFormats};
 
 use super::record_search::{RecordSearch, draw_replay_notice};
 use super::record_table::RecordTable;

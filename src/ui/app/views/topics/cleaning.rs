@@ -2,7 +2,7 @@
 //! which is not cleanable yet.
 
 use egui::{Align, CornerRadius, Layout, Rect, Role, Sense, Ui, WidgetInfo, pos2, vec2};
-use klar_inspect::{CleaningSnapshot, PartitionSnapshot, TopicSnapshot};
+use klar_model::{CleaningSnapshot, PartitionSnapshot, TopicSnapshot};
 
 use crate::format;
 use crate::query::compaction::{

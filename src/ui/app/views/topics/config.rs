@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use egui::text::CCursorRange;
 use egui::{Key, ScrollArea, TextEdit, Ui, vec2};
-use klar_inspect::{Command, CommandId, ConfigValue, FactKind, ShareCommand, TopicSnapshot};
+use klar_model::{Command, CommandId, ConfigValue, FactKind, ShareCommand, TopicSnapshot};
 
 use crate::format;
 use crate::forms::config_value::{editable_text, no_limit_word, unit_examples, value_to_send};

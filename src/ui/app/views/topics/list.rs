@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use egui::Ui;
 use klar_base::ids::TopicId;
-use klar_inspect::TopicSnapshot;
+use klar_model::TopicSnapshot;
 
 use crate::actions::transfers::can_import;
 use crate::format;

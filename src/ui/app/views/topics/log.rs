@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use egui::{Rect, Response, Role, Sense, Ui, WidgetInfo, pos2};
 use klar_base::ids::{Offset, PartitionIndex};
-use klar_inspect::{FactKind, TopicSnapshot};
+use klar_model::{FactKind, TopicSnapshot};
 
 use super::{log_legend, log_tooltip, log_transactions};
 use crate::input::click_guard;

@@ -1,8 +1,8 @@
 //! The legend that explains the shapes in the log lanes.
 
 use egui::{Sense, Ui};
-use klar_inspect::TopicSnapshot;
-use klar_inspect::TransactionOutcome::{Aborted, Committed, Open};
+use klar_model::TopicSnapshot;
+use klar_model::TransactionOutcome::{Aborted, Committed, Open};
 
 use crate::query::isolation::LogPerspective;
 use crate::query::replicas::ReplicaDisplayRole;

@@ -3,7 +3,7 @@
 
 use egui::Ui;
 use klar_base::ids::Offset;
-use klar_inspect::{CellKind, PartitionSnapshot, RecordLane, TopicSnapshot};
+use klar_model::{CellKind, PartitionSnapshot, RecordLane, TopicSnapshot};
 
 use crate::format;
 use crate::query::compaction::{is_compacted, obsolete_offsets};

@@ -2,7 +2,7 @@
 
 use egui::{Response, Ui};
 use klar_base::ids::{Offset, PartitionIndex, ProducerId};
-use klar_inspect::{
+use klar_model::{
     ClusterSnapshot, Isolation, PartitionSnapshot, RecordLane, TopicSnapshot, TransactionOutcome,
     TransactionSpan,
 };

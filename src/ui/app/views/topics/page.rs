@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use egui::{Align, Layout, Ui};
-use klar_inspect::{ClusterSnapshot, Command, TopicSnapshot};
+use klar_model::{ClusterSnapshot, Command, TopicSnapshot};
 
 use super::config::ConfigTab;
 use super::log::LogTab;
@@ -404,7 +404,7 @@ fn draw_actions(ui: &mut Ui, view: &mut ViewContext<'_>, topic: &TopicSnapshot) 
 #[cfg(test)]
 mod tests {
     use klar_base::ids::{Offset, PartitionIndex};
-    use klar_inspect::{CellKind, PartitionSnapshot, RecordCell, RecordLane};
+    use klar_model::{CellKind, PartitionSnapshot, RecordCell, RecordLane};
 
     use super::*;
 

@@ -1,7 +1,7 @@
 //! The cells of one row of the records table.
 
 use klar_decode::{FilterKind, RecordFilter};
-use klar_inspect::{BrowseRow, FieldPath, FieldValue, RecordPart};
+use klar_model::{BrowseRow, FieldPath, FieldValue, RecordPart};
 
 use crate::format;
 use crate::query::key_colours::{KeyPalette, KeyShade};

@@ -2,7 +2,7 @@
 //! used options.
 
 use egui::{Align, Layout, Popup, PopupCloseBehavior, ScrollArea, Ui};
-use klar_inspect::{BrowseQuery, TopicSnapshot};
+use klar_model::{BrowseQuery, TopicSnapshot};
 
 use crate::actions::transfers::can_export;
 use crate::forms::records::example_filters;

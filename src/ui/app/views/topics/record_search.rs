@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use egui::{Align, Label, Layout, RichText, Ui};
 use klar_base::ids::Time;
-use klar_inspect::{
+use klar_model::{
     BrowseFrom, BrowseQuery, BrowseSnapshot, BrowseState, Command, FieldPath, TopicFormats,
 };
 

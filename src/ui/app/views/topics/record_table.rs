@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use egui::{Align, Id, Popup, PopupCloseBehavior, Role, ScrollArea, Sense, Ui, WidgetInfo};
 use klar_decode::{FilterKind, RecordFilter, SearchScope};
-use klar_inspect::{
+use klar_model::{
     BrowseQuery, BrowseRow, BrowseSnapshot, DecodedPart, FieldPath, FieldTreeLimit, PathStep,
     RecordPart,
 };

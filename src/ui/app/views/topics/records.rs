@@ -6,7 +6,7 @@
 use egui::{Align, Layout, Ui};
 use klar_base::ids::TopicId;
 use klar_decode::FilterKind;
-use klar_inspect::{
+use klar_model::{
     BrowseFrom, BrowseSnapshot, BrowseState, FormatChoice, RecordPart, TopicFormats, TopicSnapshot,
     one_line,
 };

@@ -1,7 +1,7 @@
 //! The records of a short segment, as cards above its batches. Those that the cleaner will remove are struck out.
 
 use egui::Ui;
-use klar_inspect::{LANE_CELLS, LaneFocus, SegmentDetail, TopicSnapshot};
+use klar_model::{LANE_CELLS, LaneFocus, SegmentDetail, TopicSnapshot};
 
 use crate::format;
 use crate::query::compaction::obsolete_offsets;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use egui::{Rect, Role, Sense, Ui, WidgetInfo, pos2, vec2};
 use klar_base::ids::{Offset, PartitionIndex, Time};
-use klar_inspect::{
+use klar_model::{
     BatchDetail, PartitionSnapshot, SEGMENT_BATCHES, SegmentDetail, SegmentFocus, SegmentSnapshot,
     TopicSnapshot,
 };

@@ -2,7 +2,7 @@
 
 use egui::Ui;
 use klar_base::ids::Offset;
-use klar_inspect::{FactKind, LaneFocus, TopicSnapshot};
+use klar_model::{FactKind, LaneFocus, TopicSnapshot};
 
 use crate::actions::remedies;
 use crate::query::empty_state::no_transactions;

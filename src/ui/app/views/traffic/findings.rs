@@ -1,7 +1,7 @@
 //! The Findings tab: a card for each thing that a client does badly, with the evidence and the fix.
 
 use egui::{ScrollArea, Ui};
-use klar_inspect::{RequestSelection, TrafficFilter, TrafficFinding, one_line};
+use klar_model::{RequestSelection, TrafficFilter, TrafficFinding, one_line};
 
 use super::injections::draw_title_row;
 use crate::query::requests::client_name;

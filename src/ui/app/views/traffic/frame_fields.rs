@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use egui::{Rect, Ui, vec2};
-use klar_inspect::{FrameDetail, FrameField, RequestDetail, RequestEnding, TraceId};
+use klar_model::{FrameDetail, FrameField, RequestDetail, RequestEnding, TraceId};
 
 use crate::query::record_text::SyntaxStyle;
 use crate::query::requests::{FrameSide, api_text, has_children, is_folded, unfolded_fields};

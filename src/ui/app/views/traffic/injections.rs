@@ -1,7 +1,7 @@
 //! The Injections tab: the rules that make requests fail, the newest first. Without rules, it offers the presets.
 
 use egui::{Align, Label, Layout, RichText, ScrollArea, Ui, vec2};
-use klar_inspect::{Command, InjectionRule, InjectionSnapshot};
+use klar_model::{Command, InjectionRule, InjectionSnapshot};
 
 use crate::actions::injections::{MAKE_REQUESTS_FAIL, open_dialog, why_unavailable};
 use crate::query::injections::{arm_again, requests_filter, rule_title};

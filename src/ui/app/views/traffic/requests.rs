@@ -5,7 +5,7 @@
 use std::sync::Arc;
 
 use egui::{Frame, Panel, Rangef, Rect, Response, ScrollArea, Ui};
-use klar_inspect::{
+use klar_model::{
     RequestEnding, RequestSelection, TraceId, TracedRequest, TrafficFilter, TrafficPage,
 };
 use klar_traffic::{result_text, subject_text};

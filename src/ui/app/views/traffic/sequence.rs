@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 
 use egui::{Role, ScrollArea, Sense, Ui, WidgetInfo, vec2};
-use klar_inspect::{RequestSelection, TraceId, TracedRequest, TrafficFilter, is_broker_name};
+use klar_model::{RequestSelection, TraceId, TracedRequest, TrafficFilter, is_broker_name};
 use klar_traffic::{result_text, subject_text};
 
 use super::sequence_paint::SequenceLifelines;

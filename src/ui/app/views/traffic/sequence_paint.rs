@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use egui::{Align, Color32, Pos2, Rangef, Rect, Shape, Stroke, StrokeKind, Ui, pos2, vec2};
 use klar_base::ids::BrokerId;
-use klar_inspect::{InjectedFault, RequestEnding, TracedRequest};
+use klar_model::{InjectedFault, RequestEnding, TracedRequest};
 
 use crate::query::requests::{api_text, duration_text};
 use crate::theme::{self, ColorTheme, radius, sequence as measure, size, space};

@@ -1,7 +1,7 @@
 //! The diagram's card of the dead-letter topic (KIP-1191), and the lines from the records that went there.
 
 use egui::{Align, Rect, Role, Sense, Ui, WidgetInfo};
-use klar_inspect::{ArchivedRecord, DeadLetterStatus};
+use klar_model::{ArchivedRecord, DeadLetterStatus};
 
 use super::member_cards::card_inside;
 use super::record_panel::VisibleRecords;

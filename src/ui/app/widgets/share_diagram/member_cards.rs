@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use egui::{Align, Color32, Rect, Ui, pos2, vec2};
-use klar_inspect::{ConsumerState, ShareBehaviour};
+use klar_model::{ConsumerState, ShareBehaviour};
 
 use super::record_panel::{VisibleRecords, lock_color};
 use super::{

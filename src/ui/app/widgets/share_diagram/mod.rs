@@ -14,7 +14,7 @@ use egui::{
     WidgetInfo, lerp, pos2, vec2,
 };
 use klar_base::ids::{Offset, PartitionIndex, Time};
-use klar_inspect::{ClusterSnapshot, LaneFocus, ShareGroupSettings, SharePartitionSnapshot};
+use klar_model::{ClusterSnapshot, LaneFocus, ShareGroupSettings, SharePartitionSnapshot};
 
 use super::record_card::{CardStyle, RecordCard};
 use super::{first_that_fits, focus_ring};

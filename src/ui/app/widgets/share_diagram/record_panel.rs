@@ -2,7 +2,7 @@
 
 use egui::{Align, Align2, Color32, Pos2, Rangef, Rect, Stroke, Ui, pos2, vec2};
 use klar_base::ids::{Offset, PartitionIndex};
-use klar_inspect::{ArchiveCause, PREVIEWED_CELLS, ShareReturnCause};
+use klar_model::{ArchiveCause, PREVIEWED_CELLS, ShareReturnCause};
 
 use super::{DiagramFrame, ShareDiagramClick, paint_text, take_line};
 use crate::format;

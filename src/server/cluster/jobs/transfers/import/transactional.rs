@@ -1,9 +1,9 @@
 //! An import in one transaction: a `read_committed` consumer sees all of the file or nothing.
 
 use klar_client::{ClientError, TransactionEvent, TransactionPhase};
-use klar_formats::import::display_name;
-use klar_inspect::amounts::pluralize;
-use klar_inspect::{CommandSuccess, Failure, one_line};
+use klar_files::import::display_name;
+use klar_model::amounts::pluralize;
+use klar_model::{CommandSuccess, Failure, one_line};
 
 use super::{ImportStopReason, RunningImport};
 use crate::link::TransferResult;

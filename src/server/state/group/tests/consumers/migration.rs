@@ -1,16 +1,16 @@
 //! Both protocols in one group: upgrade and downgrade with live members.
 
 use bytes::Bytes;
-use klar_wire::WireWriter;
-use klar_wire::messages::consumer_protocol_assignment::{
+use klar_protocol::WireWriter;
+use klar_protocol::messages::consumer_protocol_assignment::{
     ConsumerProtocolAssignment, TopicPartition,
 };
-use klar_wire::messages::consumer_protocol_subscription::{
+use klar_protocol::messages::consumer_protocol_subscription::{
     ConsumerProtocolSubscription, TopicPartition as Owned,
 };
-use klar_wire::messages::heartbeat::HeartbeatRequest;
-use klar_wire::messages::join_group::{JoinGroupRequest, JoinGroupRequestProtocol};
-use klar_wire::messages::sync_group::{SyncGroupRequest, SyncGroupRequestAssignment};
+use klar_protocol::messages::heartbeat::HeartbeatRequest;
+use klar_protocol::messages::join_group::{JoinGroupRequest, JoinGroupRequestProtocol};
+use klar_protocol::messages::sync_group::{SyncGroupRequest, SyncGroupRequestAssignment};
 
 use super::*;
 use crate::group::classic::read_subscription;

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use klar_base::ids::Offset;
-use klar_wire::messages::share_group_heartbeat::ShareGroupHeartbeatRequest;
+use klar_protocol::messages::share_group_heartbeat::ShareGroupHeartbeatRequest;
 
 use super::*;
 use crate::group::assignor::{AssignorMember, assign_shared};

@@ -1,6 +1,6 @@
 //! The stored records hold the whole state; and groups that change their type.
 
-use klar_wire::messages::join_group::{JoinGroupRequest, JoinGroupRequestProtocol};
+use klar_protocol::messages::join_group::{JoinGroupRequest, JoinGroupRequestProtocol};
 
 use super::*;
 

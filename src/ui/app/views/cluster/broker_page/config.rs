@@ -1,7 +1,7 @@
 //! A broker's Config tab: the effective value, and whether it was set explicitly.
 
 use egui::Ui;
-use klar_inspect::BrokerSnapshot;
+use klar_model::BrokerSnapshot;
 
 use crate::query::empty_state::no_filter_match;
 use crate::theme::{ColorTheme, size};

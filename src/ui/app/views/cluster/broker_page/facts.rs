@@ -1,7 +1,7 @@
 //! A broker's facts: its role in the cluster, its addresses and logs, and its links to other brokers.
 
 use egui::{Align, Layout as Place, RichText, Role, Ui, WidgetInfo, vec2};
-use klar_inspect::BrokerSnapshot;
+use klar_model::BrokerSnapshot;
 
 use super::super::card_header;
 use crate::inspector::broker::{add_cluster_facts, no_log_dir_text, state_label};

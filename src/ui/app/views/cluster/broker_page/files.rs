@@ -2,7 +2,7 @@
 
 use egui::Ui;
 use klar_base::ids::PartitionIndex;
-use klar_inspect::{
+use klar_model::{
     BrokerFile, BrokerFiles, BrokerSnapshot, BrokerState, DirectoryFiles, Durability, FileKind,
 };
 

@@ -2,7 +2,7 @@
 //! it lists the files left on disk.
 
 use egui::{Align, Layout as Place, Ui};
-use klar_inspect::{BrokerSnapshot, BrokerState, ConnectionSnapshot};
+use klar_model::{BrokerSnapshot, BrokerState, ConnectionSnapshot};
 
 use super::card_header;
 use crate::actions::faults::perform;
@@ -145,7 +145,7 @@ fn draw_offline_notice(ui: &mut Ui, view: &ViewContext<'_>, broker: &BrokerSnaps
         widgets::card(ui, |ui| {
             ui.set_width(ui.available_width());
             widgets::small(ui, "Crash message");
-            let text = egui::RichText::new(klar_inspect::one_line(message));
+            let text = egui::RichText::new(klar_model::one_line(message));
             let text = text.font(crate::theme::mono()).color(theme.bad);
             ui.add(egui::Label::new(text).wrap().selectable(true));
         });

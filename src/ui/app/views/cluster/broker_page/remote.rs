@@ -2,7 +2,7 @@
 
 use egui::Ui;
 use klar_base::ids::BrokerId;
-use klar_inspect::{BrokerSnapshot, FactKind, one_line};
+use klar_model::{BrokerSnapshot, FactKind, one_line};
 
 use super::{BrokerPage, config, draw_page_header};
 use crate::format;

@@ -2,7 +2,7 @@
 
 use egui::Ui;
 use klar_base::ids::Offset;
-use klar_inspect::{BrokerSnapshot, LogSize};
+use klar_model::{BrokerSnapshot, LogSize};
 
 use super::super::rows::{self, ReplicaRow};
 use crate::format;

@@ -4,7 +4,7 @@ mod records;
 mod tables;
 
 use egui::Ui;
-use klar_inspect::{FactKind, ShareGroupSnapshot};
+use klar_model::{FactKind, ShareGroupSnapshot};
 
 use super::page::draw_header;
 use crate::query::reported;

@@ -1,7 +1,7 @@
 //! The Records tab of a share group: the choice of a partition, and its diagram.
 
 use egui::{ScrollArea, Sense, Ui};
-use klar_inspect::{ClusterSnapshot, ShareGroupSnapshot};
+use klar_model::{ClusterSnapshot, ShareGroupSnapshot};
 
 use super::tables::draw_no_partitions;
 use crate::format;

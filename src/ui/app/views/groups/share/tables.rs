@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 
 use egui::Ui;
-use klar_inspect::{
+use klar_model::{
     ARCHIVED_RECORDS_SHOWN, ArchivedRecord, DeadLetterStatus, ShareGroupSnapshot,
     SharePartitionSnapshot,
 };
