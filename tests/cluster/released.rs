@@ -13,7 +13,6 @@ use std::process::Command;
 use std::sync::Arc;
 
 use klar::inspect::EventKind;
-use klar::source::recording::SnapshotRecording;
 use klar_cluster::sources::LiveSource;
 use klar_connection::ClusterAccess;
 use klar_lessons::{Lesson, LessonPhase, LessonRun};
@@ -21,6 +20,7 @@ use klar_protocol::ApiKey;
 use klar_protocol::messages::fetch::FetchRequest;
 use klar_protocol::records::RecordView;
 use klar_source::SnapshotSource as _;
+use klar_source::recording::SnapshotRecording;
 use klar_testing::{eventually, eventually_ok, wait_until};
 use serde::Deserialize;
 use serde_json::{Value, json};

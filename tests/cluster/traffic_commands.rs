@@ -3,7 +3,7 @@
 use std::io::{BufRead as _, BufReader, Read as _};
 use std::process::{Child, ChildStdout, Stdio};
 
-use klar::inspect::{MAX_TRAFFIC_ROWS, TracedRequest};
+use klar_model::{MAX_TRAFFIC_ROWS, TracedRequest};
 use klar_protocol::messages::produce::ProduceResponse;
 use klar_protocol::{ApiKey, ErrorCode};
 use serde_json::{Value, json};

@@ -6,7 +6,7 @@
 
 use std::time::{Duration, Instant};
 
-use klar::inspect::{
+use klar_model::{
     ACL_WILDCARD, AclAction, AclBinding, AclOperation, AclPatternType, AclPermission,
     AclResourceType, CLUSTER_RESOURCE_NAME,
 };

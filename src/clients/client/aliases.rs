@@ -1,21 +1,9 @@
-//! Earlier names of public items. They stay, hidden from the documentation, so that programs written against a release
+//! Earlier names of public methods. They stay, hidden from the documentation, so that programs written against a release
 //! keep compiling. klar's own code does not use them.
 
 use klar_base::ids::{PartitionIndex, Time};
 
 use crate::*;
-#[doc(hidden)]
-pub use crate::{
-    AbortResponse as AbortAnswer, AdminClient as Admin, AdminResponse as AdminAnswer,
-    BrokerAddress as Address, ClientAction as Action, ClientConfig as LinksConfig,
-    ClientError as CallError, ClientMachine as Machine, CompressionCodec as Codec,
-    ConsumerGroupMetadata as GroupMetadata, DeliveryReport as Delivery, FetchProgress as Progress,
-    FetchedRecords as Fetched, GroupConsumerConfig as GroupConfig,
-    GroupSubscription as Subscription, InvalidTransactionState as OutOfTurn, OffsetSpec as Start,
-    OwnedPartitionView as OwnedView, PartitionAssignor as Assignor, PartitionPlacement as Placed,
-    PlacementRequest as Placement, RecordTemplate as Template, RecordView as Record,
-    VisitCounts as Visited,
-};
 
 #[doc(hidden)]
 impl Consumer {

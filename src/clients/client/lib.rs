@@ -14,7 +14,6 @@
 #![deny(clippy::disallowed_methods, clippy::disallowed_types)]
 
 mod admin;
-#[doc(hidden)]
 pub mod admin_requests;
 mod aliases;
 mod cluster_view;
@@ -35,21 +34,16 @@ pub use admin::{
     AbortRequest, AbortResponse, AdminClient, AdminRequest, AdminResponse, ConfigEntry,
     OperationId, PartitionPlacement, PlacementRequest, TransactionAdmin,
 };
-#[doc(hidden)]
 pub use admin::{GroupChange, RawClient, RawRequest, SecurityRequest};
-#[doc(hidden)]
-pub use aliases::*;
 pub use cluster_view::{ClusterView, PartitionView, TopicView};
 pub use config::{BrokerAddress, ClientConfig};
 pub use connections::{ClientAction, LinkId};
-#[doc(hidden)]
 pub use consumer::aborted;
 pub use consumer::{
     Consumer, ConsumerConfig, ConsumerEvent, FetchProgress, FetchedRecords, OffsetQuery,
     OffsetSpec, VisitCounts,
 };
 pub use error::ClientError;
-#[doc(hidden)]
 pub use error::failure_name;
 pub use group::{
     CommitPolicy, GroupConsumer, GroupConsumerConfig, GroupEvent, GroupProtocol, GroupSubscription,
@@ -64,9 +58,7 @@ pub use producer::{
     ConsumerGroupMetadata, DeliveryReport, InvalidTransactionState, Producer, ProducerConfig,
     ProducerRecord, SendError, SendId, TransactionEvent, TransactionPhase,
 };
-#[doc(hidden)]
 pub use producer::{SequenceStamp, codec_of, record_bytes};
-#[doc(hidden)]
 pub use share::{
     AcknowledgeOutcome, ShareAcquireMode, ShareConsumer, ShareConsumerConfig, ShareDelivery,
     ShareEvent, ShareRecord,

@@ -1,30 +1,9 @@
-//! Earlier names of public items. They stay, hidden from the documentation, so that programs written against a release
+//! Earlier names of public methods. They stay, hidden from the documentation, so that programs written against a release
 //! keep compiling. klar's own code does not use them.
 
 use klar_base::ids::{BrokerId, Time};
 
 use crate::*;
-#[doc(hidden)]
-pub use crate::{
-    AddressContact as Arrival, AdvertisedBrokers as Told, ApiUsage as AskedApi,
-    BrokerFile as LeftFile, BrowseSnapshot as Browse, BudgetUsage as Spent,
-    ClientDiagnosis as Checkup, ClientFinding as Finding, ClientLocation as ClientPlace,
-    ClusterEvent as Event, ClusterTotals as Totals, CommandOutcome as Outcome,
-    CommandSuccess as Done, ConnectionHistory as Contact, ConsumerMode as ConsumerReads,
-    CreatedResources as Made, DetailLevel as Reported, EventCategory as EventGroup,
-    EventFormat as EventForm, EventSeverity as Severity, FactKind as Fact,
-    FileReadSettings as FileReading, IdleRequestCount as Polls, ImportColumn as Column,
-    InFlightRequest as InFlight, KeyPrefix as KeyStart, MAX_APPLIED_START_FILES as MADE_KEPT,
-    MAX_CLOSED_CONNECTIONS as GONE_KEPT, MAX_CONSUMED_PARTITIONS as CONSUMED_SHOWN,
-    MAX_ENDED_CONSUMERS as CONSUMERS_ENDED, MAX_RUNNING_CONSUMERS as CONSUMERS_RUNNING,
-    MAX_SNAPSHOT_CELLS as PICTURE_CELLS, MAX_VISIBLE_ROWS as SIGHT_ROWS,
-    MemberReconciliation as Reconciliation, MetadataSnapshotId as MetadataSnapshot,
-    MissingFact as Absent, NamedPartition as Place, POWER_LOSS_CAUSE as PULLED, RecordCell as Cell,
-    RecordField as Field, RecordLane as Lane, RecordLookup as RecordAnswer, Requester as Asker,
-    Route as Way, SECOND_DIAL_TIMEOUT_MS as DIAL_PATIENCE_MS, SnapshotFocus as Focus,
-    StaticStr as Known, TopicSubscription as Subscribed, TransferDirection as TransferWay,
-    VisibleRows as Sight, WaitReason as WaitsFor,
-};
 
 #[doc(hidden)]
 impl ClientLocation {

@@ -11,10 +11,8 @@ use serde::{Deserialize, Serialize};
 use super::one_line;
 
 /// The most rules that a cluster keeps. A new rule replaces the oldest finished one.
-#[doc(hidden)]
 pub const MAX_INJECTIONS: usize = 64;
 /// The longest delay that a rule can inject.
-#[doc(hidden)]
 pub const MAX_INJECTED_DELAY_MS: u64 = 600_000;
 
 /// Makes selected requests fail: with an error, a delay or a broken connection.
@@ -35,7 +33,6 @@ pub struct InjectionRule {
 }
 
 /// What happens to a request that a rule hits.
-#[doc(hidden)]
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum InjectedFault {
@@ -54,7 +51,6 @@ pub enum InjectedFault {
 }
 
 /// Selects requests. A request must match every field that is set.
-#[doc(hidden)]
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct RequestSelector {
@@ -71,7 +67,6 @@ pub struct RequestSelector {
 }
 
 /// Which of the matching requests a rule hits, counted across all brokers.
-#[doc(hidden)]
 #[derive(Debug, Clone, Copy, PartialEq, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct InjectionSchedule {

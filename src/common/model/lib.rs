@@ -33,57 +33,39 @@ mod static_str;
 mod text;
 mod traffic;
 
-#[doc(hidden)]
-pub use aliases::*;
-#[doc(hidden)]
 pub use check::*;
 pub use clients::consumers::*;
 pub use clients::groups::*;
-#[doc(hidden)]
 pub use clients::share_consumers::*;
-#[doc(hidden)]
 pub use clients::share_groups::*;
 pub use clients::transactions::*;
-#[doc(hidden)]
 pub use close_reason::{CloseReason, ForeignProtocol};
 pub use cluster::files::*;
 pub use cluster::listeners::*;
-#[doc(hidden)]
 pub use cluster::pace_period::PacePeriod;
 pub use cluster::remote::*;
 pub use command::*;
-#[doc(hidden)]
 pub use command_table::{CommandEffect, CommandProperty};
 pub use doctor::*;
 pub use event::category::EventCategory;
 pub use event::severity::EventSeverity;
 pub use event::*;
-#[doc(hidden)]
 pub use failure_kind::FailureKind;
 pub use injection::*;
 pub use records::contents::*;
-#[doc(hidden)]
 pub use records::copying::*;
-#[doc(hidden)]
 pub use records::decoding::*;
-#[doc(hidden)]
 pub use records::fields::*;
-#[doc(hidden)]
 pub use records::schemas::*;
 pub use records::transfers::*;
-#[doc(hidden)]
 pub use security::acls::*;
-#[doc(hidden)]
 pub use security::*;
 pub use snapshot::*;
 pub use start_files::*;
 pub use static_str::StaticStr;
-#[doc(hidden)]
 pub use static_str::intern;
-#[doc(hidden)]
 pub use text::amounts;
 pub use text::escape::{file_name_part, is_hidden, one_line, plain_json, plain_text, shell_word};
 pub use text::event_lines::*;
 pub use text::event_phrases::share;
-#[doc(hidden)]
 pub use traffic::*;

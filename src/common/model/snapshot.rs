@@ -339,7 +339,6 @@ pub struct QuorumSnapshot {
 }
 
 /// When the controller will fence a broker, unless a heartbeat arrives first.
-#[doc(hidden)]
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct BrokerSessionSnapshot {

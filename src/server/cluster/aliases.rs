@@ -1,4 +1,4 @@
-//! Earlier names of public items. They stay, hidden from the documentation, so that programs written against a release
+//! Earlier names of public methods. They stay, hidden from the documentation, so that programs written against a release
 //! keep compiling. klar's own code does not use them.
 
 use std::io;

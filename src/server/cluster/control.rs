@@ -21,12 +21,6 @@ use tokio::io::{
 use tokio::sync::{Semaphore, mpsc, oneshot};
 use tokio::task::spawn_local;
 
-// These earlier names stay for programs that were written against a release.
-#[doc(hidden)]
-pub use self::{
-    ControlRequest as Ask, ControlServer as Control, ReceivedControlResponse as Heard,
-    SOCKET_PATH_FILE as SOCKET_ELSEWHERE, socket_path as socket_of,
-};
 use super::ClusterRequest;
 use super::link::{self, ExportRequest};
 

@@ -24,7 +24,6 @@
 mod aliases;
 mod blocking;
 mod brokers;
-#[doc(hidden)]
 pub mod clients;
 mod command_result;
 pub mod control;
@@ -40,7 +39,6 @@ mod remote;
 mod routing;
 mod signals;
 mod snapshot;
-#[doc(hidden)]
 pub mod sources;
 mod start;
 mod traffic;
@@ -60,11 +58,8 @@ pub use klar_base::MAX_BROKERS;
 use klar_model::Durability;
 pub use link::ClusterLink;
 use link::ClusterRequest;
-#[doc(hidden)]
 pub use link::stopping_failure;
-#[doc(hidden)]
 pub use listeners::SETTINGS as LISTENER_SETTINGS;
-#[doc(hidden)]
 pub use signals::ShutdownSignals;
 pub use start::StartError;
 
@@ -120,7 +115,6 @@ impl Default for ClusterConfig {
 
 /// One more listener, open on all addresses of this machine, for clients in containers or on other machines.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[doc(hidden)]
 pub struct ExternalListener {
     /// The host name advertised to those clients.
     pub host: String,
@@ -130,7 +124,6 @@ pub struct ExternalListener {
 
 /// What the command line adds to a [`ClusterConfig`].
 #[derive(Debug, Clone, Default)]
-#[doc(hidden)]
 pub struct StartExtras {
     pub advertise: Option<ExternalListener>,
     /// `--secure` or `--secure-only`.
@@ -205,7 +198,6 @@ struct ClusterThread {
 
 /// Which ports the brokers bind at startup.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[doc(hidden)]
 pub enum PortChoice {
     Configured,
     /// The ports saved in the data directory, if there are any.

@@ -4,11 +4,9 @@
 use klar_model::{BrokerState, ClusterSnapshot};
 
 /// The topic configuration that allows dead letters.
-#[doc(hidden)]
 pub const DEAD_LETTERS_ENABLED_CONFIG: &str = "errors.deadletterqueue.group.enable";
 
 /// Why a topic cannot take dead letters.
-#[doc(hidden)]
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum DeadLetterTopicFault<'a> {
     LacksPrefix(&'a str),

@@ -14,8 +14,6 @@ use serde::Serialize;
 
 // These earlier names stay for programs that were written against a release.
 use self::outage_span::{OutageSpan, failover_trigger};
-#[doc(hidden)]
-pub use self::{FailoverCause as Cause, FailoverStage as Stage, GoverningSetting as Governs};
 
 const SESSION_TIMEOUT_KEY: &str = "broker.session.timeout.ms";
 

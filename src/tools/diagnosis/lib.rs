@@ -24,10 +24,8 @@ pub mod faults;
 mod replica_spread;
 mod reset;
 
-#[doc(hidden)]
 pub use availability::{AvailabilityCheck, PartitionAvailability};
 pub use dead_letter_topic::*;
 pub use event_filter::*;
-#[doc(hidden)]
 pub use replica_spread::{MAX_SPREAD_MOVES, ReplicaMove, ReplicaSpreadPlan};
 pub use reset::*;

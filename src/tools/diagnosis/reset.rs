@@ -79,7 +79,6 @@ impl ResetRow {
 
 /// How many unfinished records a reset skips, and how many finished ones it delivers again. A share group may
 /// have finished records above its start offset.
-#[doc(hidden)]
 pub fn reset_effect(snapshot: &ClusterSnapshot, group: &str, row: &ResetRow) -> (i64, i64) {
     let (Some(now), Some(becomes), Some(moved)) = (row.now, row.becomes, row.skipped()) else {
         return (0, 0);

@@ -8,20 +8,13 @@
 //! file that it reads. `recorded` presents one of them as a source that rejects every command. `remote` and `copying` let
 //! the window open other clusters without depending on `klar-cluster`.
 
-mod aliases;
-#[doc(hidden)]
 pub mod copying;
-#[doc(hidden)]
 pub mod recorded;
-#[doc(hidden)]
 pub mod recording;
-#[doc(hidden)]
 pub mod remote;
 
 use std::sync::Arc;
 
-#[doc(hidden)]
-pub use aliases::*;
 use klar_base::ids::Time;
 use klar_client::RecordTemplate;
 use klar_model::{ClusterSnapshot, Command, CommandId, SnapshotFocus, VisibleRows};

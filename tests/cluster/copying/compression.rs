@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use klar::inspect::Compression;
+use klar_model::Compression;
 use klar_protocol::messages::fetch::FetchResponse;
 use klar_protocol::records::batches;
 

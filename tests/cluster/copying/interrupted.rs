@@ -175,7 +175,7 @@ fn changed_options_resume_the_copy_or_are_refused() {
         "An unfinished copy with other options",
     );
     request.plan.skip_unreadable = true;
-    request.compression = Some(klar::inspect::Compression::Gzip);
+    request.compression = Some(klar_model::Compression::Gzip);
     complete(&request);
     pair.assert_equal();
 }

@@ -10,11 +10,9 @@ use std::sync::Arc;
 
 use klar::cluster::{Cluster, TopicRecord};
 use klar::ids::{Offset, PartitionIndex};
-use klar::inspect::{
-    Command, CopyForecast, CopyGroups, CopyPlan, CopyReport, CopyState, CopyTopic,
-};
 use klar_connection::ClusterAccess;
 use klar_copy::{CopyEndpoint, CopyHandle, CopyRequest, plan_copy, unfinished_copies};
+use klar_model::{Command, CopyForecast, CopyGroups, CopyPlan, CopyReport, CopyState, CopyTopic};
 use klar_protocol::ApiKey;
 use klar_protocol::messages::produce::ProduceResponse;
 use klar_protocol::records::{BatchBuilder, CompressionCodec};

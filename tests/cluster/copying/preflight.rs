@@ -5,7 +5,7 @@ use std::net::{TcpListener, TcpStream};
 use std::ops::Range;
 
 use bytes::Bytes;
-use klar::inspect::{FieldChange, FieldRule};
+use klar_model::{FieldChange, FieldRule};
 use klar_protocol::messages::fetch::FetchResponse;
 use klar_protocol::records::batches;
 use klar_protocol::{WireReader, WireWriter, request, response};
@@ -212,7 +212,7 @@ fn the_plan_says_that_share_groups_are_not_copied() {
     let pair = ClusterPair::new(1, &[]);
     pair.write(0, numbered(0..3));
     let create_share_group = |cluster: &Cluster, group: &str| {
-        let reset = klar::inspect::ShareCommand::ResetOffsets {
+        let reset = klar_model::ShareCommand::ResetOffsets {
             group: group.into(),
             offsets: vec![("orders".into(), PartitionIndex(0), Offset(0))],
         };

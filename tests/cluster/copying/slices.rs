@@ -1,6 +1,6 @@
 //! Slices, and the rules that keep personal data on the source.
 
-use klar::inspect::{CopySlice, FieldChange, FieldRule};
+use klar_model::{CopySlice, FieldChange, FieldRule};
 use serde_json::{Value, json};
 
 use super::*;

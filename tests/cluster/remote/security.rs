@@ -1,7 +1,7 @@
 //! The users, ACLs and quotas of klar's own brokers, read and changed as those of a remote cluster.
 
 use klar::Cluster;
-use klar::inspect::*;
+use klar_model::*;
 
 use super::outside::open;
 

@@ -23,20 +23,12 @@ use klar_model::{ClusterEvent, ClusterSnapshot, EventKind};
 pub use fault::{FaultKind, TrackedFault};
 pub use losses::LostRange;
 pub use phrases::{format_elapsed, list};
-#[doc(hidden)]
 pub use progress::{
     FailoverProgress, KILL_STEP_LABELS, ProgressState, ProgressStep, WRITES_RESUME,
 };
 pub use report::{FaultReport, SETTINGS};
 pub use timeline::{AvailabilityPeriod, FaultStep, LeaderAvailability};
 
-// These earlier names stay for programs that were written against a release.
-#[doc(hidden)]
-pub use self::{
-    AvailabilityPeriod as Stretch, FaultKind as Kind, FaultReport as Story, FaultStep as Step,
-    FaultTracker as Faults, LeaderAvailability as Leads, LostRange as Lost, TrackedFault as Fault,
-    format_elapsed as took,
-};
 /// The earlier name of [`count`](klar_model::amounts::count).
 pub use klar_model::amounts::count as grouped;
 
