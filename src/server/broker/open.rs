@@ -28,7 +28,7 @@ use crate::control::{ControlPlane, RecoveredControlState};
 use crate::control_steps::apply::{
     apply_committed_metadata, apply_metadata_delta, on_metadata_synced,
 };
-use crate::control_steps::quorum_log::with_quorum;
+use crate::control_steps::quorum_log::{report_metadata_log_events, with_quorum};
 use crate::coordinators::epoch_recovery::EpochRecovery;
 use crate::coordinators::groups::GroupCoordinator;
 use crate::coordinators::share_operations::ShareOperations;
@@ -251,6 +251,7 @@ fn sync_leader_epochs(broker: &mut Broker, now: Time) {
     if has_topics && broker.node.config.durability != Durability::Memory {
         let log = broker.control.metadata_log.log_mut();
         let synced = log.sync_now(&mut *broker.node.disk);
+        report_metadata_log_events(broker, now);
         on_metadata_synced(broker, now, &synced.map_err(|error| error.to_string()));
     }
 }

@@ -20,6 +20,11 @@ use crate::state::Broker;
 type SharedList<T> = Arc<Vec<Arc<T>>>;
 
 impl Broker {
+    /// Whether a sync of the metadata log has failed, so that it accepts no writes until a restart.
+    pub fn has_failed_metadata_sync(&self) -> bool {
+        self.control.metadata_log.log().sync_failed()
+    }
+
     /// Whether a connection has yet to log in with SASL. Until then, the driver limits its bytes and its time.
     pub fn needs_login(&self, id: ConnectionId) -> bool {
         let session = self

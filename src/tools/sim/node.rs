@@ -160,7 +160,8 @@ impl SimNode {
         let topics = broker.build_snapshot(now, &SnapshotFocus::default()).topics;
         let mut partitions = topics.iter().flat_map(|topic| &topic.partitions);
         let unopened = partitions.any(|p| p.trouble.is_some() && p.segments.is_empty());
-        self.sync_failed || unopened
+        // A standalone broker syncs its metadata itself while it starts.
+        self.sync_failed || broker.has_failed_metadata_sync() || unopened
     }
 
     /// Removes all faults of this node.
