@@ -126,11 +126,7 @@ pub fn run(options: &GlobalOptions, arguments: &CopyArguments) -> ExitCode {
         if arguments.json {
             let failure = match error {
                 CtlError::Failed(failure) => failure,
-                other => Failure {
-                    name: "CANNOT_COPY".into(),
-                    what: other.to_string(),
-                    what_to_do: String::new(),
-                },
+                other => Failure::new("CANNOT_COPY", other.to_string(), String::new()),
             };
             // The reason is on stderr already.
             let _ = print_state(&CopyState::Failed(failure));

@@ -10,11 +10,11 @@ use super::print::print_line;
 pub fn check(snapshot: &ClusterSnapshot) -> Result<(), CtlError> {
     match snapshot.brokers.iter().find_map(problem) {
         None => print_line("Healthy."),
-        Some(what) => Err(CtlError::Failed(Failure {
-            name: "UNHEALTHY".into(),
+        Some(what) => Err(CtlError::Failed(Failure::new(
+            "UNHEALTHY",
             what,
-            what_to_do: String::new(),
-        })),
+            String::new(),
+        ))),
     }
 }
 

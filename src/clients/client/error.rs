@@ -165,11 +165,7 @@ impl ClientError {
 
     /// Converts the error to the form that the window and `klar ctl` show.
     pub fn to_failure(&self) -> Failure {
-        Failure {
-            name: self.name(),
-            what: self.to_string(),
-            what_to_do: self.what_to_do(),
-        }
+        Failure::new(self.name(), self.to_string(), self.what_to_do())
     }
 }
 

@@ -345,11 +345,7 @@ fn truncated(text: &str) -> String {
 
 /// Builds an error for which retrying may help.
 fn transient(name: &str, what: String, what_to_do: impl Into<String>) -> DialError {
-    let failure = Failure {
-        name: name.to_owned(),
-        what: one_line(&what).into_owned(),
-        what_to_do: what_to_do.into(),
-    };
+    let failure = Failure::new(name.to_owned(), one_line(&what).into_owned(), what_to_do);
     DialError {
         failure,
         is_final: false,

@@ -505,6 +505,19 @@ pub struct Failure {
 }
 
 impl Failure {
+    #[doc(hidden)]
+    pub fn new(
+        name: impl Into<String>,
+        what: impl Into<String>,
+        what_to_do: impl Into<String>,
+    ) -> Failure {
+        Failure {
+            name: name.into(),
+            what: what.into(),
+            what_to_do: what_to_do.into(),
+        }
+    }
+
     /// Joins `what` and `what_to_do` into sentences. Either may lack its full stop, because some come from brokers and
     /// clients.
     pub fn sentence(&self) -> String {
@@ -542,11 +555,7 @@ mod tests {
             ("It broke.", "", "It broke."),
             ("Which one?", "Ask.", "Which one? Ask."),
         ] {
-            let failure = Failure {
-                name: String::new(),
-                what: what.into(),
-                what_to_do: what_to_do.into(),
-            };
+            let failure = Failure::new(String::new(), what, what_to_do);
             assert_eq!(failure.sentence(), expected);
         }
     }

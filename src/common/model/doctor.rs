@@ -12,6 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use klar_base::ids::{BrokerId, Time};
+use klar_base::word_lists::join_with_and;
 use serde::{Deserialize, Serialize};
 
 use self::login_advice::{
@@ -523,7 +524,7 @@ fn explain(
 fn topic_list(names: &[String]) -> String {
     match names {
         [one] => format!("topic {one}"),
-        _ => format!("topics {}", names.join(" and ")),
+        _ => format!("topics {}", join_with_and(names)),
     }
 }
 

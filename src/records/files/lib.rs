@@ -13,6 +13,7 @@
 
 mod by_name;
 mod columns;
+mod csv_rows;
 mod dumps;
 mod encoders;
 mod encoding;
@@ -26,10 +27,9 @@ mod names;
 mod numbers;
 mod options;
 mod reader;
-mod rows;
 mod sample;
 mod schema_file;
-mod table;
+mod table_layout;
 mod times;
 mod typed_table;
 mod writer;

@@ -5,14 +5,14 @@ use std::collections::VecDeque;
 use encoding_rs::{Encoding, X_USER_DEFINED};
 use klar_model::FileReadSettings;
 
+use super::csv_rows::{DelimitedRow, RowReadResult, RowSplitter};
 use super::dumps;
 use super::encoding::StreamDecoder;
 use super::json::{self, JsonSplitter};
 use super::lines::{self, LineSplitter, NumberedLine};
 use super::mapping::ColumnMapping;
-use super::rows::{DelimitedRow, RowReadResult, RowSplitter};
 use super::sample::{DetectedFormat, detect_settings};
-use super::table::{DelimitedRowKind, TableLayout};
+use super::table_layout::{DelimitedRowKind, TableLayout};
 use super::{FileRecord, RecordFormatError, SAMPLE_BYTES, excerpt};
 
 /// The most possible footer rows that are held back until the file ends.

@@ -6,14 +6,14 @@ use encoding_rs::{Encoding, UTF_8, X_USER_DEFINED};
 use klar_model::{ColumnUse, FileFormat, FileReadSettings, ImportColumn};
 
 use super::columns::SampledColumns;
+use super::csv_rows::DelimitedRow;
 use super::dumps::{self, DumpFormat};
 use super::encoding::{self, StreamDecoder};
 use super::json::{self, JsonSplitter};
 use super::lines::LineSplitter;
 use super::numbers::NumberFormat;
 use super::reader::{RecordParser, TableParser};
-use super::rows::DelimitedRow;
-use super::table::{self, DelimitedRowKind};
+use super::table_layout::{self, DelimitedRowKind};
 use super::{FileRecord, MAX_COLUMNS, RecordFormatError, RecordReader, names};
 
 /// The most records in a sample.
@@ -46,7 +46,7 @@ impl FormatSample {
     /// Extends the note about a detected header with the caller's option for tables without one.
     pub fn name_header_option(&mut self, option: &str) {
         let mut notes = self.notes.iter_mut();
-        if let Some(note) = notes.find(|note| note.ends_with(table::READ_AS_NAMES)) {
+        if let Some(note) = notes.find(|note| note.ends_with(table_layout::READ_AS_NAMES)) {
             *note += &format!(" If it is a record, use {option}.");
         }
     }
@@ -156,7 +156,7 @@ pub fn find_format(file_name: &str, text: &str, is_whole: bool) -> FileFormat {
         "txt" | "log" if is_value => FileFormat::Lines,
         _ if is_json && has_json(text, is_whole) => json_format(text),
         "log" => FileFormat::Lines,
-        _ if table::is_table(text, is_whole) => FileFormat::Table,
+        _ if table_layout::is_table(text, is_whole) => FileFormat::Table,
         _ => FileFormat::Lines,
     }
 }
@@ -194,8 +194,8 @@ fn separator_of(
     requested: Option<char>,
 ) -> Result<(u8, Option<String>), RecordFormatError> {
     let Some(requested) = requested else {
-        let named = table::named_separator(text).map(|named| (named, None));
-        return Ok(named.unwrap_or_else(|| table::find_separator(text, is_whole)));
+        let named = table_layout::named_separator(text).map(|named| (named, None));
+        return Ok(named.unwrap_or_else(|| table_layout::find_separator(text, is_whole)));
     };
     let Some(separator) = u8::try_from(requested)
         .ok()
@@ -214,8 +214,8 @@ fn detect_table(
     mut reading: FileReadSettings,
 ) -> Result<DetectedFormat, RecordFormatError> {
     let (separator, note) = separator_of(text, is_whole, reading.separator)?;
-    let rows = table::complete_rows(text, separator, is_whole);
-    let mut layout = table::find_layout(text, &rows, reading.has_header);
+    let rows = table_layout::complete_rows(text, separator, is_whole);
+    let mut layout = table_layout::find_layout(text, &rows, reading.has_header);
     let mut seen = layout.clone();
     let mut records: Vec<&DelimitedRow> = rows
         .iter()

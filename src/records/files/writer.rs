@@ -6,7 +6,7 @@ use klar_base::ids::{Offset, Time};
 use klar_model::FileFormat;
 
 use super::field_columns::{FieldColumns, needs_apostrophe};
-use super::table::SEPARATORS;
+use super::table_layout::SEPARATORS;
 use super::{FileRecord, json, lines, names};
 
 /// Excel reads a table as UTF-8 only if it begins with a byte-order mark.

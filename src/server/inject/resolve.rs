@@ -89,11 +89,7 @@ pub(crate) fn check_rule(rule: &InjectionRule) -> Result<CheckedRule, Failure> {
 }
 
 fn invalid(what: impl Into<String>, what_to_do: impl Into<String>) -> Failure {
-    Failure {
-        name: "INVALID_RULE".to_owned(),
-        what: what.into(),
-        what_to_do: what_to_do.into(),
-    }
+    Failure::new("INVALID_RULE", what, what_to_do)
 }
 
 fn check_selector(selector: &RequestSelector) -> Result<(), Failure> {
@@ -328,11 +324,7 @@ fn impossible_error(error: ErrorCode, api_name: &str, advice: String) -> Failure
         ),
         _ => format!("{name} is not one of the errors that Kafka gives for {api_name}."),
     };
-    Failure {
-        name: "IMPOSSIBLE_ERROR".to_owned(),
-        what,
-        what_to_do: advice,
-    }
+    Failure::new("IMPOSSIBLE_ERROR", what, advice)
 }
 
 fn fitting_errors(api: ApiKey) -> String {

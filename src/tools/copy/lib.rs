@@ -184,11 +184,7 @@ fn internal_failure(why: impl std::fmt::Display) -> CopyState {
 }
 
 fn failure(name: &str, what: impl Into<String>, what_to_do: &str) -> Failure {
-    Failure {
-        name: name.to_owned(),
-        what: what.into(),
-        what_to_do: what_to_do.to_owned(),
-    }
+    Failure::new(name.to_owned(), what, what_to_do.to_owned())
 }
 
 /// Prefixes a failure with where it happened.

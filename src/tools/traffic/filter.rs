@@ -135,17 +135,13 @@ fn parse_duration_us(text: &str) -> Result<u64, Failure> {
     us.ok_or_else(|| {
         invalid(
             format!(">{} is not a duration.", shown_name(text)),
-            "Write a number with us, ms or s, such as >5ms.",
+            "Write a number with its unit, such as >5ms or >2s.",
         )
     })
 }
 
 fn invalid(what: String, what_to_do: &str) -> Failure {
-    Failure {
-        name: "INVALID_FILTER".to_owned(),
-        what,
-        what_to_do: what_to_do.to_owned(),
-    }
+    Failure::new("INVALID_FILTER", what, what_to_do.to_owned())
 }
 
 /// The text that [`parse_filter`] turns into this filter, apart from `includes_internal`.

@@ -31,7 +31,7 @@ pub(crate) fn bytes(number: u64) -> String {
     }
 }
 
-/// Brokers by number: `2, 3`; `nobody`.
+/// Brokers by number: `2, 3`.
 pub(crate) fn broker_list(brokers: &[BrokerId]) -> String {
     let numbers: Vec<String> = brokers.iter().map(BrokerId::to_string).collect();
     numbers.join(", ")

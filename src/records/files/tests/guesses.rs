@@ -156,7 +156,7 @@ fn a_quote_between_tabs_that_is_not_closed_properly_is_text_in_whole_rows() {
 
 #[test]
 fn lines_behind_a_stray_quote_are_refused_unless_they_are_whole_rows() {
-    use crate::rows::{RowReadResult, RowSplitter};
+    use crate::csv_rows::{RowReadResult, RowSplitter};
 
     let mut rows = RowSplitter::new(b'\t');
     let (_, result) = rows.read("1\t\"Unclosed\ta\n2\n3\t12\" single\tc\n");

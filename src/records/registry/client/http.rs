@@ -40,11 +40,7 @@ pub enum RegistryClientError {
 
 impl RegistryClientError {
     pub(super) fn failed(name: &str, what: String, what_to_do: &str) -> RegistryClientError {
-        RegistryClientError::Failed(Failure {
-            name: name.into(),
-            what,
-            what_to_do: what_to_do.into(),
-        })
+        RegistryClientError::Failed(Failure::new(name, what, what_to_do))
     }
 
     /// Whether the registry did not respond at all, or went on refusing requests as too many.

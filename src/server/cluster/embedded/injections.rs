@@ -95,10 +95,6 @@ impl InjectionHandle<'_> {
 }
 
 fn removed_error(action: &str) -> ClusterError {
-    let failure = Failure {
-        name: "INJECTION_REMOVED".into(),
-        what: "the rule was removed".into(),
-        what_to_do: String::new(),
-    };
+    let failure = Failure::new("INJECTION_REMOVED", "the rule was removed", String::new());
     ClusterError::new(action, failure)
 }

@@ -446,11 +446,7 @@ impl Cluster {
             Ok(Some(result)) => result.map_err(|failure| ClusterError::new(action, failure)),
             Ok(None) => Err(self.timeout_error(&format!("cannot {action}"))),
             Err(error) => {
-                let failure = Failure {
-                    name: "NOT_DONE".into(),
-                    what: error.to_string(),
-                    what_to_do: "Try again".into(),
-                };
+                let failure = Failure::new("NOT_DONE", error.to_string(), "Try again");
                 Err(ClusterError::new(action, failure))
             }
         }

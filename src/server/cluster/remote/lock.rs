@@ -34,13 +34,9 @@ impl WriteLock {
 
     pub fn check(&self, now: Time, effect: CommandEffect) -> Result<(), Failure> {
         match effect {
-            CommandEffect::Writes if self.unlocked_until.is_none_or(|until| until <= now) => {
-                Err(Failure {
-                    name: "LOCKED".into(),
-                    what: "this cluster is read-only".into(),
-                    what_to_do: "Unlock it first.".into(),
-                })
-            }
+            CommandEffect::Writes if self.unlocked_until.is_none_or(|until| until <= now) => Err(
+                Failure::new("LOCKED", "this cluster is read-only", "Unlock it first."),
+            ),
             CommandEffect::LocalOnly => Err(local_only_failure()),
             CommandEffect::Reads | CommandEffect::Writes => Ok(()),
         }

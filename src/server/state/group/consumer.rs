@@ -236,6 +236,7 @@ impl ConsumerGroup {
 
     /// Panics if the group is inconsistent.
     pub(super) fn check_invariants(&self) {
+        assert!(self.downgrade_reason.is_none(), "a downgrade is pending");
         let stored = &self.stored;
         let mut owners = BTreeMap::new();
         for (id, member) in &stored.members {

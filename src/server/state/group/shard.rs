@@ -314,6 +314,9 @@ impl GroupShard {
         output: &mut GroupOutput,
         operation: impl FnOnce(&mut ClassicGroup, &mut GroupContext) -> T,
     ) -> Option<T> {
+        if !matches!(self.groups.get(name)?.kind, GroupKind::Classic(_)) {
+            return None;
+        }
         self.revision += 1;
         let revision = self.revision;
         self.with_group(now, name, output, |group, context| {

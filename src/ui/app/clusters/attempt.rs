@@ -71,9 +71,5 @@ fn verify_access(access: ClusterAccess) -> Result<ClusterAccess, Failure> {
 }
 
 pub fn open_failure(why: impl std::fmt::Display) -> Failure {
-    Failure {
-        name: "Cannot open the cluster".into(),
-        what: why.to_string(),
-        what_to_do: String::new(),
-    }
+    Failure::new("Cannot open the cluster", why.to_string(), String::new())
 }

@@ -2,6 +2,7 @@
 
 use egui::Ui;
 use klar_base::ids::PartitionIndex;
+use klar_base::word_lists::comma_list_at_most;
 use klar_model::{Command, GroupSnapshot, ShareCommand};
 
 use super::draw_confirm_buttons;
@@ -101,15 +102,11 @@ pub fn delete_share_offsets_command(group: &str, topic: &str) -> Command {
 }
 
 fn draw_blocking_members(ui: &mut Ui, group: &GroupSnapshot) {
-    let mut names = member_names(group);
+    let names = member_names(group);
     if names.is_empty() {
         return;
     }
-    if let more @ 1.. = names.len().saturating_sub(MAX_NAMED_MEMBERS) {
-        names.truncate(MAX_NAMED_MEMBERS);
-        names.push(format!("and {more} more"));
-    }
-    let names = names.join(", ");
+    let names = comma_list_at_most(&names, MAX_NAMED_MEMBERS);
     let sentence =
         format!("It still has members, so the coordinator will refuse. Stop them first: {names}.");
     widgets::paragraph(ui, &sentence);

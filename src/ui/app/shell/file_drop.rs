@@ -28,11 +28,7 @@ pub fn handle_file_drop(ctx: &Context, view: &mut ViewContext<'_>) {
     ctx.request_repaint();
     match (rejection, files.first) {
         (Some(why), _) => {
-            let failure = Failure {
-                name: "Not imported".into(),
-                what: why.into(),
-                what_to_do: String::new(),
-            };
+            let failure = Failure::new("Not imported", why, String::new());
             view.notices.show_failure(view.wall, &failure);
         }
         (None, Some(file)) => {

@@ -86,11 +86,7 @@ impl NoticeQueue {
                 "Start klar without --replay.",
             )
         };
-        let failure = Failure {
-            name: "Viewing the past".into(),
-            what: what.into(),
-            what_to_do: what_to_do.into(),
-        };
+        let failure = Failure::new("Viewing the past", what, what_to_do);
         // Show it only once, however often the user tries.
         if !self.shown.iter().any(|one| one.title == failure.name) {
             self.show_failure(now, &failure);

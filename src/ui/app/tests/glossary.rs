@@ -199,7 +199,7 @@ fn every_label_is_explained_or_an_everyday_word() {
         .retain(|label| glossary::by_label(label).is_none() && !EVERYDAY.contains(&label.as_str()));
     assert!(
         labels.is_empty(),
-        "explain these in src/ui/app/query/words, or add them to EVERYDAY if nobody needs that: {labels:?}"
+        "explain these in src/ui/app/query/glossary, or add them to EVERYDAY if nobody needs that: {labels:?}"
     );
 }
 

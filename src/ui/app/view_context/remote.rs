@@ -49,7 +49,8 @@ impl<'a> ViewContext<'a> {
 
     /// Whether replicas and leaders can be moved.
     pub fn can_reassign(&self) -> bool {
-        self.abilities.break_things || self.profile().guards_writes && self.abilities.change_topics
+        self.abilities.break_things
+            || !self.profile().controls_brokers && self.abilities.change_topics
     }
 
     /// Whether klar has snippets for clients, which it has only for the listeners of its own cluster.

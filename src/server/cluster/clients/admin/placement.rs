@@ -6,6 +6,7 @@
 use std::fmt::Write as _;
 
 use klar_base::ids::{BrokerId, PartitionIndex};
+use klar_base::word_lists::comma_list_at_most;
 use klar_client::{AdminRequest, AdminResponse, ClientError, PartitionPlacement, PlacementRequest};
 use klar_model::{Failure, FailureKind};
 use klar_protocol::ErrorCode;
@@ -194,7 +195,7 @@ impl LeaderElection {
         let mut all = placed.into_iter();
         let Some(at) = all.find(|placed| placed.partition == self.target.partition) else {
             let what = format!("partition {} does not exist", self.target);
-            return PlacementProgress::Failed(failure(
+            return PlacementProgress::Failed(Failure::new(
                 FailureKind::NoSuchPartition.name(),
                 what,
                 "Check the topic name and the partition number.",
@@ -203,7 +204,7 @@ impl LeaderElection {
         if !at.replicas.contains(&self.broker) {
             let what = format!("broker {} has no replica of {}", self.broker, self.target);
             let what_to_do = "Move a replica there first: `klar ctl move`.";
-            return PlacementProgress::Failed(failure(
+            return PlacementProgress::Failed(Failure::new(
                 FailureKind::NoSuchReplica.name(),
                 what,
                 what_to_do,
@@ -216,13 +217,13 @@ impl LeaderElection {
                     self.broker, self.target
                 );
                 let what_to_do = "Wait until it is in sync. An unclean election is possible only if the partition has no leader.";
-                PlacementProgress::Failed(failure("NOT_IN_SYNC", what, what_to_do))
+                PlacementProgress::Failed(Failure::new("NOT_IN_SYNC", what, what_to_do))
             }
             None if !self.unclean => {
                 let what = format!("no broker can lead {} without losing records", self.target);
                 let what_to_do =
                     "Start a broker that has the records, or pass --unclean to accept the loss.";
-                PlacementProgress::Failed(failure("NOT_IN_SYNC", what, what_to_do))
+                PlacementProgress::Failed(Failure::new("NOT_IN_SYNC", what, what_to_do))
             }
             leader => {
                 // If the partition has a leader, an in-sync replica takes over without data loss.
@@ -247,7 +248,7 @@ impl LeaderElection {
             let what = format!("{} is being reassigned", self.target);
             let what_to_do =
                 "Wait for the reassignment to finish, or cancel it with `klar ctl cancel-move`.";
-            return PlacementProgress::Failed(failure("REPLICAS_MOVE", what, what_to_do));
+            return PlacementProgress::Failed(Failure::new("REPLICAS_MOVE", what, what_to_do));
         }
         if at.replicas.first() == Some(&self.broker) {
             return PlacementProgress::Continue(PlacementStep::Elect(self));
@@ -276,17 +277,10 @@ fn check_hosted_replicas(broker: BrokerId, placed: &[PartitionPlacement]) -> Pla
     if names.is_empty() {
         return PlacementProgress::Continue(PlacementStep::Unregister(broker));
     }
-    let more = match names.len().saturating_sub(MAX_LISTED_PARTITIONS) {
-        0 => String::new(),
-        more => format!(" and {more} more"),
-    };
-    let named = &names[..names.len().min(MAX_LISTED_PARTITIONS)];
-    let what = format!(
-        "broker {broker} holds replicas of {}{more}",
-        named.join(", ")
-    );
+    let named = comma_list_at_most(&names, MAX_LISTED_PARTITIONS);
+    let what = format!("broker {broker} holds replicas of {named}");
     let what_to_do = "Move them to other brokers first (`klar ctl move`), or delete their topics.";
-    PlacementProgress::Failed(failure("BROKER_HOLDS_REPLICAS", what, what_to_do))
+    PlacementProgress::Failed(Failure::new("BROKER_HOLDS_REPLICAS", what, what_to_do))
 }
 
 fn format_reassignments(moving: &[PartitionPlacement]) -> String {
@@ -319,14 +313,6 @@ fn format_broker_ids(brokers: &[BrokerId]) -> String {
         "none".to_owned()
     } else {
         numbers.join(",")
-    }
-}
-
-fn failure(name: &str, what: String, what_to_do: &str) -> Failure {
-    Failure {
-        name: name.to_owned(),
-        what,
-        what_to_do: what_to_do.to_owned(),
     }
 }
 

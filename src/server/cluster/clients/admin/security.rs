@@ -138,11 +138,7 @@ fn explain(error: &ClientError) -> Failure {
 }
 
 fn invalid(what: &str, what_to_do: &str) -> Failure {
-    Failure {
-        name: "INVALID_COMMAND".into(),
-        what: what.into(),
-        what_to_do: what_to_do.into(),
-    }
+    Failure::new("INVALID_COMMAND", what, what_to_do)
 }
 
 /// Returns a command's requests, and the message for its success. Kafka refuses two changes of one user in one request,

@@ -352,9 +352,5 @@ impl ProgressReporter<'_> {
 }
 
 fn cancelled_failure(what: String, what_to_do: String) -> TransferResult {
-    TransferResult::Cancelled(Failure {
-        name: "CANCELLED".into(),
-        what,
-        what_to_do,
-    })
+    TransferResult::Cancelled(Failure::new("CANCELLED", what, what_to_do))
 }

@@ -88,11 +88,7 @@ impl CopyDialogs {
                     match order {
                         Ok(order) => self.start_planning(view, order, false),
                         Err(what) => {
-                            let failure = Failure {
-                                name: "Cannot resume".into(),
-                                what,
-                                what_to_do: String::new(),
-                            };
+                            let failure = Failure::new("Cannot resume", what, String::new());
                             view.notices.show_failure(view.wall, &failure);
                         }
                     }

@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 
-use super::rows::{DelimitedRow, RowReadResult, RowSplitter};
+use super::csv_rows::{DelimitedRow, RowReadResult, RowSplitter};
 use super::{excerpt, json, names};
 
 /// The end of the note that a line was taken for the header.
