@@ -59,6 +59,13 @@ pub struct ConnectionHistory {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[doc(hidden)]
     pub login_failure: Option<Box<super::LoginFailure>>,
+    #[serde(default, skip_serializing_if = "super::ClientActivity::is_empty")]
+    #[doc(hidden)]
+    pub activity: super::ClientActivity,
+    /// Set if the client runs on this machine and the operating system tells. The cluster adds it, not the broker.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[doc(hidden)]
+    pub process: Option<Arc<super::ClientProcess>>,
 }
 
 /// Request counts for one version of one API on one connection.
@@ -507,7 +514,7 @@ mod tests {
                 asked: apis.iter().copied().map(asked).collect(),
                 isolation: None,
                 told: advertised,
-                ended: None,
+                ..ConnectionHistory::default()
             },
         }
     }

@@ -34,6 +34,8 @@ mod text;
 mod traffic;
 
 pub use check::*;
+#[doc(hidden)]
+pub use clients::activity::*;
 pub use clients::consumers::*;
 pub use clients::groups::*;
 pub use clients::share_consumers::*;

@@ -8,8 +8,8 @@ use klar_auth::{SaslRequestKind, SaslSession};
 use klar_base::ids::{BrokerId, ConnectionId, Time};
 use klar_base::wall_clock::WallTime;
 use klar_model::{
-    AdvertisedBrokers, ApiUsage, ConnectionEnd, ConnectionHistory, ConnectionSnapshot, Isolation,
-    LoginFailure, MAX_CLOSED_CONNECTIONS, one_line,
+    AdvertisedBrokers, ApiUsage, ClientActivity, ConnectionEnd, ConnectionHistory,
+    ConnectionSnapshot, Isolation, LoginFailure, MAX_CLOSED_CONNECTIONS, one_line,
 };
 use klar_protocol::{ApiKey, ErrorCode};
 
@@ -53,6 +53,7 @@ pub(super) struct ConnectionRecord {
     close_reason: Option<String>,
     /// An unknown topic that the current request asked for.
     missing_topic: Option<String>,
+    activity: ClientActivity,
 }
 
 /// All connections of a broker.
@@ -86,6 +87,7 @@ impl ConnectionTable {
             advertised: None,
             close_reason: None,
             missing_topic: None,
+            activity: ClientActivity::default(),
         };
         self.open.insert(id, connection);
         self.open_snapshots = None;
@@ -125,11 +127,19 @@ impl ConnectionTable {
         self.remove(now, broker, id, reason);
     }
 
-    /// A connection that failed is kept longer than one that ended normally.
+    /// A connection that failed is kept longer than one that ended normally. So is one that wrote records, while those
+    /// are the minority, so that a short-lived producer stays visible.
     fn record_closed(&mut self, closed: ConnectionSnapshot) {
         if self.closed.len() == MAX_CLOSED_CONNECTIONS {
             let first_normal = self.closed.iter().position(|closed| !closed.failed());
-            self.closed.remove(first_normal.unwrap_or(0));
+            let wrote = |closed: &ConnectionSnapshot| !closed.contact.activity.produced.is_empty();
+            let producers = self.closed.iter().filter(|closed| wrote(closed)).count();
+            let first_idle = self
+                .closed
+                .iter()
+                .position(|closed| !closed.failed() && !wrote(closed));
+            let first_idle = first_idle.filter(|_| producers < MAX_CLOSED_CONNECTIONS / 2);
+            self.closed.remove(first_idle.or(first_normal).unwrap_or(0));
         }
         self.closed.push_back(closed);
         self.closed_snapshots = None;
@@ -149,6 +159,25 @@ impl ConnectionTable {
     pub fn get_mut(&mut self, id: ConnectionId) -> Option<&mut ConnectionRecord> {
         self.open_snapshots = None;
         self.open.get_mut(&id)
+    }
+
+    /// Where to record what a client does; `None` for another broker, whose requests act for many clients.
+    pub fn activity_mut(&mut self, id: ConnectionId) -> Option<&mut ClientActivity> {
+        let connection = self.get_mut(id).filter(|one| !one.is_from_broker())?;
+        Some(&mut connection.activity)
+    }
+
+    /// Records that a client acts as a member of a group, or commits its offsets.
+    pub fn on_group_request(&mut self, id: ConnectionId, group: &str) {
+        if let Some(activity) = self.activity_mut(id) {
+            activity.on_group_request(group);
+        }
+    }
+
+    pub fn on_transactional_request(&mut self, id: ConnectionId, transactional_id: &str) {
+        if let Some(activity) = self.activity_mut(id) {
+            activity.on_transactional_request(transactional_id);
+        }
     }
 
     /// The cause to report for a closed connection, unless too many were reported in this second.
@@ -276,6 +305,7 @@ impl ConnectionRecord {
     /// Records that the client asked for an unknown topic.
     pub fn on_missing_topic(&mut self, topic: &str) {
         self.missing_topic = Some(sanitize_name(topic));
+        self.activity.on_missing_topic(topic);
     }
 
     /// Records why the connection is about to close.
@@ -329,6 +359,8 @@ impl ConnectionRecord {
                 principal: matches!(self.principal, KafkaPrincipal::Named(_))
                     .then(|| self.principal.to_string()),
                 login_failure: self.login_failure.clone(),
+                activity: self.activity.clone(),
+                process: None,
             },
         }
     }

@@ -1,5 +1,6 @@
-//! Groups, share groups and transactions, and klar's own consumers.
+//! Groups, share groups and transactions, klar's own consumers, and what each connection does.
 
+pub(crate) mod activity;
 pub(crate) mod consumers;
 pub(crate) mod groups;
 pub(crate) mod share_consumers;

@@ -32,6 +32,9 @@ pub(super) fn handle(
     reader: &mut WireReader,
 ) -> HandlerResult {
     let request = ConsumerGroupHeartbeatRequest::decode(reader, context.version)?;
+    broker
+        .connections
+        .on_group_request(context.connection, &request.group_id);
     check_entry_count(request.subscribed_topic_names.as_ref().map_or(0, Vec::len))?;
     let owned = request.topic_partitions.iter().flatten();
     check_nested_entry_count(owned.map(|topic| topic.partitions.len()))?;

@@ -56,6 +56,7 @@ pub(super) fn build_fetch_response(
         let live = brokers.filter(|broker| !broker.fenced && leaders.contains(&broker.id));
         response.node_endpoints = live.map(node_endpoint).collect();
     }
+    record_fetched_topics(broker, context, &results);
     for (requested, result) in wanted.iter().zip(results) {
         let sent = PartitionResultSummary {
             high_watermark: result.high_watermark,
@@ -80,6 +81,24 @@ pub(super) fn build_fetch_response(
     }
     let results = context.encode_response(|writer| response.encode(writer, context.version))?;
     Ok(Disposition::Reply(results))
+}
+
+/// Notes on a consumer's connection which topics it reads, and how many records it gets.
+fn record_fetched_topics(
+    broker: &mut Broker,
+    context: &RequestContext,
+    results: &[PartitionFetchResult],
+) {
+    let Some(activity) = broker.connections.activity_mut(context.connection) else {
+        return;
+    };
+    let topic_id = |result: &PartitionFetchResult| result.read_from.map(|key| key.0);
+    for run in results.chunk_by(|a, b| topic_id(a) == topic_id(b)) {
+        if let Some(topic) = topic_id(&run[0]).and_then(|id| broker.replicas.topics.get(&id)) {
+            let records = run.iter().map(|result| result.record_count).sum();
+            activity.on_fetched(context.now, &topic.name, records);
+        }
+    }
 }
 
 fn count_sent_records(

@@ -43,6 +43,11 @@ pub(super) fn handle(
     } else {
         vec![request.key]
     };
+    if let (KEY_TYPE_GROUP, [group]) = (request.key_type, &keys[..])
+        && let Some(activity) = broker.connections.activity_mut(context.connection)
+    {
+        activity.on_group_lookup(group);
+    }
     let mut found = Vec::with_capacity(keys.len());
     for key in keys {
         match find_coordinator_for_key(broker, context, request.key_type, key) {

@@ -19,6 +19,9 @@ pub(super) fn handle(
     reader: &mut WireReader,
 ) -> HandlerResult {
     let request = HeartbeatRequest::decode(reader, context.version)?;
+    broker
+        .connections
+        .on_group_request(context.connection, &request.group_id);
     let result = match group_shard_index(broker, context, &request.group_id) {
         Err(ShardLookupError::RetryLater) => return Ok(Disposition::RetryLater),
         Err(ShardLookupError::Rejected(error)) => Err(error),

@@ -26,6 +26,9 @@ pub(super) fn handle(
     reader: &mut WireReader,
 ) -> HandlerResult {
     let request = JoinGroupRequest::decode(reader, context.version)?;
+    broker
+        .connections
+        .on_group_request(context.connection, &request.group_id);
     check_entry_count(request.protocols.len())?;
     let refuse = |error: GroupError| {
         let reply = GroupReply::JoinFailed(error, request.member_id.clone());

@@ -34,6 +34,9 @@ pub(super) fn handle(
     reader: &mut WireReader,
 ) -> HandlerResult {
     let request = OffsetCommitRequest::decode(reader, context.version)?;
+    broker
+        .connections
+        .on_group_request(context.connection, &request.group_id);
     check_nested_entry_count(request.topics.iter().map(|topic| topic.partitions.len()))?;
     let shard_index = match group_shard_index(broker, context, &request.group_id) {
         Ok(index) => Ok(index),

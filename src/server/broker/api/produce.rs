@@ -86,6 +86,11 @@ pub(super) fn handle(
     *reader = WireReader::new(Bytes::new());
     remove_duplicates(&mut request.topic_data);
     broker.node.disk.check_before_write(context.now);
+    if let Some(id) = &request.transactional_id {
+        broker
+            .connections
+            .on_transactional_request(context.connection, id);
+    }
     let transaction =
         transactional_producer(&broker.node, &broker.replicas, &request, context.version);
     let received = ReceivedProduce {
@@ -409,6 +414,9 @@ fn append_as_leader(
         broker.replicas.flushes.mark_dirty(context.now, key);
     } else if !appended.duplicate {
         let count = u64::try_from(header.record_count).unwrap_or(0);
+        if let Some(activity) = broker.connections.activity_mut(context.connection) {
+            activity.on_produced(context.now, &topic.name, count, header.producer_id);
+        }
         broker.totals.records_in += count;
         broker.totals.bytes_in += bytes as u64;
         broker

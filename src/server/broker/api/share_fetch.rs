@@ -53,6 +53,9 @@ pub(super) fn handle(
     let Some(member) = member.filter(|_| is_consistent(&request, acknowledges)) else {
         return share_error_response(context, ErrorCode::InvalidRequest);
     };
+    broker
+        .connections
+        .on_group_request(context.connection, &member.group);
     let added: Vec<PartitionKey> = partitions().map(|(key, _)| key).collect();
     let updated = update_session(broker, context, &request, &member, &added);
     let mut delayed = new_share_request(broker, context, member);

@@ -31,6 +31,9 @@ pub(super) fn handle(
     reader: &mut WireReader,
 ) -> HandlerResult {
     let request = ShareGroupHeartbeatRequest::decode(reader, context.version)?;
+    broker
+        .connections
+        .on_group_request(context.connection, &request.group_id);
     check_entry_count(request.subscribed_topic_names.as_ref().map_or(0, Vec::len))?;
     let name = &request.group_id;
     let index = validate_share_heartbeat(&request).map_err(ShardLookupError::from);

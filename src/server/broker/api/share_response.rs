@@ -111,7 +111,13 @@ fn count_sent_records(
         let acquired: i64 = acquired
             .map(|range| range.offsets.end - range.offsets.start)
             .sum();
-        broker.totals.records_out += result.record_count.min(acquired.unsigned_abs());
+        let records = result.record_count.min(acquired.unsigned_abs());
+        broker.totals.records_out += records;
+        if let Some(topic) = broker.replicas.topics.get(&key.0)
+            && let Some(activity) = broker.connections.activity_mut(context.connection)
+        {
+            activity.on_fetched(context.now, &topic.name, records);
+        }
         total_bytes += bytes;
     }
     broker.totals.bytes_out += total_bytes as u64;

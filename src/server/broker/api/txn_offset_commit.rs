@@ -35,6 +35,12 @@ pub(super) fn handle(
     reader: &mut WireReader,
 ) -> HandlerResult {
     let mut request = TxnOffsetCommitRequest::decode(reader, context.version)?;
+    broker
+        .connections
+        .on_group_request(context.connection, &request.group_id);
+    broker
+        .connections
+        .on_transactional_request(context.connection, &request.transactional_id);
     check_nested_entry_count(request.topics.iter().map(|topic| topic.partitions.len()))?;
     let has_topic_ids = context.version >= FIRST_VERSION_WITH_TOPIC_IDS;
     let offsets = take_as_offset_commit(&mut request);

@@ -26,6 +26,9 @@ pub(crate) fn update_txn_shard<T>(
     if id.is_empty() {
         return Some((Err(ErrorCode::InvalidRequest), vec![]));
     }
+    broker
+        .connections
+        .on_transactional_request(context.connection, id);
     let index = match local_shard_index(
         &broker.node,
         &broker.replicas,

@@ -40,8 +40,7 @@ fn connection(id: u64, broker: i32, client: &str, ago_s: i64) -> ConnectionSnaps
             dialed: format!("127.0.0.1:{}", 9091 + broker),
             asked: vec![api("ApiVersions", 4, 1), api("Metadata", 12, 1)],
             isolation: None,
-            told: None,
-            ended: None,
+            ..ConnectionHistory::default()
         },
     }
 }
