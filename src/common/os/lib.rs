@@ -1,5 +1,5 @@
 //! Everything that differs between operating systems: files, ports, signals, child processes, the console, the mouse
-//! pointer, the keyring, and the socket of `klar ctl`.
+//! pointer, the keyring, the owners of TCP connections, and the socket of `klar ctl`.
 //!
 //! `unix` and `windows` offer the same functions with the same guarantees. The Unix functions document them, and the
 //! Windows ones document only what differs. No other crate uses an operating system's interfaces directly.
@@ -8,8 +8,10 @@
 
 #[cfg(feature = "window")]
 mod keyring;
+mod program_names;
 #[cfg(any(windows, test))]
 mod program_search;
+mod socket_owners;
 mod tcp;
 #[cfg(unix)]
 mod unix;
@@ -19,6 +21,8 @@ mod windows;
 
 #[cfg(feature = "window")]
 pub use keyring::DesktopKeyring;
+pub use program_names::ProgramName;
+pub use socket_owners::{SocketEnds, SocketOwner, socket_owners};
 pub use tcp::{check_no_listener, connect_tcp};
 pub use this::files::{
     HeldDirectory, MAPS_FILES, absolute, make_private_dir, owner, read_at, restrict_to_owner,

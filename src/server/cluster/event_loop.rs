@@ -25,6 +25,7 @@ use self::propagation::PropagationWaiters;
 use self::shutdown::ClusterShutdown;
 use super::brokers::offline_logs::BackgroundResult;
 use super::brokers::{BrokerCommand, BrokerSupervisor, BrokerUpdate};
+use super::client_processes::ClientProcesses;
 use super::clients::admin::placement::PlacementStep;
 use super::clients::admin::topics::TopicCommand;
 use super::clients::browse::{SearchPlan, TopicQueue};
@@ -62,6 +63,7 @@ pub struct ClusterLoop {
     merged_topics: MergedTopics,
     merged_security: MergedSecurity,
     merged_share_groups: MergedShareGroups,
+    client_processes: ClientProcesses,
     /// Selects the details that snapshots contain.
     focus: SnapshotFocus,
     event_log: EventLog,
@@ -117,6 +119,7 @@ impl ClusterLoop {
             merged_topics: MergedTopics::default(),
             merged_security: MergedSecurity::default(),
             merged_share_groups: MergedShareGroups::default(),
+            client_processes: ClientProcesses::default(),
             focus: SnapshotFocus::default(),
             event_log: EventLog::default(),
             publisher,
@@ -312,6 +315,10 @@ impl ClusterLoop {
                 self.publisher.mark_changed();
             }
             ClusterRequest::Traffic(update) => self.on_tracer_update(update),
+            ClusterRequest::ClientProcesses(found) => {
+                self.client_processes.on_found(found);
+                self.publisher.mark_changed();
+            }
             ClusterRequest::Check(request) => self.on_check_request(request),
             ClusterRequest::Registry(message) => {
                 let results = self.registry.on_message(message, &self.brokers.listeners());

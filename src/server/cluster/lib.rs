@@ -19,11 +19,13 @@
 //!
 //! Reading order: `start`, `event_loop`, `routing`, `brokers`, `snapshot`, `clients`. The rest builds on those: `jobs` (applies
 //! start files, imports and exports), `registry_host` (runs the schema registry), `traffic` and `injections` (traced requests, and
-//! the rules that make them fail), `remote` (clusters that klar does not run) and `embedded` (the blocking API for tests).
+//! the rules that make them fail), `client_processes` (who has opened a connection),
+//! `remote` (clusters that klar does not run) and `embedded` (the blocking API for tests).
 
 mod aliases;
 mod blocking;
 mod brokers;
+mod client_processes;
 pub mod clients;
 mod command_result;
 pub mod control;

@@ -13,13 +13,15 @@ use klar_connection::ClusterAccess;
 use klar_decode::SchemaLookup;
 use klar_files::RecordEncoders;
 use klar_model::{
-    AclBinding, AuthorizerSettings, BrokerFiles, CheckStatus, ClusterSnapshot, Command, CommandId,
-    CommandSuccess, CompatibilityLevel, CreatedResources, EventKind, ExportDecoding, ExportPlan,
-    Failure, FailureKind, Isolation, QuotaEntity, RegistrySnapshot, ResolvedSchema, SnapshotFocus,
-    StartFrom, SubjectSnapshot, TrafficSnapshot, VisibleRows,
+    AclBinding, AuthorizerSettings, BrokerFiles, CheckStatus, ClientProcess, ClusterSnapshot,
+    Command, CommandId, CommandSuccess, CompatibilityLevel, CreatedResources, EventKind,
+    ExportDecoding, ExportPlan, Failure, FailureKind, Isolation, QuotaEntity, RegistrySnapshot,
+    ResolvedSchema, SnapshotFocus, StartFrom, SubjectSnapshot, TrafficSnapshot, VisibleRows,
 };
 use klar_registry::{RegistryClient, RegistryClientError};
-use klar_runtime::{ClusterClock, HeldRequest, RequestHolder, TimeScale, hold_channel};
+use klar_runtime::{
+    ClusterClock, HeldRequest, NewClientConnection, RequestHolder, TimeScale, hold_channel,
+};
 use tokio::sync::{mpsc, oneshot, watch};
 
 use super::blocking;
@@ -188,6 +190,8 @@ pub enum ClusterRequest {
     RunStep(Command, CommandReply),
     Focus(SnapshotFocus),
     Traffic(TracerUpdate),
+    /// The local processes that have opened these connections.
+    ClientProcesses(Vec<(NewClientConnection, Arc<ClientProcess>)>),
     VisibleRows(VisibleRows),
     /// The latest snapshot was read; publish another when something changes.
     NextSnapshot,

@@ -247,6 +247,11 @@ impl ClientConnection<'_> {
             .await?;
         let (id, received) = (client.connection, frame.len());
         client.on_request(&frame);
+        if client.requests == 1
+            && let Ok(local) = self.stream.local_addr()
+        {
+            self.driver.interceptor.announce(client, local);
+        }
         // A bare SASL token is all secret and no request, so it is neither held nor traced (A2).
         let is_request = !(self.slot.uses_sasl.get() && self.driver.expects_bare_token(id));
         // The rare paths are boxed, so that the task of an idle connection stays small.

@@ -47,9 +47,9 @@ pub use broker_thread::{BrokerThread, BrokerThreadCommand, BrokerThreadConfig, S
 pub use clock::{ClockSpeed, ClusterClock, TimeScale, wall_time};
 pub use identity_proof::{ProofTime, connect_internally, own_client_proof_bytes};
 pub use intercept::{
-    HeldRequest, HoldPoint, InjectionRuleSet, InterceptorLink, RequestHolder, TraceInterest,
-    TraceMessage, TraceReceiver, TraceSender, administration_client_ids, hold_channel,
-    trace_channel,
+    HeldRequest, HoldPoint, InjectionRuleSet, InterceptorLink, NewClientConnection, RequestHolder,
+    TraceInterest, TraceMessage, TraceReceiver, TraceSender, administration_client_ids,
+    hold_channel, trace_channel,
 };
 use klar_base::ids::{BrokerId, Time};
 use klar_broker::BrokerStateSnapshot;

@@ -79,6 +79,7 @@ impl ClusterLoop {
             },
         );
         merged.share_groups = self.merged_share_groups.merge(&views, &merged.topics);
+        self.client_processes.complete_snapshot(&mut merged);
         self.schemas.complete_snapshot(merged)
     }
 }

@@ -278,6 +278,7 @@ impl RemoteLoop {
             ClusterRequest::StartFileJobFinished(..)
             | ClusterRequest::Registry(_)
             | ClusterRequest::Traffic(_)
+            | ClusterRequest::ClientProcesses(_)
             | ClusterRequest::Check(_)
             | ClusterRequest::HandleSignals { .. } => {}
         }

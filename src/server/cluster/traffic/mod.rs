@@ -12,6 +12,7 @@ use klar_runtime::{InjectionRuleSet, InterceptorLink, TraceSender, trace_channel
 use tokio::sync::{mpsc, watch};
 use tracer::{RequestTracer, TracerCommand};
 
+use super::client_processes::start_lookups;
 use super::injections::InjectionList;
 use super::link::ClusterRequest;
 
@@ -29,10 +30,11 @@ impl RequestInterception {
     /// Also returns the brokers' ends.
     ///
     /// # Errors
-    /// The tracer thread cannot be spawned.
+    /// A thread cannot be spawned.
     pub fn start(
         updates: mpsc::Sender<ClusterRequest>,
     ) -> io::Result<(RequestInterception, InterceptorLink)> {
+        let new_connections = Some(start_lookups(updates.clone())?);
         let traffic = TrafficService::start(updates)?;
         let (published, rules) = watch::channel(InjectionRuleSet::default());
         let traces = traffic.is_on.then(|| traffic.traces.clone());
@@ -42,7 +44,11 @@ impl RequestInterception {
                 traffic,
                 injections,
             },
-            InterceptorLink { traces, rules },
+            InterceptorLink {
+                traces,
+                rules,
+                new_connections,
+            },
         ))
     }
 }

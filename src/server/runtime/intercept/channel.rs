@@ -1,10 +1,12 @@
-//! What connects the brokers' threads to the cluster: the bounded queue of captured requests, and the injection rules.
+//! What connects the brokers' threads to the cluster: the bounded queue of captured requests, the injection rules, and
+//! the announcements of new connections.
 
+use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, mpsc};
 use std::time::{Duration, Instant};
 
-use klar_base::ids::{BrokerId, TopicId};
+use klar_base::ids::{BrokerId, ConnectionId, TopicId};
 use klar_inject::ArmedRules;
 use klar_traffic::CapturedRequest;
 use tokio::sync::watch;
@@ -18,6 +20,16 @@ pub struct InterceptorLink {
     /// `None` if tracing is switched off.
     pub traces: Option<TraceSender>,
     pub rules: watch::Receiver<InjectionRuleSet>,
+    /// Where the connections of applications are announced, so that their processes are looked up.
+    pub new_connections: Option<mpsc::SyncSender<NewClientConnection>>,
+}
+
+/// A connection of an application that has sent its first request.
+#[derive(Debug, Clone, Copy)]
+pub struct NewClientConnection {
+    pub id: ConnectionId,
+    pub peer: SocketAddr,
+    pub local: SocketAddr,
 }
 
 impl Default for InterceptorLink {
@@ -26,6 +38,7 @@ impl Default for InterceptorLink {
         InterceptorLink {
             traces: None,
             rules: watch::channel(InjectionRuleSet::default()).1,
+            new_connections: None,
         }
     }
 }

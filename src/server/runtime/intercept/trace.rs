@@ -16,7 +16,9 @@ use tokio::sync::watch;
 use tokio::task::spawn_local;
 
 use super::budget::TraceBudget;
-use super::channel::{InjectionRuleSet, InterceptorLink, TraceMessage, TraceSender, microseconds};
+use super::channel::{
+    InjectionRuleSet, InterceptorLink, NewClientConnection, TraceMessage, TraceSender, microseconds,
+};
 use super::hold::{HoldPoint, RequestDiscarded, RequestHolder};
 use super::origin::ConnectedClient;
 
@@ -24,6 +26,7 @@ use super::origin::ConnectedClient;
 #[derive(Debug)]
 pub struct RequestInterceptor {
     traces: Option<TraceSender>,
+    new_connections: Option<std::sync::mpsc::SyncSender<NewClientConnection>>,
     rules: RefCell<watch::Receiver<InjectionRuleSet>>,
     is_any_rule_armed: Cell<bool>,
     client_budget: TraceBudget,
@@ -49,6 +52,7 @@ impl RequestInterceptor {
         let is_any_rule_armed = link.rules.borrow_and_update().is_any_armed;
         Rc::new(RequestInterceptor {
             traces: link.traces,
+            new_connections: link.new_connections,
             rules: RefCell::new(link.rules),
             is_any_rule_armed: Cell::new(is_any_rule_armed),
             client_budget: TraceBudget::new(Instant::now()),
@@ -56,6 +60,14 @@ impl RequestInterceptor {
             skipped: Cell::new(0),
             sent_topics: Cell::new(None),
         })
+    }
+
+    /// Announces an application's connection. It never waits: with a full queue, its process stays unknown.
+    pub fn announce(&self, client: &ConnectedClient, local: std::net::SocketAddr) {
+        if let (Some(queue), RequestOrigin::Application) = (&self.new_connections, client.origin) {
+            let (id, peer) = (client.connection, client.address);
+            let _ = queue.try_send(NewClientConnection { id, peer, local });
+        }
     }
 
     /// Begins the trace of a request that has just been read. `None` means that it goes straight to the broker.

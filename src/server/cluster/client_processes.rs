@@ -1,0 +1,110 @@
+//! Finds out which local process has opened each client connection, and adds that to snapshots.
+//!
+//! A broker announces a connection at its first request, so that a program that soon exits is still found. One thread
+//! looks up all announced connections together, and rests so that it takes at most a tenth of a core.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
+use std::time::{Duration, Instant};
+
+use klar_base::ids::ConnectionId;
+use klar_model::{ClientProcess, ClusterSnapshot, ConnectionSnapshot, one_line};
+use klar_runtime::NewClientConnection;
+use tokio::sync::mpsc;
+
+use super::link::ClusterRequest;
+
+/// Connections that are announced while this many wait get no process.
+const MAX_QUEUED_CONNECTIONS: usize = 1_024;
+/// The thread rests this many times as long as a lookup took.
+const REST_FACTOR: u32 = 9;
+const MAX_REST: Duration = Duration::from_secs(2);
+/// The size of each of the two generations of [`ClientProcesses`]. It exceeds what a snapshot lists.
+const MAX_CONNECTIONS_PER_GENERATION: usize = 8_192;
+
+/// A connection's id, its client's address and its broker's port.
+type ConnectionKey = (ConnectionId, SocketAddr, u16);
+
+/// Starts the thread, which ends when the returned sender and its clones are dropped.
+///
+/// # Errors
+/// The thread cannot be spawned.
+pub fn start_lookups(
+    updates: mpsc::Sender<ClusterRequest>,
+) -> io::Result<SyncSender<NewClientConnection>> {
+    let (sender, announced) = sync_channel(MAX_QUEUED_CONNECTIONS);
+    let thread = std::thread::Builder::new().name("processes".into());
+    thread.spawn(move || look_up(&announced, &updates))?;
+    Ok(sender)
+}
+
+fn look_up(announced: &Receiver<NewClientConnection>, updates: &mpsc::Sender<ClusterRequest>) {
+    while let Ok(first) = announced.recv() {
+        let began = Instant::now();
+        let mut batch = vec![first];
+        batch.extend(announced.try_iter().take(MAX_QUEUED_CONNECTIONS));
+        let ends: Vec<_> = batch.iter().map(|one| (one.peer, one.local)).collect();
+        let mut found = Vec::new();
+        for owner in klar_os::socket_owners(&ends) {
+            let process = Arc::new(ClientProcess {
+                id: owner.process_id,
+                program: one_line(&owner.program.name).into_owned(),
+                language: owner.program.language.to_owned(),
+            });
+            let owned = owner.connections.iter();
+            found.extend(owned.map(|index| (batch[*index], Arc::clone(&process))));
+        }
+        let rest = (began.elapsed() * REST_FACTOR).min(MAX_REST);
+        if !found.is_empty()
+            && updates
+                .blocking_send(ClusterRequest::ClientProcesses(found))
+                .is_err()
+        {
+            return;
+        }
+        std::thread::sleep(rest);
+    }
+}
+
+/// The processes that were found. A connection is forgotten once two generations have passed without a snapshot of it.
+#[derive(Debug, Default)]
+pub struct ClientProcesses {
+    current: BTreeMap<ConnectionKey, Arc<ClientProcess>>,
+    previous: BTreeMap<ConnectionKey, Arc<ClientProcess>>,
+}
+
+impl ClientProcesses {
+    pub fn on_found(&mut self, found: Vec<(NewClientConnection, Arc<ClientProcess>)>) {
+        for (connection, process) in found {
+            self.insert(
+                (connection.id, connection.peer, connection.local.port()),
+                process,
+            );
+        }
+    }
+
+    fn insert(&mut self, key: ConnectionKey, process: Arc<ClientProcess>) {
+        if self.current.len() == MAX_CONNECTIONS_PER_GENERATION {
+            self.previous = std::mem::take(&mut self.current);
+        }
+        self.current.insert(key, process);
+    }
+
+    pub fn complete_snapshot(&mut self, snapshot: &mut ClusterSnapshot) {
+        for connection in snapshot.connections.iter_mut().chain(&mut snapshot.gone) {
+            connection.contact.process = self.process_of(connection);
+        }
+    }
+
+    fn process_of(&mut self, connection: &ConnectionSnapshot) -> Option<Arc<ClientProcess>> {
+        let local: SocketAddr = connection.contact.dialed.parse().ok()?;
+        let key = (connection.id, connection.peer.parse().ok()?, local.port());
+        if let Some(process) = self.previous.remove(&key) {
+            self.insert(key, process);
+        }
+        self.current.get(&key).cloned()
+    }
+}
