@@ -5,6 +5,7 @@
 //! | `availability` | Can a partition be written and read right now? |
 //! | `failover` | Which steps did a failover take, and how long did each take? |
 //! | `faults` | What did a fault do? It reads successive snapshots, so its report outlives the fault's events. |
+//! | `flow` | Which applications are there, and which topics do they write and read? |
 //! | `event_filter` | Which events are about a broker, a topic or a group? |
 //! | `reset` | Where would a reset put a group's offsets? |
 //! | `replica_spread` | Which moves would give every broker the same number of replicas? |
@@ -21,6 +22,8 @@ mod dead_letter_topic;
 mod event_filter;
 pub mod failover;
 pub mod faults;
+#[doc(hidden)]
+pub mod flow;
 mod replica_spread;
 mod reset;
 

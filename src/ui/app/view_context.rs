@@ -1,6 +1,7 @@
 //! Everything a view needs to draw one frame: the snapshot, the shared state, and methods to send commands.
 
 mod confirmation_gate;
+mod flow;
 mod registry;
 mod remote;
 mod traffic;

@@ -1,0 +1,182 @@
+//! Names an application, and counts its instances.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use klar_base::ids::ProducerId;
+use klar_model::{ConnectionSnapshot, one_line};
+
+use super::client_ids::{chosen_name, language_of};
+use super::graph::{FlowApplication, JoinEvidence, only};
+use super::groups::base_groups;
+use super::join::{ClientPlace, JoinedClients, place_of};
+
+pub fn describe(id: String, clients: &JoinedClients<'_>) -> FlowApplication {
+    let connections = clients.connections.iter().copied();
+    let activities = connections.clone().map(|one| &one.contact.activity);
+    let members = clients.groups.iter().flat_map(|group| &group.members);
+    let open = connections
+        .clone()
+        .filter(|one| one.contact.ended.is_none());
+    let places: BTreeSet<ClientPlace<'_>> = open.filter_map(place_of).collect();
+    let instances = instance_count(clients, places.len());
+    let is_own = is_own(clients);
+    let own_producers = clients.own_producers.iter();
+    let client_ids = (connections.clone().map(|one| one.client_id.clone()))
+        .chain(members.map(|(client_id, _)| (*client_id).to_owned()))
+        .chain(own_producers.clone().map(|one| one.client_id()))
+        .chain(
+            clients
+                .own_consumers
+                .iter()
+                .map(|one| one.client_id.to_owned()),
+        );
+    let transactional_ids = (activities.clone().flat_map(|one| &one.transactional_ids)).chain(
+        own_producers
+            .clone()
+            .filter_map(|one| Some(&one.transactional.as_ref()?.id)),
+    );
+    let producer_ids = (activities.flat_map(|one| one.producer_ids.iter().copied()))
+        .chain(own_producers.clone().map(|one| one.producer_id))
+        .filter(|id| *id != ProducerId::NONE);
+    let software = connections
+        .clone()
+        .find(|one| !one.own && !one.software.is_empty());
+    let software = software.map_or("", |one| &one.software);
+    FlowApplication {
+        name: one_line(&name(&id, clients)).into_owned(),
+        id,
+        language: if is_own {
+            "klar"
+        } else {
+            language(clients, software)
+        }
+        .to_owned(),
+        software: software.to_owned(),
+        instances,
+        process_ids: distinct(places.iter().filter_map(|place| match place {
+            ClientPlace::Process(id, _) => Some(*id),
+            ClientPlace::Host(_) => None,
+        })),
+        connections: connections
+            .clone()
+            .map(|one| (one.broker, one.id))
+            .collect(),
+        client_ids: distinct(client_ids),
+        groups: clients
+            .groups
+            .iter()
+            .map(|group| group.name.to_owned())
+            .collect(),
+        transactional_ids: distinct(transactional_ids.cloned()),
+        producer_ids: distinct(producer_ids),
+        own_producers: own_producers.map(|one| one.id).collect(),
+        own_consumers: clients.own_consumers.iter().map(|one| one.id).collect(),
+        joined_by: evidence(clients, instances),
+        is_own,
+        is_stopped: instances == 0,
+        last_active: connections
+            .filter_map(|one| Some(one.contact.ended.as_ref()?.at))
+            .max(),
+    }
+}
+
+/// Several instances are one application at least because of their group.
+fn evidence(clients: &JoinedClients<'_>, instances: usize) -> JoinEvidence {
+    if instances > 1 && !clients.groups.is_empty() {
+        clients.evidence.max(JoinEvidence::Group)
+    } else {
+        clients.evidence
+    }
+}
+
+fn distinct<T: Ord>(items: impl Iterator<Item = T>) -> Vec<T> {
+    items.collect::<BTreeSet<T>>().into_iter().collect()
+}
+
+fn is_own(clients: &JoinedClients<'_>) -> bool {
+    let consumers = &clients.own_consumers;
+    let mut members = clients.groups.iter().flat_map(|group| &group.members);
+    !(clients.connections.is_empty() && clients.own_producers.is_empty() && consumers.is_empty())
+        && clients.connections.iter().all(|one| one.own)
+        && members.all(|(id, _)| consumers.iter().any(|own| own.client_id == *id))
+}
+
+fn instance_count(clients: &JoinedClients<'_>, places: usize) -> usize {
+    let producers = clients.own_producers.iter().filter(|one| one.running);
+    let own = producers.count()
+        + clients
+            .own_consumers
+            .iter()
+            .filter(|one| one.is_alive)
+            .count();
+    if places > 0 {
+        return places + own;
+    }
+    // The threads of one Streams instance are members with the same client id before the thread's name.
+    let instances = |members: &[(&str, &str)]| {
+        let threads = members
+            .iter()
+            .filter_map(|(id, _)| id.split_once("-StreamThread-"));
+        let streams: BTreeSet<&str> = threads.clone().map(|(instance, _)| instance).collect();
+        members.len() - threads.count() + streams.len()
+    };
+    let members = clients
+        .groups
+        .iter()
+        .map(|group| instances(&group.members))
+        .max();
+    // A stopped client of klar's own may keep its connections for a moment.
+    let has_own_clients = !(clients.own_producers.is_empty() && clients.own_consumers.is_empty());
+    let is_open =
+        |one: &&ConnectionSnapshot| one.contact.ended.is_none() && !(one.own && has_own_clients);
+    let is_connected = clients.connections.iter().any(is_open);
+    members.unwrap_or(0).max(own).max(is_connected.into())
+}
+
+fn name(id: &str, clients: &JoinedClients<'_>) -> String {
+    let groups = base_groups(&clients.groups.iter().map(|group| group.name).collect());
+    if groups.len() > 1 {
+        let program = clients.program().filter(|(_, is_specific)| *is_specific);
+        let name = clients
+            .client_name()
+            .or(program.map(|(program, _)| program));
+        return name.map_or_else(|| Vec::from_iter(groups).join(" + "), str::to_owned);
+    }
+    let client_ids = clients.connections.iter().map(|one| one.client_id.as_str());
+    let chosen = client_ids.filter(|id| chosen_name(id).is_some() && !id.contains('@'));
+    let producer = clients
+        .own_producers
+        .first()
+        .map(|one| one.plan.name.as_str());
+    let name = (groups.first().copied())
+        .or(producer.filter(|name| !name.is_empty()))
+        .or(clients.own_consumers.first().map(|one| one.client_id))
+        .or(only(chosen.collect::<BTreeSet<_>>()))
+        .or(id.split_once(':').map(|(_, name)| name));
+    name.filter(|name| !name.is_empty())
+        .unwrap_or("no group id")
+        .to_owned()
+}
+
+fn language<'a>(clients: &JoinedClients<'a>, software: &'a str) -> &'a str {
+    let mut connections = clients.connections.iter().filter(|one| !one.own);
+    let processes = connections
+        .clone()
+        .filter_map(|one| one.contact.process.as_ref());
+    let mut interpreted = processes.map(|process| process.language.as_str());
+    (interpreted.find(|language| !language.is_empty()))
+        .or_else(|| connections.find_map(|one| language_of(&one.software, &one.client_id)))
+        .unwrap_or_else(|| software.split(' ').next().unwrap_or_default())
+}
+
+/// Numbers the applications that have the name of an earlier one.
+pub fn make_names_unique(applications: &mut [FlowApplication]) {
+    let mut uses: BTreeMap<String, usize> = BTreeMap::new();
+    for application in applications {
+        while let Some(count) = uses.get_mut(&application.name) {
+            *count += 1;
+            application.name = format!("{} ({count})", application.name);
+        }
+        uses.insert(application.name.clone(), 1);
+    }
+}

@@ -1,0 +1,108 @@
+//! What client ids and library names say about an application.
+
+/// The ids that libraries send when the user has chosen none, without their numbers.
+const DEFAULT_CLIENT_IDS: &[&str] = &[
+    "aiokafka",
+    "brod",
+    "franz-go",
+    "kafka-python",
+    "kafkajs",
+    "karafka",
+    "kgo",
+    "rdkafka",
+    "rskafka",
+    "ruby-kafka",
+    "sarama",
+    "waterdrop",
+];
+
+/// What frameworks append to an application's name for each of its clients.
+const ROLE_WORDS: &[&str] = &[
+    "admin",
+    "adminclient",
+    "consumer",
+    "global",
+    "producer",
+    "restore",
+    "streamthread",
+    "globalstreamthread",
+];
+
+/// A part of a library's name or default client id, and its language. The first match counts.
+const LIBRARY_LANGUAGES: &[(&str, &str)] = &[
+    ("python", "Python"),
+    ("aiokafka", "Python"),
+    ("javascript", "Node"),
+    ("kafkajs", "Node"),
+    ("node-rdkafka", "Node"),
+    ("java", "Java"),
+    ("dotnet", ".NET"),
+    ("kafka-go", "Go"),
+    ("kgo", "Go"),
+    ("sarama", "Go"),
+    ("rust", "Rust"),
+    ("rskafka", "Rust"),
+    ("ruby", "Ruby"),
+];
+
+const UUID_BYTES: usize = 36;
+
+/// The name that the user gave a client, without what its library has appended: `billing` for
+/// `billing-StreamThread-1-producer`. `None` for a default id, which says nothing.
+pub fn chosen_name(client_id: &str) -> Option<&str> {
+    if is_named_after_group(client_id) {
+        return None;
+    }
+    // kafka-go sends `program@host (library)`.
+    let mut name = client_id.split('@').next().unwrap_or_default().trim();
+    while let Some(shorter) = without_suffix(name) {
+        name = shorter;
+    }
+    (!name.is_empty() && !DEFAULT_CLIENT_IDS.contains(&name)).then_some(name)
+}
+
+fn without_suffix(name: &str) -> Option<&str> {
+    let uuid_at = name.len().checked_sub(UUID_BYTES);
+    if let Some((rest, end)) = uuid_at.and_then(|at| name.split_at_checked(at))
+        && end.split('-').map(str::len).eq([8, 4, 4, 4, 12])
+        && end.chars().all(|c| c.is_ascii_hexdigit() || c == '-')
+    {
+        return Some(rest.trim_end_matches('-'));
+    }
+    let (rest, last) = name.rsplit_once('-').unwrap_or(("", name));
+    let is_role = ROLE_WORDS
+        .iter()
+        .any(|role| role.eq_ignore_ascii_case(last));
+    (!name.is_empty() && (is_role || is_number(last))).then_some(rest)
+}
+
+fn is_number(text: &str) -> bool {
+    text.chars().all(|c| c.is_ascii_digit() || c == '.')
+}
+
+/// Whether this is the default id of Java's consumer, `consumer-GROUP-1`.
+pub fn is_named_after_group(client_id: &str) -> bool {
+    let rest = client_id.strip_prefix("consumer-");
+    let parts = rest.and_then(|rest| rest.rsplit_once('-'));
+    parts.is_some_and(|(_, number)| is_number(number))
+}
+
+/// An admin client asks about topics and groups that it does not use.
+pub fn is_admin(client_id: &str) -> bool {
+    let name = client_id.trim_end_matches(|c: char| c.is_ascii_digit() || c == '-');
+    name == "adminclient" || name.ends_with("-admin")
+}
+
+/// The language of a library, by the name that it reports or, if it reports none, by its default client id.
+pub fn language_of(software: &str, client_id: &str) -> Option<&'static str> {
+    let is_default = chosen_name(client_id).is_none() || client_id.ends_with("/kafka-go)");
+    let name = if software.is_empty() && is_default {
+        client_id
+    } else {
+        software
+    };
+    let known = LIBRARY_LANGUAGES
+        .iter()
+        .find(|(part, _)| name.contains(part));
+    known.map(|(_, language)| *language)
+}

@@ -1,0 +1,114 @@
+//! Consumer groups and share groups in one form, with the topics that they read.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use klar_model::{ClusterSnapshot, GroupSnapshot, ShareGroupSnapshot};
+
+#[derive(Debug, Default)]
+pub struct ReadingGroup<'a> {
+    pub name: &'a str,
+    pub is_share_group: bool,
+    /// The client id and host of each member.
+    pub members: Vec<(&'a str, &'a str)>,
+    /// The topics that it reads, each with its lag if that is known.
+    pub topics: BTreeMap<&'a str, Option<i64>>,
+}
+
+/// All groups by name.
+pub fn reading_groups(snapshot: &ClusterSnapshot) -> BTreeMap<&str, ReadingGroup<'_>> {
+    let consumers = snapshot
+        .groups
+        .iter()
+        .map(|one| consumer_group(snapshot, one));
+    let sharers = snapshot
+        .share_groups
+        .iter()
+        .map(|one| share_group(snapshot, one));
+    consumers
+        .chain(sharers)
+        .map(|one| (one.name, one))
+        .collect()
+}
+
+fn consumer_group<'a>(snapshot: &'a ClusterSnapshot, group: &'a GroupSnapshot) -> ReadingGroup<'a> {
+    let members = group.members.iter();
+    let assigned = members
+        .clone()
+        .flat_map(|one| &one.assigned)
+        .map(|one| &one.topic);
+    let subscribed = members
+        .clone()
+        .flat_map(|one| &one.subscribed)
+        .chain(assigned);
+    let committed = group.offsets.iter().map(|offset| &offset.topic);
+    let lags = group.lags(snapshot);
+    let lags = lags.iter().map(|one| (one.topic, one.lag()));
+    ReadingGroup {
+        name: &group.group,
+        is_share_group: false,
+        members: members
+            .map(|one| (&*one.client_id, host(&one.host)))
+            .collect(),
+        topics: topics_with_lag(snapshot, subscribed, committed, lags),
+    }
+}
+
+fn share_group<'a>(snapshot: &ClusterSnapshot, group: &'a ShareGroupSnapshot) -> ReadingGroup<'a> {
+    let (members, partitions) = (group.members.iter(), group.partitions.iter());
+    let subscribed = members.clone().flat_map(|one| &one.subscribed);
+    let committed = partitions.clone().map(|one| &one.topic);
+    let lags = partitions.map(|one| (one.topic.as_str(), one.lag(snapshot)));
+    ReadingGroup {
+        name: &group.group,
+        is_share_group: true,
+        members: members
+            .map(|one| (&*one.client_id, host(&one.host)))
+            .collect(),
+        topics: topics_with_lag(snapshot, subscribed, committed, lags),
+    }
+}
+
+/// Offsets outlive a subscription, so they name the topics only while no member does.
+fn topics_with_lag<'a>(
+    snapshot: &ClusterSnapshot,
+    subscribed: impl Iterator<Item = &'a String>,
+    committed: impl Iterator<Item = &'a String>,
+    lags: impl Iterator<Item = (&'a str, Option<i64>)>,
+) -> BTreeMap<&'a str, Option<i64>> {
+    let mut topics: BTreeMap<&str, Option<i64>> = BTreeMap::new();
+    topics.extend(subscribed.map(|topic| (topic.as_str(), None)));
+    if topics.is_empty() {
+        let existing = committed.filter(|topic| snapshot.topic(topic).is_some());
+        topics.extend(existing.map(|topic| (topic.as_str(), None)));
+    }
+    for (topic, lag) in lags {
+        if let (Some(sum), Some(lag)) = (topics.get_mut(topic), lag) {
+            *sum = Some(sum.unwrap_or(0).saturating_add(lag));
+        }
+    }
+    topics
+}
+
+/// A host without Kafka's slash, the brackets of IPv6 and the prefix of a mapped IPv4 address.
+pub fn host(written: &str) -> &str {
+    let host = written.trim_matches(['/', '[', ']']);
+    host.strip_prefix("::ffff:").unwrap_or(host)
+}
+
+/// The group of `groups` from which this one is derived, as `orders-retry-0` is from `orders`; otherwise itself.
+pub fn base_group<'a>(group: &'a str, groups: &BTreeSet<&'a str>) -> &'a str {
+    let mut prefixes = group
+        .match_indices(['-', '.', '_'])
+        .map(|(at, _)| &group[..at]);
+    prefixes
+        .find(|prefix| groups.contains(prefix))
+        .unwrap_or(group)
+}
+
+/// The groups that are not derived from another one.
+pub fn base_groups<'a>(groups: &BTreeSet<&'a str>) -> BTreeSet<&'a str> {
+    groups
+        .iter()
+        .map(|group| base_group(group, groups))
+        .collect()
+}

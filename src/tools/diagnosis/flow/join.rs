@@ -1,0 +1,488 @@
+//! Decides which connections, groups and clients of klar's own are one application.
+//!
+//! The evidence is applied from the strongest to the weakest, so a guess counts only where it adds something. A default
+//! client id never joins anything by itself.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use klar_base::ids::{ProducerId, Time};
+use klar_model::{
+    ClientActivity, ClusterSnapshot, ConnectionSnapshot, ConsumerMode, ProducerSnapshot,
+    is_broker_name,
+};
+
+use super::client_ids::{chosen_name, is_admin, is_named_after_group};
+use super::graph::{JoinEvidence, only};
+use super::groups::{ReadingGroup, base_group, base_groups, host, reading_groups};
+
+/// How long a client without a group stays in the graph after it has ended.
+pub const STOPPED_CLIENT_VISIBLE_MS: i64 = 10 * 60 * 1_000;
+
+/// A process or client id with more unrelated groups or client names than this is shown as several applications.
+const MAX_UNRELATED_PARTS: usize = 2;
+
+/// Programs whose name does not say what they do.
+const GENERAL_PROGRAMS: &[&str] = &[
+    "bun", "dotnet", "java", "kaf", "kafkacat", "kafkactl", "kcat", "node", "nodejs", "php",
+    "pypy", "python", "rpk", "ruby",
+];
+
+/// The parts of one application.
+#[derive(Debug, Default)]
+pub struct JoinedClients<'a> {
+    pub connections: Vec<&'a ConnectionSnapshot>,
+    /// By name.
+    pub groups: Vec<ReadingGroup<'a>>,
+    pub own_producers: Vec<&'a ProducerSnapshot>,
+    pub own_consumers: Vec<OwnConsumerFacts<'a>>,
+    pub evidence: JoinEvidence,
+}
+
+/// One of klar's own consumers or share consumers.
+#[derive(Debug, Clone, Copy)]
+pub struct OwnConsumerFacts<'a> {
+    pub id: u64,
+    pub client_id: &'a str,
+    pub is_alive: bool,
+    pub group: Option<&'a str>,
+    /// The topic of a consumer without a group.
+    pub topic: Option<&'a str>,
+}
+
+/// Where an instance of an application runs.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum ClientPlace<'a> {
+    Process(u32, &'a str),
+    /// An address that probably only this instance has, as a container does.
+    Host(&'a str),
+}
+
+pub fn place_of(connection: &ConnectionSnapshot) -> Option<ClientPlace<'_>> {
+    if let Some(process) = &connection.contact.process {
+        return Some(ClientPlace::Process(process.id, &process.program));
+    }
+    let address = host(connection.host());
+    let (broker, _) = connection
+        .contact
+        .dialed
+        .rsplit_once(':')
+        .unwrap_or_default();
+    // Everything that passes Docker's port forwarding comes from the gateway, the first address of its network.
+    let is_gateway = address.ends_with(".1") || address.ends_with("::1");
+    let is_shared = is_gateway || address.starts_with("127.") || address == host(broker);
+    (!is_shared && !connection.own).then_some(ClientPlace::Host(address))
+}
+
+/// What the parts of one application have in common.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+enum JoinKey<'a> {
+    /// An index into the connections.
+    Connection(usize),
+    Group(&'a str),
+    OwnClient(String),
+    Producer(ProducerId),
+    Transaction(&'a str),
+    Place(ClientPlace<'a>),
+    Name(&'a str, Option<ClientPlace<'a>>),
+}
+
+/// Disjoint sets of keys, each with the weakest evidence that has merged it.
+#[derive(Default)]
+struct KeySets<'a> {
+    nodes: BTreeMap<JoinKey<'a>, usize>,
+    parents: Vec<usize>,
+    evidence: Vec<JoinEvidence>,
+}
+
+impl<'a> KeySets<'a> {
+    fn root(&mut self, key: JoinKey<'a>) -> usize {
+        let mut node = *self.nodes.entry(key).or_insert(self.parents.len());
+        if node == self.parents.len() {
+            self.parents.push(node);
+            self.evidence.push(JoinEvidence::Certain);
+        }
+        while self.parents[node] != node {
+            self.parents[node] = self.parents[self.parents[node]];
+            node = self.parents[node];
+        }
+        node
+    }
+
+    /// The first use of `shared` joins nothing yet, so its evidence does not count.
+    fn join(&mut self, part: JoinKey<'a>, shared: JoinKey<'a>, evidence: JoinEvidence) {
+        let root = self.root(part);
+        self.nodes.entry(shared.clone()).or_insert(root);
+        let other = self.root(shared);
+        if root != other {
+            self.parents[root] = other;
+            self.evidence[other] = evidence.max(self.evidence[root]).max(self.evidence[other]);
+        }
+    }
+}
+
+struct ClientJoiner<'a> {
+    connections: Vec<&'a ConnectionSnapshot>,
+    /// The groups of each connection.
+    used_groups: Vec<Vec<&'a str>>,
+    groups: BTreeMap<&'a str, ReadingGroup<'a>>,
+    sets: KeySets<'a>,
+    /// The connections that belong to no application, or to one of several.
+    left_out: BTreeSet<usize>,
+}
+
+/// The applications of a snapshot, by id.
+pub fn join_clients(snapshot: &ClusterSnapshot, now: Time) -> BTreeMap<String, JoinedClients<'_>> {
+    let mut joiner = ClientJoiner {
+        connections: client_connections(snapshot, now),
+        used_groups: Vec::new(),
+        groups: reading_groups(snapshot),
+        sets: KeySets::default(),
+        left_out: BTreeSet::new(),
+    };
+    joiner.join_by_requests();
+    let loose = joiner.join_by_place();
+    joiner.join_by_inference(&loose);
+    let mut applications: BTreeMap<String, JoinedClients<'_>> = BTreeMap::new();
+    for clients in joiner.into_sets(snapshot) {
+        let Some((id, evidence)) = identity(&clients) else {
+            continue;
+        };
+        let known = applications.entry(id).or_default();
+        if known.connections.is_empty() {
+            *known = clients;
+            continue;
+        }
+        // Only sets without groups and own clients can have the same id.
+        let place = place_of(known.connections[0]);
+        let is_same_process = matches!(place, Some(ClientPlace::Process(..)))
+            && clients.connections.iter().all(|one| place_of(one) == place);
+        let evidence = if is_same_process {
+            JoinEvidence::Process
+        } else {
+            evidence
+        };
+        known.evidence = evidence.max(known.evidence).max(clients.evidence);
+        known.connections.extend(clients.connections);
+    }
+    applications
+}
+
+/// The open connections of clients, and the closed ones that are recent or whose process still runs.
+fn client_connections(snapshot: &ClusterSnapshot, now: Time) -> Vec<&ConnectionSnapshot> {
+    let running: BTreeSet<_> = snapshot.connections.iter().filter_map(place_of).collect();
+    let since = now.plus_ms(-STOPPED_CLIENT_VISIBLE_MS);
+    let closed = snapshot.gone.iter().filter(|one| {
+        one.contact.ended.as_ref().is_some_and(|end| end.at > since)
+            || place_of(one).is_some_and(|place| running.contains(&place))
+    });
+    let is_client = |one: &&ConnectionSnapshot| {
+        let is_broker =
+            is_broker_name(&one.client_id) || one.client_id.starts_with("klar-forwarded:");
+        one.requests > 0 && (!is_broker || one.is_surely_a_client())
+    };
+    snapshot
+        .connections
+        .iter()
+        .chain(closed)
+        .filter(is_client)
+        .collect()
+}
+
+impl<'a> ClientJoiner<'a> {
+    /// Joins by what requests name: groups, producer ids and transactional ids.
+    fn join_by_requests(&mut self) {
+        let groups: Vec<_> = self
+            .connections
+            .iter()
+            .map(|one| self.groups_of(one))
+            .collect();
+        for (index, connection) in self.connections.iter().enumerate() {
+            let mut join =
+                |key, evidence| self.sets.join(JoinKey::Connection(index), key, evidence);
+            if connection.own {
+                join(
+                    JoinKey::OwnClient(connection.client_id.clone()),
+                    JoinEvidence::Certain,
+                );
+                continue;
+            }
+            for &name in &groups[index] {
+                let awaited = || ReadingGroup {
+                    name,
+                    ..ReadingGroup::default()
+                };
+                self.groups.entry(name).or_insert_with(awaited);
+                join(JoinKey::Group(name), JoinEvidence::Certain);
+            }
+            let activity = &connection.contact.activity;
+            for id in &activity.producer_ids {
+                join(JoinKey::Producer(*id), JoinEvidence::Certain);
+            }
+            for id in &activity.transactional_ids {
+                join(JoinKey::Transaction(id), JoinEvidence::Transaction);
+            }
+        }
+        self.used_groups = groups;
+        // From here on, joining a group that has no connection counts as evidence, too.
+        for name in self.groups.keys() {
+            self.sets.root(JoinKey::Group(name));
+        }
+    }
+
+    fn groups_of(&self, connection: &'a ConnectionSnapshot) -> Vec<&'a str> {
+        if connection.own || is_admin(&connection.client_id) {
+            return Vec::new();
+        }
+        let activity = &connection.contact.activity;
+        let used = activity.groups.iter().map(String::as_str);
+        let mut groups: Vec<&str> = used.filter(|name| self.groups.contains_key(name)).collect();
+        // A tool that describes groups looks them up, too. But they exist, and it asks for no missing topic.
+        if let ([group], true) = (&activity.looked_up_groups[..], activity.groups.is_empty())
+            && !(self.groups.contains_key(group.as_str()) && activity.missing_topics.is_empty())
+        {
+            groups.push(group);
+        }
+        groups
+    }
+
+    /// Joins the connections of each process or host, unless it has many unrelated parts. Returns the other connections.
+    fn join_by_place(&mut self) -> Vec<usize> {
+        let mut places: BTreeMap<Option<ClientPlace<'a>>, Vec<usize>> = BTreeMap::new();
+        for (index, connection) in self.connections.iter().enumerate() {
+            if !connection.own {
+                places.entry(place_of(connection)).or_default().push(index);
+            }
+        }
+        let mut loose = places.remove(&None).unwrap_or_default();
+        for (place, indexes) in places
+            .into_iter()
+            .filter_map(|(place, all)| Some((place?, all)))
+        {
+            let evidence = match place {
+                ClientPlace::Process(..) => JoinEvidence::Process,
+                ClientPlace::Host(_) => JoinEvidence::Address,
+            };
+            let groups = indexes.iter().flat_map(|index| &self.used_groups[*index]);
+            let groups: BTreeSet<&str> = groups.copied().collect();
+            let ids = indexes.iter().map(|index| self.connections[*index]);
+            let names: BTreeSet<&str> = ids.filter_map(|one| chosen_name(&one.client_id)).collect();
+            if base_groups(&groups).len().max(base_groups(&names).len()) <= MAX_UNRELATED_PARTS {
+                for index in indexes {
+                    self.sets
+                        .join(JoinKey::Connection(index), JoinKey::Place(place), evidence);
+                }
+                continue;
+            }
+            for group in &groups {
+                let base = JoinKey::Group(base_group(group, &groups));
+                self.sets.join(JoinKey::Group(group), base, evidence);
+            }
+            loose.extend(indexes);
+        }
+        loose
+    }
+
+    /// Joins by chosen client ids, and finds the group of a connection that only fetches.
+    fn join_by_inference(&mut self, loose: &[usize]) {
+        let mut groups_by_member: BTreeMap<(&str, &str), BTreeSet<&'a str>> = BTreeMap::new();
+        let mut groups_by_name: BTreeMap<_, BTreeSet<&str>> = BTreeMap::new();
+        let mut groups_by_place: BTreeMap<_, BTreeSet<&str>> = BTreeMap::new();
+        for group in self.groups.values() {
+            for member in &group.members {
+                groups_by_member
+                    .entry(*member)
+                    .or_default()
+                    .insert(group.name);
+            }
+        }
+        for &index in loose {
+            let (connection, groups) = (self.connections[index], &self.used_groups[index]);
+            let (name, place) = (chosen_name(&connection.client_id), place_of(connection));
+            groups_by_name
+                .entry((name, place))
+                .or_default()
+                .extend(groups);
+            groups_by_place.entry(place).or_default().extend(groups);
+        }
+        groups_by_name.retain(|_, groups| base_groups(groups).len() > MAX_UNRELATED_PARTS);
+        for &index in loose {
+            let (connection, part) = (self.connections[index], JoinKey::Connection(index));
+            let (id, place) = (connection.client_id.as_str(), place_of(connection));
+            let name =
+                chosen_name(id).filter(|name| !groups_by_name.contains_key(&(Some(*name), place)));
+            if let Some(name) = name {
+                self.sets.join(
+                    part.clone(),
+                    JoinKey::Name(name, place),
+                    JoinEvidence::ClientId,
+                );
+                if self.groups.contains_key(name) {
+                    self.sets
+                        .join(part.clone(), JoinKey::Group(name), JoinEvidence::ClientId);
+                }
+            }
+            if !self.used_groups[index].is_empty() {
+                continue;
+            }
+            let activity = &connection.contact.activity;
+            let is_specific = name.is_some() || is_named_after_group(id);
+            let fetches_for = |group: &str| {
+                let topics = &self.groups[group].topics;
+                activity
+                    .fetched
+                    .iter()
+                    .any(|one| topics.contains_key(&*one.topic))
+            };
+            let members = groups_by_member.get(&(id, host(connection.host())));
+            let candidates: Vec<&str> = (members.into_iter().flatten().copied())
+                .filter(|group| place.is_none() || groups_by_place[&place].contains(group))
+                .filter(|group| fetches_for(group) || is_specific && activity.fetched.is_empty())
+                .collect();
+            match candidates[..] {
+                [group] if is_specific => {
+                    self.sets
+                        .join(part, JoinKey::Group(group), JoinEvidence::ClientId)
+                }
+                [group] => self
+                    .sets
+                    .join(part, JoinKey::Group(group), JoinEvidence::Address),
+                _ if name.is_some() => {}
+                [] if !is_idle(activity) => {}
+                _ => _ = self.left_out.insert(index),
+            }
+        }
+    }
+
+    fn into_sets(mut self, snapshot: &'a ClusterSnapshot) -> Vec<JoinedClients<'a>> {
+        let consumers = own_consumers(snapshot);
+        let own_key = |client_id: &str| JoinKey::OwnClient(client_id.to_owned());
+        for consumer in &consumers {
+            if let Some(group) = consumer
+                .group
+                .filter(|group| self.groups.contains_key(group))
+            {
+                let part = own_key(consumer.client_id);
+                self.sets
+                    .join(part, JoinKey::Group(group), JoinEvidence::Certain);
+            }
+        }
+        let mut sets: BTreeMap<usize, JoinedClients<'a>> = BTreeMap::new();
+        for (index, connection) in self.connections.iter().enumerate() {
+            if !self.left_out.contains(&index) {
+                let root = self.sets.root(JoinKey::Connection(index));
+                sets.entry(root).or_default().connections.push(connection);
+            }
+        }
+        for (name, group) in self.groups {
+            let root = self.sets.root(JoinKey::Group(name));
+            sets.entry(root).or_default().groups.push(group);
+        }
+        for producer in &snapshot.producers {
+            let root = self.sets.root(JoinKey::OwnClient(producer.client_id()));
+            sets.entry(root).or_default().own_producers.push(producer);
+        }
+        for consumer in consumers {
+            let root = self.sets.root(own_key(consumer.client_id));
+            sets.entry(root).or_default().own_consumers.push(consumer);
+        }
+        let with_evidence = |(root, clients): (usize, JoinedClients<'a>)| JoinedClients {
+            evidence: self.sets.evidence[root],
+            ..clients
+        };
+        sets.into_iter().map(with_evidence).collect()
+    }
+}
+
+/// Whether a connection without a group has done nothing that the graph could show.
+fn is_idle(activity: &ClientActivity) -> bool {
+    activity.produced.is_empty()
+        && activity.fetched.is_empty()
+        && activity.missing_topics.is_empty()
+        && activity.transactional_ids.is_empty()
+}
+
+fn own_consumers(snapshot: &ClusterSnapshot) -> Vec<OwnConsumerFacts<'_>> {
+    let consumers = snapshot.consumers.iter().map(|one| OwnConsumerFacts {
+        id: one.id,
+        client_id: &one.client_id,
+        is_alive: one.state.is_alive(),
+        group: one.plan.group(),
+        topic: match &one.plan.reads {
+            ConsumerMode::Standalone { topic, .. } => Some(topic),
+            ConsumerMode::Group(_) => None,
+        },
+    });
+    let sharers = snapshot.share_consumers.iter().map(|one| OwnConsumerFacts {
+        id: one.id,
+        client_id: &one.client_id,
+        is_alive: one.state.is_alive(),
+        group: Some(&one.plan.group),
+        topic: None,
+    });
+    consumers.chain(sharers).collect()
+}
+
+impl<'a> JoinedClients<'a> {
+    /// The name that the user has given all of its named clients.
+    pub fn client_name(&self) -> Option<&'a str> {
+        let external = self.connections.iter().filter(|one| !one.own);
+        let names = external.filter_map(|one| chosen_name(&one.client_id));
+        only(base_groups(&names.collect()))
+    }
+
+    /// The program that all of its processes run, and whether its name says what it does.
+    pub fn program(&self) -> Option<(&'a str, bool)> {
+        let processes = self
+            .connections
+            .iter()
+            .filter_map(|one| one.contact.process.as_ref());
+        let programs: BTreeSet<&str> = processes.map(|one| one.program.as_str()).collect();
+        only(programs).map(|program| (program, !GENERAL_PROGRAMS.contains(&program)))
+    }
+}
+
+/// An application's id, and the evidence on which sets with the same id are merged. For an application without a group
+/// or own client, the part after the colon is its name.
+fn identity(clients: &JoinedClients<'_>) -> Option<(String, JoinEvidence)> {
+    let certain = |id| Some((id, JoinEvidence::Certain));
+    if let Some(group) = clients.groups.first() {
+        return certain(format!("group:{}", group.name));
+    } else if let Some(producer) = clients.own_producers.first() {
+        return certain(format!("klar-producer:{}", producer.id));
+    } else if let Some(consumer) = clients.own_consumers.first() {
+        return certain(format!("klar-consumer:{}", consumer.id));
+    }
+    let first = clients.connections.first()?;
+    if first.own {
+        return certain(format!("klar:{}", first.client_id));
+    } else if let Some(name) = clients.client_name() {
+        return Some((format!("client:{name}"), JoinEvidence::ClientId));
+    }
+    let activities = clients.connections.iter().map(|one| &one.contact.activity);
+    let written = activities
+        .clone()
+        .filter_map(|one| Some(&*one.produced.first()?.topic))
+        .min();
+    let read = activities
+        .clone()
+        .filter_map(|one| Some(&*one.fetched.first()?.topic))
+        .min();
+    let missing = activities
+        .filter_map(|one| one.missing_topics.first())
+        .min();
+    if let Some((program, is_specific)) = clients.program() {
+        let role = match (is_specific, written, read) {
+            (false, Some(_), None) => " producer",
+            (false, None, Some(_)) => " consumer",
+            _ => "",
+        };
+        return Some((format!("program:{program}{role}"), JoinEvidence::Program));
+    }
+    let id = match (place_of(first), written, read) {
+        (Some(ClientPlace::Host(host)), ..) => format!("host:{host}"),
+        (_, Some(topic), _) => format!("unnamed:producer of {topic}"),
+        (_, _, Some(topic)) => format!("unnamed:consumer of {topic}"),
+        _ => format!("unnamed:client of {}", missing?),
+    };
+    Some((id, JoinEvidence::Address))
+}

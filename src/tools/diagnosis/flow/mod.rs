@@ -1,0 +1,112 @@
+//! The graph of applications and topics: who writes what, and who reads what. It is a function of one snapshot.
+//!
+//! Reading order: `graph` has the types. `join` decides which connections, groups and clients of klar's own are one
+//! application, with the help of `client_ids` and `groups`. `applications` names the result, and `edges` finds its
+//! topics. docs/flow.md has the rules in words.
+
+mod applications;
+mod client_ids;
+mod edges;
+mod graph;
+mod groups;
+mod join;
+
+use std::collections::BTreeMap;
+
+pub use graph::{FlowApplication, FlowDirection, FlowEdge, FlowGraph, FlowTopic, JoinEvidence};
+pub use join::STOPPED_CLIENT_VISIBLE_MS;
+use klar_base::ids::Time;
+use klar_model::{ClusterSnapshot, DetailLevel, PartitionSnapshot, TopicSnapshot};
+
+/// How Kafka Streams ends the names of its internal topics, which begin with `application.id`.
+const STREAMS_SUFFIXES: [&str; 4] = [
+    "-changelog",
+    "-repartition",
+    "-subscription-registration-topic",
+    "-subscription-response-topic",
+];
+
+impl FlowGraph {
+    /// `now` is cluster time. A remote cluster reports no connections, so it has one application for each group.
+    pub fn of(snapshot: &ClusterSnapshot, now: Time) -> FlowGraph {
+        let mut found = Vec::new();
+        for (id, clients) in join::join_clients(snapshot, now) {
+            let application = applications::describe(id, &clients);
+            let edges = edges::edges_of(snapshot, now, &clients, application.is_stopped);
+            // A client that uses no topic matters only while the user runs it.
+            if !(edges.is_empty() && (application.is_stopped || application.is_own)) {
+                found.push((application, edges));
+            }
+        }
+        found.sort_by_cached_key(|(one, _)| (one.is_stopped, one.is_own, one.name.clone()));
+        let mut topics: BTreeMap<&str, Option<&TopicSnapshot>> = (snapshot.topics.iter())
+            .filter(|topic| edges::is_shown(topic))
+            .map(|topic| (topic.name.as_str(), Some(&**topic)))
+            .collect();
+        for (topic, _) in found.iter().flat_map(|(_, edges)| edges) {
+            topics.entry(topic).or_default();
+        }
+        let mut graph = FlowGraph {
+            topics: topics.into_iter().map(describe_topic).collect(),
+            ..FlowGraph::default()
+        };
+        for (index, (mut application, edges)) in found.into_iter().enumerate() {
+            for (name, mut edge) in edges {
+                edge.application = index;
+                edge.topic = graph
+                    .topic_index(name)
+                    .expect("every edge's topic was added");
+                application.last_active = application.last_active.max(edge.last_active);
+                graph.edges.push(edge);
+            }
+            graph.applications.push(application);
+        }
+        applications::make_names_unique(&mut graph.applications);
+        mark_streams_topics(&mut graph);
+        graph
+    }
+}
+
+fn describe_topic((name, topic): (&str, Option<&TopicSnapshot>)) -> FlowTopic {
+    let records = |partition: &PartitionSnapshot| {
+        let count = (partition.high_watermark - partition.log_start).max(0);
+        (partition.reported > DetailLevel::Placement).then_some(count.unsigned_abs())
+    };
+    let sum = |topic: &TopicSnapshot| {
+        let mut counts = topic.partitions.iter().map(records);
+        counts.try_fold(0, |sum: u64, count| Some(sum.saturating_add(count?)))
+    };
+    FlowTopic {
+        name: name.to_owned(),
+        exists: topic.is_some(),
+        partitions: topic.map_or(0, |topic| topic.partitions.len()),
+        records: topic.and_then(sum),
+        internal_to: None,
+    }
+}
+
+/// A Streams application's group is its `application.id`. The longest one that begins a topic's name owns the topic.
+fn mark_streams_topics(graph: &mut FlowGraph) {
+    let mut owners = BTreeMap::new();
+    for (index, application) in graph.applications.iter().enumerate() {
+        owners.extend(
+            application
+                .groups
+                .iter()
+                .map(|group| (group.as_str(), index)),
+        );
+    }
+    for topic in &mut graph.topics {
+        let name = topic.name.as_str();
+        if let Some(rest) = STREAMS_SUFFIXES
+            .iter()
+            .find_map(|end| name.strip_suffix(end))
+        {
+            let mut prefixes = rest.rmatch_indices('-').map(|(at, _)| &rest[..at]);
+            topic.internal_to = prefixes.find_map(|prefix| owners.get(prefix).copied());
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests;

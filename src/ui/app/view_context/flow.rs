@@ -1,0 +1,58 @@
+//! The graph of applications and topics for the shown snapshot. It is built once for all who ask.
+
+use std::sync::{Arc, Weak};
+
+use egui::Id;
+use klar_base::ids::Time;
+use klar_diagnosis::flow::FlowGraph;
+use klar_model::ClusterSnapshot;
+
+use super::ViewContext;
+
+/// Rates fall while no snapshot arrives, so a graph is built again after this long.
+const MAX_GRAPH_AGE_US: u64 = 1_000_000;
+
+#[derive(Clone)]
+struct CachedFlowGraph {
+    snapshot: Weak<ClusterSnapshot>,
+    /// How many connections and groups the snapshot has.
+    sizes: (usize, usize),
+    now: Time,
+    graph: Arc<FlowGraph>,
+}
+
+impl ViewContext<'_> {
+    pub fn flow(&self) -> Arc<FlowGraph> {
+        self.cached_flow(|cached| cached.snapshot.as_ptr() == Arc::as_ptr(self.snapshot))
+    }
+
+    /// The graph of a snapshot of the last second, for a count that is drawn in every view.
+    pub fn recent_flow(&self) -> Arc<FlowGraph> {
+        self.cached_flow(|cached| cached.sizes == self.flow_sizes())
+    }
+
+    fn flow_sizes(&self) -> (usize, usize) {
+        (self.snapshot.connections.len(), self.snapshot.groups.len())
+    }
+
+    fn cached_flow(&self, is_usable: impl Fn(&CachedFlowGraph) -> bool) -> Arc<FlowGraph> {
+        let id = Id::unique("flow graph");
+        let is_fresh =
+            |cached: &CachedFlowGraph| cached.now.0.abs_diff(self.now.0) < MAX_GRAPH_AGE_US;
+        let cached = self.ctx.data(|data| data.get_temp::<CachedFlowGraph>(id));
+        if let Some(cached) = cached.filter(is_fresh).filter(is_usable) {
+            return cached.graph;
+        }
+        let graph = Arc::new(FlowGraph::of(self.snapshot, self.now));
+        let cached = CachedFlowGraph {
+            snapshot: Arc::downgrade(self.snapshot),
+            sizes: self.flow_sizes(),
+            now: self.now,
+            graph: Arc::clone(&graph),
+        };
+        self.ctx.data_mut(|data| {
+            data.insert_temp(id, cached);
+        });
+        graph
+    }
+}
