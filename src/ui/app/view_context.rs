@@ -21,6 +21,7 @@ pub use self::confirmation_gate::ConfirmationGate;
 use super::forms::sent_command::SentCommand;
 use super::history::request_animations::RequestAnimations;
 use super::history::{ClusterRates, MetricsHistory};
+use super::query::short_names::ShortNames;
 use super::query::source_profile::SourceProfile;
 use super::state::UiState;
 use super::state::notices::{NoticePolicy, NoticeQueue};
@@ -175,6 +176,11 @@ impl ViewContext<'_> {
 
     pub fn topic(&self, name: &str) -> Option<Arc<TopicSnapshot>> {
         self.snapshot.topic(name).cloned()
+    }
+
+    /// The names of the user's topics, with their namespaces.
+    pub fn topic_names(&self) -> Arc<ShortNames> {
+        Arc::clone(&self.history.names().topics)
     }
 
     /// Records and bytes per second written to a topic.

@@ -1,7 +1,7 @@
 //! The dialog "Make requests fail". It arms one injection rule, and says in a sentence what that rule will do.
 
 use egui::{Popup, ScrollArea, Ui};
-use klar_model::{ClusterSnapshot, Command, one_line};
+use klar_model::{ClusterSnapshot, Command};
 
 use super::{draw_command_failure, is_command_pending};
 use crate::actions::injections::{MAKE_REQUESTS_FAIL, why_unavailable};
@@ -238,10 +238,7 @@ fn name_field<'a>(
                                 text.clear();
                             }
                             for name in names.iter().take(MAX_SUGGESTIONS) {
-                                if ui
-                                    .add(egui::Button::new(one_line(name)).truncate())
-                                    .clicked()
-                                {
+                                if ui.button(widgets::control_text(ui, name)).clicked() {
                                     (*name).clone_into(text);
                                 }
                             }

@@ -6,7 +6,7 @@ use klar_diagnosis::{MAX_SPREAD_MOVES, ReplicaSpreadPlan};
 use klar_model::ClusterSnapshot;
 
 use super::draw_confirm_buttons;
-use crate::theme::{size, space};
+use crate::theme::{self, ColorTheme, size, space};
 use crate::view_context::ViewContext;
 use crate::{format, widgets};
 
@@ -87,7 +87,7 @@ fn draw_moves(ui: &mut Ui, plan: &ReplicaSpreadPlan) {
                 let (from, to, size) = (one.from, one.to, format::bytes(one.bytes));
                 widgets::muted(ui, &format!("Broker {from} → {to}"));
                 let partition = format!("{}-{}, {size}", one.topic, one.partition);
-                ui.add(egui::Label::new(partition).truncate());
+                widgets::elided_label(ui, &partition, theme::body(), ColorTheme::of(ui).text);
             });
         }
     });

@@ -16,6 +16,7 @@ use klar_model::{
 
 use crate::query::partition_stats::PartitionStats;
 use crate::query::reported;
+use crate::query::short_names::SnapshotNames;
 use crate::query::source_profile::SourceProfile;
 
 mod groups;
@@ -93,6 +94,7 @@ pub struct MetricsHistory {
     last_point: Option<CurveBaseline>,
     groups: GroupLagHistory,
     partition_stats: PartitionStats,
+    names: SnapshotNames,
     remote_write_rates: write_rates::RemoteWriteRates,
     /// The remote topics in view; `None` for the past, where it is not known.
     in_view: Option<Vec<String>>,
@@ -151,6 +153,9 @@ impl MetricsHistory {
         }
         self.groups.observe(now, snapshot);
         let is_new = self.partition_stats.observe(snapshot);
+        if is_new {
+            self.names.observe(snapshot);
+        }
         if SourceProfile::of(snapshot).is_polled && (is_new || due) {
             let is_polled = |topic: &&Arc<TopicSnapshot>| {
                 reported::is_current(snapshot)
@@ -171,6 +176,11 @@ impl MetricsHistory {
     pub fn set_visible_rows(&mut self, visible_rows: &VisibleRows) {
         self.in_view = Some(visible_rows.topics.clone());
         self.groups.in_view = Some(visible_rows.groups.clone());
+    }
+
+    /// The names in the newest snapshot.
+    pub fn names(&self) -> &SnapshotNames {
+        &self.names
     }
 
     /// Totals over all partitions of the newest snapshot.

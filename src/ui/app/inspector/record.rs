@@ -156,7 +156,7 @@ fn draw_consumer_groups(ui: &mut Ui, view: &mut ViewContext<'_>, record: &Record
         for (group, position) in groups.iter().take(MAX_LISTED_GROUPS) {
             ui.horizontal_wrapped(|ui| {
                 ui.spacing_mut().item_spacing = egui::vec2(space::XS, 0.0);
-                if widgets::link(ui, &klar_model::one_line(group)).clicked() {
+                if widgets::name_link(ui, group).clicked() {
                     view.state.open_group(group);
                 }
                 widgets::muted(ui, position);

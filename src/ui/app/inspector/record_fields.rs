@@ -109,7 +109,7 @@ fn draw_format_line(ui: &mut Ui, view: &mut ViewContext<'_>, decoded: &DecodedPa
             let registry = view.snapshot.registry.as_ref();
             if registry.is_none_or(|registry| registry.subject(subject).is_none()) {
                 widgets::muted(ui, &text);
-            } else if widgets::link(ui, &text).clicked() {
+            } else if widgets::name_link(ui, &text).clicked() {
                 view.state.open_subject(subject, Some(*version));
             }
             widgets::muted(ui, "·");

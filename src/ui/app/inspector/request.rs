@@ -248,11 +248,9 @@ fn open_in_topic(view: &mut ViewContext<'_>, item: SelectedItem) {
 /// Draws a link to something that exists, and otherwise its name. Returns true if the link was clicked.
 fn link_if(ui: &mut Ui, exists: bool, name: &str) -> bool {
     ui.spacing_mut().interact_size.y = size::LINK_ROW;
-    let name = RichText::new(one_line(name));
     if !exists {
-        ui.add(Label::new(name).truncate());
+        widgets::elided_label(ui, name, theme::body(), ColorTheme::of(ui).text);
         return false;
     }
-    let link = Button::new(name.color(ColorTheme::of(ui).accent));
-    ui.add(link.frame(false).small().truncate()).clicked()
+    widgets::name_link(ui, name).clicked()
 }

@@ -128,7 +128,7 @@ fn draw_last_result(ui: &mut Ui, view: &mut ViewContext<'_>) {
         Some(Ok(done)) => {
             widgets::paragraph(ui, &result_text(view, &done));
             if let Some((topic, partition, offset)) = done.produced
-                && widgets::link(ui, &format!("Show {topic}-{partition} @ {offset}")).clicked()
+                && widgets::name_link(ui, &format!("Show {topic}-{partition} @ {offset}")).clicked()
             {
                 view.state.open_topic(&topic);
                 view.state

@@ -121,7 +121,8 @@ fn draw_target_fields(ui: &mut Ui, view: &ViewContext<'_>, form: &mut OffsetRese
                 "" => "choose a group",
                 name => name,
             };
-            let combo = ComboBox::from_id_salt("copy from").selected_text(shown);
+            let combo = ComboBox::from_id_salt("copy from")
+                .selected_text(widgets::selected_name(ui, shown));
             let others = AnyGroup::all(view.snapshot).map(AnyGroup::name);
             let others = others.filter(|other| *other != form.group);
             let response = combo
@@ -154,7 +155,7 @@ fn draw_topic_choice(ui: &mut Ui, form: &mut OffsetResetForm, group: &GroupSnaps
     }
     let shown = form.topic.clone().unwrap_or("all topics".to_owned());
     let response = ComboBox::from_id_salt("reset topic")
-        .selected_text(shown)
+        .selected_text(widgets::selected_name(ui, &shown))
         .height(size::MENU)
         .show_ui(ui, |ui| {
             ui.selectable_value(&mut form.topic, None, "all topics");
@@ -315,9 +316,11 @@ fn draw_preview_table(
 fn draw_preview_row(ui: &mut Ui, row: &ResetRow, effect: (i64, i64)) {
     let theme = ColorTheme::of(ui);
     let width = ui.available_width();
-    let (rect, _) = ui.allocate_exact_size(vec2(width, PREVIEW_ROW_HEIGHT), egui::Sense::hover());
+    let (rect, row_response) =
+        ui.allocate_exact_size(vec2(width, PREVIEW_ROW_HEIGHT), egui::Sense::hover());
     let name = format!("{}-{}", row.topic, row.partition);
     let name = widgets::elided(ui, &name, theme::body(), theme.text, width);
+    widgets::full_text_on_hover(row_response, &name);
     ui.painter()
         .galley(rect.min + vec2(0.0, space::XS), name, theme.text);
     let color = match effect {

@@ -32,6 +32,7 @@ pub mod schema_stage;
 pub mod schemas;
 pub mod security;
 pub mod share_groups;
+pub mod short_names;
 pub mod snippets;
 pub mod source_profile;
 pub mod time;

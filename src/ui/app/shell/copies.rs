@@ -1,6 +1,6 @@
 //! A line above the view for each copy between clusters: its progress, then how it ended.
 
-use egui::{Align, Color32, Label, Layout, RichText, ScrollArea, Ui, vec2};
+use egui::{Align, Color32, Layout, ScrollArea, Ui, vec2};
 use klar_model::{CopyProgress, CopyState, one_line};
 
 use super::transfers::{close_button, frame, progress_bar};
@@ -31,8 +31,7 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
                 }
                 draw_action_button(ui, view, index, line);
                 ui.with_layout(Layout::left_to_right(Align::Center), |ui| {
-                    let heading = RichText::new(one_line(&title)).font(theme::heading());
-                    ui.add(Label::new(heading.color(color)).truncate());
+                    widgets::elided_label(ui, &title, theme::heading(), color);
                 });
             });
             ui.push_id(index, |ui| draw_details(ui, line, &state));

@@ -38,6 +38,7 @@ use crate::views::connection;
 
 /// Draws the whole window except for dialogs and notices.
 pub fn draw(ui: &mut Ui, views: &mut [Box<dyn MainView>], view: &mut ViewContext<'_>) {
+    crate::widgets::set_known_names(ui.ctx(), view.history.names());
     view.mark_selection_visible();
     if view.state.shows_stage() {
         presenter::sync_window_state(ui.ctx(), view.state.presenter.is_on);

@@ -256,6 +256,7 @@ fn draw_row(ui: &mut Ui, view: &mut ViewContext<'_>, log: &StorageRow<'_>, large
     let (bar, ends) = column_positions(rect);
     let room = bar.left() - rect.left() - space::L;
     let galley = widgets::elided(ui, &name, theme::body(), theme.text, room);
+    let response = widgets::full_text_on_hover(response, &galley);
     let y = rect.center().y;
     let at = pos2(rect.left() + space::S, y - galley.size().y / 2.0);
     ui.painter().galley(at, galley, theme.text);

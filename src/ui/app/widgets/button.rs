@@ -55,6 +55,19 @@ pub fn link(ui: &mut Ui, text: &str) -> Response {
     ui.add(Button::new(RichText::new(text).color(theme.accent)).frame(false))
 }
 
+/// A [`link`] of one line that shows a name, shortened to the available width.
+pub fn name_link(ui: &mut Ui, name: &str) -> Response {
+    let galley = super::elided(
+        ui,
+        name,
+        theme::body(),
+        ColorTheme::of(ui).accent,
+        ui.available_width(),
+    );
+    let response = ui.add(Button::new(galley.clone()).frame(false).small());
+    super::full_text_on_hover(response, &galley)
+}
+
 /// A [`link`] in a small font.
 pub fn small_link(ui: &mut Ui, text: &str) -> Response {
     let text = RichText::new(text).font(theme::small());

@@ -1,10 +1,11 @@
 //! A drop-down list with an accessible name, and the field for a topic setting, which is one if the setting has choices.
 
-use egui::{ComboBox, Response, Role, Ui, WidgetInfo};
-use klar_model::one_line;
+use std::sync::Arc;
+
+use egui::{Color32, ComboBox, Galley, Response, Role, Ui, WidgetInfo};
 
 use crate::forms::config_value::config_choices;
-use crate::theme::size;
+use crate::theme::{self, size};
 
 /// A drop-down of this width that shows `current`. `entries` is called only while it is open.
 pub fn drop_down(
@@ -14,7 +15,7 @@ pub fn drop_down(
     width: f32,
     entries: impl FnOnce(&mut Ui),
 ) -> Response {
-    let list = ComboBox::from_id_salt(name).selected_text(one_line(current).into_owned());
+    let list = ComboBox::from_id_salt(name).selected_text(text_within(ui, current, width));
     let list = list.width(width).height(size::MENU).truncate();
     let room = egui::vec2(width, size::CONTROL);
     let shown = ui.allocate_ui(room, |ui| list.show_ui(ui, entries).response);
@@ -24,6 +25,17 @@ pub fn drop_down(
         ..WidgetInfo::labeled(Role::ComboBox, enabled, name)
     });
     response
+}
+
+/// A name as the text of a closed drop-down that takes at most the available width.
+pub fn selected_name(ui: &Ui, name: &str) -> Arc<Galley> {
+    text_within(ui, name, ui.available_width())
+}
+
+fn text_within(ui: &Ui, text: &str, width: f32) -> Arc<Galley> {
+    let spacing = ui.spacing();
+    let frame = 2.0 * spacing.button_padding.x + spacing.icon_width + spacing.icon_spacing;
+    super::elided(ui, text, theme::body(), Color32::PLACEHOLDER, width - frame)
 }
 
 /// The field for the value of the topic setting `name`.

@@ -111,8 +111,8 @@ fn flags_without_bar<'a>(
         let mut barred = readers.iter().take(parts.group_bar_count);
         barred.any(|reader| reader.group == flag.group)
     };
-    let flags = row.flags.iter().copied();
-    flags.filter(|flag| !has_bar(flag)).collect()
+    let flags = row.flags.iter().filter(|flag| !has_bar(flag));
+    flags.cloned().collect()
 }
 
 fn labels(

@@ -4,6 +4,7 @@
 //! A flag left of the visible range is drawn at the edge.
 
 use std::collections::BTreeMap;
+use std::rc::Rc;
 
 use egui::{Align2, Rect, pos2};
 use klar_base::ids::{Offset, PartitionIndex};
@@ -12,6 +13,7 @@ use klar_model::ClusterSnapshot;
 
 use super::lane::{ColorRole, LabelStyle, LaneLayout, LaneMetrics, QuadStyle};
 use crate::format::signed;
+use crate::query::short_names::ShortNames;
 
 /// Characters of a group's name on its flag.
 const MAX_NAME_CHARS: usize = 18;
@@ -21,9 +23,11 @@ const CHAR_WIDTH_RATIO: f32 = 1.02;
 const MAX_DESCRIBED_FLAGS: usize = 8;
 
 /// What a group has committed for a partition.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CommitFlag<'a> {
     pub group: &'a str,
+    /// The group's name, shortened for the flag.
+    label: Rc<str>,
     pub offset: Offset,
 }
 
@@ -31,16 +35,26 @@ pub struct CommitFlag<'a> {
 pub fn for_topic<'a>(
     snapshot: &'a ClusterSnapshot,
     topic: &str,
+    group_names: &ShortNames,
 ) -> BTreeMap<PartitionIndex, Vec<CommitFlag<'a>>> {
+    let mut labels: BTreeMap<&str, Rc<str>> = BTreeMap::new();
+    let mut flag = |group: &'a str, offset| {
+        let fits = |name: &str| name.chars().count() <= MAX_NAME_CHARS;
+        let label = labels.entry(group);
+        let label = label.or_insert_with(|| group_names.shorten(group, fits).into());
+        CommitFlag {
+            group,
+            label: Rc::clone(label),
+            offset,
+        }
+    };
     let mut flags: BTreeMap<PartitionIndex, Vec<CommitFlag<'_>>> = BTreeMap::new();
     for group in &snapshot.groups {
         let start = group.offsets.partition_point(|o| o.topic.as_str() < topic);
         let of_topic = group.offsets[start..].iter();
         for offset in of_topic.take_while(|o| o.topic == topic) {
-            flags.entry(offset.partition).or_default().push(CommitFlag {
-                group: &group.group,
-                offset: offset.committed,
-            });
+            let flag = flag(&group.group, offset.committed);
+            flags.entry(offset.partition).or_default().push(flag);
         }
     }
     for group in &snapshot.share_groups {
@@ -50,8 +64,7 @@ pub fn for_topic<'a>(
         let of_topic = group.partitions[start..].iter();
         for state in of_topic.take_while(|p| p.topic == topic) {
             if let Some(offset) = state.start_offset {
-                let group = &group.group;
-                let flag = CommitFlag { group, offset };
+                let flag = flag(&group.group, offset);
                 flags.entry(state.partition).or_default().push(flag);
             }
         }
@@ -85,7 +98,7 @@ pub fn add_flags(
     let mut taken: Vec<Rect> = Vec::new();
     let mut at = 0;
     while at < flags.len() {
-        let first = flags[at];
+        let first = &flags[at];
         let left = x(first.offset.0).max(lanes.min);
         if left > lanes.max {
             break;
@@ -133,7 +146,7 @@ fn merged_label(
     x: &impl Fn(i64) -> f32,
     before: bool,
 ) -> (String, usize) {
-    let short: String = flags[0].group.chars().take(MAX_NAME_CHARS).collect();
+    let short = &flags[0].label;
     let arrow = if before { "← " } else { "" };
     let plus = format!("{arrow}{short} +{}", flags.len());
     let right = left + width(&plus, m);

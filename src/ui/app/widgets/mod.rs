@@ -5,6 +5,7 @@
 mod button;
 mod cell_paint;
 mod drop_down;
+mod elision;
 pub mod field_row;
 pub mod filter_box;
 pub mod glossary_label;
@@ -36,7 +37,8 @@ mod text;
 
 pub use button::*;
 pub use cell_paint::paint_cell_text;
-pub use drop_down::{config_field, drop_down};
+pub use drop_down::{config_field, drop_down, selected_name};
+pub use elision::*;
 pub use glossary_label::{glossary_card, muted_term, small_term, term_cell, term_heading};
 pub use inline_code::*;
 pub use key_legend::*;

@@ -7,8 +7,8 @@ use klar_model::{
     CONSUMED_BYTES, CellKind, ConsumedRecord, RecordCell, RecordLane, TransactionOutcome,
 };
 
+use super::elision::elided;
 use super::lane_paint::key_color;
-use super::text::elided;
 use crate::query::key_colours::{KeyPalette, KeyShade, RecordKey};
 use crate::query::record_text::preview;
 use crate::theme::{self, ColorTheme, radius, record, size};

@@ -15,6 +15,7 @@ use egui::{
 };
 
 use super::cell_paint::{paint_cell_text, paint_sparkline, text_rect};
+use super::elision::cut_at_end;
 use super::list::{ListNavigation, rows};
 use super::{elided, focus_ring, glossary_label, key_mark};
 use crate::input::file_drop;
@@ -188,7 +189,13 @@ impl TableCell {
             place.max.x -= link.size().x + space::XS;
             link
         });
-        let galley = elided(ui, &self.text, self.font.clone(), color, place.width());
+        // Highlights are placed by the positions of characters.
+        let lay_out = if self.highlights.is_empty() {
+            elided
+        } else {
+            cut_at_end
+        };
+        let galley = lay_out(ui, &self.text, self.font.clone(), color, place.width());
         let (text_rect, cut) = (text_rect(&galley, place, align), galley.elided);
         self.paint_highlights(ui, &galley, text_rect);
         ui.painter().galley(text_rect.min, galley, color);

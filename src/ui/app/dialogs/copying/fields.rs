@@ -1,6 +1,6 @@
 //! The input fields of the forms for moving topics and for copying a slice.
 
-use egui::{ScrollArea, TextWrapMode, Ui};
+use egui::{ScrollArea, Ui};
 use klar_model::{Compression, one_line};
 
 use crate::forms::copying::{
@@ -84,10 +84,10 @@ fn draw_topic_picker(ui: &mut Ui, view: &ViewContext<'_>, form: &mut MoveTopicsF
         .max_height(TOPICS_HEIGHT)
         .min_scrolled_height(TOPICS_HEIGHT);
     area.show_rows(ui, ui.spacing().interact_size.y, names.len(), |ui, rows| {
-        ui.style_mut().wrap_mode = Some(TextWrapMode::Truncate);
         for name in &names[rows] {
             let mut is_chosen = form.topics.contains(*name);
-            if ui.checkbox(&mut is_chosen, one_line(name)).changed() && !form.topics.remove(*name) {
+            let text = widgets::control_text(ui, name);
+            if ui.checkbox(&mut is_chosen, text).changed() && !form.topics.remove(*name) {
                 form.topics.insert((*name).clone());
             }
         }

@@ -20,7 +20,7 @@ use crate::desktop::background_task::BackgroundTask;
 use crate::forms::copying::{MoveTopicsForm, SliceForm};
 use crate::forms::filter_check::FilterSyntaxCheck;
 use crate::state::{CopyDialogMode, CopyStatusLine, OpenCluster};
-use crate::theme::{ColorTheme, space};
+use crate::theme::{self, ColorTheme, space};
 use crate::view_context::ViewContext;
 use crate::views::schemas::draw_confirmation_request;
 use crate::widgets;
@@ -207,7 +207,7 @@ impl CopyDialogs {
                     copy.to,
                     copy.progress
                 );
-                ui.add(Label::new(one_line(&text)).truncate());
+                widgets::elided_label(ui, &text, theme::body(), ColorTheme::of(ui).text);
             });
         }
     }

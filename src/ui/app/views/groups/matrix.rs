@@ -6,8 +6,8 @@
 use std::ops::Range;
 
 use egui::{
-    Align2, Color32, CornerRadius, Rect, Role, ScrollArea, Sense, Stroke, StrokeKind, Ui,
-    WidgetInfo, pos2, vec2,
+    Color32, CornerRadius, Rect, Role, ScrollArea, Sense, Stroke, StrokeKind, Ui, WidgetInfo, pos2,
+    vec2,
 };
 use klar_model::{GroupLag, GroupMember, GroupSnapshot};
 
@@ -19,7 +19,7 @@ use crate::query::reported;
 use crate::state::SelectedItem;
 use crate::theme::{self, ColorTheme, group as measure, radius, size, space};
 use crate::view_context::ViewContext;
-use crate::widgets::{elided, fewer_phrases, first_that_fits, focus_ring};
+use crate::widgets::{elided, fewer_phrases, first_that_fits, focus_ring, full_text_on_hover};
 
 /// The label of the row for partitions without an owner.
 const UNASSIGNED_LABEL: &str = "Unassigned";
@@ -137,9 +137,16 @@ impl AssignmentMatrix<'_> {
             if self.layout.uses_bars {
                 if before != lag.topic {
                     before = lag.topic;
+                    let rest = self.partitions[column..].iter();
+                    let count = rest.take_while(|next| next.topic == before).count();
+                    // The last topic's name has no neighbour to run into.
+                    let room = match self.partitions.get(column + count) {
+                        Some(_) => cell.width() * count as f32,
+                        None => f32::INFINITY,
+                    };
+                    let name = elided(ui, before, theme::small(), theme.muted, room);
                     let at = pos2(cell.left(), top);
-                    ui.painter()
-                        .text(at, Align2::LEFT_TOP, before, theme::small(), theme.muted);
+                    ui.painter().galley(at, name, theme.muted);
                 }
                 continue;
             }
@@ -161,6 +168,7 @@ impl AssignmentMatrix<'_> {
             });
             focus_ring(ui, &response, rect);
             let galley = elided(ui, &name, theme::heading(), theme.text, rect.width());
+            let response = full_text_on_hover(response, &galley);
             let below = galley.size().y;
             ui.painter().galley(rect.min, galley, theme.text);
             let color = theme.muted;
@@ -229,6 +237,7 @@ impl AssignmentMatrix<'_> {
             color,
             inner.width(),
         );
+        let response = full_text_on_hover(response, &name);
         let size = name.size();
         if self.layout.uses_bars {
             let at = pos2(inner.left(), inner.center().y - size.y / 2.0);

@@ -81,11 +81,7 @@ pub(super) fn draw_header(
         let theme = ColorTheme::of(ui);
         let available = (ui.available_width() * 0.4).max(theme::size::COLUMN_MIN);
         let name = elided(ui, group, theme::title(), theme.text, available);
-        let is_truncated = name.elided;
-        let response = ui.add(egui::Label::new(name));
-        if is_truncated {
-            response.on_hover_text(group);
-        }
+        crate::widgets::copy_name_menu(&ui.label(name), group);
         ui.add_space(space::XS);
         ui.with_layout(Layout::right_to_left(Align::Center), |ui| {
             draw_actions(ui);

@@ -246,7 +246,8 @@ impl LogTab {
         if lane::detail(topic.partitions.len()) == LaneDetail::Heatmap {
             self.update_heat(context.now, topic);
         }
-        let flags = lane_flags::for_topic(context.snapshot, &topic.name);
+        let groups = &context.history.names().groups;
+        let flags = lane_flags::for_topic(context.snapshot, &topic.name, groups);
         let flags_of = |index: &PartitionIndex| flags.get(index).map_or(&[][..], Vec::as_slice);
         let rows: Vec<LaneRow<'_>> = topic
             .partitions
@@ -372,7 +373,8 @@ fn set_accessibility_text(
 ) {
     response.widget_info(|| {
         let mut text = lane::describe(&topic.name, &topic.partitions);
-        for (index, flags) in lane_flags::for_topic(view.snapshot, &topic.name)
+        let groups = &view.history.names().groups;
+        for (index, flags) in lane_flags::for_topic(view.snapshot, &topic.name, groups)
             .iter()
             .take(lane::MAX_CELL_ROWS)
         {

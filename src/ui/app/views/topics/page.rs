@@ -240,11 +240,7 @@ fn draw_header(ui: &mut Ui, view: &mut ViewContext<'_>, topic: &TopicSnapshot, f
         let color = ColorTheme::of(ui).text;
         let name_room = (ui.available_width() * 0.45).max(theme::size::COLUMN_MIN);
         let name = elided(ui, &topic.name, theme::title(), color, name_room);
-        let is_truncated = name.elided;
-        let response = ui.add(egui::Label::new(name));
-        if is_truncated {
-            response.on_hover_text(&topic.name);
-        }
+        crate::widgets::copy_name_menu(&ui.label(name), &topic.name);
         ui.add_space(space::XS);
         ui.with_layout(Layout::right_to_left(Align::Center), |ui| {
             draw_actions(ui, view, topic);

@@ -1,6 +1,6 @@
 //! The filter and the buttons above the requests, and the line that says whether they are live and what is missing.
 
-use egui::{Align, Label, Layout, RichText, Role, Sense, Ui, Vec2, WidgetInfo};
+use egui::{Align, Layout, RichText, Role, Sense, Ui, Vec2, WidgetInfo};
 
 use crate::actions::traffic::{clear, lists_requests};
 use crate::query::requests::{page_summary, query_limits};
@@ -129,8 +129,7 @@ fn draw_status(ui: &mut Ui, view: &ViewContext<'_>) {
         ui.with_layout(Layout::right_to_left(Align::Center), |ui| {
             draw_legend(ui, view);
             ui.with_layout(Layout::left_to_right(Align::Center), |ui| {
-                let summary = RichText::new(summary).font(theme::small());
-                ui.add(Label::new(summary.color(theme.muted)).truncate());
+                widgets::elided_label(ui, &summary, theme::small(), theme.muted);
             });
         });
     });

@@ -1,6 +1,6 @@
 //! The Injections tab: the rules that make requests fail, the newest first. Without rules, it offers the presets.
 
-use egui::{Align, Label, Layout, RichText, ScrollArea, Ui, vec2};
+use egui::{Align, Layout, ScrollArea, Ui, vec2};
 use klar_model::{Command, InjectionRule, InjectionSnapshot};
 
 use crate::actions::injections::{MAKE_REQUESTS_FAIL, open_dialog, why_unavailable};
@@ -70,7 +70,7 @@ pub(super) fn draw_title_row(ui: &mut Ui, title: &str, right: impl FnOnce(&mut U
         ui.spacing_mut().interact_size.y = size::LINK_ROW;
         right(ui);
         ui.with_layout(Layout::left_to_right(Align::Center), |ui| {
-            ui.add(Label::new(RichText::new(title).font(theme::heading())).truncate());
+            widgets::elided_label(ui, title, theme::heading(), ColorTheme::of(ui).text);
         });
     });
 }
