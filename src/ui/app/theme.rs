@@ -173,7 +173,7 @@ pub mod size {
     /// The band that says that the past is shown.
     pub const PAST_BAR: f32 = 36.0;
     pub const NAV: f32 = 196.0;
-    pub const NAV_RANGE: std::ops::RangeInclusive<f32> = 160.0..=320.0;
+    pub const NAV_RANGE: std::ops::RangeInclusive<f32> = 160.0..=480.0;
     pub const NAV_ROW: f32 = 30.0;
     pub const NAV_TOPIC_ROW: f32 = 27.0;
     pub const INSPECTOR: f32 = 296.0;

@@ -1,15 +1,53 @@
-//! The left navigation: the views with their counts, and below them the topics with their write rates.
+//! The sidebar: the views with their counts, and below them the topics by namespace, with their write rates.
 
-use egui::{RichText, ScrollArea, Ui};
+use std::sync::Arc;
+
+use egui::{Label, Rect, ScrollArea, Sense, Ui, pos2, vec2};
+use klar_model::TopicSnapshot;
 
 use super::followed_key;
 use crate::input::file_drop::register_drop_target;
 use crate::query::reported;
+use crate::query::short_names::ShortNames;
 use crate::state::{ClusterListRequest, SelectedItem, ViewKey};
 use crate::theme::{self, ColorTheme, size, space};
 use crate::view_context::ViewContext;
 use crate::views::MainView;
 use crate::widgets;
+
+/// The views under their headings. The number keys follow `views::all` instead.
+const SECTIONS: [(&str, &[ViewKey]); 3] = [
+    ("", &[ViewKey::Start]),
+    (
+        "YOUR SYSTEM",
+        &[
+            ViewKey::Topics,
+            ViewKey::Groups,
+            ViewKey::Schemas,
+            ViewKey::Clients,
+            ViewKey::Traffic,
+        ],
+    ),
+    (
+        "INSIDE KAFKA",
+        &[
+            ViewKey::Cluster,
+            ViewKey::Storage,
+            ViewKey::Security,
+            ViewKey::Timeline,
+        ],
+    ),
+];
+
+/// The distance of a text from the edge of its row, as in [`widgets::row`].
+const INDENT: f32 = 10.0;
+
+/// A row of the list of topics.
+enum TopicListRow<'a, 'names> {
+    Heading(&'names str),
+    /// A topic, and the length of the namespace that its heading shows.
+    Topic(&'a Arc<TopicSnapshot>, usize),
+}
 
 /// Draws the navigation, and returns the names of the visible topics.
 pub fn draw<'a>(
@@ -18,22 +56,14 @@ pub fn draw<'a>(
     context: &mut ViewContext<'a>,
 ) -> Vec<&'a str> {
     followed_key::draw(ui, context);
-    ui.spacing_mut().item_spacing.y = 2.0;
-    for view in views {
-        let number = if reported::has_never_connected(context.snapshot) {
-            String::new()
-        } else {
-            view.nav_count(context)
-        };
-        let row = widgets::ListRow {
-            name: view.name_for_cluster(context),
-            number: &number,
-            selected: context.state.view == view.key(),
-            height: size::NAV_TOPIC_ROW,
-            dimmed: false,
-        };
-        if widgets::row(ui, &row).clicked() {
-            go_to(context, view.key());
+    ui.spacing_mut().item_spacing.y = 0.0;
+    for (heading, keys) in SECTIONS {
+        if !heading.is_empty() {
+            section_heading(ui, heading);
+        }
+        let view_of = |key: &ViewKey| views.iter().find(|view| view.key() == *key);
+        for view in keys.iter().filter_map(view_of) {
+            draw_view_row(ui, view.as_ref(), context);
         }
     }
     // With several clusters open, the tab bar has this link.
@@ -42,32 +72,49 @@ pub fn draw<'a>(
     }
     let mut in_view = Vec::new();
     if !reported::has_never_connected(context.snapshot) {
-        section_heading(ui, "TOPICS");
         draw_topics(ui, context, &mut in_view);
     }
     in_view
 }
 
+fn draw_view_row(ui: &mut Ui, view: &dyn MainView, context: &mut ViewContext<'_>) {
+    let number = if reported::has_never_connected(context.snapshot) {
+        String::new()
+    } else {
+        view.nav_count(context)
+    };
+    let row = widgets::ListRow {
+        name: view.name_for_cluster(context),
+        number: &number,
+        selected: context.state.view == view.key(),
+        height: size::NAV_TOPIC_ROW,
+        dimmed: false,
+    };
+    if widgets::row(ui, &row).clicked() {
+        go_to(context, view.key());
+    }
+}
+
 fn open_cluster_link(ui: &mut Ui, view: &mut ViewContext<'_>) {
     ui.horizontal(|ui| {
-        ui.add_space(10.0);
+        ui.add_space(INDENT);
         if widgets::link(ui, "Open a cluster…").clicked() {
             view.state.cluster_request = Some(ClusterListRequest::List);
         }
     });
 }
 
+/// Draws a heading as high as a row, close to the rows below it.
 fn section_heading(ui: &mut Ui, name: &str) {
-    ui.add_space(space::M);
-    ui.horizontal(|ui| {
-        ui.add_space(10.0);
-        ui.add(egui::Label::new(
-            RichText::new(name)
-                .font(theme::small_heading())
-                .color(ColorTheme::of(ui).muted),
-        ));
-    });
-    ui.add_space(space::XS);
+    let room = vec2(ui.available_width(), size::NAV_TOPIC_ROW);
+    let (rect, _) = ui.allocate_exact_size(room, Sense::hover());
+    let (font, color) = (theme::small_heading(), ColorTheme::of(ui).muted);
+    let galley = widgets::elided(ui, name, font, color, room.x - 2.0 * INDENT);
+    let at = pos2(
+        rect.left() + INDENT,
+        rect.bottom() - galley.size().y - space::XS,
+    );
+    ui.place(Rect::from_min_size(at, galley.size()), Label::new(galley));
 }
 
 /// Switches to a view. A click on the current view's name closes its open page.
@@ -95,8 +142,9 @@ fn draw_topics<'a>(ui: &mut Ui, view: &mut ViewContext<'a>, in_view: &mut Vec<&'
         census.topics_with(|tally| !tally.internal).collect()
     };
     if shown.is_empty() {
+        section_heading(ui, "TOPICS");
         ui.horizontal(|ui| {
-            ui.add_space(10.0);
+            ui.add_space(INDENT);
             widgets::small(
                 ui,
                 if view.profile().is_polled {
@@ -108,31 +156,72 @@ fn draw_topics<'a>(ui: &mut Ui, view: &mut ViewContext<'a>, in_view: &mut Vec<&'
         });
         return;
     }
+    let names = view.topic_names();
+    let rows = topic_rows(&shown, &names);
     ScrollArea::vertical()
         .auto_shrink([false, false])
         // Shrink however little space is left, because the followed key's chip is below.
         .min_scrolled_height(0.0)
-        .show_rows(ui, size::NAV_TOPIC_ROW, shown.len(), |ui, rows| {
-            for topic in &shown[rows] {
-                in_view.push(&topic.name);
-                // Beside a topic's name, a rate of zero would be misread as "empty".
-                let is_written = view.topic_rate(topic).0 > 0.0;
-                let rate = view.write_rate_text(topic).filter(|_| is_written);
-                let number = rate.unwrap_or_default();
-                let row = widgets::ListRow {
-                    name: &topic.name,
-                    number: &number,
-                    selected: is_current(view, &topic.name),
-                    height: size::NAV_TOPIC_ROW,
-                    dimmed: view.is_deleting(&topic.name),
-                };
-                let response = widgets::row(ui, &row);
-                register_drop_target(ui, response.rect, &topic.name);
-                if response.clicked() {
-                    view.state.open_topic(&topic.name);
+        .show_rows(ui, size::NAV_TOPIC_ROW, rows.len(), |ui, visible| {
+            for row in &rows[visible] {
+                match *row {
+                    TopicListRow::Heading(name) => section_heading(ui, name),
+                    TopicListRow::Topic(topic, namespace) => {
+                        in_view.push(&topic.name);
+                        draw_topic_row(ui, view, topic, namespace);
+                    }
                 }
             }
         });
+}
+
+/// Lists the topics without a namespace, and then each namespace. `topics` are sorted by name.
+fn topic_rows<'a, 'names>(
+    mut topics: &[&'a Arc<TopicSnapshot>],
+    names: &'names ShortNames,
+) -> Vec<TopicListRow<'a, 'names>> {
+    let rows = |topics: &[&'a Arc<TopicSnapshot>], namespace: usize| -> Vec<_> {
+        let row = |topic: &&'a Arc<TopicSnapshot>| TopicListRow::Topic(topic, namespace);
+        topics.iter().map(row).collect()
+    };
+    let (mut plain, mut grouped) = (Vec::new(), Vec::new());
+    for prefix in names.namespaces() {
+        let (before, rest) = topics.split_at(topics.partition_point(|one| *one.name <= *prefix));
+        let (inside, after) =
+            rest.split_at(rest.partition_point(|one| one.name.starts_with(prefix)));
+        plain.extend(rows(before, 0));
+        grouped.push(TopicListRow::Heading(prefix));
+        grouped.extend(rows(inside, prefix.len()));
+        topics = after;
+    }
+    plain.extend(rows(topics, 0));
+    let heading = (!plain.is_empty()).then_some(TopicListRow::Heading("TOPICS"));
+    heading.into_iter().chain(plain).chain(grouped).collect()
+}
+
+fn draw_topic_row(
+    ui: &mut Ui,
+    view: &mut ViewContext<'_>,
+    topic: &Arc<TopicSnapshot>,
+    namespace: usize,
+) {
+    // Beside a topic's name, a rate of zero would be misread as "empty".
+    let is_written = view.topic_rate(topic).0 > 0.0;
+    let rate = view.write_rate_text(topic).filter(|_| is_written);
+    let row = widgets::ListRow {
+        name: &topic.name,
+        number: &rate.unwrap_or_default(),
+        selected: is_current(view, &topic.name),
+        height: size::NAV_TOPIC_ROW,
+        dimmed: view.is_deleting(&topic.name),
+    };
+    let label = topic.name.get(namespace..).unwrap_or(&topic.name);
+    let response = widgets::labelled_row(ui, &row, label, None);
+    widgets::copy_name_menu(&response, &topic.name);
+    register_drop_target(ui, response.rect, &topic.name);
+    if response.clicked() {
+        view.state.open_topic(&topic.name);
+    }
 }
 
 fn is_current(view: &ViewContext<'_>, topic: &str) -> bool {

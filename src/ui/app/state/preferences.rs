@@ -11,7 +11,7 @@ use crate::query::isolation::LogPerspective;
 use crate::theme::size;
 use crate::widgets::lane_viewport::LaneAlignment;
 
-/// Identifies a view, in the order of the left navigation.
+/// Identifies a view.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum ViewKey {

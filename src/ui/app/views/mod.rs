@@ -45,7 +45,7 @@ pub trait MainView {
     fn on_hidden(&mut self, _scene: &mut ViewContext<'_>) {}
 }
 
-/// All views, in the order of the navigation and of the number keys, starting at `0`.
+/// All views, in the order of the number keys, starting at `0`. `shell::nav` arranges them in the sidebar.
 pub fn all() -> Vec<Box<dyn MainView>> {
     vec![
         Box::new(start::StartView),

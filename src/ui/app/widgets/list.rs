@@ -25,6 +25,11 @@ pub fn row(ui: &mut Ui, row: &ListRow<'_>) -> Response {
 
 /// Like [`row`], with a square in a key's colour before the name.
 pub fn marked_row(ui: &mut Ui, row: &ListRow<'_>, mark: Option<Color32>) -> Response {
+    labelled_row(ui, row, row.name, mark)
+}
+
+/// Like [`marked_row`], but it draws `text`, a part of the name. The tooltip and screen readers get the whole name.
+pub fn labelled_row(ui: &mut Ui, row: &ListRow<'_>, text: &str, mark: Option<Color32>) -> Response {
     let theme = ColorTheme::of(ui);
     let (rect, response) =
         ui.allocate_exact_size(vec2(ui.available_width(), row.height), Sense::click());
@@ -57,8 +62,8 @@ pub fn marked_row(ui: &mut Ui, row: &ListRow<'_>, mark: Option<Color32>) -> Resp
         left += theme::size::KEY_MARK + space::S;
     }
     let available = inner.right() - left - number.size().x - space::S;
-    let name = elided(ui, row.name, theme::body(), text_color, available);
-    let cut = name.elided;
+    let name = elided(ui, text, theme::body(), text_color, available);
+    let cut = name.elided || text != row.name;
     ui.painter().galley(
         pos2(left, inner.center().y - name.size().y / 2.0),
         name,
