@@ -238,7 +238,7 @@ fn run_shortcut(press: &KeyPress, views: &[ViewKey], context: &mut ViewContext<'
     let mut views = views.iter().zip(VIEW_KEYS.map(KeyShortcut::plain));
     if let Some((view, keys)) = views.find(|(_, keys)| acts(*keys)) {
         show_key_press(context, keys, &format!("show {view:?}"));
-        context.state.go_to(*view);
+        context.state.switch_view(*view);
         context.state.shortcut_scope = ShortcutScope::Elsewhere;
         return true;
     }

@@ -147,7 +147,7 @@ impl PaletteEntry {
     fn run(&self, view: &mut ViewContext<'_>) {
         match self {
             PaletteEntry::RunAction(action) => (action.run)(view),
-            PaletteEntry::View(key, _, _) => view.state.go_to(*key),
+            PaletteEntry::View(key, _, _) => view.state.switch_view(*key),
             PaletteEntry::Topic(name) => view.state.open_topic(name),
             PaletteEntry::Broker(id) => view.state.select(SelectedItem::Broker(*id)),
             PaletteEntry::BrokerPage(id) => view.state.open_broker(*id),

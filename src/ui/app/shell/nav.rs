@@ -131,7 +131,7 @@ fn go_to(view: &mut ViewContext<'_>, key: ViewKey) {
     if key == ViewKey::Schemas && view.state.view == ViewKey::Schemas {
         while view.state.schemas.go_up() {}
     }
-    view.state.go_to(key);
+    view.state.switch_view(key);
 }
 
 fn draw_topics<'a>(ui: &mut Ui, view: &mut ViewContext<'a>, in_view: &mut Vec<&'a str>) {

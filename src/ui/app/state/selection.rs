@@ -4,6 +4,7 @@ use klar_base::ids::{BrokerId, ConnectionId, Offset, PartitionIndex, ProducerId,
 use klar_diagnosis::EventSubject;
 use klar_model::{ClusterEvent, ClusterSnapshot, EventCategory, RequestSelection};
 
+use super::{UiState, ViewKey};
 use crate::query::any_group::AnyGroup;
 use crate::query::consumers::AnyConsumer;
 use crate::query::glossary::ExampleContext;
@@ -50,6 +51,27 @@ impl SelectedItem {
             SelectedItem::Partition(topic, _) => SelectedItem::Topic(topic.clone()),
             SelectedItem::Member(group, _) => SelectedItem::Group(group.clone()),
             _ => SelectedItem::Nothing,
+        }
+    }
+
+    /// Whether `view` shows this item, so that the inspector beside it may keep it.
+    fn is_shown_in(&self, view: ViewKey) -> bool {
+        use SelectedItem::*;
+        let is_client = matches!(self, Connection(..) | Producer(_) | Consumer(_));
+        match view {
+            ViewKey::Start | ViewKey::Schemas | ViewKey::Security => false,
+            ViewKey::Topics => self.topic().is_some(),
+            ViewKey::Groups => self.group().is_some(),
+            ViewKey::Clients => is_client || self.is_transaction(),
+            ViewKey::Storage => matches!(self, Topic(_) | Partition(..) | Segment(..)),
+            ViewKey::Timeline => matches!(self, Event(_)),
+            ViewKey::Traffic => matches!(self, Request(_)),
+            _ => {
+                let is_inside = matches!(self, Broker(_) | Link(..) | Partition(..));
+                is_client
+                    || matches!(self, Topic(_) | Group(_))
+                    || is_inside && view == ViewKey::Cluster
+            }
         }
     }
 
@@ -229,5 +251,39 @@ impl SelectedItem {
             None => reporter.filter(|_| of_broker && event.kind.topic().is_none()),
         };
         about.map_or(SelectedItem::Event(event.number), SelectedItem::Broker)
+    }
+}
+
+impl UiState {
+    /// Shows the view that the user chose. The selection goes up to what that view shows, or else to its open page.
+    ///
+    /// Links use [`UiState::go_to`] instead, because they lead to something about the selection.
+    pub fn switch_view(&mut self, view: ViewKey) {
+        let is_other = view != self.view;
+        self.go_to(view);
+        if !is_other {
+            return;
+        }
+        while self.selection != SelectedItem::Nothing && !self.selection.is_shown_in(view) {
+            self.selection = self.selection.parent();
+        }
+        let (page, selected, item): (_, _, fn(String) -> SelectedItem) = match view {
+            ViewKey::Topics => (
+                &mut self.open_topic,
+                self.selection.topic(),
+                SelectedItem::Topic,
+            ),
+            ViewKey::Groups => (
+                &mut self.open_group,
+                self.selection.group(),
+                SelectedItem::Group,
+            ),
+            _ => return,
+        };
+        match (page, selected) {
+            (Some(open), Some(selected)) => selected.clone_into(open),
+            (Some(open), None) => self.selection = item(open.clone()),
+            (None, _) => {}
+        }
     }
 }
