@@ -75,16 +75,7 @@ impl Fixture {
 
     /// A small shop, which most tests use.
     pub fn shop() -> Fixture {
-        Fixture::new(vec![
-            fake_topic("orders", 3, 1_042, 50.0),
-            fake_topic("payments", 2, 311, 12.0),
-            fake_topic("clicks", 12, 98_400, 0.0),
-            fake_topic("inventory-changes-from-all-warehouses", 1, 7_201, 3.4),
-            FakeTopic {
-                internal: true,
-                ..fake_topic("__consumer_offsets", 50, 40, 3.0)
-            },
-        ])
+        Fixture::new(standard_topics())
     }
 
     /// An empty cluster.
@@ -327,6 +318,19 @@ impl SnapshotSource for Fixture {
     fn on_news(&self, _wake: Box<dyn Fn() + Send + Sync>) {}
 }
 
+pub fn standard_topics() -> Vec<FakeTopic> {
+    vec![
+        fake_topic("orders", 3, 1_042, 50.0),
+        fake_topic("payments", 2, 311, 12.0),
+        fake_topic("clicks", 12, 98_400, 0.0),
+        fake_topic("inventory-changes-from-all-warehouses", 1, 7_201, 3.4),
+        FakeTopic {
+            internal: true,
+            ..fake_topic("__consumer_offsets", 50, 40, 3.0)
+        },
+    ]
+}
+
 pub fn fake_topic(name: &str, partitions: i32, records: i64, rate: f64) -> FakeTopic {
     FakeTopic {
         name: name.into(),
@@ -492,6 +496,8 @@ fn topic(spec: &FakeTopic, now_ms: i64) -> TopicSnapshot {
     for (at, byte) in id.iter_mut().zip(spec.name.bytes().cycle()) {
         *at = byte;
     }
+    // Names that begin alike get different ids too.
+    id[12..].copy_from_slice(&murmur2(spec.name.as_bytes()).to_be_bytes());
     TopicSnapshot {
         name: spec.name.clone(),
         id: TopicId(id),
@@ -627,23 +633,36 @@ pub fn key_at(partition: PartitionIndex, offset: Offset, partitions: i32) -> Opt
     Some(own[rng as usize % own.len()])
 }
 
+/// The key of a record in this topic. Topics with a namespace have a UUID for each record.
+fn key_in(topic: &TopicSnapshot, partition: PartitionIndex, offset: Offset) -> Option<String> {
+    if !topic.name.starts_with("com.acme.") {
+        return key_at(partition, offset, topic.partitions.len() as i32).map(str::to_owned);
+    }
+    let number = offset.0 * 31 + i64::from(partition.0);
+    let (first, second) = (scatter(number), scatter(!number) >> 16);
+    Some(format!("{first:08x}-{second:04x}-4172-9944-{number:012x}"))
+}
+
 fn key_hash(key: &str) -> u32 {
     murmur2(key.as_bytes())
 }
 
 /// The key prefixes that a broker reports for a lane.
-fn lane_keys(cells: &[RecordCell]) -> Vec<KeyPrefix> {
+fn lane_keys(topic: &TopicSnapshot, index: PartitionIndex, cells: &[RecordCell]) -> Vec<KeyPrefix> {
     let counted = count_keys(cells.iter().filter_map(|cell| cell.key_hash).collect());
-    let named = KEYS.iter().filter_map(|key| {
-        let hash = key_hash(key);
-        let (_, times) = counted.iter().find(|(counted, _)| *counted == hash)?;
-        let start = key.as_bytes().to_vec();
-        let len = start.len() as u32;
-        Some((*times, KeyPrefix { hash, start, len }))
+    let named = counted.iter().filter_map(|&(hash, times)| {
+        let cell = cells.iter().find(|cell| cell.key_hash == Some(hash))?;
+        let key = key_in(topic, index, cell.offset)?;
+        let (start, len) = (key.bytes().take(KEY_BYTES).collect(), key.len() as u32);
+        Some((times, KeyPrefix { hash, start, len }))
     });
     let mut named: Vec<(usize, KeyPrefix)> = named.collect();
     named.sort_by_key(|(times, key)| (std::cmp::Reverse(*times), key.hash));
-    named.into_iter().map(|(_, key)| key).collect()
+    named
+        .into_iter()
+        .take(LANE_KEYS)
+        .map(|(_, key)| key)
+        .collect()
 }
 
 fn kind_at(offset: Offset) -> CellKind {
@@ -701,7 +720,7 @@ fn lane(
         .map(Offset)
         .map(|offset| RecordCell {
             offset,
-            key_hash: key_at(index, offset, topic.partitions.len() as i32).map(key_hash),
+            key_hash: key_in(topic, index, offset).as_deref().map(key_hash),
             bytes: 40 + scatter(offset.0) % 160,
             kind: kind_at(offset),
         })
@@ -713,7 +732,8 @@ fn lane(
         }
     }
     let preview = |cell: &RecordCell| {
-        let key = key_at(index, cell.offset, topic.partitions.len() as i32);
+        let key = key_in(topic, index, cell.offset);
+        let key = key.as_deref();
         let value = (cell.kind == CellKind::Record).then(|| value_at(cell.offset, key));
         let (key, value) = (key.unwrap_or("").as_bytes(), value.unwrap_or_default());
         let timestamp_ms = partition.max_timestamp_ms - (partition.log_end - cell.offset) * 20;
@@ -728,7 +748,7 @@ fn lane(
         partition: index,
         from: first,
         to,
-        keys: lane_keys(&cells),
+        keys: lane_keys(topic, index, &cells),
         cells,
         batches,
     }))
@@ -763,11 +783,8 @@ fn record(topic: &TopicSnapshot, wanted: &RecordFocus) -> RecordLookup {
     if wanted.offset >= partition.log_end {
         return absent("Not written yet.");
     }
-    let key = key_at(
-        wanted.partition,
-        wanted.offset,
-        topic.partitions.len() as i32,
-    );
+    let key = key_in(topic, wanted.partition, wanted.offset);
+    let key = key.as_deref();
     let kind = kind_at(wanted.offset);
     let value = (kind == CellKind::Record).then(|| value_at(wanted.offset, key));
     let segment = partition
@@ -916,7 +933,8 @@ fn search_result(snapshot: &ClusterSnapshot, query: BrowseQuery) -> BrowseSnapsh
 }
 
 fn row(topic: &TopicSnapshot, partition: &PartitionSnapshot, offset: Offset) -> BrowseRow {
-    let key = key_at(partition.index, offset, topic.partitions.len() as i32);
+    let key = key_in(topic, partition.index, offset);
+    let key = key.as_deref();
     let value = (kind_at(offset) == CellKind::Record).then(|| value_at(offset, key));
     BrowseRow {
         partition: partition.index,

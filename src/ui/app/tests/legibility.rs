@@ -1,7 +1,9 @@
 //! Checks that a frame is legible: no text overlaps another or is cut off at a side, and every character has a glyph.
 
+use std::sync::Arc;
+
 use egui::epaint::TextShape;
-use egui::{FullOutput, Rect, Shape};
+use egui::{FullOutput, Galley, Rect, Shape};
 
 use crate::harness::Window;
 
@@ -16,6 +18,8 @@ struct PaintedLine {
     visible: Rect,
     /// Whether the text was shortened with an ellipsis.
     is_elided: bool,
+    /// The text that the line belongs to, before it was shortened or wrapped.
+    galley: Arc<Galley>,
 }
 
 impl PaintedLine {
@@ -46,6 +50,15 @@ pub fn elided_within(window: &Window, part: Rect) -> Vec<String> {
     lines
         .filter(|line| line.is_elided)
         .map(|line| line.text)
+        .collect()
+}
+
+/// Every visible text that is shortened, as it is drawn and in full.
+pub fn shortened_texts(window: &Window) -> Vec<(String, String)> {
+    let lines = lines(window.output()).into_iter();
+    let lines = lines.filter(|line| line.is_visible() && line.is_elided);
+    lines
+        .map(|line| (line.text, line.galley.text().to_owned()))
         .collect()
 }
 
@@ -120,6 +133,7 @@ fn rows(text: &TextShape, clip: Rect) -> impl Iterator<Item = PaintedLine> {
                 bounds,
                 visible: bounds.intersect(clip),
                 is_elided: text.galley.elided,
+                galley: Arc::clone(&text.galley),
             }
         })
 }

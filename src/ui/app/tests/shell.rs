@@ -13,7 +13,7 @@ use crate::harness::{SIZES, Window, check_themes_and_sizes, open, press_on_view}
 
 #[test]
 fn topics_across_themes_and_sizes() {
-    check_themes_and_sizes("topics", &Fixture::shop(), |window| {
+    check_themes_and_sizes("topics", &crate::shop::shop(), |window| {
         let state = window.state_mut().state_mut();
         state.select(SelectedItem::Partition("orders".into(), PartitionIndex(1)));
     });
@@ -33,7 +33,7 @@ fn connect_card_across_themes_and_sizes() {
 
 #[test]
 fn palette_across_themes_and_sizes() {
-    check_themes_and_sizes("palette", &Fixture::shop(), |window| {
+    check_themes_and_sizes("palette", &crate::shop::shop(), |window| {
         window.state_mut().state_mut().dialog = Some(DialogKind::Palette);
     });
 }
@@ -86,7 +86,7 @@ fn clients_across_themes_and_sizes() {
 
 #[test]
 fn storage_across_themes_and_sizes() {
-    check_themes_and_sizes("storage", &Fixture::shop(), |window| {
+    check_themes_and_sizes("storage", &crate::shop::shop(), |window| {
         let state = window.state_mut().state_mut();
         state.go_to(ViewKey::Storage);
         state.select(SelectedItem::Partition("clicks".into(), PartitionIndex(3)));
@@ -95,7 +95,7 @@ fn storage_across_themes_and_sizes() {
 
 #[test]
 fn timeline_across_themes_and_sizes() {
-    check_themes_and_sizes("timeline", &Fixture::shop(), |window| {
+    check_themes_and_sizes("timeline", &crate::shop::shop(), |window| {
         let state = window.state_mut().state_mut();
         state.go_to(ViewKey::Timeline);
         state.select(SelectedItem::Event(5));

@@ -1,0 +1,170 @@
+//! Every view with long names that share a prefix, the sidebar, and what stays selected from view to view.
+
+use std::collections::BTreeMap;
+
+use egui::{Key, Rect, pos2};
+use egui_kittest::kittest::Queryable;
+use klar_app::state::{GroupTab, SelectedItem, TopicTab, UiState, ViewKey};
+use klar_app::theme::size;
+use klar_base::ids::{BrokerId, Offset, PartitionIndex};
+
+use crate::harness::{SIZES, Window, a_second_later, open, save_and_check, themes_and_sizes};
+use crate::legibility::{shortened_texts, texts_within};
+use crate::shop::{self, ORDERS, REQUESTED};
+
+type PageSetup = (&'static str, fn(&mut UiState));
+
+const PAGES: [PageSetup; 7] = [
+    ("records", |state| state.open_tab(ORDERS, TopicTab::Records)),
+    ("log", |state| {
+        state.open_tab(ORDERS, TopicTab::Log);
+        state.select(record());
+    }),
+    ("segments", |state| {
+        state.open_tab(REQUESTED, TopicTab::Segments)
+    }),
+    ("assignment", |state| state.open_group(shop::GROUPS[2].0)),
+    ("offsets", |state| state.group_tab = GroupTab::Offsets),
+    ("reset", |state| state.open_reset(shop::GROUPS[2].0)),
+    ("broker", |state| state.open_broker(BrokerId(1))),
+];
+
+fn record() -> SelectedItem {
+    SelectedItem::Record(ORDERS.into(), PartitionIndex(2), Offset(1_207))
+}
+
+fn state(window: &mut Window) -> &mut UiState {
+    window.state_mut().state_mut()
+}
+
+fn sidebar(window: &mut Window) -> Vec<String> {
+    let width = state(window).preferences.nav_width;
+    let part = Rect::from_min_max(pos2(0.0, size::TOP_BAR), pos2(width, f32::INFINITY));
+    texts_within(window, part)
+}
+
+/// Fails if two different names, or two partitions, are drawn as the same text.
+#[track_caller]
+fn assert_names_differ(window: &Window, page: &str) {
+    let mut seen = BTreeMap::new();
+    for (drawn, full) in shortened_texts(window) {
+        if !full.contains(' ') {
+            let first = seen.entry(drawn.clone()).or_insert(full.clone());
+            assert_eq!(*first, full, "both are drawn as {drawn:?} in {page}");
+        }
+    }
+}
+
+#[test]
+fn every_view_is_legible_and_never_draws_two_names_alike() {
+    for (dark, size) in themes_and_sizes() {
+        let mut window = open(&shop::shop(), size, dark, |_| {});
+        let check = |window: &mut Window, page: &str| {
+            a_second_later(window);
+            save_and_check(window, &format!("names-{page}"), dark, size);
+            assert_names_differ(window, page);
+        };
+        for view in klar_app::views::all() {
+            state(&mut window).switch_view(view.key());
+            check(&mut window, &format!("{:?}", view.key()).to_lowercase());
+        }
+        for (page, setup) in PAGES {
+            setup(state(&mut window));
+            check(&mut window, page);
+        }
+    }
+}
+
+#[test]
+fn a_record_keeps_its_partition_and_offset_in_the_narrowest_inspector() {
+    let window = open(&shop::shop(), SIZES[2], true, |state| {
+        state.preferences.inspector_width = *size::INSPECTOR_RANGE.start();
+        state.select(record());
+    });
+    let full = format!("{ORDERS}-2 @ 1,207");
+    window.get_by_label(&full);
+    let shortened = shortened_texts(&window);
+    let (drawn, _) = shortened.iter().find(|(_, text)| *text == full).unwrap();
+    assert!(drawn.starts_with("…or"), "{drawn}");
+    assert!(drawn.ends_with("v1-2 @ 1,207"), "{drawn}");
+}
+
+#[test]
+fn the_sidebar_groups_all_views_and_names_a_namespace_once() {
+    let mut window = open(&shop::shop(), SIZES[0], true, |_| {});
+    let texts = sidebar(&mut window);
+    let place = |text: &str| texts.iter().position(|one| one == text).expect(text);
+    let order = [
+        "Show me",
+        "YOUR SYSTEM",
+        "Topics",
+        "Traffic",
+        "INSIDE KAFKA",
+        "Cluster",
+        "Timeline",
+        "TOPICS",
+        "clicks",
+        "com.acme.shop.",
+        "orders.created.v1",
+        "shipments.v1",
+    ];
+    assert!(order.map(place).is_sorted(), "{texts:?}");
+    for view in klar_app::views::all() {
+        place(view.name());
+    }
+    window.get_by_label(shop::DEAD_LETTERS).click_secondary();
+    window.run();
+    window.get_by_label("Copy name").click();
+    window.step();
+    let copy = egui::OutputCommand::CopyText(shop::DEAD_LETTERS.into());
+    assert!(window.output().platform_output.commands.contains(&copy));
+}
+
+#[test]
+fn the_sidebar_tells_names_apart_at_its_narrowest_and_can_be_widened() {
+    let narrowest = *size::NAV_RANGE.start();
+    let mut window = open(&shop::shop(), SIZES[0], true, |state| {
+        state.preferences.nav_width = narrowest;
+    });
+    let whole = "payments.requested.v1".to_owned();
+    assert!(!sidebar(&mut window).contains(&whole));
+    assert_names_differ(&window, "the sidebar");
+    let (edge, target) = (pos2(narrowest, 400.0), pos2(420.0, 400.0));
+    window.hover_at(edge);
+    window.run();
+    window.drag_at(edge);
+    window.run();
+    window.hover_at(target);
+    window.run();
+    window.drop_at(target);
+    window.run();
+    assert_eq!(state(&mut window).preferences.nav_width, target.x);
+    assert!(sidebar(&mut window).contains(&whole));
+}
+
+#[test]
+fn another_view_keeps_only_a_selection_that_it_shows() {
+    let mut window = open(&shop::shop(), SIZES[0], true, |state| {
+        state.open_topic(ORDERS);
+        state.select(record());
+    });
+    let partition = SelectedItem::Partition(ORDERS.into(), PartitionIndex(2));
+    for (key, expected) in [
+        (Key::Num2, record()),
+        (Key::Num1, partition.clone()),
+        (Key::Num5, partition),
+        (Key::Num4, SelectedItem::Nothing),
+        // The topic's page is still open.
+        (Key::Num2, SelectedItem::Topic(ORDERS.into())),
+    ] {
+        window.key_press(key);
+        window.run();
+        assert_eq!(state(&mut window).selection, expected, "{key:?}");
+    }
+    window.get_by_label("Groups, 6").click();
+    window.run();
+    assert_eq!(state(&mut window).selection, SelectedItem::Nothing);
+    state(&mut window).select(SelectedItem::Topic(REQUESTED.into()));
+    state(&mut window).switch_view(ViewKey::Topics);
+    assert_eq!(state(&mut window).open_topic.as_deref(), Some(REQUESTED));
+}
