@@ -9,7 +9,7 @@
 //!
 //! - `query` (values derived from a snapshot), `forms` (typed input, its validation and its command) and `history` (rates,
 //!   lags and rebalances, in bounded memory). They do not use egui. What several views show is decided once in `query`,
-//!   such as key colours, active faults and what each isolation level can read.
+//!   such as key colours, shortened names, active faults and what each isolation level can read.
 //! - `playback`: recorded snapshots, with the rates of their time.
 //! - `theme`, `input` and `widgets`: what every view is drawn with.
 //! - `state` (what is selected and open) and `view_context` (what a view gets for one frame).
