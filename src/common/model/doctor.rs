@@ -48,6 +48,9 @@ pub struct ConnectionHistory {
     /// `isolation.level` of its newest fetch; `None` before the first.
     #[serde(default)]
     pub isolation: Option<Isolation>,
+    #[serde(default, skip_serializing_if = "super::ReadHistory::is_empty")]
+    #[doc(hidden)]
+    pub reads: super::ReadHistory,
     /// The addresses that Metadata advertised to the client; `None` if it has not requested Metadata.
     pub told: Option<Arc<AdvertisedBrokers>>,
     /// Set once the connection is closed.

@@ -38,6 +38,7 @@ pub use check::*;
 pub use clients::activity::*;
 pub use clients::consumers::*;
 pub use clients::groups::*;
+pub use clients::reads::*;
 pub use clients::share_consumers::*;
 pub use clients::share_groups::*;
 pub use clients::transactions::*;

@@ -16,6 +16,7 @@ use klar_protocol::{ApiKey, ErrorCode};
 use crate::config::{ConnectionIdentity, ConnectionInfo};
 use crate::event_rate::EventRateLimiter;
 use crate::principal::KafkaPrincipal;
+use crate::read_tracker::ReadTracker;
 use crate::request::RequestContext;
 
 /// Client ids and software names are truncated to this many characters.
@@ -43,6 +44,7 @@ pub(super) struct ConnectionRecord {
     pub requests: u64,
     pub errors: u64,
     pub last_api: Option<(ApiKey, i16)>,
+    pub reads: ReadTracker,
     client_id: String,
     software: String,
     /// Statistics per API, in order of first use, at most [`MAX_TRACKED_APIS`].
@@ -80,6 +82,7 @@ impl ConnectionTable {
             requests: 0,
             errors: 0,
             last_api: None,
+            reads: ReadTracker::default(),
             client_id: String::new(),
             software: String::new(),
             api_stats: Vec::new(),
@@ -108,6 +111,7 @@ impl ConnectionTable {
             None => sanitize_reason(reason),
         };
         let mut closed = connection.snapshot(id, broker);
+        closed.contact.reads = connection.reads.history_after_close();
         closed.contact.ended = Some(ConnectionEnd {
             at: now,
             why: reason,
@@ -354,6 +358,7 @@ impl ConnectionRecord {
                 dialed: canonical_address(self.info.local),
                 asked: self.api_stats.clone(),
                 isolation: self.isolation,
+                reads: self.reads.history_while_open(),
                 told: self.advertised.clone(),
                 ended: None,
                 principal: matches!(self.principal, KafkaPrincipal::Named(_))

@@ -10,7 +10,7 @@
 //!    `event_rate`.
 //! 2. What every part may use: `node` (settings, the applied metadata, the disk) with `peers` and `loopback`.
 //! 3. The parts, which own their state and their methods: `control/` (quorum and controller), `replicas/` (partitions and their
-//!    logs), `coordinators/` (groups and transactions), `txn_verification`, `connections`, `fetch_sessions`, `authorizer`, `timers`,
+//!    logs), `coordinators/` (groups and transactions), `txn_verification`, `connections`, `read_tracker`, `fetch_sessions`, `authorizer`, `timers`,
 //!    `share_partitions/` and `share_sessions` (a leader's side of share groups),
 //!    `parked/` (requests that wait), `quotas/` and `snapshot/` (snapshots for the window).
 //! 4. `state`: the [`Broker`] that holds the parts.
@@ -59,6 +59,7 @@ mod peer_responses;
 mod peers;
 mod principal;
 mod quotas;
+mod read_tracker;
 mod replicas;
 mod request;
 mod responses;

@@ -3,6 +3,7 @@
 pub(crate) mod activity;
 pub(crate) mod consumers;
 pub(crate) mod groups;
+pub(crate) mod reads;
 pub(crate) mod share_consumers;
 pub(crate) mod share_groups;
 pub(crate) mod transactions;

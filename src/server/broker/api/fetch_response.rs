@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use klar_base::ids::{BrokerId, TopicId};
+use klar_base::ids::{BrokerId, Offset, TopicId};
 use klar_protocol::ErrorCode;
 use klar_protocol::messages::fetch::{
     AbortedTransaction, EpochEndOffset, FetchResponse, FetchableTopicResponse, LeaderIdAndEpoch,
@@ -17,6 +17,7 @@ use super::metadata::{AdvertisedEndpoint, advertised_endpoints};
 use crate::fetch_sessions::{
     FetchContext, FetchTopicRef, PartitionResultSummary, RequestedPartition,
 };
+use crate::read_tracker::FetchedPartition;
 use crate::replicas::roles::find_partition_mut;
 use crate::request::{Disposition, HandlerResult, RequestContext};
 use crate::state::Broker;
@@ -46,6 +47,7 @@ pub(super) fn build_fetch_response(
         let parts = context.encode_response(|writer| response.encode(writer, context.version))?;
         return Ok(Disposition::Reply(parts));
     }
+    track_reads(broker, context, wanted, &results);
     let mut positions: BTreeMap<FetchTopicRef, usize> = BTreeMap::new();
     let leaders = results
         .iter()
@@ -117,6 +119,33 @@ fn count_sent_records(
     if requested.log_start < 0 {
         broker.totals.bytes_out += bytes;
         broker.totals.records_out += result.record_count;
+    }
+}
+
+fn track_reads(
+    broker: &mut Broker,
+    context: &RequestContext,
+    wanted: &[RequestedPartition],
+    results: &[PartitionFetchResult],
+) {
+    let connection = broker.connections.get_mut(context.connection);
+    let Some(connection) = connection.filter(|one| one.is_external_client()) else {
+        return;
+    };
+    for (requested, result) in wanted.iter().zip(results) {
+        if let Some(key) = result.read_from
+            && let Some(topic) = broker.replicas.topics.get(&key.0)
+        {
+            let fetched = FetchedPartition {
+                key,
+                fetch_offset: Offset(requested.fetch_offset),
+                log_start: Offset(result.log_start),
+                has_records: !result.records.is_empty(),
+            };
+            connection
+                .reads
+                .on_fetch(context.now, &topic.name, &fetched);
+        }
     }
 }
 

@@ -77,6 +77,7 @@ pub(super) fn handle(
         };
         let (topics, error_code) = match result {
             Ok((topics, barrier)) => {
+                track_fresh_starts(broker, context, &group.group_id, &topics);
                 barriers.push(barrier);
                 (topics, 0)
             }
@@ -100,6 +101,34 @@ pub(super) fn handle(
         barriers,
     );
     Ok(Disposition::Parked)
+}
+
+/// Records on an external connection the topics in which the group has none of the requested offsets.
+fn track_fresh_starts(
+    broker: &mut Broker,
+    context: &RequestContext,
+    group: &str,
+    topics: &[OffsetFetchResponseTopics],
+) {
+    let connection = broker.connections.get_mut(context.connection);
+    let Some(connection) = connection.filter(|one| one.is_external_client()) else {
+        return;
+    };
+    let image = &broker.node.image;
+    let is_unset =
+        |one: &OffsetFetchResponsePartitions| one.error_code == 0 && one.committed_offset < 0;
+    for topic in topics {
+        if !topic.partitions.is_empty()
+            && topic.partitions.iter().all(is_unset)
+            && let Some(known) = image
+                .topic(topic.topic_id)
+                .or_else(|| image.topic_by_name(&topic.name))
+        {
+            connection
+                .reads
+                .on_no_committed_offsets(context.now, group, &known.name);
+        }
+    }
 }
 
 /// Converts an unbatched request to the batched form, with one group.

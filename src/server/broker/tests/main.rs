@@ -42,6 +42,7 @@ mod polls;
 mod power_losses;
 mod quotas;
 mod racks;
+mod read_history;
 mod reads;
 mod retention;
 mod sasl;

@@ -1,0 +1,69 @@
+//! Where a connection's fetches began and which of them it repeated. Brokers record this for every fetch of an external
+//! client, so it does not depend on which requests are traced.
+
+use std::sync::Arc;
+
+use klar_base::ids::{Offset, PartitionIndex, Time};
+use serde::{Deserialize, Serialize};
+
+/// The most partitions in [`ReadHistory::partitions`].
+pub const MAX_REPORTED_READS: usize = 64;
+
+/// How the cause of a `TopicCreated` event begins if a Metadata request to the controller created the topic.
+pub const AUTO_CREATION_CAUSE: &str = "auto.create.topics.enable";
+
+/// Whether the cause of a `TopicCreated` event is auto-creation. Other brokers than the controller request that in their
+/// own name.
+pub fn is_auto_creation(cause: &str) -> bool {
+    let requester = cause.strip_prefix("requested by ");
+    let requester = requester.and_then(|rest| rest.split(' ').next());
+    cause.starts_with(AUTO_CREATION_CAUSE) || requester.is_some_and(crate::is_broker_name)
+}
+
+/// The part of a connection's reading that can explain why a consumer gets nothing.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct ReadHistory {
+    /// The partitions with a repeated fetch, and those that began behind their records and have returned none. Once the
+    /// connection is closed, those that returned records instead.
+    pub partitions: Vec<PartitionRead>,
+    pub fresh_starts: Vec<FreshGroupStart>,
+}
+
+impl ReadHistory {
+    pub fn is_empty(&self) -> bool {
+        self.partitions.is_empty() && self.fresh_starts.is_empty()
+    }
+}
+
+/// One connection's fetches of one partition.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PartitionRead {
+    pub topic: Arc<str>,
+    pub partition: PartitionIndex,
+    pub first_offset: Offset,
+    pub first_fetch: Time,
+    pub has_received: bool,
+    /// The offset that it last went back to.
+    pub repeated: Option<RepeatedFetch>,
+}
+
+/// Fetches that went back to the same offset, and returned records each time.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RepeatedFetch {
+    pub offset: Offset,
+    /// How often the record was sent, including the time before the consumer first went back.
+    pub deliveries: u64,
+    pub first: Time,
+    pub last: Time,
+    /// The longest time between two of them.
+    pub longest_pause_us: u64,
+}
+
+/// An OffsetFetch response without any committed offset for a topic, after which `auto.offset.reset` applies.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FreshGroupStart {
+    pub group: String,
+    pub topic: String,
+    pub time: Time,
+}

@@ -1,0 +1,60 @@
+//! What a broker records about where a connection's fetches begin and which of them it repeats.
+
+use klar_base::ids::{ConnectionId, Offset};
+use klar_model::{ReadHistory, SnapshotFocus};
+use klar_protocol::messages::fetch::FetchResponse;
+
+use crate::ask;
+use crate::rig::{TestBroker, fetch_request};
+
+/// A broker with five records in `orders`, each in a batch of its own.
+fn with_orders() -> (TestBroker, ConnectionId) {
+    let mut rig = TestBroker::new();
+    rig.create("orders", 1, &[]);
+    for value in ["a", "b", "c", "d", "e"] {
+        rig.produce("orders", 0, &[value]);
+    }
+    let connection = rig.connect();
+    (rig, connection)
+}
+
+fn fetch_each(rig: &mut TestBroker, connection: ConnectionId, offsets: &[i64]) -> ReadHistory {
+    for offset in offsets {
+        let request = fetch_request("orders", 0, *offset);
+        let response = ask!(rig, connection, Fetch, 12, request, FetchResponse);
+        assert_eq!(response.responses[0].partitions[0].error_code, 0);
+        rig.pass_ms(500);
+    }
+    let snapshot = rig
+        .broker
+        .build_snapshot(rig.now, &SnapshotFocus::default());
+    let found = snapshot.connections.iter().find(|one| one.id == connection);
+    found.unwrap().contact.reads.clone()
+}
+
+#[test]
+fn going_back_to_one_offset_is_counted_despite_prefetching() {
+    let (mut rig, connection) = with_orders();
+    let history = fetch_each(&mut rig, connection, &[0, 5, 2, 5, 5, 2, 5, 2]);
+    let repeated = history.partitions[0].repeated.unwrap();
+    assert_eq!((repeated.offset, repeated.deliveries), (Offset(2), 3));
+    assert_eq!(repeated.longest_pause_us, 1_000_000);
+    let history = fetch_each(&mut rig, connection, &[3, 3]);
+    let repeated = history.partitions[0].repeated.unwrap();
+    assert_eq!((repeated.offset, repeated.deliveries), (Offset(3), 2));
+}
+
+#[test]
+fn reading_on_and_polling_at_the_end_are_not_reported() {
+    let (mut rig, connection) = with_orders();
+    assert!(fetch_each(&mut rig, connection, &[0, 2, 4, 5, 5, 5]).is_empty());
+}
+
+#[test]
+fn a_start_at_the_end_is_reported_until_a_record_arrives() {
+    let (mut rig, connection) = with_orders();
+    let read = &fetch_each(&mut rig, connection, &[5, 5]).partitions[0];
+    assert_eq!((read.first_offset, read.has_received), (Offset(5), false));
+    rig.produce("orders", 0, &["f"]);
+    assert!(fetch_each(&mut rig, connection, &[5]).is_empty());
+}
