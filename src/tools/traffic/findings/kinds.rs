@@ -60,13 +60,14 @@ impl FindingKind {
 pub(super) const COMMIT_PER_RECORD: FindingKind = FindingKind {
     name: "commit-per-record",
     title: "A commit for every record",
-    advice: "Commit once for many records, or let the client commit at intervals",
+    // A timer that commits whatever was handed to the program loses the records that it had not finished at a crash.
+    advice: "Commit once for many records, and only after they are processed",
     settings: &[
-        "enable.auto.commit=true",
-        "enable.auto.commit=true",
-        "enable_auto_commit=True",
-        "kgo.AutoCommitMarks()",
-        "Consumer.Offsets.AutoCommit.Enable = true",
+        "call commitSync() once after the records of each poll()",
+        "enable.auto.offset.store=false, and store each offset after processing instead of committing it",
+        "call commit() once after the records of each poll()",
+        "kgo.AutoCommitMarks(), and MarkCommitRecords after processing",
+        "call MarkMessage after processing, and Commit once for many messages",
     ],
 };
 
@@ -180,3 +181,18 @@ pub(super) const THROTTLED_CLIENT: FindingKind = FindingKind {
     advice: "Send or read less, or raise the quota of this user or client id",
     settings: &[],
 };
+
+#[cfg(test)]
+mod tests {
+    use super::ClientLibrary::*;
+    use super::*;
+
+    #[test]
+    fn the_fix_for_a_commit_per_record_commits_only_processed_records() {
+        for library in [Java, Librdkafka, KafkaPython, FranzGo, Sarama, Unknown] {
+            let fix = COMMIT_PER_RECORD.fix(library);
+            assert!(fix.contains("only after they are processed"), "{fix}");
+            assert!(!fix.to_lowercase().contains("true"), "{fix}");
+        }
+    }
+}
