@@ -7,6 +7,7 @@
 //! | `faults` | What did a fault do? It reads successive snapshots, so its report outlives the fault's events. |
 //! | `flow` | Which applications are there, and which topics do they write and read? |
 //! | `event_filter` | Which events are about a broker, a topic or a group? |
+//! | `problems` | Why does a client get nothing, or work badly? |
 //! | `reset` | Where would a reset put a group's offsets? |
 //! | `replica_spread` | Which moves would give every broker the same number of replicas? |
 //! | `dead_letter_topic` | Would a topic take a share group's dead letters? |
@@ -24,6 +25,7 @@ pub mod failover;
 pub mod faults;
 #[doc(hidden)]
 pub mod flow;
+pub mod problems;
 mod replica_spread;
 mod reset;
 

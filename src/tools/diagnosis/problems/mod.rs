@@ -1,0 +1,60 @@
+//! Why a client gets nothing, or works badly: one list from the traffic findings, the connection doctor, the denials and
+//! the state of groups and partitions. `docs/findings.md` has the rules.
+//!
+//! Everything is derived from one snapshot, so a problem goes away with its cause, and a recording shows the problems of
+//! its moment. Only external clients have problems: klar's own do what a lesson or the user has told them to.
+//!
+//! `problem` has the types and `search` what the rules share. The rules are in `stuck`, `waiting`, `topics` and `reported`.
+
+mod near_name;
+mod problem;
+mod reported;
+mod search;
+mod stuck;
+#[cfg(test)]
+mod tests;
+mod topics;
+mod waiting;
+
+use klar_base::ids::Time;
+use klar_model::ClusterSnapshot;
+
+pub use problem::{Problem, ProblemLink, ProblemSeverity, ProblemSubject};
+use search::ProblemSearch;
+
+/// The most problems in a list. The mildest are left out.
+const MAX_PROBLEMS: usize = 500;
+
+#[derive(Debug, Clone, Default)]
+pub struct ProblemReport {
+    /// The most severe first, and otherwise by id, so that they keep their places.
+    pub problems: Vec<Problem>,
+    /// When the list may change although the snapshot does not, in cluster time.
+    pub next_check: Option<Time>,
+}
+
+impl ProblemReport {
+    pub fn of(snapshot: &ClusterSnapshot, now: Time) -> ProblemReport {
+        let search = ProblemSearch::new(snapshot, now);
+        let diagnoses = snapshot.client_diagnoses(now);
+        let mut problems = Vec::new();
+        stuck::find(&search, &mut problems);
+        waiting::find(&search, &mut problems);
+        topics::find(&search, &diagnoses, &mut problems);
+        reported::find(&search, &diagnoses, &mut problems);
+        problems.iter_mut().for_each(Problem::escape_texts);
+        problems.sort_by(|a, b| (&a.id, a.severity).cmp(&(&b.id, b.severity)));
+        problems.dedup_by(|later, kept| later.id == kept.id);
+        problems.sort_by_key(|problem| problem.severity);
+        problems.truncate(MAX_PROBLEMS);
+        ProblemReport {
+            problems,
+            next_check: search.next_check(),
+        }
+    }
+}
+
+/// Every problem that the snapshot shows at this cluster time, the most severe first.
+pub fn find_problems(snapshot: &ClusterSnapshot, now: Time) -> Vec<Problem> {
+    ProblemReport::of(snapshot, now).problems
+}

@@ -1,0 +1,138 @@
+//! Whether one topic name is probably a misspelling of another.
+
+const SEPARATORS: [char; 3] = ['.', '_', '-'];
+/// A suggestion may differ by one edit for this many characters, and by [`MAX_EDITS`] in all.
+const CHARS_PER_EDIT: usize = 6;
+const MAX_EDITS: usize = 3;
+/// Shorter words that differ by one letter are often both meant, such as `ping` and `pong`.
+const MIN_MISSPELT_WORD_CHARS: usize = 5;
+
+fn normalized(name: &str) -> String {
+    name.to_ascii_lowercase().replace(SEPARATORS, ".")
+}
+
+/// The two names without their common beginning and end, and the length of that beginning.
+fn differing_parts<'a>(a: &'a [u8], b: &'a [u8]) -> (&'a [u8], &'a [u8], usize) {
+    let start = a.iter().zip(b).take_while(|(a, b)| a == b).count();
+    let (a, b) = (&a[start..], &b[start..]);
+    let ends = a.iter().rev().zip(b.iter().rev());
+    let end = ends.take_while(|(a, b)| a == b).count();
+    (&a[..a.len() - end], &b[..b.len() - end], start)
+}
+
+/// The existing name that was most probably meant by one that does not exist.
+pub(super) fn suggestion<'a>(
+    missing: &str,
+    existing: impl Iterator<Item = &'a str>,
+) -> Option<&'a str> {
+    let missing = normalized(missing);
+    let allowed = (missing.len() / CHARS_PER_EDIT).clamp(1, MAX_EDITS);
+    let lacks_prefix = |short: &str, long: &str| {
+        long.strip_suffix(short)
+            .is_some_and(|rest| rest.ends_with('.'))
+    };
+    let distance = |name: &str| {
+        let name = normalized(name);
+        if lacks_prefix(&missing, &name) || lacks_prefix(&name, &missing) {
+            return Some(MAX_EDITS + 1);
+        }
+        if name.len().abs_diff(missing.len()) > allowed {
+            return None;
+        }
+        let (a, b, _) = differing_parts(missing.as_bytes(), name.as_bytes());
+        let edits = strsim::osa_distance(&String::from_utf8_lossy(a), &String::from_utf8_lossy(b));
+        (edits <= allowed).then_some(edits)
+    };
+    let near = existing.filter_map(|name| Some((distance(name)?, name)));
+    near.min().map(|(_, name)| name)
+}
+
+/// Whether two names that both exist are too alike to be both meant: they differ only in case and separators, or by one
+/// letter of a long word. Names such as `orders.v1` and `orders.v2`, or `topic-a` and `topic-b`, are not.
+pub(super) fn is_misspelling(one: &str, other: &str) -> bool {
+    if one == other || one.len().abs_diff(other.len()) > 1 {
+        return false;
+    }
+    let (one, other) = (normalized(one), normalized(other));
+    let (a, b, start) = differing_parts(one.as_bytes(), other.as_bytes());
+    let is_one_edit = match (a, b) {
+        ([], []) | ([b'.'], []) | ([], [b'.']) => return true,
+        ([_], []) | ([], [_]) => true,
+        // In `topicA` and `topicB`, the last letter numbers the topics.
+        ([_], [_]) => one
+            .as_bytes()
+            .get(start + 1)
+            .is_some_and(u8::is_ascii_alphabetic),
+        ([a1, a2], [b1, b2]) => (a1, a2) == (b2, b1),
+        _ => false,
+    };
+    let longer = if one.len() >= other.len() {
+        &one
+    } else {
+        &other
+    };
+    let (before, after) = longer.as_bytes().split_at(start);
+    let is_letter = |byte: &&u8| byte.is_ascii_alphabetic();
+    let word_chars = before.iter().rev().take_while(is_letter).count()
+        + after.iter().take_while(is_letter).count();
+    is_one_edit
+        && a.iter().chain(b).all(u8::is_ascii_alphabetic)
+        && word_chars >= MIN_MISSPELT_WORD_CHARS
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_nearest_name_is_suggested() {
+        let topics = [
+            "shop.orders.v1",
+            "shop.payments.completed.v1",
+            "shop.payments.requested.v1",
+            "logs",
+        ];
+        for (missing, expected) in [
+            (
+                "shop.payment.completed.v1",
+                Some("shop.payments.completed.v1"),
+            ),
+            ("Shop_Orders_V1", Some("shop.orders.v1")),
+            ("shop.orders.v2", Some("shop.orders.v1")),
+            ("orders.v1", Some("shop.orders.v1")),
+            ("lgos", Some("logs")),
+            ("shop.refunds.v1", None),
+            ("jobs", None),
+            ("größe", None),
+        ] {
+            assert_eq!(
+                suggestion(missing, topics.into_iter()),
+                expected,
+                "{missing}"
+            );
+        }
+    }
+
+    #[test]
+    fn deliberate_siblings_are_no_misspellings() {
+        for (one, other, expected) in [
+            ("payment.completed", "payments.completed", true),
+            ("order-events", "order_events", true),
+            ("order-events", "OrderEvents", true),
+            ("odrers", "orders", true),
+            ("recieved", "received", true),
+            ("calender", "calendar", true),
+            ("orders", "orders", false),
+            ("orders.v1", "orders.v2", false),
+            ("orders", "orders2", false),
+            ("topic-a", "topic-b", false),
+            ("topicA", "topicB", false),
+            ("ping", "pong", false),
+            ("order.paid", "order.unpaid", false),
+            ("orders", "orders.DLT", false),
+        ] {
+            assert_eq!(is_misspelling(one, other), expected, "{one} {other}");
+            assert_eq!(is_misspelling(other, one), expected, "{other} {one}");
+        }
+    }
+}

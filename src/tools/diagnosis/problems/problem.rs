@@ -1,0 +1,97 @@
+//! A problem as plain data: what it says, whom it is about, and where its evidence is.
+
+use klar_base::ids::{BrokerId, ConnectionId, Offset, PartitionIndex, Time};
+use klar_model::{TraceId, TrafficFilter, one_line};
+use serde::Serialize;
+
+/// Ordered from worst to mildest.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub enum ProblemSeverity {
+    /// A client cannot work.
+    Error,
+    /// It is probably a mistake.
+    Warning,
+    /// It works, but could cost less.
+    Advice,
+}
+
+impl ProblemSeverity {
+    pub fn name(self) -> &'static str {
+        match self {
+            ProblemSeverity::Error => "error",
+            ProblemSeverity::Warning => "warning",
+            ProblemSeverity::Advice => "advice",
+        }
+    }
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Problem {
+    /// The same in every snapshot while the problem lasts, such as `stuck-consumer/analytics/orders`.
+    pub id: String,
+    /// A stable name for scripts, such as `stuck-consumer`.
+    pub kind: String,
+    pub severity: ProblemSeverity,
+    pub title: String,
+    /// A few words to show below the subject's name, such as `has received nothing`.
+    pub label: String,
+    /// What was seen, in full sentences.
+    pub text: String,
+    /// What to do; it may be empty.
+    pub fix: String,
+    pub subject: ProblemSubject,
+    /// The main one is first.
+    pub links: Vec<ProblemLink>,
+    /// This and `last_seen` are on the wall clock.
+    pub first_seen: Time,
+    pub last_seen: Time,
+}
+
+/// Whom a problem is about, from the most exact field to the least.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct ProblemSubject {
+    pub group: Option<String>,
+    /// The client's open and recently closed connections, if they are known.
+    pub connections: Vec<(BrokerId, ConnectionId)>,
+    pub client_id: Option<String>,
+    /// The topic that it reads or writes, which need not exist.
+    pub topic: Option<String>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum ProblemLink {
+    Record {
+        topic: String,
+        partition: PartitionIndex,
+        offset: Offset,
+    },
+    Topic(String),
+    Group(String),
+    Transaction(String),
+    /// A traced request that shows the problem. It may have left the buffer.
+    Request(TraceId),
+    Requests(Box<TrafficFilter>),
+    /// The connection doctor's diagnosis of this client id.
+    Doctor(String),
+    Denials,
+}
+
+impl Problem {
+    /// Whether it is more than advice.
+    pub fn is_counted(&self) -> bool {
+        self.severity != ProblemSeverity::Advice
+    }
+
+    /// Clients choose most of the names in these texts.
+    pub(super) fn escape_texts(&mut self) {
+        for text in [
+            &mut self.title,
+            &mut self.label,
+            &mut self.text,
+            &mut self.fix,
+        ] {
+            *text = one_line(text).into_owned();
+        }
+    }
+}

@@ -1,0 +1,238 @@
+//! Problems from what other parts report: denied requests, the connection doctor and the traffic findings.
+//!
+//! The doctor and the findings also notice a missing topic, and the doctor a denial. Each is listed once.
+
+use std::collections::BTreeMap;
+
+use klar_model::amounts::pluralize;
+use klar_model::{
+    AccessDenial, ClientDiagnosis, ClientFinding, CloseReason, ConnectionSnapshot, DenialCause,
+    SECOND_DIAL_TIMEOUT_MS, TrafficFilter, TrafficFinding,
+};
+
+use super::problem::{Problem, ProblemLink, ProblemSeverity, ProblemSubject};
+use super::search::{ProblemSearch, client_name, client_subject};
+use super::topics::MISSING_TOPIC;
+
+const DENIED: &str = "denied";
+/// The findings about programs that work correctly, only at a higher cost.
+const ADVICE: &[&str] = &[
+    "commit-per-record",
+    "producer-per-record",
+    "tiny-batches",
+    "tight-polling",
+    "metadata-storm",
+];
+
+pub(super) fn find(
+    search: &ProblemSearch<'_>,
+    diagnoses: &[ClientDiagnosis],
+    problems: &mut Vec<Problem>,
+) {
+    problems.extend(denials(search));
+    for diagnosis in diagnoses {
+        problems.extend(diagnosed(search, diagnosis, problems));
+    }
+    let traffic = search.snapshot.traffic.iter();
+    let findings = traffic.flat_map(|traffic| traffic.findings.iter());
+    let findings = findings.filter(|finding| finding.kind != MISSING_TOPIC);
+    problems.extend(findings.map(|finding| from_finding(search, finding)));
+}
+
+fn connections_of<'a>(
+    search: &ProblemSearch<'a>,
+    client_id: &str,
+    host: &str,
+) -> Vec<&'a ConnectionSnapshot> {
+    let brackets = ['[', ']'];
+    let clients = search.clients.iter().filter(|client| {
+        client.client_id == client_id
+            && client.host.trim_matches(brackets) == host.trim_matches(brackets)
+    });
+    clients
+        .flat_map(|client| client.connections.iter().copied())
+        .collect()
+}
+
+/// One problem for each client and principal, about the denials that the present ACLs would repeat.
+fn denials(search: &ProblemSearch<'_>) -> Vec<Problem> {
+    let security = &search.snapshot.security;
+    let mut clients: BTreeMap<_, Vec<&AccessDenial>> = BTreeMap::new();
+    for denial in security.denials.iter() {
+        let key = [&*denial.client_id, &*denial.host, &*denial.principal];
+        clients.entry(key).or_default().push(denial);
+    }
+    let problem = |(key, denials): ([&str; 3], Vec<&AccessDenial>)| {
+        let [client_id, host, principal] = key;
+        let mut connections = connections_of(search, client_id, host);
+        connections.retain(|one| {
+            one.contact
+                .principal
+                .as_deref()
+                .is_none_or(|own| own == principal)
+        });
+        // Denials of an earlier run of the program say nothing about this one.
+        let oldest_open = connections
+            .iter()
+            .filter(|one| one.contact.ended.is_none())
+            .map(|one| one.since)
+            .min();
+        let started = oldest_open.or(connections.iter().map(|one| one.since).max())?;
+        let mut holding: Vec<(&AccessDenial, DenialCause)> = (denials.into_iter())
+            .filter(|denial| denial.time >= started.plus_ms(-SECOND_DIAL_TIMEOUT_MS))
+            .filter_map(|denial| Some((denial, security.present_cause(denial, &[])?)))
+            .collect();
+        holding.sort_by_key(|(denial, _)| &denial.action);
+        let (denial, cause) = holding
+            .first()
+            .filter(|_| search.is_current(&connections))?;
+        let mut text = format!(
+            "Its {} request was denied: {principal} may not {}, because {cause}.",
+            denial.api, denial.action
+        );
+        if holding.len() > 1 {
+            text += &format!(
+                " It was also denied {}.",
+                pluralize(holding.len() as u64 - 1, "other action")
+            );
+        }
+        if connections.iter().any(|one| one.errors > 0) {
+            connections.retain(|one| one.errors > 0);
+        }
+        Some(Problem {
+            severity: ProblemSeverity::Error,
+            title: format!("{} is denied access", client_name(client_id)),
+            label: format!("may not {}", denial.action),
+            text,
+            fix: match cause {
+                DenialCause::DenyAcl(_) => {
+                    "Delete that ACL, because a deny wins over every allow.".to_owned()
+                }
+                _ => "Add an ACL that allows it.".to_owned(),
+            },
+            subject: client_subject(&connections, None),
+            links: vec![ProblemLink::Denials],
+            ..search.problem(DENIED, &key, denial.time)
+        })
+    };
+    clients.into_iter().filter_map(problem).collect()
+}
+
+fn diagnosed(
+    search: &ProblemSearch<'_>,
+    diagnosis: &ClientDiagnosis,
+    known: &[Problem],
+) -> Option<Problem> {
+    let (kind, severity, predicate) = match diagnosis.finding {
+        ClientFinding::NeverArrived => (
+            "unreachable-brokers",
+            ProblemSeverity::Warning,
+            "may not reach the brokers",
+        ),
+        ClientFinding::Refused => ("rejected", ProblemSeverity::Error, "was rejected"),
+        // Health checks of containers do this all the time.
+        ClientFinding::Silent => ("no-requests", ProblemSeverity::Advice, "sent no request"),
+        _ => return None,
+    };
+    let connections = connections_of(search, &diagnosis.client_id, &diagnosis.host);
+    let is_problem = match diagnosis.finding {
+        ClientFinding::NeverArrived => !connections.iter().any(|one| is_local_program(one)),
+        ClientFinding::Refused => is_rejected(diagnosis, &connections, known),
+        _ => true,
+    };
+    let key = [
+        &*diagnosis.client_id,
+        &*diagnosis.host,
+        &*diagnosis.listener,
+    ];
+    (is_problem && search.is_current(&connections)).then(|| Problem {
+        severity,
+        title: format!("{} {predicate}", client_name(&diagnosis.client_id)),
+        label: predicate.to_owned(),
+        text: diagnosis.means.clone(),
+        fix: diagnosis.remedy.clone(),
+        subject: client_subject(&connections, None),
+        links: vec![ProblemLink::Doctor(diagnosis.client_id.clone())],
+        ..search.problem(kind, &key, diagnosis.first_dial.2)
+    })
+}
+
+/// Whether it is a program on this machine that was given the address that it dialed, and so can reach the brokers. A
+/// producer that has nothing to send yet connects to none of them. A proxy in front of a container has no language.
+fn is_local_program(connection: &ConnectionSnapshot) -> bool {
+    let history = &connection.contact;
+    let mut advertised = history.told.iter().flat_map(|told| &told.addresses);
+    history
+        .process
+        .as_ref()
+        .is_some_and(|process| !process.language.is_empty())
+        && advertised.any(|(_, address)| *address == history.dialed)
+}
+
+/// Whether the doctor's verdict is about more than a denial, an idle connection or an injected fault.
+fn is_rejected(
+    diagnosis: &ClientDiagnosis,
+    connections: &[&ConnectionSnapshot],
+    known: &[Problem],
+) -> bool {
+    if connections
+        .iter()
+        .any(|one| one.contact.login_failure.is_some())
+    {
+        return true;
+    }
+    let is_denied = known.iter().any(|one| {
+        one.kind == DENIED && one.subject.client_id.as_ref() == Some(&diagnosis.client_id)
+    });
+    let reason = diagnosis
+        .closed
+        .first()
+        .map(|(why, _)| CloseReason::parse(why));
+    !is_denied
+        && !matches!(
+            reason,
+            None | Some(CloseReason::Idle { .. } | CloseReason::Injected { .. })
+        )
+}
+
+fn from_finding(search: &ProblemSearch<'_>, finding: &TrafficFinding) -> Problem {
+    let (group, topic) = (finding.group.as_deref(), finding.topic.as_deref());
+    let key = [
+        &*finding.client_id,
+        group.unwrap_or_default(),
+        topic.unwrap_or_default(),
+    ];
+    let requests = TrafficFilter {
+        client: Some(finding.client_id.clone()),
+        ..TrafficFilter::default()
+    };
+    let examples = finding.examples.iter().copied().map(ProblemLink::Request);
+    let mut label = finding.title.clone();
+    if let Some(initial) = label.get_mut(..1) {
+        initial.make_ascii_lowercase();
+    }
+    Problem {
+        severity: if ADVICE.contains(&finding.kind.as_str()) {
+            ProblemSeverity::Advice
+        } else {
+            ProblemSeverity::Warning
+        },
+        title: finding.title.clone(),
+        label,
+        text: finding.evidence.clone(),
+        fix: finding.fix.clone(),
+        subject: ProblemSubject {
+            group: finding.group.clone(),
+            connections: Vec::new(),
+            client_id: Some(finding.client_id.clone()),
+            topic: finding.topic.clone(),
+        },
+        links: [ProblemLink::Requests(Box::new(requests))]
+            .into_iter()
+            .chain(examples)
+            .collect(),
+        first_seen: finding.first_seen,
+        last_seen: finding.last_seen,
+        ..search.problem(&finding.kind, &key, search.now)
+    }
+}

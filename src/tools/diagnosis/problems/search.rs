@@ -1,0 +1,242 @@
+//! What all rules share: the external clients of a snapshot, and the passing of time.
+
+use std::cell::Cell;
+use std::collections::{BTreeMap, BTreeSet};
+
+use klar_base::ids::Time;
+use klar_model::{
+    ClusterSnapshot, ConnectionSnapshot, GroupSnapshot, TopicSnapshot, is_broker_name,
+};
+
+use super::problem::{Problem, ProblemSeverity, ProblemSubject};
+
+/// How long a group or a client must have been in a state before it counts. Programs start in any order, and a rebalance
+/// takes several steps.
+pub(super) const SETTLING_MS: i64 = 5_000;
+/// How long the problem of a program stays after it has ended, so that a short one can be looked at.
+const AFTER_EXIT_MS: i64 = 60_000;
+/// How the client ids begin that libraries choose if the program sets none.
+const DEFAULT_CLIENT_IDS: &[&str] = &[
+    "rdkafka",
+    "producer-",
+    "kafka-python",
+    "kafkajs",
+    "sarama",
+    "kgo",
+];
+
+/// The connections with one client id from one process, or from one host where the process is not known.
+pub(super) struct ExternalClient<'a> {
+    pub client_id: &'a str,
+    pub host: &'a str,
+    /// Open and recently closed ones; there is at least one.
+    pub connections: Vec<&'a ConnectionSnapshot>,
+    pub groups: BTreeSet<&'a str>,
+}
+
+impl<'a> ExternalClient<'a> {
+    pub fn open_connections(&self) -> impl Iterator<Item = &'a ConnectionSnapshot> {
+        let connections = self.connections.iter().copied();
+        connections.filter(|connection| connection.contact.ended.is_none())
+    }
+
+    /// Its client id, or its only group or its program if the id says nothing.
+    pub fn name(&self) -> &'a str {
+        let mut defaults = DEFAULT_CLIENT_IDS.iter();
+        if !self.client_id.is_empty() && !defaults.any(|id| self.client_id.starts_with(id)) {
+            return self.client_id;
+        }
+        match (&self.connections[0].contact.process, self.groups.first()) {
+            (Some(_), Some(group)) if self.groups.len() == 1 => group,
+            (Some(process), _) if !process.program.is_empty() => &process.program,
+            _ => client_name(self.client_id),
+        }
+    }
+}
+
+pub(super) fn client_name(client_id: &str) -> &str {
+    match client_id {
+        "" => "A client without an id",
+        id => id,
+    }
+}
+
+pub(super) struct ProblemSearch<'a> {
+    pub snapshot: &'a ClusterSnapshot,
+    pub now: Time,
+    pub clients: Vec<ExternalClient<'a>>,
+    /// Indexes into `clients`.
+    clients_by_group: BTreeMap<&'a str, Vec<usize>>,
+    next_check: Cell<Option<Time>>,
+}
+
+impl<'a> ProblemSearch<'a> {
+    pub fn new(snapshot: &'a ClusterSnapshot, now: Time) -> ProblemSearch<'a> {
+        let mut clients = BTreeMap::new();
+        for connection in snapshot.connections.iter().chain(&snapshot.gone) {
+            let (client_id, host) = (connection.client_id.as_str(), connection.host());
+            if connection.own || is_broker_name(client_id) && !connection.is_surely_a_client() {
+                continue;
+            }
+            let process = connection
+                .contact
+                .process
+                .as_ref()
+                .map(|process| process.id);
+            let client = clients.entry((client_id, host, process));
+            let client = client.or_insert_with(|| ExternalClient {
+                client_id,
+                host,
+                connections: Vec::new(),
+                groups: BTreeSet::new(),
+            });
+            client.connections.push(connection);
+            let groups = connection.contact.activity.groups.iter();
+            client.groups.extend(groups.map(String::as_str));
+        }
+        let clients: Vec<ExternalClient<'a>> = clients.into_values().collect();
+        let mut clients_by_group: BTreeMap<&str, Vec<usize>> = BTreeMap::new();
+        for (index, client) in clients.iter().enumerate() {
+            for group in &client.groups {
+                clients_by_group.entry(group).or_default().push(index);
+            }
+        }
+        ProblemSearch {
+            snapshot,
+            now,
+            clients,
+            clients_by_group,
+            next_check: Cell::new(None),
+        }
+    }
+
+    /// Whether this moment has come. If not, the search must be repeated then.
+    pub fn has_reached(&self, moment: Time) -> bool {
+        if self.now < moment {
+            let earliest = self
+                .next_check
+                .get()
+                .map_or(moment, |next| next.min(moment));
+            self.next_check.set(Some(earliest));
+        }
+        self.now >= moment
+    }
+
+    pub fn next_check(&self) -> Option<Time> {
+        self.next_check.get()
+    }
+
+    pub fn clients_of(&self, group: &GroupSnapshot) -> impl Iterator<Item = &ExternalClient<'a>> {
+        let indexes = self.clients_by_group.get(group.group.as_str());
+        indexes.into_iter().flatten().map(|at| &self.clients[*at])
+    }
+
+    /// The consumer groups that have members, and an external client that is connected.
+    pub fn running_groups(&self) -> impl Iterator<Item = &'a GroupSnapshot> {
+        let groups = self.snapshot.groups.iter().map(|group| &**group);
+        groups.filter(|group| {
+            let mut clients = self.clients_of(group);
+            group.protocol_type == "consumer"
+                && !group.members.is_empty()
+                && !group.orphaned
+                && clients.any(|client| client.open_connections().next().is_some())
+        })
+    }
+
+    pub fn is_settled(&self, group: &GroupSnapshot) -> bool {
+        group.state == "Stable" && self.has_reached(group.since.plus_ms(SETTLING_MS))
+    }
+
+    /// Whether what these connections did still matters: one is open, or the last has only just closed and its program has
+    /// not been started again.
+    pub fn is_current(&self, connections: &[&ConnectionSnapshot]) -> bool {
+        let ends = connections
+            .iter()
+            .map(|one| Some(one.contact.ended.as_ref()?.at));
+        let Some(ends) = ends.collect::<Option<Vec<Time>>>() else {
+            return true;
+        };
+        let (Some(ended), Some(first)) = (ends.into_iter().max(), connections.first()) else {
+            return false;
+        };
+        let is_restarted = self.snapshot.connections.iter().any(|open| {
+            open.since > ended && open.client_id == first.client_id && open.host() == first.host()
+        });
+        !is_restarted && !self.has_reached(ended.plus_ms(AFTER_EXIT_MS))
+    }
+
+    /// A warning without texts. `key` tells it from others of its kind, and `since` is in cluster time.
+    pub fn problem(&self, kind: &str, key: &[&str], since: Time) -> Problem {
+        let wall_offset = self.snapshot.pace.wall_offset();
+        Problem {
+            id: format!("{kind}/{}", key.join("/")),
+            kind: kind.to_owned(),
+            severity: ProblemSeverity::Warning,
+            title: String::new(),
+            label: String::new(),
+            text: String::new(),
+            fix: String::new(),
+            subject: ProblemSubject::default(),
+            links: Vec::new(),
+            first_seen: wall_offset.wall_time(since).as_time(),
+            last_seen: wall_offset.wall_time(self.now).as_time(),
+        }
+    }
+
+    pub fn group_subject(&self, group: &GroupSnapshot, topic: Option<&str>) -> ProblemSubject {
+        // Without a process, a client of several groups may be several programs.
+        let clients = self.clients_of(group).filter(|one| one.groups.len() == 1);
+        let connections = clients.flat_map(|client| &client.connections);
+        ProblemSubject {
+            group: Some(group.group.clone()),
+            connections: connections.map(|one| (one.broker, one.id)).collect(),
+            client_id: self
+                .clients_of(group)
+                .next()
+                .map(|one| one.client_id.to_owned()),
+            topic: topic.map(str::to_owned),
+        }
+    }
+}
+
+/// The subject for connections that have one client id.
+pub(super) fn client_subject(
+    connections: &[&ConnectionSnapshot],
+    topic: Option<&str>,
+) -> ProblemSubject {
+    ProblemSubject {
+        group: None,
+        connections: connections.iter().map(|one| (one.broker, one.id)).collect(),
+        client_id: connections.first().map(|one| one.client_id.clone()),
+        topic: topic.map(str::to_owned),
+    }
+}
+
+pub(super) fn subscriptions(group: &GroupSnapshot) -> BTreeSet<&str> {
+    let members = group.members.iter();
+    members
+        .flat_map(|member| &member.subscribed)
+        .map(String::as_str)
+        .collect()
+}
+
+pub(super) fn subscribes_to(group: &GroupSnapshot, topic: &str) -> bool {
+    let mut members = group.members.iter();
+    members.any(|member| member.subscribed.iter().any(|name| name == topic))
+}
+
+/// Whether nothing was ever written to the topic.
+pub(super) fn is_unwritten(topic: &TopicSnapshot) -> bool {
+    topic
+        .partitions
+        .iter()
+        .all(|partition| partition.has_live_leader() && partition.log_end.0 == 0)
+}
+
+/// A duration in whole seconds, or in minutes from two on.
+pub(super) fn duration_text(us: u64) -> String {
+    match us / 1_000_000 {
+        seconds @ ..120 => format!("{seconds} s"),
+        seconds => format!("{} min", seconds / 60),
+    }
+}

@@ -1,0 +1,223 @@
+//! A consumer that does not get past one record: it keeps seeking back to it, or it crashes and starts there again.
+//!
+//! Both rules need a record that was sent several times. A slow or paused consumer gets each record once.
+
+use std::collections::BTreeMap;
+
+use klar_base::ids::{Offset, PartitionIndex, Time};
+use klar_model::amounts::{count, pluralize};
+use klar_model::{ConnectionSnapshot, GroupSnapshot, PartitionRead, RepeatedFetch};
+
+use super::problem::{Problem, ProblemLink, ProblemSeverity};
+use super::search::{ExternalClient, ProblemSearch, client_subject, duration_text, subscribes_to};
+
+const KIND: &str = "stuck-consumer";
+const MIN_DELIVERIES: u64 = 5;
+/// Spring's default error handler gives up after ten attempts, which take about five seconds.
+const MIN_RETRYING_US: u64 = 10_000_000;
+const MIN_RESTARTS: usize = 3;
+/// Retries have ended after this many times their usual pause, which allows for an exponential backoff.
+const PAUSES_UNTIL_ENDED: u64 = 3;
+const MIN_RETRY_SILENCE_US: u64 = 10_000_000;
+/// The successor of a crashed member waits for the end of its session, by default 45 s.
+const MIN_RESTART_SILENCE_US: u64 = 60_000_000;
+const MAX_LINKED_RECORDS: usize = 3;
+const FIX: &str = "Limit the retries, and then skip the record or send it to a dead-letter topic.";
+
+pub(super) fn find(search: &ProblemSearch<'_>, problems: &mut Vec<Problem>) {
+    for client in &search.clients {
+        find_retries(search, client, problems);
+    }
+    // A rule that drops connections or responses makes a healthy consumer start again too.
+    if !search.snapshot.injections.iter().any(|rule| rule.is_armed) {
+        for group in &search.snapshot.groups {
+            find_restarts(search, group, problems);
+        }
+    }
+}
+
+fn find_retries(
+    search: &ProblemSearch<'_>,
+    client: &ExternalClient<'_>,
+    problems: &mut Vec<Problem>,
+) {
+    let reads = client.open_connections();
+    let reads = reads.flat_map(|connection| &connection.contact.reads.partitions);
+    let mut retried: Vec<(&PartitionRead, RepeatedFetch)> = reads
+        .filter_map(|read| Some((read, read.repeated?)))
+        .filter(|(_, repeated)| is_still_retried(search, repeated))
+        .collect();
+    // A consumer that seeks in all its partitions repeats several offsets. The first problem for each topic is kept.
+    retried.sort_by_key(|(read, repeated)| (repeated.first, read.partition));
+    for (read, repeated) in &retried {
+        let Some(mut problem) = retry_problem(search, client, read, repeated) else {
+            continue;
+        };
+        match problems.iter_mut().find(|known| known.id == problem.id) {
+            Some(known) if known.links.len() < MAX_LINKED_RECORDS => {
+                known.links.append(&mut problem.links);
+            }
+            Some(_) => {}
+            None => problems.push(problem),
+        }
+    }
+}
+
+fn is_still_retried(search: &ProblemSearch<'_>, repeated: &RepeatedFetch) -> bool {
+    let silence_us = repeated.longest_pause_us.saturating_mul(PAUSES_UNTIL_ENDED);
+    repeated.deliveries >= MIN_DELIVERIES
+        && repeated.last.since_us(repeated.first) >= MIN_RETRYING_US
+        && !search.has_reached(repeated.last.plus_us(silence_us.max(MIN_RETRY_SILENCE_US)))
+}
+
+fn retry_problem(
+    search: &ProblemSearch<'_>,
+    client: &ExternalClient<'_>,
+    read: &PartitionRead,
+    repeated: &RepeatedFetch,
+) -> Option<Problem> {
+    let (topic, index, offset) = (&*read.topic, read.partition, repeated.offset);
+    let partition = search.snapshot.partition(topic, index)?;
+    let committed = |group: &GroupSnapshot| Some(group.offset(topic, index)?.committed);
+    let groups = client
+        .groups
+        .iter()
+        .filter_map(|name| search.snapshot.group(name));
+    let groups: Vec<_> = groups
+        .filter(|group| subscribes_to(group, topic) || committed(group).is_some())
+        .collect();
+    // By default, librdkafka commits a record that it has handed over, even if the program then seeks back to it.
+    let behind = groups
+        .iter()
+        .filter(|group| committed(group) <= Some(offset + 1));
+    let (name, subject, severity) = match behind.max_by_key(|group| committed(group)) {
+        Some(group) => {
+            let subject = search.group_subject(group, Some(topic));
+            (group.group.as_str(), subject, ProblemSeverity::Error)
+        }
+        // Without a group, a program that keeps going back to the start is reading the whole topic again.
+        None if groups.is_empty() && offset > partition.log_start => {
+            let subject = client_subject(&client.connections, Some(topic));
+            (client.name(), subject, ProblemSeverity::Warning)
+        }
+        None => return None,
+    };
+    let place = place_text(index, offset);
+    let mut text = format!(
+        "It has fetched the record at {place} of {topic} {} times in {} without getting past it.",
+        count(repeated.deliveries),
+        duration_text(repeated.last.since_us(repeated.first))
+    );
+    if let Ok(waiting @ 1..) = u64::try_from(partition.high_watermark - offset - 1) {
+        text += &format!(
+            " The partition has {} after it.",
+            pluralize(waiting, "offset")
+        );
+    }
+    Some(Problem {
+        severity,
+        title: format!("{name} is stuck"),
+        label: format!("stuck at {place}"),
+        text,
+        fix: FIX.to_owned(),
+        subject,
+        links: vec![record_link(topic, index, offset)],
+        ..search.problem(KIND, &[name, topic], repeated.first)
+    })
+}
+
+/// The partitions of one topic that several runs of a program began at the same offset, with the times of those runs.
+type RepeatedStarts = BTreeMap<(PartitionIndex, Offset), Vec<Time>>;
+
+fn find_restarts(search: &ProblemSearch<'_>, group: &GroupSnapshot, problems: &mut Vec<Problem>) {
+    let is_closed = |one: &&ConnectionSnapshot| {
+        one.contact
+            .ended
+            .as_ref()
+            .is_some_and(|end| end.is_by_client())
+    };
+    let mut topics: BTreeMap<&str, RepeatedStarts> = BTreeMap::new();
+    let mut exits = 0;
+    for client in search.clients_of(group) {
+        for connection in client.connections.iter().copied().filter(is_closed) {
+            exits += usize::from(connection.contact.activity.groups.contains(&group.group));
+            for read in &connection.contact.reads.partitions {
+                let is_uncommitted = match group.offset(&read.topic, read.partition) {
+                    Some(offset) => offset.committed == read.first_offset,
+                    None => client.groups.len() == 1,
+                };
+                if is_uncommitted && read.has_received {
+                    let starts = topics.entry(&read.topic).or_default();
+                    let times = starts.entry((read.partition, read.first_offset));
+                    times.or_default().push(read.first_fetch);
+                }
+            }
+        }
+    }
+    if exits < MIN_RESTARTS {
+        return;
+    }
+    for (topic, mut starts) in topics {
+        starts.retain(|(index, _), times| {
+            search.snapshot.partition(topic, *index).is_some() && is_still_restarting(search, times)
+        });
+        problems.extend(restart_problem(search, group, topic, &starts));
+    }
+}
+
+fn is_still_restarting(search: &ProblemSearch<'_>, times: &mut [Time]) -> bool {
+    times.sort();
+    let (first, last) = (times[0], times[times.len() - 1]);
+    times.len() >= MIN_RESTARTS && {
+        let pause_us = last.since_us(first) / (times.len() as u64 - 1);
+        let silence_us = pause_us.saturating_mul(PAUSES_UNTIL_ENDED);
+        !search.has_reached(last.plus_us(silence_us.max(MIN_RESTART_SILENCE_US)))
+    }
+}
+
+fn restart_problem(
+    search: &ProblemSearch<'_>,
+    group: &GroupSnapshot,
+    topic: &str,
+    starts: &RepeatedStarts,
+) -> Option<Problem> {
+    let (&(index, offset), times) = starts.first_key_value()?;
+    let (name, place) = (&group.group, place_text(index, offset));
+    let suspect = match starts.len() as u64 - 1 {
+        0 => "It probably fails on that record or on one soon after it.".to_owned(),
+        others => format!(
+            "The same goes for {}. It probably fails on one of those records or on one soon after them.",
+            pluralize(others, "other partition")
+        ),
+    };
+    let records = starts.keys().take(MAX_LINKED_RECORDS);
+    Some(Problem {
+        // A program that never commits may be meant to read everything in each run.
+        severity: if group.offsets.is_empty() { ProblemSeverity::Warning } else { ProblemSeverity::Error },
+        title: format!("{name} keeps restarting at one record"),
+        label: format!("restarts at {place}"),
+        text: format!(
+            "It has started {} times at {place} of {topic}, received records and disconnected without committing them. {suspect}",
+            times.len()
+        ),
+        fix: "Catch the error, and skip the record or send it to a dead-letter topic. If the program ends normally, let it commit first.".to_owned(),
+        subject: search.group_subject(group, Some(topic)),
+        links: records.map(|(index, offset)| record_link(topic, *index, *offset)).collect(),
+        ..search.problem(KIND, &[name, topic], times[0])
+    })
+}
+
+fn place_text(partition: PartitionIndex, offset: Offset) -> String {
+    format!(
+        "partition {partition}, offset {}",
+        count(offset.0.unsigned_abs())
+    )
+}
+
+fn record_link(topic: &str, partition: PartitionIndex, offset: Offset) -> ProblemLink {
+    ProblemLink::Record {
+        topic: topic.to_owned(),
+        partition,
+        offset,
+    }
+}

@@ -1,0 +1,489 @@
+//! Each rule on a small system: what triggers it, what looks alike and must not, and what ends it.
+
+#![allow(clippy::unwrap_used)]
+
+use std::sync::Arc;
+
+use klar_base::ids::*;
+use klar_model::*;
+
+use super::*;
+
+const NOW: Time = Time(1_800_000_000_000_000);
+
+fn ago(seconds: i64) -> Time {
+    NOW.plus_ms(-1_000 * seconds)
+}
+
+fn topic(name: &str, end: i64) -> Arc<TopicSnapshot> {
+    let partition = PartitionSnapshot {
+        leader: Some(BrokerId(1)),
+        replicas: vec![ReplicaSnapshot {
+            state: ReplicaState::Leader,
+            ..ReplicaSnapshot::unknown(BrokerId(1))
+        }],
+        high_watermark: Offset(end),
+        last_stable: Offset(end),
+        log_end: Offset(end),
+        ..PartitionSnapshot::default()
+    };
+    Arc::new(TopicSnapshot {
+        name: name.into(),
+        partitions: vec![partition],
+        ..TopicSnapshot::default()
+    })
+}
+
+fn connection(id: u64) -> ConnectionSnapshot {
+    let mut contact = ConnectionHistory::default();
+    contact.activity.groups = vec!["billing".into()];
+    contact.asked = vec![ApiUsage {
+        api: "Fetch".into(),
+        version: 16,
+        requests: 9,
+        errors: 0,
+        last_error: None,
+    }];
+    ConnectionSnapshot {
+        id: ConnectionId(id),
+        broker: BrokerId(1),
+        peer: format!("127.0.0.1:{id}"),
+        client_id: "rdkafka".into(),
+        software: "librdkafka 2.6".into(),
+        since: ago(100),
+        requests: 9,
+        errors: 0,
+        last_api: "Fetch v16".into(),
+        own: false,
+        contact,
+    }
+}
+
+/// The group `billing` with one member, which reads `subscribed`. The topic `payments` has 50 records.
+fn system(subscribed: &str) -> ClusterSnapshot {
+    let member = GroupMember {
+        id: "rdkafka-1".into(),
+        instance: None,
+        client_id: "rdkafka".into(),
+        host: "/127.0.0.1".into(),
+        protocol: GroupType::Classic,
+        subscribed: vec![subscribed.into()],
+        assigned: vec![TopicPartitions {
+            topic: subscribed.into(),
+            partitions: vec![PartitionIndex(0)],
+        }],
+        session_timeout_ms: 45_000,
+        rebalance_timeout_ms: 300_000,
+        epoch: 1,
+        reconciliation: None,
+    };
+    let group = GroupSnapshot {
+        group: "billing".into(),
+        kind: GroupType::Classic,
+        coordinator: BrokerId(1),
+        orphaned: false,
+        offsets_partition: PartitionIndex(0),
+        state: "Stable".into(),
+        since: ago(90),
+        protocol_type: "consumer".into(),
+        assignor: "range".into(),
+        generation: 1,
+        leader: None,
+        cause: String::new(),
+        members: vec![member],
+        offsets: Vec::new(),
+        pending: Vec::new(),
+    };
+    ClusterSnapshot {
+        time: NOW,
+        topics: vec![topic("payments", 50)],
+        groups: vec![Arc::new(group)],
+        connections: vec![connection(1)],
+        ..ClusterSnapshot::default()
+    }
+}
+
+fn group(snapshot: &mut ClusterSnapshot) -> &mut GroupSnapshot {
+    Arc::make_mut(&mut snapshot.groups[0])
+}
+
+fn commit(snapshot: &mut ClusterSnapshot, offset: i64) {
+    group(snapshot).offsets = vec![GroupOffset {
+        topic: "payments".into(),
+        partition: PartitionIndex(0),
+        committed: Offset(offset),
+        leader_epoch: LeaderEpoch(0),
+        metadata: String::new(),
+        at: NOW,
+    }];
+}
+
+fn read(first_offset: i64, first_fetch: Time, has_received: bool) -> PartitionRead {
+    PartitionRead {
+        topic: "payments".into(),
+        partition: PartitionIndex(0),
+        first_offset: Offset(first_offset),
+        first_fetch,
+        has_received,
+        repeated: None,
+    }
+}
+
+fn activity(topic: &str) -> Vec<TopicActivity> {
+    let mut activity = TopicActivity::new(topic.into());
+    activity.add(NOW, 5);
+    vec![activity]
+}
+
+fn created(topic: &str, cause: &str) -> Arc<ClusterEvent> {
+    let kind = EventKind::TopicCreated {
+        topic: topic.into(),
+        partitions: 1,
+        cause: cause.into(),
+    };
+    Arc::new(ClusterEvent {
+        number: 1,
+        time: ago(95),
+        broker: None,
+        kind,
+    })
+}
+
+fn end(connection: &mut ConnectionSnapshot, at: Time, why: &str) {
+    connection.contact.ended = Some(ConnectionEnd {
+        at,
+        why: why.into(),
+    });
+}
+
+fn ids(snapshot: &ClusterSnapshot) -> Vec<String> {
+    find_problems(snapshot, NOW)
+        .into_iter()
+        .map(|problem| problem.id)
+        .collect()
+}
+
+#[track_caller]
+fn only(snapshot: &ClusterSnapshot) -> Problem {
+    assert_eq!(ids(snapshot).len(), 1, "{:?}", ids(snapshot));
+    find_problems(snapshot, NOW).remove(0)
+}
+
+#[track_caller]
+fn assert_healthy(snapshot: &ClusterSnapshot) {
+    assert_eq!(ids(snapshot), [""; 0]);
+}
+
+fn retrying(deliveries: u64, first: Time, last: Time) -> ClusterSnapshot {
+    let mut snapshot = system("payments");
+    let repeated = RepeatedFetch {
+        offset: Offset(7),
+        deliveries,
+        first,
+        last,
+        longest_pause_us: 500_000,
+    };
+    let read = PartitionRead {
+        repeated: Some(repeated),
+        ..read(0, ago(90), true)
+    };
+    snapshot.connections[0].contact.reads.partitions = vec![read];
+    commit(&mut snapshot, 7);
+    snapshot
+}
+
+#[test]
+fn a_consumer_that_keeps_seeking_back_is_stuck_until_it_commits_further() {
+    let mut snapshot = retrying(40, ago(20), NOW);
+    let problem = only(&snapshot);
+    assert_eq!(problem.title, "billing is stuck");
+    assert_eq!(problem.label, "stuck at partition 0, offset 7");
+    let record = ProblemLink::Record {
+        topic: "payments".into(),
+        partition: PartitionIndex(0),
+        offset: Offset(7),
+    };
+    assert_eq!(problem.links, [record]);
+    assert_eq!(ProblemReport::of(&snapshot, NOW).next_check, Some(ago(-10)));
+    commit(&mut snapshot, 8);
+    assert_eq!(only(&snapshot).id, problem.id);
+    commit(&mut snapshot, 9);
+    assert_healthy(&snapshot);
+}
+
+#[test]
+fn a_slow_consumer_and_retries_that_end_are_not_stuck() {
+    let mut slow = system("payments");
+    commit(&mut slow, 7);
+    assert_healthy(&slow);
+    assert_healthy(&retrying(10, ago(5), NOW));
+    assert_healthy(&retrying(3, ago(60), NOW));
+    assert_healthy(&retrying(40, ago(60), ago(11)));
+}
+
+#[test]
+fn a_program_that_keeps_restarting_at_its_committed_offset_is_stuck() {
+    let mut snapshot = system("payments");
+    commit(&mut snapshot, 7);
+    for run in 1..=3 {
+        assert_healthy(&snapshot);
+        let (mut closed, at) = (connection(10 + run), ago(80 - 20 * run as i64));
+        closed.contact.reads.partitions = vec![read(7, at, true)];
+        end(&mut closed, at, "");
+        snapshot.gone.push(closed);
+    }
+    assert_eq!(only(&snapshot).label, "restarts at partition 0, offset 7");
+    assert_eq!(find_problems(&snapshot, ago(-60)), []);
+    commit(&mut snapshot, 8);
+    assert_healthy(&snapshot);
+}
+
+#[test]
+fn only_a_new_group_begins_at_the_end_and_only_until_a_record_comes() {
+    let mut snapshot = system("payments");
+    snapshot.connections[0].contact.reads.partitions = vec![read(50, ago(89), false)];
+    // Java commits its position although it has received nothing, so this is also how a resumed group looks.
+    commit(&mut snapshot, 50);
+    assert_healthy(&snapshot);
+    let start = FreshGroupStart {
+        group: "billing".into(),
+        topic: "payments".into(),
+        time: ago(90),
+    };
+    snapshot.connections[0].contact.reads.fresh_starts = vec![start];
+    assert!(only(&snapshot).text.contains("skipped 50 offsets"));
+    assert_eq!(find_problems(&snapshot, ago(88)), []);
+    snapshot.topics = vec![topic("payments", 51)];
+    assert_healthy(&snapshot);
+}
+
+fn asks_for(connection: &mut ConnectionSnapshot, topic: &str, errors: u64) {
+    let mut usage = ApiUsage {
+        api: "Metadata".into(),
+        version: 12,
+        requests: errors,
+        errors,
+        last_error: None,
+    };
+    usage.set_missing_topic(topic);
+    connection.contact.asked.push(usage);
+}
+
+fn finding(kind: &str, topic: &str) -> TrafficFinding {
+    TrafficFinding {
+        kind: kind.into(),
+        client_id: "rdkafka".into(),
+        topic: Some(topic.into()),
+        group: None,
+        title: "A finding".into(),
+        evidence: String::new(),
+        fix: String::new(),
+        examples: vec![TraceId(3)],
+        first_seen: ago(9),
+        last_seen: NOW,
+    }
+}
+
+fn with_findings(snapshot: &mut ClusterSnapshot, findings: Vec<TrafficFinding>) {
+    snapshot.traffic = Some(Arc::new(TrafficSnapshot {
+        findings: Arc::new(findings),
+        view: None,
+    }));
+}
+
+#[test]
+fn a_missing_topic_is_listed_once_with_the_near_name() {
+    let mut snapshot = system("payment");
+    group(&mut snapshot).members[0].assigned.clear();
+    snapshot.connections[0].contact.asked.clear();
+    asks_for(&mut snapshot.connections[0], "payment", 16);
+    with_findings(&mut snapshot, vec![finding("missing-topic", "payment")]);
+    let problem = only(&snapshot);
+    assert_eq!(
+        problem.text,
+        "It asks for payment, which does not exist. Did you mean payments?"
+    );
+    assert_eq!(problem.subject.group.as_deref(), Some("billing"));
+    assert!(problem.links.contains(&ProblemLink::Request(TraceId(3))));
+}
+
+#[test]
+fn a_consumer_that_cannot_join_without_its_topic_is_named_by_its_group() {
+    let mut snapshot = system("payments");
+    let mut mailer = connection(2);
+    mailer.contact.activity.groups.clear();
+    mailer.contact.activity.looked_up_groups = vec!["mailer".into()];
+    asks_for(&mut mailer, "payment", 16);
+    snapshot.connections.push(mailer);
+    let problem = only(&snapshot);
+    assert_eq!(problem.title, "mailer waits for a missing topic");
+    assert_eq!(
+        problem.subject.connections,
+        [(BrokerId(1), ConnectionId(2))]
+    );
+}
+
+#[test]
+fn a_producer_misses_its_topic_until_it_is_started_again() {
+    let mut snapshot = system("payments");
+    let mut producer = ConnectionSnapshot {
+        client_id: "web".into(),
+        ..connection(2)
+    };
+    producer.contact.activity.groups.clear();
+    let restarted = ConnectionSnapshot {
+        since: ago(1),
+        ..producer.clone()
+    };
+    asks_for(&mut producer, "paymnets", 3);
+    end(&mut producer, ago(10), "");
+    snapshot.gone.push(producer);
+    assert_eq!(ids(&snapshot), ["missing-topic/web/paymnets"]);
+    assert_eq!(find_problems(&snapshot, ago(-50)), []);
+    snapshot.connections.push(restarted);
+    assert_healthy(&snapshot);
+}
+
+#[test]
+fn an_auto_created_misspelling_is_found_for_a_consumer() {
+    let mut snapshot = system("payment");
+    snapshot.topics.insert(0, topic("payment", 0));
+    snapshot.events = vec![created(
+        "payment",
+        "requested by broker-2 through another broker",
+    )];
+    assert!(
+        only(&snapshot)
+            .text
+            .ends_with("automatically and has never had a record. Did you mean payments?")
+    );
+    snapshot.events = vec![created("payment", "requested in klar")];
+    assert_healthy(&snapshot);
+}
+
+#[test]
+fn an_auto_created_misspelling_is_blamed_on_the_producer_alone() {
+    let mut snapshot = system("payments");
+    snapshot.topics = vec![topic("payment", 5), topic("payments", 0)];
+    snapshot.events = vec![
+        created("payments", "requested in klar"),
+        created("payment", AUTO_CREATION_CAUSE),
+    ];
+    let mut producer = ConnectionSnapshot {
+        client_id: "web".into(),
+        ..connection(2)
+    };
+    producer.contact.activity.groups.clear();
+    producer.contact.activity.produced = activity("payment");
+    snapshot.connections.push(producer);
+    assert_eq!(ids(&snapshot), ["misspelt-topic/web/payment"]);
+    snapshot.connections.pop();
+    assert_healthy(&snapshot);
+}
+
+#[test]
+fn a_member_without_partitions_counts_once_the_group_has_settled() {
+    let mut snapshot = system("payments");
+    let idle = GroupMember {
+        assigned: Vec::new(),
+        ..snapshot.groups[0].members[0].clone()
+    };
+    group(&mut snapshot).members.push(idle);
+    assert!(
+        only(&snapshot)
+            .text
+            .starts_with("The group has 2 members for 1 partition")
+    );
+    assert_eq!(find_problems(&snapshot, ago(88)), []);
+    snapshot.connections[0].own = true;
+    assert_healthy(&snapshot);
+}
+
+#[test]
+fn an_old_open_transaction_holds_back_only_read_committed() {
+    let mut snapshot = system("payments");
+    let partition = &mut Arc::make_mut(&mut snapshot.topics[0]).partitions[0];
+    partition.last_stable = Offset(40);
+    partition.open_transactions = vec![OpenTransaction {
+        producer_id: ProducerId(4),
+        producer_epoch: ProducerEpoch(0),
+        first: Offset(40),
+        last_written: ago(30),
+    }];
+    snapshot.connections[0].contact.activity.fetched = activity("payments");
+    assert_healthy(&snapshot);
+    snapshot.connections[0].contact.isolation = Some(Isolation::ReadCommitted);
+    assert_eq!(ids(&snapshot), ["open-transaction/billing/payments"]);
+    assert!(
+        only(&snapshot)
+            .text
+            .contains("open for 30 s. That holds back 10 offsets")
+    );
+    assert_eq!(find_problems(&snapshot, ago(25)), []);
+}
+
+#[test]
+fn a_denial_is_listed_once_while_the_acls_would_repeat_it() {
+    let mut snapshot = system("payments");
+    let denial = AccessDenial {
+        principal: "User:ANONYMOUS".into(),
+        action: AclAction {
+            operation: AclOperation::Read,
+            resource_type: AclResourceType::Topic,
+            resource_name: "payments".into(),
+        },
+        count: 3,
+        time: ago(1),
+        cause: DenialCause::NoAclFound,
+        api: "Fetch".into(),
+        client_id: "rdkafka".into(),
+        host: "127.0.0.1".into(),
+    };
+    let security = Arc::make_mut(&mut snapshot.security);
+    (security.authorizer, security.denials) =
+        (Some(AuthorizerSettings::default()), Arc::new(vec![denial]));
+    assert_eq!(
+        snapshot.client_diagnoses(NOW)[0].finding,
+        ClientFinding::Refused
+    );
+    assert_eq!(only(&snapshot).links, [ProblemLink::Denials]);
+    Arc::make_mut(&mut snapshot.security).authorizer = None;
+    assert_healthy(&snapshot);
+}
+
+#[test]
+fn a_rejected_connection_is_a_problem_and_an_idle_one_is_not() {
+    let closed_because = |reason: CloseReason<'_>| {
+        let mut snapshot = ClusterSnapshot {
+            gone: vec![connection(1)],
+            ..ClusterSnapshot::default()
+        };
+        end(&mut snapshot.gone[0], ago(1), &reason.to_string());
+        snapshot
+    };
+    assert_eq!(
+        only(&closed_because(CloseReason::ForeignProtocol(
+            ForeignProtocol::Tls
+        )))
+        .kind,
+        "rejected"
+    );
+    assert_healthy(&closed_because(CloseReason::Idle { limit_ms: 600_000 }));
+    assert_healthy(&closed_because(CloseReason::Injected { rule: 1 }));
+}
+
+#[test]
+fn advice_comes_last_and_is_not_counted() {
+    let mut snapshot = system("payments");
+    let kinds = ["commit-per-record", "partitioner-mismatch"];
+    with_findings(
+        &mut snapshot,
+        kinds.map(|kind| finding(kind, "payments")).into(),
+    );
+    let problems = find_problems(&snapshot, NOW);
+    let listed: Vec<_> = problems
+        .iter()
+        .map(|one| (one.kind.as_str(), one.is_counted()))
+        .collect();
+    assert_eq!(listed, [(kinds[1], true), (kinds[0], false)]);
+}

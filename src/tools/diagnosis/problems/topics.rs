@@ -1,0 +1,345 @@
+//! A wrong topic name: the topic does not exist, or auto-creation has made a second one beside the one that was meant.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use klar_model::{
+    ClientDiagnosis, ClientFinding, ConnectionSnapshot, EventKind, GroupSnapshot, TrafficFilter,
+    TrafficFinding, is_auto_creation,
+};
+
+use super::near_name::{is_misspelling, suggestion};
+use super::problem::{Problem, ProblemLink, ProblemSeverity, ProblemSubject};
+use super::search::{
+    ExternalClient, ProblemSearch, SETTLING_MS, client_subject, is_unwritten, subscriptions,
+};
+
+pub(super) const MISSING_TOPIC: &str = "missing-topic";
+const MISSPELT_TOPIC: &str = "misspelt-topic";
+/// A program that asks less often only checks whether the topic exists.
+const MIN_FAILED_LOOKUPS: u64 = 3;
+/// Each of these problems is compared with the names of all topics.
+const MAX_MISSING_TOPICS: usize = 64;
+
+pub(super) fn find(
+    search: &ProblemSearch<'_>,
+    diagnoses: &[ClientDiagnosis],
+    problems: &mut Vec<Problem>,
+) {
+    let mut missing = Vec::new();
+    let mut subscribers: BTreeMap<&str, Vec<&GroupSnapshot>> = BTreeMap::new();
+    for group in search.running_groups() {
+        for topic in subscriptions(group) {
+            subscribers.entry(topic).or_default().push(group);
+            if search.snapshot.topic(topic).is_none() && search.is_settled(group) {
+                missing.push(Problem {
+                    title: format!("{} waits for a missing topic", group.group),
+                    subject: search.group_subject(group, Some(topic)),
+                    ..search.problem(MISSING_TOPIC, &[&group.group, topic], group.since)
+                });
+            }
+        }
+    }
+    for client in &search.clients {
+        find_failed_lookups(search, client, diagnoses, &subscribers, &mut missing);
+    }
+    missing.truncate(MAX_MISSING_TOPICS);
+    problems.extend(
+        missing
+            .into_iter()
+            .filter_map(|problem| explain_missing(search, problem)),
+    );
+    find_misspelt(search, &subscribers, problems);
+}
+
+/// The traced requests of a client for a missing topic.
+fn traffic_finding<'a>(
+    search: &ProblemSearch<'a>,
+    client_id: &str,
+    topic: &str,
+) -> Option<&'a TrafficFinding> {
+    let mut findings = search.snapshot.traffic.as_ref()?.findings.iter();
+    findings.find(|one| {
+        one.kind == MISSING_TOPIC
+            && one.client_id == client_id
+            && one.topic.as_deref() == Some(topic)
+    })
+}
+
+/// Finds the producers, and the consumers that are in no group yet, that ask for a missing topic.
+fn find_failed_lookups(
+    search: &ProblemSearch<'_>,
+    client: &ExternalClient<'_>,
+    diagnoses: &[ClientDiagnosis],
+    subscribers: &BTreeMap<&str, Vec<&GroupSnapshot>>,
+    missing: &mut Vec<Problem>,
+) {
+    let mut askers: BTreeMap<&str, Vec<&ConnectionSnapshot>> = BTreeMap::new();
+    for connection in &client.connections {
+        let history = &connection.contact;
+        let last = history
+            .asked
+            .iter()
+            .filter_map(|usage| usage.missing_topic());
+        let topics: BTreeSet<&str> = last
+            .chain(history.activity.missing_topics.iter().map(String::as_str))
+            .collect();
+        for topic in topics
+            .into_iter()
+            .filter(|topic| search.snapshot.topic(topic).is_none())
+        {
+            askers.entry(topic).or_default().push(connection);
+        }
+    }
+    for (topic, connections) in askers {
+        let mut groups = subscribers.get(topic).into_iter().flatten();
+        if groups.any(|group| {
+            group
+                .members
+                .iter()
+                .any(|member| member.client_id == client.client_id)
+        }) {
+            continue;
+        }
+        let usage = connections.iter().flat_map(|one| &one.contact.asked);
+        let failed: u64 = usage
+            .filter(|usage| usage.missing_topic().is_some())
+            .map(|usage| usage.errors)
+            .sum();
+        let does_nothing_else = diagnoses.iter().any(|one| {
+            one.finding == ClientFinding::MissingTopic
+                && (&*one.client_id, &*one.host) == (client.client_id, client.host)
+        });
+        let is_waiting = failed >= MIN_FAILED_LOOKUPS
+            || does_nothing_else
+            || traffic_finding(search, client.client_id, topic).is_some();
+        let since = connections
+            .iter()
+            .map(|one| one.since)
+            .min()
+            .unwrap_or(search.now);
+        if is_waiting
+            && search.is_current(&connections)
+            && search.has_reached(since.plus_ms(SETTLING_MS))
+        {
+            let group = awaited_group(client, &connections);
+            let name = group.unwrap_or(client.name());
+            missing.push(Problem {
+                title: format!("{name} waits for a missing topic"),
+                subject: ProblemSubject {
+                    group: group.map(str::to_owned),
+                    ..client_subject(&connections, Some(topic))
+                },
+                ..search.problem(MISSING_TOPIC, &[name, topic], since)
+            });
+        }
+    }
+}
+
+/// The group that these connections want to join. While its topics are missing, librdkafka only looks up the coordinator.
+fn awaited_group<'a>(
+    client: &ExternalClient<'a>,
+    askers: &[&'a ConnectionSnapshot],
+) -> Option<&'a str> {
+    let only_group = |connections: &[&'a ConnectionSnapshot]| {
+        let groups = connections
+            .iter()
+            .flat_map(|one| &one.contact.activity.looked_up_groups);
+        let groups: BTreeSet<&str> = groups.map(String::as_str).collect();
+        groups.first().copied().filter(|_| groups.len() == 1)
+    };
+    let group = only_group(askers).or_else(|| only_group(&client.connections));
+    group.filter(|group| !client.groups.contains(group))
+}
+
+/// Completes a problem that has its title and its subject.
+fn explain_missing(search: &ProblemSearch<'_>, problem: Problem) -> Option<Problem> {
+    let topic = problem.subject.topic.as_deref()?;
+    let existing = search.snapshot.topics.iter().filter(|one| !one.internal);
+    let near = suggestion(topic, existing.map(|one| one.name.as_str()));
+    let question = near.map(|near| format!(" Did you mean {near}?"));
+    let requests = TrafficFilter {
+        topic: Some(topic.to_owned()),
+        ..TrafficFilter::default()
+    };
+    let mut links = vec![ProblemLink::Requests(Box::new(requests))];
+    links.extend(near.map(|near| ProblemLink::Topic(near.to_owned())));
+    let finding = traffic_finding(search, problem.subject.client_id.as_deref()?, topic);
+    links.extend(
+        finding
+            .iter()
+            .flat_map(|one| &one.examples)
+            .copied()
+            .map(ProblemLink::Request),
+    );
+    Some(Problem {
+        severity: ProblemSeverity::Error,
+        label: "waits for a missing topic".to_owned(),
+        text: format!(
+            "It asks for {topic}, which does not exist.{}",
+            question.unwrap_or_default()
+        ),
+        fix: "Correct the name, or create the topic.".to_owned(),
+        links,
+        ..problem
+    })
+}
+
+/// Whether auto-creation made the topic; `None` if its creation is not among the events any more.
+fn was_auto_created(search: &ProblemSearch<'_>, name: &str) -> Option<bool> {
+    search
+        .snapshot
+        .events
+        .iter()
+        .rev()
+        .find_map(|event| match &event.kind {
+            EventKind::TopicCreated { topic, cause, .. } if topic == name => {
+                Some(is_auto_creation(cause))
+            }
+            _ => None,
+        })
+}
+
+fn find_misspelt(
+    search: &ProblemSearch<'_>,
+    subscribers: &BTreeMap<&str, Vec<&GroupSnapshot>>,
+    problems: &mut Vec<Problem>,
+) {
+    let mut blamed_on_producer = BTreeSet::new();
+    for client in &search.clients {
+        let produced = client
+            .connections
+            .iter()
+            .flat_map(|one| &one.contact.activity.produced);
+        for topic in produced.map(|one| &*one.topic).collect::<BTreeSet<&str>>() {
+            if let Some((problem, near)) = misspelt_by_producer(search, client, topic, subscribers)
+            {
+                problems.push(problem);
+                blamed_on_producer.insert(near);
+            }
+        }
+    }
+    for (topic, groups) in subscribers {
+        if !blamed_on_producer.contains(topic) {
+            problems.extend(
+                groups
+                    .iter()
+                    .filter_map(|group| misspelt_by_group(search, group, topic)),
+            );
+        }
+    }
+}
+
+/// A producer writes to an auto-created topic that nobody reads, and a group reads one with nearly that name. Also
+/// returns that name.
+fn misspelt_by_producer<'a>(
+    search: &ProblemSearch<'_>,
+    client: &ExternalClient<'_>,
+    topic: &str,
+    subscribers: &BTreeMap<&'a str, Vec<&GroupSnapshot>>,
+) -> Option<(Problem, &'a str)> {
+    if subscribers.contains_key(topic) {
+        return None;
+    }
+    let (near, groups) = subscribers
+        .iter()
+        .find(|(near, _)| is_misspelling(topic, near))?;
+    let near_topic = search.snapshot.topic(near)?;
+    let is_read = search
+        .snapshot
+        .topic(topic)?
+        .partitions
+        .iter()
+        .any(|one| one.bytes_out > 0)
+        && search
+            .clients
+            .iter()
+            .flat_map(|client| client.open_connections())
+            .any(|one| {
+                one.contact
+                    .activity
+                    .fetched
+                    .iter()
+                    .any(|fetched| *fetched.topic == *topic)
+            });
+    // If nothing shows which of the two names is right, the consumer that gets nothing has the problem.
+    let is_near_right = !is_unwritten(near_topic) || was_auto_created(search, near) == Some(false);
+    let mut writers = client.connections.clone();
+    writers.retain(|one| {
+        one.contact
+            .activity
+            .produced
+            .iter()
+            .any(|written| *written.topic == *topic)
+    });
+    if is_read
+        || !is_near_right
+        || was_auto_created(search, topic) == Some(false)
+        || !search.is_current(&writers)
+    {
+        return None;
+    }
+    let name = client.name();
+    let problem = Problem {
+        title: format!("{name} may write to the wrong topic"),
+        label: "writes to a topic that nobody reads".to_owned(),
+        text: format!(
+            "It writes to {topic}, which {}nobody reads. Did you mean {near}, which {} reads?",
+            auto_creation_clause(search, topic),
+            groups.first()?.group
+        ),
+        fix: MISSPELT_FIX.to_owned(),
+        subject: client_subject(&writers, Some(topic)),
+        links: [topic, near]
+            .map(|name| ProblemLink::Topic(name.to_owned()))
+            .into(),
+        ..search.problem(MISSPELT_TOPIC, &[name, topic], writers.first()?.since)
+    };
+    Some((problem, near))
+}
+
+/// A group reads a topic that nobody wrote to, and one with nearly that name has records.
+fn misspelt_by_group(
+    search: &ProblemSearch<'_>,
+    group: &GroupSnapshot,
+    topic: &str,
+) -> Option<Problem> {
+    search
+        .snapshot
+        .topic(topic)
+        .filter(|one| is_unwritten(one))?;
+    let mut others = search.snapshot.topics.iter();
+    let near = &others
+        .find(|other| is_misspelling(topic, &other.name) && other.offset_count() > 0)?
+        .name;
+    if subscriptions(group).contains(near.as_str())
+        || was_auto_created(search, topic) == Some(false)
+        || !search.is_settled(group)
+    {
+        return None;
+    }
+    let name = &group.group;
+    Some(Problem {
+        title: format!("{name} may read the wrong topic"),
+        label: "reads a topic that nobody writes".to_owned(),
+        text: format!(
+            "It reads {topic}, which {}has never had a record. Did you mean {near}?",
+            auto_creation_clause(search, topic)
+        ),
+        fix: MISSPELT_FIX.to_owned(),
+        subject: search.group_subject(group, Some(topic)),
+        links: [near, topic]
+            .map(|name| ProblemLink::Topic(name.to_owned()))
+            .into(),
+        ..search.problem(MISSPELT_TOPIC, &[name, topic], group.since)
+    })
+}
+
+const MISSPELT_FIX: &str = "Use one name in the producer and the consumer, and delete the other topic. With \
+    auto.create.topics.enable=false, a wrong name fails at once.";
+
+fn auto_creation_clause(search: &ProblemSearch<'_>, topic: &str) -> &'static str {
+    match was_auto_created(search, topic) {
+        Some(true) => "was created automatically and ",
+        _ => "",
+    }
+}

@@ -1,0 +1,271 @@
+//! Consumers that work and still get nothing: they began at the end, have no partitions, or wait for a transaction.
+
+use std::collections::BTreeMap;
+
+use klar_base::ids::Time;
+use klar_model::amounts::{count, pluralize};
+use klar_model::{
+    ConnectionSnapshot, GroupMember, GroupSnapshot, Isolation, OpenTransaction, PartitionRead,
+    PartitionSnapshot, TopicSnapshot, TransactionSnapshot,
+};
+
+use super::problem::{Problem, ProblemLink};
+use super::search::{
+    ExternalClient, ProblemSearch, SETTLING_MS, client_subject, duration_text, subscriptions,
+};
+
+/// A first fetch that comes later than this after the group found no offsets has another reason, such as a new leader.
+const MAX_START_DELAY_MS: i64 = 30_000;
+/// Transactions that end sooner are ordinary.
+const MIN_TRANSACTION_AGE_MS: i64 = 10_000;
+
+pub(super) fn find(search: &ProblemSearch<'_>, problems: &mut Vec<Problem>) {
+    for group in search.running_groups() {
+        problems.extend(idle_members(search, group));
+        let mut fresh_starts: BTreeMap<&str, Vec<Time>> = BTreeMap::new();
+        let connections = search
+            .clients_of(group)
+            .flat_map(|client| &client.connections);
+        for start in connections.flat_map(|one| &one.contact.reads.fresh_starts) {
+            if start.group == group.group {
+                fresh_starts
+                    .entry(&start.topic)
+                    .or_default()
+                    .push(start.time);
+            }
+        }
+        for (topic, times) in fresh_starts {
+            problems.extend(started_at_end(search, group, topic, &times));
+        }
+    }
+    for client in &search.clients {
+        find_open_transactions(search, client, problems);
+    }
+}
+
+/// `fresh_starts` are the times at which the group was found to have no offsets in the topic.
+fn started_at_end(
+    search: &ProblemSearch<'_>,
+    group: &GroupSnapshot,
+    topic: &str,
+    fresh_starts: &[Time],
+) -> Option<Problem> {
+    let connections = || {
+        search
+            .clients_of(group)
+            .flat_map(ExternalClient::open_connections)
+    };
+    let is_fresh = |read: &PartitionRead| {
+        let mut starts = fresh_starts.iter();
+        starts.any(|at| (*at..=at.plus_ms(MAX_START_DELAY_MS)).contains(&read.first_fetch))
+    };
+    let reads = connections().flat_map(|one| &one.contact.reads.partitions);
+    let waiting: Vec<&PartitionRead> = reads
+        .filter(|read| *read.topic == *topic && !read.has_received && is_fresh(read))
+        .collect();
+    let since = waiting.iter().map(|read| read.first_fetch).min()?;
+    let mut skipped = 0;
+    for partition in &search.snapshot.topic(topic)?.partitions {
+        if partition.last_stable > partition.log_start {
+            let mut reads = waiting
+                .iter()
+                .filter(|read| read.partition == partition.index);
+            reads.find(|read| read.first_offset >= partition.last_stable)?;
+            skipped += (partition.last_stable - partition.log_start).unsigned_abs();
+        }
+    }
+    // Where programs cannot be told apart, the waiting connections may be those of another group.
+    let mut fetched = connections().flat_map(|one| &one.contact.activity.fetched);
+    let has_read = fetched.any(|one| *one.topic == *topic && one.records > 0)
+        && group.offsets.iter().any(|offset| offset.topic == topic);
+    if skipped == 0 || has_read || !search.has_reached(since.plus_ms(SETTLING_MS)) {
+        return None;
+    }
+    let name = &group.group;
+    Some(Problem {
+        title: format!("{name} began at the end"),
+        label: "began at the end, has received nothing".to_owned(),
+        text: format!(
+            "It had no committed offsets, so it began at the end of {topic} and skipped {}. Nothing has been written there since.",
+            pluralize(skipped, "offset")
+        ),
+        fix: "To read what is there, set auto.offset.reset=earliest. If the group has committed since, also reset its offsets.".to_owned(),
+        subject: search.group_subject(group, Some(topic)),
+        links: vec![ProblemLink::Topic(topic.to_owned()), ProblemLink::Group(name.clone())],
+        ..search.problem("started-at-end", &[name, topic], since)
+    })
+}
+
+fn idle_members(search: &ProblemSearch<'_>, group: &GroupSnapshot) -> Option<Problem> {
+    // A member whose topics are all missing has that problem instead.
+    let is_idle = |member: &&GroupMember| {
+        let mut topics = member.subscribed.iter();
+        member.owned().all(|owned| owned.partitions.is_empty())
+            && (member.subscribed.is_empty()
+                || topics.any(|name| search.snapshot.topic(name).is_some()))
+            && search
+                .clients_of(group)
+                .any(|client| client.client_id == member.client_id)
+    };
+    let idle = group.members.iter().filter(is_idle).count() as u64;
+    if idle == 0 || !search.is_settled(group) {
+        return None;
+    }
+    let topics = subscriptions(group).into_iter();
+    let topics = topics.filter_map(|name| search.snapshot.topic(name));
+    let partitions: u64 = topics.map(|topic| topic.partitions.len() as u64).sum();
+    let members = group.members.len() as u64;
+    let counts = format!(
+        "The group has {} for {}",
+        pluralize(members, "member"),
+        pluralize(partitions, "partition")
+    );
+    let (text, fix) = match partitions {
+        0 => (
+            "Its subscription matches no topic.".to_owned(),
+            "Correct the pattern, or create the topic.",
+        ),
+        _ if partitions < members => (
+            format!("{counts}, and each partition goes to only one member."),
+            "Add partitions or run fewer consumers. A consumer that needs every record needs a group.id of its own.",
+        ),
+        _ => (
+            format!(
+                "{counts}, but the {} assignor has not spread them over all members.",
+                group.assignor
+            ),
+            "Give all members the same subscription, and use an assignor that balances across topics, such as cooperative-sticky.",
+        ),
+    };
+    let (name, idle) = (&group.group, pluralize(idle, "member"));
+    Some(Problem {
+        title: format!("{name} has {idle} without partitions"),
+        label: format!("{idle} without partitions"),
+        text,
+        fix: fix.to_owned(),
+        subject: search.group_subject(group, None),
+        links: vec![ProblemLink::Group(name.clone())],
+        ..search.problem("idle-member", &[name], group.since)
+    })
+}
+
+/// The oldest open transaction of a partition, which the last stable offset cannot pass.
+struct BlockingTransaction<'a> {
+    topic: &'a TopicSnapshot,
+    partition: &'a PartitionSnapshot,
+    open: &'a OpenTransaction,
+    /// `None` if no coordinator knows it.
+    coordinated: Option<&'a TransactionSnapshot>,
+    since: Time,
+}
+
+fn blocking_transaction<'a>(
+    search: &ProblemSearch<'a>,
+    topic: &'a TopicSnapshot,
+    partition: &'a PartitionSnapshot,
+) -> Option<BlockingTransaction<'a>> {
+    let open = partition.open_transactions.first()?;
+    let mut transactions = search.snapshot.transactions.iter().map(|one| &**one);
+    let coordinated =
+        transactions.find(|one| one.producer_id == open.producer_id && one.began.is_some());
+    // The time of the last write is on the wall clock.
+    let last_written = open
+        .last_written
+        .plus_ms(-search.snapshot.pace.wall_offset().as_ms());
+    let since = coordinated
+        .and_then(|one| one.began)
+        .unwrap_or(last_written);
+    let is_blocking = partition.high_watermark > partition.last_stable
+        && search.has_reached(since.plus_ms(MIN_TRANSACTION_AGE_MS));
+    is_blocking.then_some(BlockingTransaction {
+        topic,
+        partition,
+        open,
+        coordinated,
+        since,
+    })
+}
+
+fn find_open_transactions(
+    search: &ProblemSearch<'_>,
+    client: &ExternalClient<'_>,
+    problems: &mut Vec<Problem>,
+) {
+    let reads_committed =
+        |one: &&ConnectionSnapshot| one.contact.isolation == Some(Isolation::ReadCommitted);
+    for connection in client.open_connections().filter(reads_committed) {
+        let fetched = connection.contact.activity.fetched.iter();
+        for topic in fetched.filter_map(|one| search.snapshot.topic(&one.topic)) {
+            let partitions = topic.partitions.iter();
+            let mut led =
+                partitions.filter(|partition| partition.leader == Some(connection.broker));
+            let blocking = led.find_map(|partition| blocking_transaction(search, topic, partition));
+            problems.extend(blocking.map(|blocking| held_back(search, client, &blocking)));
+        }
+    }
+}
+
+fn held_back(
+    search: &ProblemSearch<'_>,
+    client: &ExternalClient<'_>,
+    blocking: &BlockingTransaction<'_>,
+) -> Problem {
+    let (topic, partition) = (blocking.topic.name.as_str(), blocking.partition);
+    let groups = client
+        .groups
+        .iter()
+        .filter_map(|name| search.snapshot.group(name));
+    let mut readers = groups.filter(|group| {
+        let committed = group
+            .offset(topic, partition.index)
+            .map(|one| one.committed);
+        group.owner(topic, partition.index).is_some() && committed <= Some(partition.last_stable)
+    });
+    let (name, subject) = match (readers.next(), readers.next()) {
+        (Some(group), None) => (
+            group.group.as_str(),
+            search.group_subject(group, Some(topic)),
+        ),
+        _ => (
+            client.name(),
+            client_subject(&client.connections, Some(topic)),
+        ),
+    };
+    let first_record = ProblemLink::Record {
+        topic: topic.to_owned(),
+        partition: partition.index,
+        offset: blocking.open.first,
+    };
+    let (owner, link) = match blocking.coordinated {
+        Some(one) => (
+            one.id.clone(),
+            Some(ProblemLink::Transaction(one.id.clone())),
+        ),
+        None => (format!("producer {}", blocking.open.producer_id), None),
+    };
+    let fix = match blocking.coordinated.and_then(TransactionSnapshot::limit_ms) {
+        Some(limit_ms) => format!(
+            "Commit or abort the transaction. Otherwise its coordinator aborts it when it is {} old.",
+            duration_text(limit_ms * 1_000)
+        ),
+        None => "Commit or abort the transaction; no timeout will end it.".to_owned(),
+    };
+    Problem {
+        title: format!("{name} waits for an open transaction"),
+        label: "waits for an open transaction".to_owned(),
+        text: format!(
+            "It reads with read_committed, and a transaction of {owner} has been open for {}. That holds back {} in partition {} of {topic}, from offset {} on.",
+            duration_text(search.now.since_us(blocking.since)),
+            pluralize(
+                (partition.high_watermark - partition.last_stable).unsigned_abs(),
+                "offset"
+            ),
+            partition.index,
+            count(blocking.open.first.0.unsigned_abs())
+        ),
+        fix,
+        subject,
+        links: link.into_iter().chain([first_record]).collect(),
+        ..search.problem("open-transaction", &[name, topic], blocking.since)
+    }
+}
