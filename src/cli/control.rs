@@ -207,7 +207,7 @@ pub enum CtlCommand {
 pub enum RequestsCommand {
     /// Print the requests that clients sent, one line each with its result, or one request in full
     Traffic(TrafficArguments),
-    /// Print what clients do badly, with the evidence and the setting that fixes it
+    /// Print the problems of clients, such as a stuck consumer, with the evidence and the fix
     Findings {
         /// Print a JSON object for each finding, with all its fields
         #[arg(long)]
@@ -280,7 +280,7 @@ fn dispatch(dir: &Path, ctl: CtlCommand) -> Result<(), CtlError> {
         }
         CtlCommand::Requests(command) => match command {
             RequestsCommand::Traffic(arguments) => traffic::run(dir, arguments),
-            RequestsCommand::Findings { json } => traffic::print_findings(dir, json),
+            RequestsCommand::Findings { json } => super::findings::print(dir, json),
             RequestsCommand::Inject(arguments) => injections::inject(dir, *arguments),
             RequestsCommand::Injections(arguments) => injections::list_or_remove(dir, &arguments),
         },

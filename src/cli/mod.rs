@@ -12,6 +12,7 @@ mod doctor;
 mod environment;
 mod events;
 mod files;
+mod findings;
 mod groups;
 mod health;
 mod initial_topics;

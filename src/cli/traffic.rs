@@ -1,4 +1,4 @@
-//! `klar ctl traffic` and `findings`: the requests that clients sent, and what those clients do badly.
+//! `klar ctl traffic`: the requests that clients sent.
 //!
 //! Requests are read in pages, one connection each, so a slow reader of the output holds nothing in the running klar.
 
@@ -16,10 +16,10 @@ use klar_model::{
     TrafficCommand, TrafficFilter, TrafficPage, plain_json,
 };
 
-use super::control::{CtlError, execute, fetch_snapshot, parse_broker_id};
+use super::control::{CtlError, execute, parse_broker_id};
 use super::interrupt;
 use super::print::{print_as_json, print_line};
-use super::traffic_text::{RequestColumns, detail_lines, finding_lines};
+use super::traffic_text::{RequestColumns, detail_lines};
 
 /// How long `--follow` waits after a page that had all new requests.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
@@ -251,18 +251,4 @@ fn print_request(dir: &Path, id: TraceId, json: bool) -> Result<(), CtlError> {
         return print_as_json(detail);
     }
     print_line(&detail_lines(detail).join("\n"))
-}
-
-pub fn print_findings(dir: &Path, json: bool) -> Result<(), CtlError> {
-    let traffic = fetch_snapshot(dir)?.traffic.ok_or_else(older_klar_error)?;
-    if json {
-        return traffic.findings.iter().try_for_each(print_as_json);
-    }
-    if traffic.findings.is_empty() {
-        eprintln!("No findings.");
-        return Ok(());
-    }
-    let findings = traffic.findings.iter();
-    let findings: Vec<String> = findings.map(|one| finding_lines(one).join("\n")).collect();
-    print_line(&findings.join("\n\n"))
 }

@@ -1,12 +1,11 @@
-//! Traced requests and findings as lines of text. Clients choose most of the names in them, so every line is escaped.
+//! Traced requests as lines of text. Clients choose most of the names in them, so every line is escaped.
 
 use std::sync::Arc;
 
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
 use klar_model::{
-    FrameDetail, RequestDetail, RequestStages, TracedRequest, TrafficFinding, WaitReason, amounts,
-    one_line,
+    FrameDetail, RequestDetail, RequestStages, TracedRequest, WaitReason, amounts, one_line,
 };
 use klar_traffic::{result_text, subject_text};
 
@@ -166,23 +165,6 @@ fn frame_lines(name: &str, frame: &FrameDetail) -> Vec<String> {
     }
     lines.extend(frame.omission.iter().map(|why| format!("  {why}")));
     lines
-}
-
-pub fn finding_lines(finding: &TrafficFinding) -> Vec<String> {
-    let client = or_dash(&finding.client_id);
-    let mut lines = vec![
-        format!("{} ({})", finding.title, finding.kind),
-        format!("  client    {client}"),
-    ];
-    lines.extend(finding.topic.iter().map(|it| format!("  topic     {it}")));
-    lines.extend(finding.group.iter().map(|it| format!("  group     {it}")));
-    lines.push(format!("  evidence  {}", finding.evidence));
-    lines.push(format!("  fix       {}", finding.fix));
-    if !finding.examples.is_empty() {
-        let ids: Vec<String> = finding.examples.iter().map(|id| id.0.to_string()).collect();
-        lines.push(format!("  requests  {}", ids.join(", ")));
-    }
-    escape_lines(&lines)
 }
 
 fn escape_lines(lines: &[String]) -> Vec<String> {

@@ -1,0 +1,117 @@
+//! `klar ctl findings`: the window's Problems list, as text or JSON.
+
+use std::path::Path;
+
+use klar_base::ids::{Offset, PartitionIndex};
+use klar_diagnosis::problems::{Problem, ProblemLink, ProblemSeverity, find_problems};
+use klar_model::{TrafficFinding, one_line};
+use serde::Serialize;
+
+use super::control::{CtlError, fetch_snapshot};
+use super::print::{print_as_json, print_line};
+use super::traffic::older_klar_error;
+
+/// A problem in the released form of a finding, with further fields.
+#[derive(Serialize)]
+struct PrintedFinding<'a> {
+    #[serde(flatten)]
+    finding: TrafficFinding,
+    id: &'a str,
+    severity: ProblemSeverity,
+    records: Vec<LinkedRecord<'a>>,
+}
+
+#[derive(Serialize)]
+struct LinkedRecord<'a> {
+    topic: &'a str,
+    partition: PartitionIndex,
+    offset: Offset,
+}
+
+impl<'a> PrintedFinding<'a> {
+    fn new(problem: &'a Problem) -> PrintedFinding<'a> {
+        let (mut examples, mut records) = (Vec::new(), Vec::new());
+        for link in &problem.links {
+            match link {
+                ProblemLink::Request(id) => examples.push(*id),
+                ProblemLink::Record {
+                    topic,
+                    partition,
+                    offset,
+                } => {
+                    records.push(LinkedRecord {
+                        topic,
+                        partition: *partition,
+                        offset: *offset,
+                    });
+                }
+                _ => {}
+            }
+        }
+        let subject = problem.subject.clone();
+        PrintedFinding {
+            finding: TrafficFinding {
+                kind: problem.kind.clone(),
+                client_id: subject.client_id.unwrap_or_default(),
+                topic: subject.topic,
+                group: subject.group,
+                title: problem.title.clone(),
+                evidence: problem.text.clone(),
+                fix: problem.fix.clone(),
+                examples,
+                first_seen: problem.first_seen,
+                last_seen: problem.last_seen,
+            },
+            id: &problem.id,
+            severity: problem.severity,
+            records,
+        }
+    }
+
+    fn text(&self) -> String {
+        let finding = &self.finding;
+        let records = self.records.iter();
+        let records: Vec<String> = records
+            .map(|one| format!("{}-{} @ {}", one.topic, one.partition, one.offset))
+            .collect();
+        let requests: Vec<String> = finding.examples.iter().map(|id| id.0.to_string()).collect();
+        let client = if finding.client_id.is_empty() {
+            "-"
+        } else {
+            &finding.client_id
+        };
+        let rows = [
+            ("severity", self.severity.name()),
+            ("client", client),
+            ("topic", finding.topic.as_deref().unwrap_or_default()),
+            ("group", finding.group.as_deref().unwrap_or_default()),
+            ("evidence", &finding.evidence),
+            ("fix", &finding.fix),
+            ("records", &records.join(", ")),
+            ("requests", &requests.join(", ")),
+        ];
+        let mut text = format!("{} ({})", finding.title, one_line(&finding.kind));
+        for (label, value) in rows.into_iter().filter(|(_, value)| !value.is_empty()) {
+            text += &format!("\n  {label:<8}  {}", one_line(value));
+        }
+        text
+    }
+}
+
+pub fn print(dir: &Path, json: bool) -> Result<(), CtlError> {
+    let snapshot = fetch_snapshot(dir)?;
+    if snapshot.traffic.is_none() {
+        return Err(older_klar_error());
+    }
+    let problems = find_problems(&snapshot, snapshot.time);
+    let mut findings = problems.iter().map(PrintedFinding::new);
+    if json {
+        return findings.try_for_each(|finding| print_as_json(&finding));
+    }
+    if problems.is_empty() {
+        eprintln!("No findings.");
+        return Ok(());
+    }
+    let texts: Vec<String> = findings.map(|finding| finding.text()).collect();
+    print_line(&texts.join("\n\n"))
+}
