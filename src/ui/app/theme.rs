@@ -5,6 +5,7 @@
 
 pub mod group;
 pub mod injections;
+pub mod problems;
 pub mod records;
 pub mod requests;
 pub mod sequence;

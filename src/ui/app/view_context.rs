@@ -2,6 +2,7 @@
 
 mod confirmation_gate;
 mod flow;
+mod problems;
 mod registry;
 mod remote;
 mod traffic;

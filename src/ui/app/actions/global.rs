@@ -25,6 +25,12 @@ pub const ACTIONS: &[UiAction] = &[
         is_enabled: always,
         run: |view| view.state.dialog = Some(DialogKind::Shortcuts),
     },
+    without_shortcut(
+        "Window",
+        "Show problems",
+        |view| view.state.shows_problems() && !view.state.presenter.is_on,
+        |view| view.open_problems(),
+    ),
     UiAction {
         name: "Filter this list",
         group: "Window",

@@ -2,12 +2,12 @@
 
 use egui::Ui;
 use klar_base::ids::{BrokerId, ConnectionId};
-use klar_model::{TrafficFilter, one_line};
+use klar_model::one_line;
 
 use super::{header, missing_item_panel};
+use crate::panels::problems::draw_cards;
 use crate::query::replicas::is_inter_broker;
 use crate::query::security;
-use crate::state::TrafficTab;
 use crate::view_context::ViewContext;
 use crate::{format, widgets};
 
@@ -53,26 +53,10 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, broker: BrokerId, id: Conne
         facts.mono("Errors", &format::count(connection.errors));
         facts.text("Last request", &connection.last_api);
     });
-    draw_findings(ui, view, &connection.client_id);
-}
-
-/// Links to what the client does badly, if anything.
-fn draw_findings(ui: &mut Ui, view: &mut ViewContext<'_>, client_id: &str) {
-    let traffic = view.snapshot.traffic.iter();
-    let findings = traffic.flat_map(|traffic| traffic.findings.iter());
-    let mut findings = findings.filter(|finding| finding.client_id == client_id);
-    let Some(first) = findings.next() else {
-        return;
-    };
-    let text = match findings.count() {
-        0 => format!("Finding: {}", first.title),
-        more => format!("Findings: {}, and {more} more", first.title),
-    };
-    if widgets::link(ui, &text).clicked() {
-        let filter = TrafficFilter {
-            client: Some(client_id.to_owned()),
-            ..TrafficFilter::default()
-        };
-        view.state.open_traffic(filter, TrafficTab::Findings);
-    }
+    draw_cards(ui, view, |problem| {
+        let subject = &problem.subject;
+        subject.connections.contains(&(broker, id))
+            || subject.connections.is_empty()
+                && subject.client_id.as_ref() == Some(&connection.client_id)
+    });
 }

@@ -7,6 +7,7 @@ use klar_model::{ClusterSnapshot, ConsumerSnapshot, ConsumerState, GroupSnapshot
 
 use super::{draw_recent_events, header, missing_item_panel};
 use crate::panels::consume_running::state_badge;
+use crate::panels::problems::draw_cards;
 use crate::query::consumers::stats_text;
 use crate::query::groups::{self, group_type_label, host, member_names, state_label, total_lag};
 use crate::state::SelectedItem;
@@ -51,6 +52,9 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, name: &str) {
         if !group.protocol_type.is_empty() {
             facts.text("Protocol type", &group.protocol_type);
         }
+    });
+    draw_cards(ui, view, |problem| {
+        problem.subject.group.as_deref() == Some(name)
     });
     draw_pending_offsets(ui, view.snapshot, &group);
     draw_recent_events(ui, view, |event| event.kind.group_id() == Some(name));

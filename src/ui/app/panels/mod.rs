@@ -1,10 +1,12 @@
 //! Panels that replace the inspector during a task: producing, consuming, resetting offsets or taking a lesson.
+//! `problems` is the list that the top bar, Flow and the inspector share.
 
 pub mod consume;
 pub mod consume_running;
 pub mod consume_share;
 pub mod lesson;
 pub mod open_transaction;
+pub mod problems;
 pub mod produce;
 mod produce_field;
 mod produce_footer;

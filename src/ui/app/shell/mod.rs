@@ -12,6 +12,7 @@ mod nav;
 mod notices;
 mod playhead;
 mod presenter;
+mod problem_count;
 mod remote;
 mod replay_bar;
 mod time_controls;
@@ -40,6 +41,7 @@ use crate::views::connection;
 pub fn draw(ui: &mut Ui, views: &mut [Box<dyn MainView>], view: &mut ViewContext<'_>) {
     crate::widgets::set_known_names(ui.ctx(), view.history.names());
     view.mark_selection_visible();
+    view.update_problems();
     if view.state.shows_stage() {
         presenter::sync_window_state(ui.ctx(), view.state.presenter.is_on);
         return lesson_frame::draw(ui, view);

@@ -1,10 +1,11 @@
-//! The top bar: name, bootstrap string, health in words, search, theme.
+//! The top bar: name, bootstrap string, health in words, the count of problems, search, theme.
 
 use egui::{
     Align, Button, Color32, Frame, Layout, Margin, RichText, Role, Sense, Ui, WidgetInfo, vec2,
 };
 use klar_model::BrokerState;
 
+use super::problem_count;
 use super::remote;
 use super::time_controls;
 use crate::actions::{KeyShortcut, global};
@@ -43,6 +44,8 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
             bootstrap_chip(ui, view);
         }
         health_chip(ui, view);
+        let room = ui.available_width() - BUTTONS_WIDTH - time_controls::NARROW_WIDTH;
+        problem_count::draw(ui, view, room);
         remote::draw_throttling(ui, view);
         if view.snapshot.listens_beyond_loopback && !is_recording {
             exposure_warning_chip(ui, view);
@@ -90,7 +93,8 @@ fn bootstrap_chip(ui: &mut Ui, view: &mut ViewContext<'_>) {
     let whole = view.snapshot.bootstrap.as_str();
     let others = BUTTONS_WIDTH + time_controls::FULL_WIDTH + HEALTH_WIDTH + BOOTSTRAP_CHROME_WIDTH;
     let width = whole.chars().count() as f32 * theme::font::MONO * theme::font::MONO_ADVANCE;
-    let fits = width + others <= ui.available_width() && !view.snapshot.listens_beyond_loopback;
+    let fits = width + others + problem_count::width(view) <= ui.available_width()
+        && !view.snapshot.listens_beyond_loopback;
     let shown = match whole.split_once(',') {
         Some((first, _)) if !fits => first,
         _ => whole,
@@ -212,7 +216,7 @@ fn health_reasons(view: &ViewContext<'_>) -> String {
 fn health_chip(ui: &mut Ui, view: &mut ViewContext<'_>) {
     let (color, summary, reasons) = health(view, ColorTheme::of(ui));
     // The summary is shortened to make space for the speed slider; the tooltip has all of it.
-    let free = ui.available_width() - BUTTONS_WIDTH;
+    let free = ui.available_width() - BUTTONS_WIDTH - problem_count::width(view);
     let room = if view.profile().guards_writes {
         free - remote::LOCK_WIDTH / 2.0
     } else if free - time_controls::FULL_WIDTH >= HEALTH_MIN_WIDTH {

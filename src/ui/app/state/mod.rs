@@ -12,6 +12,7 @@ pub mod notices;
 mod playback_position;
 mod preferences;
 mod presenter;
+mod problems;
 mod record_browser;
 mod schemas;
 mod security;
@@ -35,6 +36,7 @@ use self::lessons::LessonController;
 pub use self::playback_position::{PLAYBACK_SLOWDOWNS, PlaybackPosition};
 pub use self::preferences::*;
 pub use self::presenter::PresenterState;
+pub use self::problems::ProblemListState;
 pub use self::record_browser::{RecordBrowserState, RecordsRequest};
 pub use self::schemas::{SchemasState, VersionSelection};
 pub use self::security::{SecurityItem, SecurityTab, SecurityViewState};
@@ -226,6 +228,7 @@ pub struct UiState {
     pub schemas: SchemasState,
     pub traffic: TrafficViewState,
     pub security: SecurityViewState,
+    pub problems: ProblemListState,
     /// The listener that the programs of the Connect dialog use, once the user has chosen one.
     pub connect_listener: Option<String>,
     pub dialog: Option<DialogKind>,

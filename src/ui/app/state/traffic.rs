@@ -15,7 +15,6 @@ pub enum TrafficTab {
     #[default]
     Requests,
     Sequence,
-    Findings,
     Injections,
 }
 

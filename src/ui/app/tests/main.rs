@@ -44,6 +44,7 @@ mod operations;
 mod panels;
 mod pinned_source;
 mod presenter;
+mod problems;
 mod quiet_shell;
 mod raster;
 mod reassignments;

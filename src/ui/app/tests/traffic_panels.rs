@@ -1,14 +1,13 @@
-//! The Sequence and Findings tabs of the Traffic view.
+//! The Sequence tab of the Traffic view.
 
 use std::ops::Range;
 use std::sync::Arc;
 
-use egui::{Rect, Role};
+use egui::Rect;
 use egui_kittest::kittest::Queryable as _;
-use klar_app::state::{SelectedItem, TrafficTab, UiState};
+use klar_app::state::{TrafficTab, UiState};
 use klar_base::ids::{BrokerId, Time};
 use klar_model::*;
-use klar_source::SnapshotSource as _;
 
 use crate::fixture::{Fixture, NOW_MS};
 use crate::harness::{SIZES, Window, check_themes_and_sizes, open};
@@ -205,83 +204,4 @@ fn the_sequence_opens_at_the_selected_request_and_follows_the_newest_once_it_is_
     show_requests(&fixture, numbered(100..2_100));
     window.run();
     assert_eq!(visible_apis(&window).last().unwrap(), "Api2099 v11");
-}
-
-fn with_findings() -> Fixture {
-    let fixture = Fixture::shop();
-    fixture.edit(|snapshot| {
-        let first = TrafficFinding {
-            kind: "commit-per-record".into(),
-            client_id: "billing-1".into(),
-            topic: None,
-            group: Some("billing".into()),
-            title: "A commit for every record".into(),
-            evidence:
-                "It committed 412 times for 415 records in 10 s. Each commit is a replicated write."
-                    .into(),
-            fix: "Commit once per poll, or set `enable.auto.commit=true`.".into(),
-            examples: vec![TraceId(41), TraceId(43), TraceId(45)],
-            first_seen: Time::from_ms(NOW_MS - 20_000),
-            last_seen: Time::from_ms(NOW_MS - 1_000),
-        };
-        let second = TrafficFinding {
-            kind: "tiny-batches".into(),
-            client_id: snapshot.connections[0].client_id.clone(),
-            topic: Some("orders".into()),
-            group: None,
-            title: "Tiny batches".into(),
-            evidence: "It sent 900 batches of 1.1 records on average.".into(),
-            fix: "Set `linger.ms=5`.".into(),
-            examples: vec![TraceId(7)],
-            ..first.clone()
-        };
-        let findings = Arc::new(vec![first, second]);
-        snapshot.traffic = Some(Arc::new(TrafficSnapshot {
-            findings,
-            view: None,
-        }));
-    });
-    fixture
-}
-
-#[test]
-fn findings_are_legible_across_themes_and_sizes() {
-    for (name, fixture) in [
-        ("findings", with_findings()),
-        ("findings-empty", Fixture::shop()),
-    ] {
-        check_themes_and_sizes(name, &fixture, |window| {
-            state(window).open_traffic_tab(TrafficTab::Findings)
-        });
-    }
-}
-
-#[test]
-fn a_connection_leads_to_its_finding_and_that_to_a_request() {
-    let fixture = with_findings();
-    let connection = fixture.latest().connections[0].clone();
-    let mut window = open(&fixture, SIZES[0], true, |state| {
-        state.select(SelectedItem::Connection(connection.broker, connection.id));
-    });
-    assert!(
-        window
-            .query_by_label_contains("A commit for every record")
-            .is_none()
-    );
-    window
-        .get_by_label("Finding: Tiny batches")
-        .click_accesskit();
-    window.run();
-    window.get_by_role_and_label(Role::Tab, "Findings 2");
-    let top = |label| window.get_by_label(label).rect().top();
-    assert!(top("Set linger.ms=5.") < top("A commit for every record"));
-    window
-        .get_by_label("Example 2 of A commit for every record")
-        .click_accesskit();
-    window.run();
-    assert_eq!(state(&mut window).traffic.tab, TrafficTab::Requests);
-    assert_eq!(
-        state(&mut window).selected_request(),
-        Some(&RequestSelection::Id(TraceId(43)))
-    );
 }

@@ -36,7 +36,7 @@ pub const ENTRIES: &[GlossaryEntry] = &[
     GlossaryEntry {
         term: "finding",
         aliases: &[],
-        labels: &["Evidence", "Fix"],
+        labels: &[],
         definition: [
             "A costly or risky habit that klar has noticed in a client's requests, such as a commit for every record.",
             "It names what was measured, and the setting or the change that fixes it.",

@@ -1,8 +1,7 @@
-//! The Traffic view: the requests that the brokers receive, as a list or a sequence diagram, the findings about their
-//! clients, and the rules that make them fail.
+//! The Traffic view: the requests that the brokers receive, as a list or a sequence diagram, and the rules that make
+//! them fail.
 
 mod controls;
-mod findings;
 mod frame_fields;
 mod injections;
 mod requests;
@@ -53,7 +52,6 @@ impl MainView for TrafficView {
         match view.state.traffic.tab {
             TrafficTab::Requests => self.requests.draw(ui, view),
             TrafficTab::Sequence => sequence::draw(ui, view),
-            TrafficTab::Findings => findings::draw(ui, view),
             TrafficTab::Injections => injections::draw(ui, view),
         }
     }
@@ -64,8 +62,11 @@ impl MainView for TrafficView {
 }
 
 fn draw_title_and_tabs(ui: &mut Ui, view: &mut ViewContext<'_>) {
-    let traffic = view.snapshot.traffic.as_ref();
-    let findings = traffic.map_or(0, |traffic| traffic.findings.len());
+    let advice = view
+        .problems()
+        .iter()
+        .filter(|one| !one.is_counted())
+        .count();
     let rules = view.snapshot.injections.iter();
     let armed = rules.filter(|rule| rule.is_armed).count();
     let counted = |name: &str, count: usize| match count {
@@ -75,13 +76,17 @@ fn draw_title_and_tabs(ui: &mut Ui, view: &mut ViewContext<'_>) {
     let tabs = [
         (TrafficTab::Requests, "Requests".to_owned()),
         (TrafficTab::Sequence, "Sequence".to_owned()),
-        (TrafficTab::Findings, counted("Findings", findings)),
         (TrafficTab::Injections, counted("Injections", armed)),
     ];
     ui.horizontal(|ui| {
         widgets::title(ui, "Traffic");
         ui.add_space(space::L);
         widgets::tabs(ui, &mut view.state.traffic.tab, &tabs);
+        // The top bar does not count advice, so this is its way to the list.
+        if advice > 0 && widgets::link(ui, &counted("Advice", advice)).clicked() {
+            view.state.problems.shows_advice = true;
+            view.open_problems();
+        }
     });
     ui.add_space(space::XS);
 }

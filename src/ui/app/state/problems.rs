@@ -1,0 +1,100 @@
+//! The Problems list of the shown snapshot, and which of its entries the user has dismissed.
+
+use std::collections::BTreeSet;
+use std::sync::{Arc, Weak};
+
+use klar_base::ids::Time;
+use klar_diagnosis::problems::{Problem, ProblemReport};
+use klar_model::ClusterSnapshot;
+
+use super::UiState;
+
+/// A snapshot with more connections, groups and topics than this is searched only at intervals.
+const MAX_ITEMS_SEARCHED_AT_ONCE: usize = 200;
+const SEARCH_INTERVAL_S: f64 = 0.5;
+
+#[derive(Debug, Clone, Default)]
+pub struct ProblemListState {
+    pub shows_advice: bool,
+    searched: Weak<ClusterSnapshot>,
+    /// In seconds of the window's own clock.
+    searched_at: Option<f64>,
+    report: ProblemReport,
+    /// An id is forgotten when its problem ends, so that the problem is shown if it comes back.
+    dismissed: BTreeSet<String>,
+    listed: Arc<[Problem]>,
+}
+
+impl ProblemListState {
+    /// Searches again if the snapshot or the time requires it. Returns in how many seconds to call it again, unless a new
+    /// snapshot comes first.
+    pub fn update(
+        &mut self,
+        snapshot: &Arc<ClusterSnapshot>,
+        now: Time,
+        frame_s: f64,
+        is_present: bool,
+    ) -> Option<f64> {
+        let is_due = self.report.next_check.is_some_and(|next| now >= next);
+        if is_due || self.searched.as_ptr() != Arc::as_ptr(snapshot) {
+            let items = snapshot.connections.len() + snapshot.groups.len() + snapshot.topics.len();
+            let is_recent = self
+                .searched_at
+                .is_some_and(|at| frame_s - at < SEARCH_INTERVAL_S);
+            if items > MAX_ITEMS_SEARCHED_AT_ONCE && is_recent {
+                return Some(SEARCH_INTERVAL_S);
+            }
+            (self.searched, self.searched_at) = (Arc::downgrade(snapshot), Some(frame_s));
+            self.report = ProblemReport::of(snapshot, now);
+            if is_present {
+                let problems = &self.report.problems;
+                self.dismissed
+                    .retain(|id| problems.iter().any(|problem| problem.id == *id));
+            }
+            self.update_listed();
+        }
+        let next = self
+            .report
+            .next_check
+            .filter(|_| is_present && !snapshot.pace.paused)?;
+        Some((next.since_us(now) as f64 / 1e6).max(SEARCH_INTERVAL_S))
+    }
+
+    pub fn dismiss(&mut self, id: &str) {
+        self.dismissed.insert(id.to_owned());
+        self.update_listed();
+    }
+
+    pub fn dismissed_count(&self) -> usize {
+        self.report.problems.len() - self.listed.len()
+    }
+
+    pub fn restore_dismissed(&mut self) {
+        self.dismissed.clear();
+        self.update_listed();
+    }
+
+    fn update_listed(&mut self) {
+        let problems = self.report.problems.iter();
+        self.listed = problems
+            .filter(|problem| !self.dismissed.contains(&problem.id))
+            .cloned()
+            .collect();
+    }
+}
+
+impl UiState {
+    /// The one place that decides whether problems are shown: in the top bar, in the list and on nodes.
+    pub fn shows_problems(&self) -> bool {
+        !self.shows_stage()
+    }
+
+    /// The problems that have not been dismissed; none while problems are not shown.
+    pub fn listed_problems(&self) -> Arc<[Problem]> {
+        if self.shows_problems() {
+            Arc::clone(&self.problems.listed)
+        } else {
+            Arc::default()
+        }
+    }
+}

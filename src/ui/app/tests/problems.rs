@@ -1,0 +1,135 @@
+//! The Problems list and its count in the top bar.
+
+use std::sync::Arc;
+
+use egui_kittest::kittest::Queryable as _;
+use klar_app::state::{SelectedItem, ViewKey};
+use klar_base::ids::*;
+use klar_model::*;
+use klar_source::SnapshotSource as _;
+
+use crate::fixture::{Fixture, NOW_MS};
+use crate::groups::{group, member};
+use crate::harness::{SIZES, Window, a_second_later, check_themes_and_sizes, open};
+
+fn add_advice(snapshot: &mut ClusterSnapshot) {
+    let finding = TrafficFinding {
+        kind: "tiny-batches".into(),
+        client_id: snapshot.connections[0].client_id.clone(),
+        topic: Some("orders".into()),
+        group: None,
+        title: "Tiny batches".into(),
+        evidence: "It sent 900 batches of 1.1 records on average.".into(),
+        fix: "Set `linger.ms=5`.".into(),
+        examples: vec![TraceId(41), TraceId(43)],
+        first_seen: Time::from_ms(NOW_MS - 20_000),
+        last_seen: Time::from_ms(NOW_MS - 1_000),
+    };
+    let findings = Arc::new(vec![finding]);
+    snapshot.traffic = Some(Arc::new(TrafficSnapshot {
+        findings,
+        view: None,
+    }));
+}
+
+/// `analytics` retries a record, and `mailer` misspells its topic.
+fn add_mistakes(snapshot: &mut ClusterSnapshot) {
+    let analytics = member("analytics", &["orders"], &[("orders", &[0, 1, 2])]);
+    let mailer = member("mailer", &["odrers"], &[]);
+    snapshot.groups.clear();
+    for (id, member) in (900..).zip([analytics, mailer]) {
+        let name = member.client_id.clone();
+        let mut connection = snapshot.connections[0].clone();
+        (connection.id, connection.client_id) = (ConnectionId(id), name.clone());
+        connection.contact.activity.groups = vec![name.clone()];
+        if name == "analytics" {
+            connection.contact.reads.partitions = vec![PartitionRead {
+                topic: "orders".into(),
+                partition: PartitionIndex(2),
+                first_offset: Offset(0),
+                first_fetch: connection.since,
+                has_received: true,
+                repeated: Some(RepeatedFetch {
+                    offset: Offset(811),
+                    deliveries: 40,
+                    first: Time::from_ms(NOW_MS - 20_000),
+                    last: Time::from_ms(NOW_MS),
+                    longest_pause_us: 500_000,
+                }),
+            }];
+        }
+        snapshot.connections.push(connection);
+        snapshot.groups.push(Arc::new(group(&name, vec![member])));
+    }
+}
+
+fn with_mistakes() -> Fixture {
+    let fixture = Fixture::shop();
+    fixture.edit(|snapshot| {
+        add_mistakes(snapshot);
+        add_advice(snapshot);
+    });
+    fixture
+}
+
+fn click(window: &mut Window, label: &str) {
+    a_second_later(window);
+    window.get_by_label(label).click();
+    window.run();
+}
+
+#[test]
+fn the_count_and_the_list_of_problems_across_themes_and_sizes() {
+    check_themes_and_sizes("problems-count", &with_mistakes(), |window| {
+        window.get_by_label("2 problems");
+        window.get_by_label("Pause time");
+    });
+    check_themes_and_sizes("problems-list", &with_mistakes(), |window| {
+        click(window, "2 problems");
+        click(window, "Show advice (1)");
+        window.get_by_label("It asks for odrers, which does not exist. Did you mean orders?");
+        window.get_by_label("Tiny batches");
+    });
+}
+
+#[test]
+fn a_problem_of_a_stuck_consumer_leads_to_its_record() {
+    let mut window = open(&with_mistakes(), SIZES[2], true, |state| {
+        state.go_to(ViewKey::Storage)
+    });
+    click(&mut window, "2 problems");
+    click(&mut window, "Show the record: analytics is stuck");
+    let state = window.state_mut().state_mut();
+    let record = SelectedItem::Record("orders".into(), PartitionIndex(2), Offset(811));
+    assert_eq!((state.view, &state.selection), (ViewKey::Topics, &record));
+    assert!(window.query_by_label("analytics is stuck").is_none());
+}
+
+#[test]
+fn a_dismissed_problem_is_not_counted_until_it_is_shown_again() {
+    let mut window = open(&with_mistakes(), SIZES[0], true, |_| {});
+    click(&mut window, "2 problems");
+    click(&mut window, "Dismiss: analytics is stuck");
+    window.get_by_label("1 problem");
+    assert!(window.query_by_label("analytics is stuck").is_none());
+    click(&mut window, "Show dismissed (1)");
+    window.get_by_label("2 problems");
+}
+
+#[test]
+fn advice_is_no_problem_and_is_found_from_its_connection_and_from_traffic() {
+    let fixture = Fixture::shop();
+    fixture.edit(add_advice);
+    let connection = fixture.latest().connections[0].clone();
+    let mut window = open(&fixture, SIZES[0], true, |state| {
+        state.go_to(ViewKey::Clients);
+        state.select(SelectedItem::Connection(connection.broker, connection.id));
+    });
+    assert!(window.query_by_label("1 problem").is_none());
+    click(&mut window, "Show an example: Tiny batches");
+    let selected = window.state_mut().state_mut().selected_request().cloned();
+    assert_eq!(selected, Some(RequestSelection::Id(TraceId(43))));
+    click(&mut window, "Advice 1");
+    window.get_by_label("0 problems");
+    window.get_by_label("Set linger.ms=5.");
+}

@@ -1,0 +1,38 @@
+//! What views need to show problems.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use egui::{Id, Popup};
+use klar_diagnosis::problems::Problem;
+
+use super::ViewContext;
+
+impl ViewContext<'_> {
+    /// The problems to show, including advice.
+    pub fn problems(&self) -> Arc<[Problem]> {
+        self.state.listed_problems()
+    }
+
+    /// Call it once per frame, before anything is drawn.
+    pub fn update_problems(&mut self) {
+        let frame_s = self.ctx.input(|input| input.time);
+        let problems = &mut self.state.problems;
+        if let Some(seconds) =
+            problems.update(self.snapshot, self.now, frame_s, self.present.is_none())
+        {
+            self.ctx
+                .request_repaint_after(Duration::from_secs_f64(seconds));
+        }
+    }
+
+    /// The id of the list that opens below the top bar.
+    pub fn problems_popup(&self) -> Id {
+        Id::unique("problems")
+    }
+
+    pub fn open_problems(&self) {
+        Popup::open_id(self.ctx, self.problems_popup());
+        self.ctx.request_repaint();
+    }
+}
