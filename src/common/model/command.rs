@@ -294,6 +294,11 @@ pub enum Command {
         topic: String,
         formats: TopicFormats,
     },
+    /// Labels the records in the focused lanes of these topics, and of no others, from now on.
+    #[doc(hidden)]
+    LabelRecords {
+        topics: Vec<super::LabelRequest>,
+    },
     /// Like [`Command::ExportIsolated`], with a filter on decoded fields, and optionally with decoded output.
     #[doc(hidden)]
     ExportDecoded {

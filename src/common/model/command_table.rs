@@ -79,6 +79,7 @@ fn row(command: &Command) -> (CommandEffect, &'static [CommandProperty]) {
         PauseConsumer { .. } | CrashConsumer { .. } | StopConsumer { .. } => (Reads, &[LessonScoped, Quiet]),
 
         Browse(_) | StopBrowse | SetTopicFormats { .. } | Unlock { .. } => (Reads, &[]),
+        LabelRecords { .. } => (Reads, &[Quiet]),
         SearchRecords(_) | BrowseMore | PauseBrowse | FindOffsets { .. } | ListMoves => (Reads, &[Repeatable]),
 
         ImportRecords(_) => (Writes, &[Quiet]),

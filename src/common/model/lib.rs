@@ -59,6 +59,7 @@ pub use records::contents::*;
 pub use records::copying::*;
 pub use records::decoding::*;
 pub use records::fields::*;
+pub use records::labels::*;
 pub use records::schemas::*;
 pub use records::transfers::*;
 pub use security::acls::*;

@@ -97,6 +97,11 @@ pub struct ClusterSnapshot {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[doc(hidden)]
     pub record_fields: Option<Arc<super::FocusedRecordFields>>,
+    /// The labels of the records in `lanes`, for the topics of the last `Command::LabelRecords`. They may arrive a little
+    /// later than the records.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[doc(hidden)]
+    pub record_labels: Vec<Arc<super::TopicLabels>>,
     /// The formats that the user has chosen, by topic.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[doc(hidden)]

@@ -132,6 +132,7 @@ pub fn route(command: Command) -> RoutedCommand {
 
         C::Browse(query) => browser(BrowseCommand::Start(SearchPlan::in_raw_bytes(query))),
         C::SearchRecords(query) => Search(query),
+        C::LabelRecords { topics } => Client(ClientCommand::Label(topics)),
         C::BrowseMore => browser(BrowseCommand::More),
         C::PauseBrowse => browser(BrowseCommand::Pause),
         C::StopBrowse => browser(BrowseCommand::Stop),

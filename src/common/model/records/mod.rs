@@ -4,5 +4,6 @@ pub(crate) mod contents;
 pub(crate) mod copying;
 pub(crate) mod decoding;
 pub(crate) mod fields;
+pub(crate) mod labels;
 pub(crate) mod schemas;
 pub(crate) mod transfers;

@@ -3,12 +3,14 @@
 //! Every command has at least one result. The clients are state machines: this module feeds them the time and the bytes
 //! from their connections, and executes the actions they request.
 
+mod decoded_records;
+
 use klar_base::ids::Time;
 use klar_base::wall_clock::WallOffset;
 use klar_client::{AbortRequest, BrokerAddress, ClientMachine, GroupChange};
 use klar_files::RecordEncoders;
 use klar_model::{
-    AcknowledgeType, CommandId, ConsumerPlan, EndTransaction, Failure, IsolatedPlan,
+    AcknowledgeType, CommandId, ConsumerPlan, EndTransaction, Failure, IsolatedPlan, LabelRequest,
     ShareBehaviour, ShareConsumerPlan,
 };
 use klar_runtime::administration_client_ids as client_ids;
@@ -22,8 +24,8 @@ use super::connections::{
     ClientConnections, ConnectionEvent, OwnClientId, client_config, deliver_event,
 };
 use super::consumers::RunningConsumers;
+use super::labels::RecordLabeller;
 use super::producers::{RecordsToSend, RunningProducers};
-use super::registry_client::SchemaService;
 use crate::brokers::member::BrokerView;
 use crate::command_result::CommandResult;
 use crate::snapshot::merge::SnapshotExtras;
@@ -36,6 +38,7 @@ pub enum ClientCommand {
     Producer(ProducerCommand),
     Consumer(ConsumerCommand),
     Browse(BrowseCommand),
+    Label(Vec<LabelRequest>),
 }
 
 /// The numbers are producer ids, as snapshots show them.
@@ -72,6 +75,7 @@ impl ClientCommand {
         matches!(
             self,
             ClientCommand::Consumer(Pause(_) | Resume(_) | Crash(_) | Stop(_) | SetBehaviour(..))
+                | ClientCommand::Label(_)
                 | ClientCommand::Producer(ProducerCommand::EndTransaction(
                     _,
                     EndTransaction::Crash
@@ -104,6 +108,9 @@ pub struct CommandRunner {
     consumers: RunningConsumers,
     browser: Option<RecordBrowser>,
     browse_id: u64,
+    /// Exists while the window asks for labels.
+    labeller: Option<RecordLabeller>,
+    labeller_id: u64,
     results: Vec<CommandResult>,
     changed: bool,
 }
@@ -120,6 +127,8 @@ impl CommandRunner {
             bootstrap,
             browser: None,
             browse_id: 0,
+            labeller: None,
+            labeller_id: 0,
             results: Vec::new(),
             changed: false,
         }
@@ -167,6 +176,10 @@ impl CommandRunner {
             ClientCommand::Producer(command) => self.run_on_producers(now, id, command),
             ClientCommand::Consumer(command) => self.run_on_consumers(now, id, command),
             ClientCommand::Browse(command) => self.run_on_browser(now, id, command),
+            ClientCommand::Label(requests) => {
+                let result = self.set_label_requests(id, requests);
+                self.results.push(result);
+            }
         }
     }
 
@@ -251,25 +264,6 @@ impl CommandRunner {
         Ok(())
     }
 
-    /// Gives the search the schemas that it is waiting for, as far as they are known.
-    pub fn supply_schemas(&mut self, now: Time, schemas: &mut SchemaService) {
-        if schemas.take_decoders_are_stale()
-            && let Some(browser) = &mut self.browser
-            && let Some(query) = browser.renew_decoder(schemas.formats())
-        {
-            // The filter was already parsed once, so this cannot fail.
-            let _ = self.browse(now, SearchPlan::decoded(query, schemas.formats(), None));
-        }
-        while let Some(browser) = &mut self.browser
-            && let Some(schema) = browser
-                .needed_schema()
-                .and_then(|query| schemas.look_up(query))
-        {
-            browser.provide_schema(schema);
-            self.pump(now, OwnClientId::Browse(self.browse_id));
-        }
-    }
-
     /// Passes a connection event to its client.
     pub fn on_event(&mut self, now: Time, client_event: ConnectionEvent) {
         if !self.connections.accept_event(&client_event) {
@@ -312,7 +306,16 @@ impl CommandRunner {
         let transactions = transactions.map(|transactions| transactions.admin.next_wakeup());
         let producers = Some(self.producers.next_wakeup());
         let consumers = Some(self.consumers.next_wakeup());
-        let all = [topics, groups, transactions, browser, producers, consumers];
+        let labeller = self.labeller.as_ref().map(RecordLabeller::next_wakeup);
+        let all = [
+            topics,
+            groups,
+            transactions,
+            browser,
+            labeller,
+            producers,
+            consumers,
+        ];
         all.into_iter().flatten().flatten().min()
     }
 
@@ -387,6 +390,9 @@ impl CommandRunner {
         if self.browser.is_some() {
             clients.push(OwnClientId::Browse(self.browse_id));
         }
+        if self.labeller.is_some() {
+            clients.push(OwnClientId::Labels(self.labeller_id));
+        }
         clients
     }
 
@@ -412,7 +418,11 @@ impl CommandRunner {
                 .browser
                 .as_mut()
                 .map(|b| &mut b.reader.consumer as &mut dyn ClientMachine),
-            OwnClientId::Browse(_) | OwnClientId::Survey => None,
+            OwnClientId::Labels(number) if number == self.labeller_id => self
+                .labeller
+                .as_mut()
+                .map(|l| &mut l.reader.consumer as &mut dyn ClientMachine),
+            OwnClientId::Browse(_) | OwnClientId::Labels(_) | OwnClientId::Survey => None,
             OwnClientId::Single(_) | OwnClientId::Producer(_) => self.producers.machine(client),
             OwnClientId::Consumer(number) => self.consumers.machine(number),
         }
@@ -485,6 +495,11 @@ impl CommandRunner {
             OwnClientId::Browse(_) => {
                 if let Some(browser) = &mut self.browser {
                     self.changed |= browser.step(now);
+                }
+            }
+            OwnClientId::Labels(_) => {
+                if let Some(labeller) = &mut self.labeller {
+                    self.changed |= labeller.step(now);
                 }
             }
             OwnClientId::Single(_) | OwnClientId::Producer(_) => {

@@ -30,6 +30,8 @@ pub enum OwnClientId {
     /// Aborts other producers' transactions.
     Transactions,
     Browse(u64),
+    /// Reads the records that the window colours by a field, a header or their producer.
+    Labels(u64),
     /// Sends records one by one.
     Single(u64),
     /// A producer that follows a plan.

@@ -1,7 +1,7 @@
 //! klar's own clients, which reach the brokers over TCP (`connections`) and a schema registry over HTTP
 //! (`registry_client`).
 //!
-//! The event loop drives those that run commands: `commands` routes to `admin`, `browse`, `producers` and `consumers`.
+//! The event loop drives those that run commands: `commands` routes to `admin`, `browse`, `labels`, `producers` and `consumers`.
 //! Work on another thread drives its own client with `driver`, and reads a topic with `topic_reader`. What is public
 //! here works with any cluster, and serves `klar-copy` and the command-line tools.
 
@@ -13,6 +13,7 @@ pub(crate) mod connections;
 pub(crate) mod consumers;
 pub(crate) mod decoding;
 pub(crate) mod driver;
+mod labels;
 mod merge;
 pub(crate) mod producers;
 pub(crate) mod range_reader;

@@ -80,6 +80,8 @@ impl ClusterLoop {
         );
         merged.share_groups = self.merged_share_groups.merge(&views, &merged.topics);
         self.client_processes.complete_snapshot(&mut merged);
-        self.schemas.complete_snapshot(merged)
+        let mut snapshot = self.schemas.complete_snapshot(merged);
+        snapshot.record_labels = self.commands.label_lanes(self.iteration_time, &snapshot);
+        snapshot
     }
 }

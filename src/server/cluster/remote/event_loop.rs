@@ -394,6 +394,8 @@ impl RemoteLoop {
                     began.map(|began| wall_offset.cluster_time(began));
             }
         }
-        Arc::new(self.schemas.complete_snapshot(snapshot))
+        let mut snapshot = self.schemas.complete_snapshot(snapshot);
+        snapshot.record_labels = self.commands.label_lanes(now, &snapshot);
+        Arc::new(snapshot)
     }
 }

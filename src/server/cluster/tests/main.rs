@@ -11,6 +11,7 @@ mod injection_rules;
 mod lesson_answers;
 mod lessons;
 mod lessons_abandoned;
+mod record_labels;
 mod recorded_traffic;
 mod registry;
 mod secured_registry;

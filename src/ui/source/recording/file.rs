@@ -487,6 +487,7 @@ impl RecordingLoader {
             // The recording stores events once, and no search results.
             events: Vec::new(),
             browse: None,
+            record_labels: Vec::new(),
             registry: None,
             record_fields: None,
             traffic: only_findings(snapshot.rest.traffic.as_deref(), traffic_before),

@@ -144,6 +144,7 @@ impl SnapshotRecording {
         let mut snapshot = Arc::unwrap_or_clone(snapshot);
         snapshot.events = Vec::new();
         snapshot.browse = None;
+        snapshot.record_labels = Vec::new();
         traffic::keep_newest_requests(&mut snapshot);
         let settings = snapshot.brokers.iter_mut();
         let settings: Vec<BrokerSettingList> = settings
