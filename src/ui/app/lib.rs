@@ -257,7 +257,7 @@ impl App {
         let past = past.update(&mut self.state.playback, recording, &self.history, wall);
         self.state.fault_cards.set_moment(past.map(|past| past.now));
         let shown = past.map_or(&snapshot, |past| &past.snapshot);
-        self.state.observe_keys(shown);
+        self.state.observe_colours(shown);
         let present = past.map(|_| LatestState {
             snapshot: &snapshot,
             history: &self.history,
@@ -296,6 +296,10 @@ impl App {
         shell::draw_glossary_popup(&ctx, &mut context);
         shell::draw_keys_and_clicks(&ctx, &mut context);
         // While the past is shown, focus and visible rows are not sent, so that what is being recorded does not change.
+        if past.is_none() {
+            let send = |command| self.source.send(command);
+            self.state.send_label_requests(&focus, send);
+        }
         if past.is_none() && focus != self.sent_focus {
             self.source.set_focus(focus.clone());
             self.sent_focus = focus;

@@ -49,6 +49,8 @@ pub struct ColorTheme {
     pub keys: [Color32; 8],
     /// All other keys.
     pub key_other: Color32,
+    /// Records whose colour says nothing, such as those with unique keys.
+    pub record: Color32,
     /// Records without a key.
     pub key_null: Color32,
     /// The heat scale from low to high; each step contrasts more with the background.
@@ -99,6 +101,7 @@ pub static DARK: ColorTheme = ColorTheme {
         rgb(0x8C59A6),
     ],
     key_other: rgb(0x666C75),
+    record: rgb(0x7C9CC4),
     key_null: rgb(0xAEB3BB),
     heat: [rgb(0x3F6EA2), rgb(0x5AA9FF), rgb(0xEAF4FF)],
     leader: rgb(0xE6EAF0),
@@ -139,6 +142,7 @@ pub static LIGHT: ColorTheme = ColorTheme {
         rgb(0x6B1FA0),
     ],
     key_other: rgb(0x8E9197),
+    record: rgb(0x6F93BF),
     key_null: rgb(0x565C6A),
     heat: [rgb(0x6890DA), rgb(0x1D5FD0), rgb(0x0B1B3A)],
     leader: rgb(0x2B333E),
@@ -702,10 +706,11 @@ mod tests {
                 }
             }
             assert!(contrast(theme.on_primary, theme.primary) >= 4.5);
-            for fill in theme
-                .keys
-                .into_iter()
-                .chain([theme.key_other, theme.key_null])
+            for fill in
+                theme
+                    .keys
+                    .into_iter()
+                    .chain([theme.key_other, theme.key_null, theme.record])
             {
                 assert!(contrast(theme.on_record(fill), fill) >= 4.5, "{fill:?}");
             }
@@ -726,11 +731,12 @@ mod tests {
     #[test]
     fn shapes_have_a_contrast_of_three_to_one() {
         for theme in [&DARK, &LIGHT] {
-            let shapes =
-                theme
-                    .keys
-                    .into_iter()
-                    .chain([theme.key_other, theme.key_null, theme.watermark]);
+            let shapes = theme.keys.into_iter().chain([
+                theme.key_other,
+                theme.key_null,
+                theme.record,
+                theme.watermark,
+            ]);
             for shape in shapes {
                 for ground in [theme.window, theme.card] {
                     let ratio = contrast(shape, ground);

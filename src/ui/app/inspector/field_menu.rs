@@ -5,7 +5,9 @@ use std::sync::Arc;
 use egui::containers::menu::menu_style;
 use egui::{Align, Id, Layout, Popup, PopupAnchor, PopupKind, SetOpenCommand, Ui};
 use klar_decode::equality_filter;
-use klar_model::{FieldPath, FieldTree, FieldTreeLimit, FieldValue, RecordPart};
+use klar_model::{
+    AttributeValue, FieldPath, FieldTree, FieldTreeLimit, FieldValue, RecordAttribute, RecordPart,
+};
 
 use crate::query::record_fields::{clipboard_text, is_container};
 use crate::state::RecordsRequest;
@@ -28,6 +30,8 @@ pub struct FieldMenuTarget {
     is_cut: bool,
     condition: Option<String>,
     column: Option<FieldPath>,
+    /// What the topic's records can be coloured by.
+    attribute: Option<RecordAttribute>,
     /// The text to look for in all topics.
     search_text: Option<String>,
 }
@@ -64,6 +68,9 @@ impl FieldMenuTarget {
             value: clipboard_text(tree, index),
             is_cut: tree.truncated && (is_container(value) || is_at_limit || is_last),
             condition: is_short.then(|| equality_filter(&path, value)).flatten(),
+            attribute: AttributeValue::of_field(value)
+                .filter(|_| part == RecordPart::Value || index > 0)
+                .map(|_| RecordAttribute::Field(path.clone())),
             column: Some(path),
             search_text,
         }
@@ -83,6 +90,9 @@ impl FieldMenuTarget {
             value: String::from_utf8_lossy(value.unwrap_or_default()).into_owned(),
             condition: text.map(|text| format!("{path} == {}", quoted(text))),
             search_text: search_text.map(str::to_owned),
+            attribute: String::from_utf8(name.to_vec())
+                .ok()
+                .map(RecordAttribute::Header),
             path,
             ..FieldMenuTarget::default()
         }
@@ -140,6 +150,13 @@ fn draw_entries(ui: &mut Ui, view: &mut ViewContext<'_>, target: &FieldMenuTarge
         {
             let request = RecordsRequest::AddColumn(path.clone());
             view.state.request_from_records(&target.topic, request);
+        }
+        if let Some(attribute) = &target.attribute
+            && view.state.can_choose_colours()
+            && entry("Colour records by this", false)
+        {
+            view.state.colour_by(&target.topic, Some(attribute.clone()));
+            view.state.open_log(&target.topic);
         }
         if let Some(text) = &target.search_text
             && entry("Find in all topics", false)

@@ -1,26 +1,33 @@
 //! Decides which records get a distinct colour: those of the most frequent keys, and of the followed key.
 //!
+//! Keys get no colours in a topic where they are unique, or that the user colours by something else.
+//!
 //! Guarantees: two keys never share a hue. A key keeps its hue while it is in view, even when others become more
 //! frequent. A key that is out of view loses its hue only when another key needs it. Records are counted once, however
 //! many frames show them. The colours themselves are in the theme.
 
 use std::cmp::Reverse;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use klar_base::ids::murmur2;
+use klar_base::ids::{Offset, PartitionIndex, murmur2};
 use klar_model::{
     BrowseSnapshot, CellKind, ClusterSnapshot, ConsumedRecord, KEY_BYTES, KeyPrefix, RecordDetail,
-    RecordLane, count_keys,
+    RecordLabel, RecordLane, count_keys,
 };
 
 use super::record_text::preview;
+pub use super::value_colours::HUES;
+use super::value_colours::{ValuePalette, ValueRepetition, min_occurrences, value_name};
 
-/// The number of keys that can have their own hue at a time.
-pub const HUES: usize = 8;
+/// Keys of this length or more are taken for generated ids, such as UUIDs, until they repeat.
+const MIN_ID_BYTES: u64 = 20;
+/// A label has room for this many characters of a unique key, which is enough to tell records apart.
+const UNIQUE_KEY_CHARS: usize = 6;
 /// The maximum number of keys without a hue that are listed by name.
 const MAX_OTHER_KEYS: usize = 32;
 /// Only this many rows of a search are counted, because that is repeated whenever rows arrive.
-const MAX_COUNTED_ROWS: usize = 500;
+pub const MAX_COUNTED_ROWS: usize = 500;
 const MAX_NAME_CHARS: usize = 32;
 
 /// A record key as the window displays it.
@@ -72,11 +79,41 @@ pub enum KeyShade {
     Hue(usize),
     /// The shared colour of all keys without their own hue.
     Other,
-    /// It has no key.
+    /// Colour says nothing about it: its topic's keys are unique, or its label has not been read yet.
+    Plain,
+    /// It has no key, or lacks what its topic is coloured by.
     Null,
     /// Dimmed, because another key is followed.
     Dimmed,
 }
+
+/// What the colours of one topic's records mean.
+#[derive(Debug, Clone, Copy)]
+pub enum TopicColouring<'a> {
+    Keys,
+    UniqueKeys,
+    NoKeys,
+    Values(&'a ValuePalette),
+}
+
+impl TopicColouring<'_> {
+    pub fn is_by_key(self) -> bool {
+        matches!(self, TopicColouring::Keys)
+    }
+}
+
+/// How a record with this label is drawn.
+pub fn value_shade(values: &ValuePalette, label: Option<&RecordLabel>) -> KeyShade {
+    match label.map(|label| &label.value) {
+        Some(None) => KeyShade::Null,
+        Some(Some(_)) if values.is_unique() => KeyShade::Plain,
+        Some(Some(value)) => values.hue(value).map_or(KeyShade::Other, KeyShade::Hue),
+        None => KeyShade::Plain,
+    }
+}
+
+/// For each topic, the hashes of its keys with the number of their records, sorted by hash.
+type KeyCounts<'a> = BTreeMap<&'a str, Vec<(u32, usize)>>;
 
 /// Assigns hues to the keys in view and tracks the followed key.
 #[derive(Debug, Clone, Default)]
@@ -87,7 +124,13 @@ pub struct KeyPalette {
     /// The number of distinct keys in view.
     count: usize,
     followed: Option<RecordKey>,
+    /// The hash of the followed key, if it is out of view.
+    away: Option<u32>,
     records: RecordsInView,
+    /// Whether the keys of each topic in view repeat; `None` if its records have no keys.
+    repetition: BTreeMap<String, Option<ValueRepetition>>,
+    colours_unique_keys: bool,
+    values: BTreeMap<String, ValuePalette>,
 }
 
 #[derive(Debug, Clone)]
@@ -113,33 +156,141 @@ impl KeyPalette {
         if matches!(records, RecordsInView::None) || records.is_same_as(&self.records) {
             return;
         }
-        let counted = count_keys(records.hashes());
-        let occurrences = |hash: u32| {
-            let place = counted.binary_search_by_key(&hash, |(hash, _)| *hash);
-            place.map_or(0, |place| counted[place].1)
+        let by_topic = records.count_by_topic();
+        let mut named = records.known_keys();
+        self.judge_topics(&by_topic, &named);
+        let coloured = by_topic
+            .iter()
+            .filter(|(topic, _)| self.colouring(topic).is_by_key());
+        let coloured: Vec<&Vec<(u32, usize)>> = coloured.map(|(_, counted)| counted).collect();
+        let occurrences = |hash: u32| -> usize {
+            let in_topic = |counted: &&Vec<(u32, usize)>| {
+                let place = counted.binary_search_by_key(&hash, |(hash, _)| *hash);
+                place.map_or(0, |place| counted[place].1)
+            };
+            coloured.iter().map(in_topic).sum()
         };
         for hued in self.by_hue.iter_mut().flatten() {
             hued.occurrences = occurrences(hued.key.hash);
         }
-        let mut named = records.known_keys();
-        named.sort_by_key(|named| (Reverse(occurrences(named.hash)), named.hash));
+        let most = coloured.iter().map(|counted| counted.len()).max();
+        let least = min_occurrences(most.filter(|_| !self.colours_unique_keys).unwrap_or(0));
+        named.sort_by_cached_key(|named| (Reverse(occurrences(named.hash)), named.hash));
+        named.dedup_by_key(|named| named.hash);
         self.others.clear();
-        for KeyPrefixRef { hash, start, len } in named {
-            if self.hue(hash).is_some() {
+        for KeyPrefixRef {
+            hash, start, len, ..
+        } in named
+        {
+            let occurrences = occurrences(hash);
+            if self.hue(hash).is_some() && occurrences > 0 {
                 continue;
             }
             let key = RecordKey::from_prefix(hash, start, len);
-            match self.free_hue() {
-                Some(hue) => {
-                    let occurrences = occurrences(hash);
-                    self.by_hue[hue] = Some(KeyWithHue { key, occurrences });
-                }
+            match self.free_hue().filter(|_| occurrences >= least) {
+                Some(hue) => self.by_hue[hue] = Some(KeyWithHue { key, occurrences }),
+                None if self.is_followed(&key) => {}
                 None if self.others.len() < MAX_OTHER_KEYS => self.others.push(key),
                 None => break,
             }
         }
-        self.count = counted.len();
+        let distinct = by_topic.values().flatten().map(|(hash, _)| *hash);
+        let distinct = count_keys(distinct.collect());
+        let is_away = |key: &&RecordKey| {
+            distinct
+                .binary_search_by_key(&key.hash, |one| one.0)
+                .is_err()
+        };
+        self.away = self.followed.as_ref().filter(is_away).map(|key| key.hash);
+        self.count = distinct.len();
         self.records = records;
+    }
+
+    /// Decides for each topic in view whether its keys repeat.
+    fn judge_topics(&mut self, by_topic: &KeyCounts<'_>, named: &[KeyPrefixRef<'_>]) {
+        let judge = |(topic, counted): (&&str, &Vec<(u32, usize)>)| {
+            let before = self.repetition.get(*topic).copied().flatten();
+            let records = counted.iter().map(|(_, times)| times).sum();
+            let lengths = named
+                .iter()
+                .filter(|key| key.topic == *topic)
+                .map(|key| key.len);
+            let look_like_ids = lengths.min().is_some_and(|len| len >= MIN_ID_BYTES);
+            let after = before
+                .unwrap_or_default()
+                .after(records, counted.len(), look_like_ids);
+            ((*topic).to_owned(), (records > 0).then_some(after))
+        };
+        self.repetition = by_topic.iter().map(judge).collect();
+    }
+
+    /// Lessons show that a key decides the partition, so they colour keys that occur only once, too.
+    pub fn set_colours_unique_keys(&mut self, colours_unique_keys: bool) {
+        if std::mem::replace(&mut self.colours_unique_keys, colours_unique_keys)
+            != colours_unique_keys
+        {
+            self.records = RecordsInView::None;
+        }
+    }
+
+    /// Replaces the palettes of the topics in view that are coloured by an attribute.
+    pub fn set_values(&mut self, values: BTreeMap<String, ValuePalette>) {
+        if !values.keys().eq(self.values.keys()) {
+            self.records = RecordsInView::None;
+        }
+        self.values = values;
+    }
+
+    pub fn values_of_mut(&mut self, topic: &str) -> Option<&mut ValuePalette> {
+        self.values.get_mut(topic)
+    }
+
+    /// What the colours of a topic's records mean.
+    pub fn colouring(&self, topic: &str) -> TopicColouring<'_> {
+        let values = self.values.get(topic);
+        values.map_or_else(|| self.key_colouring(topic), TopicColouring::Values)
+    }
+
+    /// What they would mean if no attribute were chosen.
+    pub fn key_colouring(&self, topic: &str) -> TopicColouring<'_> {
+        match self.repetition.get(topic) {
+            _ if self.colours_unique_keys => TopicColouring::Keys,
+            Some(Some(ValueRepetition::Unique)) => TopicColouring::UniqueKeys,
+            Some(None) => TopicColouring::NoKeys,
+            _ => TopicColouring::Keys,
+        }
+    }
+
+    /// Whether colour stands for the key in any topic in view.
+    pub fn colours_any_by_key(&self) -> bool {
+        let mut topics = self.repetition.keys();
+        self.repetition.is_empty() || topics.any(|topic| self.colouring(topic).is_by_key())
+    }
+
+    /// How a record of a topic is drawn. A followed key comes before whatever the topic is coloured by.
+    pub fn shade_of(
+        &self,
+        topic: &str,
+        place: (PartitionIndex, Offset),
+        hash: Option<u32>,
+    ) -> KeyShade {
+        match self.colouring(topic) {
+            _ if self.followed.is_some() => self.shade(hash),
+            TopicColouring::UniqueKeys if hash.is_some() => KeyShade::Plain,
+            TopicColouring::Values(values) => value_shade(values, values.label(place.0, place.1)),
+            _ => self.shade(hash),
+        }
+    }
+
+    /// The value that a record is coloured by, if its topic is coloured by an attribute.
+    pub fn value_of(
+        &self,
+        topic: &str,
+        partition: PartitionIndex,
+        offset: Offset,
+    ) -> Option<String> {
+        let label = self.values.get(topic)?.label(partition, offset)?;
+        label.value.as_ref().map(|value| value_name(&value.text))
     }
 
     /// The hue of the key with this hash.
@@ -177,11 +328,22 @@ impl KeyPalette {
         shown.map(|(hue, hued)| (hue, &hued.key))
     }
 
-    /// The length of the longest name of a key that has a hue, in characters. Keys that have just left the view count,
-    /// too, so that the result rarely changes.
+    /// The length of the longest name of a key or value that has a hue, in characters. Keys that have just left the view
+    /// count, too, so that the result rarely changes.
     pub fn longest_name_chars(&self) -> usize {
         let names = self.by_hue.iter().flatten().map(|hued| &hued.key.name);
-        names.map(|name| name.chars().count()).max().unwrap_or(0)
+        let has_key_colours = self.colours_any_by_key();
+        let values = self.values.values().flat_map(|values| &values.legend);
+        let values = values
+            .filter(|value| value.hue.is_some())
+            .map(|value| &value.name);
+        let names = names.filter(|_| has_key_colours).chain(values);
+        let longest = names.map(|name| name.chars().count()).max().unwrap_or(0);
+        let has_unique_keys = self
+            .repetition
+            .keys()
+            .any(|topic| matches!(self.key_colouring(topic), TopicColouring::UniqueKeys));
+        longest.max(if has_unique_keys { UNIQUE_KEY_CHARS } else { 0 })
     }
 
     /// All keys whose bytes are known, those with a hue first.
@@ -196,8 +358,8 @@ impl KeyPalette {
 
     /// The number of distinct keys in view, plus the followed key if it is out of view.
     pub fn count(&self) -> usize {
-        let mut hued = self.by_hue.iter().flatten();
-        let is_away = hued.any(|hued| hued.occurrences == 0 && self.is_followed(&hued.key));
+        let is_away =
+            self.away.is_some() && self.away == self.followed.as_ref().map(|key| key.hash);
         self.count + usize::from(is_away)
     }
 
@@ -234,16 +396,16 @@ impl KeyPalette {
             self.others.retain(|other| other.hash != key.hash);
             let (key, occurrences) = (key.clone(), 0);
             self.by_hue[hue] = Some(KeyWithHue { key, occurrences });
-            // Its records in view are counted with the next frame.
-            self.records = RecordsInView::None;
         }
+        // Its records in view are counted with the next frame.
+        self.records = RecordsInView::None;
         self.followed = Some(key);
     }
 
     /// The key after the followed one in the legend; `None` after the last.
     pub fn next_key(&self) -> Option<RecordKey> {
         if self.followed.is_none() {
-            return self.legend().next().map(|(_, key)| key.clone());
+            return self.in_view().next().cloned();
         }
         let mut after = self.legend().skip_while(|(_, key)| !self.is_followed(key));
         after.nth(1).map(|(_, key)| key.clone())
@@ -269,6 +431,7 @@ enum RecordsInView {
 
 /// A key whose first bytes are known.
 struct KeyPrefixRef<'a> {
+    topic: &'a str,
     hash: u32,
     start: &'a [u8],
     len: u64,
@@ -305,32 +468,50 @@ impl RecordsInView {
         }
     }
 
-    /// The hash of each record's key, if it has one.
-    fn hashes(&self) -> Vec<u32> {
+    /// How often each key occurs in each topic that has records in view.
+    fn count_by_topic(&self) -> KeyCounts<'_> {
+        let mut hashes: BTreeMap<&str, Vec<u32>> = BTreeMap::new();
+        match self {
+            RecordsInView::None => {}
+            RecordsInView::Lanes(lanes) => {
+                for lane in lanes.iter().filter(|lane| !lane.cells.is_empty()) {
+                    let keys = lane.cells.iter().filter_map(|cell| cell.key_hash);
+                    hashes.entry(&lane.topic).or_default().extend(keys);
+                }
+            }
+            RecordsInView::SearchResults(found) => {
+                for row in found.rows.iter().take(MAX_COUNTED_ROWS) {
+                    hashes
+                        .entry(&found.query.topic)
+                        .or_default()
+                        .extend(row.key_hash);
+                }
+            }
+            RecordsInView::Consumed(read) => {
+                for record in read.iter().flat_map(|newest| newest.iter()) {
+                    hashes
+                        .entry(&record.topic)
+                        .or_default()
+                        .extend(record.key_hash);
+                }
+            }
+        }
+        let topics = hashes.into_iter();
+        topics
+            .map(|(topic, hashes)| (topic, count_keys(hashes)))
+            .collect()
+    }
+
+    /// The keys whose bytes are known. A key may occur several times.
+    fn known_keys(&self) -> Vec<KeyPrefixRef<'_>> {
         match self {
             RecordsInView::None => Vec::new(),
             RecordsInView::Lanes(lanes) => {
-                let cells = lanes.iter().flat_map(|lane| &lane.cells);
-                cells.filter_map(|cell| cell.key_hash).collect()
-            }
-            RecordsInView::SearchResults(found) => {
-                let rows = found.rows.iter().take(MAX_COUNTED_ROWS);
-                rows.filter_map(|row| row.key_hash).collect()
-            }
-            RecordsInView::Consumed(read) => {
-                let records = read.iter().flat_map(|newest| newest.iter());
-                records.filter_map(|record| record.key_hash).collect()
-            }
-        }
-    }
-
-    /// The distinct keys whose bytes are known.
-    fn known_keys(&self) -> Vec<KeyPrefixRef<'_>> {
-        let mut named: Vec<KeyPrefixRef<'_>> = match self {
-            RecordsInView::None => Vec::new(),
-            RecordsInView::Lanes(lanes) => {
-                let keys = lanes.iter().flat_map(|lane| &lane.keys);
-                let named = keys.map(|key| KeyPrefixRef {
+                let keys = lanes
+                    .iter()
+                    .flat_map(|lane| lane.keys.iter().map(move |key| (lane, key)));
+                let named = keys.map(|(lane, key)| KeyPrefixRef {
+                    topic: &lane.topic,
                     hash: key.hash,
                     start: &key.start,
                     len: u64::from(key.len),
@@ -341,6 +522,7 @@ impl RecordsInView {
                 let rows = found.rows.iter().take(MAX_COUNTED_ROWS);
                 let named = rows.filter_map(|row| {
                     Some(KeyPrefixRef {
+                        topic: &found.query.topic,
                         hash: row.key_hash?,
                         start: row.key.as_deref()?,
                         len: row.key_len,
@@ -353,6 +535,7 @@ impl RecordsInView {
                 let named = records.filter_map(|record| {
                     let start = record.key.as_deref()?;
                     Some(KeyPrefixRef {
+                        topic: &record.topic,
                         hash: record.key_hash?,
                         start,
                         len: start.len() as u64,
@@ -360,10 +543,7 @@ impl RecordsInView {
                 });
                 named.collect()
             }
-        };
-        named.sort_by_key(|named| named.hash);
-        named.dedup_by_key(|named| named.hash);
-        named
+        }
     }
 }
 

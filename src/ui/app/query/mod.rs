@@ -40,3 +40,4 @@ pub mod time_control;
 pub mod transactions;
 pub mod transfers;
 pub mod undo;
+pub mod value_colours;

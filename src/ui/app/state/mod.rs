@@ -14,6 +14,7 @@ mod preferences;
 mod presenter;
 mod problems;
 mod record_browser;
+mod record_colours;
 mod schemas;
 mod security;
 mod selection;
@@ -38,6 +39,7 @@ pub use self::preferences::*;
 pub use self::presenter::PresenterState;
 pub use self::problems::ProblemListState;
 pub use self::record_browser::{RecordBrowserState, RecordsRequest};
+pub use self::record_colours::RecordColoursState;
 pub use self::schemas::{SchemasState, VersionSelection};
 pub use self::security::{SecurityItem, SecurityTab, SecurityViewState};
 pub use self::selection::SelectedItem;
@@ -265,6 +267,7 @@ pub struct UiState {
     pub reassignments: Vec<TrackedReassignment>,
     /// Which keys have a colour of their own, and the one that is followed.
     pub key_palette: KeyPalette,
+    pub record_colours: RecordColoursState,
     /// A topic created in this window. Its page opens with the first snapshot that contains it.
     pub topic_to_open: Option<String>,
     pub copies: CopyList,

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use super::lesson_leftovers::{LessonLeftovers, MAX_CLUSTERS_WITH_LEFTOVERS};
 use crate::forms::records::RecordSearchOptions;
 use crate::query::isolation::LogPerspective;
+use crate::query::value_colours::ColourChoice;
 use crate::theme::size;
 use crate::widgets::lane_viewport::LaneAlignment;
 
@@ -169,6 +170,9 @@ pub struct TopicViewOptions {
     /// The isolation level that the log lanes are drawn for.
     pub seen_by: LogPerspective,
     pub records: RecordSearchOptions,
+    /// What colours the records; `None` is their key.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub colours: Option<ColourChoice>,
 }
 
 /// How a record's value is shown.

@@ -63,15 +63,6 @@ impl UiState {
         self.record_browser.all_topics_filter = Some(literal_filter(text));
     }
 
-    /// Gives colours to the keys in view. A search outlives its tab, but counts only while that is shown.
-    pub fn observe_keys(&mut self, snapshot: &ClusterSnapshot) {
-        if self.view == ViewKey::Topics && self.tab() == Some(TopicTab::Records) {
-            self.key_palette.observe(snapshot);
-        } else {
-            self.key_palette.observe_without_search(snapshot);
-        }
-    }
-
     /// The formats that were chosen for a topic in this window, or else those that the cluster uses.
     pub fn topic_formats(&self, snapshot: &ClusterSnapshot, topic: &str) -> TopicFormats {
         let mut saved = self.preferences.topic_formats.iter();

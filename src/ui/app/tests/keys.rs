@@ -100,7 +100,7 @@ fn middle(size: egui::Vec2) -> Rect {
 }
 
 /// Which of the keys' hues are painted within a part of the window.
-fn hues(window: &Window, part: Rect) -> BTreeSet<usize> {
+pub fn hues(window: &Window, part: Rect) -> BTreeSet<usize> {
     let theme = ColorTheme::for_mode(true);
     let mut found = BTreeSet::new();
     let mut see = |color: Color32| found.extend(theme.keys.iter().position(|key| *key == color));
@@ -128,7 +128,7 @@ fn hues(window: &Window, part: Rect) -> BTreeSet<usize> {
 }
 
 /// The area of the records in the cluster diagram.
-fn replicas(window: &Window) -> Rect {
+pub fn replicas(window: &Window) -> Rect {
     let rows = window.query_all_by_label_contains(" on broker ");
     rows.map(|row| row.rect()).reduce(Rect::union).unwrap()
 }

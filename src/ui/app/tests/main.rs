@@ -49,6 +49,7 @@ mod quiet_shell;
 mod raster;
 mod reassignments;
 mod record_browser;
+mod record_colours;
 mod records;
 mod released;
 mod remote;

@@ -8,6 +8,7 @@ use super::view_context::ViewContext;
 pub mod armed_rules;
 pub mod clients;
 pub mod cluster;
+mod colour_legend;
 pub mod connection;
 pub mod groups;
 mod log_dirs;

@@ -315,7 +315,7 @@ fn cells(
             let card = lane_cards::card(lane, cell, scale.canvas.keys, status);
             lane_cards::add_card(layout, rect, card, m);
         } else {
-            small_cell(layout, scale.canvas, cell, rect, status);
+            small_cell(layout, scale.canvas, lane, cell, rect, status);
         }
     }
 }
@@ -324,6 +324,7 @@ fn cells(
 fn small_cell(
     layout: &mut LaneLayout,
     canvas: &LaneCanvas<'_>,
+    lane: &RecordLane,
     cell: &RecordCell,
     mut rect: Rect,
     status: RecordStatus,
@@ -336,7 +337,7 @@ fn small_cell(
         rect = obsolete_rect(rect, m);
     }
     let style = cell_style(cell.kind, width, m);
-    let color_role = cell_color_role(canvas.keys, cell, status.is_committed);
+    let color_role = cell_color_role(canvas.keys, lane, cell, status.is_committed);
     if status.is_hidden {
         return hidden_cell(layout, rect, color_role, style, m);
     }
@@ -398,11 +399,20 @@ fn outcome(kind: CellKind) -> Option<TransactionOutcome> {
 }
 
 /// The colour role of a record's cell.
-pub fn cell_color_role(keys: &KeyPalette, cell: &RecordCell, committed: bool) -> ColorRole {
+pub fn cell_color_role(
+    keys: &KeyPalette,
+    lane: &RecordLane,
+    cell: &RecordCell,
+    committed: bool,
+) -> ColorRole {
     let is_control = !matches!(cell.kind, CellKind::Record | CellKind::Tombstone);
     // A marker belongs to no key, so it is dimmed while a key is followed.
-    let hash = cell.key_hash.filter(|_| !is_control);
-    match (keys.shade(hash), outcome(cell.kind)) {
+    let shade = if is_control {
+        keys.shade(None)
+    } else {
+        keys.shade_of(&lane.topic, (lane.partition, cell.offset), cell.key_hash)
+    };
+    match (shade, outcome(cell.kind)) {
         (KeyShade::Null, Some(outcome)) => ColorRole::Marker { outcome, committed },
         (KeyShade::Null, None) if is_control => ColorRole::Control { committed },
         (shade, _) => ColorRole::Key { shade, committed },

@@ -144,6 +144,7 @@ pub fn key_color(shade: KeyShade, theme: &ColorTheme) -> Color32 {
     match shade {
         KeyShade::Hue(hue) => theme.keys[hue % theme.keys.len()],
         KeyShade::Other | KeyShade::Dimmed => theme.key_other,
+        KeyShade::Plain => theme.record,
         KeyShade::Null => theme.key_null,
     }
 }

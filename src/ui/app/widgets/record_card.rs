@@ -48,7 +48,7 @@ pub struct RecordCard {
 
 impl RecordCard {
     /// The card of a committed record in a lane. Only a short lane has values, and all keys; see
-    /// [`klar_model::PREVIEWED_CELLS`].
+    /// [`klar_model::PREVIEWED_CELLS`]. A value that the record is coloured by takes the first line, above the key.
     pub fn of_cell(lane: &RecordLane, cell: &RecordCell, keys: &KeyPalette) -> RecordCard {
         let marker = |text: &str, style| RecordCard {
             key: text.to_owned(),
@@ -81,7 +81,12 @@ impl RecordCard {
             Some(known) => label(&known.value, known.value_len.into()),
             None => String::new(),
         };
-        let shade = keys.shade(cell.key_hash);
+        let shade = keys.shade_of(&lane.topic, (lane.partition, cell.offset), cell.key_hash);
+        let (key, value) = match keys.value_of(&lane.topic, lane.partition, cell.offset) {
+            Some(coloured_by) if cell.key_hash.is_some() => (coloured_by, key),
+            Some(coloured_by) => (coloured_by, value),
+            None => (key, value),
+        };
         RecordCard {
             key,
             value,
@@ -101,7 +106,11 @@ impl RecordCard {
         RecordCard {
             key: text(&record.key, NO_KEY),
             value: text(&record.value, NO_VALUE),
-            shade: keys.shade(record.key_hash),
+            shade: keys.shade_of(
+                &record.topic,
+                (record.partition, record.offset),
+                record.key_hash,
+            ),
             style: match record.value {
                 Some(_) => CardStyle::Solid,
                 None => CardStyle::Tombstone,

@@ -185,3 +185,48 @@ fn names_are_one_short_line_whatever_the_key_holds() {
     let long = "é".repeat(4_000);
     assert!(RecordKey::from_bytes(long.as_bytes()).name.chars().count() <= MAX_NAME_CHARS + 1);
 }
+
+#[test]
+fn unique_keys_get_no_hue_unless_one_is_followed_or_a_lesson_runs() {
+    let names: Vec<String> = (0..30).map(|n| format!("order-{n}")).collect();
+    let unique: Vec<(&str, usize)> = names.iter().map(|name| (name.as_str(), 1)).collect();
+    let snapshot = snapshot(&unique);
+    let shade = |keys: &KeyPalette, key: &str| {
+        keys.shade_of(
+            "cars",
+            (PartitionIndex(0), Offset(0)),
+            Some(murmur2(key.as_bytes())),
+        )
+    };
+    let mut keys = KeyPalette::default();
+    keys.observe(&snapshot);
+    assert_eq!(
+        (keys.legend().count(), shade(&keys, "order-3")),
+        (0, KeyShade::Plain)
+    );
+    keys.follow(RecordKey::from_bytes(b"order-3"));
+    keys.observe(&snapshot);
+    assert_eq!(
+        (shade(&keys, "order-3"), shade(&keys, "order-4")),
+        (KeyShade::Hue(0), KeyShade::Dimmed)
+    );
+    assert_eq!(keys.count(), names.len());
+    keys.unfollow();
+    assert_eq!(
+        (keys.legend().count(), shade(&keys, "order-3")),
+        (0, KeyShade::Plain)
+    );
+    keys.set_colours_unique_keys(true);
+    keys.observe(&snapshot);
+    assert_eq!(keys.legend().count(), HUES);
+}
+
+#[test]
+fn among_many_keys_only_those_that_repeat_get_a_hue() {
+    let names: Vec<String> = (0..30).map(|n| format!("order-{n}")).collect();
+    let mut shown: Vec<(&str, usize)> = names.iter().map(|name| (name.as_str(), 1)).collect();
+    shown.push(("hot", 40));
+    let mut keys = KeyPalette::default();
+    keys.observe(&snapshot(&shown));
+    assert_eq!(legend(&keys), "hot - - - - - - -");
+}

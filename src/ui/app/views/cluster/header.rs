@@ -153,7 +153,7 @@ fn draw_key_legend_and_summary(ui: &mut Ui, view: &mut ViewContext<'_>) {
     let both = available >= wanted + if has_keys { measure::LEGEND } else { 0.0 };
     if has_keys {
         let available = available - if both { wanted } else { 0.0 };
-        widgets::key_legend(ui, &mut view.state.key_palette, available);
+        crate::views::colour_legend::draw_for_lanes(ui, view, available);
     }
     if both {
         ui.with_layout(Layout::left_to_right(Align::Center), |ui| {

@@ -315,13 +315,12 @@ pub fn push_cells(
         }
     }
     let hw = row.high_watermark();
-    let cells = lane.map_or(&[][..], |lane| &lane.cells);
-    for cell in cells
+    let cells = lane
         .iter()
-        .filter(|cell| (known.0..known.1).contains(&cell.offset.0))
-    {
+        .flat_map(|lane| lane.cells.iter().map(move |cell| (*lane, cell)));
+    for (lane, cell) in cells.filter(|(_, cell)| (known.0..known.1).contains(&cell.offset.0)) {
         let mut rect = scale.rect(cell.offset.0, cell.offset.0 + 1);
-        if let Some(lane) = lane.filter(|_| parts.is_labelled) {
+        if parts.is_labelled {
             let mut card = RecordCard::of_cell(lane, cell, keys);
             if cell.offset >= hw && card.style == CardStyle::Solid {
                 card.style = CardStyle::Faded;
@@ -333,7 +332,7 @@ pub fn push_cells(
         let style = cell_style(cell.kind, lane_measure::CELL, metrics);
         quads.push(LaneQuad {
             rect,
-            color_role: cell_color_role(keys, cell, cell.offset < hw),
+            color_role: cell_color_role(keys, lane, cell, cell.offset < hw),
             style,
         });
     }

@@ -35,7 +35,7 @@ pub struct DiagramLegend {
 
 impl DiagramLegend {
     /// Draws as many entries as fit into `rect`.
-    pub fn draw(&self, ui: &mut Ui, rect: Rect) {
+    pub fn draw(&self, ui: &mut Ui, rect: Rect, has_key_colours: bool) {
         let layout = egui::Layout::left_to_right(egui::Align::Center);
         ui.scope_builder(UiBuilder::new().max_rect(rect).layout(layout), |ui| {
             ui.spacing_mut().item_spacing.x = space::XS;
@@ -51,7 +51,7 @@ impl DiagramLegend {
                     },
                 );
             }
-            self.draw_marks(ui);
+            self.draw_marks(ui, has_key_colours);
             let has_room = ui.available_width() > 2.0 * measure::NOTE;
             if !self.has_overflow
                 && self.has_multiple_brokers
@@ -93,7 +93,7 @@ impl DiagramLegend {
         }
     }
 
-    fn draw_marks(&self, ui: &mut Ui) {
+    fn draw_marks(&self, ui: &mut Ui, has_key_colours: bool) {
         let marks: &[(LegendSymbol, &str)] = match self.detail {
             ReplicaDetailLevel::Cells => &[
                 (LegendSymbol::Watermark, "high watermark"),
@@ -109,6 +109,7 @@ impl DiagramLegend {
         for (mark, text) in marks {
             if !self.profile.knows_logs
                 && matches!(mark, LegendSymbol::Waiting | LegendSymbol::Hatched)
+                || !has_key_colours && *mark == LegendSymbol::Keys
             {
                 continue;
             }

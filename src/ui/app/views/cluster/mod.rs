@@ -153,7 +153,9 @@ impl ClusterOverview {
             self.draw_empty_state(below, view);
         }
         if !is_presenting && !draw_status_line(ui, view, legend) {
-            diagram.legend(&layout).draw(ui, legend);
+            diagram
+                .legend(&layout)
+                .draw(ui, legend, view.state.key_palette.colours_any_by_key());
         }
         if profile.knows_events {
             fault_card::draw(ui, view, card, is_presenting);

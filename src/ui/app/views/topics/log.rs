@@ -321,7 +321,10 @@ impl LogTab {
             let seen_by = self.has_transactions.then_some(seen_by);
             let has_cards = lane_cards::shows_cards(viewport);
             let knows_logs = context.profile().knows_logs;
-            ui.scope(|ui| log_legend::draw(ui, detail, has_cards, topic, seen_by, knows_logs));
+            let by_key = context.state.key_palette.colouring(&topic.name).is_by_key();
+            ui.scope(|ui| {
+                log_legend::draw(ui, detail, has_cards, topic, seen_by, knows_logs, by_key)
+            });
             if detail == LaneDetail::Heatmap {
                 return;
             }

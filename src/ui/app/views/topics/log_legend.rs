@@ -33,6 +33,7 @@ pub fn draw(
     topic: &TopicSnapshot,
     seen_by: Option<LogPerspective>,
     knows_logs: bool,
+    has_key_colours: bool,
 ) {
     let theme = ColorTheme::of(ui);
     let entries: &[(LegendSymbol, &str)] = match detail {
@@ -71,6 +72,9 @@ pub fn draw(
     ui.spacing_mut().item_spacing.x = space::XS;
     let is_cleaned = topic.partitions.iter().any(|p| p.cleaning.is_some());
     let obsolete = (detail == LaneDetail::Cells && is_cleaned).then_some(OBSOLETE_ENTRY);
+    let entries = entries
+        .iter()
+        .filter(|(mark, _)| has_key_colours || *mark != LegendSymbol::Keys);
     for (mark, text) in obsolete.iter().chain(entries) {
         // A remote cluster shows nothing above the high watermark.
         if !knows_logs && matches!(mark, LegendSymbol::Waiting | LegendSymbol::Hatched) {

@@ -20,11 +20,12 @@ use crate::query::transactions::count_notable_in;
 use crate::state::{CopyDialogMode, DialogKind, SelectedItem, TopicTab};
 use crate::theme::{self, ColorTheme, space};
 use crate::view_context::ViewContext;
+use crate::views::colour_legend;
 use crate::views::partitions::{self, PartitionTableKind};
 use crate::views::schemas::{SchemaTab, draw_confirmation_request};
 use crate::widgets::{
-    button, button_unless, danger_button, elided, fewer_phrases, first_that_fits, key_legend,
-    primary_button, tabs,
+    button, button_unless, danger_button, elided, fewer_phrases, first_that_fits, primary_button,
+    tabs,
 };
 
 /// The share of the line beside the tabs that the key legend may take.
@@ -258,8 +259,9 @@ fn draw_log_controls(ui: &mut Ui, view: &mut ViewContext<'_>, topic: &TopicSnaps
     }
     let has_room = ui.available_width() >= theme::lane::KEY_LEGEND_MIN;
     if !view.snapshot.lanes.is_empty() && has_room {
-        let available = ui.available_width() * LEGEND_SHARE;
-        key_legend(ui, &mut view.state.key_palette, available);
+        let by_key = view.state.key_palette.colouring(&topic.name).is_by_key();
+        let available = ui.available_width() * if by_key { LEGEND_SHARE } else { 1.0 };
+        colour_legend::draw(ui, view, &topic.name, available);
     }
     let is_other_partitioner = has_keys_from_other_partitioner(view.snapshot, topic);
     let hints = if is_other_partitioner {

@@ -1,13 +1,14 @@
 //! The cells of one row of the records table.
 
 use klar_decode::{FilterKind, RecordFilter};
-use klar_model::{BrowseRow, FieldPath, FieldValue, RecordPart};
+use klar_model::{BrowseRow, FieldPath, FieldValue, RecordAttribute, RecordPart};
 
 use crate::format;
-use crate::query::key_colours::{KeyPalette, KeyShade};
+use crate::query::key_colours::{KeyPalette, KeyShade, TopicColouring, value_shade};
 use crate::query::record_columns::{PlacedColumn, RecordColumn, offset_text, schema_text};
 use crate::query::record_fields::{cell_text, is_container, short_text};
 use crate::query::record_text::preview;
+use crate::query::value_colours::label_of_row;
 use crate::theme::ColorTheme;
 use crate::widgets::{TableCell, lane_paint};
 
@@ -81,7 +82,9 @@ impl RowFormatter<'_> {
     }
 
     fn field_cell(&self, row: &BrowseRow, path: &FieldPath, width_chars: usize) -> TableCell {
-        let shade = self.keys.shade(row.key_hash);
+        let shade = self
+            .keys
+            .shade_of(self.topic, (row.partition, row.offset), row.key_hash);
         // While a key is followed, records with other keys are muted.
         let ink = match shade {
             KeyShade::Dimmed => self.theme.muted,
@@ -105,7 +108,18 @@ impl RowFormatter<'_> {
             (None, None) => TableCell::mono("null").color(self.theme.muted),
         };
         let is_key = path.part == RecordPart::Key && path.steps.is_empty();
-        cell.text_with_swatch(is_key.then(|| lane_paint::key_color(shade, self.theme)))
+        let swatch = match self.keys.colouring(self.topic) {
+            _ if self.keys.followed().is_some() => is_key.then_some(shade),
+            TopicColouring::Keys | TopicColouring::NoKeys => is_key.then_some(shade),
+            TopicColouring::UniqueKeys => None,
+            TopicColouring::Values(values) => {
+                let attribute = &values.choice.attribute;
+                let is_chosen =
+                    matches!(attribute, RecordAttribute::Field(chosen) if chosen == path);
+                is_chosen.then(|| value_shade(values, label_of_row(attribute, row).as_ref()))
+            }
+        };
+        cell.text_with_swatch(swatch.map(|shade| lane_paint::key_color(shade, self.theme)))
     }
 
     /// Highlights a field that an expression reads, or what a text or regex matches in it.
