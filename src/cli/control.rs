@@ -17,6 +17,7 @@ use super::consume::{self, ConsumeArguments};
 use super::doctor;
 use super::events::{self, EventsArguments};
 use super::files::{self, FilesArguments};
+use super::flow::{self, FlowArguments};
 use super::groups::{self, GroupsCommand};
 use super::health;
 use super::injections::{self, InjectArguments, InjectionsArguments};
@@ -205,6 +206,8 @@ pub enum CtlCommand {
 /// The subcommands that show requests or make them fail.
 #[derive(Debug, Subcommand)]
 pub enum RequestsCommand {
+    /// Print which applications write and read which topics, with rates, lag and problems
+    Flow(FlowArguments),
     /// Print the requests that clients sent, one line each with its result, or one request in full
     Traffic(TrafficArguments),
     /// Print the problems of clients, such as a stuck consumer, with the evidence and the fix
@@ -279,6 +282,7 @@ fn dispatch(dir: &Path, ctl: CtlCommand) -> Result<(), CtlError> {
             doctor::print(&fetch_snapshot(dir)?, client_id.as_deref())
         }
         CtlCommand::Requests(command) => match command {
+            RequestsCommand::Flow(arguments) => flow::print(&fetch_snapshot(dir)?, &arguments),
             RequestsCommand::Traffic(arguments) => traffic::run(dir, arguments),
             RequestsCommand::Findings { json } => super::findings::print(dir, json),
             RequestsCommand::Inject(arguments) => injections::inject(dir, *arguments),

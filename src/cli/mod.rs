@@ -13,6 +13,7 @@ mod environment;
 mod events;
 mod files;
 mod findings;
+mod flow;
 mod groups;
 mod health;
 mod initial_topics;

@@ -12,6 +12,7 @@ mod ctl;
 mod decoded_search;
 mod doctor;
 mod encoded_records;
+mod flow;
 mod groups;
 #[path = "../../src/records/registry/tests/http_call.rs"]
 mod http_call;

@@ -1,0 +1,310 @@
+//! `klar ctl flow`: the graph of applications and topics, with each problem on its node, as text, JSON or Mermaid.
+
+use clap::Args;
+use klar_diagnosis::flow::{FlowDirection, FlowEdge, FlowGraph, FlowTopic};
+use klar_diagnosis::problems::{Problem, ProblemSubject, find_problems};
+use klar_model::amounts::{count, pluralize};
+use klar_model::{ClusterSnapshot, one_line};
+use serde_json::{Value, json};
+
+use super::control::CtlError;
+use super::print::{print_as_json, print_line};
+
+#[derive(Debug, Args)]
+pub struct FlowArguments {
+    /// Print one JSON object with the applications, topics and edges
+    #[arg(long)]
+    json: bool,
+    /// Print a Mermaid flowchart
+    #[arg(long, conflicts_with = "json")]
+    mermaid: bool,
+}
+
+/// The graph, and the problems of each of its applications and topics.
+struct FlowReport {
+    graph: FlowGraph,
+    application_problems: Vec<Vec<Problem>>,
+    topic_problems: Vec<Vec<Problem>>,
+}
+
+pub fn print(snapshot: &ClusterSnapshot, arguments: &FlowArguments) -> Result<(), CtlError> {
+    let graph = FlowGraph::of(snapshot, snapshot.time);
+    let report = FlowReport::new(graph, find_problems(snapshot, snapshot.time));
+    let lines = match (arguments.json, arguments.mermaid) {
+        (true, _) => return print_as_json(&report.json()),
+        (_, true) => report.mermaid(),
+        _ => report.text(),
+    };
+    lines.iter().try_for_each(|line| print_line(line))
+}
+
+impl FlowReport {
+    fn new(graph: FlowGraph, problems: Vec<Problem>) -> FlowReport {
+        let mut application_problems = vec![Vec::new(); graph.applications.len()];
+        let mut topic_problems = vec![Vec::new(); graph.topics.len()];
+        for problem in problems.into_iter().filter(Problem::is_counted) {
+            let topic = problem.subject.topic.as_deref();
+            if let Some(index) = application_of(&graph, &problem.subject) {
+                application_problems[index].push(problem);
+            } else if let Some(index) = topic.and_then(|name| graph.topic_index(name)) {
+                topic_problems[index].push(problem);
+            }
+        }
+        FlowReport {
+            graph,
+            application_problems,
+            topic_problems,
+        }
+    }
+
+    fn text(&self) -> Vec<String> {
+        let graph = &self.graph;
+        let problem_line = |one: &Problem| {
+            format!(
+                "  problem\t{}\t{}",
+                one_line(&one.title),
+                one_line(&one.text)
+            )
+        };
+        let mut lines = Vec::new();
+        for (index, application) in graph.applications.iter().enumerate() {
+            let inferred = if application.is_inferred() {
+                "\tinferred"
+            } else {
+                ""
+            };
+            lines.push(format!(
+                "application\t{}\t{}{inferred}",
+                application.name,
+                application.summary()
+            ));
+            for edge in graph.edges_of_application(index) {
+                let topic = &graph.topics[edge.topic];
+                let verb = match edge.direction {
+                    FlowDirection::Read => "reads",
+                    FlowDirection::Write => "writes",
+                };
+                let mut columns = vec![format!("  {verb}"), one_line(&topic.name).into_owned()];
+                columns.extend((!topic.exists).then(|| topic_summary(topic)));
+                columns.extend(self.edge_facts(edge));
+                lines.push(columns.join("\t"));
+            }
+            lines.extend(self.application_problems[index].iter().map(problem_line));
+        }
+        for (topic, problems) in graph.topics.iter().zip(&self.topic_problems) {
+            let owner = topic
+                .internal_to
+                .map(|index| &graph.applications[index].name);
+            let owner = owner.map_or_else(String::new, |name| format!("\tinternal to {name}"));
+            lines.push(format!(
+                "topic\t{}\t{}{owner}",
+                one_line(&topic.name),
+                topic_summary(topic)
+            ));
+            lines.extend(problems.iter().map(problem_line));
+        }
+        if lines.is_empty() {
+            lines.push("There are no applications and no topics.".to_owned());
+        }
+        lines
+    }
+
+    /// The rate, the lag, and the group if it is not the application's name.
+    fn edge_facts(&self, edge: &FlowEdge) -> Vec<String> {
+        let name = &self.graph.applications[edge.application].name;
+        let group = edge.group.as_ref().filter(|group| *group != name);
+        let facts = [
+            edge.rate.map(|rate| match rate {
+                0.05..9.95 => format!("{rate:.1}/s"),
+                _ => format!("{}/s", count(rate.round() as u64)),
+            }),
+            edge.lag
+                .map(|lag| format!("lag {}", count(lag.unsigned_abs()))),
+            group.map(|group| format!("group {}", one_line(group))),
+        ];
+        facts.into_iter().flatten().collect()
+    }
+
+    /// Nodes have generated ids, so names occur only inside quoted labels. Streams' internal topics are left out unless
+    /// another application uses them.
+    fn mermaid(&self) -> Vec<String> {
+        let graph = &self.graph;
+        let is_inner =
+            |edge: &FlowEdge| graph.topics[edge.topic].internal_to == Some(edge.application);
+        let is_folded = |index: usize| {
+            graph.topics[index].internal_to.is_some()
+                && self.topic_problems[index].is_empty()
+                && graph.edges_of_topic(index).all(is_inner)
+        };
+        let class = |problems: &[Problem]| {
+            if problems.is_empty() {
+                ""
+            } else {
+                ":::problem"
+            }
+        };
+        let mut lines = vec!["flowchart TD".to_owned()];
+        for (index, application) in graph.applications.iter().enumerate() {
+            let problems = &self.application_problems[index];
+            let inferred = if application.is_inferred() {
+                " · inferred"
+            } else {
+                ""
+            };
+            let label = mermaid_label(
+                &application.name,
+                &(application.summary() + inferred),
+                problems,
+            );
+            lines.push(format!("  a{index}([\"{label}\"]){}", class(problems)));
+        }
+        for (index, topic) in graph
+            .topics
+            .iter()
+            .enumerate()
+            .filter(|(index, _)| !is_folded(*index))
+        {
+            let problems = &self.topic_problems[index];
+            let label = mermaid_label(&topic.name, &topic_summary(topic), problems);
+            let class = if topic.exists {
+                class(problems)
+            } else {
+                ":::missing"
+            };
+            lines.push(format!("  t{index}[\"{label}\"]{class}"));
+        }
+        for edge in graph.edges.iter().filter(|edge| !is_folded(edge.topic)) {
+            let (application, topic) =
+                (format!("a{}", edge.application), format!("t{}", edge.topic));
+            let (from, to) = match edge.direction {
+                FlowDirection::Read => (topic, application),
+                FlowDirection::Write => (application, topic),
+            };
+            let arrow = if graph.topics[edge.topic].exists {
+                "-->"
+            } else {
+                "-.->"
+            };
+            lines.push(match self.edge_facts(edge).join(" · ").as_str() {
+                "" => format!("  {from} {arrow} {to}"),
+                facts => format!("  {from} {arrow}|\"{}\"| {to}", mermaid_text(facts)),
+            });
+        }
+        lines.push("  classDef problem stroke:#d33,stroke-width:2px".to_owned());
+        lines.push("  classDef missing stroke:#c80,stroke-dasharray:4 4".to_owned());
+        lines
+    }
+
+    /// Spelled out, because these names are a promise and the graph's own are not.
+    fn json(&self) -> Value {
+        let graph = &self.graph;
+        let problems = |problems: &[Problem]| -> Vec<Value> {
+            let fields = |one: &Problem| {
+                json!({
+                    "id": one.id, "kind": one.kind, "severity": one.severity, "title": one.title, "text": one.text, "fix": one.fix,
+                })
+            };
+            problems.iter().map(fields).collect()
+        };
+        let id = |index: usize| &graph.applications[index].id;
+        let applications = graph.applications.iter().zip(&self.application_problems);
+        let applications = applications.map(|(one, found)| json!({
+            "id": one.id, "name": one.name, "language": one.language, "software": one.software,
+            "instances": one.instances, "process_ids": one.process_ids, "client_ids": one.client_ids,
+            "groups": one.groups, "transactional_ids": one.transactional_ids, "joined_by": one.joined_by,
+            "inferred": one.is_inferred(), "own": one.is_own, "stopped": one.is_stopped, "problems": problems(found),
+        }));
+        let topics = graph.topics.iter().zip(&self.topic_problems).map(|(one, found)| json!({
+            "name": one.name, "exists": one.exists, "partitions": one.partitions, "records": one.records,
+            "internal_to": one.internal_to.map(id), "problems": problems(found),
+        }));
+        let edges = graph.edges.iter().map(|one| json!({
+            "application": id(one.application), "topic": graph.topics[one.topic].name, "direction": one.direction,
+            "group": one.group, "share_group": one.is_share_group, "records": one.records, "rate": one.rate,
+            "lag": one.lag,
+        }));
+        json!({
+            "applications": Value::from_iter(applications),
+            "topics": Value::from_iter(topics),
+            "edges": Value::from_iter(edges),
+        })
+    }
+}
+
+fn application_of(graph: &FlowGraph, subject: &ProblemSubject) -> Option<usize> {
+    let mut connections = subject.connections.iter();
+    (subject
+        .group
+        .as_deref()
+        .and_then(|group| graph.application_of_group(group)))
+    .or_else(|| connections.find_map(|(broker, id)| graph.application_of_connection(*broker, *id)))
+    .or_else(|| graph.application_of_client_id(subject.client_id.as_deref()?))
+}
+
+fn topic_summary(topic: &FlowTopic) -> String {
+    let partitions = pluralize(topic.partitions as u64, "partition");
+    match topic.records {
+        _ if !topic.exists => "does not exist".to_owned(),
+        Some(records) => format!("{partitions} · {}", pluralize(records, "record")),
+        None => partitions,
+    }
+}
+
+fn mermaid_label(name: &str, summary: &str, problems: &[Problem]) -> String {
+    let labels = problems.iter().map(|one| one.label.as_str());
+    let lines = [name, summary].into_iter().chain(labels);
+    lines.map(mermaid_text).collect::<Vec<_>>().join("<br>")
+}
+
+/// Writes every ASCII character that Mermaid, Markdown or HTML could act on as an entity code.
+fn mermaid_text(text: &str) -> String {
+    let escape = |c: char| match c {
+        ' ' | '.' | ',' | '-' | '/' => c.to_string(),
+        _ if c.is_ascii_punctuation() => format!("#{};", u32::from(c)),
+        _ => c.to_string(),
+    };
+    one_line(text).chars().map(escape).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use klar_diagnosis::flow::FlowApplication;
+
+    use super::*;
+
+    #[test]
+    fn names_stay_text_and_internal_topics_are_folded_in_mermaid() {
+        let topic = |name: &str, exists, internal_to| FlowTopic {
+            name: name.into(),
+            exists,
+            internal_to,
+            ..FlowTopic::default()
+        };
+        let graph = FlowGraph {
+            applications: vec![FlowApplication {
+                name: "a\"])<b>".into(),
+                instances: 1,
+                ..FlowApplication::default()
+            }],
+            topics: vec![
+                topic("a-changelog", true, Some(0)),
+                topic("x\n%%", false, None),
+            ],
+            edges: [0, 1]
+                .map(|topic| FlowEdge {
+                    topic,
+                    ..FlowEdge::default()
+                })
+                .into(),
+        };
+        let report = FlowReport::new(graph, Vec::new());
+        let expected = [
+            "flowchart TD",
+            "  a0([\"a#34;#93;#41;#60;b#62;<br>1 instance\"])",
+            "  t1[\"x#92;n#37;#37;<br>does not exist\"]:::missing",
+            "  t1 -.-> a0",
+        ];
+        assert_eq!(report.mermaid()[..4], expected);
+        assert_eq!(report.text()[2], "  reads\tx\\n%%\tdoes not exist");
+    }
+}
