@@ -194,6 +194,7 @@ pub enum ClusterTab {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum ClientsTab {
     #[default]
+    Applications,
     Connections,
     Transactions,
     Doctor,

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use egui::Key;
 use egui_kittest::kittest::Queryable;
 use klar_app::forms::consume::ConsumePanelPage;
-use klar_app::state::{FormPanel, SelectedItem, ViewKey};
+use klar_app::state::{ClientsTab, FormPanel, SelectedItem, ViewKey};
 use klar_base::ids::*;
 use klar_model::*;
 
@@ -168,6 +168,7 @@ fn a_consumer_in_the_inspector_across_themes_and_sizes() {
     check_themes_and_sizes("consumer", &running(), |window| {
         let state = window.state_mut().state_mut();
         state.go_to(ViewKey::Clients);
+        state.clients_tab = ClientsTab::Connections;
         state.select(SelectedItem::Consumer(2));
     });
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use egui::Key;
 use egui_kittest::kittest::{NodeT as _, Queryable};
 use klar_app::forms::reset::ResetStrategy;
-use klar_app::state::{GroupTab, SelectedItem, ViewKey};
+use klar_app::state::{ClientsTab, GroupTab, SelectedItem, ViewKey};
 use klar_base::ids::*;
 use klar_diagnosis::{ResetRow, ResetTo};
 use klar_model::*;
@@ -591,7 +591,9 @@ fn deleting_a_group_asks_first() {
 #[test]
 fn clients_with_their_groups_across_themes_and_sizes() {
     check_themes_and_sizes("clients-groups", &shop(), |window| {
-        window.state_mut().state_mut().go_to(ViewKey::Clients);
+        let state = window.state_mut().state_mut();
+        state.go_to(ViewKey::Clients);
+        state.clients_tab = ClientsTab::Connections;
     });
 }
 
@@ -599,7 +601,8 @@ fn clients_with_their_groups_across_themes_and_sizes() {
 fn clients_are_found_by_group_and_the_empty_list_says_where_to_connect() {
     let fixture = shop();
     let mut window = open(&fixture, SIZES[0], true, |state| {
-        state.go_to(ViewKey::Clients)
+        state.go_to(ViewKey::Clients);
+        state.clients_tab = ClientsTab::Connections;
     });
     window.get_by_label("python app from 127.0.0.1:51823, in billing");
     let field = window.get_by_label("Filter by client or group");

@@ -5,6 +5,7 @@
 
 #![allow(clippy::unwrap_used)]
 
+mod applications;
 mod broker_page;
 mod check_status;
 mod cleaner;

@@ -267,6 +267,7 @@ fn every_screen_is_legible() {
         ("clients", |state| {
             state.dialog = None;
             state.go_to(ViewKey::Clients);
+            state.clients_tab = ClientsTab::Connections;
             state.select(SelectedItem::Connection(BrokerId(1), ConnectionId(1_060)));
         }),
         ("doctor", |state| state.clients_tab = ClientsTab::Doctor),

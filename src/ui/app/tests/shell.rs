@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use egui::{Key, Modifiers};
 use egui_kittest::kittest::Queryable;
-use klar_app::state::{DialogKind, SelectedItem, ThemeChoice, ViewKey};
+use klar_app::state::{ClientsTab, DialogKind, SelectedItem, ThemeChoice, ViewKey};
 use klar_base::ids::{BrokerId, ConnectionId, PartitionIndex, Time};
 use klar_model::{Command, Failure, ListenerPort, ListenerSnapshot};
 
@@ -80,6 +80,7 @@ fn clients_across_themes_and_sizes() {
     check_themes_and_sizes("clients", &Fixture::shop(), |window| {
         let state = window.state_mut().state_mut();
         state.go_to(ViewKey::Clients);
+        state.clients_tab = ClientsTab::Connections;
         state.select(SelectedItem::Connection(BrokerId(1), ConnectionId(1)));
     });
 }

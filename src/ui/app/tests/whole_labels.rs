@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use egui::{Rect, pos2};
 use egui_kittest::kittest::Queryable;
-use klar_app::state::{DialogKind, TopicTab, ViewKey};
+use klar_app::state::{ClientsTab, DialogKind, TopicTab, ViewKey};
 use klar_app::theme::size;
 use klar_model::EventKind;
 
@@ -51,7 +51,9 @@ fn clients_show_their_names() {
         snapshot.connections[0].last_api = "OffsetCommit v9".into();
     });
     check_whole("whole-clients", &fixture, |window| {
-        window.state_mut().state_mut().go_to(ViewKey::Clients);
+        let state = window.state_mut().state_mut();
+        state.go_to(ViewKey::Clients);
+        state.clients_tab = ClientsTab::Connections;
     });
 }
 

@@ -1,8 +1,9 @@
-//! The Clients view: every connection as its broker sees it, klar's own producers and consumers, and all transactions.
+//! The Clients view: applications, every connection as its broker sees it, klar's own producers and consumers, and all transactions.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use egui::Ui;
+use klar_diagnosis::flow::FlowApplication;
 use klar_model::{
     ClusterSnapshot, ConnectionSnapshot, ConsumerSnapshot, ConsumerState, ProducerSnapshot,
 };
@@ -18,6 +19,7 @@ use crate::theme::{ColorTheme, size, space};
 use crate::view_context::ViewContext;
 use crate::widgets::{self, DataTable, ListNavigation, TableCell, TableColumn};
 
+mod applications;
 mod doctor;
 mod share_consumers;
 mod transactions;
@@ -60,10 +62,11 @@ const CONSUMER_COLUMNS: &[TableColumn] = &[
     TableColumn::number("lag", 64.0),
 ];
 
-/// The Clients view. Its only state is the filter text.
+/// The Clients view. Its only state is the filter text, and what is unfolded.
 #[derive(Default)]
 pub struct ClientsView {
     filter: String,
+    applications: applications::ApplicationTable,
 }
 
 impl MainView for ClientsView {
@@ -79,12 +82,15 @@ impl MainView for ClientsView {
         if !view.profile().knows_requests {
             return String::new();
         }
-        let snapshot = view.snapshot;
-        let listed = snapshot.connections.iter();
-        let listed = listed.filter(|connection| !is_inter_broker(snapshot, connection));
-        // One client can have several connections, so count distinct client ids.
-        let client_ids: BTreeSet<&str> = listed.map(|one| one.client_id.as_str()).collect();
-        format::count(client_ids.len() as u64)
+        let graph = view.recent_flow();
+        let running = graph.applications.iter().filter(|one| !one.is_stopped);
+        let (own, users): (Vec<&FlowApplication>, _) = running.partition(|one| one.is_own);
+        // The table lists klar's own clients first only while the user has none.
+        format::count(if users.is_empty() {
+            own.len()
+        } else {
+            users.len()
+        } as u64)
     }
 
     fn draw(&mut self, ui: &mut Ui, view: &mut ViewContext<'_>) {
@@ -101,6 +107,14 @@ impl MainView for ClientsView {
         let wanted = self.filter.to_lowercase();
         draw_tabs(ui, view);
         ui.add_space(space::S);
+        if view.state.clients_tab == ClientsTab::Applications {
+            if !self.applications.draw(ui, view, wanted.trim())
+                && draw_no_applications(ui, view, &self.filter)
+            {
+                self.filter.clear();
+            }
+            return;
+        }
         if view.state.clients_tab == ClientsTab::Doctor {
             if doctor::draw(ui, view, wanted.trim()) {
                 self.filter.clear();
@@ -161,17 +175,18 @@ fn draw_tabs(ui: &mut Ui, view: &mut ViewContext<'_>) {
         hanging => format!("Transactions {hanging}"),
     };
     let all = [
+        (ClientsTab::Applications, "Applications".to_owned()),
         (ClientsTab::Connections, "Connections".to_owned()),
         (ClientsTab::Transactions, transactions),
         (ClientsTab::Doctor, doctor),
     ];
-    // The connection doctor needs data that only klar's own brokers record.
+    // Applications and the connection doctor need data that only klar's own brokers record.
     let all = if view.profile().knows_requests {
         &all[..]
     } else {
-        &all[..2]
+        &all[1..3]
     };
-    if !view.profile().knows_requests && view.state.clients_tab == ClientsTab::Doctor {
+    if !all.iter().any(|(tab, _)| *tab == view.state.clients_tab) {
         view.state.clients_tab = ClientsTab::Connections;
     }
     widgets::tabs(ui, &mut view.state.clients_tab, all);
@@ -253,6 +268,20 @@ fn draw_empty_state(ui: &mut Ui, view: &mut ViewContext<'_>, filter: &str) -> bo
     widgets::empty_state(
         ui,
         &no_filter_match("client", filter, searched_fields),
+        true,
+    )
+}
+
+/// Returns true if the filter should be cleared.
+fn draw_no_applications(ui: &mut Ui, view: &mut ViewContext<'_>, filter: &str) -> bool {
+    if filter.trim().is_empty() {
+        draw_no_clients(ui, view);
+        return false;
+    }
+    let searched_fields = "its name, software, client ids, groups or topics";
+    widgets::empty_state(
+        ui,
+        &no_filter_match("application", filter, searched_fields),
         true,
     )
 }

@@ -2,7 +2,7 @@
 
 use egui_kittest::kittest::{NodeT, Queryable};
 use klar_app::forms::consume::{ConsumePanelPage, ConsumerKind};
-use klar_app::state::{SelectedItem, ShareGroupTab, UiState, ViewKey};
+use klar_app::state::{ClientsTab, SelectedItem, ShareGroupTab, UiState, ViewKey};
 use klar_model::*;
 
 use super::fake::{self, GROUP, TOPIC};
@@ -104,7 +104,10 @@ fn a_click_on_a_member_offers_what_it_can_do() {
 fn clients_lists_share_consumers_and_a_crashed_one_can_be_restarted() {
     let fixture = fake::mailers();
     fixture.edit(|snapshot| snapshot.share_consumers[1].state = ConsumerState::Crashed);
-    let mut window = open(&fixture, |state| state.go_to(ViewKey::Clients));
+    let mut window = open(&fixture, |state| {
+        state.go_to(ViewKey::Clients);
+        state.clients_tab = ClientsTab::Connections;
+    });
     click(&mut window, "Consumer 2");
     assert!(window.query_by_label("Accept, consumer 2").is_none());
     click(&mut window, "Restart consumer 2");
