@@ -20,6 +20,7 @@ mod security;
 mod selection;
 mod share_groups;
 pub mod stage_memory;
+mod tabs;
 mod traffic;
 
 use std::collections::BTreeSet;
@@ -44,6 +45,7 @@ pub use self::schemas::{SchemasState, VersionSelection};
 pub use self::security::{SecurityItem, SecurityTab, SecurityViewState};
 pub use self::selection::SelectedItem;
 pub use self::share_groups::{ShareGroupTab, ShareGroupViewState};
+pub use self::tabs::{BrokerTab, ClientsTab, ClusterTab, GroupTab};
 pub use self::traffic::{FieldPointer, TrafficTab, TrafficViewState};
 use super::forms::consume::ConsumeForm;
 use super::forms::injection::InjectionForm;
@@ -168,45 +170,6 @@ pub enum LaneMove {
     ZoomOut,
     Earlier,
     Later,
-}
-
-/// The tabs of a broker.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub enum BrokerTab {
-    #[default]
-    Replicas,
-    Config,
-    Connections,
-    Files,
-}
-
-/// The tabs of a remote cluster's Cluster view.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum ClusterTab {
-    Map,
-    Brokers,
-    Unhealthy,
-    Quorum,
-    Moves,
-}
-
-/// The tabs of the clients.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub enum ClientsTab {
-    #[default]
-    Applications,
-    Connections,
-    Transactions,
-    Doctor,
-}
-
-/// The tabs of a group.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub enum GroupTab {
-    #[default]
-    Assignment,
-    Offsets,
-    Rebalances,
 }
 
 /// Everything the views share.

@@ -1,0 +1,40 @@
+//! The tabs of the pages whose choice is not saved.
+
+/// The tabs of a broker.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub enum BrokerTab {
+    #[default]
+    Replicas,
+    Config,
+    Connections,
+    Files,
+}
+
+/// The tabs of a remote cluster's Cluster view.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ClusterTab {
+    Map,
+    Brokers,
+    Unhealthy,
+    Quorum,
+    Moves,
+}
+
+/// The tabs of the clients.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub enum ClientsTab {
+    #[default]
+    Applications,
+    Connections,
+    Transactions,
+    Doctor,
+}
+
+/// The tabs of a group.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub enum GroupTab {
+    #[default]
+    Assignment,
+    Offsets,
+    Rebalances,
+}
