@@ -1,10 +1,11 @@
 //! Following one record key through every view.
 
 use egui::Key;
-use klar_model::RecordLookup;
+use klar_model::{RecordDetail, RecordLookup};
 
 use super::{KeyShortcut, UiAction};
-use crate::query::key_colours::{RecordKey, key_of};
+use crate::query::flow::followed::FollowedId;
+use crate::query::key_colours::key_of;
 use crate::state::SelectedItem;
 use crate::view_context::ViewContext;
 
@@ -30,10 +31,10 @@ pub const ACTIONS: &[UiAction] = &[
         name: "Follow this record's key",
         group: GROUP,
         shortcut: Some(KeyShortcut::shift(Key::Y)),
-        is_enabled: |view| selected_key(view).is_some(),
+        is_enabled: |view| selected_record(view).and_then(key_of).is_some(),
         run: |view| {
-            if let Some(key) = selected_key(view) {
-                view.state.key_palette.follow(key);
+            if let Some(record) = selected_record(view) {
+                follow_record(view, record);
             }
         },
     },
@@ -41,15 +42,39 @@ pub const ACTIONS: &[UiAction] = &[
         name: "Stop following the key",
         group: GROUP,
         shortcut: None,
-        is_enabled: |view| view.state.key_palette.followed().is_some(),
+        is_enabled: |view| view.state.followed_id().is_some(),
         run: |view| {
-            view.state.key_palette.unfollow();
+            view.state.stop_following();
         },
+    },
+    UiAction {
+        name: "Show the followed key's path",
+        group: GROUP,
+        shortcut: None,
+        is_enabled: |view| view.state.followed_id().is_some(),
+        run: |view| view.state.show_path(),
     },
 ];
 
-/// The key of the selected record, once a snapshot contains that record.
-fn selected_key(view: &ViewContext<'_>) -> Option<RecordKey> {
+/// Follows a record's key in every view, and shows its path unless the past is shown, which cannot be searched.
+pub fn follow_record(view: &mut ViewContext<'_>, record: &RecordDetail) {
+    let Some(key) = key_of(record) else {
+        return;
+    };
+    if view.present.is_some() {
+        return view.state.key_palette.follow(key);
+    }
+    let fields = view.snapshot.record_fields.as_deref().filter(|fields| {
+        fields.topic == record.topic
+            && (fields.partition, fields.offset) == (record.partition, record.offset)
+    });
+    let decoded = fields.and_then(|fields| fields.record.key.as_ref());
+    view.state
+        .follow(FollowedId::of_record(record, decoded), Some(key));
+}
+
+/// The selected record, once a snapshot contains it.
+fn selected_record<'a>(view: &ViewContext<'a>) -> Option<&'a RecordDetail> {
     let SelectedItem::Record(topic, partition, offset) = &view.state.selection else {
         return None;
     };
@@ -58,5 +83,5 @@ fn selected_key(view: &ViewContext<'_>) -> Option<RecordKey> {
     };
     let is_it =
         record.topic == *topic && (record.partition, record.offset) == (*partition, *offset);
-    key_of(record).filter(|_| is_it)
+    is_it.then_some(record)
 }

@@ -10,6 +10,7 @@ pub mod clusters;
 pub mod consumers;
 pub mod copying;
 pub mod faults;
+pub mod flow;
 pub mod follow_key;
 pub mod global;
 pub mod groups;
@@ -76,6 +77,7 @@ pub const ACTION_TABLE: &[ActionSection] = &[
     for_view(ViewKey::Timeline, timeline::ACTIONS),
     for_view(ViewKey::Traffic, traffic::VIEW_ACTIONS),
     for_view(ViewKey::Security, security::VIEW_ACTIONS),
+    for_view(ViewKey::Flow, flow::ACTIONS),
     for_all_views(faults::ACTIONS),
     for_all_views(injections::ACTIONS),
     for_all_views(time_control::ACTIONS),

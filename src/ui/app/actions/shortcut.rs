@@ -115,7 +115,7 @@ impl KeyShortcut {
 }
 
 /// The keys that switch views, in navigation order.
-pub const VIEW_KEYS: [Key; 10] = [
+pub const VIEW_KEYS: [Key; 11] = [
     Key::Num0,
     Key::Num1,
     Key::Num2,
@@ -126,4 +126,5 @@ pub const VIEW_KEYS: [Key; 10] = [
     Key::Num7,
     Key::Num8,
     Key::Num9,
+    Key::Q,
 ];

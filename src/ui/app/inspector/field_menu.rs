@@ -9,6 +9,7 @@ use klar_model::{
     AttributeValue, FieldPath, FieldTree, FieldTreeLimit, FieldValue, RecordAttribute, RecordPart,
 };
 
+use crate::query::flow::followed::FollowedId;
 use crate::query::record_fields::{clipboard_text, is_container};
 use crate::state::RecordsRequest;
 use crate::theme::records::MENU_WIDTH;
@@ -162,6 +163,11 @@ fn draw_entries(ui: &mut Ui, view: &mut ViewContext<'_>, target: &FieldMenuTarge
             && entry("Find in all topics", false)
         {
             view.state.find_in_all_topics(text);
+        }
+        if let Some(text) = &target.search_text
+            && entry("Follow in Flow", false)
+        {
+            view.state.follow(FollowedId::of_text(text), None);
         }
     }
     if entry("Copy value", true) {

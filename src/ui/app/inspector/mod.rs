@@ -1,11 +1,13 @@
 //! The inspector, the window's right panel: the selection's facts, recent events and actions.
 
+mod application;
 mod basic_terms;
 pub mod broker;
 mod connection;
 mod consumer;
 mod event;
 pub mod field_menu;
+mod flow;
 mod group;
 mod link;
 mod partition;
@@ -59,6 +61,7 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
         .show(ui, |ui| {
             // Room for the floating scroll bar, so that it never covers a value.
             ui.set_max_width(ui.available_width() - space::S);
+            flow::draw_link_to_path(ui, view);
             if let Some(AnyConsumer::Share(own)) = selected(view) {
                 return share_group::draw_consumer(ui, view, own);
             }
@@ -76,6 +79,7 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
                     record::draw(ui, view, &name, index, offset);
                 }
                 SelectedItem::Connection(broker, id) => connection::draw(ui, view, broker, id),
+                SelectedItem::Application(id) => application::draw(ui, view, &id),
                 SelectedItem::Producer(id) => producer::draw(ui, view, id),
                 SelectedItem::Consumer(id) => consumer::draw(ui, view, id),
                 SelectedItem::Event(number) => event::draw(ui, view, number),
@@ -144,6 +148,9 @@ fn draw_no_selection(ui: &mut Ui, view: &mut ViewContext<'_>) {
     if view.state.view == ViewKey::Start && view.profile().controls_brokers {
         basic_terms::draw(ui);
         return;
+    }
+    if view.state.view == ViewKey::Flow {
+        return flow::draw_overview(ui, view);
     }
     header(ui, "Inspector", "");
     widgets::paragraph(

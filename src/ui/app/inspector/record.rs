@@ -9,6 +9,7 @@ use klar_model::{
 
 use super::record_fields::{self, InspectedRecord};
 use super::{header, record_writer};
+use crate::actions::follow_key::follow_record;
 use crate::query::key_colours::key_of;
 use crate::query::record_fields::{clipboard_text, is_stored_as_text};
 use crate::query::share_groups::ShareGroupRecord;
@@ -224,20 +225,21 @@ pub fn draw_actions(
     });
 }
 
-/// Draws the button that toggles the highlighting of all records with this key.
+/// Draws the button that follows this key, or stops following it.
 fn draw_follow_button(ui: &mut Ui, view: &mut ViewContext<'_>, record: &RecordDetail) {
     let Some(key) = key_of(record) else {
         return;
     };
-    let keys = &mut view.state.key_palette;
-    let label = if keys.is_followed(&key) {
-        "Stop following"
-    } else {
-        "Follow this key"
-    };
-    let why = "Highlights this key's records in every view and dims all others.";
-    if widgets::button(ui, label).on_hover_text(why).clicked() {
-        keys.toggle(key);
+    let why = "Shows this key's path in Flow, and highlights its records in every view.";
+    if view.state.key_palette.is_followed(&key) {
+        if widgets::button(ui, "Stop following").clicked() {
+            view.state.stop_following();
+        }
+    } else if widgets::button(ui, "Follow this key")
+        .on_hover_text(why)
+        .clicked()
+    {
+        follow_record(view, record);
     }
 }
 

@@ -2,16 +2,31 @@
 
 use egui::Ui;
 
+use super::flow;
 use super::{draw_recent_events, header, missing_item_panel};
+use crate::query::flow::diagram::GraphIndex;
 use crate::query::glossary;
 use crate::query::record_count::record_count_text;
+use crate::state::ViewKey;
 use crate::view_context::ViewContext;
 use crate::{format, widgets};
 
 pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, name: &str) {
+    let graph = (view.state.view == ViewKey::Flow).then(|| view.flow());
+    let node = graph
+        .as_ref()
+        .and_then(|graph| Some((graph, GraphIndex::Topic(graph.topic_index(name)?))));
     let Some(topic) = view.topic(name) else {
-        missing_item_panel(ui, name, "topic", "This topic was deleted.");
-        return;
+        let Some((graph, node)) = node else {
+            return missing_item_panel(ui, name, "topic", "This topic was deleted.");
+        };
+        missing_item_panel(
+            ui,
+            name,
+            "topic",
+            "Clients ask for this topic, but it does not exist.",
+        );
+        return flow::draw_connections(ui, view, graph, node);
     };
     header(ui, name, "topic");
     if let Some(entry) = glossary::by_term(name).filter(|_| name.starts_with('_')) {
@@ -42,6 +57,9 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, name: &str) {
             facts.mono(config.name, &config.value);
         }
     });
+    if let Some((graph, node)) = node {
+        flow::draw_connections(ui, view, graph, node);
+    }
     draw_recent_events(ui, view, |event| {
         event.kind.topic().is_some_and(|(about, _)| about == name)
     });

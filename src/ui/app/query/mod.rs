@@ -10,6 +10,7 @@ pub mod destructive;
 pub mod empty_state;
 pub mod fault_text;
 pub mod faults;
+pub mod flow;
 pub mod glossary;
 pub mod groups;
 pub mod injections;

@@ -4,13 +4,15 @@ use egui::{
     CornerRadius, Frame, Margin, Panel, Role, Sense, Stroke, StrokeKind, Ui, WidgetInfo, pos2, vec2,
 };
 
+use crate::state::ViewKey;
 use crate::theme::{self, ColorTheme, radius, size, space};
 use crate::view_context::ViewContext;
 use crate::widgets::{self, lane_paint};
 
 /// Draws the chip at the bottom of the navigation while a key is followed. A click on it stops following.
 pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
-    let keys = &mut view.state.key_palette;
+    let offers_path = view.state.view != ViewKey::Flow && view.present.is_none();
+    let keys = &view.state.key_palette;
     let Some(key) = keys.followed().cloned() else {
         return;
     };
@@ -20,6 +22,9 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
         .frame(Frame::new().inner_margin(Margin::symmetric(0, space::S as i8)));
     let clicked = footer.show(ui, |ui| {
         let theme = ColorTheme::of(ui);
+        if offers_path && widgets::small_link(ui, "Show its path").clicked() {
+            view.state.show_path();
+        }
         let room = vec2(ui.available_width(), size::CONTROL);
         let (rect, response) = ui.allocate_exact_size(room, Sense::click());
         let label = format!("Stop following key {}", key.name);
@@ -57,6 +62,6 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
         response.on_hover_text(why).clicked()
     });
     if clicked.inner {
-        keys.unfollow();
+        view.state.stop_following();
     }
 }

@@ -21,6 +21,7 @@ const SECTIONS: [(&str, &[ViewKey]); 3] = [
     (
         "YOUR SYSTEM",
         &[
+            ViewKey::Flow,
             ViewKey::Topics,
             ViewKey::Groups,
             ViewKey::Schemas,

@@ -5,6 +5,7 @@
 mod clusters;
 mod copies;
 mod fault_cards;
+mod flow;
 mod injections;
 mod lesson_leftovers;
 pub mod lessons;
@@ -33,6 +34,7 @@ use klar_model::{BrowseQuery, ClusterSnapshot, Command, CommandId, ProduceOne};
 pub use self::clusters::{ClusterListRequest, OpenCluster};
 pub use self::copies::{CopyDialogMode, CopyList, CopyStatusLine, MAX_COPIES};
 pub use self::fault_cards::FaultCards;
+pub use self::flow::{FlowViewState, PathReport};
 pub use self::lesson_leftovers::LessonLeftovers;
 use self::lessons::LessonController;
 pub use self::playback_position::{PLAYBACK_SLOWDOWNS, PlaybackPosition};
@@ -191,6 +193,7 @@ pub struct UiState {
     pub open_group: Option<String>,
     pub group_tab: GroupTab,
     pub share: ShareGroupViewState,
+    pub flow: FlowViewState,
     pub schemas: SchemasState,
     pub traffic: TrafficViewState,
     pub security: SecurityViewState,
@@ -242,7 +245,7 @@ pub struct UiState {
     pub focus_filter: bool,
     /// The produce panel was just opened; its first field gets the keyboard focus when it is drawn.
     pub focus_produce: bool,
-    /// Set by the keys that move the log lanes, for this frame.
+    /// Set by the keys that move the log lanes, or the selection in Flow sideways, for this frame.
     pub lane_move: Option<LaneMove>,
     /// Set by the arrow keys: the visible list moves its selection by this many rows in this frame.
     pub row_step: i32,
@@ -540,7 +543,7 @@ impl UiState {
     /// Handles `Esc`: stops following a key, else closes the dialog or form panel, else ends presenter mode, else goes
     /// up one level.
     pub fn navigate_up(&mut self) {
-        if self.key_palette.unfollow() {
+        if self.go_up_in_flow() || self.key_palette.unfollow() {
             return;
         }
         if self.dialog.take().is_some() | self.close_panels() {

@@ -28,6 +28,7 @@ pub enum ViewKey {
     Schemas,
     Traffic,
     Security,
+    Flow,
 }
 
 /// Preferences that persist across restarts.

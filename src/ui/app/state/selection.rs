@@ -27,6 +27,8 @@ pub enum SelectedItem {
     Producer(u64),
     /// One of klar's own consumers, by its id.
     Consumer(u64),
+    /// An application, by its id in the graph of the Flow view.
+    Application(String),
     /// An event, by its number.
     Event(u64),
     Group(String),
@@ -64,6 +66,7 @@ impl SelectedItem {
             ViewKey::Groups => self.group().is_some(),
             ViewKey::Clients => is_client || self.is_transaction(),
             ViewKey::Storage => matches!(self, Topic(_) | Partition(..) | Segment(..)),
+            ViewKey::Flow => is_client || matches!(self, Application(_) | Topic(_) | Group(_)),
             ViewKey::Timeline => matches!(self, Event(_)),
             ViewKey::Traffic => matches!(self, Request(_)),
             _ => {
@@ -80,6 +83,8 @@ impl SelectedItem {
         let has_broker = |id: &BrokerId| snapshot.broker(*id).is_some();
         match self {
             SelectedItem::Nothing | SelectedItem::Event(_) | SelectedItem::Request(_) => true,
+            // Its inspector says when it is gone.
+            SelectedItem::Application(_) => true,
             SelectedItem::Broker(id) => has_broker(id),
             SelectedItem::Link(a, b) => has_broker(a) && has_broker(b),
             SelectedItem::Topic(topic) => snapshot.topic(topic).is_some(),

@@ -50,6 +50,7 @@ const SCREENS: &[ScreenSetup] = &[
         state.select(SelectedItem::Consumer(1));
     }),
     ("clients", |state| state.go_to(ViewKey::Clients)),
+    ("flow", |state| state.go_to(ViewKey::Flow)),
     ("storage", |state| state.go_to(ViewKey::Storage)),
     ("timeline", |state| state.go_to(ViewKey::Timeline)),
     ("schemas", |state| state.go_to(ViewKey::Schemas)),

@@ -211,7 +211,8 @@ fn a_key_is_followed_among_the_records_a_consumer_read_last() {
 
 #[test]
 fn keys_are_followed_by_key_from_the_palette_and_from_a_record() {
-    let mut window = open(&cars(), SIZES[0], true, |_| {});
+    let fixture = cars();
+    let mut window = open(&fixture, SIZES[0], true, |_| {});
     show(&mut window);
     window.key_press(Key::Y);
     window.run();
@@ -240,15 +241,22 @@ fn keys_are_followed_by_key_from_the_palette_and_from_a_record() {
         .find(|offset| crate::fixture::key_at(partition, *offset, 3).is_some());
     let offset = keyed.unwrap();
     let record = SelectedItem::Record("cars".into(), partition, offset);
-    window.state_mut().state_mut().select(record);
+    window.state_mut().state_mut().select(record.clone());
     a_second_later(&mut window);
     window.get_by_label("Follow this key").click();
     window.run();
     let key = crate::fixture::key_at(partition, offset, 3);
     assert_eq!(followed(&mut window).as_deref(), key);
     a_second_later(&mut window);
+    // The key's path is shown, and only keys are searched for it.
+    window.get_by_label("Following a key");
+    let is_search = |command: &Command| matches!(command, Command::SearchRecords(query) if query.filter.contains(key.unwrap()) && !query.in_value);
+    assert!(fixture.commands().iter().any(is_search));
     window.get_by_label("Stop following").click();
     window.run();
+    assert_eq!(followed(&mut window), None);
+    window.state_mut().state_mut().select(record);
+    a_second_later(&mut window);
     window.key_press_modifiers(Modifiers::SHIFT, Key::Y);
     window.run();
     assert_eq!(followed(&mut window).as_deref(), key);

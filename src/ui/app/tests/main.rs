@@ -26,6 +26,7 @@ mod failover_story;
 mod fault_cards;
 #[allow(dead_code)] // each view's tests use another part of it
 mod fixture;
+mod flow;
 mod glossary;
 mod groups;
 mod harness;

@@ -242,6 +242,21 @@ fn frame_cost_of_10_000_topics_that_do_not_change() {
 }
 
 #[test]
+#[ignore = "prints figures, which are not tests: make frames runs it optimised"]
+fn frame_cost_of_flow() {
+    for applications in [50, 500] {
+        for (zoom, fits_window) in [("scrolling", false), ("fitted", true)] {
+            let topics = 4 * applications;
+            let name = format!("Flow, {applications} applications, {topics} topics, {zoom}");
+            measure(&name, &crate::flow::fake::large(applications), |state| {
+                state.go_to(ViewKey::Flow);
+                state.flow.fits_window = fits_window;
+            });
+        }
+    }
+}
+
+#[test]
 fn frame_cost_of_a_sequence_diagram() {
     let fixture = crate::traffic_panels::with_a_full_page();
     let name = "a sequence diagram of 2,000 requests";

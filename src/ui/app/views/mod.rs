@@ -10,6 +10,7 @@ pub mod clients;
 pub mod cluster;
 mod colour_legend;
 pub mod connection;
+pub mod flow;
 pub mod groups;
 mod log_dirs;
 mod partitions;
@@ -59,5 +60,6 @@ pub fn all() -> Vec<Box<dyn MainView>> {
         Box::new(schemas::SchemasView::default()),
         Box::new(traffic::TrafficView::default()),
         Box::new(security::SecurityView::default()),
+        Box::new(flow::FlowView::default()),
     ]
 }

@@ -26,7 +26,7 @@ use crate::harness::{SIZES, Window, save_screenshot, screenshots_are_wanted, win
 type Show = fn(&mut UiState);
 
 /// Every page, with something selected for the inspector.
-pub const PAGES: [(&str, Show); 26] = [
+pub const PAGES: [(&str, Show); 27] = [
     ("connection", |state| state.go_to(ViewKey::Start)),
     ("map", |state| cluster(state, ClusterTab::Map)),
     ("brokers", |state| cluster(state, ClusterTab::Brokers)),
@@ -54,6 +54,7 @@ pub const PAGES: [(&str, Show); 26] = [
     }),
     ("clients", |state| state.go_to(ViewKey::Clients)),
     ("transactions", UiState::open_transactions),
+    ("flow", |state| state.go_to(ViewKey::Flow)),
     ("storage", |state| state.go_to(ViewKey::Storage)),
     ("timeline", |state| state.go_to(ViewKey::Timeline)),
     ("schemas", |state| state.go_to(ViewKey::Schemas)),

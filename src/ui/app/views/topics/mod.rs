@@ -6,6 +6,7 @@
 pub use config::{ConfigOwner, ConfigTab};
 use egui::Ui;
 pub use page::step_index;
+pub(super) use record_search::RecordSearch;
 
 use super::MainView;
 use crate::query::reported;

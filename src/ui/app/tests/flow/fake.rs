@@ -1,0 +1,220 @@
+//! Fake systems for the Flow view: a shop with three mistakes, a Streams application with a cycle, and large ones.
+
+use std::sync::Arc;
+
+use klar_base::ids::{ConnectionId, Offset, PartitionIndex, Time, murmur2};
+use klar_model::*;
+
+use crate::fixture::{Fixture, NOW_MS, fake_topic, scatter};
+use crate::groups::{commit, group, member};
+use crate::shop::{COMPLETED, DEAD_LETTERS, ORDERS, PRODUCTS, REQUESTED, SHIPMENTS, TOPICS};
+
+pub const MISSPELT: &str = "com.acme.shop.payment.completed.v1";
+pub const KEY: &str = "a4852290-0c04-4172-9944-64498936d723";
+
+/// Adds a process that reads topics as a group of its name, each with a lag per partition, and writes topics, each at a
+/// rate. A rate of 0 means one record two minutes ago.
+pub fn add_service(
+    snapshot: &mut ClusterSnapshot,
+    name: &str,
+    reads: &[(&str, i64)],
+    writes: &[(&str, u64)],
+) {
+    let mut connection = snapshot.connections[0].clone();
+    let id = 100 + snapshot.connections.len() as u32;
+    (connection.id, connection.client_id) = (ConnectionId(id.into()), "rdkafka".into());
+    connection.contact.process = Some(Arc::new(ClientProcess {
+        id,
+        program: name.into(),
+        language: "Python".into(),
+    }));
+    let mut activity = ClientActivity::default();
+    for (topic, rate) in writes {
+        let mut written = TopicActivity::new((*topic).into());
+        written.add(snapshot.time.plus_ms(-120_000), 1);
+        (0..10)
+            .for_each(|second| written.add(snapshot.time.plus_ms(second * 1_000 - 9_500), *rate));
+        activity.produced.push(written);
+    }
+    if !reads.is_empty() {
+        activity.on_group_request(name);
+        let topics: Vec<&str> = reads.iter().map(|(topic, _)| *topic).collect();
+        let existing = reads
+            .iter()
+            .filter(|(topic, _)| snapshot.topic(topic).is_some());
+        let assigned: Vec<_> = existing
+            .clone()
+            .map(|(topic, _)| (*topic, &[0, 1, 2][..]))
+            .collect();
+        let mut readers = group(name, vec![member("rdkafka", &topics, &assigned)]);
+        existing.for_each(|(topic, lag)| commit(snapshot, &mut readers, topic, |_| *lag));
+        let place = snapshot
+            .groups
+            .partition_point(|other| *other.group < *name);
+        snapshot.groups.insert(place, Arc::new(readers));
+    }
+    connection.contact.activity = activity;
+    snapshot.connections.push(connection);
+}
+
+/// A cluster whose only clients are the services that `add` adds.
+fn system(topics: &[(&str, i64, f64)], add: impl Fn(&mut ClusterSnapshot) + 'static) -> Fixture {
+    let topics = (topics.iter()).map(|(name, records, rate)| fake_topic(name, 3, *records, *rate));
+    Fixture::new(topics.collect()).with_groups(move |snapshot| {
+        let template = snapshot.connections.len();
+        add(snapshot);
+        snapshot.connections.drain(..template);
+        snapshot.producers.clear();
+    })
+}
+
+pub fn shop() -> Fixture {
+    shop_with(|_| {})
+}
+
+pub fn shop_with(more: impl Fn(&mut ClusterSnapshot) + 'static) -> Fixture {
+    let fixture = system(&TOPICS, move |snapshot| {
+        add_service(snapshot, "web", &[], &[(ORDERS, 12), (PRODUCTS, 0)]);
+        let outputs = [(DEAD_LETTERS, 0), (REQUESTED, 12)];
+        add_service(snapshot, "order-service", &[(ORDERS, 0)], &outputs);
+        add_service(
+            snapshot,
+            "payment-service",
+            &[(REQUESTED, 0)],
+            &[(COMPLETED, 12)],
+        );
+        add_service(
+            snapshot,
+            "shipping-service",
+            &[(COMPLETED, 70)],
+            &[(SHIPMENTS, 9)],
+        );
+        add_service(snapshot, "analytics", &[(ORDERS, 562)], &[]);
+        retry_one_record(snapshot);
+        add_service(snapshot, "catalog", &[(PRODUCTS, 0)], &[]);
+        begin_at_the_end(snapshot);
+        add_service(snapshot, "mailer", &[(MISSPELT, 0)], &[]);
+        more(snapshot);
+    });
+    fixture.edit(find_key);
+    fixture
+}
+
+fn read_from(topic: &str, partition: i32, offset: i64) -> PartitionRead {
+    PartitionRead {
+        topic: topic.into(),
+        partition: PartitionIndex(partition),
+        first_offset: Offset(offset),
+        first_fetch: Time::from_ms(NOW_MS - 60_000),
+        has_received: false,
+        repeated: None,
+    }
+}
+
+/// Makes the service that was added last fetch one order again and again.
+fn retry_one_record(snapshot: &mut ClusterSnapshot) {
+    let mut read = read_from(ORDERS, 2, 0);
+    read.has_received = true;
+    read.repeated = Some(RepeatedFetch {
+        offset: Offset(811),
+        deliveries: 40,
+        first: Time::from_ms(NOW_MS - 20_000),
+        last: snapshot.time,
+        longest_pause_us: 500_000,
+    });
+    let connection = snapshot.connections.last_mut().unwrap();
+    connection.contact.reads.partitions = vec![read];
+}
+
+/// Makes the service that was added last skip all products.
+fn begin_at_the_end(snapshot: &mut ClusterSnapshot) {
+    let reads = &mut snapshot.connections.last_mut().unwrap().contact.reads;
+    reads.partitions = (0..3).map(|index| read_from(PRODUCTS, index, 7)).collect();
+    reads.fresh_starts = vec![FreshGroupStart {
+        group: "catalog".into(),
+        topic: PRODUCTS.into(),
+        time: reads.partitions[0].first_fetch,
+    }];
+}
+
+/// Makes a search of all topics find the second newest record of partition 1 in three topics.
+fn find_key(snapshot: &mut ClusterSnapshot) {
+    let row = |(topic, key, after_ms): (&str, &str, i64)| {
+        let partition = snapshot.partition(topic, PartitionIndex(1)).unwrap();
+        Arc::new(BrowseRow {
+            topic: Some(topic.into()),
+            partition: partition.index,
+            offset: Offset(partition.high_watermark.0 - 2),
+            timestamp_ms: NOW_MS - 5_000 + after_ms,
+            key_hash: Some(murmur2(key.as_bytes())),
+            ..BrowseRow::default()
+        })
+    };
+    let rows = [
+        (ORDERS, KEY, 0),
+        (REQUESTED, KEY, 14),
+        (COMPLETED, KEY, 131),
+    ]
+    .map(row);
+    if let Some(browse) = snapshot.browse.as_mut().map(Arc::make_mut) {
+        (browse.rows, browse.state) = (rows.into(), BrowseState::Complete);
+        (browse.scanned, browse.of, browse.elapsed_ms) = (16_266, 16_266, 40);
+    }
+}
+
+/// A Streams application with two internal topics, and a listener that retries through a topic of its own.
+pub fn streams_and_retries() -> Fixture {
+    let (changelog, repartition) = ("totals-sums-changelog", "totals-sums-repartition");
+    let topics = [
+        "clicks",
+        "orders",
+        "sums",
+        "sums-retry",
+        changelog,
+        repartition,
+    ];
+    system(&topics.map(|name| (name, 500, 5.0)), move |snapshot| {
+        add_service(snapshot, "web", &[], &[("clicks", 40), ("orders", 5)]);
+        let reads = [("clicks", 0), ("orders", 1), (repartition, 0)];
+        add_service(
+            snapshot,
+            "totals",
+            &reads,
+            &[("sums", 5), (changelog, 5), (repartition, 5)],
+        );
+        let reads = [("sums", 0), ("sums-retry", 2)];
+        add_service(
+            snapshot,
+            "billing",
+            &reads,
+            &[("orders", 1), ("sums-retry", 1)],
+        );
+    })
+}
+
+/// Services that each write four topics and read three of others, most of them earlier ones.
+pub fn large(services: usize) -> Fixture {
+    let names: Vec<String> = (0..4 * services)
+        .map(|nth| format!("com.acme.events-{nth:04}"))
+        .collect();
+    let topics: Vec<_> = names
+        .iter()
+        .map(|name| (name.as_str(), 900, 20.0))
+        .collect();
+    let names = names.clone();
+    system(&topics, move |snapshot| {
+        for nth in 0..services {
+            let writes: Vec<_> = names[4 * nth..][..4]
+                .iter()
+                .map(|name| (name.as_str(), 20))
+                .collect();
+            let input = |salt: usize| scatter((3 * nth + salt) as i64) as usize % (4 * nth + 4);
+            let mut reads: Vec<_> = (0..3)
+                .map(|salt| (names[input(salt)].as_str(), 3))
+                .collect();
+            reads.sort_unstable();
+            reads.dedup();
+            add_service(snapshot, &format!("service-{nth:03}"), &reads, &writes);
+        }
+    })
+}

@@ -1,0 +1,247 @@
+//! Tests of the Flow view: the diagram, its selection and limits, and the path of a followed key.
+
+pub mod fake;
+
+use std::cell::Cell;
+use std::rc::Rc;
+
+use egui::{Key, Rect, Vec2};
+use egui_kittest::kittest::{NodeT as _, Queryable};
+use klar_app::query::flow::diagram::MAX_NODES;
+use klar_app::state::{DialogKind, SelectedItem, UiState, ViewKey};
+use klar_model::{BrowseQuery, Command};
+
+use self::fake::{KEY, MISSPELT};
+use crate::fixture::{Fixture, NOW_MS};
+use crate::harness::{
+    SIZES, Window, a_second_later, check_themes_and_sizes, open, save_screenshot, type_over,
+};
+use crate::legibility::{is_fully_visible, texts_within};
+use crate::shop::{COMPLETED, ORDERS, REQUESTED};
+
+fn state(window: &mut Window) -> &mut UiState {
+    window.state_mut().state_mut()
+}
+
+fn show(window: &mut Window) {
+    state(window).go_to(ViewKey::Flow);
+    window.run();
+}
+
+fn open_flow(fixture: &Fixture, size: Vec2) -> Window {
+    open(fixture, size, true, |state| state.go_to(ViewKey::Flow))
+}
+
+/// The descriptions and places of the nodes that are drawn.
+fn nodes(window: &Window) -> Vec<(String, Rect)> {
+    let buttons = window.query_all_by_role(egui::Role::Button);
+    let named = buttons.filter_map(|node| Some((node.accesskit_node().label()?, node.rect())));
+    let is_node = |name: &str| name.starts_with("Application ") || name.starts_with("Topic ");
+    named.filter(|(name, _)| is_node(name)).collect()
+}
+
+fn press(window: &mut Window, key: Key) {
+    window.key_press(key);
+    window.run();
+}
+
+fn follow(window: &mut Window, text: &str) {
+    type_over(window, "Follow a key or trace id", text);
+    window.key_press(Key::Enter);
+    a_second_later(window);
+}
+
+fn searches(fixture: &Fixture) -> Vec<BrowseQuery> {
+    let query = |command| match command {
+        Command::SearchRecords(query) => Some(query),
+        _ => None,
+    };
+    fixture.commands().into_iter().filter_map(query).collect()
+}
+
+#[test]
+fn flow_shows_every_service_with_its_input_and_output_at_once() {
+    check_themes_and_sizes("flow", &fake::shop(), |window| {
+        show(window);
+        assert_eq!(nodes(window).len(), 14);
+        for text in [
+            "web",
+            "shipping-service",
+            "payments.completed.v1",
+            "payment.completed.v1",
+            "orders.created.v1.DLT",
+            "shipments.v1",
+            "does not exist",
+            "2 min ago",
+            "lag 0",
+        ] {
+            assert!(is_fully_visible(window, text), "{text}");
+        }
+        let texts = texts_within(window, Rect::EVERYTHING);
+        for mistake in [
+            "stuck at partition 2",
+            "began at the end",
+            "waits for a missing topic",
+        ] {
+            assert!(
+                texts.iter().any(|text| text.starts_with(mistake)),
+                "{mistake}"
+            );
+        }
+        window.get_by_label(&format!(
+            "Application payment-service. Reads {REQUESTED}. Writes {COMPLETED}."
+        ));
+        window.get_by_label_contains(&format!("Application mailer. Reads {MISSPELT}. Problem: "));
+    });
+}
+
+#[test]
+fn flow_folds_internal_topics_and_draws_cycles() {
+    check_themes_and_sizes("flow-streams", &fake::streams_and_retries(), |window| {
+        show(window);
+        assert_eq!(nodes(window).len(), 7);
+        window.get_by_label_contains("billing. Reads sums, sums-retry. Writes orders, sums-retry.");
+    });
+    let mut window = open_flow(&fake::streams_and_retries(), SIZES[0]);
+    window.get_by_label_contains("Application totals.").click();
+    window.run();
+    press(&mut window, Key::F);
+    a_second_later(&mut window);
+    window.get_by_label_contains("Topic totals-sums-changelog.");
+    save_screenshot(&mut window, "flow-focus", true, SIZES[0]);
+    window.get_by_label("Show everything").click();
+    window.run();
+    assert_eq!(nodes(&window).len(), 7);
+}
+
+#[test]
+fn flow_keeps_its_nodes_in_place_when_time_passes_and_a_service_joins() {
+    let has_joined = Rc::new(Cell::new(false));
+    let joins = Rc::clone(&has_joined);
+    let fixture = fake::shop_with(move |snapshot| {
+        if joins.get() {
+            fake::add_service(snapshot, "accounting", &[(COMPLETED, 0)], &[]);
+        }
+    });
+    let mut window = open_flow(&fixture, SIZES[0]);
+    let before = nodes(&window);
+    has_joined.set(true);
+    fixture.set_now_ms(NOW_MS + 3_000);
+    window.run();
+    let mut after = nodes(&window);
+    after.retain(|(name, _)| !name.starts_with("Application accounting."));
+    assert_eq!(nodes(&window).len(), before.len() + 1);
+    for ((name, was), (_, is)) in before.iter().zip(&after) {
+        assert_eq!(was, is, "{name}");
+    }
+}
+
+#[test]
+fn flow_is_used_with_the_keyboard_and_explains_the_selection() {
+    let mut window = open(&fake::shop(), SIZES[0], true, |_| {});
+    for key in [Key::Q, Key::ArrowDown, Key::ArrowDown] {
+        press(&mut window, key);
+    }
+    assert_eq!(
+        state(&mut window).selection,
+        SelectedItem::Topic(ORDERS.into())
+    );
+    window.get_by_label_contains("analytics, lag 1,686");
+    press(&mut window, Key::ArrowDown);
+    window.get_by_label_contains("orders.created.v1.DLT, 2 min ago");
+    save_screenshot(&mut window, "flow-selected", true, SIZES[0]);
+    press(&mut window, Key::F);
+    assert_eq!(nodes(&window).len(), 6);
+    press(&mut window, Key::Escape);
+    press(&mut window, Key::Escape);
+    assert_eq!(nodes(&window).len(), 14);
+    window.get_by_label_contains("Application catalog.").click();
+    window.run();
+    press(&mut window, Key::Enter);
+    assert_eq!(state(&mut window).open_group.as_deref(), Some("catalog"));
+}
+
+#[test]
+fn flow_without_clients_offers_to_connect_one() {
+    let fixture = Fixture::fresh();
+    fixture.edit(|snapshot| (snapshot.connections, snapshot.producers) = Default::default());
+    let mut window = open_flow(&fixture, SIZES[2]);
+    window.get_by_label("Connect a client").click();
+    window.run();
+    assert_eq!(state(&mut window).dialog, Some(DialogKind::Connect));
+}
+
+#[test]
+fn flow_follows_a_key_to_where_it_waits() {
+    check_themes_and_sizes("flow-key", &fake::shop(), |window| {
+        show(window);
+        follow(window, KEY);
+        for step in [
+            "0 ms: orders.created.v1, by web, partition 1",
+            "+14 ms: payments.requested.v1, by order-service",
+            "+131 ms: payments.completed.v1, by payment-service",
+            "now: Waiting for shipping-service, 68 records are ahead of it",
+            "now: Waiting for analytics, 560 records are ahead of it",
+        ] {
+            window.get_by_label_contains(step);
+        }
+        assert_eq!(state(window).flow.report.path.waits.len(), 2);
+    });
+}
+
+#[test]
+fn flow_searches_once_for_a_trace_id_and_again_when_the_record_has_moved_on() {
+    let has_caught_up = Rc::new(Cell::new(false));
+    let catches_up = Rc::clone(&has_caught_up);
+    let fixture = fake::shop_with(move |snapshot| {
+        let lag = if catches_up.get() { 0 } else { 5 };
+        fake::add_service(snapshot, "accounting", &[(COMPLETED, lag)], &[]);
+    });
+    let mut window = open_flow(&fixture, SIZES[0]);
+    let trace = crate::record_browser::shop::TRACE_ID;
+    follow(&mut window, &format!("00-{trace}-00f067aa0ba902b7-01"));
+    let [query] = &searches(&fixture)[..] else {
+        panic!("{:?}", searches(&fixture));
+    };
+    assert!(query.topic.is_empty() && query.in_headers);
+    assert!(query.filter.contains(trace) && !query.filter.contains("00f067aa"));
+    window.get_by_label_contains("Waiting for accounting");
+    has_caught_up.set(true);
+    fixture.set_now_ms(NOW_MS + 1);
+    a_second_later(&mut window);
+    assert_eq!(searches(&fixture).len(), 2);
+    assert!(
+        window
+            .query_by_label_contains("Waiting for accounting")
+            .is_none()
+    );
+    window.get_by_label_contains("+14 ms: ").click();
+    window.run();
+    assert_eq!(state(&mut window).selection.topic(), Some(REQUESTED));
+    press(&mut window, Key::Escape);
+    window.get_by_label("Following an id");
+    press(&mut window, Key::Escape);
+    assert_eq!(state(&mut window).followed_id(), None);
+}
+
+#[test]
+fn flow_draws_only_what_is_visible_and_no_more_than_its_limit() {
+    let mut window = open_flow(&fake::large(50).frozen(), SIZES[0]);
+    window.get_by_label_contains("50 applications · 200 topics");
+    assert!((1..100).contains(&nodes(&window).len()));
+    save_screenshot(&mut window, "flow-large", true, SIZES[0]);
+    press(&mut window, Key::A);
+    assert_eq!(nodes(&window).len(), 250);
+    save_screenshot(&mut window, "flow-fit", true, SIZES[0]);
+
+    let app = klar_app::App::new(Box::new(fake::large(500).frozen()), None);
+    let mut window = crate::harness::window_on(app.with_frozen_clock(), SIZES[0], true);
+    state(&mut window).flow.fits_window = true;
+    show(&mut window);
+    assert_eq!(nodes(&window).len(), MAX_NODES);
+    window.get_by_label_contains("Showing 300 of 2,500 nodes.");
+    state(&mut window).flow.filter = "service-499".into();
+    window.run();
+    window.get_by_label_contains("Application service-499.");
+    assert!(nodes(&window).len() <= 8);
+}

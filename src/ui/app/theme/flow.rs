@@ -1,0 +1,37 @@
+//! Measures of the Flow view, in points. A pair is the least and the greatest value, between which the diagram adapts
+//! to the window.
+
+/// From one column to the next, and the gap between their nodes.
+pub const COLUMN_PITCH: [f32; 2] = [152.0, 304.0];
+pub const COLUMN_GAP: [f32; 2] = [10.0, 32.0];
+/// From one row to the next.
+pub const ROW_PITCH: [f32; 2] = [66.0, 102.0];
+/// The share of a row's pitch that its nodes take.
+pub const NODE_SHARE: f32 = 0.58;
+/// The greatest width of an application. A topic is wider, because it also shows records.
+pub const APPLICATION_WIDTH: f32 = 232.0;
+/// A narrower node has a smaller name and less padding.
+pub const WIDE_NODE: f32 = 190.0;
+/// The least size of a node with a name, and the least height of one with a second line.
+pub const NAMED_NODE: [f32; 2] = [48.0, 14.0];
+pub const TWO_LINES: f32 = 36.0;
+/// From the middle of a node to the middle of each of its two lines, as a share of its height.
+pub const LINE_OFFSET_SHARE: f32 = 0.19;
+/// The least width of a topic that shows its records.
+pub const MIN_WIDTH_FOR_RECORDS: f32 = 250.0;
+/// A record in a topic, and the gap around it.
+pub const RECORD: [f32; 2] = [7.0, 10.0];
+pub const RECORD_GAP: f32 = 2.0;
+/// The length and half the width of an arrowhead.
+pub const ARROW: [f32; 2] = [8.0, 4.5];
+pub const LINK_WIDTH: f32 = 1.5;
+/// The greatest distance between two links that enter one node.
+pub const PORT_PITCH: f32 = 28.0;
+/// The distance between two links that run side by side between two columns.
+pub const TRACK_PITCH: f32 = 3.0;
+pub const LABEL_HEIGHT: f32 = 14.0;
+/// The least and the greatest width of the field for a key.
+pub const FOLLOW_FIELD: [f32; 2] = [148.0, 260.0];
+pub const FILTER_FIELD: f32 = 148.0;
+/// The width of the column with the times of a path's steps.
+pub const STEP_TIME: f32 = 62.0;
