@@ -64,7 +64,9 @@ impl SelectedItem {
             ViewKey::Start | ViewKey::Schemas | ViewKey::Security => false,
             ViewKey::Topics => self.topic().is_some(),
             ViewKey::Groups => self.group().is_some(),
-            ViewKey::Clients => is_client || self.is_transaction(),
+            ViewKey::Clients => {
+                is_client || matches!(self, Application(_)) || self.is_transaction()
+            }
             ViewKey::Storage => matches!(self, Topic(_) | Partition(..) | Segment(..)),
             ViewKey::Flow => is_client || matches!(self, Application(_) | Topic(_) | Group(_)),
             ViewKey::Timeline => matches!(self, Event(_)),

@@ -83,7 +83,7 @@ fn the_users_applications_have_one_row_each_and_the_others_are_folded() {
     window.run();
     assert_eq!(
         window.state_mut().state_mut().selection,
-        SelectedItem::Group("billing".into())
+        SelectedItem::Application("group:billing".into())
     );
     type_over(&mut window, "Filter by client or group", "import");
     window.get_by_label_contains("Application klar-import");

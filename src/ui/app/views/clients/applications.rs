@@ -2,11 +2,9 @@
 
 use egui::Ui;
 use klar_diagnosis::flow::{FlowApplication, FlowDirection, FlowEdge, FlowGraph};
-use klar_model::ClusterSnapshot;
 
 use super::CLIENT_ID_WIDTH;
 use crate::format;
-use crate::query::any_group::AnyGroup;
 use crate::state::SelectedItem;
 use crate::theme::{ColorTheme, size};
 use crate::view_context::ViewContext;
@@ -89,8 +87,7 @@ impl ApplicationTable {
         });
         match clicked.or(moved.copied()) {
             Some(ApplicationRow::Application(index)) => {
-                view.state
-                    .select(selection_of(view.snapshot, &graph.applications[index]));
+                view.state.select(selection_of(&graph.applications[index]));
             }
             Some(ApplicationRow::Heading { part, is_open, .. }) => {
                 self.is_open[part as usize] = Some(!is_open)
@@ -147,6 +144,7 @@ fn matches_filter(graph: &FlowGraph, index: usize, wanted: &str) -> bool {
 fn selected_application(graph: &FlowGraph, selection: &SelectedItem) -> Option<usize> {
     let mut applications = graph.applications.iter();
     match selection {
+        SelectedItem::Application(id) => graph.application_index(id),
         SelectedItem::Group(group) | SelectedItem::Member(group, _) => {
             graph.application_of_group(group)
         }
@@ -157,26 +155,12 @@ fn selected_application(graph: &FlowGraph, selection: &SelectedItem) -> Option<u
     }
 }
 
-/// What the inspector shows of an application: its group, klar's own client, or a connection.
-fn selection_of(snapshot: &ClusterSnapshot, application: &FlowApplication) -> SelectedItem {
-    let mut groups = application.groups.iter();
-    let group = groups.find(|group| AnyGroup::find(snapshot, group).is_some());
-    (group.cloned().map(SelectedItem::Group))
-        .or(application
-            .own_producers
-            .first()
-            .copied()
-            .map(SelectedItem::Producer))
-        .or(application
-            .own_consumers
-            .first()
-            .copied()
-            .map(SelectedItem::Consumer))
-        .or(application
-            .connections
-            .first()
-            .map(|(broker, id)| SelectedItem::Connection(*broker, *id)))
-        .unwrap_or_default()
+/// One of klar's own producers has its controls in its own inspector.
+fn selection_of(application: &FlowApplication) -> SelectedItem {
+    match application.own_producers.first() {
+        Some(id) => SelectedItem::Producer(*id),
+        None => SelectedItem::Application(application.id.clone()),
+    }
 }
 
 /// Returns true if the row was clicked.
