@@ -257,7 +257,6 @@ impl App {
         let past = past.update(&mut self.state.playback, recording, &self.history, wall);
         self.state.fault_cards.set_moment(past.map(|past| past.now));
         let shown = past.map_or(&snapshot, |past| &past.snapshot);
-        self.state.observe_colours(shown);
         let present = past.map(|_| LatestState {
             snapshot: &snapshot,
             history: &self.history,
@@ -287,6 +286,7 @@ impl App {
                 past.map_or(self.source.as_ref(), |past| &past.source),
             ),
         };
+        context.observe_colours();
         let order = self.views.iter().map(|view| view.key());
         actions::run_pressed_shortcuts(&ctx, order, &mut context);
         shell::draw(ui, &mut self.views, &mut context);

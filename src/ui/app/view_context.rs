@@ -1,5 +1,6 @@
 //! Everything a view needs to draw one frame: the snapshot, the shared state, and methods to send commands.
 
+mod colours;
 mod confirmation_gate;
 mod flow;
 mod problems;

@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use klar_base::ids::ProducerId;
+use klar_diagnosis::flow::FlowGraph;
 use klar_model::{
     AttributeValue, ClusterSnapshot, Command, CommandId, LabelRequest, MAX_LABELLED_TOPICS,
     RecordAttribute, RecordLabel, SnapshotFocus, TopicLabels,
@@ -45,10 +47,16 @@ impl UiState {
         self.set_topic_options(topic, options);
     }
 
+    /// Whether [`UiState::observe_colours`] needs the applications' names.
+    pub fn colours_by_producer(&self) -> bool {
+        let mut requests = self.record_colours.sent_requests.iter();
+        requests.any(|(_, attribute)| *attribute == Some(RecordAttribute::Producer))
+    }
+
     /// Gives colours to the keys and values in view. A search outlives its tab, but counts only while that is shown.
-    pub fn observe_colours(&mut self, snapshot: &Arc<ClusterSnapshot>) {
+    pub fn observe_colours(&mut self, snapshot: &Arc<ClusterSnapshot>, flow: Option<&FlowGraph>) {
         let shows_search = self.view == ViewKey::Topics && self.tab() == Some(TopicTab::Records);
-        self.observe_values(snapshot, shows_search);
+        self.observe_values(snapshot, shows_search, flow);
         let is_lesson = self.lessons.active().is_some();
         self.key_palette.set_colours_unique_keys(is_lesson);
         if shows_search {
@@ -58,7 +66,12 @@ impl UiState {
         }
     }
 
-    fn observe_values(&mut self, snapshot: &Arc<ClusterSnapshot>, shows_search: bool) {
+    fn observe_values(
+        &mut self,
+        snapshot: &Arc<ClusterSnapshot>,
+        shows_search: bool,
+        flow: Option<&FlowGraph>,
+    ) {
         let search = snapshot.browse.as_ref().filter(|_| shows_search);
         let lanes = snapshot.lanes.iter().map(|lane| &lane.topic);
         let topics = lanes.chain(search.map(|search| &search.query.topic));
@@ -91,7 +104,7 @@ impl UiState {
                         labels.sort_by_key(|label| (label.partition, label.offset));
                         labels
                     }
-                    _ => read.map_or_else(Vec::new, |read| with_producer_names(read)),
+                    _ => read.map_or_else(Vec::new, |read| with_producer_names(read, flow)),
                 };
                 palette.observe(labels);
             }
@@ -129,13 +142,24 @@ impl UiState {
     }
 }
 
-/// Puts names in place of the bare producer ids.
-fn with_producer_names(read: &TopicLabels) -> Vec<RecordLabel> {
+/// Replaces producer ids with the names of their applications, which stay the same when those restart.
+fn with_producer_names(read: &TopicLabels, flow: Option<&FlowGraph>) -> Vec<RecordLabel> {
     let mut labels = read.records.clone();
-    if read.attribute == Some(RecordAttribute::Producer) {
-        for id in labels.iter_mut().filter_map(|label| label.value.as_mut()) {
-            *id = AttributeValue::of_text(&format!("producer id {}", id.text));
-        }
+    if read.attribute != Some(RecordAttribute::Producer) {
+        return labels;
+    }
+    let mut names: BTreeMap<Option<i64>, Option<AttributeValue>> = BTreeMap::new();
+    for label in &mut labels {
+        let id = label.value.as_ref().and_then(|id| id.text.parse().ok());
+        let name = names.entry(id).or_insert_with(|| {
+            let application = flow.and_then(|flow| {
+                let index = flow.writer_of(&read.topic, id.map_or(ProducerId::NONE, ProducerId))?;
+                Some(flow.applications.get(index)?.name.clone())
+            });
+            let name = application.or(id.map(|id| format!("producer id {id}")));
+            name.as_deref().map(AttributeValue::of_text)
+        });
+        label.value.clone_from(name);
     }
     labels
 }
