@@ -102,7 +102,7 @@ fn unique_keys_have_no_colours_and_a_chosen_field_keeps_its_colours() {
     let mut app: App = source.app();
     app.state_mut().preferences = serde_json::from_str(&saved).unwrap();
     let mut window = source.open_window(app, SIZES[0]);
-    log_of(&mut window, ORDERS, SelectedItem::Nothing);
+    window.state_mut().state_mut().open_log(ORDERS);
     wait_for_all(&mut window);
     assert_eq!(hues(&window, lanes(&window)), cities);
 

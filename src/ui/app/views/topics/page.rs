@@ -257,9 +257,9 @@ fn draw_log_controls(ui: &mut Ui, view: &mut ViewContext<'_>, topic: &TopicSnaps
     if log.has_transactions() {
         isolation_selector::draw(ui, view, &topic.name);
     }
-    let has_room = ui.available_width() >= theme::lane::KEY_LEGEND_MIN;
+    let by_key = view.state.key_palette.colouring(&topic.name).is_by_key();
+    let has_room = !by_key || ui.available_width() >= theme::lane::KEY_LEGEND_MIN;
     if !view.snapshot.lanes.is_empty() && has_room {
-        let by_key = view.state.key_palette.colouring(&topic.name).is_by_key();
         let available = ui.available_width() * if by_key { LEGEND_SHARE } else { 1.0 };
         colour_legend::draw(ui, view, &topic.name, available);
     }
