@@ -10,6 +10,7 @@
 //! | `problems` | Why does a client get nothing, or work badly? |
 //! | `reset` | Where would a reset put a group's offsets? |
 //! | `replica_spread` | Which moves would give every broker the same number of replicas? |
+//! | `replication_plan` | Where would the partitions that have one replica get more? |
 //! | `dead_letter_topic` | Would a topic take a share group's dead letters? |
 //!
 //! The connection doctor and the sentences of events are in `klar-model`, because they are released as methods of its
@@ -27,10 +28,12 @@ pub mod faults;
 pub mod flow;
 pub mod problems;
 mod replica_spread;
+mod replication_plan;
 mod reset;
 
 pub use availability::{AvailabilityCheck, PartitionAvailability};
 pub use dead_letter_topic::*;
 pub use event_filter::*;
 pub use replica_spread::{MAX_SPREAD_MOVES, ReplicaMove, ReplicaSpreadPlan};
+pub use replication_plan::ReplicationPlan;
 pub use reset::*;

@@ -9,7 +9,9 @@ use klar_model::{ClusterEvent, ClusterSnapshot, Durability, EventKind, NamedPart
 
 use super::clients::ClientImpact;
 use super::losses::{DivergentTail, LostRange, ProducerAcks};
-use super::queries::{is_external_producer, is_internal, led_by, min_insync_replicas};
+use super::queries::{
+    has_single_replica, is_external_producer, is_internal, led_by, min_insync_replicas,
+};
 use crate::PartitionAvailability;
 
 /// The most partitions that a fault tracks individually. The rest are only counted.
@@ -105,6 +107,8 @@ pub(super) struct FailureDetection {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct PartitionOutage {
     pub internal: bool,
+    /// Whether the old leader had the partition's only replica.
+    pub had_single_replica: bool,
     old_leader: Option<BrokerId>,
     /// The first leader epoch after the old leader's.
     first_epoch: LeaderEpoch,
@@ -351,6 +355,7 @@ impl TrackedFault {
             .entry(partition_id)
             .or_insert_with(|| PartitionOutage {
                 internal: is_internal(snapshot, topic),
+                had_single_replica: has_single_replica(snapshot, topic, *partition),
                 old_leader: *from,
                 first_epoch: *epoch,
                 epoch: *epoch,

@@ -6,6 +6,7 @@
 
 mod clients;
 mod fault;
+mod leaderless;
 mod losses;
 mod phrases;
 mod progress;

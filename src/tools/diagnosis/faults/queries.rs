@@ -1,6 +1,6 @@
 //! Snapshot queries that fault tracking needs.
 
-use klar_base::ids::BrokerId;
+use klar_base::ids::{BrokerId, PartitionIndex};
 use klar_model::{BrokerState, ClusterSnapshot, ConnectionSnapshot, NamedPartition, TopicSnapshot};
 
 /// Whether an external client has produced over this connection.
@@ -18,6 +18,11 @@ pub fn led_by(topic: &TopicSnapshot, broker: BrokerId) -> impl Iterator<Item = N
 
 pub fn is_internal(snapshot: &ClusterSnapshot, topic: &str) -> bool {
     snapshot.topic(topic).is_some_and(|topic| topic.internal)
+}
+
+pub fn has_single_replica(snapshot: &ClusterSnapshot, topic: &str, index: PartitionIndex) -> bool {
+    let partition = snapshot.partition(topic, index);
+    partition.is_some_and(|partition| partition.replicas.len() == 1)
 }
 
 /// min.insync.replicas of a topic.

@@ -14,7 +14,7 @@ use super::timeline::{AvailabilityPeriod, FaultStep};
 use crate::PartitionAvailability;
 
 const SESSION_TIMEOUT_KEY: &str = "broker.session.timeout.ms";
-const UNCLEAN_ELECTION_KEY: &str = "unclean.leader.election.enable";
+pub(super) const UNCLEAN_ELECTION_KEY: &str = "unclean.leader.election.enable";
 const MIN_ISR_KEY: &str = "min.insync.replicas";
 /// The settings that fault reports mention.
 pub const SETTINGS: [&str; 3] = [SESSION_TIMEOUT_KEY, UNCLEAN_ELECTION_KEY, MIN_ISR_KEY];
@@ -126,7 +126,7 @@ impl TrackedFault {
     }
 
     /// The user partitions that still have no leader.
-    fn leaderless(&self) -> Vec<&NamedPartition> {
+    pub(super) fn leaderless(&self) -> Vec<&NamedPartition> {
         let none = self
             .user_outages()
             .filter(|(_, outage)| outage.leader.is_none());
@@ -196,12 +196,8 @@ impl TrackedFault {
                 "Only {left} of {all} controllers {are} up and a majority needs {needed}, so no leader can be elected."
             );
         }
-        let leaderless = self.leaderless();
-        if !leaderless.is_empty() {
-            return format!(
-                "No replica is eligible to lead {}.",
-                self.partition_names(&leaderless)
-            );
+        if !self.leaderless().is_empty() {
+            return self.no_successor();
         }
         match self.last_election_time(self.user_outages()) {
             Some(time) => self.takeover(&self.elapsed_text(time)),
@@ -466,11 +462,7 @@ impl TrackedFault {
             (_, Some(missed)) => Some(self.explain_timeout(&missed)),
             _ => None,
         });
-        if !self.leaderless().is_empty() {
-            why.push(format!(
-                "No other replica was in sync. Electing one that may lack records requires {UNCLEAN_ELECTION_KEY}."
-            ));
-        }
+        why.extend(self.explain_no_successor());
         if self.keeps_its_clients() && !self.stalled_outages().is_empty() {
             why.push(format!(
                 "A producer that is still connected to {} looks for the new leader only when its request times out.",
@@ -571,7 +563,7 @@ fn explain_durability(durability: Durability) -> &'static str {
 }
 
 /// Joins the non-empty sentences into one line.
-fn join_sentences(sentences: impl IntoIterator<Item = String>) -> String {
+pub(super) fn join_sentences(sentences: impl IntoIterator<Item = String>) -> String {
     let sentences = sentences.into_iter().filter(|one| !one.is_empty());
     sentences.collect::<Vec<_>>().join(" ")
 }

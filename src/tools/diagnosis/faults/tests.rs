@@ -479,7 +479,7 @@ const OTHERS: [(InjectFault, &str, &str); 7] = [
     ),
     (
         was_alone_in_sync,
-        "Broker 2 was killed. No replica is eligible to lead orders-1.",
+        "Broker 2 was killed. orders-1 has no other replica in sync, so it is offline.",
         "orders-1 is offline and cannot be written or read.",
     ),
 ];
@@ -493,6 +493,22 @@ fn every_other_fault_says_what_it_was_and_who_took_over() {
         assert_eq!(story.headline, headline);
         assert!(story.felt.contains(felt), "{story:?}");
     }
+}
+
+#[test]
+fn a_partition_with_one_replica_is_said_to_have_no_copy() {
+    let mut cluster = FaultFixture::new(Acks::All);
+    let orders = Arc::make_mut(&mut cluster.snapshot.topics[0]);
+    let replicas = &mut orders.partitions[1].replicas;
+    replicas.retain(|replica| replica.broker == BrokerId(DEAD));
+    was_alone_in_sync(&mut cluster);
+    let story = cluster.report();
+    assert_eq!(
+        story.headline,
+        "Broker 2 was killed. orders-1 has no copy on another broker, so it is offline."
+    );
+    assert!(story.why.contains("A topic gets one replica"), "{story:?}");
+    assert!(!story.why.contains("unclean"), "{story:?}");
 }
 
 #[test]

@@ -2,13 +2,15 @@
 
 use egui::Key;
 use klar_base::ids::BrokerId;
-use klar_model::{Command, PartitionSnapshot};
+use klar_diagnosis::ReplicationPlan;
+use klar_model::{ClusterSnapshot, Command, PartitionSnapshot};
 
 use super::faults::perform;
 use super::{KeyShortcut, UiAction};
 use crate::query::reassignment::{
     TrackedReassignment, cancel, is_reassigning, target_replicas, track,
 };
+use crate::query::single_replicas;
 use crate::state::DialogKind;
 use crate::view_context::ViewContext;
 
@@ -67,6 +69,23 @@ pub fn open_spread_replicas(view: &mut ViewContext<'_>) {
     view.state.dialog = Some(DialogKind::SpreadReplicas);
 }
 
+/// Whether there are partitions with only one replica, and other brokers to copy them to.
+pub fn can_replicate(view: &ViewContext<'_>) -> bool {
+    let mut topics = single_replicas::topics(view.partition_stats());
+    can_balance(view) && topics.next().is_some()
+}
+
+pub fn replicate_label(snapshot: &ClusterSnapshot) -> &'static str {
+    match ReplicationPlan::replication_factor(snapshot) {
+        2 => "Replicate to two brokers",
+        _ => "Replicate to three brokers",
+    }
+}
+
+pub fn open_replicate_topics(view: &mut ViewContext<'_>) {
+    view.state.dialog = Some(DialogKind::ReplicateTopics);
+}
+
 pub const ACTIONS: &[UiAction] = &[
     UiAction {
         name: REBALANCE_LEADERS,
@@ -81,6 +100,13 @@ pub const ACTIONS: &[UiAction] = &[
         shortcut: None,
         is_enabled: can_balance,
         run: open_spread_replicas,
+    },
+    UiAction {
+        name: "Replicate topics that have one replica",
+        group: "Replicas",
+        shortcut: None,
+        is_enabled: can_replicate,
+        run: open_replicate_topics,
     },
     UiAction {
         name: "Reassign this partition's replicas",

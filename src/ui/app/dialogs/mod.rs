@@ -18,6 +18,7 @@ mod moves;
 mod palette;
 mod power_loss;
 mod remove_broker;
+mod replicate_topics;
 mod save_capture;
 mod save_image;
 mod save_recording;
@@ -58,6 +59,7 @@ pub struct DialogHost {
     confirm_destructive: confirm_destructive::ConfirmDestructiveDialog,
     moves: moves::ReassignDialogs,
     spread: spread_replicas::SpreadReplicasDialog,
+    replicate: replicate_topics::ReplicateTopicsDialog,
     import_records: import_records::ImportRecordsDialog,
     export_records: export_records::ExportRecordsDialog,
     copying: copying::CopyDialogs,
@@ -140,6 +142,7 @@ impl DialogHost {
             }
             DialogKind::MoveLeader(name, index) => moves::draw_move_leader(ui, view, name, *index),
             DialogKind::SpreadReplicas => self.spread.draw(ui, view),
+            DialogKind::ReplicateTopics => self.replicate.draw(ui, view),
             DialogKind::ImportRecords(..) => self.import_records.draw(ui, view),
             DialogKind::ExportRecords(..) => self.export_records.draw(ui, view),
             DialogKind::Copy(start) => self.copying.draw(ui, view, start),
@@ -214,6 +217,7 @@ impl DialogHost {
         self.topic = topic::TopicDialogs::default();
         self.moves = moves::ReassignDialogs::default();
         self.spread = spread_replicas::SpreadReplicasDialog::default();
+        self.replicate = replicate_topics::ReplicateTopicsDialog::default();
         self.security = security::SecurityDialogs::default();
         self.create.request_focus();
         self.start_file.on_open();

@@ -4,9 +4,11 @@ use egui::Ui;
 
 use super::flow;
 use super::{draw_recent_events, header, missing_item_panel};
+use crate::actions::reassignment::{can_replicate, open_replicate_topics, replicate_label};
 use crate::query::flow::diagram::GraphIndex;
 use crate::query::glossary;
 use crate::query::record_count::record_count_text;
+use crate::query::single_replicas::has_single_replica;
 use crate::state::ViewKey;
 use crate::view_context::ViewContext;
 use crate::{format, widgets};
@@ -59,6 +61,13 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, name: &str) {
     });
     if let Some((graph, node)) = node {
         flow::draw_connections(ui, view, graph, node);
+    }
+    if can_replicate(view) && topic.partitions.iter().any(has_single_replica) {
+        let risk = "With one replica, a partition is offline while its broker is down.";
+        widgets::paragraph(ui, risk);
+        if widgets::button(ui, replicate_label(view.snapshot)).clicked() {
+            open_replicate_topics(view);
+        }
     }
     draw_recent_events(ui, view, |event| {
         event.kind.topic().is_some_and(|(about, _)| about == name)

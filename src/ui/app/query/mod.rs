@@ -34,6 +34,7 @@ pub mod schemas;
 pub mod security;
 pub mod share_groups;
 pub mod short_names;
+pub mod single_replicas;
 pub mod snippets;
 pub mod source_profile;
 pub mod time;

@@ -15,6 +15,7 @@ use super::internal_topics::ProblemsByTopicKind;
 use super::reassignment::{can_elect_preferred, is_reassigning};
 use super::replicas::{PartitionProblems, has_isr_countdown};
 use super::reported::has_offsets;
+use super::single_replicas::has_single_replica;
 use super::source_profile::SourceProfile;
 
 /// How many partitions of changed local topics one frame counts again. Each costs a few cache misses.
@@ -52,6 +53,8 @@ pub struct TopicStats {
     pub has_transactions: bool,
     pub has_countdown: bool,
     pub has_offsets: bool,
+    /// Whether some partition has only one replica.
+    pub has_single_replica: bool,
     /// For a remote topic, the total size of all replicas that have reported one.
     pub bytes: Option<u64>,
     pub internal: bool,
@@ -218,6 +221,7 @@ impl TopicStats {
             has_transactions: partitions().any(|p| !p.open_transactions.is_empty()),
             has_countdown: partitions().any(has_isr_countdown),
             has_offsets: partitions().any(has_offsets),
+            has_single_replica: partitions().any(has_single_replica),
             internal: topic.internal,
             id: topic.id,
             partitions: topic.partitions.len(),

@@ -96,6 +96,8 @@ pub enum DialogKind {
     MoveLeader(String, PartitionIndex),
     /// Previews the moves that spread the replicas evenly.
     SpreadReplicas,
+    /// Previews more replicas for the partitions that have only one.
+    ReplicateTopics,
     /// Imports a file into a topic; both can also be chosen in the dialog.
     ImportRecords(Option<PathBuf>, Option<String>),
     /// Exports this topic's records, or the matches of this search.

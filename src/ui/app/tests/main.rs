@@ -62,6 +62,7 @@ mod security;
 mod share_groups;
 mod shell;
 mod shop;
+mod single_replicas;
 mod speed;
 mod stage;
 mod stalled;

@@ -39,7 +39,7 @@ fn dialogs() -> impl IntoIterator<Item = DialogKind> {
         SaveStartFile, Inject, PowerLoss, RemoveBroker(BrokerId(3)), DeleteGroup("billing".into()), ConfirmDestructive(String::new()), Unlock,
         DeleteOffset("billing".into(), orders(), FIRST), AbortTransaction("shop".into()), AbortHanging(ProducerId(1)),
         DeleteSchema("orders-value".into(), None), AddAcl, AddUser, AddQuota, DeleteUser("alice".into()),
-        DeleteShareOffsets("billing".into(), orders()),
+        DeleteShareOffsets("billing".into(), orders()), ReplicateTopics,
     )
 }
 

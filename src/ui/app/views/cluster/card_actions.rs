@@ -8,6 +8,7 @@ use crate::actions::faults::perform;
 use crate::actions::reassignment::{SPREAD_REPLICAS, can_balance, open_spread_replicas};
 use crate::query::faults::{self, ClusterOperation, OperationKind};
 use crate::query::reassignment::is_waiting_for_replicas;
+use crate::query::single_replicas::kill_warning;
 use crate::theme::{ColorTheme, cluster as measure};
 use crate::view_context::ViewContext;
 
@@ -35,6 +36,12 @@ impl BrokerCard<'_> {
             button.widget_info(|| WidgetInfo::labeled(Role::Button, true, &offer.label));
             if button.clicked() {
                 perform(view, offer);
+            }
+            if offer.kind == OperationKind::Kill
+                && button.hovered()
+                && let Some(warning) = kill_warning(view.partition_stats(), self.broker.id)
+            {
+                button.on_hover_text(warning);
             }
         }
         if !self.has_room_in_body() && !self.is_narrow() && self.offers_spread(view) {

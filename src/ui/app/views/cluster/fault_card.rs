@@ -17,9 +17,10 @@ use klar_model::one_line;
 use super::fault_steps;
 use crate::actions::cluster::copy_fault;
 use crate::actions::faults::perform;
+use crate::actions::reassignment::{can_replicate, open_replicate_topics, replicate_label};
 use crate::actions::replay::{can_replay_from, replay_from};
 use crate::query::replicas::{brokers_text, is_up};
-use crate::query::{fault_text, faults, injections};
+use crate::query::{fault_text, faults, injections, single_replicas};
 use crate::state::SelectedItem;
 use crate::theme::{self, ColorTheme, cluster as measure, radius, size, space};
 use crate::view_context::ViewContext;
@@ -69,6 +70,19 @@ fn is_wide(card: Rect) -> bool {
     card.width() >= measure::MIN_WIDTH_FOR_FAULT_DETAILS
 }
 
+/// Whether the card offers more replicas: before any fault, and while a partition is offline for lack of them.
+fn offers_replication(view: &ViewContext<'_>) -> bool {
+    let is_idle = view.state.fault_cards.fault().is_none();
+    invites_faults(view)
+        && can_replicate(view)
+        && (is_idle || single_replicas::is_any_offline(view.partition_stats()))
+}
+
+/// Whether faults are up to the user, rather than to a lesson or a check.
+fn invites_faults(view: &ViewContext<'_>) -> bool {
+    view.abilities.break_things && !view.state.shows_stage() && view.snapshot.check.is_none()
+}
+
 /// What the card says while it has no fault to report.
 fn idle_sentence(view: &ViewContext<'_>) -> String {
     let brokers = &view.snapshot.brokers;
@@ -93,12 +107,10 @@ fn idle_sentence(view: &ViewContext<'_>) -> String {
     }
     let sentence = match brokers.len() {
         0 | 1 => "With one broker there is no failover: while it is down, clients must wait.",
-        _ if view.abilities.break_things
-            && !view.state.shows_stage()
-            && view.snapshot.check.is_none() =>
-        {
-            "All brokers are up. Kill one to watch a failover."
-        }
+        _ if invites_faults(view) => match single_replicas::risk_sentence(view.partition_stats()) {
+            Some(risk) => return risk,
+            None => "All brokers are up. Kill one to watch a failover.",
+        },
         _ => "All brokers are up.",
     };
     sentence.to_owned()
@@ -165,8 +177,16 @@ fn draw_buttons(
         let is_expanded = &mut view.state.fault_cards.is_expanded;
         let action = if *is_expanded { "Hide" } else { "Show" };
         *is_expanded ^= button(ui, "Details", &format!("{action} the fault's details"));
-        if is_wide {
+        if is_wide && !offers_replication(view) {
             replay_button(ui, view, fault);
+        }
+    }
+    if offers_replication(view) {
+        let name = replicate_label(view.snapshot);
+        let button = widgets::primary_button(ui, if is_wide { name } else { "Replicate" });
+        button.widget_info(|| WidgetInfo::labeled(Role::Button, true, name));
+        if button.clicked() {
+            open_replicate_topics(view);
         }
     }
     // Rules alone are removed through their own chip.
@@ -210,7 +230,7 @@ fn draw_details(ui: &mut Ui, view: &mut ViewContext<'_>, fault: &TrackedFault, c
     let buttons = inner.with_min_y(inner.bottom() - size::CONTROL);
     let layout = Layout::left_to_right(Align::Center);
     let ui = &mut ui.new_child(UiBuilder::new().max_rect(buttons).layout(layout));
-    if !is_wide(card) {
+    if !is_wide(card) || offers_replication(view) {
         replay_button(ui, view, fault);
     }
     if button(ui, "Copy", &format!("Copy: {}", fault_text::name(fault))) {

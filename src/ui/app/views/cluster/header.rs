@@ -61,6 +61,13 @@ fn header_buttons(view: &ViewContext<'_>) -> Vec<HeaderButton> {
             run: reassignment::open_spread_replicas,
         });
     }
+    if reassignment::can_replicate(view) {
+        buttons.push(HeaderButton {
+            label: reassignment::replicate_label(view.snapshot),
+            tooltip: "Copy the partitions that have only one replica to other brokers",
+            run: reassignment::open_replicate_topics,
+        });
+    }
     if images::can_save_images(view) {
         buttons.push(HeaderButton {
             label: images::SAVE_DIAGRAM,

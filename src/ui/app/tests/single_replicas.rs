@@ -1,0 +1,130 @@
+//! Tests of topics with one replica: the warning before a kill, the explanation after it, and the offer to replicate.
+
+use egui_kittest::kittest::Queryable;
+use klar_app::state::{DialogKind, SelectedItem, ViewKey};
+use klar_base::ids::BrokerId;
+use klar_model::*;
+
+use crate::cluster::{healthy, healthy_with, orders, palette, show};
+use crate::failover_story::{LiveWindow, TOPIC, in_sync, orders_gen, partition};
+use crate::fixture::Fixture;
+use crate::harness::{SIZES, Window, a_second_later, check_themes_and_sizes, open};
+
+const OFFER: &str = "Replicate to three brokers";
+const RISK: &str =
+    "2 topics have only one replica. If you kill a broker, their partitions there go offline.";
+
+fn open_cluster(fixture: &Fixture) -> Window {
+    open(fixture, SIZES[0], true, |state| {
+        state.go_to(ViewKey::Cluster)
+    })
+}
+
+fn with_a_killed_broker() -> Fixture {
+    healthy_with(orders(), 3, 1, |snapshot| {
+        snapshot.brokers[1].state = BrokerState::Killed;
+    })
+}
+
+/// The number of replicas of each partition in the last command.
+fn replica_counts(fixture: &Fixture) -> Vec<usize> {
+    let commands = fixture.commands();
+    let Some(Command::ReassignPartitions { assignments }) = commands.last() else {
+        panic!("{commands:?}");
+    };
+    assignments.iter().map(|(.., to)| to.len()).collect()
+}
+
+#[test]
+fn the_offer_and_its_dialog_across_themes_and_sizes() {
+    check_themes_and_sizes("single-replica", &healthy(orders(), 3, 1), |window| {
+        show(window);
+        window.get_by_label(RISK);
+        window.get_by_label(OFFER);
+    });
+    check_themes_and_sizes("single-replica-dialog", &with_a_killed_broker(), |window| {
+        show(window);
+        window.state_mut().state_mut().dialog = Some(DialogKind::ReplicateTopics);
+    });
+}
+
+#[test]
+fn replicating_is_offered_before_a_kill_which_stays_one_click() {
+    let fixture = healthy(orders(), 5, 1);
+    let mut window = open_cluster(&fixture);
+    window.get_by_label("Kill broker 1").click();
+    window.run();
+    let broker = BrokerId(1);
+    assert_eq!(fixture.commands(), [Command::KillBroker { broker }]);
+    window.get_by_label(OFFER).click();
+    window.run();
+    assert_eq!(fixture.commands().len(), 1);
+    window.get_by_label("Replicate 4 partitions").click();
+    window.run();
+    assert_eq!(replica_counts(&fixture), [3; 4]);
+}
+
+#[test]
+fn the_offer_depends_on_the_number_of_brokers_and_replicas() {
+    for (brokers, factor) in [(1, 1), (3, 2), (3, 3)] {
+        let window = open_cluster(&healthy(orders(), brokers, factor));
+        assert!(window.query_by_label_contains("Replicate").is_none());
+    }
+    let fixture = healthy_with(orders(), 2, 1, |snapshot| {
+        snapshot.quorum.as_mut().unwrap().replicas.truncate(2);
+    });
+    let mut window = open_cluster(&fixture);
+    window.get_by_label("Replicate to two brokers");
+    palette(&mut window, "replicate topics");
+    window.get_by_label_contains("A majority of two controllers is both");
+    window.get_by_label("Replicate 4 partitions").click();
+    window.run();
+    assert_eq!(replica_counts(&fixture), [2; 4]);
+}
+
+#[test]
+fn a_topics_inspector_makes_the_offer_too() {
+    let mut window = open(&healthy(orders(), 3, 1), SIZES[0], true, |state| {
+        state.select(SelectedItem::Topic("orders".into()));
+    });
+    window.get_by_label(OFFER).click();
+    window.run();
+    let dialog = window.state_mut().state_mut().dialog.clone();
+    assert_eq!(dialog, Some(DialogKind::ReplicateTopics));
+}
+
+/// On real brokers: the first kill takes the topic offline, and after replicating, the second does not.
+#[test]
+fn a_topic_that_went_offline_is_replicated_and_survives_the_next_kill() {
+    let mut live = LiveWindow::open(3);
+    live.window.state_mut().state_mut().go_to(ViewKey::Cluster);
+    live.send(Command::CreateTopic {
+        name: TOPIC.into(),
+        partitions: 1,
+        replication_factor: 1,
+        configs: Vec::new(),
+    });
+    live.wait_until("the topic", |snapshot| in_sync(snapshot) == 1);
+    live.send(Command::StartProducer(orders_gen()));
+    live.wait_until("some records", |now| {
+        now.producers.iter().any(|one| one.acked > 5)
+    });
+    let leader = |snapshot: &ClusterSnapshot| partition(snapshot).and_then(|one| one.leader);
+    let broker = leader(&klar_source::SnapshotSource::latest(&live.source)).unwrap();
+
+    live.click(&format!("Kill broker {broker}"));
+    live.wait_for_text("orders-0 has no copy on another broker, so it is offline.");
+    live.click(OFFER);
+    a_second_later(&mut live.window);
+    live.click(&format!("Restart broker {broker} and replicate"));
+    live.wait_until("three replicas", |now| in_sync(now) == 3);
+    live.wait_for_window("the dialog to close", |window| {
+        window.state_mut().state_mut().dialog.is_none()
+    });
+
+    live.send(Command::KillBroker { broker });
+    live.wait_until("an election", |now| {
+        leader(now).is_some_and(|new| new != broker)
+    });
+    live.close();
+}
