@@ -338,6 +338,14 @@ pub mod cluster {
     pub const BADGE: [f32; 2] = [18.0, 14.0];
     pub const BADGE_LARGE: [f32; 2] = [22.0, 19.0];
     pub const NAME: f32 = 104.0;
+    /// The share of a labelled lane that its name may take, if that is more than `NAME`.
+    pub const NAME_SHARE: f32 = 0.3;
+    /// The height of a card's line for the topics that are not drawn, and the side of a replica's mark in it.
+    pub const OTHER_TOPICS: f32 = 20.0;
+    pub const OTHER_REPLICA: f32 = 8.0;
+    /// The width of the list that chooses the featured topic, and the greatest width of a topic's name beside it.
+    pub const TOPIC_CHOICE: f32 = 128.0;
+    pub const TOPIC_BUTTON: f32 = 180.0;
     pub const NUMBER: f32 = 50.0;
     /// Width of the note that says what is wrong with a replica.
     pub const NOTE: f32 = 76.0;

@@ -140,6 +140,7 @@ fn presenting_state(view: &ViewContext<'_>) -> UiState {
     state.presenter.is_on = true;
     state.presenter.is_exporting = true;
     state.key_palette = view.state.key_palette.clone();
+    state.featured_topic = view.state.featured_topic.clone();
     state.fault_cards = view.state.fault_cards.clone();
     state.fault_cards.is_expanded = false;
     state

@@ -5,6 +5,7 @@
 mod clusters;
 mod copies;
 mod fault_cards;
+mod featured_topic;
 mod flow;
 mod injections;
 mod lesson_leftovers;
@@ -34,6 +35,7 @@ use klar_model::{BrowseQuery, ClusterSnapshot, Command, CommandId, ProduceOne};
 pub use self::clusters::{ClusterListRequest, OpenCluster};
 pub use self::copies::{CopyDialogMode, CopyList, CopyStatusLine, MAX_COPIES};
 pub use self::fault_cards::FaultCards;
+pub use self::featured_topic::{FeaturedChoice, FeaturedTopic};
 pub use self::flow::{FlowViewState, PathReport};
 pub use self::lesson_leftovers::LessonLeftovers;
 use self::lessons::LessonController;
@@ -186,6 +188,8 @@ pub struct UiState {
     /// The broker whose page is open in the Cluster view; `None` is the diagram of all brokers.
     pub open_broker: Option<BrokerId>,
     pub broker_tab: BrokerTab,
+    /// The topic that the cluster diagram draws when it has no room for all.
+    pub featured_topic: FeaturedTopic,
     /// The tab of a remote cluster; `None` until the user or the cluster's size has selected one.
     pub cluster_tab: Option<ClusterTab>,
     /// Destructive commands that wait for [`DialogKind::ConfirmDestructive`].

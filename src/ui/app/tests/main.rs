@@ -24,6 +24,7 @@ mod exactly_once;
 mod failover_demo;
 mod failover_story;
 mod fault_cards;
+mod featured_topic;
 #[allow(dead_code)] // each view's tests use another part of it
 mod fixture;
 mod flow;

@@ -19,6 +19,7 @@ use super::{failover_marks, heatmap};
 use crate::format;
 use crate::input::file_drop::register_drop_target;
 use crate::query::replicas::{ReplicaDisplayRole, is_up};
+use crate::query::short_names::ShortNames;
 use crate::state::SelectedItem;
 use crate::theme::{self, ColorTheme, cluster as measure, radius, size, space};
 use crate::view_context::ViewContext;
@@ -32,6 +33,9 @@ const MAX_DESCRIBED_REPLICAS: usize = 24;
 pub struct BrokerCard<'a> {
     pub broker: &'a BrokerSnapshot,
     pub rows: &'a [ReplicaRow<'a>],
+    /// While one topic is featured, the broker's replicas of all others.
+    pub other_rows: &'a [ReplicaRow<'a>],
+    pub topic_names: &'a ShortNames,
     /// The whole card.
     pub frame: Rect,
     /// The part of the card that links do not run through.
@@ -40,6 +44,7 @@ pub struct BrokerCard<'a> {
     pub columns: &'a LaneColumns,
     pub availability: &'a AvailabilityCheck,
     pub is_presenting: bool,
+    pub is_featuring: bool,
     /// The size on disk of the largest visible log.
     pub largest_log_bytes: u64,
     pub metrics: &'a LaneMetrics,
@@ -60,6 +65,7 @@ impl BrokerCard<'_> {
         if !self.draw_spread_offer(ui, view) {
             self.draw_overflow_note(ui);
         }
+        self.draw_other_topics(ui, view);
     }
 
     fn draw_background(&self, ui: &Ui, view: &ViewContext<'_>) {
@@ -157,7 +163,8 @@ impl BrokerCard<'_> {
         painter.text(at, centred, letter, theme::small_heading(), color);
         let color = if is_offline { theme.muted } else { theme.text };
         let font = self.columns.name_font.clone();
-        let name = widgets::elided(ui, &row.name(), font, color, parts.name.width());
+        let name = row.local_name(self.topic_names);
+        let name = widgets::elided(ui, &name, font, color, parts.name.width());
         let top = parts.name.center().y - name.size().y / 2.0;
         painter.galley(pos2(parts.name.left(), top), name, color);
     }
@@ -244,7 +251,8 @@ impl BrokerCard<'_> {
         let middle = rect.center().y.round();
         let mark = Rect::from_center_size(pos2(rect.left() + side / 2.0, middle), vec2(side, side));
         let name_room = (rect.width() * 0.5).min(measure::NAME);
-        let name = widgets::elided(ui, &row.name(), theme::small(), theme.muted, name_room);
+        let name = row.local_name(self.topic_names);
+        let name = widgets::elided(ui, &name, theme::small(), theme.muted, name_room);
         let at = pos2(mark.right() + space::XS, middle - name.size().y / 2.0);
         ui.painter().galley(at, name, theme.muted);
         let height = theme::lane::STRIP;
@@ -279,9 +287,11 @@ impl BrokerCard<'_> {
         register_drop_target(ui, rect, row.topic_name());
         let theme = ColorTheme::of(ui);
         let selection = &view.state.selection;
-        let same = selection.topic() == Some(row.topic_name());
-        let partition = selection.partition();
-        let selected = same && partition.is_none_or(|index| index == row.partition.index);
+        // The featured topic is the only one, so its rows need not stand out.
+        let selected = selection.topic() == Some(row.topic_name())
+            && selection
+                .partition()
+                .map_or(!self.is_featuring, |index| index == row.partition.index);
         let is_offline = self.availability.is_offline(row.partition);
         let ground = match (selected, hovered) {
             (false, _) if is_offline => theme.bad.gamma_multiply(measure::LEADERLESS_TINT),
@@ -343,7 +353,8 @@ impl BrokerCard<'_> {
         let body = card_body(self.rect);
         let text = match self.rows.len().checked_sub(self.replica_layout.capacity) {
             Some(more) if more > 0 => format!("+{}", format::count(more as u64)),
-            _ if self.rows.is_empty() => "no replicas".to_owned(),
+            _ if self.rows.is_empty() && self.other_rows.is_empty() => "no replicas".to_owned(),
+            _ if self.rows.is_empty() => "no replica of this topic".to_owned(),
             _ => return,
         };
         if self.is_narrow() && !self.rows.is_empty() {

@@ -26,7 +26,12 @@ impl BrokerCard<'_> {
         let header = Rect::from_min_size(self.rect.min, vec2(self.rect.width(), measure::HEAD));
         let id = ui.scope_id().with(("broker", self.broker.id.0));
         let response = ui.interact(header, id, Sense::click());
-        let description = describe(view.snapshot, self.broker, self.rows, view.now);
+        let description = describe(
+            view.snapshot,
+            self.broker,
+            [self.rows, self.other_rows],
+            view.now,
+        );
         let selected = view.state.selection == SelectedItem::Broker(self.broker.id);
         response.widget_info(|| {
             WidgetInfo::selected(Role::ListBoxOption, true, selected, &description)
@@ -218,7 +223,7 @@ fn ago_text(now: Time, then: Time) -> String {
 fn describe(
     snapshot: &ClusterSnapshot,
     broker: &BrokerSnapshot,
-    rows: &[ReplicaRow<'_>],
+    rows: [&[ReplicaRow<'_>]; 2],
     now: Time,
 ) -> String {
     let mut parts = vec![format!(
@@ -239,11 +244,12 @@ fn describe(
     if snapshot.controller == Some(broker.id) {
         parts.push("controller".to_owned());
     }
+    let rows = rows.into_iter().flatten();
     let leads = rows
-        .iter()
+        .clone()
         .filter(|row| row.role == ReplicaDisplayRole::Leader)
         .count();
-    let replicas = format::pluralize(rows.len() as u64, "replica");
+    let replicas = format::pluralize(rows.count() as u64, "replica");
     parts.push(format!("leads {leads} of its {replicas}"));
     parts.join(", ")
 }

@@ -98,7 +98,10 @@ pub fn draw(
         );
     }
     if all.is_empty() && cards.offer_client(ui, view, side, "Add a producer") {
-        view.state.open_produce_panel();
+        match cards.scope.topic {
+            Some(topic) => view.state.produce_into(topic),
+            None => view.state.open_produce_panel(),
+        }
     }
     let places = cards.layout.side_boxes(side, all.len());
     let theme = ColorTheme::of(ui);

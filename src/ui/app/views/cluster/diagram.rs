@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use egui::{Rect, ScrollArea, Ui, UiBuilder, vec2};
 use klar_base::ids::BrokerId;
 use klar_diagnosis::AvailabilityCheck;
-use klar_model::ClusterSnapshot;
+use klar_model::{ClusterSnapshot, TopicSnapshot};
 
 use super::card::BrokerCard;
 use super::client_boxes::{self, BrokerCards};
@@ -17,10 +17,11 @@ use super::layout::{CardsLayout, ReplicaDetailLevel};
 use super::legend::DiagramLegend;
 use super::link_lines::{self, OccupiedAreas};
 use super::rows::{self, ReplicaRow};
-use super::{drag, heatmap};
+use super::{drag, featured, heatmap};
 use crate::query::replicas::ReplicaDisplayRole;
 use crate::query::source_profile::SourceProfile;
 use crate::state::SelectedItem;
+use crate::theme::{cluster as measure, size};
 use crate::view_context::ViewContext;
 use crate::views::topics::step_index;
 use crate::widgets::lane_paint;
@@ -40,28 +41,51 @@ pub struct DiagramScope<'a> {
 pub struct ClusterDiagram<'a> {
     scope: DiagramScope<'a>,
     snapshot: &'a ClusterSnapshot,
+    /// The topics to choose the featured one from; none if the diagram has room for all.
+    choices: Vec<&'a TopicSnapshot>,
     rows: BTreeMap<BrokerId, Vec<ReplicaRow<'a>>>,
+    /// While one topic is featured, the replicas of all others.
+    other_rows: BTreeMap<BrokerId, Vec<ReplicaRow<'a>>>,
     largest_log_bytes: u64,
 }
 
 impl<'a> ClusterDiagram<'a> {
+    /// Decides what to draw into `available`. If there are more topics than fit, it features one of them.
     pub fn new(
-        view: &ViewContext<'_>,
+        view: &mut ViewContext<'_>,
         snapshot: &'a ClusterSnapshot,
-        scope: DiagramScope<'a>,
+        mut scope: DiagramScope<'a>,
+        available: Rect,
     ) -> ClusterDiagram<'a> {
         let topics = match scope.topic {
             Some(name) => snapshot.topic(name).map_or(&[][..], std::slice::from_ref),
             None => &snapshot.topics,
         };
         let internal = view.state.preferences.internal_topics;
-        let rows = rows::rows_by_broker(topics, scope.filter, internal);
+        let mut topics = rows::matching_topics(topics, scope.filter, internal);
+        let area = client_boxes::diagram_columns(snapshot, available).brokers;
+        // A polled source knows the rates only of the topics in view, and so not which is the busiest.
+        let is_crowded = !view.profile().is_polled && featured::is_crowded(snapshot, &topics, area);
+        let choices = if is_crowded {
+            topics.clone()
+        } else {
+            Vec::new()
+        };
+        let mut other_rows = BTreeMap::new();
+        if is_crowded && let Some(topic) = featured::choose(view, &choices) {
+            scope.topic = Some(&topic.name);
+            let all = std::mem::replace(&mut topics, vec![topic]).into_iter();
+            other_rows = rows::rows_by_broker(all.filter(|one| !std::ptr::eq(*one, topic)));
+        }
+        let rows = rows::rows_by_broker(topics);
         let logs = rows.values().flatten().map(|row| row.log_bytes);
         let largest_log_bytes = logs.max().unwrap_or(0);
         ClusterDiagram {
             scope,
             snapshot,
+            choices,
             rows,
+            other_rows,
             largest_log_bytes,
         }
     }
@@ -72,7 +96,17 @@ impl<'a> ClusterDiagram<'a> {
     }
 
     /// Draws the diagram into `available`, and returns where its cards are.
-    pub fn draw(&self, ui: &mut Ui, view: &mut ViewContext<'_>, available: Rect) -> CardsLayout {
+    pub fn draw(
+        &self,
+        ui: &mut Ui,
+        view: &mut ViewContext<'_>,
+        mut available: Rect,
+    ) -> CardsLayout {
+        if !self.choices.is_empty() && !view.state.presenter.is_exporting {
+            let row = available.with_max_y(available.top() + size::CONTROL);
+            featured::draw_chooser(ui, view, row, &self.choices, self.scope.topic);
+            available.min.y += featured::CHOOSER_HEIGHT;
+        }
         let stepped = step_selection(view);
         let least = CardsLayout::min_height(self.snapshot.brokers.len());
         let mut ui = ui.new_child(UiBuilder::new().max_rect(available));
@@ -111,7 +145,15 @@ impl<'a> ClusterDiagram<'a> {
         let counts = brokers.iter().map(|broker| self.rows_of(broker.id));
         let counts: Vec<Vec<usize>> = counts.map(heatmap::replica_counts_by_topic).collect();
         let sides = client_boxes::diagram_columns(self.snapshot, available);
-        let layout = CardsLayout::new(sides.brokers, &counts, view.profile().knows_requests);
+        let is_featuring = !self.other_rows.is_empty();
+        let footer = if is_featuring {
+            measure::OTHER_TOPICS
+        } else {
+            0.0
+        };
+        let has_links = view.profile().knows_requests;
+        let layout = CardsLayout::with_footer(sides.brokers, &counts, has_links, footer);
+        let topic_names = view.topic_names();
         let columns = LaneColumns::new(ui, view, &self.rows, &layout, self.scope.is_presenting);
         let metrics = lane_paint::metrics(ui.ctx().pixels_per_point());
         let occupied = OccupiedAreas::new(&layout.cards, self.scope.is_presenting);
@@ -128,6 +170,9 @@ impl<'a> ClusterDiagram<'a> {
             let card = BrokerCard {
                 broker,
                 rows: self.rows_of(broker.id),
+                other_rows: self.other_rows.get(&broker.id).map_or(&[], Vec::as_slice),
+                topic_names: &topic_names,
+                is_featuring,
                 frame: *frame,
                 rect: layout.content(*frame),
                 replica_layout: &layout.fit,
@@ -140,7 +185,7 @@ impl<'a> ClusterDiagram<'a> {
             };
             card.draw(ui, view);
         }
-        if view.profile().knows_requests {
+        if has_links {
             link_lines::draw(ui, view, &layout, self.scope.is_presenting, &occupied);
         }
         drag::draw(ui, view, &layout);

@@ -123,7 +123,10 @@ pub fn draw(ui: &Ui, view: &mut ViewContext<'_>, side: Rect, cards: &BrokerCards
         all.retain(|client| client.consumes(topic));
     }
     if all.is_empty() && cards.offer_client(ui, view, side, "Add a consumer") {
-        view.state.open_consume_panel(&snapshot);
+        match cards.scope.topic {
+            Some(topic) => view.state.consume_from(topic),
+            None => view.state.open_consume_panel(&snapshot),
+        }
     }
     let places = cards.layout.side_boxes(side, all.len());
     if places.len() < all.len() {

@@ -35,8 +35,6 @@ const REQUEST_STEP: i64 = 32;
 const REQUEST_AHEAD: i64 = 64;
 /// A saved image is drawn from the snapshots that the window requested, and its lanes may be longer than the window's.
 const MIN_REQUESTED_RECORDS: i64 = 16;
-/// Records are labelled only if no card has more lanes than this.
-const MAX_LABELLED_LANES: usize = 8;
 /// Long keys are elided rather than leaving fewer labelled records than this in a lane.
 const MIN_LABELLED_RECORDS: f32 = 5.0;
 /// A labelled lane keeps this part of its records free right of the high watermark, and at most the next constant.
@@ -74,8 +72,7 @@ impl LaneColumns {
             return LaneColumns::default();
         };
         let width = fit.row_rect(card_body(layout.content(*card)), 1, 0).width();
-        let has_few_lanes = fit.columns == 1 && fit.capacity <= MAX_LABELLED_LANES;
-        let is_labelled = has_few_lanes && fit.pitch >= measure::LANE_LABELLED;
+        let is_labelled = fit.is_labelled();
         let (badge, name_font) = if is_labelled && fit.pitch >= measure::LANE_LARGE {
             (measure::BADGE_LARGE, theme::body())
         } else {
@@ -90,8 +87,15 @@ impl LaneColumns {
                 .ceil()
         };
         let rows = || rows.values().flatten();
-        let names = rows().map(|row| text_width(row.name(), name_font.clone()));
-        let name = names.fold(0.0, f32::max).min(measure::NAME) + space::S;
+        let topic_names = view.topic_names();
+        let names = rows().map(|row| text_width(row.local_name(&topic_names), name_font.clone()));
+        let share = if is_labelled {
+            measure::NAME_SHARE
+        } else {
+            0.0
+        };
+        let widest = (width * share).floor().max(measure::NAME);
+        let name = names.fold(0.0, f32::max).min(widest) + space::S;
         let mut number = measure::NUMBER;
         if !view.profile().knows_logs {
             // A remote cluster's log ends have a `≈` and many digits.

@@ -7,6 +7,8 @@ use crate::theme::{cluster as measure, space};
 
 /// Up to this many brokers are stacked in one column; more use two columns.
 const MAX_STACKED_BROKERS: usize = 5;
+/// Records are labelled only if no card has more lanes than this.
+pub const MAX_LABELLED_LANES: usize = 8;
 /// A card needs space for its header and one row of tiles.
 const MIN_CARD_HEIGHT: f32 = measure::HEAD + measure::TILE_NAMED;
 
@@ -76,6 +78,14 @@ impl ReplicaLayout {
         }
     }
 
+    /// Whether records are large and labelled with their key.
+    pub fn is_labelled(&self) -> bool {
+        let has_few_lanes = self.columns == 1 && self.capacity <= MAX_LABELLED_LANES;
+        self.detail == ReplicaDetailLevel::Cells
+            && has_few_lanes
+            && self.pitch >= measure::LANE_LABELLED
+    }
+
     /// Height that `rows` replicas take.
     pub fn height(&self, rows: usize) -> f32 {
         match self.detail {
@@ -114,6 +124,8 @@ pub struct CardsLayout {
     pub gutter: Rect,
     /// Whether the cards form a single column.
     pub stacked: bool,
+    /// The height that each card keeps free below its replicas.
+    footer: f32,
 }
 
 impl CardsLayout {
@@ -160,8 +172,9 @@ impl CardsLayout {
         (0..shown).map(place).collect()
     }
 
-    /// The part of a card that links do not run through.
+    /// The part of a card above its footer that links do not run through.
     pub fn content(&self, card: Rect) -> Rect {
+        let card = card.with_max_y(card.bottom() - self.footer);
         if self.stacked {
             card.with_max_x(self.gutter.left())
         } else {
@@ -172,24 +185,36 @@ impl CardsLayout {
     /// Lays out one card per entry of `replica_counts`, which has its replicas per topic. The cards move closer
     /// together if space is short.
     pub fn new(area: Rect, replica_counts: &[Vec<usize>], has_links: bool) -> CardsLayout {
+        CardsLayout::with_footer(area, replica_counts, has_links, 0.0)
+    }
+
+    /// Like [`CardsLayout::new`], with `footer` more points at the bottom of every card.
+    pub fn with_footer(
+        area: Rect,
+        replica_counts: &[Vec<usize>],
+        has_links: bool,
+        footer: f32,
+    ) -> CardsLayout {
         let brokers = replica_counts.len();
         let gutter = match link_track_count(brokers) {
             _ if !CardsLayout::is_single_column(brokers) => measure::GUTTER_WIDE,
             tracks if tracks > 0 && has_links => tracks as f32 * measure::LINK_TRACK + space::XS,
             _ => 0.0,
         };
-        let lanes = |gap, pitch| CardsLayout::with_lanes(area, replica_counts, gutter, gap, pitch);
+        let reserved = vec2(gutter, footer);
+        let lanes =
+            |gap, pitch| CardsLayout::with_lanes(area, replica_counts, reserved, gap, pitch);
         let roomy = lanes(measure::GAP, measure::LANE_LARGE);
         if let Some(layout) = roomy.or_else(|| lanes(space::XS, measure::LANE)) {
             return layout;
         }
-        let layout = CardsLayout::with_min_gap(area, replica_counts, gutter, measure::GAP);
+        let layout = CardsLayout::with_min_gap(area, replica_counts, reserved, measure::GAP);
         let squeezed = layout
             .cards
             .iter()
-            .any(|card| card.height() < MIN_CARD_HEIGHT);
+            .any(|card| card.height() < MIN_CARD_HEIGHT + footer);
         if squeezed || layout.fit.capacity < max_replicas_per_card(replica_counts) {
-            CardsLayout::with_min_gap(area, replica_counts, gutter, space::XS)
+            CardsLayout::with_min_gap(area, replica_counts, reserved, space::XS)
         } else {
             layout
         }
@@ -199,7 +224,10 @@ impl CardsLayout {
     fn with_lanes(
         area: Rect,
         replica_counts: &[Vec<usize>],
-        gutter: f32,
+        Vec2 {
+            x: gutter,
+            y: footer,
+        }: Vec2,
         min_gap: f32,
         min_pitch: f32,
     ) -> Option<CardsLayout> {
@@ -210,7 +238,7 @@ impl CardsLayout {
         }
         let rows = replica_counts.iter();
         let rows = rows.map(|topics| topics.iter().sum::<usize>().max(1) as f32);
-        let (count, frame) = (brokers as f32, measure::HEAD + space::S);
+        let (count, frame) = (brokers as f32, measure::HEAD + space::S + footer);
         let for_lanes = area.height() - count * (frame + min_gap) + min_gap;
         let all_rows: f32 = rows.clone().sum();
         let pitch = (for_lanes / all_rows).min(measure::LANE_MAX).floor();
@@ -235,6 +263,7 @@ impl CardsLayout {
             },
             gutter: area.with_min_x(area.right() - gutter).with_max_y(top - gap),
             stacked: true,
+            footer,
         })
     }
 
@@ -242,7 +271,10 @@ impl CardsLayout {
     fn with_min_gap(
         area: Rect,
         replica_counts: &[Vec<usize>],
-        gutter: f32,
+        Vec2 {
+            x: gutter,
+            y: footer,
+        }: Vec2,
         least: f32,
     ) -> CardsLayout {
         let brokers = replica_counts.len().max(1);
@@ -252,7 +284,7 @@ impl CardsLayout {
         let width = ((area.width() - gutter) / columns).max(1.0);
         let frame_width = if stacked { width + gutter } else { width };
         let tallest = (area.height() - least * (each - 1) as f32) / each as f32;
-        let inner = card_body(Rect::from_min_size(area.min, vec2(width, tallest)));
+        let inner = card_body(Rect::from_min_size(area.min, vec2(width, tallest - footer)));
         let fit = ReplicaLayout::new(inner.size(), replica_counts);
         let most = fit
             .height(max_replicas_per_card(replica_counts))
@@ -261,7 +293,7 @@ impl CardsLayout {
             ReplicaDetailLevel::Heatmap(_) => 0.0,
             ReplicaDetailLevel::Cells | ReplicaDetailLevel::Bars => space::S,
         };
-        let height = (measure::HEAD + most + foot).min(tallest).floor();
+        let height = (measure::HEAD + most + foot + footer).min(tallest).floor();
         // Room to spare goes between the cards, where it makes links easier to tell apart.
         let spare = (area.height() - height * each as f32) / each as f32;
         // Without replicas, it goes to the empty state below them.
@@ -285,6 +317,7 @@ impl CardsLayout {
                 pos2(area.left() + width + gutter, bottom),
             ),
             stacked,
+            footer,
         }
     }
 }

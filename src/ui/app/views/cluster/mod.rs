@@ -2,7 +2,8 @@
 //!
 //! Guarantees: everything drawn comes from the snapshot, and the cost of a frame depends only on what fits on the
 //! screen. The level of detail depends on the available space (lanes of records, then bars, then a heatmap) and is the
-//! same on every card. Everything above and below the diagram has a fixed height, so that a fault moves nothing.
+//! same on every card. With more topics than fit, one is featured and the others take one line per card. Everything above
+//! and below the diagram has a fixed height, so that a fault moves nothing.
 
 use egui::{Align, Layout, Rect, Sense, Ui, UiBuilder};
 use klar_model::BrokerSnapshot;
@@ -29,6 +30,7 @@ mod drag;
 mod failover_marks;
 mod fault_card;
 mod fault_steps;
+mod featured;
 mod groups;
 mod header;
 pub mod heatmap;
@@ -38,6 +40,7 @@ mod legend;
 pub mod link_lines;
 mod lost_records;
 mod metrics;
+mod other_topics;
 mod remote;
 mod rows;
 pub mod state_icon;
@@ -99,7 +102,7 @@ pub fn draw_presentation(ui: &mut Ui, view: &mut ViewContext<'_>, topic: Option<
     let snapshot = view.snapshot.clone();
     let whole = ui.available_rect_before_wrap();
     let (available, card) = fault_card::split(whole);
-    ClusterDiagram::new(view, &snapshot, scope).draw(ui, view, available);
+    ClusterDiagram::new(view, &snapshot, scope, available).draw(ui, view, available);
     fault_card::draw(ui, view, card, true);
     ui.allocate_rect(whole, Sense::hover());
 }
@@ -145,7 +148,7 @@ impl ClusterOverview {
             topic: None,
             is_presenting,
         };
-        let diagram = ClusterDiagram::new(view, &snapshot, scope);
+        let diagram = ClusterDiagram::new(view, &snapshot, scope, available);
         let layout = diagram.draw(ui, view, available);
         if diagram.is_empty() {
             let below = available.with_min_y(layout.gutter.bottom());

@@ -12,6 +12,7 @@ use crate::query::replicas::{
     ReplicaDisplayRole, is_under_replicated, replica_lag, replication_factor,
 };
 use crate::query::reported;
+use crate::query::short_names::ShortNames;
 
 /// How long a follower must have been behind before it gets a warning. While records arrive, every follower is briefly
 /// behind.
@@ -21,7 +22,7 @@ const LAG_WARNING_MS: u64 = 1_000;
 /// so values that only drawn rows need are methods, not fields.
 #[derive(Debug, Clone, Copy)]
 pub struct ReplicaRow<'a> {
-    topic: &'a TopicSnapshot,
+    pub topic: &'a TopicSnapshot,
     pub partition: &'a PartitionSnapshot,
     pub replica: &'a ReplicaSnapshot,
     pub role: ReplicaDisplayRole,
@@ -29,19 +30,25 @@ pub struct ReplicaRow<'a> {
     pub log_bytes: u64,
 }
 
-/// The replicas of every broker, by topic and partition. Only topics that match `filter` (lower case) are included, and
-/// internal ones only if `internal` is set.
-pub fn rows_by_broker<'a>(
+/// The topics that match `filter` (lower case); internal ones only if `internal` is set.
+pub fn matching_topics<'a>(
     topics: impl IntoIterator<Item = &'a Arc<TopicSnapshot>>,
     filter: &str,
     internal: bool,
-) -> BTreeMap<BrokerId, Vec<ReplicaRow<'a>>> {
-    let mut rows: BTreeMap<BrokerId, Vec<ReplicaRow<'a>>> = BTreeMap::new();
+) -> Vec<&'a TopicSnapshot> {
     let shown = topics.into_iter().filter(|topic| {
         (internal || !topic.internal)
             && (filter.is_empty() || topic.name.to_lowercase().contains(filter))
     });
-    for topic in shown {
+    shown.map(Arc::as_ref).collect()
+}
+
+/// The replicas of every broker, by topic and partition.
+pub fn rows_by_broker<'a>(
+    topics: impl IntoIterator<Item = &'a TopicSnapshot>,
+) -> BTreeMap<BrokerId, Vec<ReplicaRow<'a>>> {
+    let mut rows: BTreeMap<BrokerId, Vec<ReplicaRow<'a>>> = BTreeMap::new();
+    for topic in topics {
         for partition in &topic.partitions {
             for replica in &partition.replicas {
                 let row = ReplicaRow::new(topic, partition, replica);
@@ -95,6 +102,11 @@ impl<'a> ReplicaRow<'a> {
     /// The partition's name, such as `orders-1`.
     pub fn name(&self) -> String {
         format!("{}-{}", self.topic.name, self.partition.index)
+    }
+
+    /// The partition's name without the namespace that most topics share.
+    pub fn local_name(&self, names: &ShortNames) -> String {
+        format!("{}-{}", names.local(&self.topic.name), self.partition.index)
     }
 
     pub fn log_start(&self) -> Offset {

@@ -1,0 +1,168 @@
+//! Tests of the cluster diagram with more topics than fit: which topic it draws, and what stays visible of the others.
+
+use std::sync::Arc;
+
+use egui::Rect;
+use egui_kittest::kittest::Queryable;
+use klar_app::state::{SelectedItem, ViewKey};
+use klar_base::ids::BrokerId;
+use klar_model::*;
+
+use crate::cluster::{healthy, healthy_with, orders, show};
+use crate::fixture::{Fixture, NOW_MS, fake_topic};
+use crate::groups;
+use crate::harness::{SIZES, Window, a_second_later, check_themes_and_sizes, open};
+
+pub const ORDERS: &str = "com.acme.shop.orders.created.v1";
+pub const PAYMENTS: &str = "com.acme.shop.payments.requested.v1";
+const PRODUCTS: &str = "com.acme.shop.products.v1";
+
+/// Six topics on three brokers, of which the orders are the busiest, and a group each for the orders and the payments.
+pub fn six_topics(factor: i32, change: impl Fn(&mut ClusterSnapshot) + 'static) -> Fixture {
+    let topics = vec![
+        fake_topic(ORDERS, 3, 4_000, 60.0),
+        fake_topic("com.acme.shop.orders.created.v1.DLT", 3, 30, 0.0),
+        fake_topic("com.acme.shop.payments.completed.v1", 3, 900, 9.0),
+        fake_topic(PAYMENTS, 3, 900, 9.0),
+        fake_topic(PRODUCTS, 3, 60, 0.0),
+        fake_topic("com.acme.shop.shipments.v1", 3, 900, 9.0),
+    ];
+    healthy_with(topics, 3, factor, change).with_groups(|snapshot| {
+        for (name, topic) in [("order-service", ORDERS), ("payment-service", PAYMENTS)] {
+            let member = groups::member("rdkafka", &[topic], &[(topic, &[0, 1, 2])]);
+            let mut group = groups::group(name, vec![member]);
+            groups::commit(snapshot, &mut group, topic, |_| 1);
+            snapshot.groups.push(Arc::new(group));
+        }
+    })
+}
+
+pub fn open_cluster(fixture: &Fixture) -> Window {
+    let mut window = open(fixture, SIZES[0], true, |state| {
+        state.go_to(ViewKey::Cluster)
+    });
+    show(&mut window);
+    window
+}
+
+/// The topics whose records the window asks for.
+fn drawn(fixture: &Fixture) -> Vec<String> {
+    let lanes = fixture.focus().lanes.into_iter();
+    lanes.map(|lane| lane.topic).collect()
+}
+
+fn click(window: &mut Window, label: &str) {
+    window.get_by_label(label).click();
+    a_second_later(window);
+    window.run();
+}
+
+fn kill_broker_2(snapshot: &mut ClusterSnapshot) {
+    snapshot.brokers[1].state = BrokerState::Killed;
+}
+
+#[test]
+fn six_topics_across_themes_and_sizes() {
+    check_themes_and_sizes("featured", &six_topics(3, |_| {}), show);
+    check_themes_and_sizes("featured-killed", &six_topics(1, kill_broker_2), show);
+}
+
+#[test]
+fn topics_that_fit_are_all_drawn() {
+    let window = open_cluster(&healthy(orders(), 3, 3));
+    assert!(window.query_by_label("Topics to draw").is_none());
+    assert!(window.query_by_label_contains("other topic").is_none());
+}
+
+#[test]
+fn the_busiest_topic_is_drawn_as_large_as_if_it_were_alone_with_its_clients_only() {
+    let fixture = six_topics(3, |_| {});
+    let window = open_cluster(&fixture);
+    assert_eq!(drawn(&fixture), [ORDERS]);
+    let leader = format!("{ORDERS}-0 on broker 1: leader");
+    let lane = window.get_by_label_contains(&leader);
+    assert!(lane.rect().height() >= 40.0, "{:?}", lane.rect());
+    window.get_by_label("Broker 1 has 5 other topics, leads 5 of their 15 replicas");
+    let heads = window.query_all_by_label_contains("leads 6 of its 18 replicas");
+    assert_eq!(heads.count(), 3);
+    window.get_by_label_contains("Group order-service, ");
+    assert!(
+        window
+            .query_by_label_contains("Group payment-service")
+            .is_none()
+    );
+}
+
+#[test]
+fn another_topic_is_chosen_by_its_button_a_brokers_line_or_the_selection() {
+    let fixture = six_topics(3, |_| {});
+    let mut window = open_cluster(&fixture);
+    click(&mut window, &format!("Draw {PAYMENTS}"));
+    assert_eq!(drawn(&fixture), [PAYMENTS]);
+    window.get_by_label_contains("Group payment-service, ");
+    let state = window.state_mut().state_mut();
+    state.select(SelectedItem::Broker(BrokerId(2)));
+    window.run();
+    assert_eq!(
+        drawn(&fixture),
+        [PAYMENTS],
+        "the topic outlasts its selection"
+    );
+
+    click(
+        &mut window,
+        "Broker 3 has 5 other topics, leads 5 of their 15 replicas",
+    );
+    click(&mut window, PRODUCTS);
+    assert_eq!(drawn(&fixture), [PRODUCTS]);
+
+    click(&mut window, "Topics to draw");
+    click(&mut window, "Busiest topic");
+    assert_eq!(drawn(&fixture), [ORDERS]);
+    let state = window.state_mut().state_mut();
+    state.select(SelectedItem::Topic(PAYMENTS.into()));
+    window.run();
+    assert_eq!(drawn(&fixture), [PAYMENTS]);
+
+    click(&mut window, "Topics to draw");
+    click(&mut window, "All topics");
+    assert!(window.query_by_label_contains("other topics").is_none());
+    window.get_by_label_contains("Group order-service, ");
+}
+
+#[test]
+fn a_fault_moves_nothing_and_shows_in_the_line_of_the_other_topics() {
+    let fixture = six_topics(1, |snapshot| {
+        if snapshot.time.as_ms() > NOW_MS {
+            kill_broker_2(snapshot);
+            // The featured topic falls silent, while the others go on.
+            let orders = Arc::make_mut(&mut snapshot.topics[0]);
+            for partition in &mut orders.partitions {
+                partition.high_watermark = partition.log_start;
+            }
+        }
+    });
+    let places = |window: &Window| -> Vec<Rect> {
+        let lanes = window.query_all_by_label_contains(".v1-");
+        let heads = window.query_all_by_label_contains(" in the cluster: ");
+        let lines = window.query_all_by_label_contains(" other topics, ");
+        lanes
+            .chain(heads)
+            .chain(lines)
+            .map(|one| one.rect())
+            .collect()
+    };
+    let mut window = open_cluster(&fixture);
+    let before = places(&window);
+    assert_eq!(before.len(), 9);
+    for seconds in [20, 40, 60] {
+        fixture.set_now_ms(NOW_MS + seconds * 1_000);
+        window.run_steps(2);
+    }
+    assert_eq!(places(&window), before);
+    assert_eq!(drawn(&fixture), [ORDERS]);
+    window.get_by_label_contains(
+        "Broker 2 has 5 other topics, leads 5 of their 5 replicas, 5 offline in 5 topics",
+    );
+    window.get_by_label("Broker 1 has 5 other topics, leads 5 of their 5 replicas");
+}
