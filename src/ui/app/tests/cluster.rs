@@ -368,7 +368,7 @@ fn requests_between_brokers_match_the_snapshot() {
 fn clients_are_drawn_beside_the_brokers_if_they_fit() {
     let mut window = open(&healthy(orders(), 3, 3), SIZES[0], true, |_| {});
     show(&mut window);
-    let said = "Client kcat, connected to brokers 1, 2 and 3, last Fetch v11 · librdkafka 2.0.2";
+    let said = "Client kcat, connected to brokers 1, 2 and 3, idle";
     window.get_by_label_contains(said).click();
     window.run();
     let selected = window.state_mut().state_mut().selection.clone();

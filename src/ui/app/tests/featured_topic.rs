@@ -5,7 +5,7 @@ use std::sync::Arc;
 use egui::Rect;
 use egui_kittest::kittest::Queryable;
 use klar_app::state::{SelectedItem, ViewKey};
-use klar_base::ids::BrokerId;
+use klar_base::ids::{BrokerId, ConnectionId, Time};
 use klar_model::*;
 
 use crate::cluster::{healthy, healthy_with, orders, show};
@@ -13,12 +13,12 @@ use crate::fixture::{Fixture, NOW_MS, fake_topic};
 use crate::groups;
 use crate::harness::{SIZES, Window, a_second_later, check_themes_and_sizes, open};
 
-pub const ORDERS: &str = "com.acme.shop.orders.created.v1";
-pub const PAYMENTS: &str = "com.acme.shop.payments.requested.v1";
+const ORDERS: &str = "com.acme.shop.orders.created.v1";
+const PAYMENTS: &str = "com.acme.shop.payments.requested.v1";
 const PRODUCTS: &str = "com.acme.shop.products.v1";
 
 /// Six topics on three brokers, of which the orders are the busiest, and a group each for the orders and the payments.
-pub fn six_topics(factor: i32, change: impl Fn(&mut ClusterSnapshot) + 'static) -> Fixture {
+fn six_topics(factor: i32, change: impl Fn(&mut ClusterSnapshot) + 'static) -> Fixture {
     let topics = vec![
         fake_topic(ORDERS, 3, 4_000, 60.0),
         fake_topic("com.acme.shop.orders.created.v1.DLT", 3, 30, 0.0),
@@ -34,10 +34,45 @@ pub fn six_topics(factor: i32, change: impl Fn(&mut ClusterSnapshot) + 'static) 
             groups::commit(snapshot, &mut group, topic, |_| 1);
             snapshot.groups.push(Arc::new(group));
         }
+        connect_services(snapshot);
     })
 }
 
-pub fn open_cluster(fixture: &Fixture) -> Window {
+/// Three processes with the default client id: two write a topic each, and one reads the orders without a group.
+fn connect_services(snapshot: &mut ClusterSnapshot) {
+    let template = snapshot.connections[0].clone();
+    let services = [
+        ("web.py", ORDERS, true),
+        ("billing.py", PAYMENTS, true),
+        ("tail.py", ORDERS, false),
+    ];
+    let connection = |((program, topic, writes), id): ((&str, &str, bool), u32)| {
+        let mut one = template.clone();
+        one.id = ConnectionId(id.into());
+        one.client_id = "rdkafka".into();
+        one.contact.process = Some(Arc::new(ClientProcess {
+            id,
+            program: program.into(),
+            language: "Python".into(),
+        }));
+        let mut activity = TopicActivity::new(topic.into());
+        for age_ms in (0..100).rev().map(|nth| nth * 200) {
+            activity.add(Time::from_ms(snapshot.time.as_ms() - age_ms), 4);
+        }
+        if writes {
+            one.contact.activity.produced.push(activity);
+        } else {
+            one.last_api = "Fetch v16".into();
+            one.contact.asked[0].api = "Fetch".into();
+            one.contact.activity.fetched.push(activity);
+        }
+        one
+    };
+    let connections = services.into_iter().zip(1..).map(connection).collect();
+    snapshot.connections = connections;
+}
+
+fn open_cluster(fixture: &Fixture) -> Window {
     let mut window = open(fixture, SIZES[0], true, |state| {
         state.go_to(ViewKey::Cluster)
     });
@@ -165,4 +200,32 @@ fn a_fault_moves_nothing_and_shows_in_the_line_of_the_other_topics() {
         "Broker 2 has 5 other topics, leads 5 of their 5 replicas, 5 offline in 5 topics",
     );
     window.get_by_label("Broker 1 has 5 other topics, leads 5 of their 5 replicas");
+}
+
+#[test]
+fn clients_with_the_same_id_get_a_box_each_with_their_rate() {
+    let mut window = open_cluster(&six_topics(3, |_| {}));
+    let card = window
+        .get_by_label_contains("Broker 1 in the cluster")
+        .rect();
+    let web = window
+        .get_by_label_contains("Client web.py, connected to brokers 1, 2 and 3, writes ")
+        .rect();
+    let tail = window
+        .get_by_label_contains("Client tail.py, connected to brokers 1, 2 and 3, reads ")
+        .rect();
+    assert!(web.right() < card.left() && card.right() < tail.left());
+    let texts = crate::legibility::texts_within(&window, web);
+    assert!(
+        texts[1].starts_with("writes ") && texts[1] != "writes 0/s",
+        "{texts:?}"
+    );
+    assert!(
+        window
+            .query_by_label_contains("Client billing.py")
+            .is_none()
+    );
+    click(&mut window, &format!("Draw {PAYMENTS}"));
+    window.get_by_label_contains("Client billing.py");
+    assert!(window.query_by_label_contains("Client web.py").is_none());
 }

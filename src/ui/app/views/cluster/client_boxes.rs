@@ -3,7 +3,7 @@
 //! A connector ends at the rows of its partitions if there are only a few, and otherwise at the card's side. The
 //! requests of its connections are animated along it.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use egui::{
     Align2, Color32, CornerRadius, Id, Pos2, Rect, Role, Sense, Shape, Stroke, StrokeKind, Ui,
@@ -72,7 +72,7 @@ pub struct BrokerCards<'a, 'p> {
 /// reserved, because clients and groups disappear for a moment when their broker dies.
 pub fn diagram_columns(snapshot: &ClusterSnapshot, area: Rect) -> DiagramColumns {
     let knows_clients = SourceProfile::of(snapshot).knows_requests;
-    let left = knows_clients || clients::has_any(snapshot, &groups::client_ids(snapshot));
+    let left = knows_clients || clients::has_any(snapshot);
     let right = knows_clients || groups::has_any(snapshot);
     DiagramColumns::new(area, snapshot.brokers.len(), left, right)
 }
@@ -80,14 +80,11 @@ pub fn diagram_columns(snapshot: &ClusterSnapshot, area: Rect) -> DiagramColumns
 impl BrokerCards<'_, '_> {
     /// Draws all clients and groups that fit beside the cards.
     pub fn draw_clients(&self, ui: &Ui, view: &mut ViewContext<'_>, sides: &DiagramColumns) {
-        let snapshot = view.snapshot.clone();
-        let mut apart = BTreeSet::new();
         if sides.has_groups() {
             groups::draw(ui, view, sides.groups, self);
-            apart = groups::client_ids(&snapshot);
         }
         if sides.clients.width() > 0.0 {
-            clients::draw(ui, view, sides.clients, self, &apart);
+            clients::draw(ui, view, sides.clients, self);
         }
     }
 

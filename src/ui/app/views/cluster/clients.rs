@@ -1,4 +1,4 @@
-//! The producers, left of the brokers: klar's own by name, and every other client.
+//! The producers, left of the brokers: klar's own by name, and every other client by its application.
 //!
 //! They are shown when the brokers form one column and the cards keep enough room; the Clients view always lists all of
 //! them.
@@ -7,12 +7,16 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use egui::{Rect, Ui};
 use klar_base::ids::BrokerId;
+use klar_diagnosis::flow::{FlowDirection, FlowGraph};
 use klar_diagnosis::{AvailabilityCheck, PartitionAvailability};
 use klar_model::{ClusterSnapshot, ConnectionSnapshot, ProducerSnapshot};
 
 use super::client_boxes::{
     BrokerCards, BrokerConnector, ClientBox, ClientBoxLine, pending_requests,
 };
+use super::diagram::DiagramScope;
+use super::external_clients::{ExternalClient, application_of, topic_activity};
+use super::groups;
 use crate::format;
 use crate::query::links::wait_reason_text;
 use crate::query::replicas::{brokers_text, is_inter_broker, is_up};
@@ -23,12 +27,8 @@ use crate::view_context::ViewContext;
 /// A client drawn left of the brokers.
 enum LeftSideClient<'a> {
     Producer(&'a ProducerSnapshot, Vec<&'a ConnectionSnapshot>),
-    /// An external client or the produce panel, with all its connections.
-    Other {
-        name: &'a str,
-        software: &'a str,
-        connections: Vec<&'a ConnectionSnapshot>,
-    },
+    /// An application or the produce panel.
+    Other(ExternalClient<'a>),
 }
 
 /// Whether the connection has sent a Produce request.
@@ -38,17 +38,19 @@ pub fn has_produced(connection: &ConnectionSnapshot) -> bool {
         || requests_sent.any(|requests_sent| requests_sent.api == "Produce")
 }
 
-/// The producers and the other clients by name, except those drawn with the groups. Of klar's own panels only those
-/// that produce are included; the others only observe.
+/// The producers and the other clients by name, except those drawn on the right. Of klar's own panels only those that
+/// produce are included; the others only observe. With a `topic`, clients that do not write it are left out.
 fn left_side_clients<'a>(
     snapshot: &'a ClusterSnapshot,
-    consumer_ids: &BTreeSet<&str>,
+    flow: &'a FlowGraph,
+    scope: DiagramScope<'a>,
 ) -> Vec<LeftSideClient<'a>> {
+    let (topic, consumer_ids) = (scope.topic, groups::client_ids(snapshot));
     let running = snapshot.producers.iter().filter(|one| one.running);
     let mut own: BTreeMap<String, (&ProducerSnapshot, Vec<&ConnectionSnapshot>)> = running
         .map(|one| (one.client_id(), (one, Vec::new())))
         .collect();
-    let mut found: BTreeMap<(&str, &str), Vec<&ConnectionSnapshot>> = BTreeMap::new();
+    let mut found = Vec::new();
     for connection in &snapshot.connections {
         let name = connection.client_id.as_str();
         let producer = own.get_mut(name).filter(|_| connection.own);
@@ -57,46 +59,43 @@ fn left_side_clients<'a>(
             continue;
         }
         let writes = has_produced(connection);
-        let only_observes = connection.own && !connection.last_api.starts_with("Produce");
-        let reads = !writes && consumer_ids.contains(name);
-        if !only_observes && !reads && !is_inter_broker(snapshot, connection) {
-            let key = (name, connection.software.as_str());
-            found.entry(key).or_default().push(connection);
+        let only_observes =
+            connection.own && (scope.is_presenting || !connection.last_api.starts_with("Produce"));
+        let has_group = application_of(flow, connection).is_some_and(|one| !one.groups.is_empty());
+        let has_fetched = !connection.contact.activity.fetched.is_empty();
+        let reads = !writes && (has_group || has_fetched || consumer_ids.contains(name));
+        // Recordings of earlier releases do not say which topics a connection wrote.
+        let is_unreported = writes && connection.contact.activity.produced.is_empty();
+        let is_in_scope = topic.is_none()
+            || is_unreported && !scope.is_presenting
+            || topic_activity(connection, FlowDirection::Write, topic)
+                .next()
+                .is_some();
+        if is_in_scope && !only_observes && !reads && !is_inter_broker(snapshot, connection) {
+            found.push(connection);
         }
     }
     let mut all: Vec<_> = own.into_values().collect();
+    all.retain(|(one, _)| topic.is_none_or(|topic| one.plan.topic == topic));
     all.sort_by_key(|(one, _)| one.id);
     let all = all.into_iter();
     let all = all.map(|(one, connections)| LeftSideClient::Producer(one, connections));
-    let others = found.into_iter();
-    let others = others.map(|((name, software), connections)| LeftSideClient::Other {
-        name,
-        software,
-        connections,
-    });
-    all.chain(others).collect()
+    let mut others = ExternalClient::all(flow, found, FlowDirection::Write, topic);
+    // If not all fit, those that have never written are dropped first.
+    others.sort_by_key(|client| !client.has_topics());
+    all.chain(others.into_iter().map(LeftSideClient::Other))
+        .collect()
 }
 
-/// Whether there is any client to show on the left when `consumer_ids` are shown on the right.
-pub fn has_any(snapshot: &ClusterSnapshot, consumer_ids: &BTreeSet<&str>) -> bool {
-    !left_side_clients(snapshot, consumer_ids).is_empty()
+/// Whether a source that reports no connections has a client to show on the left.
+pub fn has_any(snapshot: &ClusterSnapshot) -> bool {
+    snapshot.producers.iter().any(|one| one.running)
 }
 
-/// Draws the clients into `side`, left of the cards. `consumer_ids` are the client ids that are shown on the right.
-pub fn draw(
-    ui: &Ui,
-    view: &mut ViewContext<'_>,
-    side: Rect,
-    cards: &BrokerCards<'_, '_>,
-    consumer_ids: &BTreeSet<&str>,
-) {
-    let snapshot = view.snapshot.clone();
-    let mut all = left_side_clients(&snapshot, consumer_ids);
-    if let Some(topic) = cards.scope.topic {
-        all.retain(
-            |one| matches!(one, LeftSideClient::Producer(own, _) if own.plan.topic == topic),
-        );
-    }
+/// Draws the clients into `side`, left of the cards.
+pub fn draw(ui: &Ui, view: &mut ViewContext<'_>, side: Rect, cards: &BrokerCards<'_, '_>) {
+    let (snapshot, flow) = (view.snapshot.clone(), view.flow());
+    let all = left_side_clients(&snapshot, &flow, cards.scope);
     if all.is_empty() && cards.offer_client(ui, view, side, "Add a producer") {
         match cards.scope.topic {
             Some(topic) => view.state.produce_into(topic),
@@ -116,17 +115,13 @@ pub fn draw(
                 connections,
                 theme,
             ),
-            LeftSideClient::Other {
-                name,
-                software,
-                connections,
-            } => client_box(&snapshot, name, software, connections, theme),
+            LeftSideClient::Other(client) => client.client_box(view, &snapshot, theme),
         })
         .collect();
     cards.draw_boxes(ui, view, &boxes, &places, all.len());
 }
 
-fn connected_brokers(connections: &[&ConnectionSnapshot]) -> Vec<BrokerId> {
+pub fn connected_brokers(connections: &[&ConnectionSnapshot]) -> Vec<BrokerId> {
     let ids: BTreeSet<BrokerId> = connections.iter().map(|one| one.broker).collect();
     ids.into_iter().collect()
 }
@@ -210,52 +205,6 @@ fn producer_box<'a>(
         description,
         selection: SelectedItem::Producer(producer.id),
         connectors: needed.filter_map(|broker| connector(&broker.id)).collect(),
-    }
-}
-
-fn client_box<'a>(
-    snapshot: &'a ClusterSnapshot,
-    name: &str,
-    software: &str,
-    connections: &[&'a ConnectionSnapshot],
-    theme: &ColorTheme,
-) -> ClientBox<'a> {
-    let busiest = connections.iter().max_by_key(|one| one.requests);
-    let last = busiest.map_or("", |one| one.last_api.as_str());
-    let activity = if software.is_empty() {
-        last.to_owned()
-    } else {
-        format!("{last} · {software}")
-    };
-    let ids = connected_brokers(connections);
-    let requests: u64 = connections.iter().map(|one| one.requests).sum();
-    let mut description = format!(
-        "Client {name}, connected to {}, last {activity}, {}",
-        brokers_text(&ids),
-        format::pluralize(requests, "request")
-    );
-    description.push_str(&describe_pending_requests(snapshot, connections));
-    let connector = |broker: &BrokerId| BrokerConnector {
-        broker: *broker,
-        partitions: None,
-        connections: connections_to_broker(connections, *broker),
-    };
-    ClientBox {
-        id: format!("client {name} {software}"),
-        name: match name {
-            "" => "no client id".to_owned(),
-            name => name.to_owned(),
-        },
-        lines: vec![ClientBoxLine {
-            variants: vec![activity, last.to_owned()],
-            color: theme.muted,
-        }],
-        description,
-        selection: match connections.first() {
-            Some(first) => SelectedItem::Connection(first.broker, first.id),
-            None => SelectedItem::Nothing,
-        },
-        connectors: ids.iter().map(connector).collect(),
     }
 }
 

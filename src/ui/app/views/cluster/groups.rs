@@ -1,15 +1,17 @@
-//! The consumers, drawn right of the brokers: consumer groups, and klar's own consumers without a group. Connector
-//! lines join them to the leaders of the partitions they own.
+//! The consumers, drawn right of the brokers: consumer groups, and consumers without a group. Connector lines join them
+//! to the leaders of the partitions they own.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use egui::{Rect, Ui};
 use klar_base::ids::{BrokerId, PartitionIndex};
 use klar_diagnosis::AvailabilityCheck;
+use klar_diagnosis::flow::{FlowDirection, FlowGraph};
 use klar_model::{ClusterSnapshot, ConnectionSnapshot, ConsumerSnapshot};
 
 use super::client_boxes::{BrokerCards, BrokerConnector, ClientBox, ClientBoxLine};
 use super::clients::{connections_to_broker, describe_pending_requests, has_produced};
+use super::external_clients::{ExternalClient, application_of, live_rate, topic_activity};
 use crate::format;
 use crate::query::any_group::AnyGroup;
 use crate::query::consumers;
@@ -117,19 +119,21 @@ pub fn client_ids(snapshot: &ClusterSnapshot) -> BTreeSet<&str> {
 
 /// Draws the groups and consumers into `side`, right of the cards.
 pub fn draw(ui: &Ui, view: &mut ViewContext<'_>, side: Rect, cards: &BrokerCards<'_, '_>) {
-    let snapshot = view.snapshot.clone();
+    let (snapshot, flow) = (view.snapshot.clone(), view.flow());
+    let external = external_consumers(&snapshot, &flow, cards.scope.topic);
     let mut all = right_side_clients(&snapshot);
     if let Some(topic) = cards.scope.topic {
         all.retain(|client| client.consumes(topic));
     }
-    if all.is_empty() && cards.offer_client(ui, view, side, "Add a consumer") {
+    let count = all.len() + external.len();
+    if count == 0 && cards.offer_client(ui, view, side, "Add a consumer") {
         match cards.scope.topic {
             Some(topic) => view.state.consume_from(topic),
             None => view.state.open_consume_panel(&snapshot),
         }
     }
-    let places = cards.layout.side_boxes(side, all.len());
-    if places.len() < all.len() {
+    let places = cards.layout.side_boxes(side, count);
+    if places.len() < count {
         // If not all fit, empty groups are dropped first.
         all.sort_by_key(|client| !client.is_active());
     }
@@ -142,8 +146,56 @@ pub fn draw(ui: &Ui, view: &mut ViewContext<'_>, side: Rect, cards: &BrokerCards
     }
     let boxes =
         shown.map(|client| consumer_box(view, &snapshot, cards.availability, client, theme));
-    let boxes: Vec<ClientBox<'_>> = boxes.collect();
-    cards.draw_boxes(ui, view, &boxes, &places, all.len());
+    let external = external
+        .iter()
+        .map(|client| client.client_box(view, &snapshot, theme));
+    let boxes: Vec<ClientBox<'_>> = boxes.chain(external).take(places.len()).collect();
+    cards.draw_boxes(ui, view, &boxes, &places, count);
+}
+
+/// The applications that fetch without a group.
+fn external_consumers<'a>(
+    snapshot: &'a ClusterSnapshot,
+    flow: &'a FlowGraph,
+    topic: Option<&'a str>,
+) -> Vec<ExternalClient<'a>> {
+    let connections = snapshot.connections.iter().filter(|connection| {
+        let mut fetched = topic_activity(connection, FlowDirection::Read, topic);
+        !connection.own
+            && fetched.next().is_some()
+            && application_of(flow, connection).is_some_and(|one| one.groups.is_empty())
+    });
+    ExternalClient::all(flow, connections, FlowDirection::Read, topic)
+}
+
+/// The records per second that a group receives; `None` if it has received none, or brokers do not report it.
+fn group_rate(flow: &FlowGraph, group: &str) -> Option<f64> {
+    let edges = flow.edges_of_application(flow.application_of_group(group)?);
+    let used =
+        edges.filter(|edge| edge.group.as_deref() == Some(group) && edge.last_active.is_some());
+    used.filter_map(|edge| edge.rate)
+        .reduce(|sum, rate| sum + rate)
+}
+
+/// The connections that a consumer fetches on. Many share a client id, so a group has only its application's.
+fn fetching_connections<'a>(
+    snapshot: &'a ClusterSnapshot,
+    flow: &FlowGraph,
+    client: &RightSideClient<'a>,
+) -> Vec<&'a ConnectionSnapshot> {
+    let ids = client.client_ids();
+    let application = match client {
+        RightSideClient::Group(group) => flow.application_of_group(group.name()),
+        RightSideClient::Standalone(_) => None,
+    };
+    let connections = snapshot.connections.iter().filter(|one| {
+        ids.contains(one.client_id.as_str())
+            && !has_produced(one)
+            && application
+                .zip(flow.application_of_connection(one.broker, one.id))
+                .is_none_or(|(own, its)| one.own || own == its)
+    });
+    connections.collect()
 }
 
 fn consumer_box<'a>(
@@ -153,11 +205,8 @@ fn consumer_box<'a>(
     client: &RightSideClient<'a>,
     theme: &ColorTheme,
 ) -> ClientBox<'a> {
-    let ids = client.client_ids();
-    let connections = snapshot.connections.iter();
-    let connections = connections.filter(|one| ids.contains(one.client_id.as_str()));
-    let connections: Vec<&ConnectionSnapshot> =
-        connections.filter(|one| !has_produced(one)).collect();
+    let flow = view.flow();
+    let connections = fetching_connections(snapshot, &flow, client);
     let connectors = connectors_to_leaders(
         snapshot,
         availability,
@@ -196,6 +245,9 @@ fn consumer_box<'a>(
     if !from.is_empty() {
         description.push_str(&format!(", from {}", brokers_text(&from)));
     }
+    let rate = group_rate(&flow, &name).map(|rate| live_rate(view, rate));
+    description.extend(rate.iter().map(|rate| format!(", receives {rate}")));
+    let with_rate = rate.map(|rate| format!("{rate} · {lag}"));
     description.push_str(&describe_pending_requests(snapshot, &connections));
     ClientBox {
         id,
@@ -206,7 +258,7 @@ fn consumer_box<'a>(
                 color: theme.muted,
             },
             ClientBoxLine {
-                variants: vec![lag],
+                variants: with_rate.into_iter().chain([lag]).collect(),
                 color,
             },
         ],

@@ -27,6 +27,7 @@ mod clients;
 pub mod curve;
 mod diagram;
 mod drag;
+mod external_clients;
 mod failover_marks;
 mod fault_card;
 mod fault_steps;
