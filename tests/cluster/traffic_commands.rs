@@ -278,6 +278,8 @@ fn a_client_cannot_control_the_terminal_through_its_names() {
 #[test]
 fn a_finding_is_printed_with_its_evidence_and_its_fix() {
     let (klar, mut client) = start();
+    // A client that only requests Metadata becomes a problem itself after five seconds.
+    eventually("a fetch", || client.try_read_all("orders"));
     assert_eq!(
         refusal(&klar, "findings"),
         (Some(0), "No findings.\n".into())

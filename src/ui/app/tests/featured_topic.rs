@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use egui::Rect;
+use egui::accesskit::Role;
 use egui_kittest::kittest::Queryable;
 use klar_app::state::{SelectedItem, ViewKey};
 use klar_base::ids::{BrokerId, ConnectionId, Time};
@@ -148,7 +149,10 @@ fn another_topic_is_chosen_by_its_button_a_brokers_line_or_the_selection() {
         &mut window,
         "Broker 3 has 5 other topics, leads 5 of their 15 replicas",
     );
-    click(&mut window, PRODUCTS);
+    // The sidebar has a row with the same name.
+    window.get_by_role_and_label(Role::Button, PRODUCTS).click();
+    a_second_later(&mut window);
+    window.run();
     assert_eq!(drawn(&fixture), [PRODUCTS]);
 
     click(&mut window, "Topics to draw");

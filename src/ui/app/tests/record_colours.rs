@@ -80,9 +80,11 @@ fn unique_keys_have_no_colours_and_a_chosen_field_keeps_its_colours() {
         step_until_text(window, "Colour of none");
     };
     wait_for_all(&mut window);
+    step_until(&mut window, "each city has a hue", |window| {
+        hues(window, lanes(window)).len() == 3
+    });
     window.get_by_label("Colour of Oslo");
     let cities = hues(&window, lanes(&window));
-    assert_eq!(cities.len(), 3);
     save_screenshot(&mut window, "colours-city", true, SIZES[0]);
 
     window.state_mut().state_mut().go_to(ViewKey::Cluster);
@@ -103,8 +105,11 @@ fn unique_keys_have_no_colours_and_a_chosen_field_keeps_its_colours() {
     app.state_mut().preferences = serde_json::from_str(&saved).unwrap();
     let mut window = source.open_window(app, SIZES[0]);
     window.state_mut().state_mut().open_log(ORDERS);
+    step_until_text(&mut window, "Log lanes of ");
     wait_for_all(&mut window);
-    assert_eq!(hues(&window, lanes(&window)), cities);
+    step_until(&mut window, "the cities have their hues again", |window| {
+        hues(window, lanes(window)) == cities
+    });
 
     choose(&mut window, "Colour by city", "Producer");
     step_until(&mut window, "one producer has one hue", |window| {
