@@ -208,7 +208,11 @@ fn draw_topic_row(
 ) {
     // Beside a topic's name, a rate of zero would be misread as "empty".
     let is_written = view.topic_rate(topic).0 > 0.0;
-    let rate = view.write_rate_text(topic).filter(|_| is_written);
+    // The name matters more than the rate, so a long name gets the whole row.
+    let label = topic.name.get(namespace..).unwrap_or(&topic.name);
+    let room = ui.available_width() - size::NAV_RATE;
+    let fits = !widgets::elided(ui, label, theme::body(), ColorTheme::of(ui).text, room).elided;
+    let rate = view.write_rate_text(topic).filter(|_| is_written && fits);
     let row = widgets::ListRow {
         name: &topic.name,
         number: &rate.unwrap_or_default(),
@@ -216,7 +220,6 @@ fn draw_topic_row(
         height: size::NAV_TOPIC_ROW,
         dimmed: view.is_deleting(&topic.name),
     };
-    let label = topic.name.get(namespace..).unwrap_or(&topic.name);
     let response = widgets::labelled_row(ui, &row, label, None);
     widgets::copy_name_menu(&response, &topic.name);
     register_drop_target(ui, response.rect, &topic.name);
