@@ -365,7 +365,7 @@ impl FailoverStepBuilder<'_> {
             all.partition(|event| self.is_internal(&event.kind));
         let Some(first) = users.first().or(internal.first()) else {
             let what = match (self.is_fenced(), self.leaderless()) {
-                (_, Some(place)) => format!("no replica is eligible to lead {place}"),
+                (_, Some(place)) => format!("{place} has no other replica in sync"),
                 (true, None) => "it led no partition".to_owned(),
                 (false, None) => "not yet".to_owned(),
             };

@@ -203,7 +203,7 @@ fn what_has_not_happened_yet_is_missing_and_last() {
     let elected = failover.step(FailoverStage::Elected).expect("there is one");
     assert_eq!(
         (elected.time, elected.what.as_str()),
-        (None, "no replica is eligible to lead orders-0")
+        (None, "orders-0 has no other replica in sync")
     );
 }
 

@@ -173,7 +173,7 @@ impl FlowGraph {
     }
 
     /// Who wrote a record: the application with its batch's producer id, or else the topic's only producer.
-    pub fn writer_of(&self, topic: &str, producer_id: ProducerId) -> Option<usize> {
+    pub fn producer_of(&self, topic: &str, producer_id: ProducerId) -> Option<usize> {
         let has_id = |one: &FlowApplication| one.producer_ids.contains(&producer_id);
         self.applications.iter().position(has_id).or_else(|| {
             let edges = self.edges_of_topic(self.topic_index(topic)?);

@@ -182,7 +182,7 @@ fn processes_join_producers_to_consumers_and_groups_join_instances() {
         (Some(20), Some(4.0), Some(30))
     );
     assert!(!graph.topics[graph.topic_index("payment").unwrap()].exists);
-    assert_eq!(graph.writer_of("payments", ProducerId::NONE), Some(2));
+    assert_eq!(graph.producer_of("payments", ProducerId::NONE), Some(2));
     assert_eq!(graph.application_of_client_id("rdkafka"), None);
 }
 

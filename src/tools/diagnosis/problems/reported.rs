@@ -158,15 +158,11 @@ fn diagnosed(
 }
 
 /// Whether it is a program on this machine that was given the address that it dialed, and so can reach the brokers. A
-/// producer that has nothing to send yet connects to none of them. A proxy in front of a container has no language.
+/// producer that has nothing to send yet connects to none of them. Known proxies are not reported as processes.
 fn is_local_program(connection: &ConnectionSnapshot) -> bool {
     let history = &connection.contact;
     let mut advertised = history.told.iter().flat_map(|told| &told.addresses);
-    history
-        .process
-        .as_ref()
-        .is_some_and(|process| !process.language.is_empty())
-        && advertised.any(|(_, address)| *address == history.dialed)
+    history.process.is_some() && advertised.any(|(_, address)| *address == history.dialed)
 }
 
 /// Whether the doctor's verdict is about more than a denial, an idle connection or an injected fault.

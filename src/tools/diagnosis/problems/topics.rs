@@ -73,7 +73,7 @@ fn find_failed_lookups(
     subscribers: &BTreeMap<&str, Vec<&GroupSnapshot>>,
     missing: &mut Vec<Problem>,
 ) {
-    let mut askers: BTreeMap<&str, Vec<&ConnectionSnapshot>> = BTreeMap::new();
+    let mut requesters: BTreeMap<&str, Vec<&ConnectionSnapshot>> = BTreeMap::new();
     for connection in &client.connections {
         let history = &connection.contact;
         let last = history
@@ -87,10 +87,10 @@ fn find_failed_lookups(
             .into_iter()
             .filter(|topic| search.snapshot.topic(topic).is_none())
         {
-            askers.entry(topic).or_default().push(connection);
+            requesters.entry(topic).or_default().push(connection);
         }
     }
-    for (topic, connections) in askers {
+    for (topic, connections) in requesters {
         let mut groups = subscribers.get(topic).into_iter().flatten();
         if groups.any(|group| {
             group
@@ -138,7 +138,7 @@ fn find_failed_lookups(
 /// The group that these connections want to join. While its topics are missing, librdkafka only looks up the coordinator.
 fn awaited_group<'a>(
     client: &ExternalClient<'a>,
-    askers: &[&'a ConnectionSnapshot],
+    requesters: &[&'a ConnectionSnapshot],
 ) -> Option<&'a str> {
     let only_group = |connections: &[&'a ConnectionSnapshot]| {
         let groups = connections
@@ -147,7 +147,7 @@ fn awaited_group<'a>(
         let groups: BTreeSet<&str> = groups.map(String::as_str).collect();
         groups.first().copied().filter(|_| groups.len() == 1)
     };
-    let group = only_group(askers).or_else(|| only_group(&client.connections));
+    let group = only_group(requesters).or_else(|| only_group(&client.connections));
     group.filter(|group| !client.groups.contains(group))
 }
 

@@ -153,7 +153,8 @@ fn with_producer_names(read: &TopicLabels, flow: Option<&FlowGraph>) -> Vec<Reco
         let id = label.value.as_ref().and_then(|id| id.text.parse().ok());
         let name = names.entry(id).or_insert_with(|| {
             let application = flow.and_then(|flow| {
-                let index = flow.writer_of(&read.topic, id.map_or(ProducerId::NONE, ProducerId))?;
+                let index =
+                    flow.producer_of(&read.topic, id.map_or(ProducerId::NONE, ProducerId))?;
                 Some(flow.applications.get(index)?.name.clone())
             });
             let name = application.or(id.map(|id| format!("producer id {id}")));
