@@ -65,7 +65,7 @@ pub struct ConnectionHistory {
     #[serde(default, skip_serializing_if = "super::ClientActivity::is_empty")]
     #[doc(hidden)]
     pub activity: super::ClientActivity,
-    /// Set if the client runs on this machine and the operating system tells. The cluster adds it, not the broker.
+    /// Set if the client runs on this machine and the operating system reports it. The cluster adds it, not the broker.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[doc(hidden)]
     pub process: Option<Arc<super::ClientProcess>>,

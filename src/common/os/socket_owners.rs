@@ -1,6 +1,6 @@
 //! Finds the processes on this machine that own the client ends of TCP connections.
 //!
-//! Linux tells through `/proc`, for the processes of the same user in the same network namespace. Other systems report
+//! Linux reports them through `/proc`, for the processes of the same user in the same network namespace. Other systems report
 //! none. One call reads the socket tables and each process's descriptors at most once, however many connections it
 //! looks for. That takes milliseconds, so it must not run on a thread that serves requests.
 
@@ -28,7 +28,7 @@ pub struct SocketOwner {
     pub connections: Vec<usize>,
 }
 
-/// The owners of these connections, as far as the system tells. Proxies are left out, because they act for others.
+/// The owners of these connections, as far as the system reports them. Proxies are left out, because they act for others.
 pub fn socket_owners(connections: &[SocketEnds]) -> Vec<SocketOwner> {
     let mut wanted = socket_inodes(connections);
     let mut owned: BTreeMap<u32, Vec<usize>> = BTreeMap::new();
