@@ -5,7 +5,7 @@
 #![no_main]
 
 use klar_fuzz::drive::{Drive, START, disk_after};
-use klar_model::Focus;
+use klar_model::SnapshotFocus;
 use klar_storage::MemoryDisk;
 
 /// Steps taken of one input.
@@ -32,7 +32,9 @@ libfuzzer_sys::fuzz_target!(|input: &[u8]| {
         }
     }
     drive.broker.check_invariants();
-    drive.broker.build_snapshot(drive.now, &Focus::default());
+    drive
+        .broker
+        .build_snapshot(drive.now, &SnapshotFocus::default());
     let now = drive.now;
     drop(drive);
     let again = Drive::open(disk, now).expect("a broker opens its own disk");

@@ -8,7 +8,7 @@ use std::path::Path;
 
 use klar_base::ids::{ProducerEpoch, ProducerId};
 use klar_fuzz::drive::{Drive, START, disk_after};
-use klar_model::Focus;
+use klar_model::SnapshotFocus;
 use klar_protocol::records::BatchBuilder;
 use klar_storage::{Disk, MemoryDisk};
 
@@ -33,7 +33,9 @@ libfuzzer_sys::fuzz_target!(|input: &[u8]| {
         drive.wait_ms(1000);
         life(&mut drive);
         drive.broker.check_invariants();
-        drive.broker.build_snapshot(drive.now, &Focus::default());
+        drive
+            .broker
+            .build_snapshot(drive.now, &SnapshotFocus::default());
     }
 });
 
