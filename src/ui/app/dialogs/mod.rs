@@ -25,6 +25,7 @@ mod save_recording;
 mod security;
 mod shortcuts;
 mod spread_replicas;
+mod stable_plan;
 mod start_file;
 mod topic;
 mod topic_formats;

@@ -8,6 +8,7 @@ use klar_diagnosis::ReplicationPlan;
 use klar_model::ClusterSnapshot;
 
 use super::draw_confirm_buttons;
+use super::stable_plan::StablePlan;
 use crate::actions::reassignment::replicate_label;
 use crate::query::faults::{self, ClusterOperation, OperationKind};
 use crate::query::replicas::{brokers_text, is_up};
@@ -18,15 +19,13 @@ use crate::{format, widgets};
 
 #[derive(Default)]
 pub struct ReplicateTopicsDialog {
-    /// The plan and the brokers that were in use when it was made. It stays as it is while the user reads it, unless
-    /// those change.
-    plan: Option<(Vec<BrokerId>, ReplicationPlan)>,
+    plan: StablePlan<ReplicationPlan>,
 }
 
 impl ReplicateTopicsDialog {
     pub fn draw(&mut self, ui: &mut Ui, view: &mut ViewContext<'_>) {
         let snapshot = view.snapshot;
-        let plan = self.plan_for(snapshot);
+        let plan = self.plan.get_or_make(snapshot, ReplicationPlan::new);
         widgets::title(ui, replicate_label(snapshot));
         if plan.assignments.is_empty() {
             widgets::paragraph(ui, "No partition has only one replica.");
@@ -61,14 +60,6 @@ impl ReplicateTopicsDialog {
             }
             view.send_from_dialog(plan.command());
         });
-    }
-
-    fn plan_for(&mut self, snapshot: &ClusterSnapshot) -> &ReplicationPlan {
-        let in_use = snapshot.brokers.iter().filter(|broker| broker.is_in_use());
-        let in_use: Vec<BrokerId> = in_use.map(|broker| broker.id).collect();
-        self.plan.take_if(|(brokers, _)| *brokers != in_use);
-        let new_plan = || (in_use, ReplicationPlan::new(snapshot));
-        &self.plan.get_or_insert_with(new_plan).1
     }
 }
 

@@ -1,25 +1,22 @@
 //! The dialog that spreads replicas evenly over the brokers. It shows what will be copied, and sends exactly that plan.
 
 use egui::{ScrollArea, Ui};
-use klar_base::ids::BrokerId;
 use klar_diagnosis::{MAX_SPREAD_MOVES, ReplicaSpreadPlan};
-use klar_model::ClusterSnapshot;
 
 use super::draw_confirm_buttons;
+use super::stable_plan::StablePlan;
 use crate::theme::{self, ColorTheme, size, space};
 use crate::view_context::ViewContext;
 use crate::{format, widgets};
 
 #[derive(Default)]
 pub struct SpreadReplicasDialog {
-    /// The plan and the brokers that were in use when it was made. It stays as it is while the user reads it, unless
-    /// those change.
-    plan: Option<(Vec<BrokerId>, ReplicaSpreadPlan)>,
+    plan: StablePlan<ReplicaSpreadPlan>,
 }
 
 impl SpreadReplicasDialog {
     pub fn draw(&mut self, ui: &mut Ui, view: &mut ViewContext<'_>) {
-        let plan = self.plan_for(view.snapshot);
+        let plan = self.plan.get_or_make(view.snapshot, ReplicaSpreadPlan::new);
         widgets::title(ui, "Spread replicas");
         if plan.moves.is_empty() {
             widgets::paragraph(
@@ -51,14 +48,6 @@ impl SpreadReplicasDialog {
         draw_confirm_buttons(ui, view, &confirm, false, |view| {
             view.send_from_dialog(plan.command());
         });
-    }
-
-    fn plan_for(&mut self, snapshot: &ClusterSnapshot) -> &ReplicaSpreadPlan {
-        let in_use = snapshot.brokers.iter().filter(|broker| broker.is_in_use());
-        let in_use: Vec<BrokerId> = in_use.map(|broker| broker.id).collect();
-        self.plan.take_if(|(brokers, _)| *brokers != in_use);
-        let new_plan = || (in_use, ReplicaSpreadPlan::new(snapshot));
-        &self.plan.get_or_insert_with(new_plan).1
     }
 }
 
