@@ -81,18 +81,24 @@ fn draw_problem(ui: &mut Ui, view: &mut ViewContext<'_>, problem: &Problem) {
         ProblemSeverity::Advice => theme.text,
         severity => severity_color(theme, severity),
     };
+    let short = |text: &str| with_short_topics(view, problem, text);
     ui.add(
         Label::new(
-            RichText::new(&problem.title)
+            RichText::new(short(&problem.title))
                 .font(theme::heading())
                 .color(color),
         )
         .wrap(),
     );
     if let Some(subject) = subject_line(problem) {
-        widgets::small_wrapped(ui, &subject);
+        widgets::small_wrapped(ui, &short(&subject));
     }
-    widgets::colored_paragraph(ui, &problem.text, theme.text);
+    let text = short(&problem.text);
+    let paragraph = widgets::colored_paragraph(ui, &text, theme.text);
+    if text != problem.text {
+        paragraph.on_hover_text(&problem.text);
+    }
+    // The fix keeps whole names, because the user may have to type them.
     if !problem.fix.is_empty() {
         widgets::paragraph(ui, &problem.fix);
     }
@@ -118,6 +124,29 @@ fn draw_problem(ui: &mut Ui, view: &mut ViewContext<'_>, problem: &Problem) {
             view.state.problems.dismiss(&problem.id);
         }
     });
+}
+
+/// `text` with topics named as in the Flow view, without the main namespace. If one of the problem's topics is outside
+/// that namespace, all names stay whole, because the namespace may be the mistake.
+fn with_short_topics(view: &ViewContext<'_>, problem: &Problem, text: &str) -> String {
+    let names = view.topic_names();
+    let linked = problem.links.iter().filter_map(|link| match link {
+        ProblemLink::Topic(topic) => Some(topic.as_str()),
+        _ => None,
+    });
+    let topics: Vec<&str> = linked.chain(problem.subject.topic.as_deref()).collect();
+    if topics.iter().any(|topic| names.local(topic) == *topic) {
+        return text.to_owned();
+    }
+    let words = text.split_inclusive(' ').map(|word| {
+        let name = word.trim_end_matches([' ', ',', '.', ':', ';', '?']);
+        if topics.contains(&name) || view.snapshot.topic(name).is_some() {
+            &word[name.len() - names.local(name).len()..]
+        } else {
+            word
+        }
+    });
+    words.collect()
 }
 
 /// Whom the problem is about, unless its title says that.

@@ -13,6 +13,8 @@ pub struct DemoScene {
     pub name: &'static str,
     pub description: &'static str,
     toml: &'static str,
+    /// Groups whose purpose the Flow view names, each with that purpose.
+    group_roles: &'static [(&'static str, &'static str)],
 }
 
 pub static SCENES: [DemoScene; 3] = [
@@ -20,16 +22,22 @@ pub static SCENES: [DemoScene; 3] = [
         name: "Connected cars",
         description: "Six cars report their position, and a fast and a slow group read it.",
         toml: include_str!("../assets/scenes/connected-cars.toml"),
+        group_roles: &[
+            ("warnings", "hot path · warns at once"),
+            ("storage", "cold path · stores in batches"),
+        ],
     },
     DemoScene {
         name: "Web shop",
         description: "Many visitors browse and few buy: two topics, one much busier than the other.",
         toml: include_str!("../assets/scenes/shop-clicks.toml"),
+        group_roles: &[],
     },
     DemoScene {
         name: "Server metrics",
         description: "Two racks report their load. A dashboard and an alerting service each read all of it.",
         toml: include_str!("../assets/scenes/server-readings.toml"),
+        group_roles: &[],
     },
 ];
 
@@ -55,6 +63,18 @@ impl DemoScene {
     }
 }
 
+/// What a group is for, if a scene has created it and says so.
+pub fn group_role(snapshot: &ClusterSnapshot, group: &str) -> Option<&'static str> {
+    SCENES.iter().find_map(|scene| {
+        let (_, role) = scene.group_roles.iter().find(|(name, _)| *name == group)?;
+        let made = snapshot.made.iter().find(|made| made.name == scene.name)?;
+        made.groups
+            .iter()
+            .any(|name| name == group)
+            .then_some(*role)
+    })
+}
+
 /// Whether the cluster has no user topic and nothing that a start file created.
 pub fn is_cluster_empty(snapshot: &ClusterSnapshot) -> bool {
     snapshot.made.is_empty() && internal_topics::topics(snapshot, false).next().is_none()
@@ -63,6 +83,15 @@ pub fn is_cluster_empty(snapshot: &ClusterSnapshot) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn every_role_belongs_to_a_group_of_its_scene() {
+        for scene in &SCENES {
+            for (group, _) in scene.group_roles {
+                assert!(scene.toml.contains(&format!("group = \"{group}\"")));
+            }
+        }
+    }
 
     #[test]
     fn no_scene_uses_a_name_that_a_lesson_needs() {

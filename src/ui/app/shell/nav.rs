@@ -208,11 +208,16 @@ fn draw_topic_row(
 ) {
     // Beside a topic's name, a rate of zero would be misread as "empty".
     let is_written = view.topic_rate(topic).0 > 0.0;
-    // The name matters more than the rate, so a long name gets the whole row.
     let label = topic.name.get(namespace..).unwrap_or(&topic.name);
-    let room = ui.available_width() - size::NAV_RATE;
-    let fits = !widgets::elided(ui, label, theme::body(), ColorTheme::of(ui).text, room).elided;
-    let rate = view.write_rate_text(topic).filter(|_| is_written && fits);
+    // A long name is shortened for its rate, but not so far that it cannot be recognized.
+    let leaves_room = |rate: &String| {
+        let rate_width = rate.chars().count() as f32 * theme::lane::MONO_CHAR;
+        let room = ui.available_width() - 2.0 * INDENT - space::S - rate_width;
+        room >= size::NAV_SHORTENED_NAME
+            || !widgets::elided(ui, label, theme::body(), ColorTheme::of(ui).text, room).elided
+    };
+    let rate = view.write_rate_text(topic);
+    let rate = rate.filter(|rate| is_written && leaves_room(rate));
     let row = widgets::ListRow {
         name: &topic.name,
         number: &rate.unwrap_or_default(),

@@ -4,6 +4,8 @@
 /// From one column to the next, and the gap between their nodes.
 pub const COLUMN_PITCH: [f32; 2] = [152.0, 304.0];
 pub const COLUMN_GAP: [f32; 2] = [10.0, 32.0];
+/// Columns become as narrow as this if all of them are then in view.
+pub const TIGHT_COLUMN_PITCH: f32 = 116.0;
 /// From one row to the next.
 pub const ROW_PITCH: [f32; 2] = [66.0, 102.0];
 /// The share of a row's pitch that its nodes take.

@@ -192,6 +192,15 @@ pub fn streams_and_retries() -> Fixture {
     })
 }
 
+/// One topic that each of these groups reads.
+pub fn fan_out(groups: &'static [&'static str]) -> Fixture {
+    system(&[("positions", 500, 5.0)], move |snapshot| {
+        for group in groups {
+            add_service(snapshot, group, &[("positions", 0)], &[]);
+        }
+    })
+}
+
 /// Services that each write four topics and read three of others, most of them earlier ones.
 pub fn large(services: usize) -> Fixture {
     let names: Vec<String> = (0..4 * services)

@@ -5,11 +5,13 @@ pub mod fake;
 use std::cell::Cell;
 use std::rc::Rc;
 
-use egui::{Key, Rect, Vec2};
+use egui::{Key, Rect, Shape, Vec2};
 use egui_kittest::kittest::{NodeT as _, Queryable};
 use klar_app::query::flow::diagram::MAX_NODES;
+use klar_app::query::scenes::SCENES;
 use klar_app::state::{DialogKind, SelectedItem, UiState, ViewKey};
-use klar_model::{BrowseQuery, Command};
+use klar_app::theme::size;
+use klar_model::{BrowseQuery, Command, CreatedResources};
 
 use self::fake::{KEY, MISSPELT};
 use crate::fixture::{Fixture, NOW_MS};
@@ -244,4 +246,93 @@ fn flow_draws_only_what_is_visible_and_no_more_than_its_limit() {
     window.run();
     window.get_by_label_contains("Application service-499.");
     assert!(nodes(&window).len() <= 8);
+}
+
+/// The colour of the arrowhead that points at an application.
+fn arrow_color(window: &Window, application: &str) -> egui::Color32 {
+    let label = format!("Application {application}.");
+    let tip = window.get_by_label_contains(&label).rect().center_top();
+    let mut shapes = window.output().shapes.iter();
+    let color = shapes.find_map(|clipped| match &clipped.shape {
+        Shape::Path(path) if path.closed && path.points[0].distance(tip) < 1.0 => Some(path.fill),
+        _ => None,
+    });
+    color.expect(application)
+}
+
+#[test]
+fn flow_lights_the_arrow_where_a_key_waits() {
+    let mut window = open_flow(&fake::shop(), SIZES[0]);
+    follow(&mut window, KEY);
+    let waiting = arrow_color(&window, "shipping-service");
+    assert_eq!(waiting, arrow_color(&window, "payment-service"));
+    assert_ne!(waiting, arrow_color(&window, "catalog"));
+}
+
+#[test]
+fn flow_shows_four_columns_in_the_smallest_window_and_offers_to_fit_more() {
+    let groups = &["a", "b", "c", "d", "e", "f"];
+    for (readers, overflows) in [(4, false), (6, true)] {
+        let mut window = open_flow(&fake::fan_out(&groups[..readers]), SIZES[2]);
+        assert_eq!(window.query_by_label("Fit").is_some(), overflows);
+        if overflows {
+            window.get_by_label("Fit").click();
+            window.run();
+        }
+        let view =
+            Rect::from_x_y_ranges(size::NAV..=SIZES[2].x - size::INSPECTOR, 0.0..=SIZES[2].y);
+        let mut whole = nodes(&window);
+        whole.retain(|(_, rect)| view.contains_rect(*rect));
+        assert_eq!(whole.len(), readers + 1);
+    }
+}
+
+#[test]
+fn flow_problems_leave_out_the_namespace_unless_it_is_the_mistake() {
+    let misspelt = "com.acme.shp.payments.completed.v1";
+    let fixture = fake::shop_with(move |snapshot| {
+        fake::add_service(snapshot, "audit", &[(misspelt, 0)], &[]);
+    });
+    let window = open_flow(&fixture, SIZES[0]);
+    for (asked, meant) in [
+        ("payment.completed.v1", "payments.completed.v1"),
+        (misspelt, COMPLETED),
+    ] {
+        window.get_by_label(&format!(
+            "It asks for {asked}, which does not exist. Did you mean {meant}?"
+        ));
+    }
+}
+
+#[test]
+fn flow_names_the_hot_and_the_cold_path_only_for_groups_of_the_demo() {
+    for (creator, is_named) in [(SCENES[0].name, true), ("mine.toml", false)] {
+        let groups = &["warnings", "storage"];
+        let fixture = fake::fan_out(groups);
+        fixture.edit(move |snapshot| {
+            snapshot.made = vec![CreatedResources {
+                name: creator.into(),
+                groups: groups.map(String::from).into(),
+                ..CreatedResources::default()
+            }];
+        });
+        let window = open_flow(&fixture, SIZES[2]);
+        for role in ["hot path · warns at once", "cold path · stores in batches"] {
+            assert_eq!(is_fully_visible(&window, role), is_named, "{role}");
+        }
+    }
+}
+
+#[test]
+fn a_long_name_has_its_rate_in_the_sidebar() {
+    let fixture = fake::shop();
+    let mut window = open_flow(&fixture, SIZES[2]);
+    for second in 1..=3 {
+        fixture.set_now_ms(NOW_MS + second * 1_000);
+        a_second_later(&mut window);
+    }
+    let rows = window.query_all_by_role(egui::Role::ListBoxOption);
+    let mut labels = rows.filter_map(|row| row.accesskit_node().label());
+    let label = labels.find(|label| label.starts_with(COMPLETED)).unwrap();
+    assert!(label.ends_with("/s"), "{label}");
 }

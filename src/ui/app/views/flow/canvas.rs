@@ -17,6 +17,8 @@ use crate::view_context::ViewContext;
 pub struct FlowCanvas {
     /// The node that was last scrolled into view, and the diagram and zoom in which that was.
     revealed: Option<(FlowNodeId, DiagramScope, bool)>,
+    /// Whether the diagram was larger than the view when it was last drawn.
+    pub overflows: bool,
 }
 
 impl FlowCanvas {
@@ -24,6 +26,12 @@ impl FlowCanvas {
         move_selection(view, diagram);
         let space = ui.available_size();
         let geometry = DiagramGeometry::new(diagram, space, view.state.flow.fits_window);
+        let size = geometry.size();
+        let whole = (size + vec2(0.0, 2.0 * space::XS)).floor().max(space);
+        if self.overflows != (whole != space) {
+            self.overflows = whole != space;
+            ui.ctx().request_repaint();
+        }
         let source = ScrollSource {
             drag: DragScroll::Always,
             ..ScrollSource::default()
@@ -34,8 +42,6 @@ impl FlowCanvas {
             .animated(false)
             .auto_shrink(false)
             .show(ui, |ui| {
-                let size = geometry.size();
-                let whole = (size + vec2(0.0, 2.0 * space::XS)).floor().max(space);
                 let (area, background) = ui.allocate_exact_size(whole, Sense::CLICK);
                 let name = "Diagram of applications and topics";
                 background.widget_info(|| WidgetInfo::labeled(Role::Image, true, name));

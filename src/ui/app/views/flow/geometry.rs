@@ -36,8 +36,15 @@ impl<'a> DiagramGeometry<'a> {
         };
         // No gap follows the last row.
         let rows = layout.rows as f32 - 1.0 + measure::NODE_SHARE;
+        let column = space.x / layout.columns as f32;
+        let column_range = match column {
+            measure::TIGHT_COLUMN_PITCH.. => {
+                [measure::TIGHT_COLUMN_PITCH, measure::COLUMN_PITCH[1]]
+            }
+            _ => measure::COLUMN_PITCH,
+        };
         let pitch = vec2(
-            fit(space.x / layout.columns as f32, measure::COLUMN_PITCH),
+            fit(column, column_range),
             fit((space.y - 2.0 * space::XS) / rows, measure::ROW_PITCH),
         );
         let ([narrow, wide], [least, most]) = (measure::COLUMN_PITCH, measure::COLUMN_GAP);

@@ -20,7 +20,13 @@ pub struct FlowHeader {
 }
 
 impl FlowHeader {
-    pub fn draw(&mut self, ui: &mut Ui, view: &mut ViewContext<'_>, diagram: &FlowDiagram) {
+    pub fn draw(
+        &mut self,
+        ui: &mut Ui,
+        view: &mut ViewContext<'_>,
+        diagram: &FlowDiagram,
+        overflows: bool,
+    ) {
         let has_filter = diagram.scope.focus.is_none()
             && (diagram.nodes.len() >= MIN_NODES_FOR_FILTER || !diagram.scope.filter.is_empty());
         let [least, most] = measure::FOLLOW_FIELD;
@@ -30,6 +36,10 @@ impl FlowHeader {
             ui.with_layout(Layout::right_to_left(Align::Center), |ui| {
                 if view.present.is_none() && !diagram.graph.topics.is_empty() {
                     self.draw_follow_field(ui, view, width, !has_filter);
+                }
+                let fits_window = &mut view.state.flow.fits_window;
+                if (overflows || *fits_window) && !diagram.nodes.is_empty() {
+                    *fits_window ^= widgets::choice(ui, *fits_window, "Fit").clicked();
                 }
                 draw_text(ui, &summaries(view, diagram));
             });
@@ -82,9 +92,6 @@ fn draw_filter_row(ui: &mut Ui, view: &mut ViewContext<'_>, diagram: &FlowDiagra
     );
     if std::mem::take(&mut view.state.focus_filter) {
         field.request_focus();
-    }
-    if widgets::choice(ui, flow.fits_window, "Fit").clicked() {
-        flow.fits_window ^= true;
     }
     let omitted = omitted(diagram);
     if !omitted.is_empty() {

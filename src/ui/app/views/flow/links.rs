@@ -1,11 +1,14 @@
-//! Paints the arrows of the diagram with their rates and lag. A label that would cover another is shortened or left
-//! out; the inspector has all of them.
+//! Paints the arrows of the diagram with their rates and lag. A label without room is shortened or left out; the
+//! inspector has all of them.
 
-use egui::{Align2, Color32, Rect, Shape, Stroke, Ui, pos2, vec2};
+use std::collections::BTreeMap;
+
+use egui::{Align2, Color32, Rangef, Rect, Shape, Stroke, Ui, vec2};
 use klar_diagnosis::flow::{FlowDirection, FlowEdge};
 use klar_diagnosis::problems::Problem;
 
 use super::geometry::{DiagramGeometry, LinkRoute};
+use super::label_row::LabelRow;
 use crate::history::LagTrend;
 use crate::panels::problems::severity_color;
 use crate::query::flow::diagram::{DiagramLink, FlowDiagram};
@@ -33,6 +36,8 @@ enum LinkEmphasis {
     Problem,
     OfNode,
     OnPath,
+    /// The followed record has yet to pass it.
+    Waiting,
 }
 
 impl LinkPainter<'_, '_> {
@@ -47,20 +52,33 @@ impl LinkPainter<'_, '_> {
         for (emphasis, link, route) in &links {
             let is_missing = !self.diagram.graph.topics[self.edge(link).topic].exists;
             let stroke = match emphasis {
-                LinkEmphasis::OnPath => Stroke::new(size::LINE_STRONG, theme.accent),
+                LinkEmphasis::OnPath | LinkEmphasis::Waiting => {
+                    Stroke::new(size::LINE_STRONG, theme.accent)
+                }
                 _ if is_missing => Stroke::new(measure::LINK_WIDTH, theme.warning),
                 LinkEmphasis::OfNode => Stroke::new(measure::LINK_WIDTH, theme.text),
                 _ => Stroke::new(measure::LINK_WIDTH, theme.faint),
             };
-            paint_arrow(ui, route, stroke, is_missing);
+            let is_dashed = is_missing || *emphasis == LinkEmphasis::Waiting;
+            paint_arrow(ui, route, stroke, is_dashed);
         }
         if self.geometry.row_gap() < measure::LABEL_HEIGHT + space::S {
             return;
         }
-        let mut taken = Vec::new();
+        let mut rows = BTreeMap::new();
         for (_, link, route) in links.iter().rev() {
             if clip.expand(self.geometry.row_gap()).contains(route.tip) {
-                self.paint_label(ui, link, route, area, &mut taken);
+                // The labels of upward arrows share the row of the others in their gap.
+                let is_upward = route.direction < 0.0;
+                let gap = self.diagram.layout.cells[link.to].row + i32::from(is_upward);
+                let bottom =
+                    route.tip.y + f32::from(is_upward) * self.geometry.row_gap() - space::XS;
+                let heights = Rangef::new(bottom - measure::LABEL_HEIGHT, bottom);
+                let row = rows.entry(gap).or_insert_with(|| {
+                    let bounds = Rect::from_x_y_ranges(area.x_range(), heights);
+                    LabelRow::new(bounds, links.iter().map(|(.., route)| route))
+                });
+                self.paint_label(ui, link, route, row);
             }
         }
     }
@@ -94,7 +112,9 @@ impl LinkPainter<'_, '_> {
             FlowDirection::Write => (path.steps.iter())
                 .any(|step| step.topic == topic && step.is_written_by(application)),
         };
-        if is_on_path {
+        if self.edge(link).direction == FlowDirection::Read && path.waits_for(topic, application) {
+            LinkEmphasis::Waiting
+        } else if is_on_path {
             LinkEmphasis::OnPath
         } else if self.emphasized == Some(link.from) || self.emphasized == Some(link.to) {
             LinkEmphasis::OfNode
@@ -106,7 +126,7 @@ impl LinkPainter<'_, '_> {
     }
 
     fn label(&self, link: &DiagramLink, theme: &ColorTheme) -> (String, Color32) {
-        let (view, (topic, application)) = (self.view, self.ends(link));
+        let (view, (topic, _)) = (self.view, self.ends(link));
         let edges = self.diagram.graph.edges[link.edges.clone()].iter();
         let edge = edges.max_by_key(|edge| edge.lag).unwrap_or(self.edge(link));
         let mut text = edge_text(edge, view.now);
@@ -117,11 +137,10 @@ impl LinkPainter<'_, '_> {
                 text = text.replacen(" · ", " · rising · ", 1);
             }
         }
-        let is_waiting = view.state.flow.report.path.waits_for(topic, application);
         let color = match self.problem(link) {
             Some(problem) => severity_color(theme, problem.severity),
             None if delay.is_some() => theme.warning,
-            None if is_waiting && edge.direction == FlowDirection::Read => theme.warning,
+            None if self.emphasis(link) == LinkEmphasis::Waiting => theme.warning,
             None => theme.muted,
         };
         (text, color)
@@ -138,14 +157,7 @@ impl LinkPainter<'_, '_> {
     }
 
     /// Paints the label beside the arrowhead, if possible on the side that the link does not come from.
-    fn paint_label(
-        &self,
-        ui: &Ui,
-        link: &DiagramLink,
-        route: &LinkRoute,
-        area: Rect,
-        taken: &mut Vec<Rect>,
-    ) {
+    fn paint_label(&self, ui: &Ui, link: &DiagramLink, route: &LinkRoute, row: &mut LabelRow) {
         let theme = ColorTheme::of(ui);
         let (text, color) = self.label(link, theme);
         if text.is_empty() {
@@ -154,22 +166,7 @@ impl LinkPainter<'_, '_> {
         let bend = route.points[route.points.len() - 2].x - route.tip.x;
         let (port, ports) = link.port;
         let is_left = route.direction < 0.0 || 2 * port + 1 < ports || ports == 1 && bend > 0.0;
-        let y = route.tip.y - route.direction * (measure::LABEL_HEIGHT / 2.0 + space::XS);
-        let rect = |is_left: bool, text: &str| {
-            let width = text.chars().count() as f32 * lane::MONO_CHAR;
-            let reach = (space::S + width / 2.0) * if is_left { -1.0 } else { 1.0 };
-            let center = pos2(route.tip.x + reach, y);
-            Rect::from_center_size(center, vec2(width, measure::LABEL_HEIGHT))
-        };
-        let texts = fewer_phrases(&text);
-        let mut places = [is_left, !is_left]
-            .into_iter()
-            .flat_map(|side| texts.iter().map(move |text| (rect(side, text), text)));
-        let is_free = |rect: Rect| {
-            area.contains_rect(rect) && !taken.iter().any(|other| other.intersects(rect))
-        };
-        if let Some((rect, text)) = places.find(|(rect, _)| is_free(*rect)) {
-            taken.push(rect.expand2(vec2(space::XS, 0.0)));
+        if let Some((rect, text)) = row.place(route.tip.x, is_left, &fewer_phrases(&text)) {
             let (painter, font) = (ui.painter(), theme::mono_small());
             painter.rect_filled(rect, 0.0, theme.window);
             painter.text(rect.center(), Align2::CENTER_CENTER, text, font, color);

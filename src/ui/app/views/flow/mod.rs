@@ -18,6 +18,7 @@ use crate::widgets::placeholder;
 mod canvas;
 mod geometry;
 mod header;
+mod label_row;
 mod links;
 mod nodes;
 mod path_search;
@@ -51,7 +52,7 @@ impl MainView for FlowView {
         // Rates fall to zero only if snapshots keep coming.
         let mut rates = diagram.graph.edges.iter().filter_map(|edge| edge.rate);
         view.focus.counters |= rates.any(|rate| rate > 0.0);
-        self.header.draw(ui, view, &diagram);
+        self.header.draw(ui, view, &diagram, self.canvas.overflows);
         if diagram.nodes.is_empty() {
             draw_empty(ui, view);
         } else {

@@ -16,6 +16,7 @@ use crate::panels::problems::severity_color;
 use crate::query::flow::diagram::{DiagramNode, FlowDiagram, FlowNodeId, GraphIndex};
 use crate::query::record_count::record_count_text;
 use crate::query::reported;
+use crate::query::scenes::group_role;
 use crate::query::short_names::ShortNames;
 use crate::theme::{self, ColorTheme, flow as measure, lane, radius, size, space};
 use crate::view_context::ViewContext;
@@ -126,7 +127,7 @@ impl<'a, 'b> NodePainter<'a, 'b> {
                 } else {
                     theme.text
                 };
-                let details = application_details(application, node);
+                let details = self.application_details(application, node);
                 (format!("{mark}{}", application.name), details, ink, true)
             }
             GraphIndex::Topic(at) => {
@@ -190,6 +191,19 @@ impl<'a, 'b> NodePainter<'a, 'b> {
                 .chain(start)
                 .collect(),
         )
+    }
+
+    fn application_details(&self, application: &FlowApplication, node: &DiagramNode) -> String {
+        let mut groups = application.groups.iter();
+        let role = groups.find_map(|group| group_role(self.view.snapshot, group));
+        if let Some(role) = role.filter(|_| !application.is_stopped) {
+            return role.to_owned();
+        }
+        let folded = (node.folded_topics > 0)
+            .then(|| format::pluralize(node.folded_topics as u64, "internal topic"));
+        let summary = Some(application.summary()).filter(|summary| !summary.is_empty());
+        let phrases: Vec<String> = folded.into_iter().chain(summary).collect();
+        phrases.join(" · ")
     }
 
     fn topic_details(&self, topic: &FlowTopic, node: &DiagramNode) -> String {
@@ -292,14 +306,6 @@ impl<'a, 'b> NodePainter<'a, 'b> {
         sentences.extend(problem.map(|problem| format!("Problem: {}.", problem.title)));
         klar_model::one_line(&sentences.join(" ")).into_owned()
     }
-}
-
-fn application_details(application: &FlowApplication, node: &DiagramNode) -> String {
-    let folded = (node.folded_topics > 0)
-        .then(|| format::pluralize(node.folded_topics as u64, "internal topic"));
-    let summary = Some(application.summary()).filter(|summary| !summary.is_empty());
-    let phrases: Vec<String> = folded.into_iter().chain(summary).collect();
-    phrases.join(" · ")
 }
 
 fn paint_frame(ui: &Ui, rect: Rect, corner: f32, fill: Color32, line: Color32, is_dashed: bool) {
