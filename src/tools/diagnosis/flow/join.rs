@@ -14,6 +14,7 @@ use klar_model::{
 use super::client_ids::{chosen_name, is_admin, is_named_after_group};
 use super::graph::{JoinEvidence, only};
 use super::groups::{ReadingGroup, base_group, base_groups, host, reading_groups};
+use super::short_runs::short_run_pairs;
 
 /// How long a client without a group stays in the graph after it has ended.
 pub const STOPPED_CLIENT_VISIBLE_MS: i64 = 10 * 60 * 1_000;
@@ -140,7 +141,8 @@ pub fn join_clients(snapshot: &ClusterSnapshot, now: Time) -> BTreeMap<String, J
         left_out: BTreeSet::new(),
     };
     joiner.join_by_requests();
-    let loose = joiner.join_by_place();
+    let mut loose = joiner.join_by_place();
+    joiner.join_short_runs(&mut loose);
     joiner.join_by_inference(&loose);
     let mut applications: BTreeMap<String, JoinedClients<'_>> = BTreeMap::new();
     for clients in joiner.into_sets(snapshot) {
@@ -280,6 +282,19 @@ impl<'a> ClientJoiner<'a> {
             loose.extend(indexes);
         }
         loose
+    }
+
+    /// Joins the connections that closed before their process was found. Those with a chosen name stay in `loose`.
+    fn join_short_runs(&mut self, loose: &mut Vec<usize>) {
+        let mut joined = BTreeSet::new();
+        for (index, partner) in short_run_pairs(&self.connections, &self.used_groups) {
+            let (part, shared) = (JoinKey::Connection(index), JoinKey::Connection(partner));
+            self.sets.join(part, shared, JoinEvidence::Address);
+            if chosen_name(&self.connections[index].client_id).is_none() {
+                joined.insert(index);
+            }
+        }
+        loose.retain(|index| !joined.contains(index));
     }
 
     /// Joins by chosen client ids, and finds the group of a connection that only fetches.

@@ -10,9 +10,11 @@ mod edges;
 mod graph;
 mod groups;
 mod join;
+mod short_runs;
 
 use std::collections::BTreeMap;
 
+pub use client_ids::chosen_name;
 pub use graph::{FlowApplication, FlowDirection, FlowEdge, FlowGraph, FlowTopic, JoinEvidence};
 pub use join::STOPPED_CLIENT_VISIBLE_MS;
 use klar_base::ids::Time;

@@ -93,6 +93,18 @@ impl TestSystem {
         });
     }
 
+    /// Closes all open connections, and dates them in milliseconds before now.
+    fn exit(&mut self, began_ms: i64, ended_ms: i64) {
+        for mut connection in self.0.connections.drain(..) {
+            connection.since = NOW.plus_ms(-began_ms);
+            connection.contact.ended = Some(ConnectionEnd {
+                at: NOW.plus_ms(-ended_ms),
+                why: String::new(),
+            });
+            self.0.gone.push(connection);
+        }
+    }
+
     fn graph(&self) -> FlowGraph {
         FlowGraph::of(&self.0, NOW)
     }
@@ -286,11 +298,7 @@ fn a_streams_application_is_joined_by_name_and_owns_its_internal_topics() {
 fn a_stopped_producer_stays_for_a_while_and_an_empty_group_as_long_as_its_offsets() {
     let mut system = TestSystem::with_topics(&["a"]);
     system.produce(("rdkafka", Some((1, "kcat"))), "a");
-    system.0.gone = std::mem::take(&mut system.0.connections);
-    system.0.gone[0].contact.ended = Some(ConnectionEnd {
-        at: NOW,
-        why: String::new(),
-    });
+    system.exit(0, 0);
     system.0.groups = vec![Arc::new(empty_group("nightly", "a"))];
     assert_eq!(system.lines(), ["kcat producer x0 >a", "nightly x0 <a"]);
     let later = FlowGraph::of(&system.0, NOW.plus_ms(STOPPED_CLIENT_VISIBLE_MS));
@@ -300,6 +308,55 @@ fn a_stopped_producer_stays_for_a_while_and_an_empty_group_as_long_as_its_offset
             .iter()
             .map(|one| &one.id)
             .eq(["group:nightly"])
+    );
+}
+
+const KCAT: TestClient = ("rdkafka", Some((1, "kcat")));
+const NOT_FOUND: TestClient = ("rdkafka", None);
+
+#[test]
+fn short_runs_are_one_application_although_some_processes_were_not_found() {
+    let mut system = TestSystem::with_topics(&["a", "b"]);
+    system.produce(KCAT, "a");
+    system.produce(NOT_FOUND, "b");
+    system.exit(100, 80);
+    system.produce(NOT_FOUND, "a");
+    system.exit(70, 50);
+    assert_eq!(system.lines(), ["kcat producer? x0 >a >b"]);
+    system.connect(NOT_FOUND).on_fetched(NOW, &"a".into(), 1);
+    system.exit(90, 20);
+    assert_eq!(
+        system.lines(),
+        ["consumer of a x0 <a", "kcat producer? x0 >a >b"]
+    );
+}
+
+#[test]
+fn the_fetches_of_a_short_run_stay_with_its_group() {
+    for (member, fetcher) in [(KCAT, NOT_FOUND), (NOT_FOUND, KCAT), (NOT_FOUND, NOT_FOUND)] {
+        let mut system = TestSystem::with_topics(&["a"]);
+        system.0.groups = vec![Arc::new(empty_group("nightly", "a"))];
+        system.connect(member).on_group_request("nightly");
+        system.connect(fetcher).on_fetched(NOW, &"a".into(), 1);
+        system.exit(100, 80);
+        assert_eq!(system.lines(), ["nightly? x0 <a"]);
+    }
+}
+
+#[test]
+fn a_short_connection_that_fits_two_programs_joins_neither() {
+    let mut system = TestSystem::with_topics(&["a"]);
+    for client in [KCAT, ("rdkafka", Some((2, "seed.py"))), NOT_FOUND] {
+        system.produce(client, "a");
+    }
+    system.exit(100, 80);
+    assert_eq!(
+        system.lines(),
+        [
+            "kcat producer x0 >a",
+            "producer of a x0 >a",
+            "seed.py x0 >a"
+        ]
     );
 }
 
