@@ -129,6 +129,15 @@ impl ConnectionSnapshot {
         closed.is_some_and(|end| !end.is_by_client()) || self.errors > 0 || self.requests == 0
     }
 
+    /// Whether the client closed it without a request or a failed handshake.
+    #[doc(hidden)]
+    pub fn was_closed_unused(&self) -> bool {
+        let ended = self.contact.ended.as_ref();
+        self.requests == 0
+            && self.contact.login_failure.is_none()
+            && ended.is_some_and(ConnectionEnd::is_by_client)
+    }
+
     /// Whether this is probably another broker whose first request has not arrived yet: it comes from the broker's own
     /// host, has no client id and no requests, and was not rejected.
     pub fn is_unidentified_peer(&self) -> bool {
@@ -365,7 +374,12 @@ fn missing_topics(
     exists: impl Fn(&str) -> bool,
 ) -> Vec<String> {
     let asked = connections.iter().flat_map(|c| &c.contact.asked);
-    let topics = asked.filter_map(ApiUsage::missing_topic);
+    let earlier = connections
+        .iter()
+        .flat_map(|c| &c.contact.activity.missing_topics);
+    let topics = asked
+        .filter_map(ApiUsage::missing_topic)
+        .chain(earlier.map(String::as_str));
     let missing: BTreeSet<&str> = topics.filter(|topic| !exists(topic)).collect();
     missing.into_iter().map(str::to_owned).collect()
 }
@@ -688,6 +702,38 @@ mod tests {
         assert!(diagnosis.remedy.contains("PLAINTEXT"));
         let silent = check(vec![], vec![ended(connection(1, 1, 50, &[]), "")]);
         assert_eq!(silent.finding, ClientFinding::Silent);
+        assert!(!silent.remedy.contains("security.protocol"));
+    }
+
+    #[test]
+    fn an_unused_connection_of_a_working_client_is_not_reported() {
+        use ClientFinding::{Fine, Refused, Silent};
+        let working = |ago_ms| connection(1, 1, ago_ms, &["Metadata", "Fetch"]);
+        let mut elsewhere = working(3_010);
+        elsewhere.peer = "172.17.0.3:40001".into();
+        let tls = "it used TLS, but this port expects the Kafka protocol";
+        for (case, other, why, expected) in [
+            ("exited", ended(working(9_000), ""), "", &[Fine][..]),
+            ("spare bootstrap", working(3_010), "", &[Fine]),
+            ("got in later", working(10), "", &[Fine]),
+            ("got in earlier", working(9_000), "", &[Fine]),
+            ("other host", elsewhere, "", &[Silent, Fine]),
+            ("wrong protocol", working(3_010), tls, &[Refused, Fine]),
+        ] {
+            let mut unused = ended(connection(2, 2, 3_000, &[]), why);
+            unused.client_id.clear();
+            let (gone, connections) = [other, unused]
+                .into_iter()
+                .partition(|c| c.contact.ended.is_some());
+            let snapshot = ClusterSnapshot {
+                gone,
+                connections,
+                ..ClusterSnapshot::default()
+            };
+            let diagnoses = snapshot.client_diagnoses(NOW);
+            let findings: Vec<_> = diagnoses.iter().map(|one| one.finding).collect();
+            assert_eq!(findings, expected, "{case}");
+        }
     }
 
     #[test]

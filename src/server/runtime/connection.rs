@@ -153,6 +153,9 @@ impl ClientConnection<'_> {
                 self.stream.certificate_rejection().map(fail_login);
             }
             DisconnectReason::Frame(FrameReadError::Closed) => {}
+            // A client that exits with a response unread resets its connection. The broker has not rejected it.
+            DisconnectReason::Frame(FrameReadError::Io(error))
+                if error.kind() != std::io::ErrorKind::InvalidData => {}
             DisconnectReason::Frame(error) if error.is_benign() => {
                 driver.on_bad_frame(id, &error.to_string())
             }

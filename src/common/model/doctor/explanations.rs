@@ -47,8 +47,8 @@ pub(super) fn explain(
             (means, remedy)
         }
         ClientFinding::Silent => (
-            format!("{first} but sent no request. It is a port check, or a client of another protocol."),
-            format!("If it is a Kafka client, check its settings. {}", required_settings(needs)),
+            format!("{first} but sent no request. It is a port check, a program that exited at once, or a client of another protocol."),
+            "If it is not a port check, check that the program keeps running and is meant to use this port.".to_owned(),
         ),
         ClientFinding::NotTold => (
             format!("{first} but has not requested metadata yet, so it knows no other address."),

@@ -7,8 +7,8 @@ use crate::{
     ListenerRequirements, ListenerSnapshot, LoginFailure, SECOND_DIAL_TIMEOUT_MS, one_line,
 };
 
-/// Connections that end within this many milliseconds of each other are taken to have ended with their program.
-const SAME_EXIT_MS: u64 = 1_000;
+/// Connections that begin or end within this many milliseconds of each other are taken to be of one program.
+const SAME_PROGRAM_MS: u64 = 1_000;
 
 /// How many of a client's newest denials are checked against the present ACLs.
 const MAX_CHECKED_DENIALS: usize = 8;
@@ -31,12 +31,15 @@ pub(super) fn listener_of<'a>(
     listeners.iter().find(is_it)
 }
 
-/// Whether this is a failed login of a client that has got in since, or a handshake that a working client left unfinished
-/// when it exited. A TLS failure has no client id, so any client from the same host on the same listener counts.
+/// Whether this is a failed attempt of a client that has got in since, or a connection that a working client dropped
+/// before its first request, because it exited or another bootstrap broker was faster. Such a connection has no client
+/// id, so any client from the same host on the same listener counts.
 pub(super) fn is_past_failure(snapshot: &ClusterSnapshot, failed: &ConnectionSnapshot) -> bool {
-    let Some(failure) = failed.contact.login_failure.as_deref() else {
+    let failure = failed.contact.login_failure.as_deref();
+    let is_unused = failed.was_closed_unused();
+    if failure.is_none() && !is_unused {
         return false;
-    };
+    }
     let listener = |c: &ConnectionSnapshot| Some(&listener_of(c, &snapshot.listeners)?.name);
     let is_same_client = |other: &ConnectionSnapshot| match failed.client_id.as_str() {
         "" => listener(other) == listener(failed),
@@ -44,14 +47,22 @@ pub(super) fn is_past_failure(snapshot: &ClusterSnapshot, failed: &ConnectionSna
     };
     let may_have_exited = matches!(
         failure,
-        LoginFailure::CertificateRejected { alert: None, .. } | LoginFailure::TlsFailed { .. }
+        None | Some(
+            LoginFailure::CertificateRejected { alert: None, .. } | LoginFailure::TlsFailed { .. }
+        )
     );
+    // Only with TLS can an unused connection be a failure: Node.js rejects a certificate in this way.
+    let has_tls =
+        listener_of(failed, &snapshot.listeners).is_some_and(|one| one.security.protocol.has_tls());
     let ended_ms = |c: &ConnectionSnapshot| Some(c.contact.ended.as_ref()?.at.as_ms());
     let mut others = snapshot.gone.iter().chain(&snapshot.connections);
     others.any(|other| {
         let ends = ended_ms(other).zip(ended_ms(failed));
-        let ended_together = ends.is_some_and(|(a, b)| a.abs_diff(b) <= SAME_EXIT_MS);
-        (other.since > failed.since || may_have_exited && ended_together)
+        let ended_together = ends.is_some_and(|(a, b)| a.abs_diff(b) <= SAME_PROGRAM_MS);
+        let began_together = other.since.as_ms().abs_diff(failed.since.as_ms()) <= SAME_PROGRAM_MS;
+        (other.since > failed.since
+            || may_have_exited && ended_together
+            || is_unused && (began_together || !has_tls))
             && got_in(other)
             && other.host() == failed.host()
             && is_same_client(other)
@@ -63,7 +74,7 @@ fn got_in(connection: &ConnectionSnapshot) -> bool {
     let history = &connection.contact;
     !connection.own
         && history.login_failure.is_none()
-        && (history.principal.is_some() || history.told.is_some())
+        && (history.principal.is_some() || history.told.is_some() || !history.activity.is_empty())
 }
 
 /// The explanation and the remedy for the client's newest failed login, or else for a denial that still holds.
