@@ -8,7 +8,6 @@ use std::path::Path;
 
 use klar_base::ids::{BrokerEpoch, BrokerId, Offset, Time};
 use klar_base::wall_clock::WallOffset;
-use klar_model::amounts::pluralize;
 use klar_model::{ClusterTotals, Durability, EventKind};
 use klar_state::metadata::{BrokerImage, BrokerSettings, MetadataImage, MetadataRecord};
 use klar_state::quorum::{ElectionState, SnapshotId};
@@ -285,22 +284,9 @@ fn register_in_memory(broker: &mut Broker, now: Time) {
 }
 
 fn report_broker_started(broker: &mut Broker, clean: bool, fresh: bool) {
-    let how = if clean {
-        "Clean shutdown"
-    } else {
-        "Unclean shutdown"
-    };
-    let opened = &broker.replicas.open_stats;
+    let opened = &mut broker.replicas.open_stats;
+    opened.was_shutdown_clean = (!fresh).then_some(clean);
     let (logs, recovered_bytes) = (opened.logs, opened.checked_bytes);
-    broker.snapshot_cache.recovery = if fresh {
-        "New directory: nothing to recover.".to_owned()
-    } else {
-        format!(
-            "{how}: {} opened, {recovered_bytes} bytes checked, {} bytes truncated.",
-            pluralize(logs.into(), "log"),
-            opened.cut_bytes
-        )
-    };
     broker.node.emit_event(EventKind::BrokerStarted {
         port: broker.node.config.inter_broker_listener().address.port(),
         clean,

@@ -168,9 +168,11 @@ impl Broker {
             time: now,
             cluster_id: self.node.config.cluster_id.clone(),
             broker_epoch: self.node.epoch,
-            broker: self
-                .snapshot_cache
-                .snapshot_broker_info(&self.node, &self.connections),
+            broker: self.snapshot_cache.snapshot_broker_info(
+                &self.node,
+                &self.replicas,
+                &self.connections,
+            ),
             topics,
             groups: self
                 .snapshot_cache

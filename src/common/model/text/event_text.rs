@@ -30,10 +30,9 @@ impl EventKind {
                 logs,
                 recovered_bytes,
             } => format!(
-                "Started on port {port} after {} shutdown: {} opened, {} checked.",
+                "Started on port {port} after {} shutdown: {} checked.",
                 if *clean { "a clean" } else { "an unclean" },
-                pluralize(u64::from(*logs), "log"),
-                bytes(*recovered_bytes),
+                checked_logs(*logs, *recovered_bytes),
             ),
             BrokerStopped { cause } => format!("Stopped: {cause}."),
             BrokerCrashed { message } => format!("Crashed: {message}"),
@@ -470,6 +469,14 @@ fn names_place(text: &str, path: &str) -> bool {
     text.contains(parent.filter(|parent| !parent.is_empty()).unwrap_or(path))
 }
 
+/// What a broker has checked when it starts. Its first log is the metadata log.
+fn checked_logs(logs: u32, checked_bytes: u64) -> String {
+    match logs {
+        0..=1 => format!("{} of the metadata log", bytes(checked_bytes)),
+        _ => format!("{logs} logs opened, {}", bytes(checked_bytes)),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use klar_base::ids::{
@@ -496,7 +503,7 @@ mod tests {
         );
         assert_eq!(
             start(false, 1, 1),
-            "Started on port 9092 after an unclean shutdown: 1 log opened, 1 byte checked."
+            "Started on port 9092 after an unclean shutdown: 1 byte of the metadata log checked."
         );
     }
 

@@ -189,7 +189,9 @@ impl ReplicaManager {
             *slot = partition;
         }
         if let Some(recovered) = recovered {
-            self.open_stats.add(&recovered);
+            if !self.strays_checked {
+                self.open_stats.add(&recovered);
+            }
             let name = self.topics.get(&key.0).map(|topic| topic.name.to_string());
             self.report_log_recovery(node, &name.unwrap_or_default(), key, recovered);
         }

@@ -7,6 +7,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use klar_base::ids::{Offset, PartitionIndex, Time, TopicId};
+use klar_model::amounts::pluralize;
 use klar_model::{Durability, EventKind};
 use klar_state::metadata::decide::is_internal;
 use klar_state::metadata::{ConfigResourceId, TopicSettings};
@@ -24,15 +25,31 @@ use crate::partition_key::PartitionKey;
 /// coordinators limit what clients can make them write.
 const MAX_INTERNAL_BATCH_BYTES: u32 = 64 * 1024 * 1024;
 
-/// Statistics of opening logs.
+/// Statistics of opening the logs of the last run. In a cluster they grow until the broker has caught up with the metadata.
 #[derive(Debug, Default)]
 pub(crate) struct LogOpenStats {
+    /// `None` in a new directory.
+    pub was_shutdown_clean: Option<bool>,
     pub logs: u32,
     pub checked_bytes: u64,
     pub cut_bytes: u64,
 }
 
 impl LogOpenStats {
+    pub fn describe(&self) -> String {
+        let how = match self.was_shutdown_clean {
+            None => return "New directory: nothing to recover.".to_owned(),
+            Some(true) => "Clean shutdown",
+            Some(false) => "Unclean shutdown",
+        };
+        format!(
+            "{how}: the metadata log and {} opened, {} bytes checked, {} bytes truncated.",
+            pluralize(self.logs.saturating_sub(1).into(), "replica"),
+            self.checked_bytes,
+            self.cut_bytes
+        )
+    }
+
     pub fn add(&mut self, recovered: &RecoveryReport) {
         self.logs += 1;
         self.checked_bytes += recovered.checked_bytes;

@@ -88,9 +88,8 @@ pub struct BrokerStateSnapshot {
 /// The parts of the last snapshot that the next one can reuse.
 #[derive(Debug, Default)]
 pub(super) struct SnapshotCache {
-    /// When this broker started. `recovery` describes what it found then.
+    /// When this broker started.
     started: Time,
-    pub recovery: String,
     /// Cleared when topics are created, deleted, extended or reconfigured.
     pub topics: Option<Arc<Vec<Arc<TopicSnapshot>>>>,
     topic_positions: BTreeMap<TopicId, usize>,
@@ -205,11 +204,15 @@ impl SnapshotCache {
     pub(crate) fn snapshot_broker_info(
         &mut self,
         node: &BrokerNode,
+        replicas: &ReplicaManager,
         connections: &ConnectionTable,
     ) -> Arc<BrokerSnapshot> {
+        let recovery = replicas.open_stats.describe();
         let connections = u32::try_from(connections.count()).unwrap_or(u32::MAX);
         let log_bytes = self.log_bytes;
-        if let Some(cached) = &mut self.broker {
+        if let Some(cached) = &mut self.broker
+            && cached.recovery == recovery
+        {
             if (cached.connections, cached.log_bytes) != (connections, log_bytes) {
                 // This copies the settings only if the last snapshot is still in use.
                 let changed = Arc::make_mut(cached);
@@ -226,7 +229,7 @@ impl SnapshotCache {
             state: BrokerState::Running,
             started: self.started,
             registration: None,
-            recovery: self.recovery.clone(),
+            recovery,
             connections,
             log_bytes,
             disk_problem: node.disk.problem(),

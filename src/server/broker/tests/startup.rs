@@ -55,6 +55,22 @@ fn preferred_leaders_lead_when_the_start_is_over() {
 }
 
 #[test]
+fn the_last_start_counts_the_replicas_that_were_found_and_no_later_ones() {
+    let mut cluster = restarted(&[], TestCluster::kill);
+    let id = BrokerId(2);
+    cluster.kill(id);
+    cluster.start(id);
+    let expected = "Unclean shutdown: the metadata log and 6 replicas opened";
+    let is_counted =
+        |cluster: &mut TestCluster| cluster.snapshot(id).broker.recovery.starts_with(expected);
+    cluster.wait_for("its logs are open", is_counted);
+    cluster.pass_ms(10_000);
+    cluster.create(BrokerId(1), "later", 3);
+    cluster.pass_ms(100);
+    assert!(is_counted(&mut cluster));
+}
+
+#[test]
 fn leaders_stay_where_automatic_rebalancing_is_off() {
     let off = [("auto.leader.rebalance.enable", "false")];
     let mut cluster = restarted(&off, TestCluster::kill);
