@@ -53,9 +53,7 @@ pub(super) struct ConnectionRecord {
     advertised: Option<Arc<AdvertisedBrokers>>,
     /// Why it is about to close, if the driver has reported a reason.
     close_reason: Option<String>,
-    /// An unknown topic that the current request asked for.
-    missing_topic: Option<String>,
-    activity: ClientActivity,
+    pub activity: ClientActivity,
 }
 
 /// All connections of a broker.
@@ -89,7 +87,6 @@ impl ConnectionTable {
             isolation: None,
             advertised: None,
             close_reason: None,
-            missing_topic: None,
             activity: ClientActivity::default(),
         };
         self.open.insert(id, connection);
@@ -132,16 +129,19 @@ impl ConnectionTable {
     }
 
     /// A connection that failed is kept longer than one that ended normally. So is one that wrote records, while those
-    /// are the minority, so that a short-lived producer stays visible.
+    /// are the minority, so that a short-lived producer stays visible. An unused connection has not failed: working
+    /// clients leave those, too.
     fn record_closed(&mut self, closed: ConnectionSnapshot) {
         if self.closed.len() == MAX_CLOSED_CONNECTIONS {
-            let first_normal = self.closed.iter().position(|closed| !closed.failed());
+            let is_normal =
+                |closed: &ConnectionSnapshot| !closed.failed() || closed.was_closed_unused();
+            let first_normal = self.closed.iter().position(is_normal);
             let wrote = |closed: &ConnectionSnapshot| !closed.contact.activity.produced.is_empty();
             let producers = self.closed.iter().filter(|closed| wrote(closed)).count();
             let first_idle = self
                 .closed
                 .iter()
-                .position(|closed| !closed.failed() && !wrote(closed));
+                .position(|closed| is_normal(closed) && !wrote(closed));
             let first_idle = first_idle.filter(|_| producers < MAX_CLOSED_CONNECTIONS / 2);
             self.closed.remove(first_idle.or(first_normal).unwrap_or(0));
         }
@@ -263,13 +263,12 @@ impl ConnectionRecord {
     }
 
     fn count_api_request(&mut self, api: ApiKey, version: i16) {
-        let (api, full) = (api.name(), self.api_stats.len() == MAX_TRACKED_APIS);
-        let same = |stats: &&mut ApiUsage| (stats.api.as_ref(), stats.version) == (api, version);
-        match self.api_stats.iter_mut().find(same) {
+        let full = self.api_stats.len() == MAX_TRACKED_APIS;
+        match self.api_stats_mut(api, version) {
             Some(stats) => stats.requests += 1,
             None if full => {}
             None => self.api_stats.push(ApiUsage {
-                api: api.into(),
+                api: api.name().into(),
                 version,
                 requests: 1,
                 errors: 0,
@@ -281,16 +280,18 @@ impl ConnectionRecord {
     /// Records that a request got an error response.
     pub fn on_error(&mut self, api: ApiKey, version: i16, error: ErrorCode) {
         self.errors += 1;
-        let missing = self.missing_topic.take();
-        let same =
-            |stats: &&mut ApiUsage| (stats.api.as_ref(), stats.version) == (api.name(), version);
-        if let Some(stats) = self.api_stats.iter_mut().find(same) {
+        if let Some(stats) = self.api_stats_mut(api, version) {
             stats.errors += 1;
-            match missing {
-                Some(topic) => stats.set_missing_topic(&topic),
-                None => stats.last_error = (error != ErrorCode::None).then(|| error.name().into()),
+            // `on_missing_topic` has already recorded this error, with the topic's name.
+            if error != ErrorCode::UnknownTopicOrPartition || stats.missing_topic().is_none() {
+                stats.last_error = (error != ErrorCode::None).then(|| error.name().into());
             }
         }
+    }
+
+    fn api_stats_mut(&mut self, api: ApiKey, version: i16) -> Option<&mut ApiUsage> {
+        let mut all = self.api_stats.iter_mut();
+        all.find(|stats| stats.version == version && stats.api == api.name())
     }
 
     /// Records the isolation level of a fetch.
@@ -306,9 +307,11 @@ impl ConnectionRecord {
         }
     }
 
-    /// Records that the client asked for an unknown topic.
-    pub fn on_missing_topic(&mut self, topic: &str) {
-        self.missing_topic = Some(sanitize_name(topic));
+    /// Records that the client asked for an unknown topic, whose name is valid.
+    pub fn on_missing_topic(&mut self, api: ApiKey, version: i16, topic: &str) {
+        if let Some(stats) = self.api_stats_mut(api, version) {
+            stats.set_missing_topic(topic);
+        }
         self.activity.on_missing_topic(topic);
     }
 

@@ -58,7 +58,6 @@ pub(super) fn build_fetch_response(
         let live = brokers.filter(|broker| !broker.fenced && leaders.contains(&broker.id));
         response.node_endpoints = live.map(node_endpoint).collect();
     }
-    record_fetched_topics(broker, context, &results);
     for (requested, result) in wanted.iter().zip(results) {
         let sent = PartitionResultSummary {
             high_watermark: result.high_watermark,
@@ -85,24 +84,6 @@ pub(super) fn build_fetch_response(
     Ok(Disposition::Reply(results))
 }
 
-/// Notes on a consumer's connection which topics it reads, and how many records it gets.
-fn record_fetched_topics(
-    broker: &mut Broker,
-    context: &RequestContext,
-    results: &[PartitionFetchResult],
-) {
-    let Some(activity) = broker.connections.activity_mut(context.connection) else {
-        return;
-    };
-    let topic_id = |result: &PartitionFetchResult| result.read_from.map(|key| key.0);
-    for run in results.chunk_by(|a, b| topic_id(a) == topic_id(b)) {
-        if let Some(topic) = topic_id(&run[0]).and_then(|id| broker.replicas.topics.get(&id)) {
-            let records = run.iter().map(|result| result.record_count).sum();
-            activity.on_fetched(context.now, &topic.name, records);
-        }
-    }
-}
-
 fn count_sent_records(
     broker: &mut Broker,
     requested: &RequestedPartition,
@@ -122,6 +103,7 @@ fn count_sent_records(
     }
 }
 
+/// Notes on a consumer's connection how many records it gets of each topic and, unless it is klar's own, where it reads.
 fn track_reads(
     broker: &mut Broker,
     context: &RequestContext,
@@ -129,13 +111,19 @@ fn track_reads(
     results: &[PartitionFetchResult],
 ) {
     let connection = broker.connections.get_mut(context.connection);
-    let Some(connection) = connection.filter(|one| one.is_external_client()) else {
+    let Some(connection) = connection.filter(|one| !one.is_from_broker()) else {
         return;
     };
     for (requested, result) in wanted.iter().zip(results) {
         if let Some(key) = result.read_from
             && let Some(topic) = broker.replicas.topics.get(&key.0)
         {
+            connection
+                .activity
+                .on_fetched(context.now, &topic.name, result.record_count);
+            if connection.is_own_client() {
+                continue;
+            }
             let fetched = FetchedPartition {
                 key,
                 fetch_offset: Offset(requested.fetch_offset),

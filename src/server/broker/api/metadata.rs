@@ -307,7 +307,7 @@ fn topic_metadata_or_auto_create(
             let error = error.unwrap_or(ErrorCode::UnknownTopicOrPartition);
             let connection = broker.connections.get_mut(context.connection);
             if let (ErrorCode::UnknownTopicOrPartition, Some(connection)) = (error, connection) {
-                connection.on_missing_topic(&name);
+                connection.on_missing_topic(context.api, context.version, &name);
             }
             topic_error(context, Some(name), TopicId::ZERO, error)
         }
