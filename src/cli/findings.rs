@@ -3,7 +3,9 @@
 use std::path::Path;
 
 use klar_base::ids::{Offset, PartitionIndex};
-use klar_diagnosis::problems::{Problem, ProblemLink, ProblemSeverity, find_problems};
+use klar_diagnosis::problems::{
+    Problem, ProblemLink, ProblemSeverity, find_problems_and_past_findings,
+};
 use klar_model::{TrafficFinding, one_line};
 use serde::Serialize;
 
@@ -19,6 +21,7 @@ struct PrintedFinding<'a> {
     id: &'a str,
     severity: ProblemSeverity,
     records: Vec<LinkedRecord<'a>>,
+    topics: Vec<&'a str>,
 }
 
 #[derive(Serialize)]
@@ -65,6 +68,7 @@ impl<'a> PrintedFinding<'a> {
             id: &problem.id,
             severity: problem.severity,
             records,
+            topics: problem.subject.topics().collect(),
         }
     }
 
@@ -83,7 +87,7 @@ impl<'a> PrintedFinding<'a> {
         let rows = [
             ("severity", self.severity.name()),
             ("client", client),
-            ("topic", finding.topic.as_deref().unwrap_or_default()),
+            ("topic", &self.topics.join(", ")),
             ("group", finding.group.as_deref().unwrap_or_default()),
             ("evidence", &finding.evidence),
             ("fix", &finding.fix),
@@ -103,7 +107,7 @@ pub fn print(dir: &Path, json: bool) -> Result<(), CtlError> {
     if snapshot.traffic.is_none() {
         return Err(older_klar_error());
     }
-    let problems = find_problems(&snapshot, snapshot.time);
+    let problems = find_problems_and_past_findings(&snapshot, snapshot.time);
     let mut findings = problems.iter().map(PrintedFinding::new);
     if json {
         return findings.try_for_each(|finding| print_as_json(&finding));

@@ -42,12 +42,15 @@ impl FlowReport {
     fn new(graph: FlowGraph, problems: Vec<Problem>) -> FlowReport {
         let mut application_problems = vec![Vec::new(); graph.applications.len()];
         let mut topic_problems = vec![Vec::new(); graph.topics.len()];
-        for problem in problems.into_iter().filter(Problem::is_counted) {
-            let topic = problem.subject.topic.as_deref();
+        for mut problem in problems.into_iter().filter(Problem::is_counted) {
             if let Some(index) = application_of(&graph, &problem.subject) {
                 application_problems[index].push(problem);
-            } else if let Some(index) = topic.and_then(|name| graph.topic_index(name)) {
-                topic_problems[index].push(problem);
+            } else {
+                // Each copy would otherwise name every affected topic.
+                let subject = std::mem::take(&mut problem.subject);
+                for index in subject.topics().filter_map(|name| graph.topic_index(name)) {
+                    topic_problems[index].push(problem.clone());
+                }
             }
         }
         FlowReport {

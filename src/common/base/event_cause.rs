@@ -13,6 +13,8 @@ pub enum EventCause {
     RetentionTime(i64),
     /// A log was larger than `retention.bytes`.
     RetentionSize(i64),
+    /// A Metadata request created a topic. The text may go on to name the requester.
+    AutoCreation,
 }
 
 impl fmt::Display for EventCause {
@@ -21,6 +23,7 @@ impl fmt::Display for EventCause {
             Self::PowerLoss => f.write_str(Self::POWER_LOSS_TEXT),
             Self::RetentionTime(ms) => write!(f, "retention.ms = {ms} passed"),
             Self::RetentionSize(bytes) => write!(f, "retention.bytes = {bytes} reached"),
+            Self::AutoCreation => f.write_str("auto.create.topics.enable"),
         }
     }
 }
@@ -36,7 +39,20 @@ impl EventCause {
             ["retention.bytes", "=", bytes, "reached"] => {
                 bytes.parse().ok().map(Self::RetentionSize)
             }
+            [
+                "auto.create.topics.enable" | "auto.create.topics.enable,",
+                ..,
+            ] => Some(Self::AutoCreation),
             _ => (text == Self::POWER_LOSS_TEXT).then_some(Self::PowerLoss),
+        }
+    }
+
+    /// Reads the cause of a `TopicCreated` event. Other brokers than the controller request auto-creation in their own name.
+    pub fn parse_topic_creation(text: &str) -> Option<EventCause> {
+        let broker = text.strip_prefix("requested by broker-");
+        match broker.and_then(|rest| rest.split(' ').next()?.parse::<i32>().ok()) {
+            Some(_) => Some(Self::AutoCreation),
+            None => Self::parse(text),
         }
     }
 
@@ -55,10 +71,27 @@ mod tests {
             ("the plug was pulled", PowerLoss),
             ("retention.ms = 1000 passed", RetentionTime(1_000)),
             ("retention.bytes = 0 reached", RetentionSize(0)),
+            (
+                "auto.create.topics.enable, metadata requested in klar",
+                AutoCreation,
+            ),
         ] {
             assert_eq!(EventCause::parse(text), Some(cause));
             assert_eq!(EventCause::parse(&cause.to_string()), Some(cause));
         }
         assert_eq!(EventCause::parse("requested by retention.job"), None);
+    }
+
+    #[test]
+    fn a_topic_that_a_broker_requested_was_created_automatically() {
+        for (text, cause) in [
+            (
+                "requested by broker-2 through another broker",
+                Some(AutoCreation),
+            ),
+            ("requested by broker-admin (127.0.0.1:5000)", None),
+        ] {
+            assert_eq!(EventCause::parse_topic_creation(text), cause);
+        }
     }
 }

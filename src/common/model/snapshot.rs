@@ -50,6 +50,10 @@ pub struct ClusterSnapshot {
     /// Recently closed client connections of running brokers, at most
     /// [`MAX_CLOSED_CONNECTIONS`](super::MAX_CLOSED_CONNECTIONS) per broker.
     pub gone: Vec<ConnectionSnapshot>,
+    /// The connections that consumers had to brokers which then went down. A restarted broker uses their ids again.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[doc(hidden)]
+    pub lost_connections: Vec<Arc<ConnectionSnapshot>>,
     /// Counts of idle requests on connections between brokers.
     pub polls: Vec<IdleRequestCount>,
     /// Requests without a response yet, at most [`IN_FLIGHT_SHOWN`] per broker.

@@ -99,7 +99,7 @@ impl ClientProcesses {
         }
     }
 
-    fn process_of(&mut self, connection: &ConnectionSnapshot) -> Option<Arc<ClientProcess>> {
+    pub fn process_of(&mut self, connection: &ConnectionSnapshot) -> Option<Arc<ClientProcess>> {
         let local: SocketAddr = connection.contact.dialed.parse().ok()?;
         let key = (connection.id, connection.peer.parse().ok()?, local.port());
         if let Some(process) = self.previous.remove(&key) {

@@ -43,6 +43,7 @@ use super::link::{CheckRequest, ClusterRequest, CommandReply, TracerUpdate, stop
 use super::registry_host::RegistryHost;
 use super::routing::{LocalCommand, RoutedCommand, route};
 use super::signals;
+use super::snapshot::lost_connections::LostConnections;
 use super::snapshot::merge::EventLog;
 use super::snapshot::merge_security::MergedSecurity;
 use super::snapshot::merge_share_groups::MergedShareGroups;
@@ -64,6 +65,7 @@ pub struct ClusterLoop {
     merged_security: MergedSecurity,
     merged_share_groups: MergedShareGroups,
     client_processes: ClientProcesses,
+    lost_connections: LostConnections,
     /// Selects the details that snapshots contain.
     focus: SnapshotFocus,
     event_log: EventLog,
@@ -120,6 +122,7 @@ impl ClusterLoop {
             merged_security: MergedSecurity::default(),
             merged_share_groups: MergedShareGroups::default(),
             client_processes: ClientProcesses::default(),
+            lost_connections: LostConnections::default(),
             focus: SnapshotFocus::default(),
             event_log: EventLog::default(),
             publisher,
@@ -247,6 +250,7 @@ impl ClusterLoop {
             }
             BrokerUpdate::Stopped(broker, ended) => {
                 self.on_broker_snapshot(broker, u64::MAX);
+                self.keep_lost_connections(broker);
                 let views = self.brokers.views();
                 self.merged_security.on_broker_stopped(broker, &views);
                 self.shutdown.on_broker_stopped(&self.brokers, &ended);

@@ -196,6 +196,9 @@ impl BrokerDriver {
 
     /// Makes the last call into the broker; later ones fail.
     pub fn finish(&self, call: impl FnOnce(&mut Broker, Time)) -> Result<(), BrokerDown> {
+        if !self.is_dead() {
+            self.publish_final_snapshot();
+        }
         let result = self.drive(call);
         self.finished.set(true);
         result
@@ -377,7 +380,7 @@ impl BrokerDriver {
         }
     }
 
-    /// Publishes a snapshot of the broker as it was when it was killed, however long ago one was last requested.
+    /// Publishes a snapshot of the broker as it was when it was killed or stopped, however long ago one was last requested.
     fn publish_final_snapshot(&self) {
         let Ok(mut broker) = self.broker.try_borrow_mut() else {
             return;

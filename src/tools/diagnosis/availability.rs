@@ -19,7 +19,7 @@ pub enum PartitionAvailability {
     Offline,
     /// Producers are waiting at this broker, which does not know that it is no longer the leader.
     StaleLeader(BrokerId),
-    /// The ISR is smaller than `min.insync.replicas`, so writes with acks=all are rejected.
+    /// The ISR is smaller than `min.insync.replicas` and than the replica set, so writes with acks=all are rejected.
     UnderMinIsr,
     /// This follower is in the ISR but cannot fetch, so writes with acks=all wait.
     UnreachableFollower(BrokerId),
@@ -106,7 +106,7 @@ impl AvailabilityCheck {
         let mut writers = std::iter::once(&leader).chain(&partition.isr);
         if let Some(broker) = writers.find(|id| self.unwritable.contains(id)) {
             PartitionAvailability::UnwritableDisk(*broker)
-        } else if partition.isr.len() < min_isr {
+        } else if partition.isr.len() < min_isr.min(partition.replicas.len()) {
             PartitionAvailability::UnderMinIsr
         } else if let Some(broker) = stale_leader {
             PartitionAvailability::StaleLeader(*broker)

@@ -9,17 +9,6 @@ use serde::{Deserialize, Serialize};
 /// The most partitions in [`ReadHistory::partitions`].
 pub const MAX_REPORTED_READS: usize = 64;
 
-/// How the cause of a `TopicCreated` event begins if a Metadata request to the controller created the topic.
-pub const AUTO_CREATION_CAUSE: &str = "auto.create.topics.enable";
-
-/// Whether the cause of a `TopicCreated` event is auto-creation. Other brokers than the controller request that in their
-/// own name.
-pub fn is_auto_creation(cause: &str) -> bool {
-    let requester = cause.strip_prefix("requested by ");
-    let requester = requester.and_then(|rest| rest.split(' ').next());
-    cause.starts_with(AUTO_CREATION_CAUSE) || requester.is_some_and(crate::is_broker_name)
-}
-
 /// The part of a connection's reading that can explain why a consumer gets nothing.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(default)]

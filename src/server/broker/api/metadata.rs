@@ -14,8 +14,9 @@
 
 use std::collections::BTreeSet;
 
+use klar_base::event_cause::EventCause;
 use klar_base::ids::{BrokerId, Time, TopicId};
-use klar_model::{AUTO_CREATION_CAUSE, EventKind};
+use klar_model::EventKind;
 use klar_protocol::messages::metadata::{
     MetadataRequest, MetadataRequestTopic, MetadataResponse, MetadataResponseBroker,
     MetadataResponsePartition, MetadataResponseTopic,
@@ -349,7 +350,7 @@ fn auto_create_topic(
         other => crate::control::error_codes::metadata_error_code(&other),
     })?;
     let who = broker.connections.describe_requester(context);
-    let cause = format!("{AUTO_CREATION_CAUSE}, metadata {who}");
+    let cause = format!("{}, metadata {who}", EventCause::AutoCreation);
     write_metadata_records(broker, context.now, &records, &cause)
         .map_err(|change_error| change_error_code_and_message(&change_error).0)?;
     match broker.node.image.topic(id) {

@@ -17,6 +17,18 @@ impl ClusterLoop {
         self.follow_share_locks();
     }
 
+    pub(super) fn keep_lost_connections(&mut self, broker: BrokerId) {
+        let mut views = self.brokers.views().into_iter();
+        if let Some(last) = views.find_map(|view| view.snapshot.filter(|_| view.id == broker)) {
+            let connections = last.closed_connections.iter().chain(&*last.connections);
+            self.lost_connections.on_broker_down(
+                self.iteration_time,
+                connections,
+                &mut self.client_processes,
+            );
+        }
+    }
+
     pub(super) fn follow_share_locks(&mut self) {
         let views = self.brokers.views();
         if self
@@ -79,6 +91,7 @@ impl ClusterLoop {
             },
         );
         merged.share_groups = self.merged_share_groups.merge(&views, &merged.topics);
+        merged.lost_connections = self.lost_connections.snapshots();
         self.client_processes.complete_snapshot(&mut merged);
         let mut snapshot = self.schemas.complete_snapshot(merged);
         snapshot.record_labels = self.commands.label_lanes(self.iteration_time, &snapshot);

@@ -2,9 +2,10 @@
 //! the state of groups and partitions. `docs/findings.md` has the rules.
 //!
 //! Everything is derived from one snapshot, so a problem goes away with its cause, and a recording shows the problems of
-//! its moment. Only external clients have problems: klar's own do what a lesson or the user has told them to.
+//! its moment. Of the clients, only external ones have problems: klar's own do what a lesson or the user has told them to.
 //!
-//! `problem` has the types and `search` what the rules share. The rules are in `stuck`, `waiting`, `topics` and `reported`.
+//! `problem` has the types and `search` what the rules share. The rules are in `stuck`, `waiting`, `topics`,
+//! `unavailable` and `reported`.
 
 mod near_name;
 mod problem;
@@ -14,6 +15,7 @@ mod stuck;
 #[cfg(test)]
 mod tests;
 mod topics;
+mod unavailable;
 mod waiting;
 
 use klar_base::ids::Time;
@@ -38,6 +40,7 @@ impl ProblemReport {
         let search = ProblemSearch::new(snapshot, now);
         let diagnoses = snapshot.client_diagnoses(now);
         let mut problems = Vec::new();
+        unavailable::find(&search, &mut problems);
         stuck::find(&search, &mut problems);
         waiting::find(&search, &mut problems);
         topics::find(&search, &diagnoses, &mut problems);
@@ -57,4 +60,13 @@ impl ProblemReport {
 /// Every problem that the snapshot shows at this cluster time, the most severe first.
 pub fn find_problems(snapshot: &ClusterSnapshot, now: Time) -> Vec<Problem> {
     ProblemReport::of(snapshot, now).problems
+}
+
+/// The problems, and the `missing-topic` findings that none of them covers any more. Scripts read those long after the
+/// client has exited.
+pub fn find_problems_and_past_findings(snapshot: &ClusterSnapshot, now: Time) -> Vec<Problem> {
+    let mut problems = find_problems(snapshot, now);
+    reported::add_past_missing_topics(&ProblemSearch::new(snapshot, now), &mut problems);
+    problems.sort_by_key(|problem| problem.severity);
+    problems
 }

@@ -57,6 +57,19 @@ pub struct ProblemSubject {
     pub client_id: Option<String>,
     /// The topic that it reads or writes, which need not exist.
     pub topic: Option<String>,
+    /// The topics that have the problem, if it is not a client's. Internal topics come last.
+    pub affected_topics: Vec<String>,
+}
+
+impl ProblemSubject {
+    /// Every topic that it names, once.
+    pub fn topics(&self) -> impl Iterator<Item = &str> {
+        let own = self
+            .topic
+            .iter()
+            .filter(|_| self.affected_topics.is_empty());
+        own.chain(&self.affected_topics).map(String::as_str)
+    }
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -39,6 +39,24 @@ pub(super) fn find(
     problems.extend(findings.map(|finding| from_finding(search, finding)));
 }
 
+pub(super) fn add_past_missing_topics(search: &ProblemSearch<'_>, problems: &mut Vec<Problem>) {
+    let traffic = search.snapshot.traffic.iter();
+    let findings = traffic.flat_map(|traffic| traffic.findings.iter());
+    for finding in findings.filter(|finding| finding.kind == MISSING_TOPIC) {
+        let is_listed = problems.iter().any(|one| {
+            one.kind == MISSING_TOPIC
+                && one.subject.topic == finding.topic
+                && one.subject.client_id.as_ref() == Some(&finding.client_id)
+        });
+        let topic = finding.topic.as_deref();
+        if !is_listed && topic.is_some_and(|name| search.snapshot.topic(name).is_none()) {
+            let mut problem = from_finding(search, finding);
+            problem.escape_texts();
+            problems.push(problem);
+        }
+    }
+}
+
 fn connections_of<'a>(
     search: &ProblemSearch<'a>,
     client_id: &str,
@@ -219,9 +237,9 @@ fn from_finding(search: &ProblemSearch<'_>, finding: &TrafficFinding) -> Problem
         fix: finding.fix.clone(),
         subject: ProblemSubject {
             group: finding.group.clone(),
-            connections: Vec::new(),
             client_id: Some(finding.client_id.clone()),
             topic: finding.topic.clone(),
+            ..ProblemSubject::default()
         },
         links: [ProblemLink::Requests(Box::new(requests))]
             .into_iter()

@@ -15,6 +15,8 @@ use super::problem::{Problem, ProblemSeverity, ProblemSubject};
 pub(super) const SETTLING_MS: i64 = 5_000;
 /// How long the problem of a program stays after it has ended, so that a short one can be looked at.
 const AFTER_EXIT_MS: i64 = 60_000;
+/// The time for an election and for the client's reconnect backoff.
+pub(super) const MAX_RECONNECT_US: u64 = 30_000_000;
 /// How the client ids begin that libraries choose if the program sets none.
 const DEFAULT_CLIENT_IDS: &[&str] = &[
     "rdkafka",
@@ -26,11 +28,14 @@ const DEFAULT_CLIENT_IDS: &[&str] = &[
 ];
 
 /// The connections with one client id from one process, or from one host where the process is not known.
+#[derive(Default)]
 pub(super) struct ExternalClient<'a> {
     pub client_id: &'a str,
     pub host: &'a str,
-    /// Open and recently closed ones; there is at least one.
+    /// Open and recently closed ones.
     pub connections: Vec<&'a ConnectionSnapshot>,
+    /// Those that it had to brokers which then went down.
+    pub lost_connections: Vec<&'a ConnectionSnapshot>,
     pub groups: BTreeSet<&'a str>,
 }
 
@@ -40,18 +45,41 @@ impl<'a> ExternalClient<'a> {
         connections.filter(|connection| connection.contact.ended.is_none())
     }
 
+    /// The open, the closed and the lost connections.
+    pub fn all_connections(&self) -> impl Iterator<Item = &'a ConnectionSnapshot> {
+        self.connections
+            .iter()
+            .chain(&self.lost_connections)
+            .copied()
+    }
+
+    /// The connections that are open, or would be if their broker had not gone down.
+    pub fn open_or_interrupted(&self) -> impl Iterator<Item = &'a ConnectionSnapshot> {
+        let lost = self.lost_connections.iter().copied();
+        let interrupted = lost.filter(|one| !is_closed_by_client(one));
+        self.open_connections().chain(interrupted)
+    }
+
     /// Its client id, or its only group or its program if the id says nothing.
     pub fn name(&self) -> &'a str {
         let mut defaults = DEFAULT_CLIENT_IDS.iter();
         if !self.client_id.is_empty() && !defaults.any(|id| self.client_id.starts_with(id)) {
             return self.client_id;
         }
-        match (&self.connections[0].contact.process, self.groups.first()) {
+        let process = self
+            .all_connections()
+            .find_map(|one| one.contact.process.as_ref());
+        match (process, self.groups.first()) {
             (Some(_), Some(group)) if self.groups.len() == 1 => group,
             (Some(process), _) if !process.program.is_empty() => &process.program,
             _ => client_name(self.client_id),
         }
     }
+}
+
+pub(super) fn is_closed_by_client(connection: &ConnectionSnapshot) -> bool {
+    let end = connection.contact.ended.as_ref();
+    end.is_some_and(|end| end.is_by_client())
 }
 
 pub(super) fn client_name(client_id: &str) -> &str {
@@ -72,42 +100,74 @@ pub(super) struct ProblemSearch<'a> {
 
 impl<'a> ProblemSearch<'a> {
     pub fn new(snapshot: &'a ClusterSnapshot, now: Time) -> ProblemSearch<'a> {
+        let mut search = ProblemSearch {
+            snapshot,
+            now,
+            clients: Vec::new(),
+            clients_by_group: BTreeMap::new(),
+            next_check: Cell::new(None),
+        };
+        search.clients = search.external_clients();
+        for (index, client) in search.clients.iter().enumerate() {
+            for group in &client.groups {
+                search
+                    .clients_by_group
+                    .entry(group)
+                    .or_default()
+                    .push(index);
+            }
+        }
+        search
+    }
+
+    fn external_clients(&self) -> Vec<ExternalClient<'a>> {
+        let snapshot = self.snapshot;
         let mut clients = BTreeMap::new();
-        for connection in snapshot.connections.iter().chain(&snapshot.gone) {
+        let listed = snapshot.connections.iter().chain(&snapshot.gone);
+        let lost = snapshot.lost_connections.iter().map(|one| (&**one, true));
+        for (connection, is_lost) in listed.map(|one| (one, false)).chain(lost) {
             let (client_id, host) = (connection.client_id.as_str(), connection.host());
             if connection.own || is_broker_name(client_id) && !connection.is_surely_a_client() {
                 continue;
             }
-            let process = connection
-                .contact
-                .process
-                .as_ref()
-                .map(|process| process.id);
+            let process = connection.contact.process.as_ref().map(|one| one.id);
             let client = clients.entry((client_id, host, process));
             let client = client.or_insert_with(|| ExternalClient {
                 client_id,
                 host,
-                connections: Vec::new(),
-                groups: BTreeSet::new(),
+                ..ExternalClient::default()
             });
-            client.connections.push(connection);
+            // A restarted broker shows its old connections until its first snapshot.
+            let key = |one: &ConnectionSnapshot| (one.broker, one.id, one.since);
+            if !is_lost {
+                client.connections.push(connection);
+            } else if !client
+                .connections
+                .iter()
+                .any(|one| key(one) == key(connection))
+            {
+                client.lost_connections.push(connection);
+            }
             let groups = connection.contact.activity.groups.iter();
             client.groups.extend(groups.map(String::as_str));
         }
-        let clients: Vec<ExternalClient<'a>> = clients.into_values().collect();
-        let mut clients_by_group: BTreeMap<&str, Vec<usize>> = BTreeMap::new();
-        for (index, client) in clients.iter().enumerate() {
-            for group in &client.groups {
-                clients_by_group.entry(group).or_default().push(index);
-            }
-        }
-        ProblemSearch {
-            snapshot,
-            now,
-            clients,
-            clients_by_group,
-            next_check: Cell::new(None),
-        }
+        let is_present = |one: &ExternalClient<'a>| {
+            !one.connections.is_empty() || self.just_interrupted(one).next().is_some()
+        };
+        clients.into_values().filter(is_present).collect()
+    }
+
+    /// The connections that the client lost with their broker, and may not have replaced yet.
+    pub fn just_interrupted<'c>(
+        &self,
+        client: &ExternalClient<'c>,
+    ) -> impl Iterator<Item = &'c ConnectionSnapshot> {
+        client.lost_connections.iter().copied().filter(|one| {
+            let end = one.contact.ended.as_ref();
+            end.is_some_and(|end| {
+                !end.is_by_client() && !self.has_reached(end.at.plus_us(MAX_RECONNECT_US))
+            })
+        })
     }
 
     /// Whether this moment has come. If not, the search must be repeated then.
@@ -138,8 +198,13 @@ impl<'a> ProblemSearch<'a> {
             let mut clients = self.clients_of(group);
             group.protocol_type == "consumer"
                 && !group.members.is_empty()
-                && !group.orphaned
-                && clients.any(|client| client.open_connections().next().is_some())
+                && clients.any(|client| {
+                    client
+                        .open_connections()
+                        .chain(self.just_interrupted(client))
+                        .next()
+                        .is_some()
+                })
         })
     }
 
@@ -195,6 +260,7 @@ impl<'a> ProblemSearch<'a> {
                 .next()
                 .map(|one| one.client_id.to_owned()),
             topic: topic.map(str::to_owned),
+            affected_topics: Vec::new(),
         }
     }
 }
@@ -209,6 +275,7 @@ pub(super) fn client_subject(
         connections: connections.iter().map(|one| (one.broker, one.id)).collect(),
         client_id: connections.first().map(|one| one.client_id.clone()),
         topic: topic.map(str::to_owned),
+        affected_topics: Vec::new(),
     }
 }
 

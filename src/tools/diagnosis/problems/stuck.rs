@@ -9,7 +9,11 @@ use klar_model::amounts::{count, pluralize};
 use klar_model::{ConnectionSnapshot, GroupSnapshot, PartitionRead, RepeatedFetch};
 
 use super::problem::{Problem, ProblemLink, ProblemSeverity};
-use super::search::{ExternalClient, ProblemSearch, client_subject, duration_text, subscribes_to};
+use super::search::{
+    ExternalClient, MAX_RECONNECT_US, ProblemSearch, client_subject, duration_text,
+    is_closed_by_client, subscribes_to,
+};
+use crate::AvailabilityCheck;
 
 const KIND: &str = "stuck-consumer";
 const MIN_DELIVERIES: u64 = 5;
@@ -41,11 +45,21 @@ fn find_retries(
     client: &ExternalClient<'_>,
     problems: &mut Vec<Problem>,
 ) {
-    let reads = client.open_connections();
-    let reads = reads.flat_map(|connection| &connection.contact.reads.partitions);
-    let mut retried: Vec<(&PartitionRead, RepeatedFetch)> = reads
-        .filter_map(|read| Some((read, read.repeated?)))
-        .filter(|(_, repeated)| is_still_retried(search, repeated))
+    let mut records: BTreeMap<_, Vec<ConnectionRetries<'_>>> = BTreeMap::new();
+    for connection in client.open_or_interrupted() {
+        for read in &connection.contact.reads.partitions {
+            if let Some(repeated) = read.repeated {
+                let record = records.entry((&read.topic, read.partition, repeated.offset));
+                record.or_default().push(ConnectionRetries {
+                    connection,
+                    read,
+                    repeated,
+                });
+            }
+        }
+    }
+    let mut retried: Vec<(&PartitionRead, RepeatedFetch)> = (records.into_values())
+        .filter_map(|retries| ongoing_retries(search, client, retries))
         .collect();
     // A consumer that seeks in all its partitions repeats several offsets. The first problem for each topic is kept.
     retried.sort_by_key(|(read, repeated)| (repeated.first, read.partition));
@@ -63,11 +77,66 @@ fn find_retries(
     }
 }
 
-fn is_still_retried(search: &ProblemSearch<'_>, repeated: &RepeatedFetch) -> bool {
-    let silence_us = repeated.longest_pause_us.saturating_mul(PAUSES_UNTIL_ENDED);
-    repeated.deliveries >= MIN_DELIVERIES
-        && repeated.last.since_us(repeated.first) >= MIN_RETRYING_US
-        && !search.has_reached(repeated.last.plus_us(silence_us.max(MIN_RETRY_SILENCE_US)))
+/// One connection's retries of one record.
+struct ConnectionRetries<'a> {
+    connection: &'a ConnectionSnapshot,
+    read: &'a PartitionRead,
+    repeated: RepeatedFetch,
+}
+
+/// Adds up the retries of one record at its successive leaders; `None` if they are too few or have ended.
+fn ongoing_retries<'a>(
+    search: &ProblemSearch<'_>,
+    client: &ExternalClient<'_>,
+    mut retries: Vec<ConnectionRetries<'a>>,
+) -> Option<(&'a PartitionRead, RepeatedFetch)> {
+    retries.sort_by_key(|one| one.repeated.first);
+    // One connection must prove it, because short retries on several may be those of several programs.
+    let proof = retries
+        .iter()
+        .position(|ConnectionRetries { repeated, .. }| {
+            repeated.deliveries >= MIN_DELIVERIES
+                && repeated.last.since_us(repeated.first) >= MIN_RETRYING_US
+        })?;
+    let mut total = retries[proof].repeated;
+    for later in &retries[proof + 1..] {
+        total.deliveries = total.deliveries.saturating_add(later.repeated.deliveries);
+        total.longest_pause_us = total.longest_pause_us.max(later.repeated.longest_pause_us);
+        total.last = total.last.max(later.repeated.last);
+    }
+    let latest = retries.iter().max_by_key(|one| one.repeated.last)?;
+    let silence_us = total.longest_pause_us.saturating_mul(PAUSES_UNTIL_ENDED);
+    let expiry = total.last.plus_us(silence_us.max(MIN_RETRY_SILENCE_US));
+    let interruption = latest.connection.contact.ended.as_ref();
+    let is_ongoing = !search.has_reached(expiry)
+        || interruption
+            .is_some_and(|end| end.at < expiry && awaits_leader(search, client, latest, end.at));
+    is_ongoing.then_some((latest.read, total))
+}
+
+/// Whether the consumer may have had no chance to retry since its broker went down.
+fn awaits_leader(
+    search: &ProblemSearch<'_>,
+    client: &ExternalClient<'_>,
+    retries: &ConnectionRetries<'_>,
+    interrupted: Time,
+) -> bool {
+    let (snapshot, read) = (search.snapshot, retries.read);
+    let is_recent = |moment: Time| !search.has_reached(moment.plus_us(MAX_RECONNECT_US));
+    // Later than that, only a group's offset shows that the consumer has not moved on.
+    let mut groups = client.groups.iter().filter_map(|name| snapshot.group(name));
+    let is_behind = groups.any(|group| {
+        let offset = group.offset(&read.topic, read.partition);
+        offset.is_none_or(|one| one.committed <= retries.repeated.offset)
+    });
+    let partition = snapshot.partition(&read.topic, read.partition);
+    is_recent(interrupted)
+        || is_behind
+            && partition.is_some_and(|partition| {
+                let leader = partition.leader.and_then(|id| snapshot.broker(id));
+                AvailabilityCheck::new(snapshot).is_offline(partition)
+                    || leader.is_some_and(|leader| is_recent(leader.started))
+            })
 }
 
 fn retry_problem(
@@ -130,16 +199,13 @@ fn retry_problem(
 type RepeatedStarts = BTreeMap<(PartitionIndex, Offset), Vec<Time>>;
 
 fn find_restarts(search: &ProblemSearch<'_>, group: &GroupSnapshot, problems: &mut Vec<Problem>) {
-    let is_closed = |one: &&ConnectionSnapshot| {
-        one.contact
-            .ended
-            .as_ref()
-            .is_some_and(|end| end.is_by_client())
-    };
     let mut topics: BTreeMap<&str, RepeatedStarts> = BTreeMap::new();
     let mut exits = 0;
     for client in search.clients_of(group) {
-        for connection in client.connections.iter().copied().filter(is_closed) {
+        for connection in client
+            .all_connections()
+            .filter(|one| is_closed_by_client(one))
+        {
             exits += usize::from(connection.contact.activity.groups.contains(&group.group));
             for read in &connection.contact.reads.partitions {
                 let is_uncommitted = match group.offset(&read.topic, read.partition) {

@@ -2,6 +2,8 @@
 
 #![allow(clippy::unwrap_used)]
 
+mod broker_failures;
+
 use std::sync::Arc;
 
 use klar_base::ids::*;
@@ -18,6 +20,7 @@ fn ago(seconds: i64) -> Time {
 fn topic(name: &str, end: i64) -> Arc<TopicSnapshot> {
     let partition = PartitionSnapshot {
         leader: Some(BrokerId(1)),
+        isr: vec![BrokerId(1)],
         replicas: vec![ReplicaSnapshot {
             state: ReplicaState::Leader,
             ..ReplicaSnapshot::unknown(BrokerId(1))
@@ -305,6 +308,18 @@ fn a_missing_topic_is_listed_once_with_the_near_name() {
     );
     assert_eq!(problem.subject.group.as_deref(), Some("billing"));
     assert!(problem.links.contains(&ProblemLink::Request(TraceId(3))));
+    assert_eq!(find_problems_and_past_findings(&snapshot, NOW), [problem]);
+}
+
+#[test]
+fn the_finding_of_a_missing_topic_outlasts_its_client_until_the_topic_exists() {
+    let mut snapshot = ClusterSnapshot::default();
+    with_findings(&mut snapshot, vec![finding("missing-topic", "payment")]);
+    assert_healthy(&snapshot);
+    let listed = find_problems_and_past_findings(&snapshot, ago(-3_600));
+    assert_eq!((listed.len(), &*listed[0].kind), (1, "missing-topic"));
+    snapshot.topics = vec![topic("payment", 0)];
+    assert_eq!(find_problems_and_past_findings(&snapshot, NOW), []);
 }
 
 #[test]
@@ -367,7 +382,10 @@ fn an_auto_created_misspelling_is_blamed_on_the_producer_alone() {
     snapshot.topics = vec![topic("payment", 5), topic("payments", 0)];
     snapshot.events = vec![
         created("payments", "requested in klar"),
-        created("payment", AUTO_CREATION_CAUSE),
+        created(
+            "payment",
+            "auto.create.topics.enable, metadata requested by web",
+        ),
     ];
     let mut producer = ConnectionSnapshot {
         client_id: "web".into(),

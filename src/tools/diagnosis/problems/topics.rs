@@ -2,9 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use klar_base::event_cause::EventCause;
 use klar_model::{
     ClientDiagnosis, ClientFinding, ConnectionSnapshot, EventKind, GroupSnapshot, TrafficFilter,
-    TrafficFinding, is_auto_creation,
+    TrafficFinding,
 };
 
 use super::near_name::{is_misspelling, suggestion};
@@ -74,7 +75,8 @@ fn find_failed_lookups(
     missing: &mut Vec<Problem>,
 ) {
     let mut requesters: BTreeMap<&str, Vec<&ConnectionSnapshot>> = BTreeMap::new();
-    for connection in &client.connections {
+    let interrupted: Vec<_> = search.just_interrupted(client).collect();
+    for connection in client.connections.iter().chain(&interrupted) {
         let history = &connection.contact;
         let last = history
             .asked
@@ -118,7 +120,8 @@ fn find_failed_lookups(
             .min()
             .unwrap_or(search.now);
         if is_waiting
-            && search.is_current(&connections)
+            && (search.is_current(&connections)
+                || connections.iter().any(|one| interrupted.contains(one)))
             && search.has_reached(since.plus_ms(SETTLING_MS))
         {
             let group = awaited_group(client, &connections);
@@ -193,7 +196,7 @@ fn was_auto_created(search: &ProblemSearch<'_>, name: &str) -> Option<bool> {
         .rev()
         .find_map(|event| match &event.kind {
             EventKind::TopicCreated { topic, cause, .. } if topic == name => {
-                Some(is_auto_creation(cause))
+                Some(EventCause::parse_topic_creation(cause) == Some(EventCause::AutoCreation))
             }
             _ => None,
         })

@@ -11,7 +11,8 @@ use klar_model::{
 
 use super::problem::{Problem, ProblemLink};
 use super::search::{
-    ExternalClient, ProblemSearch, SETTLING_MS, client_subject, duration_text, subscriptions,
+    ExternalClient, ProblemSearch, SETTLING_MS, client_subject, duration_text, subscribes_to,
+    subscriptions,
 };
 
 /// A first fetch that comes later than this after the group found no offsets has another reason, such as a new leader.
@@ -25,7 +26,7 @@ pub(super) fn find(search: &ProblemSearch<'_>, problems: &mut Vec<Problem>) {
         let mut fresh_starts: BTreeMap<&str, Vec<Time>> = BTreeMap::new();
         let connections = search
             .clients_of(group)
-            .flat_map(|client| &client.connections);
+            .flat_map(ExternalClient::all_connections);
         for start in connections.flat_map(|one| &one.contact.reads.fresh_starts) {
             if start.group == group.group {
                 fresh_starts
@@ -53,13 +54,18 @@ fn started_at_end(
     let connections = || {
         search
             .clients_of(group)
-            .flat_map(ExternalClient::open_connections)
+            .flat_map(ExternalClient::open_or_interrupted)
     };
+    let mut fetched = connections().flat_map(|one| &one.contact.activity.fetched);
+    let has_fetched = fetched.any(|one| *one.topic == *topic && one.records > 0);
+    // An interrupted connection does not show what the consumer has done since.
+    let is_unchanged = !has_fetched && subscribes_to(group, topic);
+    let current = connections().filter(|one| one.contact.ended.is_none() || is_unchanged);
     let is_fresh = |read: &PartitionRead| {
         let mut starts = fresh_starts.iter();
         starts.any(|at| (*at..=at.plus_ms(MAX_START_DELAY_MS)).contains(&read.first_fetch))
     };
-    let reads = connections().flat_map(|one| &one.contact.reads.partitions);
+    let reads = current.flat_map(|one| &one.contact.reads.partitions);
     let waiting: Vec<&PartitionRead> = reads
         .filter(|read| *read.topic == *topic && !read.has_received && is_fresh(read))
         .collect();
@@ -75,9 +81,7 @@ fn started_at_end(
         }
     }
     // Where programs cannot be told apart, the waiting connections may be those of another group.
-    let mut fetched = connections().flat_map(|one| &one.contact.activity.fetched);
-    let has_read = fetched.any(|one| *one.topic == *topic && one.records > 0)
-        && group.offsets.iter().any(|offset| offset.topic == topic);
+    let has_read = has_fetched && group.offsets.iter().any(|offset| offset.topic == topic);
     if skipped == 0 || has_read || !search.has_reached(since.plus_ms(SETTLING_MS)) {
         return None;
     }

@@ -202,8 +202,8 @@ pub fn draw_connections(
         }
     };
     problems::draw_cards(ui, view, |problem| match node {
-        GraphIndex::Topic(_) => problem.subject.topic.as_deref() == Some(node.name(graph)),
-        GraphIndex::Application(_) => GraphIndex::of_problem(graph, problem) == Some(node),
+        GraphIndex::Topic(_) => problem.subject.topics().any(|one| one == node.name(graph)),
+        GraphIndex::Application(_) => GraphIndex::of_problem(graph, problem).contains(&node),
     });
     for (heading, direction) in headings {
         let edges = edges.iter().filter(|edge| edge.direction == direction);

@@ -68,6 +68,7 @@ pub fn of_own(snapshot: &ClusterSnapshot) -> usize {
             &snapshot.injections,
             &snapshot.check,
             &snapshot.share_consumers,
+            &snapshot.lost_connections,
         ),
     ));
     size_of::<ClusterSnapshot>() + own + queries + lists * size_of::<usize>()

@@ -37,16 +37,19 @@ impl GraphIndex {
         }
     }
 
-    /// The node on which a problem is shown.
-    pub fn of_problem(graph: &FlowGraph, problem: &Problem) -> Option<GraphIndex> {
+    /// The nodes on which a problem is shown: its application, or else its topics.
+    pub fn of_problem(graph: &FlowGraph, problem: &Problem) -> Vec<GraphIndex> {
         let subject = &problem.subject;
         let mut connections = subject.connections.iter();
-        (subject.group.as_deref())
+        let application = (subject.group.as_deref())
             .and_then(|group| graph.application_of_group(group))
             .or_else(|| connections.find_map(|(at, id)| graph.application_of_connection(*at, *id)))
-            .or_else(|| graph.application_of_client_id(subject.client_id.as_deref()?))
-            .map(GraphIndex::Application)
-            .or_else(|| (graph.topic_index(subject.topic.as_deref()?)).map(GraphIndex::Topic))
+            .or_else(|| graph.application_of_client_id(subject.client_id.as_deref()?));
+        let topics = subject.topics().filter_map(|name| graph.topic_index(name));
+        match application {
+            Some(at) => vec![GraphIndex::Application(at)],
+            None => topics.map(GraphIndex::Topic).collect(),
+        }
     }
 
     /// The source and the target of an edge.
@@ -138,7 +141,7 @@ impl FlowDiagram {
             .enumerate()
             .filter(|(_, one)| one.is_counted());
         let troubled: Vec<(usize, GraphIndex)> = counted
-            .filter_map(|(nth, one)| Some((nth, GraphIndex::of_problem(&graph, one)?)))
+            .flat_map(|(nth, one)| std::iter::repeat(nth).zip(GraphIndex::of_problem(&graph, one)))
             .collect();
         let mut first = preferred.to_vec();
         first.extend(troubled.iter().map(|(_, index)| *index));

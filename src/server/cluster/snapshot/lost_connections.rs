@@ -1,0 +1,101 @@
+//! Keeps what consumers had done on a broker that went down, because it is the evidence for their problems.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+use klar_base::ids::Time;
+use klar_model::{ConnectionEnd, ConnectionSnapshot};
+
+use crate::client_processes::ClientProcesses;
+
+/// A further connection replaces the oldest.
+const MAX_LOST_CONNECTIONS: usize = 512;
+
+#[derive(Debug, Default)]
+pub struct LostConnections {
+    kept: VecDeque<Arc<ConnectionSnapshot>>,
+}
+
+impl LostConnections {
+    /// Takes the open and the closed connections of the broker's last snapshot.
+    pub fn on_broker_down<'a>(
+        &mut self,
+        now: Time,
+        connections: impl Iterator<Item = &'a ConnectionSnapshot>,
+        processes: &mut ClientProcesses,
+    ) {
+        let key = |one: &ConnectionSnapshot| (one.broker, one.id, one.since);
+        for connection in connections.filter(|one| !one.own) {
+            let history = &connection.contact;
+            let has_evidence = !history.reads.is_empty()
+                || !history.activity.groups.is_empty()
+                || !history.activity.missing_topics.is_empty();
+            // A broker that fails to start still has the snapshot of its previous run.
+            if !has_evidence || self.kept.iter().any(|one| key(one) == key(connection)) {
+                continue;
+            }
+            let mut lost = connection.clone();
+            lost.contact.process = processes.process_of(connection);
+            lost.contact.ended.get_or_insert_with(|| ConnectionEnd {
+                at: now,
+                why: "the broker went down".to_owned(),
+            });
+            if self.kept.len() == MAX_LOST_CONNECTIONS {
+                self.kept.pop_front();
+            }
+            self.kept.push_back(Arc::new(lost));
+        }
+    }
+
+    pub fn snapshots(&self) -> Vec<Arc<ConnectionSnapshot>> {
+        self.kept.iter().cloned().collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use klar_base::ids::{BrokerId, ConnectionId};
+    use klar_model::ConnectionHistory;
+
+    use super::*;
+
+    fn member(id: usize) -> ConnectionSnapshot {
+        let mut contact = ConnectionHistory::default();
+        contact.activity.groups = vec!["billing".into()];
+        ConnectionSnapshot {
+            id: ConnectionId(id as u64),
+            broker: BrokerId(1),
+            peer: String::new(),
+            client_id: "rdkafka".into(),
+            software: String::new(),
+            since: Time(1),
+            requests: 1,
+            errors: 0,
+            last_api: String::new(),
+            own: false,
+            contact,
+        }
+    }
+
+    #[test]
+    fn the_newest_connections_of_external_consumers_are_kept_once() {
+        let (mut lost, mut processes) = (LostConnections::default(), ClientProcesses::default());
+        let mut all: Vec<_> = (0..MAX_LOST_CONNECTIONS + 3).map(member).collect();
+        all[0].own = true;
+        all[1].contact.activity.groups.clear();
+        for now in [Time(5), Time(6)] {
+            lost.on_broker_down(now, all[..3].iter(), &mut processes);
+        }
+        let ends = lost
+            .kept
+            .iter()
+            .map(|one| Some(one.contact.ended.as_ref()?.at));
+        assert_eq!(ends.collect::<Vec<_>>(), [Some(Time(5))]);
+        lost.on_broker_down(Time(7), all.iter(), &mut processes);
+        let kept = lost.snapshots();
+        assert_eq!(
+            (kept.len(), kept[0].id),
+            (MAX_LOST_CONNECTIONS, ConnectionId(3))
+        );
+    }
+}

@@ -1,0 +1,156 @@
+//! The problems that a broker's failure causes, and those that must outlast it.
+
+use super::*;
+
+fn partition(snapshot: &mut ClusterSnapshot) -> &mut PartitionSnapshot {
+    &mut Arc::make_mut(&mut snapshot.topics[0]).partitions[0]
+}
+
+/// Broker 1 is killed now. The consumer keeps a connection to broker 2, on which it has not used its group.
+fn kill_broker(snapshot: &mut ClusterSnapshot) {
+    let broker = |id, state| BrokerSnapshot {
+        id: BrokerId(id),
+        host: String::new(),
+        port: 0,
+        state,
+        started: ago(200),
+        recovery: String::new(),
+        registration: None,
+        connections: 0,
+        log_bytes: 0,
+        disk_problem: None,
+        settings: Vec::new(),
+    };
+    snapshot.brokers = vec![
+        broker(1, BrokerState::Killed),
+        broker(2, BrokerState::Running),
+    ];
+    snapshot.events.push(Arc::new(ClusterEvent {
+        number: 1,
+        time: NOW,
+        broker: Some(BrokerId(1)),
+        kind: EventKind::BrokerKilled {
+            cause: String::new(),
+        },
+    }));
+    let mut lost = std::mem::replace(&mut snapshot.connections[0], connection(2));
+    end(&mut lost, NOW, "the broker went down");
+    snapshot.lost_connections.push(Arc::new(lost));
+    snapshot.connections[0].broker = BrokerId(2);
+    snapshot.connections[0].contact.activity.groups.clear();
+    group(snapshot).orphaned = true;
+}
+
+fn kinds_after(snapshot: &ClusterSnapshot, seconds: i64) -> Vec<String> {
+    let problems = find_problems(snapshot, ago(-seconds)).into_iter();
+    problems.map(|problem| problem.kind).collect()
+}
+
+#[test]
+fn a_start_at_the_end_outlasts_the_coordinator_and_the_leader() {
+    let mut snapshot = system("payments");
+    let reads = &mut snapshot.connections[0].contact.reads;
+    reads.partitions = vec![read(50, ago(89), false)];
+    reads.fresh_starts = vec![FreshGroupStart {
+        group: "billing".into(),
+        topic: "payments".into(),
+        time: ago(90),
+    }];
+    let before = only(&snapshot);
+    kill_broker(&mut snapshot);
+    assert_eq!(only(&snapshot).id, before.id);
+    partition(&mut snapshot).leader = Some(BrokerId(2));
+    assert_eq!(kinds_after(&snapshot, 3_600), ["started-at-end"]);
+    snapshot.connections[0].contact.activity.fetched = activity("payments");
+    assert_healthy(&snapshot);
+}
+
+#[test]
+fn a_consumer_stays_stuck_during_an_outage_and_at_the_next_leader() {
+    let mut snapshot = retrying(40, ago(20), NOW);
+    let before = only(&snapshot);
+    kill_broker(&mut snapshot);
+    assert_eq!(only(&snapshot).id, before.id);
+    assert_eq!(
+        kinds_after(&snapshot, 600),
+        ["offline-partitions", "stuck-consumer"]
+    );
+    partition(&mut snapshot).leader = Some(BrokerId(2));
+    assert_eq!(kinds_after(&snapshot, 29), ["stuck-consumer"]);
+    assert_eq!(kinds_after(&snapshot, 31), [""; 0]);
+    let resumed = retrying(2, ago(-28), ago(-29)).connections.remove(0);
+    snapshot.connections[0].contact = resumed.contact;
+    let after = find_problems(&snapshot, ago(-31)).remove(0);
+    assert!(after.text.contains("42 times in 49 s"), "{}", after.text);
+    assert_eq!(
+        (after.links, after.first_seen),
+        (before.links, before.first_seen)
+    );
+    commit(&mut snapshot, 9);
+    assert_healthy(&snapshot);
+}
+
+#[test]
+fn a_client_that_loses_its_only_connection_keeps_its_problems_while_it_may_reconnect() {
+    let mut snapshot = retrying(40, ago(20), NOW);
+    asks_for(&mut snapshot.connections[0], "payment", 16);
+    kill_broker(&mut snapshot);
+    snapshot.connections.clear();
+    assert_eq!(
+        kinds_after(&snapshot, 1),
+        ["missing-topic", "stuck-consumer"]
+    );
+    assert_eq!(kinds_after(&snapshot, 30), ["offline-partitions"]);
+}
+
+#[test]
+fn a_failure_does_not_revive_retries_that_had_ended() {
+    let mut snapshot = retrying(40, ago(60), ago(11));
+    kill_broker(&mut snapshot);
+    assert_healthy(&snapshot);
+}
+
+#[test]
+fn the_offline_partitions_of_all_topics_are_one_problem() {
+    let mut snapshot = system("payments");
+    snapshot.topics.push(topic("shipments", 1));
+    kill_broker(&mut snapshot);
+    assert_healthy(&snapshot);
+    assert_eq!(ProblemReport::of(&snapshot, NOW).next_check, Some(ago(-5)));
+    assert_eq!(kinds_after(&snapshot, 5), ["offline-partitions"]);
+    let problem = find_problems(&snapshot, ago(-5)).remove(0);
+    assert_eq!(
+        problem.text,
+        "Broker 1 is down. Clients can neither write nor read 2 partitions of payments and shipments, because no other broker has a copy."
+    );
+    assert!(problem.subject.topics().eq(["payments", "shipments"]));
+    snapshot.brokers[0].state = BrokerState::Running;
+    assert_eq!(kinds_after(&snapshot, 5), [""; 0]);
+}
+
+#[test]
+fn a_failover_is_a_problem_only_if_it_does_not_end_or_leaves_too_few_replicas() {
+    let mut snapshot = system("payments");
+    let replicated = partition(&mut snapshot);
+    replicated
+        .replicas
+        .push(ReplicaSnapshot::unknown(BrokerId(2)));
+    replicated.isr.push(BrokerId(2));
+    kill_broker(&mut snapshot);
+    assert_eq!(kinds_after(&snapshot, 17), [""; 0]);
+    assert_eq!(kinds_after(&snapshot, 18), ["offline-partitions"]);
+    let elected = partition(&mut snapshot);
+    (elected.leader, elected.isr) = (Some(BrokerId(2)), vec![BrokerId(2)]);
+    assert_eq!(kinds_after(&snapshot, 18), [""; 0]);
+    Arc::make_mut(&mut snapshot.topics[0]).configs = Arc::new(vec![ConfigValue {
+        name: "min.insync.replicas",
+        value: "2".into(),
+        set: true,
+        doc: "",
+    }]);
+    assert_healthy(&snapshot);
+    assert_eq!(kinds_after(&snapshot, 5), ["under-min-isr"]);
+    // A leader never requires more replicas than the partition has.
+    partition(&mut snapshot).replicas.remove(0);
+    assert_eq!(kinds_after(&snapshot, 5), [""; 0]);
+}
