@@ -102,8 +102,9 @@ pub fn list_topics(snapshot: &ClusterSnapshot) -> Result<(), CtlError> {
             1 => "1 partition".to_owned(),
             n => format!("{n} partitions"),
         };
+        let noun = if offsets == 1 { "record" } else { "records" };
         let line = format!(
-            "{}\t{partitions}\t{}\t≈{offsets} records",
+            "{}\t{partitions}\t{}\t≈{offsets} {noun}",
             topic.name, topic.id
         );
         print_line(&line)?;

@@ -134,7 +134,8 @@ fn add_partition_facts(
     }
     let more = places.count().saturating_sub(MAX_LISTED_PARTITIONS);
     if more > 0 {
-        facts.text("", &format!("and {more} more partitions"));
+        let more = format::pluralize(more as u64, "more partition");
+        facts.text("", &format!("and {more}"));
     }
 }
 

@@ -20,3 +20,29 @@ pub fn record_count_text(snapshot: &ClusterSnapshot, topic: &TopicSnapshot) -> S
         format::count(offsets)
     }
 }
+
+/// A count that may be an estimate or a bound, with its noun: `≈ 1 record`, `≤ 42 records`.
+pub fn with_record_noun(count: &str) -> String {
+    match count.rsplit(' ').next() {
+        Some("1") => format!("{count} record"),
+        _ => format!("{count} records"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn one_record_is_singular_after_any_sign() {
+        for text in [
+            "1 record",
+            "≈ 1 record",
+            "≤ 1 record",
+            "≥ 1,001 records",
+            "0 records",
+        ] {
+            assert_eq!(with_record_noun(text.rsplit_once(' ').unwrap().0), text);
+        }
+    }
+}

@@ -71,6 +71,7 @@ pub fn short_label(event: &ClusterEvent) -> String {
         }
         ReassignmentBegan { .. } => format!("{place} reassigning"),
         ReassignmentEnded { .. } => format!("{place} reassigned"),
+        MorePartitionsChanged { count: 1, .. } => "1 more partition changed".to_owned(),
         MorePartitionsChanged { count, .. } => format!("{count} more partitions changed"),
         LogTruncated { to, .. } => format!("{place} truncated to {to}"),
         TopicCreated { .. } => format!("topic {place} created"),

@@ -229,7 +229,10 @@ fn topic_note(canvas: &StageCanvas<'_>) -> String {
         _ if topic.partitions.len() > shown => {
             format!("the first {shown} of {} partitions", topic.partitions.len())
         }
-        (_, Some(before)) => format!("had {before} partitions, now {shown}"),
+        (_, Some(before)) => {
+            let before = format::pluralize(before as u64, "partition");
+            format!("had {before}, now {shown}")
+        }
         (Some(ms), _) if canvas.shows(StageDetail::Segments) => match u64::try_from(ms) {
             Ok(ms) if ms < DAY_MS as u64 => format!("retention: {}", format::duration_ms(ms)),
             Ok(ms) => format!(

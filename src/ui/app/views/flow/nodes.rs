@@ -14,7 +14,7 @@ use klar_model::TopicSnapshot;
 use crate::format;
 use crate::panels::problems::severity_color;
 use crate::query::flow::diagram::{DiagramNode, FlowDiagram, FlowNodeId, GraphIndex};
-use crate::query::record_count::record_count_text;
+use crate::query::record_count::{record_count_text, with_record_noun};
 use crate::query::reported;
 use crate::query::scenes::group_role;
 use crate::query::short_names::ShortNames;
@@ -224,8 +224,7 @@ impl<'a, 'b> NodePainter<'a, 'b> {
         };
         let size = match count.as_deref() {
             None => format::pluralize(topic.partitions as u64, "partition"),
-            Some("1") => "1 record".to_owned(),
-            Some(count) => format!("{count} records"),
+            Some(count) => with_record_noun(count),
         };
         let phrases: Vec<String> = [format, Some(size), last].into_iter().flatten().collect();
         phrases.join(" · ")

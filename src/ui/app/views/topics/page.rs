@@ -15,7 +15,7 @@ use crate::actions::transfers::{can_export, can_import};
 use crate::format;
 use crate::input::file_drop::register_drop_target;
 use crate::query::compaction::{is_compacted, is_deleting, max_dirty_ratio, percent};
-use crate::query::record_count::record_count_text;
+use crate::query::record_count::{record_count_text, with_record_noun};
 use crate::query::transactions::count_notable_in;
 use crate::state::{CopyDialogMode, DialogKind, SelectedItem, TopicTab};
 use crate::theme::{self, ColorTheme, space};
@@ -185,15 +185,7 @@ fn records_summaries(
         "partition",
     )];
     if view.profile().knows_logs {
-        let noun = if topic.offset_count() == 1 {
-            "record"
-        } else {
-            "records"
-        };
-        facts.push(format!(
-            "{} {noun}",
-            record_count_text(view.snapshot, topic)
-        ));
+        facts.push(with_record_noun(&record_count_text(view.snapshot, topic)));
     }
     facts.extend_from_slice(formats);
     let mut texts: Vec<String> = (0..facts.len())
