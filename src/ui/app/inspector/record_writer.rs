@@ -16,7 +16,8 @@ const SEARCH_AFTER_MISS: Duration = Duration::from_secs(1);
 #[derive(Debug, Clone)]
 enum WritingClient {
     Loading,
-    ClientId(String),
+    /// The application's name, or else the client id.
+    Named(String),
     /// The request may still be waiting for the replicas.
     Uncommitted,
     /// Only the requests from before the pause were searched.
@@ -50,7 +51,7 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, record: &RecordDetail) {
     ui.horizontal_wrapped(|ui| {
         ui.spacing_mut().item_spacing = egui::vec2(space::XS, 0.0);
         let (text, why) = match &search.writer {
-            WritingClient::ClientId(id) => return draw_client(ui, view, id, search.request),
+            WritingClient::Named(name) => return draw_client(ui, view, name, search.request),
             WritingClient::Loading => ("Loading…", "klar is searching the traced requests."),
             WritingClient::Uncommitted => (
                 "Unknown until the record is committed.",
@@ -69,14 +70,9 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, record: &RecordDetail) {
     });
 }
 
-fn draw_client(
-    ui: &mut Ui,
-    view: &mut ViewContext<'_>,
-    client_id: &str,
-    request: RequestSelection,
-) {
-    if !client_id.is_empty() {
-        ui.label(one_line(client_id));
+fn draw_client(ui: &mut Ui, view: &mut ViewContext<'_>, name: &str, request: RequestSelection) {
+    if !name.is_empty() {
+        ui.label(one_line(name));
         widgets::muted(ui, "·");
     }
     if widgets::link(ui, "show the request").clicked() {
@@ -97,7 +93,7 @@ fn find_writer(ui: &Ui, view: &mut ViewContext<'_>, record: &RecordDetail) -> Wr
     let id = Id::unique("writer of the inspected record");
     let known = ui.data(|data| data.get_temp::<WriterSearch>(id));
     let known = known.filter(|one| {
-        let is_found = matches!(one.writer, WritingClient::ClientId(_));
+        let is_found = matches!(one.writer, WritingClient::Named(_));
         one.request == request
             && one.timestamp_ms == record.timestamp_ms
             && (is_found || one.is_committed == is_committed)
@@ -129,7 +125,9 @@ impl WriterSearch {
             return;
         };
         if let Some(detail) = &page.selected {
-            self.writer = WritingClient::ClientId(detail.summary.client_id.clone());
+            let name = view.sending_application(&detail.summary);
+            let name = name.unwrap_or_else(|| detail.summary.client_id.clone());
+            self.writer = WritingClient::Named(name);
             self.has_ended = true;
         } else if query.is_paused {
             (self.writer, self.missed_at) = (WritingClient::ListPaused, None);

@@ -151,6 +151,9 @@ fn draw_summary(ui: &mut Ui, view: &mut ViewContext<'_>, request: &TracedRequest
                 &format!("{} times, until {last}", format::count(folded.count)),
             );
         }
+        if let Some(application) = view.sending_application(request) {
+            facts.text("Application", &application);
+        }
         facts.custom("Client", |ui| draw_client_link(ui, view, request));
         facts.mono("From", &request.address);
         facts.mono("Broker", &request.broker.to_string());

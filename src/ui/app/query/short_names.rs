@@ -112,7 +112,8 @@ impl ShortNames {
                     .skip(MIN_ABBREVIATION_CHARS);
                 let ends: Vec<usize> = letters.map(|(at, _)| word.start + at).collect();
                 let end = with_separators(name, &word).end;
-                parts.extend(ends.into_iter().rev().map(|at| at..end));
+                // Without only its last letter, `payments` would read as another word.
+                parts.extend(ends.into_iter().rev().skip(1).map(|at| at..end));
             }
             parts.push(with_separators(name, &word));
         }

@@ -168,3 +168,33 @@ fn another_view_keeps_only_a_selection_that_it_shows() {
     state(&mut window).switch_view(ViewKey::Topics);
     assert_eq!(state(&mut window).open_topic.as_deref(), Some(REQUESTED));
 }
+
+#[test]
+fn names_are_whole_where_there_is_room() {
+    let pages: [PageSetup; 2] = [
+        ("storage", |state| state.go_to(ViewKey::Storage)),
+        ("rebalances", |state| {
+            state.open_group(shop::GROUPS[3].0);
+            state.group_tab = GroupTab::Rebalances;
+        }),
+    ];
+    for (page, setup) in pages {
+        let mut window = open(&shop::shop(), SIZES[0], true, setup);
+        a_second_later(&mut window);
+        let texts = texts_within(&window, Rect::EVERYTHING);
+        assert!(
+            texts.contains(&format!("{REQUESTED}-0")),
+            "{page}: {texts:?}"
+        );
+    }
+}
+
+#[test]
+fn a_narrow_timeline_shows_the_end_of_each_sentence() {
+    let window = open(&shop::shop(), SIZES[2], true, |state| {
+        state.go_to(ViewKey::Timeline)
+    });
+    let texts = texts_within(&window, Rect::EVERYTHING);
+    let ends = texts.iter().filter(|text| text.ends_with("52100)."));
+    assert_eq!(ends.count(), shop::TOPICS.len(), "{texts:?}");
+}

@@ -11,6 +11,9 @@ pub const CLIENT_COLUMN: f32 = 96.0;
 pub const BROKER_COLUMN: f32 = 38.0;
 pub const API_COLUMN: f32 = 116.0;
 pub const NARROW_NAME_COLUMN: f32 = 72.0;
+/// The columns of the sender and the subject where topics have long names, in a wide and in a narrow view.
+pub const LONG_NAME_COLUMNS: [f32; 2] = [108.0, 156.0];
+pub const NARROW_LONG_NAME_COLUMNS: [f32; 2] = [84.0, 116.0];
 pub const NARROW_API_COLUMN: f32 = 108.0;
 pub const SIZE_COLUMN: f32 = 60.0;
 pub const DURATION_COLUMN: f32 = 48.0;

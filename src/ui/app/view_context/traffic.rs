@@ -2,7 +2,8 @@
 
 use std::sync::Arc;
 
-use klar_model::{RequestDetail, RequestSelection, TrafficPage, TrafficQuery};
+use klar_diagnosis::flow::chosen_name;
+use klar_model::{RequestDetail, RequestSelection, TracedRequest, TrafficPage, TrafficQuery};
 
 use super::ViewContext;
 
@@ -18,6 +19,20 @@ impl<'a> ViewContext<'a> {
     pub fn traffic_query(&self) -> Option<&'a TrafficQuery> {
         let (query, _) = self.snapshot.traffic.as_ref()?.view.as_ref()?;
         Some(query)
+    }
+
+    /// The name of the application that sent a request, if its client id is only a library's default.
+    pub fn sending_application(&self, request: &TracedRequest) -> Option<String> {
+        if chosen_name(&request.client_id).is_some() {
+            return None;
+        }
+        // A broker that has restarted gives its connection ids out again, so the address must match too.
+        let wanted = (request.broker, request.connection, &request.address);
+        let mut known = self.snapshot.connections.iter().chain(&self.snapshot.gone);
+        let connection = known.find(|one| (one.broker, one.id, &one.peer) == wanted)?;
+        let graph = self.recent_flow();
+        let index = graph.application_of_connection(connection.broker, connection.id)?;
+        (!connection.own).then(|| graph.applications[index].name.clone())
     }
 
     /// Whether the shown cluster traces requests right now. A remote cluster and the past do not.

@@ -17,9 +17,10 @@ use crate::{format, widgets};
 
 /// The columns right of the bar, with their widths in points.
 const COLUMNS: [(&str, f32); 3] = [("size", 72.0), ("offsets", 148.0), ("segments", 68.0)];
-/// The limits of the name column's width, in points.
-const NAME_MAX_WIDTH: f32 = 220.0;
+/// The least width of the name column, in points.
 const NAME_MIN_WIDTH: f32 = 100.0;
+/// The last column is hidden before long names get less than this width, in points.
+const NAME_LEGIBLE_WIDTH: f32 = 160.0;
 /// The name column shrinks to leave the bar this width, points.
 const BAR_MIN_WIDTH: f32 = 56.0;
 
@@ -95,12 +96,20 @@ impl MainView for StorageView {
             return;
         }
         let largest = logs[0].partition.bytes.max(1);
-        draw_header(ui);
+        let topics = snapshot
+            .topics
+            .iter()
+            .filter(|one| internal || !one.internal);
+        let names = topics.map(|topic| topic.name.as_str());
+        let name_width =
+            widgets::name_column_width(ui, names, widgets::PARTITION_SUFFIX, &theme::body())
+                + space::L;
+        draw_header(ui, name_width);
         let current = logs
             .iter()
             .position(|log| log.is_selected_by(&view.state.selection));
         let keyed = widgets::rows(ui, "logs", logs.len(), size::ROW, current, |ui, index| {
-            draw_row(ui, view, &logs[index], largest);
+            draw_row(ui, view, &logs[index], largest, name_width);
         });
         if let Some(log) = keyed.moved.map(|index| &logs[index]) {
             view.state.select(log.selection());
@@ -191,15 +200,17 @@ fn describe_storage(total: &str, dir: Option<&str>, durability: Durability) -> S
 }
 
 /// The rectangle of a row's bar, and the right edges of its numeric columns.
-fn column_positions(rect: Rect) -> (Rect, [f32; 3]) {
+fn column_positions(rect: Rect, name_width: f32) -> (Rect, Vec<f32>) {
     let mut right = rect.right() - space::S;
-    let mut ends = [0.0; 3];
+    let name_room = |right: f32| right - space::M - BAR_MIN_WIDTH - rect.left();
+    let numbers: f32 = COLUMNS.iter().map(|(_, width)| width).sum();
+    let is_tight = name_room(right - numbers) < name_width.min(NAME_LEGIBLE_WIDTH);
+    let mut ends = vec![0.0; COLUMNS.len() - usize::from(is_tight)];
     for (end, (_, width)) in ends.iter_mut().zip(COLUMNS).rev() {
         *end = right;
         right -= width;
     }
-    let name =
-        (right - space::M - BAR_MIN_WIDTH - rect.left()).clamp(NAME_MIN_WIDTH, NAME_MAX_WIDTH);
+    let name = name_room(right).min(name_width).max(NAME_MIN_WIDTH);
     let bar = Rect::from_min_max(
         pos2(rect.left() + name, rect.top()),
         pos2(right - space::M, rect.bottom()),
@@ -207,10 +218,10 @@ fn column_positions(rect: Rect) -> (Rect, [f32; 3]) {
     (bar, ends)
 }
 
-fn draw_header(ui: &mut Ui) {
+fn draw_header(ui: &mut Ui, name_width: f32) {
     let theme = ColorTheme::of(ui);
     let (rect, _) = ui.allocate_exact_size(vec2(ui.available_width(), size::ROW), Sense::hover());
-    let (bar, ends) = column_positions(rect);
+    let (bar, ends) = column_positions(rect, name_width);
     let painter = ui.painter();
     let text = |at, align, text: &str| {
         painter.text(at, align, text, theme::small(), theme.muted);
@@ -228,7 +239,13 @@ fn draw_header(ui: &mut Ui) {
     painter.hline(rect.x_range(), rect.bottom(), theme.hairline());
 }
 
-fn draw_row(ui: &mut Ui, view: &mut ViewContext<'_>, log: &StorageRow<'_>, largest: u64) {
+fn draw_row(
+    ui: &mut Ui,
+    view: &mut ViewContext<'_>,
+    log: &StorageRow<'_>,
+    largest: u64,
+    name_width: f32,
+) {
     let theme = ColorTheme::of(ui);
     let name = format!("{}-{}", log.topic.name, log.partition.index);
     let selected = log.is_selected_by(&view.state.selection);
@@ -253,7 +270,7 @@ fn draw_row(ui: &mut Ui, view: &mut ViewContext<'_>, log: &StorageRow<'_>, large
         ui.painter().rect_filled(rect, corner, background);
     }
     widgets::focus_ring(ui, &response, rect);
-    let (bar, ends) = column_positions(rect);
+    let (bar, ends) = column_positions(rect, name_width);
     let room = bar.left() - rect.left() - space::L;
     let galley = widgets::elided(ui, &name, theme::body(), theme.text, room);
     let response = widgets::full_text_on_hover(response, &galley);

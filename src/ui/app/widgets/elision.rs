@@ -16,6 +16,12 @@ use crate::theme;
 /// The lines of the last frame with their names shortened, by a hash of all that they depend on.
 type ShortenedLines = FramePublisher<u64, Option<String>>;
 
+/// The widest name is sought among this many that are at most so many bytes shorter than the longest.
+const MAX_MEASURED_NAMES: usize = 32;
+const MAX_MEASURED_SHORTFALL_BYTES: usize = 3;
+/// Stands for a partition's number when a column is measured.
+pub const PARTITION_SUFFIX: &str = "-00";
+
 fn known_names_id() -> Id {
     Id::unique("known names")
 }
@@ -56,6 +62,48 @@ pub fn elided_among(
     };
     (short.job, short.elided) = (Arc::clone(&whole.job), true);
     Arc::new(short)
+}
+
+/// Like [`elided`], for a sentence that may take two lines. Its names are shortened only if it needs more.
+pub fn elided_to_two_lines(
+    ui: &Ui,
+    text: &str,
+    font: FontId,
+    color: Color32,
+    width: f32,
+) -> Arc<Galley> {
+    let wrap = |text: String| {
+        let mut job = LayoutJob::simple(text, font.clone(), color, width.max(0.0));
+        job.wrap.max_rows = 2;
+        ui.painter().layout_job(job)
+    };
+    let whole = wrap(one_line(text).into_owned());
+    if !whole.elided {
+        return whole;
+    }
+    let Some(line) = shortened_line(ui, whole.text(), &ShortNames::default(), &font, width) else {
+        return whole;
+    };
+    let mut short = Galley::clone(&wrap(line));
+    (short.job, short.elided) = (Arc::clone(&whole.job), true);
+    Arc::new(short)
+}
+
+/// The width of a column that shows each of `names` whole, followed by `suffix`.
+pub fn name_column_width<'a>(
+    ui: &Ui,
+    names: impl Iterator<Item = &'a str> + Clone,
+    suffix: &str,
+    font: &FontId,
+) -> f32 {
+    let longest = names.clone().map(str::len).max().unwrap_or(0);
+    let long = names.filter(|name| name.len() + MAX_MEASURED_SHORTFALL_BYTES >= longest);
+    let widths = long.take(MAX_MEASURED_NAMES).map(|name| {
+        let (text, color) = (format!("{name}{suffix}"), Color32::PLACEHOLDER);
+        let galley = cut_at_end(ui, &text, font.clone(), color, f32::INFINITY);
+        galley.size().x
+    });
+    widths.fold(0.0, f32::max).ceil() + theme::size::LINE
 }
 
 fn shortened_line(

@@ -85,6 +85,19 @@ pub fn fitting_columns(columns: &[TableColumn], mut width: f32) -> &[TableColumn
     &columns[..fit.count().max(1)]
 }
 
+/// Other columns are hidden for a column of names only until it has this share of the table.
+const MAX_NAME_SHARE: f32 = 0.3;
+
+/// `columns`, of which the first has names that need `width`.
+pub fn with_name_width(ui: &Ui, columns: &[TableColumn], width: f32) -> Vec<TableColumn> {
+    let width = width.min(ui.available_width() * MAX_NAME_SHARE);
+    let mut columns = columns.to_vec();
+    if let Some(names) = columns.first_mut() {
+        *names = names.at_least(width.max(size::COLUMN_MIN));
+    }
+    columns
+}
+
 /// One cell: its text, font and colour.
 #[derive(Default)]
 pub struct TableCell {

@@ -141,6 +141,11 @@ pub fn shorten_names_in(
         };
         may_stay && is_short() || measure(&line(short)) <= width
     });
+    let tells_nothing = short.chars().all(|c| c == ELLIPSIS);
+    if is_label && tells_nothing && position.contains(" +") {
+        // The topic matters more than an incomplete list of its partitions.
+        return Some(set.shorten(name, |short| measure(short) <= width));
+    }
     if is_label && measure(&line(&short)) > width {
         return Some(format!("{ELLIPSIS}{position}"));
     }
@@ -176,14 +181,19 @@ fn name_at<'a>(text: &str, word: Range<usize>, sets: &[&'a ShortNames]) -> Optio
     }
     let set_of = |name: &str| sets.iter().copied().find(|set| set.contains(name));
     let topic = whole.rsplit_once('-').and_then(|(topic, number)| {
-        let is_number = !number.is_empty() && number.bytes().all(|c| c.is_ascii_digit());
-        (is_number && !topic.is_empty()).then_some(topic)
+        // A request may name several partitions: `orders-0,1`.
+        (number.split(',').all(is_number) && !topic.is_empty()).then_some(topic)
     });
+    // A misspelt or deleted topic is in no set, but it still has the namespace of one.
+    let set_near = |name: &str| {
+        let mut sets = sets.iter().copied();
+        sets.find(|set| !set.namespace(name).is_empty())
+    };
     let attached = attached_bytes(after);
     let (name, set) = match (set_of(whole), topic) {
         (Some(set), _) => (whole, Some(set)),
-        (None, Some(topic)) => (topic, set_of(topic)),
-        (None, None) => return None,
+        (None, Some(topic)) => (topic, set_of(topic).or_else(|| set_near(topic))),
+        (None, None) => (whole, Some(set_near(whole)?)),
     };
     // Without a known topic, only its place in the text suggests that a word is a partition.
     (set.is_some() || attached > 0 || whole == text).then_some(FoundName {
@@ -193,12 +203,19 @@ fn name_at<'a>(text: &str, word: Range<usize>, sets: &[&'a ShortNames]) -> Optio
     })
 }
 
-/// The length of the offsets (` @ 1,200 – 1,299`) or the end of a member id (` …9f2c`) with which `text` begins.
+fn is_number(text: &str) -> bool {
+    !text.is_empty() && text.bytes().all(|c| c.is_ascii_digit())
+}
+
+/// The length of the offsets (` @ 1,200 – 1,299`), the end of a member id (` …9f2c`) or the count of further
+/// partitions (` +2`) with which `text` begins.
 fn attached_bytes(text: &str) -> usize {
     let rest = if let Some(offsets) = text.strip_prefix(" @ ") {
         offsets.trim_start_matches(|c: char| c.is_ascii_digit() || ", –".contains(c))
     } else if let Some(id) = text.strip_prefix(" …") {
         id.trim_start_matches(|c| c != ' ')
+    } else if text.strip_prefix(" +").is_some_and(is_number) {
+        ""
     } else {
         text
     };

@@ -26,6 +26,7 @@ fn a_name_loses_its_namespace_then_shared_words_then_characters() {
         (SHOP[2], 35, SHOP[2]),
         (SHOP[2], 34, "…payments.completed.v1"),
         (SHOP[2], 20, "…payments.completed…"),
+        (SHOP[2], 19, "…paymen…completed…"),
         (SHOP[2], 16, "…paym…completed…"),
         (SHOP[2], 12, "…completed…"),
         (SHOP[2], 7, "…compl…"),
@@ -102,6 +103,10 @@ fn a_line_keeps_partitions_and_offsets() {
         ("~shipments.v1-2 @ 1,371", 18.0, "…shipme…-2 @ 1,371"),
         ("~shipments.v1-2 @ 10 – 19", 23.0, "…shipments…-2 @ 10 – 19"),
         ("Produce of ~shipments.v1-2 @ 7", 12.0, "…-2 @ 7"),
+        ("~shipments.v1-0,1", 20.0, "…shipments.v1-0,1"),
+        ("~shipments.v1-0,1 +1", 18.0, "…shipments…-0,1 +1"),
+        ("~shipments.v1-0,1 +1", 8.0, "…shipme…"),
+        ("~payment.completed.v1", 21.0, "…payment.completed.v1"),
         ("deleted-topic-12", 10.0, "delete…-12"),
         (
             "Copied ~products.v1 to ~shipments.v1, twice.",

@@ -218,13 +218,15 @@ fn page(query: &TrafficQuery, buffer: &[Arc<TracedRequest>]) -> TrafficPage {
 
 /// Makes a fixture answer the watched query from a buffer of requests.
 pub fn serve(fixture: &Fixture, buffer: impl Fn(Time) -> Vec<u64> + 'static) {
+    serve_requests(fixture, move |now| {
+        buffer(now).into_iter().map(request).collect()
+    });
+}
+
+pub fn serve_requests(fixture: &Fixture, buffer: impl Fn(Time) -> Vec<TracedRequest> + 'static) {
     let source = fixture.clone();
     fixture.edit(move |snapshot| {
-        let buffer: Vec<_> = buffer(snapshot.time)
-            .into_iter()
-            .map(request)
-            .map(Arc::new)
-            .collect();
+        let buffer: Vec<_> = buffer(snapshot.time).into_iter().map(Arc::new).collect();
         let view = source.watched_traffic().map(|query| {
             let page = Arc::new(page(&query, &buffer));
             (query, page)

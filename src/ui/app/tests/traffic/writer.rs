@@ -7,8 +7,9 @@ use std::sync::Arc;
 use egui_kittest::kittest::Queryable;
 use klar_app::state::{SelectedItem, ViewKey};
 use klar_base::ids::{Offset, PartitionIndex};
+use klar_model::TracedRequest;
 
-use super::fake::{FIRST_WRITTEN, serve_ids};
+use super::fake::{FIRST_WRITTEN, RETRY, request, serve_ids, serve_requests};
 use super::{click, settle, state, traffic};
 use crate::fixture::Fixture;
 use crate::harness::{Window, a_second_later};
@@ -60,4 +61,28 @@ fn a_miss_in_a_paused_list_is_not_remembered() {
     serve_ids(&fixture, 1..=60);
     settle(&mut window);
     window.get_by_label("show the request");
+}
+
+#[test]
+fn a_default_client_id_gives_way_to_the_application() {
+    // At another address, the connection only has the id of an earlier one.
+    for (peer, expected) in [("127.0.0.1:51823", "checkout"), ("127.0.0.1:1", "rdkafka")] {
+        let sent = TracedRequest {
+            client_id: "rdkafka".into(),
+            ..request(RETRY.0)
+        };
+        let (broker, id) = (sent.broker, sent.connection);
+        let fixture = Fixture::shop().with_groups(move |snapshot| {
+            snapshot.connections.truncate(1);
+            let one = &mut snapshot.connections[0];
+            (one.broker, one.id, one.peer) = (broker, id, peer.into());
+            one.client_id = "rdkafka".into();
+            one.contact.activity.on_group_lookup("checkout");
+        });
+        serve_requests(&fixture, move |_| vec![sent.clone()]);
+        let mut window = traffic(&fixture);
+        window.get_by_label_contains(&format!(", {expected} to broker 1, Produce"));
+        inspect_record(&mut window);
+        window.get_by_label(expected);
+    }
 }

@@ -214,6 +214,12 @@ impl BrokerCard<'_> {
         // A drag is only recognized after the pointer has moved, so hit-test where the press began.
         let press_origin = ui.input(|input| input.pointer.press_origin());
         let pointer = press_origin.or(response.hover_pos());
+        let names = self
+            .rows
+            .iter()
+            .map(|row| self.topic_names.local(row.topic_name()));
+        let name_width =
+            widgets::name_column_width(ui, names, widgets::PARTITION_SUFFIX, &theme::small());
         let (mut quads, mut dim, mut hit) = (Vec::new(), Vec::new(), None);
         for (nth, row) in self.rows.iter().enumerate() {
             let rect = self.replica_layout.row_rect(body, self.rows.len(), nth);
@@ -226,7 +232,7 @@ impl BrokerCard<'_> {
                 ReplicaDisplayRole::Offline => &mut dim,
                 _ => &mut quads,
             };
-            self.draw_bar(ui, into, row, rect, lost_records(view, row));
+            self.draw_bar(ui, into, row, rect, name_width, lost_records(view, row));
         }
         self.paint(ui, &quads, 1.0);
         self.paint(ui, &dim, measure::DIMMED);
@@ -244,13 +250,14 @@ impl BrokerCard<'_> {
         into: &mut Vec<LaneQuad>,
         row: &ReplicaRow<'_>,
         rect: Rect,
+        name_width: f32,
         lost: Option<&LostRange>,
     ) {
         let theme = ColorTheme::of(ui);
         let side = (rect.height() - space::XS).min(measure::BADGE[1]).floor();
         let middle = rect.center().y.round();
         let mark = Rect::from_center_size(pos2(rect.left() + side / 2.0, middle), vec2(side, side));
-        let name_room = (rect.width() * 0.5).min(measure::NAME);
+        let name_room = (rect.width() * 0.5).min(name_width.max(measure::NAME));
         let name = row.local_name(self.topic_names);
         let name = widgets::elided(ui, &name, theme::small(), theme.muted, name_room);
         let at = pos2(mark.right() + space::XS, middle - name.size().y / 2.0);

@@ -35,6 +35,8 @@ const REQUEST_STEP: i64 = 32;
 const REQUEST_AHEAD: i64 = 64;
 /// A saved image is drawn from the snapshots that the window requested, and its lanes may be longer than the window's.
 const MIN_REQUESTED_RECORDS: i64 = 16;
+/// The share of a lane that a name may take on a remote cluster, whose map lists all topics at once.
+const REMOTE_NAME_SHARE: f32 = 0.5;
 /// Long keys are elided rather than leaving fewer labelled records than this in a lane.
 const MIN_LABELLED_RECORDS: f32 = 5.0;
 /// A labelled lane keeps this part of its records free right of the high watermark, and at most the next constant.
@@ -89,10 +91,10 @@ impl LaneColumns {
         let rows = || rows.values().flatten();
         let topic_names = view.topic_names();
         let names = rows().map(|row| text_width(row.local_name(&topic_names), name_font.clone()));
-        let share = if is_labelled {
+        let share = if view.profile().knows_logs {
             measure::NAME_SHARE
         } else {
-            0.0
+            REMOTE_NAME_SHARE
         };
         let widest = (width * share).floor().max(measure::NAME);
         let name = names.fold(0.0, f32::max).min(widest) + space::S;

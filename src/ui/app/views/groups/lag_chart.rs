@@ -10,6 +10,7 @@ use klar_model::{GroupLag, GroupSnapshot};
 
 use crate::format;
 use crate::history::{GroupLagHistory, RebalanceRecord};
+use crate::query::short_names::ShortNames;
 use crate::theme::{self, ColorTheme, size, space};
 use crate::view_context::ViewContext;
 use crate::widgets;
@@ -79,7 +80,7 @@ pub fn draw(
     );
     response.widget_info(|| WidgetInfo::labeled(Role::Image, true, &description));
     label_marks(ui, &drawn.inner, theme, now, &marks, max_lag * HEAD_ROOM);
-    draw_legend(ui, theme, &curves);
+    draw_legend(ui, theme, &view.topic_names(), &curves);
 }
 
 fn plot(
@@ -268,7 +269,7 @@ pub fn rebalance_label(mark: &RebalanceRecord) -> String {
     }
 }
 
-fn draw_legend(ui: &mut Ui, theme: &ColorTheme, curves: &[LagCurve]) {
+fn draw_legend(ui: &mut Ui, theme: &ColorTheme, names: &ShortNames, curves: &[LagCurve]) {
     ui.horizontal_wrapped(|ui| {
         ui.spacing_mut().item_spacing.x = space::S;
         ui.spacing_mut().interact_size.y = 0.0;
@@ -276,7 +277,7 @@ fn draw_legend(ui: &mut Ui, theme: &ColorTheme, curves: &[LagCurve]) {
             let (rect, _) = ui.allocate_exact_size(vec2(space::M, space::M), Sense::hover());
             let bar = Rect::from_center_size(rect.center(), vec2(space::M, 3.0));
             ui.painter().rect_filled(bar, 0.0, curve.color);
-            let text = egui::RichText::new(&curve.name).font(theme::small());
+            let text = egui::RichText::new(names.local(&curve.name)).font(theme::small());
             ui.label(text.color(theme.muted));
             ui.add_space(space::S);
         }

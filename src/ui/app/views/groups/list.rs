@@ -21,8 +21,8 @@ use crate::view_context::ViewContext;
 use crate::views::sort_throttle::SortThrottle;
 use crate::views::topics::step_index;
 use crate::widgets::{
-    DataTable, TableCell, TableColumn, TableRows, empty_state, fitting_columns, muted, placeholder,
-    search_field, small_wrapped, title,
+    DataTable, TableCell, TableColumn, TableRows, empty_state, fitting_columns, muted,
+    name_column_width, placeholder, search_field, small_wrapped, title, with_name_width,
 };
 
 const SPARKLINE_POINTS: usize = 48;
@@ -50,15 +50,18 @@ static REMOTE_COLUMNS: [TableColumn; 6] = [
 /// For each remote column, its index in [`COLUMNS`].
 const REMOTE_SORT_COLUMNS: [usize; 6] = [BY_NAME, 2, BY_MEMBERS, BY_LAG, BY_TREND, 7];
 
-fn columns(ui: &Ui, view: &ViewContext<'_>) -> &'static [TableColumn] {
-    if view.profile().is_polled {
+fn columns(ui: &Ui, view: &ViewContext<'_>) -> Vec<TableColumn> {
+    let columns = if view.profile().is_polled {
         fitting_columns(
             &REMOTE_COLUMNS,
             ui.available_width() - theme::size::FIELD_NUMBER,
         )
     } else {
         &COLUMNS
-    }
+    };
+    let names: Vec<&str> = AnyGroup::all(view.snapshot).map(AnyGroup::name).collect();
+    let width = name_column_width(ui, names.iter().copied(), "", &theme::body());
+    with_name_width(ui, columns, width)
 }
 
 const BY_NAME: usize = 0;
@@ -119,7 +122,8 @@ impl GroupList {
             .iter()
             .position(|sort| view.profile().is_polled && *sort == self.sort);
         let sorted_by = remote.unwrap_or(self.sort);
-        let table = DataTable::ruled(columns(ui, view));
+        let columns = columns(ui, view);
+        let table = DataTable::ruled(&columns);
         if let Some(column) = table.sortable_header(ui, sorted_by, self.descending) {
             let column = if view.profile().is_polled {
                 REMOTE_SORT_COLUMNS[column]
@@ -146,7 +150,7 @@ impl GroupList {
             }
             return;
         }
-        self.draw_rows(ui, view);
+        self.draw_rows(ui, view, table);
     }
 
     fn draw_header(&mut self, ui: &mut Ui, view: &mut ViewContext<'_>) {
@@ -172,7 +176,7 @@ impl GroupList {
         ui.add_space(space::S);
     }
 
-    fn draw_rows(&mut self, ui: &mut Ui, view: &mut ViewContext<'_>) {
+    fn draw_rows(&mut self, ui: &mut Ui, view: &mut ViewContext<'_>, table: DataTable<'_>) {
         let name = view.state.selection.group();
         let place = |name: &str| self.sorted_names.iter().position(|row| row == name);
         let mut selected = name.and_then(place);
@@ -191,7 +195,6 @@ impl GroupList {
         };
         let snapshot = Arc::clone(view.snapshot);
         let theme = ColorTheme::of(ui);
-        let table = DataTable::ruled(columns(ui, view));
         let shows_type = !view.profile().is_polled && table.shows_column(ui, BY_TYPE);
         let clicked = table.scrolling_rows(ui, "groups", &rows, |index| {
             let name = &self.sorted_names[index];

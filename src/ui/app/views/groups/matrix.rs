@@ -19,7 +19,10 @@ use crate::query::reported;
 use crate::state::SelectedItem;
 use crate::theme::{self, ColorTheme, group as measure, radius, size, space};
 use crate::view_context::ViewContext;
-use crate::widgets::{elided, fewer_phrases, first_that_fits, focus_ring, full_text_on_hover};
+use crate::widgets::{
+    PARTITION_SUFFIX, elided, fewer_phrases, first_that_fits, focus_ring, full_text_on_hover,
+    name_column_width,
+};
 
 /// The label of the row for partitions without an owner.
 const UNASSIGNED_LABEL: &str = "Unassigned";
@@ -56,7 +59,10 @@ pub fn draw(
         .map(|lag| row_of(lag).unwrap_or(unassigned_row))
         .collect();
     let rows = unassigned_row + usize::from(owners.contains(&unassigned_row));
-    let layout = MatrixLayout::new(ui.available_width(), partitions.len(), rows);
+    let (width, topics) = (ui.available_width(), partitions.iter().map(|lag| lag.topic));
+    let name_width = name_column_width(ui, topics, PARTITION_SUFFIX, &theme::heading());
+    let layout =
+        MatrixLayout::new(width, partitions.len(), rows).widened_for_names(width, name_width);
     let matrix = AssignmentMatrix {
         group,
         partitions,

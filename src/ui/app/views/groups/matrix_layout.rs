@@ -58,6 +58,15 @@ impl MatrixLayout {
         }
     }
 
+    /// Widens the cells towards `name_width`, as far as the matrix still fits into `width`.
+    pub(super) fn widened_for_names(mut self, width: f32, name_width: f32) -> MatrixLayout {
+        if !self.uses_bars {
+            let spare = ((width - self.size().x) / self.columns.max(1) as f32).floor();
+            self.column_width += spare.min(name_width - self.column_width).max(0.0);
+        }
+        self
+    }
+
     /// The x offset of the first column.
     pub(super) fn left(&self) -> f32 {
         self.member_width + measure::GAP

@@ -93,7 +93,10 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, group: &Arc<GroupSnapshot>)
         true => &TRANSACTIONAL_COLUMNS,
         false => &COLUMNS,
     };
-    let table = DataTable::ruled(columns);
+    let topics = shown.iter().map(|lag| lag.topic);
+    let width = widgets::name_column_width(ui, topics, widgets::PARTITION_SUFFIX, &theme::body());
+    let columns = widgets::with_name_width(ui, columns, width);
+    let table = DataTable::ruled(&columns);
     table.header(ui);
     let rows = TableRows {
         count: shown.len(),

@@ -15,15 +15,17 @@ use crate::history::{OwnershipSpan, RebalanceRecord};
 use crate::query::groups::{member_id_suffix, member_names};
 use crate::theme::{self, ColorTheme, group as measure, radius, size, space};
 use crate::view_context::ViewContext;
-use crate::widgets::{elided, small, small_term};
+use crate::widgets::{PARTITION_SUFFIX, elided, name_column_width, small, small_term};
 
-/// The width of the partition names, in points.
-const NAME_WIDTH: f32 = 132.0;
+/// The least width of the partition names in points, and the share of the view that longer ones may take.
+const NAME_MIN_WIDTH: f32 = 132.0;
+const NAME_MAX_SHARE: f32 = 0.4;
 
 /// Maps the time range that is shown to x coordinates.
 struct BandTimeAxis {
     now: Time,
     span_us: i64,
+    name_width: f32,
     left: f32,
     width: f32,
 }
@@ -92,11 +94,17 @@ pub fn draw(
     let bands: Vec<_> = history.owners(&group.group).collect();
     let owned = bands.iter().flat_map(|(.., owned)| owned.iter());
     let members = MemberStyles::new(group, theme, owned);
+    let topics = bands.iter().map(|(topic, ..)| *topic);
+    let wanted = name_column_width(ui, topics, PARTITION_SUFFIX, &theme::body()) + space::S;
+    let name_width = wanted
+        .min(ui.available_width() * NAME_MAX_SHARE)
+        .max(NAME_MIN_WIDTH);
     let axis = BandTimeAxis {
         now: view.now,
         span_us: i64::from(view.state.preferences.timeline_span_s) * 1_000_000,
-        left: ui.max_rect().left() + NAME_WIDTH,
-        width: ui.available_width() - NAME_WIDTH - space::S,
+        name_width,
+        left: ui.max_rect().left() + name_width,
+        width: ui.available_width() - name_width - space::S,
     };
     draw_legend(ui, theme, &members);
     let high = measure::BAND_PITCH * bands.len() as f32;
@@ -132,8 +140,14 @@ fn draw_partition_row(
     y: f32,
 ) {
     let name = format!("{topic}-{partition}");
-    let galley = elided(ui, &name, theme::body(), theme.text, NAME_WIDTH - space::S);
-    let at = pos2(axis.left - NAME_WIDTH, y);
+    let galley = elided(
+        ui,
+        &name,
+        theme::body(),
+        theme.text,
+        axis.name_width - space::S,
+    );
+    let at = pos2(axis.left - axis.name_width, y);
     ui.painter().galley(at, galley, theme.text);
     let whole = Rect::from_min_size(pos2(axis.left, y), vec2(axis.width, measure::BAND));
     let response = ui.interact(whole, ui.scope_id().with(("band", &name)), Sense::hover());

@@ -23,6 +23,10 @@ const TIME_WIDTH: [f32; 2] = [168.0, 92.0];
 /// The width, in points, of the reporting broker's name. It is shown if there are several brokers.
 const REPORTER_WIDTH: f32 = 60.0;
 
+/// In a narrower view, a row has two lines and this height, because a sentence has its result at the end.
+const ONE_LINE_MIN_WIDTH: f32 = 840.0;
+const TWO_LINE_ROW: f32 = 40.0;
+
 #[derive(Default)]
 pub struct TimelineView {
     filtered: FilteredEvents,
@@ -130,7 +134,13 @@ fn draw_header(ui: &mut Ui, view: &mut ViewContext<'_>, shown: usize) {
             }
             let summary = event_count_text(shown, view.snapshot);
             let color = ColorTheme::of(ui).muted;
-            let galley = widgets::elided(ui, &summary, theme::small(), color, ui.available_width());
+            let texts = [
+                summary.clone(),
+                format::pluralize(shown as u64, "event"),
+                String::new(),
+            ];
+            let galley =
+                widgets::first_that_fits(ui, &texts, theme::small(), color, ui.available_width());
             ui.add(egui::Label::new(galley)).on_hover_text(summary);
         });
     });
@@ -199,14 +209,21 @@ fn draw_rows(ui: &mut Ui, view: &mut ViewContext<'_>, shown: &[Arc<ClusterEvent>
     let today = shown
         .last()
         .is_some_and(|oldest| date(oldest.time) == date(view.now));
-    let keyed = widgets::rows(
-        ui,
-        "events",
-        shown.len(),
-        size::ROW,
-        current,
-        |ui, index| draw_row(ui, view, &shown[index], current == Some(index), today),
-    );
+    let height = if ui.available_width() < ONE_LINE_MIN_WIDTH {
+        TWO_LINE_ROW
+    } else {
+        size::ROW
+    };
+    let keyed = widgets::rows(ui, "events", shown.len(), height, current, |ui, index| {
+        draw_row(
+            ui,
+            view,
+            &shown[index],
+            current == Some(index),
+            today,
+            height,
+        )
+    });
     if let Some(index) = keyed.moved {
         view.state.select(SelectedItem::Event(shown[index].number));
     }
@@ -261,25 +278,46 @@ impl EventRowText {
         let theme = ColorTheme::of(ui);
         let y = rect.center().y;
         let mut x = rect.left() + space::S;
-        let text = |x: f32, text: &str, font, color, room: f32| {
+        let has_two_lines = rect.height() >= TWO_LINE_ROW - size::LINE;
+        let text = |x: f32, y: f32, text: &str, font, color, room: f32| {
             let galley = widgets::elided(ui, text, font, color, room);
             let is_truncated = galley.elided;
             let at = pos2(x, y - galley.size().y / 2.0);
             ui.painter().galley(at, galley, color);
             is_truncated
         };
-        text(x, &self.time, theme::mono(), theme.muted, self.time_width);
+        let (muted, mut time_y) = (theme.muted, y);
+        if has_two_lines && let Some(reporter) = &self.reporter {
+            text(
+                x,
+                y + space::S,
+                reporter,
+                theme::small(),
+                muted,
+                self.time_width,
+            );
+            time_y -= space::S;
+        }
+        text(x, time_y, &self.time, theme::mono(), muted, self.time_width);
         x += self.time_width + space::S;
         let dot = pos2(x + size::DOT, y);
         ui.painter()
             .circle_filled(dot, size::DOT, theme.severity(severity));
         x += 2.0 * size::DOT + space::S;
+        if has_two_lines {
+            let room = rect.right() - space::S - x;
+            let galley =
+                widgets::elided_to_two_lines(ui, &self.sentence, theme::body(), theme.text, room);
+            let (at, is_truncated) = (pos2(x, y - galley.size().y / 2.0), galley.elided);
+            ui.painter().galley(at, galley, theme.text);
+            return is_truncated;
+        }
         if let Some(reporter) = &self.reporter {
-            text(x, reporter, theme::small(), theme.muted, REPORTER_WIDTH);
+            text(x, y, reporter, theme::small(), muted, REPORTER_WIDTH);
             x += REPORTER_WIDTH + space::S;
         }
         let room = rect.right() - space::S - x;
-        text(x, &self.sentence, theme::body(), theme.text, room)
+        text(x, y, &self.sentence, theme::body(), theme.text, room)
     }
 }
 
@@ -289,10 +327,11 @@ fn draw_row(
     event: &ClusterEvent,
     selected: bool,
     today: bool,
+    height: f32,
 ) {
     let theme = ColorTheme::of(ui);
     let (rect, response) =
-        ui.allocate_exact_size(vec2(ui.available_width(), size::ROW), Sense::click());
+        ui.allocate_exact_size(vec2(ui.available_width(), height), Sense::click());
     let line = EventRowText::new(view, event, today);
     response.widget_info(|| WidgetInfo::selected(Role::ListBoxOption, true, selected, line.name()));
     if selected || response.hovered() {

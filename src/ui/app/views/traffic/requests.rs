@@ -43,6 +43,19 @@ const NARROW_COLUMNS: [TableColumn; 4] = [
     TableColumn::text("result"),
 ];
 
+/// The widths do not depend on the rows, which change many times a second.
+fn columns(view: &ViewContext<'_>, is_wide: bool) -> Vec<TableColumn> {
+    let (mut wide, mut narrow) = (WIDE_COLUMNS, NARROW_COLUMNS);
+    if !view.topic_names().main_namespace().is_empty() {
+        let [_, from, _, _, on, ..] = &mut wide;
+        let [from_width, on_width] = LONG_NAME_COLUMNS;
+        (*from, *on) = (from.at_least(from_width), on.at_least(on_width));
+        let [from, _, on, _] = &mut narrow;
+        [from.width, on.width] = NARROW_LONG_NAME_COLUMNS.map(Some);
+    }
+    if is_wide { wide.into() } else { narrow.into() }
+}
+
 #[derive(Default)]
 pub struct RequestTable {
     /// The rows of the last frame.
@@ -108,11 +121,8 @@ impl RequestTable {
 
     fn draw_table(&mut self, ui: &mut Ui, view: &mut ViewContext<'_>, rows: &[Arc<TracedRequest>]) {
         let is_wide = ui.available_width() >= WIDE_VIEW;
-        let table = DataTable::ruled(if is_wide {
-            &WIDE_COLUMNS
-        } else {
-            &NARROW_COLUMNS
-        });
+        let columns = columns(view, is_wide);
+        let table = DataTable::ruled(&columns);
         let bars = table.last_column_range(ui).filter(|_| is_wide);
         table.header(ui);
         let selected = follow_selection(view, rows);
@@ -141,7 +151,7 @@ impl RequestTable {
         let output = area.show_rows(ui, size::ROW, rows.len(), |ui, visible| {
             for index in visible {
                 let request = &rows[index];
-                let (cells, name) = row_cells(ColorTheme::of(ui), request, is_wide);
+                let (cells, name) = row_cells(ColorTheme::of(ui), view, request, is_wide);
                 let row = table.row(ui, &cells, selected == Some(index), &name);
                 if row.clicked() {
                     self.revealed = Some(request.id);
@@ -178,6 +188,7 @@ fn follow_selection(view: &mut ViewContext<'_>, rows: &[Arc<TracedRequest>]) -> 
 /// A row's cells, and its name for screen readers.
 fn row_cells(
     theme: &ColorTheme,
+    view: &ViewContext<'_>,
     request: &TracedRequest,
     is_wide: bool,
 ) -> (Vec<TableCell>, String) {
@@ -196,8 +207,9 @@ fn row_cells(
         theme.ok
     };
     let time = format::time_of_day(request.time.as_ms());
+    let application = view.sending_application(request);
     let (client, api, subject) = (
-        client_name(&request.client_id),
+        application.unwrap_or_else(|| client_name(&request.client_id)),
         api_text(request),
         subject_text(request),
     );
@@ -211,6 +223,9 @@ fn row_cells(
         request.broker,
         injected.map_or("", |_| " (injected)")
     );
+    // An application is often named after its group, which the row then need not repeat.
+    let topics = subject.strip_prefix(&format!("{client} · "));
+    let subject = topics.unwrap_or(&subject);
     let from = TableCell::text(client).color(ink);
     let api = TableCell::text(api).color(ink);
     let took = TableCell::mono(took).color(ink);
