@@ -140,11 +140,8 @@ impl ClusterSnapshot {
     pub fn log_dir(&self, broker: BrokerId) -> Option<String> {
         let dir = self.data_dir.as_ref()?;
         // The snapshot may come from another operating system.
-        let slash = if dir.starts_with('/') || !dir.contains('\\') {
-            '/'
-        } else {
-            '\\'
-        };
+        let is_unix = dir.starts_with('/') || !dir.contains('\\');
+        let slash = if is_unix { '/' } else { '\\' };
         Some(format!("{dir}{slash}broker-{broker}"))
     }
 }
