@@ -63,11 +63,26 @@ pub fn socket_owners(connections: &[SocketEnds]) -> Vec<SocketOwner> {
     owned.into_iter().filter_map(describe).collect()
 }
 
-fn process_dir(id: u32) -> PathBuf {
+/// Whether one of these processes listens on a TCP port.
+#[cfg(unix)]
+pub(crate) fn has_tcp_listener(process_ids: impl Iterator<Item = u32>) -> bool {
+    let descriptors = process_ids.flat_map(|id| fs::read_dir(process_dir(id).join("fd")));
+    let inodes: std::collections::BTreeSet<u64> = (descriptors.flatten().flatten())
+        .filter_map(|descriptor| socket_inode(&descriptor.path()))
+        .collect();
+    // Only a listening socket has no remote port. As a table can skip a row, it gets a second reading.
+    (["/proc/net/tcp", "/proc/net/tcp6"].repeat(2).into_iter())
+        .flat_map(fs::File::open)
+        .flat_map(|file| BufReader::new(file).lines().map_while(Result::ok))
+        .filter_map(|row| parse_row(&row))
+        .any(|((_, remote), inode)| remote.port() == 0 && inodes.contains(&inode))
+}
+
+pub(crate) fn process_dir(id: u32) -> PathBuf {
     PathBuf::from(format!("/proc/{id}"))
 }
 
-fn process_ids() -> Vec<u32> {
+pub(crate) fn process_ids() -> Vec<u32> {
     let entries = fs::read_dir("/proc").into_iter().flatten().flatten();
     let ids = entries.filter_map(|entry| entry.file_name().to_str()?.parse().ok());
     let mut ids: Vec<u32> = ids.collect();

@@ -23,6 +23,9 @@ pub struct ProcessTree {
 }
 
 impl ProcessTree {
+    /// Windows has no signals, so `terminate`, `pause` and `resume` do nothing.
+    pub const HAS_SIGNALS: bool = false;
+
     pub fn spawn(mut command: Command) -> io::Result<ProcessTree> {
         let job = new_job()?;
         let handle = job.as_raw_handle();
@@ -43,6 +46,16 @@ impl ProcessTree {
             self.job = None;
         }
         Ok(status)
+    }
+
+    pub fn terminate(&mut self) {}
+
+    pub fn pause(&self) {}
+
+    pub fn resume(&self) {}
+
+    pub fn is_listening(&self) -> bool {
+        false
     }
 }
 
