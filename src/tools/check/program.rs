@@ -20,14 +20,42 @@ const BOOTSTRAP_VARIABLES: &[&str] = &[
     "SPRING_KAFKA_CONSUMER_BOOTSTRAP_SERVERS",
     "SPRING_KAFKA_PRODUCER_BOOTSTRAP_SERVERS",
     "SPRING_KAFKA_STREAMS_BOOTSTRAP_SERVERS",
+    "SPRING_KAFKA_PROPERTIES_BOOTSTRAP_SERVERS",
+    "SPRING_KAFKA_ADMIN_PROPERTIES_BOOTSTRAP_SERVERS",
+    "SPRING_KAFKA_CONSUMER_PROPERTIES_BOOTSTRAP_SERVERS",
+    "SPRING_KAFKA_PRODUCER_PROPERTIES_BOOTSTRAP_SERVERS",
+    "SPRING_KAFKA_STREAMS_PROPERTIES_BOOTSTRAP_SERVERS",
+    // A binder refuses to start if its `configuration` has `bootstrap.servers`.
     "SPRING_CLOUD_STREAM_KAFKA_BINDER_BROKERS",
+    "SPRING_CLOUD_STREAM_KAFKA_STREAMS_BINDER_BROKERS",
+    "SPRING_CLOUD_STREAM_KAFKA_BINDER_CONSUMERPROPERTIES_BOOTSTRAP_SERVERS",
+    "SPRING_CLOUD_STREAM_KAFKA_BINDER_PRODUCERPROPERTIES_BOOTSTRAP_SERVERS",
+    "SPRING_CLOUD_STREAM_KAFKA_STREAMS_BINDER_CONSUMERPROPERTIES_BOOTSTRAP_SERVERS",
+    "SPRING_CLOUD_STREAM_KAFKA_STREAMS_BINDER_PRODUCERPROPERTIES_BOOTSTRAP_SERVERS",
     "MP_MESSAGING_CONNECTOR_SMALLRYE_KAFKA_BOOTSTRAP_SERVERS",
     "QUARKUS_KAFKA_STREAMS_BOOTSTRAP_SERVERS",
 ];
+/// These are set only if klar runs a registry. Otherwise the program keeps its own, which may be a local one or `mock://`.
 const REGISTRY_VARIABLES: &[&str] = &[
     "SCHEMA_REGISTRY_URL",
     "SPRING_KAFKA_PROPERTIES_SCHEMA_REGISTRY_URL",
+    "SPRING_KAFKA_CONSUMER_PROPERTIES_SCHEMA_REGISTRY_URL",
+    "SPRING_KAFKA_PRODUCER_PROPERTIES_SCHEMA_REGISTRY_URL",
+    "SPRING_KAFKA_STREAMS_PROPERTIES_SCHEMA_REGISTRY_URL",
+    "SPRING_CLOUD_STREAM_KAFKA_BINDER_CONFIGURATION_SCHEMA_REGISTRY_URL",
+    "SPRING_CLOUD_STREAM_KAFKA_BINDER_CONSUMERPROPERTIES_SCHEMA_REGISTRY_URL",
+    "SPRING_CLOUD_STREAM_KAFKA_BINDER_PRODUCERPROPERTIES_SCHEMA_REGISTRY_URL",
+    "SPRING_CLOUD_STREAM_KAFKA_STREAMS_BINDER_CONFIGURATION_SCHEMA_REGISTRY_URL",
+    "SPRING_CLOUD_STREAM_KAFKA_STREAMS_BINDER_CONSUMERPROPERTIES_SCHEMA_REGISTRY_URL",
+    "SPRING_CLOUD_STREAM_KAFKA_STREAMS_BINDER_PRODUCERPROPERTIES_SCHEMA_REGISTRY_URL",
     "MP_MESSAGING_CONNECTOR_SMALLRYE_KAFKA_SCHEMA_REGISTRY_URL",
+];
+/// Micronaut gets its settings as JSON, because a client's section in its configuration file beats the plain variables.
+const MICRONAUT_VARIABLE: &str = "MICRONAUT_APPLICATION_JSON";
+const MICRONAUT_SECTIONS: &[&str] = &[
+    "kafka",
+    "kafka.consumers.default",
+    "kafka.producers.default",
 ];
 const DIRECTORY_VARIABLE: &str = "KLAR_CHECK_DIR";
 
@@ -78,6 +106,22 @@ impl RunEnvironment {
             .into())
     }
 
+    /// Appends the addresses, which need no escaping, to the user's JSON object. Micronaut takes the last value of a key.
+    fn micronaut_json(&self, inherited: &str) -> String {
+        let inherited = inherited.trim();
+        let inside = (inherited.strip_prefix('{')).and_then(|rest| rest.strip_suffix('}'));
+        let mut members = vec![inside.unwrap_or(inherited).trim().to_owned()];
+        members.retain(|text| !text.is_empty());
+        let brokers = &self.bootstrap;
+        for section in MICRONAUT_SECTIONS {
+            members.push(format!(r#""{section}.bootstrap.servers":"{brokers}""#));
+            if let Some(url) = &self.registry_url {
+                members.push(format!(r#""{section}.schema.registry.url":"{url}""#));
+            }
+        }
+        format!("{{{}}}", members.join(","))
+    }
+
     fn with_variables(&self, mut command: Command) -> Command {
         command.envs(
             BOOTSTRAP_VARIABLES
@@ -87,6 +131,8 @@ impl RunEnvironment {
         if let Some(url) = &self.registry_url {
             command.envs(REGISTRY_VARIABLES.iter().map(|name| (name, url)));
         }
+        let inherited = std::env::var(MICRONAUT_VARIABLE).unwrap_or_default();
+        command.env(MICRONAUT_VARIABLE, self.micronaut_json(&inherited));
         command.env(DIRECTORY_VARIABLE, &self.directory);
         command.stdin(Stdio::null());
         command
@@ -277,6 +323,40 @@ mod tests {
     fn the_registry_placeholder_needs_a_registry() {
         let error = environment().program(&["{registry}".into()]).unwrap_err();
         assert!(error.to_string().contains("--registry"), "{error}");
+    }
+
+    fn variable(environment: &RunEnvironment, name: &str) -> Option<String> {
+        let command = environment.shell("true".as_ref());
+        let (_, value) = command.get_envs().find(|(key, _)| *key == name)?;
+        Some(value?.display().to_string())
+    }
+
+    #[test]
+    fn client_properties_get_the_brokers_and_only_a_running_registry() {
+        let mut with_registry = environment();
+        with_registry.registry_url = Some("http://127.0.0.1:2".into());
+        for client in ["", "_CONSUMER", "_PRODUCER", "_STREAMS"] {
+            let name = format!("SPRING_KAFKA{client}_PROPERTIES_BOOTSTRAP_SERVERS");
+            assert_eq!(variable(&environment(), &name).unwrap(), "127.0.0.1:1");
+            let name = format!("SPRING_KAFKA{client}_PROPERTIES_SCHEMA_REGISTRY_URL");
+            assert_eq!(variable(&environment(), &name), None);
+            assert_eq!(variable(&with_registry, &name), with_registry.registry_url);
+        }
+        let json = variable(&with_registry, MICRONAUT_VARIABLE).unwrap();
+        assert!(json.contains(r#""kafka.schema.registry.url":"http://127.0.0.1:2""#));
+    }
+
+    #[test]
+    fn micronaut_keeps_the_settings_of_the_user() {
+        let ours = concat!(
+            r#""kafka.bootstrap.servers":"127.0.0.1:1","#,
+            r#""kafka.consumers.default.bootstrap.servers":"127.0.0.1:1","#,
+            r#""kafka.producers.default.bootstrap.servers":"127.0.0.1:1""#,
+        );
+        for (inherited, kept) in [("", ""), (" { } ", ""), (r#"{"a":{}}"#, r#""a":{},"#)] {
+            let json = environment().micronaut_json(inherited);
+            assert_eq!(json, format!("{{{kept}{ours}}}"));
+        }
     }
 
     #[test]
