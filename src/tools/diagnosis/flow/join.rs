@@ -285,10 +285,28 @@ impl<'a> ClientJoiner<'a> {
     }
 
     /// Joins the connections that closed before their process was found. Those with a chosen name stay in `loose`.
+    ///
+    /// Services that start together also close their bootstrap connections together. So this guess never moves a
+    /// connection of an application that still runs, and never joins a group to another group or to a running application.
     fn join_short_runs(&mut self, loose: &mut Vec<usize>) {
+        let open = (0..self.connections.len())
+            .filter(|index| self.connections[*index].contact.ended.is_none());
+        let running: BTreeSet<usize> = open
+            .map(|index| self.sets.root(JoinKey::Connection(index)))
+            .collect();
+        let groups = self.groups.keys().copied().map(JoinKey::Group);
+        let mut identified: BTreeSet<usize> = groups.map(|key| self.sets.root(key)).collect();
+        identified.extend(&running);
         let mut joined = BTreeSet::new();
         for (index, partner) in short_run_pairs(&self.connections, &self.used_groups) {
             let (part, shared) = (JoinKey::Connection(index), JoinKey::Connection(partner));
+            let (from, to) = (self.sets.root(part.clone()), self.sets.root(shared.clone()));
+            if from != to && identified.contains(&from) {
+                if running.contains(&from) || identified.contains(&to) {
+                    continue;
+                }
+                identified.insert(to);
+            }
             self.sets.join(part, shared, JoinEvidence::Address);
             if chosen_name(&self.connections[index].client_id).is_none() {
                 joined.insert(index);

@@ -344,6 +344,34 @@ fn the_fetches_of_a_short_run_stay_with_its_group() {
 }
 
 #[test]
+fn services_whose_bootstrap_connections_close_together_stay_apart() {
+    let [mailer, shipping] = [1, 2].map(|id| ("rdkafka", Some((id, "shop.py"))));
+    let names = |system: &TestSystem| -> Vec<String> {
+        let applications = system.graph().applications.into_iter();
+        applications.map(|one| one.name).collect()
+    };
+    for (fetcher, expected) in [
+        (shipping, &["mailer", "shipping"][..]),
+        (
+            ("rdkafka", Some((3, "audit.py"))),
+            &["mailer", "shipping", "audit.py"],
+        ),
+    ] {
+        let mut system = TestSystem::with_topics(&["a", "b"]);
+        system.connect(NOT_FOUND).on_group_request("mailer");
+        system.connect(fetcher).on_fetched(NOW, &"b".into(), 1);
+        system.exit(60_000, 59_900);
+        system.consume(mailer, "mailer", "a");
+        system.consume(shipping, "shipping", "b");
+        assert_eq!(names(&system), expected);
+        if fetcher == shipping {
+            system.exit(59_900, 0);
+            assert_eq!(names(&system), expected);
+        }
+    }
+}
+
+#[test]
 fn a_short_connection_that_fits_two_programs_joins_neither() {
     let mut system = TestSystem::with_topics(&["a"]);
     for client in [KCAT, ("rdkafka", Some((2, "seed.py"))), NOT_FOUND] {
