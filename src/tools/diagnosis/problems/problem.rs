@@ -88,6 +88,8 @@ pub enum ProblemLink {
     /// The connection doctor's diagnosis of this client id.
     Doctor(String),
     Denials,
+    /// A failed broker that has a replica of an affected partition.
+    FailedBroker(BrokerId),
 }
 
 impl Problem {

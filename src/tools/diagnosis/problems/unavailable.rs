@@ -106,11 +106,20 @@ impl<'a> OutageCauses<'a> {
         partition.isr.iter().any(is_ready)
     }
 
-    /// A sentence and a space for each failed broker that has one of these partitions.
-    fn broker_sentences(&self, affected: &[AffectedPartition<'_>]) -> String {
+    /// The failed brokers that have one of these partitions, with their states.
+    fn failed_brokers(
+        &self,
+        affected: &[AffectedPartition<'_>],
+    ) -> impl Iterator<Item = (BrokerId, &'static str)> {
         (self.brokers.iter())
             .filter(|(id, _)| affected.iter().any(|(_, one)| one.replica(**id).is_some()))
-            .map(|(id, (_, state))| format!("Broker {id} is {state}. "))
+            .map(|(id, (_, state))| (*id, *state))
+    }
+
+    /// A sentence and a space for each failed broker that has one of these partitions.
+    fn broker_sentences(&self, affected: &[AffectedPartition<'_>]) -> String {
+        self.failed_brokers(affected)
+            .map(|(id, state)| format!("Broker {id} is {state}. "))
             .collect()
     }
 }
@@ -204,7 +213,11 @@ fn topics_problem(
     let only_topic = topics.first().filter(|_| topics.len() == 1).cloned();
     Some(Problem {
         severity: ProblemSeverity::Error,
-        links: only_topic.iter().cloned().map(ProblemLink::Topic).collect(),
+        links: causes
+            .failed_brokers(affected)
+            .map(|(id, _)| ProblemLink::FailedBroker(id))
+            .chain(only_topic.clone().map(ProblemLink::Topic))
+            .collect(),
         subject: ProblemSubject {
             topic: only_topic,
             affected_topics: topics,

@@ -1,9 +1,12 @@
 //! The Problems list: a card for each problem, with what was seen, what to do, and links to the evidence.
 
 use egui::{Color32, Label, Popup, RichText, Ui};
+use klar_base::ids::BrokerId;
 use klar_diagnosis::problems::{Problem, ProblemLink, ProblemSeverity};
 use klar_model::{RequestSelection, one_line};
 
+use crate::actions::faults::perform;
+use crate::query::faults::{self, ClusterOperation, OperationKind};
 use crate::state::{ClientsTab, SecurityTab, SelectedItem, TrafficTab, ViewKey};
 use crate::theme::{self, ColorTheme, size, space};
 use crate::view_context::ViewContext;
@@ -200,8 +203,18 @@ fn link_text(view: &ViewContext<'_>, problem: &Problem, link: &ProblemLink) -> O
         ProblemLink::Requests(_) => "Show the requests",
         ProblemLink::Doctor(_) => "Show the connections",
         ProblemLink::Denials => "Show the denials",
+        ProblemLink::FailedBroker(broker) => return Some(recovery(view, *broker)?.label),
     };
     Some(text.to_owned())
+}
+
+/// The operation that brings a broker back, if there is one and the user may run it.
+fn recovery(view: &ViewContext<'_>, broker: BrokerId) -> Option<ClusterOperation> {
+    use OperationKind::{Reconnect, Restart, Resume};
+    let first = faults::on_broker(view.snapshot, broker).into_iter().next();
+    first.filter(|one| {
+        view.abilities.break_things && matches!(one.kind, Restart | Resume | Reconnect)
+    })
 }
 
 fn follow(view: &mut ViewContext<'_>, link: &ProblemLink) {
@@ -233,5 +246,10 @@ fn follow(view: &mut ViewContext<'_>, link: &ProblemLink) {
             state.clients_tab = ClientsTab::Doctor;
         }
         ProblemLink::Denials => state.open_security(SecurityTab::Denials),
+        ProblemLink::FailedBroker(broker) => {
+            if let Some(operation) = recovery(view, *broker) {
+                perform(view, &operation);
+            }
+        }
     }
 }

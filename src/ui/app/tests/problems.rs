@@ -106,6 +106,39 @@ fn a_problem_of_a_stuck_consumer_leads_to_its_record() {
 }
 
 #[test]
+fn the_problem_of_offline_partitions_brings_their_broker_back() {
+    let broker = BrokerId(1);
+    for (state, verb, command) in [
+        (
+            BrokerState::Killed,
+            "Restart",
+            Command::RestartBroker { broker },
+        ),
+        (
+            BrokerState::Paused,
+            "Resume",
+            Command::ResumeBroker { broker },
+        ),
+    ] {
+        let fixture = Fixture::shop();
+        fixture.edit(move |snapshot| {
+            snapshot.brokers[0].state = state.clone();
+            snapshot.brokers[0].started = Time::from_ms(NOW_MS - 60_000);
+        });
+        let mut window = open(&fixture, SIZES[0], true, |state| {
+            state.go_to(ViewKey::Storage)
+        });
+        click(&mut window, "1 problem");
+        a_second_later(&mut window);
+        window
+            .get_by_label_contains(&format!("{verb} broker 1: "))
+            .click();
+        window.run();
+        assert_eq!(fixture.commands(), [command]);
+    }
+}
+
+#[test]
 fn a_dismissed_problem_is_not_counted_until_it_is_shown_again() {
     let mut window = open(&with_mistakes(), SIZES[0], true, |_| {});
     click(&mut window, "2 problems");

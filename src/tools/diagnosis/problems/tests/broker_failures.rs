@@ -123,6 +123,7 @@ fn the_offline_partitions_of_all_topics_are_one_problem() {
         problem.text,
         "Broker 1 is down. Clients can neither write nor read 2 partitions of payments and shipments, because no other broker has a copy."
     );
+    assert_eq!(problem.links, [ProblemLink::FailedBroker(BrokerId(1))]);
     assert!(problem.subject.topics().eq(["payments", "shipments"]));
     snapshot.brokers[0].state = BrokerState::Running;
     assert_eq!(kinds_after(&snapshot, 5), [""; 0]);
