@@ -21,6 +21,7 @@ use crate::three_brokers::shop_with;
 /// Labels that an engineer who has never seen Kafka understands, or that appear next to their term.
 const EVERYDAY: &[&str] = &[
     "Advertised",
+    "Application",
     "Broker internals",
     "Budget",
     "Client",
