@@ -44,7 +44,7 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
             bootstrap_chip(ui, view);
         }
         health_chip(ui, view);
-        let room = ui.available_width() - BUTTONS_WIDTH - time_controls::NARROW_WIDTH;
+        let room = ui.available_width() - BUTTONS_WIDTH - time_controls::FULL_WIDTH;
         problem_count::draw(ui, view, room);
         remote::draw_throttling(ui, view);
         if view.snapshot.listens_beyond_loopback && !is_recording {
@@ -216,7 +216,7 @@ fn health_reasons(view: &ViewContext<'_>) -> String {
 fn health_chip(ui: &mut Ui, view: &mut ViewContext<'_>) {
     let (color, summary, reasons) = health(view, ColorTheme::of(ui));
     // The summary is shortened to make space for the speed slider; the tooltip has all of it.
-    let free = ui.available_width() - BUTTONS_WIDTH - problem_count::width(view);
+    let free = ui.available_width() - BUTTONS_WIDTH;
     let room = if view.profile().guards_writes {
         free - remote::LOCK_WIDTH / 2.0
     } else if free - time_controls::FULL_WIDTH >= HEALTH_MIN_WIDTH {
@@ -242,7 +242,7 @@ fn health_chip(ui: &mut Ui, view: &mut ViewContext<'_>) {
             &variants,
             theme::body(),
             text,
-            room.max(HEALTH_MIN_WIDTH),
+            (room - problem_count::width(view)).max(HEALTH_MIN_WIDTH),
         );
         ui.add(egui::Label::new(line));
     });
