@@ -2,8 +2,13 @@
 //!
 //! It sends one request at a time and one record in each, so a fault always strikes the same record.
 
-use std::fs::File;
+use std::fs::{self, File};
+use std::io::Write as _;
+use std::net::TcpListener;
+use std::path::PathBuf;
+use std::time::Duration;
 
+use klar_os::StopSignals;
 use klar_protocol::messages::consumer_group_heartbeat::{
     ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse,
 };
@@ -33,6 +38,8 @@ pub const ARGUMENTS: [&str; 4] = [
 /// The keys of the input, and those that a producer writes.
 pub const KEYS: [&str; 6] = ["o1", "o2", "o3", "o4", "o5", "o6"];
 pub const GROUP: &str = "billing";
+/// The start that follows the run without faults. A program that would race with its fault waits for it in this start.
+const FAULTY_START: u32 = 2;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ProgramBehaviour {
@@ -42,7 +49,35 @@ pub enum ProgramBehaviour {
     Hangs,
     /// A producer whose keys contain the number of its start.
     ChangesKeys,
+    /// A producer whose records are all the same.
+    RepeatsOneRecord,
+    /// A producer that does not notice that o3 is too large.
+    SendsOversizedRecord,
+    NeverEnds,
+    /// A producer that skips what its topic already has.
+    Resumes,
+    /// These two are services that write when they are called.
+    ConfirmsEveryOrder,
+    ConfirmsStoredOrders,
+    /// A consumer of three partitions, without a group.
+    CopiesEveryPartition,
+    /// A correct consumer, which exits if a write fails and skips a malformed record.
     CommitsAfterWriting,
+    IgnoresWriteErrors,
+    /// A consumer that also writes to `audit`, and ignores errors only there.
+    WritesAudit,
+    ChangesGroup,
+    /// These three commit input that they have fetched and not processed.
+    CommitsAllOnSigterm,
+    CommitsAllOnRebalance,
+    CommitsAllOnMalformedRecord,
+    /// An aggregation that starts from zero after a restart.
+    SumsInMemory,
+    /// A correct aggregation, which leaves out other updates at each start.
+    SumsWithCache,
+    /// These two consumers store their ids in a file.
+    CommitsAfterStoring,
+    CommitsBeforeStoring,
     CommitsBeforeWriting,
     /// A consumer that commits one record at its first start, and none at any other.
     CommitsOnlyOnce,
@@ -73,43 +108,107 @@ fn run() {
                 write(output, &format!("{key}-{start}"), behaviour);
             }
         }
-        ProgramBehaviour::AcceptsAfterWriting | ProgramBehaviour::AcceptsBeforeWriting => {
-            let mut consumer = TestShareConsumer::join(format!("member-{start}"));
-            loop {
-                let (key, offset) = consumer.next_record();
-                // The last acceptance always follows its write, like the last commit.
-                let is_early =
-                    behaviour == ProgramBehaviour::AcceptsBeforeWriting && key != KEYS[5];
-                if is_early {
-                    consumer.accept(offset);
-                }
-                write(output, &key, behaviour);
-                if !is_early {
-                    consumer.accept(offset);
-                }
+        ProgramBehaviour::RepeatsOneRecord => {
+            for _ in KEYS {
+                write(output, KEYS[0], behaviour);
             }
+        }
+        ProgramBehaviour::SendsOversizedRecord => {
+            for key in KEYS {
+                let bytes = if key == KEYS[2] { 1_100_000 } else { 1 };
+                try_write(output, "invoices", key, &"x".repeat(bytes));
+            }
+        }
+        ProgramBehaviour::NeverEnds => {
+            for number in 1..100_000 {
+                write(output, &format!("o{number}-{start}"), behaviour);
+                std::thread::sleep(Duration::from_millis(20));
+            }
+        }
+        ProgramBehaviour::Resumes => {
+            for key in &KEYS[output.try_read_all("invoices").unwrap().len()..] {
+                write(output, key, behaviour);
+            }
+        }
+        ProgramBehaviour::ConfirmsEveryOrder | ProgramBehaviour::ConfirmsStoredOrders => {
+            serve_call(output, behaviour)
+        }
+        ProgramBehaviour::CopiesEveryPartition => copy_partitions(output),
+        ProgramBehaviour::CommitsAfterStoring | ProgramBehaviour::CommitsBeforeStoring => {
+            store(behaviour, start)
+        }
+        ProgramBehaviour::CommitsAllOnSigterm | ProgramBehaviour::CommitsAllOnRebalance
+            if start == FAULTY_START =>
+        {
+            abandon_work(output, behaviour)
+        }
+        ProgramBehaviour::AcceptsAfterWriting | ProgramBehaviour::AcceptsBeforeWriting => {
+            consume_shared(output, behaviour, start);
         }
         _ => while consume(output, behaviour, start).is_none() {},
     }
 }
 
+fn consume_shared(output: &mut Client, behaviour: ProgramBehaviour, start: u32) {
+    let mut consumer = TestShareConsumer::join(format!("member-{start}"));
+    loop {
+        let (key, offset) = consumer.next_record();
+        // The last acceptance always follows its write, like the last commit.
+        let is_early = behaviour == ProgramBehaviour::AcceptsBeforeWriting && key != KEYS[5];
+        if is_early {
+            consumer.accept(offset);
+        }
+        write(output, &key, behaviour);
+        if !is_early {
+            consumer.accept(offset);
+        }
+    }
+}
+
 /// Processes the input from the committed offset on. Returns `None` if the consumer was removed from its group.
 fn consume(output: &mut Client, behaviour: ProgramBehaviour, start: u32) -> Option<()> {
-    let mut member = GroupMembership::join(format!("member-{start}"));
-    let (from, mut input) = (member.committed_offset(), Vec::new());
-    let read = connect_to_leader("orders").read("orders", 0, from, |record| {
-        let key = String::from_utf8(record.key.unwrap().to_vec()).unwrap();
-        input.push((key, record.offset.0 + 1));
-    });
-    read.unwrap();
-    for (key, next) in input {
+    let group = match behaviour {
+        ProgramBehaviour::ChangesGroup => format!("{GROUP}-{start}"),
+        _ => GROUP.to_owned(),
+    };
+    let mut member = GroupMembership::join(&group, start);
+    let (input, mut sum) = (member.fetch(), 0);
+    for InputRecord {
+        key,
+        next,
+        is_malformed,
+    } in input.clone()
+    {
+        if is_malformed && behaviour == ProgramBehaviour::CommitsAllOnMalformedRecord {
+            return member.commit(input.last().unwrap().next);
+        }
         // The last commit always follows its write, or a slow write could come after klar has ended the run.
         let is_early = behaviour == ProgramBehaviour::CommitsBeforeWriting && key != KEYS[5];
         let is_skipped = behaviour == ProgramBehaviour::CommitsOnlyOnce && (start, next) != (1, 1);
         if is_early {
             member.commit(next)?;
         }
-        write(output, &key, behaviour);
+        match behaviour {
+            _ if is_malformed => {}
+            ProgramBehaviour::IgnoresWriteErrors => {
+                try_write(output, "invoices", &key, "paid");
+            }
+            ProgramBehaviour::WritesAudit => {
+                write(output, &key, behaviour);
+                try_write(&mut connect_to_leader("audit"), "audit", &key, "seen");
+            }
+            ProgramBehaviour::SumsInMemory => {
+                sum += next;
+                assert!(try_write(output, "invoices", "total", &sum.to_string()));
+            }
+            ProgramBehaviour::SumsWithCache => {
+                sum = (1..=next).sum();
+                if key == KEYS[5] || next == i64::from(start) {
+                    assert!(try_write(output, "invoices", "total", &sum.to_string()));
+                }
+            }
+            _ => write(output, &key, behaviour),
+        }
         if !is_early && !is_skipped {
             member.commit(next)?;
         }
@@ -117,8 +216,112 @@ fn consume(output: &mut Client, behaviour: ProgramBehaviour, start: u32) -> Opti
     Some(())
 }
 
+/// Writes half of its input, and commits all of it when it is asked to stop or another member joins.
+fn abandon_work(output: &mut Client, behaviour: ProgramBehaviour) {
+    let mut runtime = tokio::runtime::Builder::new_current_thread();
+    let runtime = runtime.enable_all().build().unwrap();
+    let mut signals = runtime.block_on(async { StopSignals::listen().unwrap() });
+    let mut member = GroupMembership::join(GROUP, FAULTY_START);
+    let input = member.fetch();
+    for record in &input[..3] {
+        write(output, &record.key, behaviour);
+    }
+    if behaviour == ProgramBehaviour::CommitsAllOnSigterm {
+        runtime.block_on(signals.next());
+    } else {
+        member.wait_for_rebalance();
+    }
+    member.commit(input[5].next).unwrap();
+}
+
+fn storage_path(name: &str) -> PathBuf {
+    PathBuf::from(std::env::var_os("KLAR_CHECK_DIR").unwrap()).join(name)
+}
+
+/// Stores three ids at a time. An early commit leaves out the last record, so that the run cannot end too soon.
+fn store(behaviour: ProgramBehaviour, start: u32) {
+    let mut file = File::options()
+        .create(true)
+        .append(true)
+        .open(storage_path("stored"))
+        .unwrap();
+    let mut member = GroupMembership::join(GROUP, start);
+    let input = member.fetch();
+    let end = input.last().unwrap().next;
+    if behaviour == ProgramBehaviour::CommitsBeforeStoring {
+        member.commit(end - 1).unwrap();
+    }
+    for batch in input.chunks(3) {
+        let lines: Vec<_> = batch.iter().map(|one| format!("{}\n", one.key)).collect();
+        file.write_all(lines.concat().as_bytes()).unwrap();
+        if start == FAULTY_START {
+            loop {
+                std::thread::park();
+            }
+        }
+    }
+    member.commit(end).unwrap();
+}
+
+/// The call and its response are files. The port only shows klar that the service is ready.
+fn serve_call(output: &mut Client, behaviour: ProgramBehaviour) {
+    let _listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    eventually("the service is called", || {
+        storage_path("call").exists().then_some(())
+    });
+    let mut confirmed = KEYS.to_vec();
+    confirmed.retain(|key| {
+        try_write(output, "invoices", key, "paid")
+            || behaviour == ProgramBehaviour::ConfirmsEveryOrder
+    });
+    fs::write(storage_path("draft"), confirmed.join("\n")).unwrap();
+    fs::rename(storage_path("draft"), storage_path("response")).unwrap();
+}
+
+fn copy_partitions(output: &mut Client) {
+    let bootstrap = std::env::var("KAFKA_BOOTSTRAP_SERVERS").unwrap();
+    for partition in 0..3 {
+        let read = |address| read_input(&mut Client::connect(address).unwrap(), partition, 0);
+        for record in eventually("a broker serves the partition", || {
+            bootstrap.split(',').find_map(read)
+        }) {
+            // Without a start file's settings, a busy machine can move the leader.
+            while !try_write(output, "invoices", &record.key, "paid") {
+                *output = connect_to_leader("invoices");
+            }
+        }
+    }
+}
+
+#[derive(Clone)]
+struct InputRecord {
+    key: String,
+    /// The offset to commit after this record.
+    next: i64,
+    is_malformed: bool,
+}
+
+fn read_input(broker: &mut Client, partition: i32, from: i64) -> Option<Vec<InputRecord>> {
+    let mut input = Vec::new();
+    broker.read("orders", partition, from, |record| {
+        input.push(InputRecord {
+            key: String::from_utf8(record.key.unwrap().to_vec()).unwrap(),
+            next: record.offset.0 + 1,
+            is_malformed: std::str::from_utf8(record.value.unwrap()).is_err(),
+        });
+    })?;
+    Some(input)
+}
+
+/// Sends a record once, and returns whether the broker accepted it.
+fn try_write(leader: &mut Client, topic: &str, key: &str, value: &str) -> bool {
+    let request = keyed_request(topic, key, value);
+    let response: ProduceResponse = call(leader, ApiKey::Produce, 9, &request).unwrap();
+    response.responses[0].partition_responses[0].error_code == 0
+}
+
 fn write(output: &mut Client, key: &str, behaviour: ProgramBehaviour) {
-    let request = keyed_request(key);
+    let request = keyed_request("invoices", key, "paid");
     let response: ProduceResponse = loop {
         if let Some(response) = call(output, ApiKey::Produce, 9, &request) {
             break response;
@@ -135,11 +338,16 @@ fn write(output: &mut Client, key: &str, behaviour: ProgramBehaviour) {
     println!("wrote {key}");
 }
 
-fn keyed_request(key: &str) -> ProduceRequest {
+fn keyed_request(topic: &str, key: &str, value: &str) -> ProduceRequest {
     let mut batch = BatchBuilder::new();
     let now = std::time::UNIX_EPOCH.elapsed().unwrap().as_millis();
-    batch.push(now as i64, Some(key.as_bytes()), Some(b"paid"), &[]);
-    let mut request = produce_request("invoices", b"");
+    batch.push(
+        now as i64,
+        Some(key.as_bytes()),
+        Some(value.as_bytes()),
+        &[],
+    );
+    let mut request = produce_request(topic, b"");
     request.topic_data[0].partition_data[0].records = Some(batch.build().unwrap().into());
     request
 }
@@ -170,9 +378,9 @@ fn connect_to_leader(topic: &str) -> Client {
     })
 }
 
-pub fn connect_to_coordinator() -> Option<Client> {
+pub fn connect_to_coordinator(group: &str) -> Option<Client> {
     let find = FindCoordinatorRequest {
-        key: GROUP.into(),
+        key: group.into(),
         ..FindCoordinatorRequest::default()
     };
     let mut any = connect_to_any_broker();
@@ -184,14 +392,16 @@ pub fn connect_to_coordinator() -> Option<Client> {
 /// The only member of its group, which therefore needs no assignment.
 struct GroupMembership {
     coordinator: Client,
+    group: String,
     id: String,
     epoch: i32,
 }
 
 impl GroupMembership {
-    fn join(id: String) -> GroupMembership {
+    fn join(group: &str, start: u32) -> GroupMembership {
+        let id = format!("member-{start}");
         let join = ConsumerGroupHeartbeatRequest {
-            group_id: GROUP.into(),
+            group_id: group.into(),
             member_id: id.clone(),
             rebalance_timeout_ms: 60_000,
             subscribed_topic_names: Some(vec!["orders".into()]),
@@ -199,20 +409,48 @@ impl GroupMembership {
             ..ConsumerGroupHeartbeatRequest::default()
         };
         eventually("the consumer joins its group", || {
-            let mut coordinator = connect_to_coordinator()?;
+            let mut coordinator = connect_to_coordinator(group)?;
             let joined: ConsumerGroupHeartbeatResponse =
                 call(&mut coordinator, ApiKey::ConsumerGroupHeartbeat, 1, &join)?;
             (joined.error_code == 0).then(|| GroupMembership {
                 coordinator,
+                group: group.into(),
                 id: id.clone(),
                 epoch: joined.member_epoch,
             })
         })
     }
 
+    fn wait_for_rebalance(&mut self) {
+        let request = ConsumerGroupHeartbeatRequest {
+            group_id: self.group.clone(),
+            member_id: self.id.clone(),
+            member_epoch: self.epoch,
+            ..ConsumerGroupHeartbeatRequest::default()
+        };
+        self.epoch = eventually("the member gets a new epoch", || {
+            let response: ConsumerGroupHeartbeatResponse = call(
+                &mut self.coordinator,
+                ApiKey::ConsumerGroupHeartbeat,
+                1,
+                &request,
+            )?;
+            Some(response.member_epoch).filter(|epoch| *epoch > request.member_epoch)
+        });
+    }
+
+    /// Reads the input from the committed offset on.
+    fn fetch(&mut self) -> Vec<InputRecord> {
+        let from = self.committed_offset();
+        eventually("a leader serves the input", || {
+            let leader = connect_to_any_broker().try_leader("orders")?;
+            read_input(&mut Client::connect(&leader).unwrap(), 0, from)
+        })
+    }
+
     fn committed_offset(&mut self) -> i64 {
         let request = OffsetFetchRequest {
-            group_id: GROUP.into(),
+            group_id: self.group.clone(),
             topics: None,
             ..OffsetFetchRequest::default()
         };
@@ -227,7 +465,7 @@ impl GroupMembership {
     /// Returns `None` if the member is no longer in the group.
     fn commit(&mut self, offset: i64) -> Option<()> {
         let request = OffsetCommitRequest {
-            group_id: GROUP.into(),
+            group_id: self.group.clone(),
             member_id: self.id.clone(),
             generation_id_or_member_epoch: self.epoch,
             topics: vec![OffsetCommitRequestTopic {

@@ -1,6 +1,9 @@
 //! `klar check`: its verdicts, its errors, and what it leaves behind. `tests/clients` checks programs on real clients.
 
 mod application;
+mod coverage;
+mod faults;
+mod producers;
 mod share_consumer;
 
 use std::fs;
@@ -72,20 +75,19 @@ impl CheckDirectory {
 
     fn command(&self, options: &str) -> Command {
         let mut klar = command();
-        klar.args(["check", "--start", "start.toml"])
-            .args(options.split(' '))
+        klar.arg("check");
+        if self.path("start.toml").exists() {
+            klar.args(["--start", "start.toml"]);
+        }
+        klar.args(options.split(' '))
             .current_dir(self.0.path())
             .envs(["HOME", "XDG_DATA_HOME"].map(|name| (name, self.path("home"))))
             .envs(["TMPDIR", "TMP"].map(|name| (name, self.path("tmp"))));
         klar
     }
 
-    /// Checks the program of [`application`].
     fn run(&self, options: &str, behaviour: ProgramBehaviour) -> Output {
-        let mut klar = self.command(options);
-        klar.env(BEHAVIOUR_VARIABLE, json!(behaviour).to_string());
-        klar.arg("--").arg(std::env::current_exe().unwrap());
-        klar.args(ARGUMENTS).output().unwrap()
+        run_application(&mut self.command(options), behaviour)
     }
 
     fn check(&self, options: &str, behaviour: ProgramBehaviour, status: i32) -> CheckOutput {
@@ -111,10 +113,33 @@ impl CheckDirectory {
     }
 }
 
+/// Checks the program of [`application`].
+fn run_application(klar: &mut Command, behaviour: ProgramBehaviour) -> Output {
+    klar.env(BEHAVIOUR_VARIABLE, json!(behaviour).to_string());
+    klar.arg("--").arg(std::env::current_exe().unwrap());
+    klar.args(ARGUMENTS).output().unwrap()
+}
+
 impl CheckOutput {
+    fn report(&self) -> Value {
+        serde_json::from_str(&self.stdout).unwrap()
+    }
+
+    /// The scenario must have failed with one violation, of this kind and for these records.
+    #[track_caller]
+    fn assert_violation(&self, scenario: &str, kind: &str, ids: &[&str]) {
+        let scenario = self.scenario(scenario, "failed");
+        assert_eq!(
+            only_violation(&scenario, kind)["ids"],
+            json!(ids),
+            "{}",
+            self.stderr
+        );
+    }
+
     /// The part of the JSON result that describes this scenario, which must have this status.
     fn scenario(&self, name: &str, status: &str) -> Value {
-        let report: Value = serde_json::from_str(&self.stdout).unwrap();
+        let report = self.report();
         let mut scenarios = report["scenarios"].as_array().unwrap().iter();
         let scenario = scenarios.find(|one| one["name"] == name).unwrap();
         assert_eq!(scenario["status"], status, "{}", self.stderr);
@@ -145,7 +170,7 @@ fn a_retry_without_idempotence_violates_exactly_once_and_leaves_evidence() {
     let options = "--only lost-response --guarantee exactly-once --json --junit out/junit.xml";
     let options = format!("{PRODUCER} {options}");
     let output = dir.check(&options, ProgramBehaviour::Retries, 1);
-    let report: Value = serde_json::from_str(&output.stdout).unwrap();
+    let report = output.report();
     assert_eq!(report["passed"], false);
     assert_eq!(report["guarantee"], "exactly-once");
     assert_eq!(output.scenario("no-fault", "passed")["output_records"], 6);
@@ -184,6 +209,9 @@ fn a_retry_without_idempotence_keeps_at_least_once() {
         "At-least-once delivery held in 2 runs.",
     ];
     assert_contains(&output.stdout, &lines);
+    let coverage = "Checked: 6 records to invoices. Not checked: crashes of the producer (--resumes); duplicates \
+                    (--guarantee exactly-once); order (--ordered); 3 other scenarios (left out by --only).";
+    assert_contains(output.stdout.lines().last().unwrap(), &[coverage]);
     assert!(!dir.path("klar-check").exists());
 }
 
@@ -247,12 +275,18 @@ fn a_fault_that_never_strikes_is_not_a_pass() {
     let options = format!("{CONSUMER} --only crash-after-commit");
     let alone = CheckDirectory::new().check(&options, ProgramBehaviour::CommitsOnlyOnce, 2);
     assert_contains(&alone.stdout, &["after its commit not exercised"]);
-    assert_contains(&alone.stderr, &["No fault struck, so nothing was checked."]);
+    assert_contains(
+        &alone.stderr,
+        &["No verdict. No fault struck, so nothing was checked."],
+    );
 
     let options = format!("{options} --only lost-response --json");
-    let output = CheckDirectory::new().check(&options, ProgramBehaviour::CommitsOnlyOnce, 0);
+    let output = CheckDirectory::new().check(&options, ProgramBehaviour::CommitsOnlyOnce, 2);
     output.scenario("crash-after-commit", "not_exercised");
-    let summary = "held in 2 runs. In 1 more, the fault never struck.";
+    output.scenario("lost-response", "passed");
+    assert_eq!(output.report()["passed"], false);
+    let summary =
+        "No verdict. The program was never killed during its work. Add --only crash-during-work.";
     assert_contains(&output.stderr, &[summary]);
 }
 
@@ -304,7 +338,7 @@ fn a_missing_program_is_an_error_in_every_format() {
     let output = dir.expect(klar.output().unwrap(), 2);
     let error = "Cannot run ./missing:";
     assert_contains(&output.stderr, &[error]);
-    let report: Value = serde_json::from_str(&output.stdout).unwrap();
+    let report = output.report();
     assert_eq!(report["passed"], false);
     assert_contains(report["error"].as_str().unwrap(), &[error]);
     assert_contains(&dir.read("junit.xml"), &[r#"errors="1""#, error]);
@@ -394,7 +428,12 @@ mod scripts {
             ("KAFKA_BOOTSTRAP_SERVERS", brokers),
             ("SPRING_KAFKA_BOOTSTRAP_SERVERS", brokers),
             ("QUARKUS_KAFKA_STREAMS_BOOTSTRAP_SERVERS", brokers),
+            ("SPRING_KAFKA_PROPERTIES_BOOTSTRAP_SERVERS", brokers),
             ("SCHEMA_REGISTRY_URL", registry),
+            (
+                "SPRING_KAFKA_PRODUCER_PROPERTIES_SCHEMA_REGISTRY_URL",
+                registry,
+            ),
             ("KLAR_CHECK_DIR", storage),
         ] {
             let wanted = format!("{name}={value}");

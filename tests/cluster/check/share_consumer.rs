@@ -52,7 +52,7 @@ impl TestShareConsumer {
             ..ShareGroupDescribeRequest::default()
         };
         let topic_id = eventually("the share consumer is assigned the input", || {
-            let coordinator = &mut connect_to_coordinator()?;
+            let coordinator = &mut connect_to_coordinator(GROUP)?;
             let joined: ShareGroupHeartbeatResponse =
                 call(coordinator, ApiKey::ShareGroupHeartbeat, 1, &join)?;
             let described: ShareGroupDescribeResponse =

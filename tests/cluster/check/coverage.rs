@@ -1,0 +1,78 @@
+//! What a check compares, and what it needs for a pass.
+
+use super::*;
+
+#[test]
+fn a_record_that_was_sent_and_never_stored_fails_the_run_without_faults() {
+    let options = format!("{PRODUCER} --json");
+    let output = CheckDirectory::new().check(&options, ProgramBehaviour::SendsOversizedRecord, 1);
+    output.assert_violation("no-fault", "lost", &["o3"]);
+    assert_contains(
+        &output.stderr,
+        &["MESSAGE_TOO_LARGE", "all faults (no-fault failed)"],
+    );
+}
+
+#[test]
+fn records_that_can_only_be_counted_get_no_verdict() {
+    let options = format!("{PRODUCER} --only lost-response --json");
+    let output = CheckDirectory::new().check(&options, ProgramBehaviour::RepeatsOneRecord, 2);
+    output.scenario("lost-response", "not_exercised");
+    assert_contains(
+        &output.stderr,
+        &["No verdict. Records could only be counted", "--match"],
+    );
+}
+
+#[test]
+fn an_aggregation_is_judged_by_its_last_value() {
+    let options = format!("{CONSUMER} --only crash-after-commit --json");
+    let output = CheckDirectory::new().check(&options, ProgramBehaviour::SumsWithCache, 0);
+    assert_contains(&output.stderr, &["each key's last value is compared"]);
+
+    let output = CheckDirectory::new().check(&options, ProgramBehaviour::SumsInMemory, 1);
+    output.assert_violation("crash-after-commit", "lost", &["total"]);
+    let summary = "The last value of total in invoices is `15` instead of `21`.";
+    assert_contains(&output.stderr, &[summary]);
+}
+
+#[test]
+fn a_second_output_is_checked_or_named_as_unchecked() {
+    let dir = CheckDirectory::new();
+    let audit = "[[topic]]\nname = \"audit\"\npartitions = 1\nreplication_factor = 1\n";
+    fs::write(dir.path("start.toml"), [START_FILE, audit].concat()).unwrap();
+    let options = format!("{CONSUMER} --only write-refused --json");
+    let report = dir
+        .check(&options, ProgramBehaviour::WritesAudit, 0)
+        .report();
+    assert_eq!(report["checked"], "6 records from orders to invoices");
+    assert_eq!(report["not_checked"][0], "writes to audit (--output)");
+
+    let options = format!("{options} --output audit");
+    let output = dir.check(&options, ProgramBehaviour::WritesAudit, 1);
+    output.assert_violation("write-refused", "lost", &["o3"]);
+    assert_contains(&output.stderr, &["is missing from audit"]);
+    assert_eq!(
+        output.report()["checked"],
+        "6 records from orders to audit and invoices"
+    );
+}
+
+#[test]
+fn an_input_with_a_file_needs_no_start_file() {
+    let dir = CheckDirectory::new();
+    let options = "--timeout 5m --input orders=orders.jsonl --output invoices --only no-fault";
+    let twice = dir.error(options, &["--", "./missing"]);
+    assert_contains(&twice, &["The start file describes orders too."]);
+
+    fs::remove_file(dir.path("start.toml")).unwrap();
+    let output = dir.check(options, ProgramBehaviour::CopiesEveryPartition, 0);
+    assert_contains(
+        &output.stdout,
+        &["Checked: 6 records from orders to invoices."],
+    );
+
+    fs::remove_file(dir.path("orders.jsonl")).unwrap();
+    let missing = dir.error(options, &["--", "./missing"]);
+    assert_contains(&missing, &["Cannot read orders.jsonl"]);
+}

@@ -1,0 +1,97 @@
+//! Each fault finds the consumer with the matching mistake, and a correct consumer survives it.
+
+use super::*;
+
+fn check_only(scenario: &str, behaviour: ProgramBehaviour, status: i32) -> CheckOutput {
+    let options = format!("{CONSUMER} --json --only {scenario}");
+    CheckDirectory::new().check(&options, behaviour, status)
+}
+
+#[test]
+fn a_careful_consumer_survives_a_refused_write_a_new_member_a_stop_and_a_malformed_record() {
+    let mut names = vec!["write-refused", "member-joins", "poison-record"];
+    names.extend(cfg!(unix).then_some("graceful-stop"));
+    let output = check_only(
+        &names.join(" --only "),
+        ProgramBehaviour::CommitsAfterWriting,
+        0,
+    );
+    for name in names {
+        output.scenario(name, "passed");
+    }
+}
+
+#[test]
+fn a_refused_write_finds_an_ignored_result() {
+    let output = check_only("write-refused", ProgramBehaviour::IgnoresWriteErrors, 1);
+    output.assert_violation("write-refused", "lost", &["o3"]);
+    assert_contains(
+        &output.stderr,
+        &[
+            "failed with RECORD_LIST_TOO_LARGE",
+            "Check the result of every send",
+        ],
+    );
+}
+
+#[cfg(unix)]
+#[test]
+fn a_crash_strikes_by_the_progress_that_the_observer_prints() {
+    let check = |behaviour, status| {
+        let dir = CheckDirectory::new();
+        let mut klar = dir.command("--timeout 5m --input orders --only crash-during-work --json");
+        klar.args(["--observe", r#"cat "$KLAR_CHECK_DIR/stored""#]);
+        dir.expect(run_application(&mut klar, behaviour), status)
+    };
+    let output = check(ProgramBehaviour::CommitsAfterStoring, 0);
+    assert_eq!(
+        output.scenario("crash-during-work", "passed")["output_records"],
+        9
+    );
+
+    let output = check(ProgramBehaviour::CommitsBeforeStoring, 1);
+    output.assert_violation("crash-during-work", "lost", &["o4", "o5"]);
+    assert_contains(&output.stderr, &["o4 was committed before it was stored"]);
+}
+
+#[cfg(unix)]
+#[test]
+fn a_graceful_stop_finds_a_commit_of_unfinished_work() {
+    let output = check_only("graceful-stop", ProgramBehaviour::CommitsAllOnSigterm, 1);
+    output.assert_violation("graceful-stop", "lost", &KEYS[3..]);
+    let cause = "After SIGTERM, the program or its client library committed its offset";
+    assert_contains(&output.stderr, &[cause]);
+}
+
+#[test]
+fn a_new_member_finds_a_commit_of_unfinished_work() {
+    let output = check_only("member-joins", ProgramBehaviour::CommitsAllOnRebalance, 1);
+    output.assert_violation("member-joins", "lost", &KEYS[3..]);
+    assert_contains(&output.stderr, &["After another member had joined"]);
+}
+
+#[test]
+fn a_malformed_record_must_not_cost_the_records_behind_it() {
+    let options = format!("{CONSUMER} --only no-fault --also poison-record --json");
+    let output =
+        CheckDirectory::new().check(&options, ProgramBehaviour::CommitsAllOnMalformedRecord, 1);
+    output.assert_violation("poison-record", "lost", &KEYS[3..]);
+}
+
+#[test]
+fn a_changed_group_id_is_named_as_the_cause() {
+    let options = format!("{CONSUMER} --only crash-after-commit --guarantee exactly-once --json");
+    let output = CheckDirectory::new().check(&options, ProgramBehaviour::ChangesGroup, 1);
+    output.assert_violation("crash-after-commit", "duplicated", &KEYS[..3]);
+    let cause = "The program restarted in group billing-3 instead of billing-2";
+    assert_contains(&output.stderr, &[cause, "Keep group.id the same"]);
+}
+
+#[cfg(unix)]
+#[test]
+fn a_zombie_without_a_transaction_repeats_the_write_of_its_successor() {
+    let options = format!("{CONSUMER} --only zombie --guarantee exactly-once --json");
+    let output = CheckDirectory::new().check(&options, ProgramBehaviour::CommitsAfterWriting, 1);
+    output.assert_violation("zombie", "duplicated", &["o3"]);
+    assert_contains(&output.stderr, &["The program was paused and replaced"]);
+}
