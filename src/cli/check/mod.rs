@@ -1,11 +1,14 @@
 //! `klar check`: its options, the temporary cluster that it runs on, and its exit status.
 
+mod input_files;
 mod junit;
 mod status;
 mod text;
 
 use std::cell::RefCell;
+use std::collections::BTreeSet;
 use std::ffi::OsString;
+use std::num::NonZeroUsize;
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::sync::atomic::AtomicBool;
@@ -15,7 +18,7 @@ use clap::builder::PossibleValuesParser;
 use clap::{ArgGroup, Args, ValueEnum};
 use klar_check::{
     CheckError, CheckPlan, CheckProgress, CheckReport, DeliveryGuarantee, NO_FAULT, OutputSource,
-    SCENARIOS, ScenarioReport, ScenarioStatus, run_check,
+    SCENARIOS, ScenarioReport, run_check,
 };
 use klar_cluster::{Cluster, ClusterConfig, LISTENER_SETTINGS};
 use klar_decode::RecordExpression;
@@ -23,6 +26,7 @@ use klar_model::{Command, Durability, RegistryCommand, StartFrom, one_line};
 use klar_start_file::{StartFile, parse_duration_ms};
 use serde_json::json;
 
+use self::input_files::{InputArgument, describe_topics};
 use self::text::ProgressPrinter;
 use super::decoding::mark_mistake;
 use super::interrupt;
@@ -46,28 +50,38 @@ const SHARE_GROUP_SETTINGS: &[&[(&str, &str)]] = &[
 const MAX_TIMEOUT: Duration = Duration::from_secs(24 * 60 * 60);
 
 const EXAMPLES: &str = "\
-The program finds the brokers in KAFKA_BOOTSTRAP_SERVERS, in the variables of Spring and Quarkus, or in place of {bootstrap} \
+The program finds the brokers in KAFKA_BOOTSTRAP_SERVERS, in the variables of Spring, Quarkus and Micronaut, or in place of {bootstrap} \
 in its arguments.
 
-Exit status: 0 if the guarantee held, 1 if it did not, 2 if the check could not run.
+Exit status: 0 if the guarantee held, 1 if it did not, 2 if there is no verdict.
 
 Examples:
-  klar check --start orders.toml --input orders --output invoices -- python billing.py
+  klar check --input orders=orders.jsonl --output invoices -- python billing.py
   klar check --output orders --guarantee exactly-once -- ./shop --brokers {bootstrap}
+  klar check --output orders --drive ./place-orders.sh -- java -jar shop.jar
   klar check --start orders.toml --input orders --observe 'cat $KLAR_CHECK_DIR/ids' -- node store.js";
 
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES, group = ArgGroup::new("results").args(["output", "observe", "list"]).required(true))]
 pub struct CheckArguments {
-    /// The topic that the program reads; the start file fills it. Without it, the program is checked as a producer
+    /// A topic that the program reads, filled from FILE or by the start file; may be repeated. Without it, the program is checked as a producer
+    #[arg(long, value_name = "TOPIC[=FILE]")]
+    input: Vec<InputArgument>,
+    /// A topic that the program writes; may be repeated
     #[arg(long, value_name = "TOPIC")]
-    input: Option<String>,
-    /// The topic that the program writes
-    #[arg(long, value_name = "TOPIC")]
-    output: Option<String>,
+    output: Vec<String>,
     /// Instead of --output: a shell command that prints the ids which the program has stored, one per line
     #[arg(long, value_name = "COMMAND", requires = "input")]
     observe: Option<OsString>,
+    /// A shell command that calls the program and prints the ids that it accepted, one per line; those must arrive
+    #[arg(long, value_name = "COMMAND", conflicts_with_all = ["input", "observe", "records"])]
+    drive: Option<OsString>,
+    /// For a producer that never ends: the first N records that it sends must arrive
+    #[arg(long, value_name = "N", conflicts_with_all = ["input", "observe"])]
+    records: Option<NonZeroUsize>,
+    /// The producer continues after a restart where it stopped, so also kill and stop it
+    #[arg(long, conflicts_with = "input")]
+    resumes: bool,
     /// A shell command that clears the program's own storage before each run
     #[arg(long, value_name = "COMMAND")]
     reset: Option<OsString>,
@@ -86,6 +100,9 @@ pub struct CheckArguments {
     /// Run only this scenario after the run without faults; may be repeated
     #[arg(long, value_name = "NAME", value_parser = scenario_names(), value_delimiter = ',', hide_possible_values = true)]
     only: Vec<String>,
+    /// Also run this scenario, which runs only on request; may be repeated
+    #[arg(long, value_name = "NAME", value_parser = requested_names(), value_delimiter = ',')]
+    also: Vec<String>,
     /// List the scenarios, and run nothing
     #[arg(long, exclusive = true)]
     list: bool,
@@ -121,6 +138,15 @@ fn scenario_names() -> PossibleValuesParser {
     PossibleValuesParser::new([&NO_FAULT].into_iter().chain(SCENARIOS).map(|one| one.name))
 }
 
+fn requested_names() -> PossibleValuesParser {
+    PossibleValuesParser::new(
+        SCENARIOS
+            .iter()
+            .filter(|one| one.is_on_request())
+            .map(|one| one.name),
+    )
+}
+
 fn parse_expression(text: &str) -> Result<RecordExpression, String> {
     RecordExpression::parse(text).map_err(|error| mark_mistake(text, &error))
 }
@@ -145,8 +171,16 @@ pub fn run(options: &GlobalOptions, arguments: &CheckArguments) -> ExitCode {
     let prepare = || {
         let interrupted =
             interrupt::listen().map_err(|error| CheckError::new(error.to_string()))?;
-        let plan = arguments.plan(options)?;
-        let cluster = start_cluster(options, &plan.start)?;
+        let mut plan = arguments.plan(options)?;
+        let file =
+            StartFile::read(&plan.start).map_err(|failure| CheckError::new(failure.sentence()))?;
+        let cluster = start_cluster(options, &file)?;
+        plan.added_topics = describe_topics(
+            &arguments.input,
+            &arguments.output,
+            &file,
+            &cluster.facts.dir,
+        )?;
         Ok((interrupted, plan, cluster))
     };
     let (interrupted, plan, cluster) = match prepare() {
@@ -170,7 +204,6 @@ pub fn run(options: &GlobalOptions, arguments: &CheckArguments) -> ExitCode {
         };
         let result = run_check(cluster, &plan, interrupted, &on_progress);
         printer.clear_status_line();
-        let result = result.and_then(require_a_fault(&plan));
         cluster.link.set_check_status(status::ended(&result));
         arguments.report(result, &finished.borrow())
     };
@@ -181,27 +214,15 @@ pub fn run(options: &GlobalOptions, arguments: &CheckArguments) -> ExitCode {
     ExitCode::from(check(&cluster, &interrupted))
 }
 
-/// A check in which no fault struck has shown nothing, so it must not pass.
-fn require_a_fault(plan: &CheckPlan) -> impl Fn(CheckReport) -> Result<CheckReport, CheckError> {
-    move |report| {
-        let mut faults = report.scenarios.iter().skip(1);
-        let is_wanted = plan.only.is_empty() || plan.only.iter().any(|name| name != NO_FAULT.name);
-        if report.passed && is_wanted && !faults.any(|one| one.status == ScenarioStatus::Passed) {
-            return Err(CheckError::new("No fault struck, so nothing was checked."));
-        }
-        Ok(report)
-    }
-}
-
 impl CheckArguments {
-    fn plan(&self, options: &GlobalOptions) -> Result<CheckPlan, CheckError> {
+    fn validate(&self) -> Result<(), CheckError> {
         if let Some(word) = self.misplaced.first() {
             let word = word.display();
             return Err(CheckError::new(format!(
                 "Put -- before the program, as in: klar check … -- {word} …"
             )));
         }
-        for line in self.observe.iter().chain(&self.reset) {
+        for line in self.observe.iter().chain(&self.reset).chain(&self.drive) {
             // `${dir}` is a variable of the shell.
             let text = line.to_string_lossy().replace("${", "");
             if ["{dir}", "{bootstrap}"]
@@ -209,7 +230,7 @@ impl CheckArguments {
                 .any(|name| text.contains(name))
             {
                 return Err(CheckError::new(
-                    "--observe and --reset run in a shell, without placeholders. Use $KLAR_CHECK_DIR or \
+                    "--observe, --reset and --drive run in a shell, without placeholders. Use $KLAR_CHECK_DIR or \
                      $KAFKA_BOOTSTRAP_SERVERS.",
                 ));
             }
@@ -219,11 +240,25 @@ impl CheckArguments {
                 "--window needs a display, and a build of klar with a window.",
             ));
         }
-        if self.input.is_some() && self.input == self.output {
+        let (mut seen, inputs) = (BTreeSet::new(), self.input.iter().map(|input| &input.topic));
+        if let Some(topic) = inputs
+            .chain(&self.output)
+            .find(|topic| !seen.insert(*topic))
+        {
+            return Err(CheckError::new(format!(
+                "{topic} is named twice. --input and --output must be different topics."
+            )));
+        }
+        if self.output.len() > 1 && (self.drive.is_some() || self.records.is_some()) {
             return Err(CheckError::new(
-                "--input and --output must be different topics.",
+                "--drive and --records take one --output. Check one topic after the other.",
             ));
         }
+        Ok(())
+    }
+
+    fn plan(&self, options: &GlobalOptions) -> Result<CheckPlan, CheckError> {
+        self.validate()?;
         let start = match options.apply_start().map_err(CheckError::new)? {
             Some(Command::ApplyStart { from }) => from,
             _ => StartFrom::Text {
@@ -234,11 +269,15 @@ impl CheckArguments {
         Ok(CheckPlan {
             command: self.command.clone(),
             start,
-            input: self.input.clone(),
-            output: match &self.output {
-                Some(topic) => OutputSource::Topic(topic.clone()),
-                None => OutputSource::Observer(self.observe.clone().unwrap_or_default()),
+            added_topics: None,
+            inputs: self.input.iter().map(|input| input.topic.clone()).collect(),
+            output: match &self.observe {
+                Some(line) => OutputSource::Observer(line.clone()),
+                None => OutputSource::Topics(self.output.clone()),
             },
+            drive_command: self.drive.clone(),
+            record_limit: self.records.map(NonZeroUsize::get),
+            resumes: self.resumes,
             reset_command: self.reset.clone(),
             guarantee: match self.guarantee {
                 GuaranteeChoice::AtLeastOnce => DeliveryGuarantee::AtLeastOnce,
@@ -248,6 +287,7 @@ impl CheckArguments {
             match_expression: self.match_expression.clone(),
             timeout: self.timeout,
             only: self.only.clone(),
+            also: self.also.clone(),
             report_dir: self.report_dir.clone(),
             has_window: self.window,
         })
@@ -300,9 +340,8 @@ fn has_display() -> bool {
 
 /// Starts brokers that keep everything in memory and listen only on loopback, whatever the environment and the start file
 /// say about listeners.
-fn start_cluster(options: &GlobalOptions, start: &StartFrom) -> Result<Cluster, CheckError> {
-    let file = StartFile::read(start).map_err(|failure| CheckError::new(failure.sentence()))?;
-    let mut settings = file.settings;
+fn start_cluster(options: &GlobalOptions, file: &StartFile) -> Result<Cluster, CheckError> {
+    let mut settings = file.settings.clone();
     settings.retain(|name, _| !LISTENER_SETTINGS.contains(&name.as_str()));
     // A topic that the program creates should be replicated as it is in production.
     let replication = settings.entry("default.replication.factor".into());

@@ -23,7 +23,7 @@ pub fn ended(result: &Result<CheckReport, CheckError>) -> CheckStatus {
         Err(error) => {
             return CheckStatus {
                 phase: CheckPhase::Failed,
-                headline: "The check could not run".into(),
+                headline: "The check has no verdict".into(),
                 details: error.to_string(),
             };
         }
@@ -36,7 +36,7 @@ pub fn ended(result: &Result<CheckReport, CheckError>) -> CheckStatus {
         ),
         None => (
             CheckPhase::Passed,
-            "The timeline has every run. Close the window to end klar.".into(),
+            format!("{} Close the window to end klar.", report.coverage_text()),
         ),
     };
     CheckStatus {

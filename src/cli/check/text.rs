@@ -6,6 +6,7 @@ use std::path::Path;
 
 use klar_check::{
     CheckProgress, CheckReport, CheckScenario, DeliveryGuarantee, ScenarioReport, ScenarioStatus,
+    ViolationKind,
 };
 use klar_model::{one_line, shell_word};
 
@@ -15,7 +16,12 @@ const INDENT: &str = "      ";
 const TITLE_WIDTH: usize = 35;
 const LINE_WIDTH: usize = 110;
 /// The options that a repeated scenario does without, each with whether it has a value.
-const NOT_REPEATED: &[(&str, bool)] = &[("--only", true), ("--junit", true), ("--json", false)];
+const NOT_REPEATED: &[(&str, bool)] = &[
+    ("--only", true),
+    ("--also", true),
+    ("--junit", true),
+    ("--json", false),
+];
 
 pub struct ProgressPrinter {
     /// With `--json`, stdout is reserved for that.
@@ -56,7 +62,7 @@ impl ProgressPrinter {
 
     pub fn print_summary(&self, report: &CheckReport) {
         self.print_line("");
-        self.print_line(&summary(report));
+        self.print_line(&format!("{} {}", summary(report), report.coverage_text()));
     }
 
     pub fn clear_status_line(&self) {
@@ -186,17 +192,19 @@ pub fn summary(report: &CheckReport) -> String {
     };
     let order = if report.ordered { " in order" } else { "" };
     let runs = if passed + failed == 1 { "run" } else { "runs" };
-    let mut text = match failed {
-        0 => format!("{guarantee} delivery{order} held in {passed} {runs}."),
-        _ => format!(
-            "{guarantee} delivery{order} failed in {failed} of {} {runs}.",
-            passed + failed
-        ),
-    };
-    if let missed @ 1.. = count(ScenarioStatus::NotExercised) {
-        text += &format!(" In {missed} more, the fault never struck.");
+    let total = passed + failed;
+    let violations = || report.scenarios.iter().flat_map(|one| &one.violations);
+    if failed == 0 && passed == 1 {
+        "The program ran without faults. No guarantee was checked.".into()
+    } else if failed == 0 {
+        format!("{guarantee} delivery{order} held in {passed} {runs}.")
+    } else if violations().all(|one| one.kind == ViolationKind::Stalled) {
+        let cause = violations().find_map(|one| one.cause.as_ref());
+        let cause = cause.map_or(String::new(), |cause| format!(" {}", one_line(cause)));
+        format!("The program stalled in {failed} of {total} {runs}.{cause}")
+    } else {
+        format!("{guarantee} delivery{order} failed in {failed} of {total} {runs}.")
     }
-    text
 }
 
 #[cfg(test)]

@@ -2,6 +2,7 @@
 //!
 //! A cause states only what the requests show. If they fit no known pattern, there is none.
 
+mod repeats;
 mod shares;
 
 use std::collections::BTreeMap;
@@ -12,17 +13,15 @@ use crate::history::{
     ACKS_ALL, HistoryEntry, HistoryEvent, OutputWrite, RequestOutcome, RunHistory, TransactionEnd,
     acks_text,
 };
-use crate::identity::IdentifiedRecord;
+use crate::identity::{IdentifiedRecord, short_id};
 
 const FIX_ACKS: &str = "Set acks=all.";
-const FIX_IDEMPOTENCE: &str = "Set enable.idempotence=true.";
-const FIX_OWN_RETRY: &str = "Leave retries to the producer, with a long delivery.timeout.ms: idempotence does not \
-                             cover a record that the program sends again.";
 const FIX_SEND_ERRORS: &str = "Check the result of every send, and retry or stop on an error.";
 const FIX_COMMIT_AFTER_SEND: &str =
     "Commit offsets only after every send has succeeded, with enable.auto.commit=false.";
 const FIX_COMMIT_AFTER_STORE: &str =
     "Commit offsets only after the records are stored, with enable.auto.commit=false.";
+const FIX_MARK_AFTER_SEND: &str = "Mark a record as sent only after its send has succeeded.";
 const FIX_REWIND: &str = "After an abort, seek back to the committed offsets, or exit.";
 const FIX_GROUP: &str =
     "Keep group.id the same across restarts, and resume from its committed offsets.";
@@ -79,6 +78,8 @@ fn interruption_text(entry: &HistoryEntry) -> Option<String> {
         HistoryEvent::ProgramKilled => Some("The program was killed".into()),
         HistoryEvent::ProgramExited { how, .. } => Some(format!("The program exited {how}")),
         HistoryEvent::MemberEvicted => Some("The program lost its partitions".into()),
+        HistoryEvent::MemberJoined => Some("Another member joined".into()),
+        HistoryEvent::ProgramPaused => Some("The program was paused and replaced".into()),
         _ => None,
     }
 }
@@ -106,17 +107,38 @@ impl RecordHistory<'_> {
     /// The first Fetch response from this index on that has the record's input.
     fn read_after(&self, from: usize) -> Option<usize> {
         let input = self.input?;
-        self.find(from, |entry| {
-            matches!(&entry.event, HistoryEvent::Read { partition, offsets, .. }
-                if *partition == input.partition && offsets.contains(&input.offset))
-        })
+        self.find(from, |entry| entry.delivers(&input.partition, input.offset))
+    }
+
+    /// The program came back in another group after the process of this entry.
+    fn in_new_group(
+        &self,
+        index: usize,
+        result: &str,
+        evidence: impl IntoIterator<Item = usize>,
+    ) -> Option<RecordDiagnosis> {
+        let (old, new) = self.history.changed_group(self.entry(index).process)?;
+        let (old, new) = (short_id(old), short_id(new));
+        diagnosis(
+            format!("The program restarted in group {new} instead of {old}, and so {result}."),
+            FIX_GROUP,
+            evidence,
+        )
     }
 
     /// Whether one process commits the input for several groups, of which any may be the one that produces the output.
     fn has_several_groups(&self) -> bool {
         let mut groups = BTreeMap::new();
         self.history.entries.iter().any(|entry| {
-            let group = entry.commit().map(|commit| &commit.group);
+            let commit = entry.commit().filter(|commit| {
+                self.input.is_none_or(|input| {
+                    commit
+                        .offsets
+                        .keys()
+                        .any(|one| one.topic == input.partition.topic)
+                })
+            });
+            let group = commit.map(|commit| &commit.group);
             group.is_some_and(|group| *groups.entry(entry.process).or_insert(group) != group)
         })
     }
@@ -140,11 +162,61 @@ impl RecordHistory<'_> {
         if self.is_from_share_group() {
             return (self.lost_after_acknowledgement()).or_else(|| self.lost_in_share_group());
         }
-        (self.lost_after_acknowledgement())
+        (self.taken_for_retry())
+            .or_else(|| self.lost_after_acknowledgement())
             .or_else(|| self.lost_in_aborted_transaction())
             .or_else(|| self.lost_after_error())
+            .or_else(|| self.lost_in_handover())
             .or_else(|| self.lost_in_crash())
             .or_else(|| self.never_sent())
+    }
+
+    fn taken_for_retry(&self) -> Option<RecordDiagnosis> {
+        let WriteAttempt { index, write, .. } = *self.attempts.last()?;
+        let is_same_batch = |other: &OutputWrite| {
+            (&other.partition, other.sequence, other.base_offset)
+                == (&write.partition, write.sequence, write.base_offset)
+        };
+        let first = self.find(0, |entry| entry.write().is_some_and(is_same_batch))?;
+        if write.sequence.is_none()
+            || write.base_offset.is_none()
+            || self.attempts.iter().any(|one| one.index == first)
+        {
+            return None;
+        }
+        let cause = "The client library sent it with the sequence number of another batch, so the broker took it for a retry.";
+        diagnosis(
+            cause.into(),
+            "Upgrade the library, or wait for each send before the next.",
+            [first, index],
+        )
+    }
+
+    /// The program committed too much when it was asked to stop or to give up partitions.
+    fn lost_in_handover(&self) -> Option<RecordDiagnosis> {
+        let (start, when) = self
+            .history
+            .from(0)
+            .find_map(|(index, entry)| match entry.event {
+                HistoryEvent::ProgramTerminated => Some((index, "After SIGTERM")),
+                HistoryEvent::MemberJoined => Some((index, "After another member had joined")),
+                _ => None,
+            })?;
+        let commit = self.covering_commit().filter(|commit| {
+            *commit > start && self.entry(*commit).process == self.entry(start).process
+        })?;
+        if self
+            .attempts
+            .iter()
+            .any(|one| self.entry(one.index).outcome.is_work_done())
+        {
+            return None;
+        }
+        let cause = format!(
+            "{when}, the program or its client library committed its offset, although its work was not done."
+        );
+        let fix = "When partitions are revoked or the consumer closes, finish the work first, or commit only what is done.";
+        diagnosis(cause, fix, [start, commit])
     }
 
     fn lost_after_acknowledgement(&self) -> Option<RecordDiagnosis> {
@@ -178,7 +250,7 @@ impl RecordHistory<'_> {
         let TransactionEnd::Aborted(abort) = self.history.transaction_end(index)? else {
             return None;
         };
-        let cause = "Its transaction was aborted, and the program did not send it again";
+        let cause = "Its transaction was aborted, and the program or its client library did not send it again";
         match self.covering_commit() {
             Some(commit) => {
                 let cause = format!("{cause}, but committed a later offset.");
@@ -195,13 +267,27 @@ impl RecordHistory<'_> {
     fn lost_after_error(&self) -> Option<RecordDiagnosis> {
         let index = self.attempts.last()?.index;
         let failure = failure_text(self.entry(index).outcome)?;
-        let mut cause = format!("Its last write {failure}, and the program did not send it again.");
+        let mut cause = format!(
+            "Its last write {failure}, and the program or its client library did not send it again."
+        );
         let commit = self.covering_commit();
         if commit.is_some() {
             cause += " Its input was committed all the same.";
         }
+        let has_stopped = self
+            .find(index, |entry| {
+                matches!(
+                    entry.event,
+                    HistoryEvent::ProgramExited {
+                        is_success: false,
+                        ..
+                    }
+                )
+            })
+            .is_some();
         let fix = match commit {
-            Some(commit) if commit < index => FIX_COMMIT_AFTER_SEND,
+            Some(commit) if commit < index || has_stopped => FIX_COMMIT_AFTER_SEND,
+            None if has_stopped && self.input.is_none() => FIX_MARK_AFTER_SEND,
             _ => FIX_SEND_ERRORS,
         };
         diagnosis(cause, fix, [index].into_iter().chain(commit))
@@ -223,6 +309,13 @@ impl RecordHistory<'_> {
             return None;
         }
         let evidence = [end].into_iter().chain(last_attempt);
+        let is_committed = self.covering_commit().is_some_and(|commit| commit < end);
+        if !is_committed
+            && self.read_after(end).is_none()
+            && let Some(found) = self.in_new_group(end, "skipped its input", evidence.clone())
+        {
+            return Some(found);
+        }
         match self.covering_commit() {
             Some(commit) if commit < end => {
                 let (done, fix) = if self.is_observed {
@@ -265,216 +358,14 @@ impl RecordHistory<'_> {
         } else {
             "sent its output"
         };
-        let cause = format!("The program fetched it and committed its offset, but never {sent}.");
-        let is_abort = |entry: &HistoryEntry| matches!(entry.event, HistoryEvent::EndTransaction { is_commit, .. } if !is_commit);
-        let abort = self.find(read, is_abort).filter(|abort| *abort < commit);
+        let cause = format!(
+            "The program or its client library fetched it and committed its offset, but never {sent}."
+        );
+        let abort = self
+            .find(read, HistoryEntry::is_transaction_abort)
+            .filter(|abort| *abort < commit);
         let evidence = [read, commit].into_iter().chain(abort);
         diagnosis(cause, abort.map(|_| FIX_REWIND), evidence)
-    }
-
-    /// `copies` are the record's places in the output.
-    pub fn diagnose_duplicate(&self, copies: &[&IdentifiedRecord]) -> Option<RecordDiagnosis> {
-        if self.is_observed && self.is_from_share_group() {
-            return self.delivered_again(None);
-        }
-        if self.is_observed {
-            return self.read_twice(self.read_after(0)?, usize::MAX, None);
-        }
-        let stored = self.stored_attempts(copies)?;
-        let (first, second) = (stored.first()?, stored.get(1)?);
-        let read_twice = if self.is_from_share_group() {
-            self.delivered_again(Some((first.index, second.index)))
-        } else {
-            self.read_twice(first.index, second.index, Some(first))
-        };
-        read_twice.or_else(|| self.sent_twice(first, second))
-    }
-
-    /// The attempts that account for the copies, or `None` if the history leaves that open.
-    fn stored_attempts(&self, copies: &[&IdentifiedRecord]) -> Option<Vec<WriteAttempt<'_>>> {
-        let is_copy = |attempt: &WriteAttempt<'_>| {
-            let place = attempt
-                .offset
-                .map(|offset| (attempt.write.partition, offset));
-            copies
-                .iter()
-                .any(|one| Some((one.partition, one.offset)) == place)
-        };
-        // The broker recognises the retry of an idempotent batch, and responds with the same offset.
-        let mut known: Vec<_> = self.attempts.iter().copied().filter(is_copy).collect();
-        known.dedup_by_key(|attempt| (attempt.write.partition, attempt.offset));
-        // A write without a response may be stored. So may one that failed, such as with a timeout, but that is rarer.
-        let may_be_stored: [fn(&HistoryEntry) -> bool; 3] = [
-            |_| false,
-            |entry| {
-                !matches!(
-                    entry.outcome,
-                    RequestOutcome::Failed(_) | RequestOutcome::Discarded
-                )
-            },
-            |entry| entry.outcome != RequestOutcome::Discarded && entry.rule.is_none(),
-        ];
-        may_be_stored.into_iter().find_map(|may_be_stored| {
-            let unknown = self.attempts.iter().filter(|attempt| {
-                let sequence = attempt.write.sequence;
-                let is_retried =
-                    sequence.is_some() && known.iter().any(|one| one.write.sequence == sequence);
-                attempt.offset.is_none() && !is_retried && may_be_stored(self.entry(attempt.index))
-            });
-            let mut all: Vec<_> = unknown.chain(&known).copied().collect();
-            all.sort_by_key(|attempt| attempt.index);
-            (all.len() == copies.len()).then_some(all)
-        })
-    }
-
-    /// The program fetched the input again between two entries.
-    fn read_twice(
-        &self,
-        after: usize,
-        before: usize,
-        first: Option<&WriteAttempt<'_>>,
-    ) -> Option<RecordDiagnosis> {
-        let read = match self.input {
-            Some(_) => self.read_after(after + 1),
-            None => self.rewind_after(after),
-        };
-        let read = read.filter(|read| *read < before)?;
-        let interruption = self.find(after, |entry| interruption_text(entry).is_some());
-        let interruption = interruption.filter(|index| *index < read);
-        let evidence = [after, read].into_iter().chain(interruption);
-        let evidence = evidence.chain(first.map(|_| before));
-        if let Some(commit) = self.covering_commit().filter(|commit| *commit < read) {
-            let cause = "The program read its input again, although it had committed the offset.";
-            return diagnosis(cause.into(), FIX_GROUP, evidence.chain([commit]));
-        }
-        let written = if self.is_observed {
-            "stored"
-        } else {
-            "written"
-        };
-        let mut cause = match interruption.and_then(|index| interruption_text(self.entry(index))) {
-            Some(interruption) => format!(
-                "{interruption} after {} was {written} and before its offset was committed, so it read the input again.",
-                self.name
-            ),
-            None => format!(
-                "The program read its input again after {} was {written}.",
-                self.name
-            ),
-        };
-        let is_outside = |entry: &HistoryEntry| {
-            (entry.commit()).is_some_and(|commit| commit.transactional_id.is_none())
-        };
-        let end = first.and_then(|first| self.history.transaction_end(first.index));
-        let fix = match end {
-            None if self.is_observed => {
-                "Store each id only once, or store the offsets together with the results."
-            }
-            None => "Write the output and commit the offsets in one transaction.",
-            Some(TransactionEnd::Committed(end)) if self.find(0, is_outside).is_some() => {
-                cause += " Its offsets are committed outside the transaction.";
-                let fix = "Send the offsets to the transaction instead of committing them with the consumer.";
-                return diagnosis(cause, fix, evidence.chain([end]));
-            }
-            Some(_) => return diagnosis(cause, None, evidence),
-        };
-        diagnosis(cause, fix, evidence)
-    }
-
-    /// The first Fetch response after this index that goes back in its partition.
-    fn rewind_after(&self, after: usize) -> Option<usize> {
-        let mut ends = BTreeMap::new();
-        self.history.from(0).find_map(|(index, entry)| {
-            let HistoryEvent::Read {
-                partition, offsets, ..
-            } = &entry.event
-            else {
-                return None;
-            };
-            let end = ends.insert(*partition, offsets.end)?;
-            (index > after && offsets.start < end).then_some(index)
-        })
-    }
-
-    fn sent_twice(
-        &self,
-        first: &WriteAttempt<'_>,
-        second: &WriteAttempt<'_>,
-    ) -> Option<RecordDiagnosis> {
-        let evidence = [first.index, second.index].into_iter();
-        let end = self.find(first.index, HistoryEntry::is_program_end);
-        if let Some(end) = end.filter(|end| *end < second.index) {
-            let interruption = interruption_text(self.entry(end))?;
-            let cause = format!(
-                "{interruption} after the first write, and sent it again when it was restarted."
-            );
-            return diagnosis(cause, None, evidence.chain([end]));
-        }
-        if let Some(TransactionEnd::Committed(end) | TransactionEnd::Unknown(end)) =
-            self.history.transaction_end(first.index)
-            && self.entry(end).outcome != RequestOutcome::Succeeded
-        {
-            let cause = "Its transaction was committed, but the program got no response to EndTxn, and sent it \
-                         again in a new transaction.";
-            let fix = "After a commit times out, call commit again. Do not abort, and do not send the records again.";
-            return diagnosis(cause.into(), fix, evidence.chain([end]));
-        }
-        let first_write = match self.entry(first.index).outcome {
-            RequestOutcome::ResponseLost => "The response to the first write was lost".to_owned(),
-            RequestOutcome::Succeeded => {
-                let cause =
-                    "The first write was acknowledged, and the program sent it again all the same.";
-                return diagnosis(
-                    cause.into(),
-                    "Send again only the records that failed.",
-                    evidence,
-                );
-            }
-            outcome => format!("The first write {} but was stored", failure_text(outcome)?),
-        };
-        let (again, fix) = retry_text(first);
-        diagnosis(format!("{first_write}, and {again}."), fix, evidence)
-    }
-
-    /// This record should precede `later` in the output, but follows it.
-    pub fn diagnose_reordering(&self, later: &RecordHistory<'_>) -> Option<RecordDiagnosis> {
-        let (name, later_name) = (self.name, later.name);
-        let (first, later_first) = (self.attempts.first()?, later.attempts.first()?);
-        if later_first.index <= first.index {
-            let cause = format!("The program sent {later_name} before {name}.");
-            let fix = if self.is_from_share_group() {
-                "A share group does not keep the order of records. Use a consumer group."
-            } else {
-                "Process the records of one key one after the other."
-            };
-            return diagnosis(cause, fix, [later_first.index, first.index]);
-        }
-        let failure = failure_text(self.entry(first.index).outcome)?;
-        let is_done = |one: &&WriteAttempt<'_>| self.entry(one.index).outcome.is_work_done();
-        let overtaking = later.attempts.iter().find(is_done)?;
-        let retry = self
-            .attempts
-            .iter()
-            .find(|one| one.index > overtaking.index)?;
-        let (again, fix) = retry_text(first);
-        let cause = format!(
-            "The write of {name} {failure}, that of {later_name} succeeded, and then {again}."
-        );
-        diagnosis(cause, fix, [first.index, overtaking.index, retry.index])
-    }
-}
-
-/// Who repeated a write, as a clause, and the fix for that.
-fn retry_text(first: &WriteAttempt<'_>) -> (&'static str, &'static str) {
-    match first.write.sequence {
-        None => (
-            "the producer sent it again without idempotence",
-            FIX_IDEMPOTENCE,
-        ),
-        Some(_) => (
-            "it was sent again with a new sequence number or producer id",
-            FIX_OWN_RETRY,
-        ),
     }
 }
 

@@ -5,14 +5,18 @@
 
 use std::time::Duration;
 
-use klar_base::ids::{Offset, PartitionIndex};
+use klar_base::ids::Offset;
 
-use crate::baseline::RunOutput;
+use crate::comparison::RunOutput;
+use crate::drive::poll_drive;
 use crate::output::read_output;
+use crate::partitions::NamedPartition;
 use crate::plan::CheckError;
 use crate::program::ProgramState;
 use crate::run::ScenarioRun;
-use crate::supervisor::{committed_offset, is_input_committed, share_partition, supervise};
+use crate::supervisor::{
+    committed_offset, is_input_committed, kill_program, share_partition, start_program, supervise,
+};
 
 /// A complete output is final after this pause, if the program has shown that it is done.
 const DONE_QUIET: Duration = Duration::from_millis(300);
@@ -22,7 +26,9 @@ const COMPLETE_QUIET: Duration = Duration::from_secs(1);
 const COMMITTED_QUIET: Duration = Duration::from_secs(4);
 /// Without a commit, or with a retry due, the pause must outlast Kafka's default intervals for automatic commits (5 s) and
 /// reconnects (10 s).
-pub const LONG_QUIET: Duration = Duration::from_secs(12);
+const LONG_QUIET: Duration = Duration::from_secs(12);
+/// The first run waits this long for the first commit of a group member. Kafka Streams commits every 30 s.
+const FIRST_COMMIT_TIMEOUT: Duration = Duration::from_secs(35);
 /// Work on other topics prolongs a pause at most to this, because it may never end.
 const MAX_QUIET: Duration = Duration::from_secs(30);
 /// A pause counts only if it is this many times as long as any between the program's writes.
@@ -58,7 +64,11 @@ struct RunActivity {
     quiet: Duration,
     quiet_on_all_topics: Duration,
     longest_pause: Duration,
+    /// How long a complete output waits for the program to commit or to exit.
+    finish_timeout: Duration,
     may_retry: bool,
+    /// Whether nothing that follows a complete output can change the verdict.
+    is_settled_when_complete: bool,
     has_worked_since_commit: bool,
 }
 
@@ -66,8 +76,20 @@ impl RunActivity {
     fn of(run: &ScenarioRun<'_>) -> RunActivity {
         let (tracker, now) = (&run.tracker, run.elapsed());
         let last_on_any_topic = tracker.last_activity.max(tracker.last_other_activity);
+        let is_settled_when_complete = run.fault.has_struck
+            && run
+                .baseline
+                .is_some_and(|one| one.is_settled_when_complete());
+        let finish_timeout = match run.baseline {
+            None if tracker.has_joined_group => FIRST_COMMIT_TIMEOUT,
+            Some(baseline) if !run.fault.has_struck => LONG_QUIET + baseline.commit_after_read,
+            _ if is_settled_when_complete => COMPLETE_QUIET,
+            _ => LONG_QUIET,
+        };
         RunActivity {
             stage: work_stage(run),
+            finish_timeout,
+            is_settled_when_complete,
             is_baseline: run.baseline.is_none(),
             quiet: now.saturating_sub(tracker.last_activity),
             quiet_on_all_topics: now.saturating_sub(last_on_any_topic),
@@ -87,9 +109,11 @@ impl RunActivity {
         match self.stage {
             WorkStage::Working => false,
             WorkStage::Exited => self.quiet >= DONE_QUIET,
-            WorkStage::Finishing => is_complete && has_stopped(LONG_QUIET),
+            WorkStage::Finishing => is_complete && has_stopped(self.finish_timeout),
             // A retry that is still due may bring a missing record, or a duplicate.
-            _ if self.may_retry => has_stopped(LONG_QUIET),
+            _ if self.may_retry && !(is_complete && self.is_settled_when_complete) => {
+                has_stopped(LONG_QUIET)
+            }
             WorkStage::Committed if !is_complete => has_stopped(COMMITTED_QUIET),
             WorkStage::Idle if !is_complete => has_stopped(LONG_QUIET),
             WorkStage::Committed if !self.has_worked_since_commit => {
@@ -108,6 +132,7 @@ impl RunActivity {
     /// accept one that never commits the rest of its input.
     fn is_over_at_timeout(mut self) -> bool {
         self.longest_pause = Duration::ZERO;
+        self.finish_timeout = self.finish_timeout.min(LONG_QUIET);
         self.is_over(self.is_baseline && self.stage == WorkStage::Finishing)
     }
 }
@@ -125,6 +150,8 @@ impl EndDetector {
     pub fn poll(&mut self, run: &mut ScenarioRun<'_>) -> Result<Option<RunEnding>, CheckError> {
         run.step()?;
         supervise(run)?;
+        poll_drive(run)?;
+        restart_if_halted(run)?;
         let (mut activity, last_activity) = (RunActivity::of(run), run.tracker.last_activity);
         if run.elapsed() > run.deadline && !self.has_waited_for_locks && has_locked_input(run) {
             // A record whose acknowledgement failed returns only when its lock expires, which is not the program's delay.
@@ -139,13 +166,21 @@ impl EndDetector {
                 RunEnding::Stalled
             }));
         }
-        if !activity.is_over(true) || run.elapsed() < self.next_read || is_output_open(run) {
+        // The first run keeps observing while it waits for a commit, so that the wait begins with the last output.
+        let is_observed = run.context.plan.is_observed();
+        let is_watching = is_observed
+            && activity.is_baseline
+            && activity.stage == WorkStage::Finishing
+            && activity.quiet >= COMPLETE_QUIET;
+        if !(activity.is_over(true) || is_watching)
+            || run.elapsed() < self.next_read
+            || is_output_open(run)
+        {
             return Ok(None);
         }
         let output = read_output(run)?;
         self.next_read = run.elapsed() + READ_INTERVAL;
-        let count = output.as_ref().map_or(0, |output| output.records.len());
-        let is_observed = run.context.plan.output_topic().is_none();
+        let count = output.as_ref().map_or(0, RunOutput::count);
         if std::mem::replace(&mut self.output_count, count) != count && is_observed {
             run.tracker.last_activity = run.elapsed();
         }
@@ -153,7 +188,12 @@ impl EndDetector {
             return Ok(None);
         }
         let is_complete = match run.baseline {
-            Some(baseline) => output.as_ref().is_ok_and(|one| baseline.is_complete(one)),
+            Some(baseline) => output
+                .as_ref()
+                .is_ok_and(|one| baseline.compare(one).is_complete()),
+            None if run.context.plan.has_expectation_per_run() => output
+                .as_ref()
+                .is_ok_and(|one| one.required.as_ref().is_some_and(|ids| count >= ids.len())),
             None => {
                 activity.longest_pause = run.tracker.history.longest_pause();
                 // A program that has committed a part of its input may only be waiting with the rest.
@@ -161,7 +201,7 @@ impl EndDetector {
                     WorkStage::Finishing => run.tracker.requested_offsets.is_empty(),
                     stage => stage == WorkStage::Committed,
                 };
-                is_done && count >= run.input.records.len()
+                is_done && count >= run.input.count()
             }
         };
         let is_over = activity.is_over(is_complete);
@@ -169,15 +209,58 @@ impl EndDetector {
     }
 }
 
+/// A consumer may stop at a refused write without exiting, as Kafka Streams does. That loses nothing if a restart helps.
+fn restart_if_halted(run: &mut ScenarioRun<'_>) -> Result<(), CheckError> {
+    let Some(baseline) = run
+        .baseline
+        .filter(|one| run.fault.is_write_refused && one.commits_all_input)
+    else {
+        return Ok(());
+    };
+    let quiet = run.elapsed().saturating_sub(run.tracker.last_activity);
+    let limit = (LONG_QUIET + baseline.commit_after_read).min(run.context.plan.timeout / 2);
+    if run.program.process == 1
+        && run.program.is_running()
+        && quiet >= limit
+        && !is_input_committed(run)
+    {
+        run.fault.note =
+            Some("The program stopped working after the error, so klar restarted it.".into());
+        run.deadline = run.elapsed() + run.context.plan.timeout;
+        kill_program(run)?;
+        start_program(run)?;
+    }
+    Ok(())
+}
+
 fn work_stage(run: &ScenarioRun<'_>) -> WorkStage {
+    let plan = run.context.plan;
+    if plan.drive_command.is_some() && !run.drive.is_done {
+        return WorkStage::Working;
+    }
     match run.program.state {
         ProgramState::Stopped => return WorkStage::Exited,
         ProgramState::Exited(..) => return WorkStage::Working,
         ProgramState::Running(_) => {}
     }
     let process = &run.tracker.process;
-    if run.context.plan.input.is_none() {
+    if run.drive.is_done || run.tracker.has_reached_limit() {
+        return WorkStage::Idle;
+    }
+    if plan.record_limit.is_some() {
+        return WorkStage::Working;
+    }
+    if plan.inputs.is_empty() {
         return match (process.has_written(), run.baseline) {
+            // A producer that resumes may have nothing left to write.
+            (false, Some(baseline))
+                if plan.resumes
+                    && process.number > 1
+                    && !baseline.exits
+                    && run.elapsed() > run.tracker.last_activity + LONG_QUIET =>
+            {
+                WorkStage::Idle
+            }
             (false, _) => WorkStage::Working,
             (true, Some(baseline)) if baseline.exits => WorkStage::Finishing,
             (true, _) => WorkStage::Idle,
@@ -185,7 +268,7 @@ fn work_stage(run: &ScenarioRun<'_>) -> WorkStage {
     }
     // A share group delivers every record again until it is accepted or archived.
     let uses_share_group = (run.baseline).is_some_and(|one| !one.share_groups.is_empty());
-    if uses_share_group || !process.share_groups.is_empty() {
+    if uses_share_group || !process.shared_topics.is_empty() {
         return if is_input_committed(run) {
             WorkStage::Committed
         } else {
@@ -196,11 +279,11 @@ fn work_stage(run: &ScenarioRun<'_>) -> WorkStage {
     if process.is_evicted || process.positions.is_empty() {
         return WorkStage::Working;
     }
-    let is_read = |(partition, end): (&PartitionIndex, &Offset)| {
+    let is_read = |(partition, end): (&NamedPartition, &Offset)| {
         let mut groups = process.groups.iter();
         match process.positions.get(partition) {
             Some(position) => position >= end,
-            None => groups.any(|group| committed_offset(run, group, *partition) >= Some(*end)),
+            None => groups.any(|group| committed_offset(run, group, partition) >= Some(*end)),
         }
     };
     if is_input_committed(run) {
@@ -219,18 +302,25 @@ fn work_stage(run: &ScenarioRun<'_>) -> WorkStage {
 }
 
 fn has_locked_input(run: &ScenarioRun<'_>) -> bool {
-    run.tracker.process.share_groups.iter().any(|group| {
+    run.tracker.process.shared_topics.iter().any(|(group, _)| {
         let partitions = run.input.ends.keys();
-        let mut partitions = partitions.filter_map(|index| share_partition(run, group, *index));
+        let mut partitions = partitions.filter_map(|one| share_partition(run, group, one));
         partitions.any(|one| one.locked_count > 0)
     })
 }
 
 /// Whether a request is in flight, or the output has records that a `read_committed` consumer cannot read yet.
 fn is_output_open(run: &ScenarioRun<'_>) -> bool {
-    let topic = run.context.plan.output_topic();
-    let topic = topic.and_then(|topic| run.snapshot.topic(topic));
-    let mut partitions = topic.iter().flat_map(|topic| &topic.partitions);
+    // An endless producer always has such records.
+    let topics = run
+        .context
+        .plan
+        .output_topics()
+        .iter()
+        .filter(|_| !run.tracker.has_reached_limit());
+    let mut partitions = topics
+        .filter_map(|topic| run.snapshot.topic(topic))
+        .flat_map(|topic| &topic.partitions);
     run.tracker.is_busy() || partitions.any(|one| one.last_stable < one.log_end)
 }
 
@@ -249,7 +339,9 @@ mod tests {
                 quiet,
                 quiet_on_all_topics: quiet,
                 longest_pause: Duration::ZERO,
+                finish_timeout: LONG_QUIET,
                 may_retry: false,
+                is_settled_when_complete: false,
                 has_worked_since_commit: false,
             };
             change(&mut activity);
@@ -302,7 +394,9 @@ mod tests {
             quiet: LONG_QUIET,
             quiet_on_all_topics: LONG_QUIET,
             longest_pause: LONG_QUIET,
+            finish_timeout: LONG_QUIET,
             may_retry: false,
+            is_settled_when_complete: false,
             has_worked_since_commit: false,
         };
         assert!(!slow.is_over(false) && slow.is_over_at_timeout());

@@ -1,46 +1,59 @@
 //! Runs the program without faults, and makes sure that its output can serve as the expectation.
 
-use std::collections::BTreeSet;
-use std::time::Instant;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::{Duration, Instant};
 
 use crate::baseline::BaselineRun;
+use crate::comparison::{ComparisonMethod, ExpectedOutput, OutputPair, RunOutput, TopicOutput};
+use crate::difference::MisorderedPair;
 use crate::ending::RunEnding;
 use crate::evidence::last_requests;
-use crate::execution::{compare_output, execute, finish};
-use crate::history::HistoryEntry;
-use crate::identity::{RecordIdentity, short_id};
-use crate::output::index_input;
+use crate::execution::{execute, finish};
+use crate::history::{HistoryEntry, RequestOutcome, RunHistory, TransactionEnd};
+use crate::identity::{IdentifiedRecord, RecordIdentity, has_unique_keys, short_id};
+use crate::judgement::compare_output;
+use crate::output::{SentRecord, index_input, sent_records};
 use crate::plan::{CheckError, DeliveryGuarantee};
 use crate::program::ProgramState;
 use crate::report::{ScenarioReport, count_of};
-use crate::run::{CheckContext, ScenarioRun};
+use crate::run::{CheckContext, FaultState, ScenarioRun};
 use crate::scenarios::{CheckScenario, NO_FAULT};
 use crate::supervisor::{SHOWN_OUTPUT_LINES, is_input_committed, stop_program};
-use crate::verdict::{MisorderedPair, OutputDifference};
 use crate::violations::list_text;
+
+/// A program that commits more rarely than this makes its check take minutes.
+const SLOW_COMMIT: Duration = Duration::from_secs(10);
 
 pub fn run_baseline(
     context: CheckContext<'_>,
 ) -> Result<(BaselineRun, ScenarioReport), CheckError> {
     let began = Instant::now();
-    let (mut run, ending, _) = execute(context, &NO_FAULT, None)?;
-    let output = match ending {
-        RunEnding::Finished(output) if !output.records.is_empty() => output,
+    let (mut run, ending) = execute(context, &NO_FAULT, None, FaultState::default())?;
+    let mut output = match ending {
+        RunEnding::Finished(output) if output.count() > 0 => output,
         ending => return Err(unusable_baseline(&mut run, &ending)?),
     };
+    require_driven_ids(&run, &output)?;
+    let outputs = output
+        .topics
+        .iter_mut()
+        .map(|one| expect_output(&mut run, one));
+    let outputs = outputs.collect::<Result<_, _>>()?;
     let (plan, tracker) = (context.plan, &run.tracker);
     let entries = || tracker.history.entries.iter();
-    let topic = plan
-        .output_topic()
-        .and_then(|topic| run.snapshot.topic(topic));
-    let partitions = topic.iter().flat_map(|topic| &topic.partitions);
+    let topics = tracker
+        .sent_records
+        .keys()
+        .filter_map(|topic| run.snapshot.topic(topic));
+    let partitions = topics.flat_map(|topic| &topic.partitions);
+    let (first_read, first_commit) = tracker.history.first_read_and_commit().unwrap_or_default();
     let baseline = BaselineRun {
-        output,
-        has_input: plan.input.is_some(),
+        outputs,
+        input_records: run.input.count(),
         input_hash: run.input.hash(),
-        sent_records: tracker.sent_records,
+        sent_records: tracker.sent_records.clone(),
         committed_records: run.committed_records(),
-        commits_all_input: plan.input.is_some() && is_input_committed(&run),
+        commits_all_input: is_input_committed(&run),
         exits: matches!(run.program.state, ProgramState::Stopped),
         joins_group: tracker.has_joined_group,
         share_groups: tracker.shares.groups.iter().cloned().collect(),
@@ -49,16 +62,126 @@ pub fn run_baseline(
             .filter_map(HistoryEntry::write)
             .any(|write| write.acks != 0),
         output_replicas: partitions.map(|one| one.replicas.len()).min().unwrap_or(0),
-        is_order_checked: plan.is_ordered,
+        aborts_transactions: entries().any(HistoryEntry::is_transaction_abort),
         allows_duplicates: plan.guarantee == DeliveryGuarantee::AtLeastOnce,
-        may_commit_on_timer: !tracker.has_transactional_offsets
-            && !tracker.history.has_prompt_commits(),
+        commit_after_read: first_commit - first_read,
+        commit_after_start: first_commit
+            .saturating_sub(tracker.first_coordinator_request.unwrap_or_default()),
         longest_pause: tracker.history.longest_pause(),
         share_work_duration: tracker.history.share_work_duration(),
     };
-    let mut report = compare_output(&mut run, &NO_FAULT, &baseline, &baseline.output)?;
-    report.note = baseline_note(&mut run, &baseline)?;
+    let mut report = compare_output(&mut run, &NO_FAULT, &baseline, &output)?;
+    describe_input(&mut run, &baseline, &mut report)?;
     Ok((baseline, finish(run, report, began)?))
+}
+
+/// Chooses the identity of an output's records, and expects what is stored together with what should be.
+fn expect_output(
+    run: &mut ScenarioRun<'_>,
+    output: &mut TopicOutput,
+) -> Result<ExpectedOutput, CheckError> {
+    let (mut may_aggregate, mut unstored) = (false, Vec::new());
+    if !run.context.plan.has_expectation_per_run() {
+        if output.identity == RecordIdentity::KeyAndValue {
+            may_aggregate = index_input(run, output.identity)?
+                .may_be_aggregated_in(&output.records, run.input.count());
+            let sent = sent_records(run, output)?;
+            let acknowledged = sent
+                .iter()
+                .filter(|one| is_acknowledged(&run.tracker.history, one));
+            if !may_aggregate
+                && has_unique_keys(&output.records)
+                && has_unique_keys(acknowledged.map(|one| &one.record))
+            {
+                output.identify_by_key();
+            }
+        }
+        let sent = sent_records(run, output)?;
+        unstored = unstored_records(&run.tracker.history, sent, &output.records);
+    }
+    let mut output = output.clone();
+    output.records.extend(unstored);
+    Ok(ExpectedOutput {
+        output,
+        method: ComparisonMethod::Records,
+        may_aggregate,
+    })
+}
+
+fn is_acknowledged(history: &RunHistory, sent: &SentRecord) -> bool {
+    history.entries[sent.entry].outcome == RequestOutcome::Succeeded
+        && history
+            .transaction_end(sent.entry)
+            .is_none_or(|end| matches!(end, TransactionEnd::Committed(_)))
+}
+
+/// The records that were sent, not aborted and never stored. Each acknowledged write needs its own copy, and a failed one
+/// needs any.
+fn unstored_records(
+    history: &RunHistory,
+    sent: Vec<SentRecord>,
+    stored: &[IdentifiedRecord],
+) -> Vec<IdentifiedRecord> {
+    let mut copies: BTreeMap<String, isize> = BTreeMap::new();
+    for record in stored {
+        *copies.entry(record.id.clone()).or_default() += 1;
+    }
+    let (acknowledged, mut failed): (Vec<_>, Vec<_>) = sent
+        .into_iter()
+        .partition(|one| is_acknowledged(history, one));
+    // A client that has timed out repeats a batch, and the broker acknowledges it with the same offset.
+    let mut places = BTreeSet::new();
+    let mut unstored = Vec::new();
+    for SentRecord {
+        entry,
+        position,
+        record,
+    } in acknowledged
+    {
+        let base = history.entries[entry]
+            .write()
+            .and_then(|write| write.base_offset);
+        if base.is_none()
+            || places.insert((record.id.clone(), record.partition.index, base, position))
+        {
+            let left = copies.entry(record.id.clone()).or_default();
+            *left -= 1;
+            unstored.extend((*left < 0).then_some(record));
+        }
+    }
+    failed.retain(|one| {
+        !matches!(
+            history.transaction_end(one.entry),
+            Some(TransactionEnd::Aborted(_))
+        ) && copies.insert(one.record.id.clone(), 0).is_none()
+    });
+    unstored.extend(failed.into_iter().map(|one| one.record));
+    unstored
+}
+
+/// Ids that match no record show a mistake in the options, and not a loss.
+fn require_driven_ids(run: &ScenarioRun<'_>, output: &RunOutput) -> Result<(), CheckError> {
+    let (Some(required), stored) = (&output.required, &output.topics[0].records) else {
+        return Ok(());
+    };
+    let ids: BTreeSet<&String> = required.iter().map(|record| &record.id).collect();
+    if run.context.plan.drive_command.is_none()
+        || stored.iter().any(|record| ids.contains(&record.id))
+    {
+        return Ok(());
+    }
+    let message = match required.first() {
+        None => "--drive printed no ids. It must print each id that the program has accepted, one per line.".to_owned(),
+        Some(first) => format!(
+            "--drive printed {}, but the output has ids such as {}. Print only ids, and name their field with --match.",
+            short_id(&first.id),
+            short_id(&stored[0].id)
+        ),
+    };
+    Err(CheckError::CannotRun {
+        message,
+        details: run.drive.stderr.last_lines(SHOWN_OUTPUT_LINES),
+    })
 }
 
 /// Explains why the run without faults gives nothing to compare with.
@@ -68,32 +191,40 @@ fn unusable_baseline(
 ) -> Result<CheckError, CheckError> {
     let (plan, tracker) = (run.context.plan, &run.tracker);
     let mut details = run.program.output.last_lines(SHOWN_OUTPUT_LINES);
-    let others = &tracker.other_topics;
-    let message = if tracker.request_count == 0 {
+    let (others, outputs) = (&tracker.other_outputs, plan.output_topics().join(" or "));
+    let is_fetched = |topic: &&String| {
+        let process = &tracker.process;
+        process.positions.keys().any(|one| one.topic == **topic)
+            || process.shared_topics.iter().any(|(_, one)| one == *topic)
+    };
+    let message = if plan.drive_command.is_some() && !run.drive.is_done {
+        details.extend(run.drive.stderr.last_lines(SHOWN_OUTPUT_LINES));
+        "The command of --drive did not reach the program, or did not end, within --timeout."
+            .to_owned()
+    } else if tracker.request_count == 0 {
         "The program never connected to klar. It must take its address from KAFKA_BOOTSTRAP_SERVERS or from {bootstrap} \
          in its arguments. If its address is fixed, give that port with --port. If it is slow to start, raise \
          --timeout."
             .to_owned()
-    } else if let Some(topic) = plan
-        .input
-        .as_ref()
-        .filter(|_| tracker.process.positions.is_empty() && tracker.shares.groups.is_empty())
-    {
+    } else if let Some(topic) = plan.inputs.iter().find(|topic| !is_fetched(topic)) {
         details.extend(last_requests(run)?);
         format!("The program never fetched from {topic}.")
-    } else if let Some(topic) = plan.input.as_ref().filter(|_| !tracker.process.has_read) {
+    } else if let Some(topic) = plan.inputs.first().filter(|_| !tracker.process.has_read) {
         let advice = if tracker.shares.groups.is_empty() {
             "Set auto.offset.reset=earliest."
         } else {
             "Let its share group start at the earliest offset."
         };
         format!("The program started at the end of {topic}, and so read nothing. {advice}")
-    } else if let Some(topic) = plan.output_topic().filter(|_| tracker.sent_records == 0) {
+    } else if !plan.is_observed() && tracker.sent_records.is_empty() {
         match others.len() {
-            0 => format!("The program wrote nothing to {topic} without any fault."),
+            0 if !plan.may_kill_program() => format!(
+                "The program wrote nothing to {outputs}. If it waits for calls, make them with --drive."
+            ),
+            0 => format!("The program wrote nothing to {outputs} without any fault."),
             count => {
                 let others = list_text(others.iter().cloned(), count);
-                format!("The program wrote nothing to {topic}, but it wrote to {others}.")
+                format!("The program wrote nothing to {outputs}, but it wrote to {others}.")
             }
         }
     } else if matches!(ending, RunEnding::Stalled)
@@ -108,84 +239,107 @@ fn unusable_baseline(
         )
     } else if matches!(ending, RunEnding::Stalled) {
         details.extend(last_requests(run)?);
+        let end = match plan.record_limit {
+            Some(limit) => format!("It must send {}", count_of(limit, "different record")),
+            None if plan.inputs.is_empty() => "If it never ends, add --records 30".to_owned(),
+            None => "Its output must come to an end".to_owned(),
+        };
         format!(
-            "The program did not finish within {} s without any fault. Its output must come to an end. If it only needs \
+            "The program did not finish within {} s without any fault. {end}. If it only needs \
              more time, raise --timeout.",
             plan.timeout.as_secs_f64()
         )
-    } else if let Some(topic) = plan.output_topic() {
+    } else if !plan.is_observed() {
         details.extend(last_requests(run)?);
-        format!("None of the records that the program sent to {topic} was stored and committed.")
+        format!("None of the records that the program sent to {outputs} was stored and committed.")
     } else {
         "--observe printed no ids after the run without faults.".to_owned()
     };
     Ok(CheckError::CannotRun { message, details })
 }
 
-/// What the user should know about the expectation.
-fn baseline_note(
+/// Notes what the user should know about the input.
+fn describe_input(
     run: &mut ScenarioRun<'_>,
     baseline: &BaselineRun,
-) -> Result<Option<String>, CheckError> {
-    let (records, mut notes) = (&baseline.output.records, Vec::new());
-    let inputs = index_input(run, baseline.output.identity)?;
-    if baseline.has_input
-        && records
+    report: &mut ScenarioReport,
+) -> Result<(), CheckError> {
+    let (mut is_linked, mut has_order) = (false, false);
+    for ExpectedOutput { output, .. } in &baseline.outputs {
+        let inputs = index_input(run, output.identity)?;
+        is_linked |= output
+            .records
             .iter()
-            .all(|record| inputs.input_of(record).is_none())
-    {
-        notes.push("klar cannot tell which input each output comes from, so it can explain fewer failures. --match links them.".into());
-    } else if records.len() < run.input.records.len() {
-        notes.push("There is less output than input. klar takes that as intended.".to_owned());
+            .any(|record| inputs.input_of(record).is_some());
+        has_order |= !has_unique_keys(
+            output
+                .records
+                .iter()
+                .filter(|one| inputs.order_source(one).is_some()),
+        );
     }
-    let difference = OutputDifference::new(records, records);
-    if let Some((id, _)) = difference
-        .expected
-        .iter()
-        .find(|(_, copies)| copies.len() > 1)
-    {
-        notes.push(format!(
-            "{} occurs more than once, so a duplicate could hide a loss.",
-            short_id(id)
+    if run.context.plan.is_ordered && !has_order {
+        return Err(CheckError::new(
+            "--ordered has nothing to check. It needs several output records with the same key, whose input is \
+             known by that key or by --match.",
         ));
     }
-    if baseline.has_input && !baseline.commits_all_input {
-        notes.push("The program did not commit all of its input.".to_owned());
-    }
-    if !baseline.has_input && (baseline.joins_group || run.tracker.shares.has_joined) {
-        notes.push("The program also consumes. Name that topic with --input to check crashes and rebalances.".to_owned());
-    }
-    if baseline.is_order_checked {
-        let mut keys = BTreeSet::new();
-        let mut ordered = records
-            .iter()
-            .filter(|one| inputs.order_source(one).is_some());
-        if ordered.all(|record| keys.insert(&record.key)) {
-            return Err(CheckError::new(
-                "--ordered has nothing to check. It needs several output records with the same key, whose input is \
-                 known by that key or by --match.",
-            ));
+    if baseline.input_records == 0 {
+        if baseline.joins_group || run.tracker.shares.has_joined {
+            report.add_note("The program also consumes. Name that topic with --input to check crashes and rebalances.");
         }
+        return Ok(());
     }
-    Ok((!notes.is_empty()).then(|| notes.join(" ")))
+    if !is_linked && !baseline.outputs.iter().any(|one| one.may_aggregate) {
+        report.add_note("klar cannot tell which input each output comes from, so it can explain fewer failures. --match links them.");
+    }
+    if baseline.output_records() < baseline.input_records {
+        report.add_note("There is less output than input. klar takes that as intended.");
+    }
+    if !baseline.commits_all_input {
+        report.add_note("The program did not commit all of its input.");
+    } else if baseline.commit_after_read > SLOW_COMMIT {
+        let seconds = baseline.commit_after_read.as_secs();
+        report.add_note(&format!(
+            "Its first commit came after {seconds} s. A shorter interval makes the check faster."
+        ));
+    }
+    Ok(())
 }
 
-/// Repeats the run without faults, so that output which varies by itself is not blamed on a fault. Returns the identity by
-/// which the two outputs agree.
+/// Notes how the outputs are compared, unless that is record by record.
+pub fn describe_comparison(baseline: &BaselineRun, report: &mut ScenarioReport) {
+    report.coverage.is_only_counted = false;
+    for expected in &baseline.outputs {
+        let pair = expected.pair_with(&expected.output, false);
+        report.coverage.is_only_counted |= pair.is_only_counted();
+        match (pair.method, pair.expected.repeated_id()) {
+            (ComparisonMethod::LastValues, _) => report.add_note("The updates differ between runs, so each key's last value is compared."),
+            (ComparisonMethod::Keys, Some(_)) => report.add_note("Keys repeat and values differ between runs, so records can only be counted. A pass needs --match."),
+            (ComparisonMethod::Records, Some(id)) => report.add_note(&format!("{} occurs more than once, so a duplicate could hide a loss. A pass needs a unique id.", short_id(id))),
+            (_, None) => {}
+        }
+    }
+}
+
+/// Repeats the run without faults, so that output which varies by itself is not blamed on a fault. Each output gets the
+/// method by which the two runs agree.
 pub fn confirm_baseline(
     context: CheckContext<'_>,
-    baseline: &BaselineRun,
-) -> Result<RecordIdentity, CheckError> {
+    baseline: &mut BaselineRun,
+) -> Result<(), CheckError> {
     let again = CheckScenario {
         title: "no fault, once more",
         ..NO_FAULT
     };
     // Values may differ here, so the run must not wait for the baseline's.
-    let lenient = BaselineRun {
-        allows_duplicates: true,
-        ..baseline.clone()
-    };
-    let (mut run, ending, _) = execute(context, &again, Some(&lenient))?;
+    let mut lenient = baseline.clone();
+    for expected in &mut lenient.outputs {
+        if expected.output.identity == RecordIdentity::KeyAndValue {
+            expected.method = ComparisonMethod::Keys;
+        }
+    }
+    let (mut run, ending) = execute(context, &again, Some(&lenient), FaultState::default())?;
     stop_program(&mut run)?;
     let advice = if run.input.hash() == baseline.input_hash {
         "The program must produce the same ids each time. Choose a stable id with --match, or clear its own state with \
@@ -193,18 +347,39 @@ pub fn confirm_baseline(
     } else {
         "The start file gives different input each time. Use fixed records, or choose an id with --match that is not random."
     };
-    let differ = |example: String| {
-        Err(CheckError::new(format!(
-            "Two runs without faults differ: {example}. {advice}"
-        )))
-    };
     let RunEnding::Finished(output) = &ending else {
         return Err(CheckError::new(
             "A second run without faults did not finish. If the program only needs more time, raise --timeout.",
         ));
     };
-    let [expected, actual] = lenient.comparable(output);
-    let found = OutputDifference::new(&expected.records, &actual.records);
+    for (expected, second) in baseline.outputs.iter_mut().zip(&output.topics) {
+        expected.confirm(second);
+        if let Some(example) = first_difference(&mut run, &expected.pair_with(second, false))? {
+            return Err(CheckError::new(format!(
+                "Two runs without faults differ: {example}. {advice}"
+            )));
+        }
+    }
+    Ok(())
+}
+
+fn first_difference(
+    run: &mut ScenarioRun<'_>,
+    pair: &OutputPair,
+) -> Result<Option<String>, CheckError> {
+    let is_ordered = run.context.plan.is_ordered;
+    if is_ordered
+        && pair.method != ComparisonMethod::Records
+        && !has_unique_keys(&pair.expected.records)
+    {
+        return Err(CheckError::new(
+            "Keys repeat and values differ between runs, so --ordered needs an id from --match.",
+        ));
+    }
+    if pair.method == ComparisonMethod::LastValues {
+        return Ok(None);
+    }
+    let (found, actual) = (pair.difference(), &pair.actual);
     let mut all = found
         .lost
         .iter()
@@ -212,20 +387,15 @@ pub fn confirm_baseline(
         .chain(&found.unexpected);
     if let Some(record) = all.next() {
         let (name, (first, second)) = (short_id(&record.id), found.counts(&record.id));
-        return differ(format!(
+        return Ok(Some(format!(
             "{name} occurs {} in the first and {} in the second",
             count_of(first, "time"),
             count_of(second, "time")
-        ));
+        )));
     }
-    if baseline.is_order_checked {
-        if actual.identity != output.identity {
-            return Err(CheckError::new(
-                "Keys repeat and values differ between runs, so --ordered needs an id from --match.",
-            ));
-        }
+    if is_ordered {
         // Where the input has the right order, a violation stands by itself.
-        let inputs = index_input(&mut run, actual.identity)?;
+        let inputs = index_input(run, actual.identity)?;
         let mut pairs = found.misordered(&actual.records, &inputs).into_iter();
         let is_relative = |pair: &MisorderedPair<'_>| {
             inputs.input_of(pair.earlier).is_none()
@@ -233,8 +403,8 @@ pub fn confirm_baseline(
         };
         if let Some(pair) = pairs.find(is_relative) {
             let (earlier, later) = (short_id(&pair.earlier.id), short_id(&pair.later.id));
-            return differ(format!("{earlier} and {later} changed places"));
+            return Ok(Some(format!("{earlier} and {later} changed places")));
         }
     }
-    Ok(actual.identity)
+    Ok(None)
 }

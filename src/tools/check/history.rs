@@ -1,29 +1,29 @@
 //! What happened in one run, in the order in which klar learned of it: the program's writes, reads and commits, and the
 //! faults.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::ops::Range;
 use std::time::Duration;
 
-use klar_base::ids::{BrokerId, Offset, PartitionIndex, ProducerEpoch, ProducerId};
+use klar_base::ids::{BrokerId, Offset, ProducerEpoch, ProducerId};
 use klar_cluster::TopicRecord;
 use klar_model::AcknowledgeType;
 use klar_protocol::{ApiKey, ErrorCode};
 
+use crate::partitions::{NamedPartition, PartitionOffsets};
 use crate::report::count_of;
 
 /// The value of `acks` that waits for all in-sync replicas.
 pub const ACKS_ALL: i16 = -1;
-const PROMPT_COMMIT: Duration = Duration::from_millis(500);
 /// How many ranges of an acknowledgement its line names.
 const MAX_SHOWN_RANGES: usize = 4;
-
-pub type PartitionOffsets = BTreeMap<PartitionIndex, Offset>;
 
 #[derive(Debug, Clone, Default)]
 pub struct RunHistory {
     pub entries: Vec<HistoryEntry>,
+    /// The consumer groups that each process has named.
+    pub groups: BTreeMap<u32, BTreeSet<String>>,
 }
 
 #[derive(Debug, Clone)]
@@ -45,8 +45,7 @@ pub enum HistoryEvent {
     Write(OutputWrite),
     /// A Fetch response with records of the input topic, or one acquired range of a ShareFetch response.
     Read {
-        topic: String,
-        partition: PartitionIndex,
+        partition: NamedPartition,
         offsets: Range<Offset>,
         /// `None` outside a share group.
         delivery_count: Option<i16>,
@@ -62,12 +61,17 @@ pub enum HistoryEvent {
     /// An InitProducerId request for this transactional id, which aborts its open transaction.
     InitTransactions(String),
     ProgramKilled,
+    /// klar has sent SIGTERM.
+    ProgramTerminated,
+    ProgramPaused,
+    ProgramResumed,
     ProgramExited {
         /// Such as `with status 1`.
         how: String,
         is_success: bool,
     },
     MemberEvicted,
+    MemberJoined,
     /// klar has let the locks on the program's records expire.
     LocksExpired,
     BrokerKilled(BrokerId),
@@ -76,8 +80,7 @@ pub enum HistoryEvent {
 #[derive(Debug, Clone)]
 pub struct OutputWrite {
     pub broker: BrokerId,
-    pub topic: String,
-    pub partition: PartitionIndex,
+    pub partition: NamedPartition,
     pub acks: i16,
     /// What the broker recognises a retry by. `None` without idempotence.
     pub sequence: Option<(ProducerId, ProducerEpoch, i32)>,
@@ -90,7 +93,6 @@ pub struct OutputWrite {
 #[derive(Debug, Clone)]
 pub struct InputCommit {
     pub group: String,
-    pub topic: String,
     pub offsets: PartitionOffsets,
     pub transactional_id: Option<String>,
 }
@@ -100,8 +102,7 @@ pub struct InputAcknowledgement {
     /// ShareFetch or ShareAcknowledge.
     pub api: ApiKey,
     pub group: String,
-    pub topic: String,
-    pub partition: PartitionIndex,
+    pub partition: NamedPartition,
     /// Gaps are left out.
     pub ranges: Vec<(Range<Offset>, AcknowledgeType)>,
 }
@@ -156,6 +157,20 @@ impl HistoryEntry {
         }
     }
 
+    pub fn read(&self) -> Option<(&NamedPartition, &Range<Offset>)> {
+        match &self.event {
+            HistoryEvent::Read {
+                partition, offsets, ..
+            } => Some((partition, offsets)),
+            _ => None,
+        }
+    }
+
+    pub fn delivers(&self, partition: &NamedPartition, offset: Offset) -> bool {
+        self.read()
+            .is_some_and(|(read, offsets)| read == partition && offsets.contains(&offset))
+    }
+
     pub fn commit(&self) -> Option<&InputCommit> {
         match &self.event {
             HistoryEvent::Commit(commit) => Some(commit),
@@ -184,6 +199,10 @@ impl HistoryEntry {
 
     pub fn is_transaction_commit(&self) -> bool {
         matches!(self.event, HistoryEvent::EndTransaction { is_commit, .. } if is_commit)
+    }
+
+    pub fn is_transaction_abort(&self) -> bool {
+        matches!(self.event, HistoryEvent::EndTransaction { is_commit, .. } if !is_commit)
     }
 
     pub fn is_program_end(&self) -> bool {
@@ -251,10 +270,12 @@ impl RunHistory {
                 return false;
             };
             let is_missing = is_first_missing
-                .entry((write.partition, id, epoch))
+                .entry((&write.partition, id, epoch))
                 .or_insert(None);
             match entry.outcome {
-                RequestOutcome::Failed(_) if sequence == 0 => _ = is_missing.get_or_insert(true),
+                RequestOutcome::Failed(error) if sequence == 0 && error.retriable() => {
+                    _ = is_missing.get_or_insert(true)
+                }
                 outcome if sequence == 0 && outcome.is_work_done() => *is_missing = Some(false),
                 outcome => return outcome.is_work_done() && *is_missing == Some(true),
             }
@@ -262,22 +283,45 @@ impl RunHistory {
         })
     }
 
-    /// Whether the input was committed more than once, and each time right after the writes before it.
-    pub fn has_prompt_commits(&self) -> bool {
-        let (mut commits, mut waiting_since) = (0, None);
-        for entry in &self.entries {
-            match (&entry.event, waiting_since) {
-                (HistoryEvent::Write(_), None) => waiting_since = Some(entry.at),
-                (_, Some(since)) if entry.is_commit_or_acknowledgement() => {
-                    if entry.at - since > PROMPT_COMMIT {
-                        return false;
-                    }
-                    (commits, waiting_since) = (commits + 1, None)
-                }
-                _ => {}
-            }
-        }
-        commits > 1
+    /// When the program first got input, and when it first committed after that.
+    pub fn first_read_and_commit(&self) -> Option<(Duration, Duration)> {
+        let mut entries = self.entries.iter();
+        let read = entries.find(|entry| entry.read().is_some())?;
+        Some((read.at, entries.find(|entry| entry.commit().is_some())?.at))
+    }
+
+    /// How many offsets of the input the program has received, repeats included.
+    pub fn read_records(&self) -> usize {
+        let reads = self.entries.iter().filter_map(HistoryEntry::read);
+        reads
+            .map(|(_, offsets)| (offsets.end - offsets.start) as usize)
+            .sum()
+    }
+
+    pub fn has_failed_write(&self) -> bool {
+        let mut writes = self.entries.iter().filter(|entry| entry.write().is_some());
+        writes.any(|entry| matches!(entry.outcome, RequestOutcome::Failed(_)))
+    }
+
+    /// The first Fetch response after this index that goes back in its partition.
+    pub fn rewind_after(&self, after: usize) -> Option<usize> {
+        let mut ends = BTreeMap::new();
+        self.from(0).find_map(|(index, entry)| {
+            let (partition, offsets) = entry.read()?;
+            let end = ends.insert(partition, offsets.end)?;
+            (index > after && offsets.start < end).then_some(index)
+        })
+    }
+
+    /// The group of this process and that of the next one, if they share none.
+    pub fn changed_group(&self, process: u32) -> Option<(&String, &String)> {
+        let (old, (_, new)) = (
+            self.groups.get(&process)?,
+            self.groups.range(process + 1..).next()?,
+        );
+        old.first()
+            .zip(new.first())
+            .filter(|_| old.is_disjoint(new))
     }
 
     /// The time from the first delivery of a share group to the last acknowledgement. No record was held for longer.
@@ -324,7 +368,7 @@ pub fn acks_text(acks: i16) -> String {
 
 impl fmt::Display for InputAcknowledgement {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} {}-{}", self.api.name(), self.topic, self.partition)?;
+        write!(f, "{} {}", self.api.name(), self.partition)?;
         for (range, how) in self.ranges.iter().take(MAX_SHOWN_RANGES) {
             let offsets = offsets_text(range.start, range.end - range.start);
             write!(f, ", {} {offsets}", how.name())?;
@@ -342,12 +386,12 @@ impl fmt::Display for HistoryEntry {
         let mut success = "ok".to_owned();
         match &self.event {
             HistoryEvent::Write(write) => {
-                let (topic, partition, broker) = (&write.topic, write.partition, write.broker);
+                let (partition, broker) = (&write.partition, write.broker);
                 let records = count_of(write.records.len(), "record");
                 let acks = acks_text(write.acks);
                 write!(
                     f,
-                    "Produce {topic}-{partition} to broker {broker}, {records}, {acks}"
+                    "Produce {partition} to broker {broker}, {records}, {acks}"
                 )?;
                 if let Some(offset) = write.base_offset {
                     success = offsets_text(offset, write.records.len() as i64);
@@ -359,7 +403,7 @@ impl fmt::Display for HistoryEntry {
                 let in_transaction = commit.transactional_id.as_ref().map_or("", |_| "Txn");
                 let offsets = commit.offsets.iter();
                 let offsets: Vec<String> = offsets
-                    .map(|(partition, offset)| format!("{}-{partition} at {offset}", commit.topic))
+                    .map(|(partition, offset)| format!("{partition} at {offset}"))
                     .collect();
                 write!(f, "{in_transaction}OffsetCommit {}", offsets.join(", "))?;
             }
@@ -368,22 +412,22 @@ impl fmt::Display for HistoryEntry {
                 write!(f, "EndTxn {}", if *is_commit { "commit" } else { "abort" })?;
             }
             HistoryEvent::Read {
-                topic,
                 partition,
                 offsets,
                 delivery_count,
             } => {
                 let offsets = offsets_text(offsets.start, offsets.end - offsets.start);
                 return match delivery_count {
-                    Some(count) => write!(
-                        f,
-                        "ShareFetch {topic}-{partition}: {offsets}, delivery {count}"
-                    ),
-                    None => write!(f, "Fetch {topic}-{partition}: {offsets}"),
+                    Some(count) => write!(f, "ShareFetch {partition}: {offsets}, delivery {count}"),
+                    None => write!(f, "Fetch {partition}: {offsets}"),
                 };
             }
             HistoryEvent::LocksExpired => return write!(f, "klar let the program's locks expire"),
             HistoryEvent::ProgramKilled => return write!(f, "klar killed the program"),
+            HistoryEvent::ProgramTerminated => return write!(f, "klar sent SIGTERM"),
+            HistoryEvent::ProgramPaused => return write!(f, "klar paused the program"),
+            HistoryEvent::ProgramResumed => return write!(f, "klar resumed the paused program"),
+            HistoryEvent::MemberJoined => return write!(f, "another member joined the group"),
             HistoryEvent::InitTransactions(id) => return write!(f, "InitProducerId {id}"),
             HistoryEvent::ProgramExited { how, .. } => {
                 return write!(f, "the program exited {how}");

@@ -2,19 +2,25 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use klar_base::ids::{Offset, PartitionIndex};
+use klar_base::ids::Offset;
 use klar_cluster::TopicRecord;
+
+use crate::partitions::NamedPartition;
 
 /// The longest id that a sentence shows, in characters.
 const MAX_SHOWN_CHARS: usize = 60;
 const NULL_KEY: &str = "(null key)";
+pub const POISON_KEY: &str = "klar-poison";
+/// This is neither UTF-8, JSON nor Protobuf, and lacks the schema registry's magic byte.
+pub const POISON_VALUE: &[u8] = b"\xff\xff{klar: a malformed record";
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct IdentifiedRecord {
     pub id: String,
     pub key: String,
-    /// For an id that the observer printed, this is 0 and `offset` is its line.
-    pub partition: PartitionIndex,
+    pub value: Option<Vec<u8>>,
+    /// An id that a command printed has no topic, and `offset` is its line.
+    pub partition: NamedPartition,
     pub offset: Offset,
 }
 
@@ -29,42 +35,54 @@ pub enum RecordIdentity {
 }
 
 impl RecordIdentity {
-    /// Chooses between the key alone and the key with the value.
-    pub fn for_output(records: &[TopicRecord]) -> RecordIdentity {
-        let mut keys = BTreeSet::new();
-        let is_new = |record: &TopicRecord| record.key.is_some() && keys.insert(record.key.clone());
-        if records.iter().all(is_new) {
-            RecordIdentity::Key
-        } else {
-            RecordIdentity::KeyAndValue
+    /// The id that a record has under this identity. The value of an expression stays as it is.
+    pub fn id_of(self, record: &IdentifiedRecord) -> String {
+        let value = || record.value.as_deref().map_or("null".into(), bytes_text);
+        match self {
+            RecordIdentity::Key => record.key.clone(),
+            RecordIdentity::KeyAndValue if record.key == NULL_KEY => value(),
+            RecordIdentity::KeyAndValue => format!("{} = {}", record.key, value()),
+            RecordIdentity::Expression => record.id.clone(),
         }
     }
 
     /// Identifies a record by its own bytes.
-    pub fn identify(self, record: &TopicRecord) -> IdentifiedRecord {
-        let value = || record.value.as_deref().map_or("null".into(), bytes_text);
-        let id = match (self, record.key.as_deref().map(bytes_text)) {
-            (RecordIdentity::KeyAndValue, Some(key)) => format!("{key} = {}", value()),
-            (RecordIdentity::KeyAndValue, None) => value(),
-            (_, key) => key.unwrap_or_else(|| NULL_KEY.into()),
-        };
-        IdentifiedRecord::new(id, record)
+    pub fn identify(self, topic: &str, record: &TopicRecord) -> IdentifiedRecord {
+        let record = IdentifiedRecord::new(String::new(), topic, record);
+        IdentifiedRecord {
+            id: self.id_of(&record),
+            ..record
+        }
     }
 }
 
 impl IdentifiedRecord {
-    pub fn new(id: String, record: &TopicRecord) -> IdentifiedRecord {
+    pub fn new(id: String, topic: &str, record: &TopicRecord) -> IdentifiedRecord {
         IdentifiedRecord {
             id,
             key: record.key.as_deref().map_or(NULL_KEY.into(), bytes_text),
-            partition: record.partition,
+            value: record.value.clone(),
+            partition: NamedPartition::new(topic, record.partition.0),
             offset: record.offset,
         }
     }
 }
 
+/// Whether every record has a key, and no two have the same.
+pub fn has_unique_keys<'a>(records: impl IntoIterator<Item = &'a IdentifiedRecord>) -> bool {
+    let mut keys = BTreeSet::new();
+    records
+        .into_iter()
+        .all(|record| record.key != NULL_KEY && keys.insert(&record.key))
+}
+
+/// Whether this is the output for the malformed record of `poison-record`.
+pub fn is_poison(record: &IdentifiedRecord) -> bool {
+    record.key == POISON_KEY || record.value.as_deref() == Some(POISON_VALUE)
+}
+
 /// Text as it is, and other bytes with escapes, so that different bytes stay different.
-fn bytes_text(bytes: &[u8]) -> String {
+pub fn bytes_text(bytes: &[u8]) -> String {
     str::from_utf8(bytes).map_or_else(|_| bytes.escape_ascii().to_string(), str::to_owned)
 }
 
@@ -80,15 +98,15 @@ pub fn short_id(id: &str) -> String {
 pub struct InputIndex {
     by_id: BTreeMap<String, Option<IdentifiedRecord>>,
     by_key: BTreeMap<String, Option<IdentifiedRecord>>,
-    partition_by_key: BTreeMap<String, Option<PartitionIndex>>,
-    partitions: BTreeSet<PartitionIndex>,
+    partition_by_key: BTreeMap<String, Option<NamedPartition>>,
+    partitions: BTreeSet<NamedPartition>,
 }
 
 /// What fixes the order of an output record among those with its key and its `partition`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct OrderSource {
+pub struct OrderSource<'a> {
     /// The input partition that it comes from; `None` if there is no choice.
-    pub partition: Option<PartitionIndex>,
+    pub partition: Option<&'a NamedPartition>,
     /// The offset of its input. Without one, the baseline has the right order.
     pub offset: Option<Offset>,
 }
@@ -97,9 +115,10 @@ impl InputIndex {
     pub fn new(identity: RecordIdentity, inputs: Vec<IdentifiedRecord>) -> InputIndex {
         let mut index = InputIndex::default();
         for input in inputs {
-            index.partitions.insert(input.partition);
+            index.partitions.insert(input.partition.clone());
             let partition = index.partition_by_key.entry(input.key.clone());
-            (partition.or_insert(Some(input.partition))).take_if(|first| *first != input.partition);
+            (partition.or_insert(Some(input.partition.clone())))
+                .take_if(|first| *first != input.partition);
             if identity == RecordIdentity::KeyAndValue && input.key != NULL_KEY {
                 let by_key = index.by_key.entry(input.key.clone());
                 (by_key.and_modify(|found| *found = None)).or_insert(Some(input.clone()));
@@ -111,14 +130,25 @@ impl InputIndex {
     }
 
     /// `None` if the record has no order: it has no key, or it may come from any of several input partitions.
-    pub fn order_source(&self, output: &IdentifiedRecord) -> Option<OrderSource> {
+    pub fn order_source(&self, output: &IdentifiedRecord) -> Option<OrderSource<'_>> {
         let (partition, offset) = match self.input_of(output) {
             _ if output.key == NULL_KEY => return None,
-            Some(input) => (Some(input.partition), Some(input.offset)),
+            Some(input) => (Some(&input.partition), Some(input.offset)),
             None if self.partitions.len() <= 1 => (None, None),
-            None => (Some((*self.partition_by_key.get(&output.key)?)?), None),
+            None => (
+                Some(self.partition_by_key.get(&output.key)?.as_ref()?),
+                None,
+            ),
         };
         Some(OrderSource { partition, offset })
+    }
+
+    /// Whether some key of this output may stand for several input records, as that of a sum does. A key that one input
+    /// record has alone stands for that record.
+    pub fn may_be_aggregated_in(&self, output: &[IdentifiedRecord], input_count: usize) -> bool {
+        let keys: BTreeSet<&str> = output.iter().map(|record| record.key.as_str()).collect();
+        let is_of_one_input = |key: &&str| self.by_key.get(*key).is_some_and(Option::is_some);
+        !keys.contains(NULL_KEY) && keys.len() < input_count && !keys.iter().all(is_of_one_input)
     }
 
     pub fn input_of(&self, output: &IdentifiedRecord) -> Option<&IdentifiedRecord> {
@@ -127,7 +157,7 @@ impl InputIndex {
     }
 }
 
-/// The ids that an observer printed. Each takes the key of its input record, within which it is ordered.
+/// The ids that a command printed. Each takes the key of its input record, within which it is ordered.
 pub fn observed_records(printed: &str, inputs: &InputIndex) -> Vec<IdentifiedRecord> {
     let lines = printed
         .trim_start_matches('\u{feff}')
@@ -139,7 +169,8 @@ pub fn observed_records(printed: &str, inputs: &InputIndex) -> Vec<IdentifiedRec
         IdentifiedRecord {
             id: id.to_owned(),
             key: input.map_or(id, |input| &input.key).to_owned(),
-            partition: PartitionIndex(0),
+            value: None,
+            partition: NamedPartition::new("", 0),
             offset: Offset(number),
         }
     };

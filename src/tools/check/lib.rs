@@ -4,28 +4,35 @@
 //! its requests at a dangerous point, causes a real failure, and compares the output. Every request of the program passes
 //! through this crate's thread, so the history of a run is complete and in causal order.
 //!
-//! Faults are the cluster's ordinary commands. `history`, `verdict` and `diagnosis` do no I/O.
+//! Faults are the cluster's ordinary commands. `history`, `comparison`, `difference` and `diagnosis` do no I/O.
 //!
-//! Reading order: `check`, `execution`, `scenarios`, `run`, `ending`, then `history`, `verdict` and `diagnosis`.
+//! Reading order: `check`, `execution`, `scenarios`, `run`, `ending`, then `history`, `judgement`, `diagnosis` and `coverage`.
 
+mod aggregation;
 mod baseline;
 mod check;
+mod comparison;
+mod coverage;
 mod diagnosis;
+mod difference;
+mod drive;
 mod ending;
 mod evidence;
 mod execution;
 mod expectation;
 mod history;
 mod identity;
+mod judgement;
 mod output;
+mod partitions;
 mod plan;
 mod program;
 mod report;
 mod requests;
 mod run;
 mod scenarios;
+mod stall;
 mod supervisor;
-mod verdict;
 mod violations;
 
 pub use check::run_check;

@@ -17,9 +17,17 @@ pub struct CheckPlan {
     pub command: Vec<OsString>,
     /// The state from which every run starts.
     pub start: StartFrom,
-    /// The topic that the program reads. `None` for a producer.
-    pub input: Option<String>,
+    /// A second start file, with the topics that the options describe.
+    pub added_topics: Option<StartFrom>,
+    /// The topics that the program reads. A producer has none.
+    pub inputs: Vec<String>,
     pub output: OutputSource,
+    /// A shell command that calls the program, and prints the ids that must arrive.
+    pub drive_command: Option<OsString>,
+    /// Only this many records of an endless producer are checked.
+    pub record_limit: Option<usize>,
+    /// Whether a producer continues after a restart where it stopped.
+    pub resumes: bool,
     /// A shell command that clears the program's own storage before each run.
     pub reset_command: Option<OsString>,
     pub guarantee: DeliveryGuarantee,
@@ -28,8 +36,10 @@ pub struct CheckPlan {
     pub match_expression: Option<RecordExpression>,
     /// How long a run may take up to its fault, and again after it.
     pub timeout: Duration,
-    /// The names of the scenarios to run. If it is empty, all run.
+    /// The names of the scenarios to run. If it is empty, all run but those on request.
     pub only: Vec<String>,
+    /// The names of further scenarios to run.
+    pub also: Vec<String>,
     /// Where a failure leaves its recording and the program's output.
     pub report_dir: PathBuf,
     /// Whether a window shows the cluster, and so chooses the records that snapshots contain.
@@ -38,17 +48,31 @@ pub struct CheckPlan {
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum OutputSource {
-    Topic(String),
+    Topics(Vec<String>),
     /// A shell command that prints the stored ids, one per line.
     Observer(OsString),
 }
 
 impl CheckPlan {
-    pub(crate) fn output_topic(&self) -> Option<&str> {
+    pub(crate) fn output_topics(&self) -> &[String] {
         match &self.output {
-            OutputSource::Topic(topic) => Some(topic),
-            OutputSource::Observer(_) => None,
+            OutputSource::Topics(topics) => topics,
+            OutputSource::Observer(_) => &[],
         }
+    }
+
+    pub(crate) fn is_observed(&self) -> bool {
+        matches!(self.output, OutputSource::Observer(_))
+    }
+
+    /// Whether the guarantee is meant to hold across a restart of the program.
+    pub(crate) fn may_kill_program(&self) -> bool {
+        !self.inputs.is_empty() || self.resumes || self.drive_command.is_some()
+    }
+
+    /// Whether a run must store what it accepted or sent itself, instead of what the first run stored.
+    pub(crate) fn has_expectation_per_run(&self) -> bool {
+        self.drive_command.is_some() || self.record_limit.is_some()
     }
 }
 

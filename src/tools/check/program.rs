@@ -278,8 +278,49 @@ impl SupervisedProgram {
         self.output.collect_rest();
     }
 
+    pub fn is_running(&self) -> bool {
+        matches!(self.state, ProgramState::Running(_))
+    }
+
+    /// Pauses the current process and hands it over, so that another one can start.
+    pub fn pause(&mut self) -> Option<PausedProgram> {
+        match std::mem::take(&mut self.state) {
+            ProgramState::Running(process) => {
+                process.pause();
+                self.output.collect();
+                Some(PausedProgram {
+                    process,
+                    chunks: self.output.chunks.take(),
+                })
+            }
+            state => {
+                self.state = state;
+                None
+            }
+        }
+    }
+
     pub fn was_killed(&self, process: u32) -> bool {
         (1..=self.last_killed).contains(&process)
+    }
+}
+
+/// A process of the program that another one has replaced. Dropping it kills it.
+pub struct PausedProgram {
+    pub process: ProcessTree,
+    chunks: Option<Receiver<Vec<u8>>>,
+}
+
+impl PausedProgram {
+    pub fn collect_output(&mut self, output: &mut CapturedOutput) {
+        for chunk in self
+            .chunks
+            .iter()
+            .flat_map(Receiver::try_iter)
+            .take(MAX_QUEUED_CHUNKS)
+        {
+            output.append(&chunk);
+        }
     }
 }
 
@@ -292,7 +333,7 @@ pub fn exit_status(tree: &mut ProcessTree) -> Result<Option<ExitStatus>, CheckEr
 pub fn exit_text(status: ExitStatus) -> String {
     match status.code() {
         Some(code) => format!("with status {code}"),
-        None => format!("by {status}"),
+        None => format!("on {status}").replace(':', ""),
     }
 }
 

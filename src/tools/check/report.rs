@@ -4,6 +4,7 @@ use std::path::PathBuf;
 
 use serde::Serialize;
 
+use crate::coverage::RunCoverage;
 use crate::plan::DeliveryGuarantee;
 use crate::scenarios::CheckScenario;
 
@@ -13,7 +14,22 @@ pub struct CheckReport {
     pub passed: bool,
     pub guarantee: DeliveryGuarantee,
     pub ordered: bool,
+    /// Such as `30 records from orders to invoices`.
+    pub checked: String,
+    /// Such as `order (--ordered)`.
+    pub not_checked: Vec<String>,
     pub scenarios: Vec<ScenarioReport>,
+}
+
+impl CheckReport {
+    /// What was and was not checked, as one line.
+    pub fn coverage_text(&self) -> String {
+        let mut text = format!("Checked: {}.", self.checked);
+        if !self.not_checked.is_empty() {
+            text += &format!(" Not checked: {}.", self.not_checked.join("; "));
+        }
+        klar_model::one_line(&text).to_string()
+    }
 }
 
 #[derive(Debug, Clone, Serialize)]
@@ -31,6 +47,8 @@ pub struct ScenarioReport {
     pub recording: Option<PathBuf>,
     /// The file with the program's output.
     pub log: Option<PathBuf>,
+    #[serde(skip)]
+    pub(crate) coverage: RunCoverage,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
@@ -38,7 +56,7 @@ pub struct ScenarioReport {
 pub enum ScenarioStatus {
     Passed,
     Failed,
-    /// The run ended before the fault struck.
+    /// The fault never struck, or the run shows nothing about the program.
     NotExercised,
     /// The program makes none of the requests that the scenario needs.
     NotApplicable,
@@ -82,6 +100,17 @@ impl ScenarioReport {
         texts.join(" ")
     }
 
+    pub(crate) fn has_violation(&self, kind: ViolationKind) -> bool {
+        self.violations.iter().any(|one| one.kind == kind)
+    }
+
+    pub(crate) fn add_note(&mut self, sentence: &str) {
+        self.note = Some(match self.note.take() {
+            Some(note) => format!("{note} {sentence}"),
+            None => sentence.to_owned(),
+        });
+    }
+
     pub(crate) fn new(scenario: &CheckScenario, status: ScenarioStatus) -> ScenarioReport {
         ScenarioReport {
             name: scenario.name,
@@ -94,6 +123,7 @@ impl ScenarioReport {
             violations: Vec::new(),
             recording: None,
             log: None,
+            coverage: RunCoverage::default(),
         }
     }
 }

@@ -1,5 +1,6 @@
 //! Reads the program's requests and their responses into the history of a run, and keeps track of how far it has come.
 
+mod consumer;
 mod shares;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -11,51 +12,57 @@ use klar_base::ids::{BrokerId, Offset, PartitionIndex, TopicId};
 use klar_cluster::TopicRecord;
 use klar_inject::{RequestResources, TopicNameLookup};
 use klar_model::RequestEnding;
-use klar_protocol::messages::consumer_group_heartbeat::ConsumerGroupHeartbeatRequest;
+use klar_protocol::messages::api_versions::ApiVersionsRequest;
 use klar_protocol::messages::end_txn::{EndTxnRequest, EndTxnResponse};
-use klar_protocol::messages::fetch::{FetchRequest, FetchResponse};
 use klar_protocol::messages::init_producer_id::InitProducerIdRequest;
-use klar_protocol::messages::offset_commit::{OffsetCommitRequest, OffsetCommitResponse};
+use klar_protocol::messages::offset_commit::OffsetCommitResponse;
 use klar_protocol::messages::produce::{ProduceRequest, ProduceResponse};
-use klar_protocol::messages::txn_offset_commit::{TxnOffsetCommitRequest, TxnOffsetCommitResponse};
-use klar_protocol::records::{BatchView, MAX_DECOMPRESSED_BYTES, batches};
+use klar_protocol::messages::txn_offset_commit::TxnOffsetCommitResponse;
+use klar_protocol::records::{BatchView, MAX_DECOMPRESSED_BYTES};
 use klar_protocol::request::decode_header;
 use klar_protocol::{ApiKey, ErrorCode, Item, WireReader};
 use klar_traffic::{CapturedRequest, MessageFormat, join_response};
 
+pub use self::consumer::GroupJoin;
 use self::shares::ShareProgress;
-use crate::history::{
-    HistoryEntry, HistoryEvent, InputCommit, OutputWrite, PartitionOffsets, RequestOutcome,
-    RunHistory,
-};
+use crate::history::{HistoryEntry, HistoryEvent, OutputWrite, RequestOutcome, RunHistory};
+use crate::partitions::{NamedPartition, PartitionOffsets};
+use crate::plan::CheckPlan;
 
+/// The client id of the member that klar adds to the program's group.
+pub const OWN_CLIENT_ID: &str = "klar-check-member";
 /// The most memory that the history of one run may take.
 pub const MAX_HISTORY_BYTES: usize = 256 * 1024 * 1024;
 
+type KeyAndValue = (Option<Vec<u8>>, Option<Vec<u8>>);
 type ConnectionKey = (BrokerId, SocketAddr);
 
 /// The program's requests in one run.
 #[derive(Debug, Default)]
 pub struct RequestTracker {
-    input: Option<String>,
-    output: Option<String>,
+    inputs: Vec<String>,
+    outputs: Vec<String>,
+    record_limit: Option<usize>,
+    /// With a limit, the first records. Writes without any of them stay out of the history.
+    limited_records: BTreeSet<KeyAndValue>,
     pub history: RunHistory,
     /// About how much memory the tracker takes.
     pub bytes: usize,
     pub request_count: u64,
-    /// How many output records the program has sent, retries included.
-    pub sent_records: usize,
+    /// How many records the program has sent to each output topic, retries included.
+    pub sent_records: BTreeMap<String, usize>,
     /// The highest offsets of the input that the program has tried to commit.
     pub requested_offsets: PartitionOffsets,
-    /// The groups that the program has named, and its client ids.
-    pub groups: BTreeSet<String>,
+    /// When the program first asked for a coordinator, which a consumer does as it starts.
+    pub first_coordinator_request: Option<Duration>,
     pub client_ids: BTreeSet<String>,
     pub has_joined_group: bool,
     pub shares: ShareProgress,
     pub has_transactional_offsets: bool,
     pub transactional_ids: BTreeSet<String>,
-    /// The other topics that it has written to, for the message about an empty output.
-    pub other_topics: BTreeSet<String>,
+    /// The other topics that it has written and read.
+    pub other_outputs: BTreeSet<String>,
+    pub other_inputs: BTreeSet<String>,
     /// When it last wrote or read records, or committed something new.
     pub last_activity: Duration,
     /// When it last wrote or read records of other topics, which may be a stage of its work.
@@ -73,9 +80,16 @@ pub struct ProcessProgress {
     /// Counts the starts of the program from 1.
     pub number: u32,
     pub groups: BTreeSet<String>,
-    pub committing_groups: BTreeSet<String>,
-    /// The share groups for which it has fetched the input.
-    pub share_groups: BTreeSet<String>,
+    /// Its first request to join each group.
+    pub joins: BTreeMap<String, GroupJoin>,
+    pub knows_of_rebalance: bool,
+    /// Each group with an input topic that it has committed for it.
+    pub committed_topics: BTreeSet<(String, String)>,
+    /// Each share group with an input topic that it has fetched for it.
+    pub shared_topics: BTreeSet<(String, String)>,
+    /// The name and version of its client library, if that is built on librdkafka.
+    pub librdkafka_software: Option<String>,
+    pub last_transaction_request: Option<ApiKey>,
     /// The next offset that it fetches in each input partition, since it last joined its group.
     pub positions: PartitionOffsets,
     /// Whether it has not noticed yet that klar removed it from its group.
@@ -85,7 +99,7 @@ pub struct ProcessProgress {
     /// Whether it has read or written since its last commit. EndTxn counts as one.
     pub has_worked_since_commit: bool,
     /// Whether its last write to each partition was acknowledged, and under `None` its last EndTxn request.
-    acknowledged: BTreeMap<Option<PartitionIndex>, bool>,
+    acknowledged: BTreeMap<Option<NamedPartition>, bool>,
 }
 
 impl ProcessProgress {
@@ -101,7 +115,7 @@ impl ProcessProgress {
     }
 
     fn note_outcome(&mut self, entry: &HistoryEntry) {
-        let partition = entry.write().map(|write| write.partition);
+        let partition = entry.write().map(|write| write.partition.clone());
         let is_acknowledged = entry.outcome == RequestOutcome::Succeeded;
         self.acknowledged.insert(partition, is_acknowledged);
     }
@@ -116,9 +130,12 @@ pub struct ProgramRequest<'a> {
 }
 
 impl<'a> ProgramRequest<'a> {
-    /// `None` if the header is malformed.
+    /// `None` if the header is malformed, or the request is klar's own.
     pub fn new(captured: &'a CapturedRequest, topic_names: TopicNameLookup<'a>) -> Option<Self> {
         let header = decode_header(&mut WireReader::new(captured.request.clone())).ok()?;
+        if header.client_id.as_deref() == Some(OWN_CLIENT_ID) {
+            return None;
+        }
         Some(ProgramRequest {
             captured,
             topic_names,
@@ -157,18 +174,44 @@ impl<'a> ProgramRequest<'a> {
         }
     }
 
-    fn is_topic(&self, wanted: &Option<String>, name: &str, id: TopicId) -> bool {
-        wanted.is_some() && self.topic(name, id) == *wanted
+    fn topic_among(&self, wanted: &[String], name: &str, id: TopicId) -> Option<String> {
+        self.topic(name, id).filter(|topic| wanted.contains(topic))
     }
 }
 
 impl RequestTracker {
-    pub fn new(input: Option<&str>, output: Option<&str>) -> RequestTracker {
+    pub fn new(plan: &CheckPlan) -> RequestTracker {
         RequestTracker {
-            input: input.map(str::to_owned),
-            output: output.map(str::to_owned),
+            inputs: plan.inputs.clone(),
+            outputs: plan.output_topics().to_vec(),
+            record_limit: plan.record_limit,
             ..RequestTracker::default()
         }
+    }
+
+    pub fn has_reached_limit(&self) -> bool {
+        self.record_limit == Some(self.limited_records.len())
+    }
+
+    /// Whether a record that the program has sent is among the first of `--records`. Without that option, all are.
+    pub fn is_within_limit(&self, record: &TopicRecord) -> bool {
+        self.record_limit.is_none()
+            || self
+                .limited_records
+                .contains(&(record.key.clone(), record.value.clone()))
+    }
+
+    /// These topics without those that the options name, and without the internal topics of Kafka Streams.
+    pub fn unchecked(&self, topics: &BTreeSet<String>) -> BTreeSet<String> {
+        let is_internal = |topic: &str| {
+            let mut groups = self.history.groups.values().flatten();
+            (topic.ends_with("-changelog") || topic.ends_with("-repartition"))
+                && groups.any(|group| topic.starts_with(group))
+        };
+        let topics = topics
+            .iter()
+            .filter(|topic| !is_internal(topic) && !self.outputs.contains(topic));
+        topics.cloned().collect()
     }
 
     pub fn on_program_start(&mut self, at: Duration) {
@@ -207,15 +250,18 @@ impl RequestTracker {
         self.request_count += 1;
         self.bytes += insert_name(&mut self.client_ids, &request.client_id);
         for group in request.consumer_groups() {
-            self.bytes += insert_name(&mut self.groups, &group);
+            self.bytes += insert_name(self.history.groups.entry(process).or_default(), &group);
             self.process.groups.insert(group);
         }
+        self.follow_client(at, request);
+        let is_settled = !self.process.has_worked_since_commit && !self.process.may_retry();
         let events = match request.format.api {
             ApiKey::Produce => self.writes(at, request),
             ApiKey::OffsetCommit | ApiKey::TxnOffsetCommit => self.commits(at, request),
             ApiKey::ShareGroupHeartbeat | ApiKey::ShareFetch | ApiKey::ShareAcknowledge => {
                 self.on_share_request(at, process, request)
             }
+            ApiKey::EndTxn if self.has_reached_limit() && is_settled => None,
             ApiKey::EndTxn => request.body().map(|end: EndTxnRequest| {
                 vec![HistoryEvent::EndTransaction {
                     transactional_id: end.transactional_id,
@@ -257,6 +303,7 @@ impl RequestTracker {
     /// Records the outcome of a request, and returns its entries: for a ShareFetch, its acknowledgements or else its reads.
     pub fn on_outcome(&mut self, at: Duration, request: &ProgramRequest<'_>) -> Range<usize> {
         let captured = request.captured;
+        self.process.knows_of_rebalance |= request.announces_rebalance();
         if request.format.api == ApiKey::Fetch {
             let first = self.history.entries.len();
             self.add_reads(at, request);
@@ -338,8 +385,8 @@ impl RequestTracker {
             let Some(topic) = request.topic(&data.name, data.topic_id) else {
                 continue;
             };
-            if self.output.as_ref() != Some(&topic) {
-                self.bytes += insert_name(&mut self.other_topics, &topic);
+            if !self.outputs.contains(&topic) {
+                self.bytes += insert_name(&mut self.other_outputs, &topic);
                 self.last_other_activity = at;
                 continue;
             }
@@ -355,11 +402,23 @@ impl RequestTracker {
                     header.base_sequence,
                 );
                 let records = self.records_of(&batch, partition);
-                self.sent_records += records.len();
+                for record in &records {
+                    if self.record_limit.is_some() && !self.has_reached_limit() {
+                        self.limited_records
+                            .insert((record.key.clone(), record.value.clone()));
+                    }
+                }
+                let count = records
+                    .iter()
+                    .filter(|record| self.is_within_limit(record))
+                    .count();
+                if count == 0 && self.has_reached_limit() {
+                    continue;
+                }
+                *self.sent_records.entry(topic.clone()).or_default() += count;
                 writes.push(HistoryEvent::Write(OutputWrite {
                     broker: request.captured.broker,
-                    topic: topic.clone(),
-                    partition,
+                    partition: NamedPartition::new(&topic, data.index),
                     acks: produce.acks,
                     sequence: header.has_producer().then_some(sequence),
                     transactional_id: produce.transactional_id.clone(),
@@ -395,128 +454,28 @@ impl RequestTracker {
         records
     }
 
-    fn commits(&mut self, at: Duration, request: &ProgramRequest<'_>) -> Option<Vec<HistoryEvent>> {
-        let is_input = |name: &str, id| request.is_topic(&self.input, name, id);
-        let (group, transactional_id, offsets): (_, _, Vec<(i32, i64)>);
-        if request.format.api == ApiKey::OffsetCommit {
-            let commit: OffsetCommitRequest = request.body()?;
-            let topic =
-                (commit.topics.iter()).find(|topic| is_input(&topic.name, topic.topic_id))?;
-            let partitions = topic.partitions.iter();
-            offsets = partitions
-                .map(|p| (p.partition_index, p.committed_offset))
-                .collect();
-            (group, transactional_id) = (commit.group_id, None);
-        } else {
-            let commit: TxnOffsetCommitRequest = request.body()?;
-            let topic =
-                (commit.topics.iter()).find(|topic| is_input(&topic.name, topic.topic_id))?;
-            let partitions = topic.partitions.iter();
-            offsets = partitions
-                .map(|p| (p.partition_index, p.committed_offset))
-                .collect();
-            (group, transactional_id) = (commit.group_id, Some(commit.transactional_id));
-        }
-        let offsets = offsets.into_iter();
-        let offsets: PartitionOffsets = offsets
-            .map(|(partition, offset)| (PartitionIndex(partition), Offset(offset)))
-            .collect();
-        for (partition, offset) in &offsets {
-            let highest = self
-                .requested_offsets
-                .entry(*partition)
-                .or_insert(Offset(0));
-            if *offset > *highest {
-                (*highest, self.last_activity) = (*offset, at);
-            }
-        }
-        self.bytes += request.captured.request.len();
-        self.has_transactional_offsets |= transactional_id.is_some();
-        self.transactional_ids.extend(transactional_id.clone());
-        self.groups.insert(group.clone());
-        self.process.committing_groups.insert(group.clone());
-        Some(vec![HistoryEvent::Commit(InputCommit {
-            group,
-            topic: self.input.clone()?,
-            offsets,
-            transactional_id,
-        })])
-    }
-
-    /// Follows the current process through its joins and fetches.
-    fn follow_consumer(&mut self, at: Duration, request: &ProgramRequest<'_>) {
-        let is_join = match request.format.api {
-            ApiKey::JoinGroup => true,
-            ApiKey::ConsumerGroupHeartbeat => (request.body())
-                .is_some_and(|beat: ConsumerGroupHeartbeatRequest| beat.member_epoch == 0),
-            _ => false,
-        };
-        if is_join {
-            self.has_joined_group = true;
-            self.last_activity = at;
-            if std::mem::take(&mut self.process.is_evicted) {
-                self.process.positions.clear();
-            }
-        }
-        if request.format.api == ApiKey::Fetch
-            && let Some(fetch) = request.body::<FetchRequest>()
-        {
-            let topics = fetch.topics.iter();
-            let topics =
-                topics.filter(|one| request.is_topic(&self.input, &one.topic, one.topic_id));
-            for data in topics.flat_map(|topic| &topic.partitions) {
-                let (partition, offset) = (PartitionIndex(data.partition), data.fetch_offset);
-                if self
-                    .process
-                    .positions
-                    .insert(partition, Offset(offset))
-                    .is_none()
+    /// Notes what explains the behaviour of the program's client library.
+    fn follow_client(&mut self, at: Duration, request: &ProgramRequest<'_>) {
+        match request.format.api {
+            ApiKey::ApiVersions => {
+                let software = request.body().map(|one: ApiVersionsRequest| {
+                    format!(
+                        "{} {}",
+                        one.client_software_name, one.client_software_version
+                    )
+                });
+                if let Some(software) = software
+                    .filter(|one| one.contains("rdkafka") || one.starts_with("confluent-kafka"))
                 {
-                    self.last_activity = at;
+                    self.process.librdkafka_software = Some(software);
                 }
             }
+            ApiKey::FindCoordinator => _ = self.first_coordinator_request.get_or_insert(at),
+            api @ (ApiKey::AddOffsetsToTxn | ApiKey::TxnOffsetCommit | ApiKey::EndTxn) => {
+                self.process.last_transaction_request = Some(api);
+            }
+            _ => {}
         }
-    }
-
-    fn add_reads(&mut self, at: Duration, request: &ProgramRequest<'_>) -> Option<()> {
-        let is_delivered = request.captured.ending == RequestEnding::Responded;
-        let response: FetchResponse = request.response().filter(|_| is_delivered)?;
-        let partitions = response
-            .responses
-            .iter()
-            .flat_map(|topic| &topic.partitions);
-        let mut pieces = partitions
-            .flat_map(|data| &data.records)
-            .flat_map(|records| records.pieces());
-        if pieces.any(|piece| !piece.is_empty()) {
-            self.last_other_activity = at;
-        }
-        let mut topics = response.responses.iter();
-        let topic = topics.find(|one| request.is_topic(&self.input, &one.topic, one.topic_id))?;
-        let process = self.process_of(request.captured);
-        let process = process.filter(|process| *process == self.process.number)?;
-        for data in &topic.partitions {
-            let pieces = data.records.iter().flat_map(|records| records.pieces());
-            let batches = pieces.flat_map(|piece| batches(piece).map_while(Result::ok));
-            let offsets = batches
-                .map(|batch| batch.header().base_offset..batch.header().next_offset())
-                .reduce(|first, last| first.start..last.end);
-            let Some(offsets) = offsets else { continue };
-            let partition = PartitionIndex(data.partition_index);
-            // A response holds whole batches, and the consumer skips the records before its position.
-            let position = self.process.positions.get(&partition).copied();
-            let position = position.filter(|position| offsets.contains(position));
-            let read = HistoryEvent::Read {
-                topic: self.input.clone()?,
-                partition,
-                offsets: position.unwrap_or(offsets.start)..offsets.end,
-                delivery_count: None,
-            };
-            self.push(at, process, read, RequestOutcome::Succeeded);
-            (self.process.has_read, self.process.has_worked_since_commit) = (true, true);
-            self.last_activity = at;
-        }
-        Some(())
     }
 }
 
@@ -536,10 +495,11 @@ fn finish_write(
     response: Option<&ProduceResponse>,
 ) -> Option<i16> {
     let mut topics = response?.responses.iter();
-    let is_output = |name: &str, id| request.topic(name, id).as_ref() == Some(&write.topic);
+    let is_output =
+        |name: &str, id| request.topic(name, id).as_ref() == Some(&write.partition.topic);
     let topic = topics.find(|topic| is_output(&topic.name, topic.topic_id))?;
     let mut results = topic.partition_responses.iter();
-    let result = results.find(|result| result.index == write.partition.0)?;
+    let result = results.find(|result| result.index == write.partition.index.0)?;
     let is_appended = result.error_code == 0 && result.base_offset >= 0;
     write.base_offset = is_appended.then_some(Offset(result.base_offset));
     Some(result.error_code)

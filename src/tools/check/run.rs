@@ -5,21 +5,24 @@
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;
-use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::Receiver;
 use std::time::{Duration, Instant, UNIX_EPOCH};
 
-use klar_base::ids::{BrokerId, Offset, PartitionIndex, Time, TopicId};
-use klar_cluster::{Cluster, ClusterError, TopicRecord};
-use klar_model::{ClusterSnapshot, Command, CommandSuccess, EventKind, ShareCommand};
+use klar_base::ids::{BrokerId, Offset, Time, TopicId};
+use klar_cluster::{Cluster, ClusterError};
+use klar_model::{
+    ClusterSnapshot, Command, CommandSuccess, EventKind, PartitionSnapshot, ShareCommand,
+};
 use klar_runtime::{HeldRequest, HoldPoint};
 use klar_source::recording::SnapshotRecorder;
 
 use crate::baseline::BaselineRun;
-use crate::history::{HistoryEntry, HistoryEvent, PartitionOffsets, RequestOutcome};
+use crate::drive::DriveCommand;
+use crate::history::{HistoryEntry, HistoryEvent, RequestOutcome};
+use crate::partitions::{NamedPartition, RunInput};
 use crate::plan::{CheckError, CheckPlan, CheckProgress};
 use crate::program::{RunEnvironment, SupervisedProgram, exit_text};
 use crate::requests::{MAX_HISTORY_BYTES, ProgramRequest, RequestTracker};
@@ -57,39 +60,35 @@ pub enum RequestBreakpoint {
     Commit,
     /// After that request, before the program knows.
     CommitResponse,
+    /// The same for any commit, however little of the input it covers.
+    AnyCommitResponse,
+    /// Before the program gets input, or learns of a rebalance.
+    ReadOrRebalance,
     /// Before an EndTxn request that commits.
     TransactionCommit,
 }
 
-/// The input as it was when the run began.
-#[derive(Debug, Default)]
-pub struct RunInput {
-    /// Sorted by partition and offset.
-    pub records: Vec<TopicRecord>,
-    /// The offset after the last record of each partition that has records.
-    pub ends: PartitionOffsets,
+impl RequestBreakpoint {
+    /// Whether a program that has passed this many of its records has reached the point for a fault.
+    pub fn is_due(passed: usize, total: usize) -> bool {
+        passed > total / STRIKE_DIVISOR
+    }
 }
 
-impl RunInput {
-    pub fn hash(&self) -> u64 {
-        let mut hasher = DefaultHasher::new();
-        for record in &self.records {
-            (&record.key, &record.value).hash(&mut hasher);
-        }
-        hasher.finish()
-    }
-
-    /// How many records lie before these offsets.
-    pub fn count_before(&self, offsets: &PartitionOffsets) -> usize {
-        let index_of = |position: (PartitionIndex, Offset)| {
-            let records = &self.records;
-            records.partition_point(|record| (record.partition, record.offset) < position)
-        };
-        let counts = offsets.iter().map(|(partition, offset)| {
-            index_of((*partition, *offset)).saturating_sub(index_of((*partition, Offset(0))))
-        });
-        counts.sum()
-    }
+/// Where a scenario aims its fault, and what became of it.
+#[derive(Debug, Default)]
+pub struct FaultState {
+    /// The output topic whose writes are held. With `None`, that is any.
+    pub target: Option<String>,
+    pub is_second_attempt: bool,
+    pub has_struck: bool,
+    /// Why the fault shows nothing about the program.
+    pub not_exercised_reason: Option<&'static str>,
+    pub note: Option<String>,
+    pub was_killed_during_work: bool,
+    pub is_write_refused: bool,
+    /// Where the input has a malformed record.
+    pub poison: Option<(NamedPartition, Offset)>,
 }
 
 pub struct ScenarioRun<'a> {
@@ -100,6 +99,8 @@ pub struct ScenarioRun<'a> {
     pub input: RunInput,
     pub tracker: RequestTracker,
     pub program: SupervisedProgram,
+    pub drive: DriveCommand,
+    pub fault: FaultState,
     pub recorder: SnapshotRecorder,
     /// It may be a few steps old.
     pub snapshot: Arc<ClusterSnapshot>,
@@ -128,7 +129,9 @@ impl<'a> ScenarioRun<'a> {
             baseline,
             environment,
             input: RunInput::default(),
-            tracker: RequestTracker::new(plan.input.as_deref(), plan.output_topic()),
+            tracker: RequestTracker::new(plan),
+            drive: DriveCommand::default(),
+            fault: FaultState::default(),
             program: SupervisedProgram::default(),
             recorder: SnapshotRecorder::default(),
             snapshot: link.latest(),
@@ -255,6 +258,12 @@ impl<'a> ScenarioRun<'a> {
         link.record_event(EventKind::CheckStep { step, is_fault });
     }
 
+    /// Like [`Self::log_step`], for a fault that also belongs in the history.
+    pub fn log_fault(&mut self, step: &str, event: HistoryEvent) {
+        self.log_step(step, true);
+        self.tracker.on_event(self.elapsed(), event);
+    }
+
     /// Ends the requests of a broker that has just been killed, including those that it reported as it died.
     pub fn on_broker_down(&mut self, broker: BrokerId) {
         for request in self.requests.try_iter().collect::<Vec<_>>() {
@@ -272,6 +281,21 @@ impl<'a> ScenarioRun<'a> {
     pub fn first_held(&self) -> Option<(&HeldRequest, usize)> {
         let (request, entries) = self.held.first()?;
         Some((request, entries.start))
+    }
+
+    /// Holds no further requests. Those that are held stay so.
+    pub fn remove_breakpoint(&mut self) {
+        self.breakpoint = None;
+    }
+
+    /// Lets only the held responses with input continue.
+    pub fn release_input(&mut self) {
+        let entries = &self.tracker.history.entries;
+        self.held.retain(|(_, held)| {
+            entries[held.clone()]
+                .iter()
+                .all(|entry| entry.read().is_none())
+        });
     }
 
     /// Removes the breakpoint, and lets its requests continue.
@@ -323,7 +347,9 @@ impl<'a> ScenarioRun<'a> {
             HoldPoint::Handled => self.tracker.on_outcome(self.began.elapsed(), &request),
         };
         let mut new = self.tracker.history.entries[entries.clone()].iter();
-        if new.any(|entry| self.is_at_breakpoint(held.point, entry)) {
+        let is_rebalance = self.breakpoint == Some(RequestBreakpoint::ReadOrRebalance)
+            && request.announces_rebalance();
+        if is_rebalance || new.any(|entry| self.is_at_breakpoint(held.point, entry)) {
             self.held.push((held, entries));
         }
     }
@@ -331,9 +357,6 @@ impl<'a> ScenarioRun<'a> {
     /// Commits the start of the input for the program's groups, so that it finds a backlog, whatever its
     /// `auto.offset.reset`. A group that first appears after a restart gets none, as in production.
     fn seed_offsets(&mut self, groups: Vec<String>, are_share_groups: bool) {
-        let Some(topic) = &self.context.plan.input else {
-            return;
-        };
         for group in groups {
             let is_first = self.tracker.process.number == 1;
             if !is_first || !self.seeded_groups.insert(group.clone()) {
@@ -343,17 +366,28 @@ impl<'a> ScenarioRun<'a> {
                 self.snapshot.group(&group),
                 self.snapshot.share_group(&group),
             );
-            let has_offset = |index: PartitionIndex| {
-                let shared = shared.and_then(|group| group.partition(topic, index));
-                known.is_some_and(|group| group.offset(topic, index).is_some())
-                    || shared.is_some_and(|partition| partition.start_offset.is_some())
+            let has_offset = |topic: &str, partition: &PartitionSnapshot| {
+                let shared =
+                    shared.and_then(|group| group.partition(topic, partition.index)?.start_offset);
+                let committed =
+                    known.and_then(|group| Some(group.offset(topic, partition.index)?.committed));
+                committed.or(shared) >= Some(partition.log_start)
             };
-            let partitions = self.snapshot.topic(topic).into_iter();
-            let partitions = partitions.flat_map(|topic| &topic.partitions);
-            let offsets: Vec<_> = partitions
-                .filter(|partition| !has_offset(partition.index))
-                .map(|partition| (topic.clone(), partition.index, partition.log_start))
-                .collect();
+            let mut offsets = Vec::new();
+            for topic in self
+                .context
+                .plan
+                .inputs
+                .iter()
+                .filter_map(|topic| self.snapshot.topic(topic))
+            {
+                let partitions = topic
+                    .partitions
+                    .iter()
+                    .filter(|one| !has_offset(&topic.name, one));
+                offsets
+                    .extend(partitions.map(|one| (topic.name.clone(), one.index, one.log_start)));
+            }
             if !offsets.is_empty() {
                 let link = &self.context.cluster.link;
                 // If this is rejected, the group has members already, and its own setting decides.
@@ -372,14 +406,39 @@ impl<'a> ScenarioRun<'a> {
         committed.max(self.tracker.shares.completed_count)
     }
 
+    /// How often the program has received the malformed record.
+    pub fn poison_deliveries(&self) -> usize {
+        self.fault.poison.as_ref().map_or(0, |(partition, offset)| {
+            let entries = self.tracker.history.entries.iter();
+            entries
+                .filter(|entry| entry.delivers(partition, *offset))
+                .count()
+        })
+    }
+
     fn is_at_breakpoint(&self, point: HoldPoint, entry: &HistoryEntry) -> bool {
         let (Some(breakpoint), Some(baseline)) = (self.breakpoint, self.baseline) else {
             return false;
         };
         let tracker = &self.tracker;
-        let has_sent_enough = tracker.sent_records > baseline.sent_records / STRIKE_DIVISOR;
+        let is_target = |topic: &String| {
+            self.fault
+                .target
+                .as_ref()
+                .is_none_or(|target| target == topic)
+        };
+        let [sent, expected] = [&tracker.sent_records, &baseline.sent_records].map(|counts| {
+            counts
+                .iter()
+                .filter_map(|(topic, count)| is_target(topic).then_some(count))
+                .sum()
+        });
+        let has_sent_enough = RequestBreakpoint::is_due(sent, expected);
+        let is_write = entry
+            .write()
+            .is_some_and(|write| is_target(&write.partition.topic));
         let committed = self.committed_records();
-        let has_committed_enough = committed > baseline.committed_records / STRIKE_DIVISOR;
+        let has_committed_enough = RequestBreakpoint::is_due(committed, baseline.committed_records);
         let is_commit = match &entry.event {
             HistoryEvent::Commit(commit) => commit.transactional_id.is_none(),
             HistoryEvent::Acknowledge(sent) => sent.completed_ranges().next().is_some(),
@@ -388,11 +447,12 @@ impl<'a> ScenarioRun<'a> {
         let is_before = point == HoldPoint::Arrived;
         let is_after = !is_before && entry.outcome == RequestOutcome::Succeeded;
         match breakpoint {
-            RequestBreakpoint::Write => is_before && entry.write().is_some() && has_sent_enough,
-            RequestBreakpoint::WriteResponse => {
-                is_after && entry.write().is_some() && has_sent_enough
+            RequestBreakpoint::Write => is_before && is_write && has_sent_enough,
+            RequestBreakpoint::WriteResponse => is_after && is_write && has_sent_enough,
+            RequestBreakpoint::ReadResponse | RequestBreakpoint::ReadOrRebalance => {
+                entry.read().is_some()
             }
-            RequestBreakpoint::ReadResponse => matches!(entry.event, HistoryEvent::Read { .. }),
+            RequestBreakpoint::AnyCommitResponse => is_after && is_commit && committed > 0,
             RequestBreakpoint::Acquisition => entry.delivery_count().is_some(),
             RequestBreakpoint::Offsets => {
                 is_before && entry.commit().is_some() && has_committed_enough

@@ -14,6 +14,7 @@ use klar_model::{
 
 use crate::history::HistoryEvent;
 use crate::output::{observe, run_shell};
+use crate::partitions::NamedPartition;
 use crate::plan::{CheckError, OutputSource};
 use crate::program::{ProgramState, exit_text};
 use crate::report::count_of;
@@ -29,16 +30,19 @@ pub const SHOWN_OUTPUT_LINES: usize = 12;
 const RECORDED_PARTITIONS: i32 = 16;
 const RECORDED_OFFSETS: u32 = 256;
 
-/// Brings the cluster and the program's storage into their initial state, and starts the program.
-pub fn start_run(run: &mut ScenarioRun<'_>) -> Result<(), CheckError> {
+/// Brings the cluster and the program's storage into their initial state.
+pub fn prepare_run(run: &mut ScenarioRun<'_>) -> Result<(), CheckError> {
     let plan = run.context.plan;
     let from = Some(plan.start.clone());
     run.command(Command::ResetToStart { from })?;
+    if let Some(from) = plan.added_topics.clone() {
+        run.command(Command::ApplyStart { from })?;
+    }
     run.call(Cluster::wait_until_in_sync)?;
     run.refresh_snapshot()?;
     let registry = run.snapshot.registry.as_ref();
     run.environment.registry_url = registry.map(|registry| registry.url.clone());
-    if let Some(topic) = &plan.input {
+    for topic in &plan.inputs {
         read_input(run, topic)?;
     }
     if let Some(line) = &plan.reset_command {
@@ -56,14 +60,17 @@ pub fn start_run(run: &mut ScenarioRun<'_>) -> Result<(), CheckError> {
         }
     }
     if !plan.has_window {
-        let topics = plan.input.as_deref().into_iter().chain(plan.output_topic());
+        let topics = plan
+            .inputs
+            .iter()
+            .chain(plan.output_topics())
+            .map(String::as_str);
         run.context.cluster.link.set_focus(SnapshotFocus {
             lanes: topics.map(first_records).collect(),
             ..SnapshotFocus::default()
         });
     }
-    run.begin()?;
-    start_program(run)
+    Ok(())
 }
 
 fn first_records(topic: &str) -> LaneFocus {
@@ -74,7 +81,7 @@ fn first_records(topic: &str) -> LaneFocus {
     }
 }
 
-fn read_input(run: &mut ScenarioRun<'_>, topic: &str) -> Result<(), CheckError> {
+pub fn read_input(run: &mut ScenarioRun<'_>, topic: &str) -> Result<(), CheckError> {
     let is_writing = |producer: &ProducerSnapshot| producer.running && producer.plan.topic == topic;
     let mut producers = run.snapshot.producers.iter();
     if producers.any(|producer| is_writing(producer) && producer.plan.count.is_none()) {
@@ -88,8 +95,9 @@ fn read_input(run: &mut ScenarioRun<'_>, topic: &str) -> Result<(), CheckError> 
         let topics = run.snapshot.topics.iter().filter(|one| !one.internal);
         let names: Vec<String> = topics.map(|one| one.name.clone()).collect();
         let advice = match names.len() {
-            0 => "Describe it and its records in a start file, and give that with --start."
-                .to_owned(),
+            0 => format!(
+                "Give it a file of records with --input {topic}=FILE, or a start file with --start."
+            ),
             count => format!(
                 "The start file has {}.",
                 list_text(names.into_iter(), count)
@@ -99,36 +107,32 @@ fn read_input(run: &mut ScenarioRun<'_>, topic: &str) -> Result<(), CheckError> 
             "The input topic {topic} does not exist. {advice}"
         )));
     }
-    run.input.records = run.call(|cluster| cluster.committed_records(topic))?;
-    if run.input.records.is_empty() {
+    let records = run.call(|cluster| cluster.committed_records(topic))?;
+    if records.is_empty() {
         return Err(CheckError::new(format!(
             "The input topic {topic} has no records. Give it some in the start file, with `records`."
         )));
     }
-    let records = run.input.records.iter();
-    run.input.ends = (records.map(|one| (one.partition, Offset(one.offset.0 + 1)))).collect();
+    run.input.insert(topic, records);
     Ok(())
 }
 
-fn start_program(run: &mut ScenarioRun<'_>) -> Result<(), CheckError> {
+pub fn start_program(run: &mut ScenarioRun<'_>) -> Result<(), CheckError> {
     let command = run.environment.program(&run.context.plan.command)?;
     run.log_step("Started the program.", false);
     run.tracker.on_program_start(run.elapsed());
     run.program.start(command)
 }
 
-/// Kills the program with its held requests, and starts it again.
-pub fn crash_program(run: &mut ScenarioRun<'_>) -> Result<(), CheckError> {
+/// Kills the program with its held requests, as a fault.
+pub fn kill_program(run: &mut ScenarioRun<'_>) -> Result<(), CheckError> {
     run.program.kill();
     run.discard_held();
-    run.log_step("Killed the program.", true);
-    run.tracker
-        .on_event(run.elapsed(), HistoryEvent::ProgramKilled);
-    clean_up(run)?;
-    start_program(run)
+    run.log_fault("Killed the program.", HistoryEvent::ProgramKilled);
+    clean_up(run)
 }
 
-/// Kills the program at the end of a run.
+/// Kills what is left of the program, when it has exited or its run is over.
 pub fn stop_program(run: &mut ScenarioRun<'_>) -> Result<(), CheckError> {
     run.program.kill();
     run.discard_held();
@@ -167,44 +171,67 @@ pub fn supervise(run: &mut ScenarioRun<'_>) -> Result<(), CheckError> {
 
 /// Whether the groups of the current process have committed all input, or its share groups have moved past it.
 pub fn is_input_committed(run: &ScenarioRun<'_>) -> bool {
-    let is_at_end = |group: &String| {
-        let mut ends = run.input.ends.iter();
-        ends.all(|(partition, end)| committed_offset(run, group, *partition) >= Some(*end))
-    };
     let process = &run.tracker.process;
-    if !process.share_groups.is_empty() {
-        return process.share_groups.iter().all(|group| {
-            let mut ends = run.input.ends.iter();
-            ends.all(|(partition, end)| {
-                share_partition(run, group, *partition).and_then(|one| one.start_offset)
+    let is_committed = |topic: &String| {
+        let ends = || {
+            run.input
+                .ends
+                .iter()
+                .filter(|(partition, _)| partition.topic == *topic)
+        };
+        let is_at_end = |group: &String| {
+            ends().all(|(partition, end)| committed_offset(run, group, partition) >= Some(*end))
+        };
+        let has_moved_past = |group: &String| {
+            ends().all(|(partition, end)| {
+                share_partition(run, group, partition).and_then(|one| one.start_offset)
                     >= Some(*end)
             })
-        });
-    }
-    let mut groups = process.groups.iter().chain(&process.committing_groups);
-    groups.any(is_at_end) && process.committing_groups.iter().all(is_at_end)
+        };
+        let [sharing, committing] =
+            [&process.shared_topics, &process.committed_topics].map(|pairs| {
+                Vec::from_iter(
+                    pairs
+                        .iter()
+                        .filter_map(|(group, of)| (of == topic).then_some(group)),
+                )
+            });
+        if !sharing.is_empty() {
+            sharing.into_iter().all(has_moved_past)
+        } else if !committing.is_empty() {
+            committing.into_iter().all(is_at_end)
+        } else {
+            process.groups.iter().any(is_at_end)
+        }
+    };
+    let inputs = &run.context.plan.inputs;
+    !inputs.is_empty() && inputs.iter().all(is_committed)
 }
 
 pub fn committed_offset(
     run: &ScenarioRun<'_>,
     group: &str,
-    partition: PartitionIndex,
+    partition: &NamedPartition,
 ) -> Option<Offset> {
-    let (group, topic) = (run.snapshot.group(group)?, run.context.plan.input.as_ref()?);
-    Some(group.offset(topic, partition)?.committed)
+    Some(
+        run.snapshot
+            .group(group)?
+            .offset(&partition.topic, partition.index)?
+            .committed,
+    )
 }
 
 /// A share group's state of a partition of the input.
 pub fn share_partition<'r>(
     run: &'r ScenarioRun<'_>,
     group: &str,
-    partition: PartitionIndex,
+    partition: &NamedPartition,
 ) -> Option<&'r SharePartitionSnapshot> {
-    let (group, topic) = (
-        run.snapshot.share_group(group)?,
-        run.context.plan.input.as_ref()?,
-    );
-    Some(group.partition(topic, partition)?)
+    Some(
+        run.snapshot
+            .share_group(group)?
+            .partition(&partition.topic, partition.index)?,
+    )
 }
 
 /// Removes the program's members from their groups.

@@ -6,43 +6,42 @@ use klar_base::ids::Offset;
 use klar_base::word_lists::join_with_and;
 
 use crate::diagnosis::{RecordDiagnosis, RecordHistory, WriteAttempt};
+use crate::difference::{MisorderedPair, OutputDifference};
 use crate::history::RunHistory;
 use crate::identity::{IdentifiedRecord, InputIndex, short_id};
+use crate::output::SentRecord;
 use crate::plan::{CheckPlan, DeliveryGuarantee};
 use crate::report::{GuaranteeViolation, ViolationKind, count_of};
-use crate::verdict::{MisorderedPair, OutputDifference};
 
 /// How many ids a violation lists, and how many of them are examined for a cause.
-const MAX_LISTED_IDS: usize = 100;
+pub const MAX_LISTED_IDS: usize = 100;
 /// How many further ids, or places of one id, a sentence names.
 const MAX_NAMED: usize = 4;
 
 /// The times that the program sent each id.
 pub type AttemptsById<'a> = BTreeMap<String, Vec<WriteAttempt<'a>>>;
 
-/// `ids` has the id of each record of each write in the history, in that order.
-pub fn attempts_by_id(history: &RunHistory, ids: Vec<Option<String>>) -> AttemptsById<'_> {
-    let writes = history
-        .from(0)
-        .filter_map(|(index, entry)| Some((index, entry.write()?)));
-    let all = writes.flat_map(|(index, write)| {
-        (0..write.records.len() as i64).map(move |position| WriteAttempt {
-            index,
-            write,
-            offset: write.base_offset.map(|base| Offset(base.0 + position)),
-        })
-    });
+pub fn attempts_by_id(history: &RunHistory, sent: Vec<SentRecord>) -> AttemptsById<'_> {
     let mut attempts = AttemptsById::new();
-    for (attempt, id) in all.zip(ids) {
-        if let Some(id) = id {
-            attempts.entry(id).or_default().push(attempt);
-        }
+    for one in sent {
+        let attempt = history.entries[one.entry]
+            .write()
+            .map(|write| WriteAttempt {
+                index: one.entry,
+                write,
+                offset: write
+                    .base_offset
+                    .map(|base| Offset(base.0 + one.position as i64)),
+            });
+        attempts.entry(one.record.id).or_default().extend(attempt);
     }
     attempts
 }
 
 pub struct ViolationFinder<'a> {
     pub plan: &'a CheckPlan,
+    /// `None` for the observer.
+    pub topic: Option<&'a str>,
     pub history: &'a RunHistory,
     pub attempts: &'a AttemptsById<'a>,
     pub inputs: &'a InputIndex,
@@ -153,15 +152,15 @@ impl<'a> ViolationFinder<'a> {
                 name: &short_id(&record.id),
                 input: self.inputs.input_of(record),
                 attempts: self.attempts.get(&record.id).map_or(&[], Vec::as_slice),
-                is_observed: self.plan.output_topic().is_none(),
+                is_observed: self.topic.is_none(),
             })
         })?
     }
 
     fn loss_summary(&self, record: &IdentifiedRecord) -> String {
         let name = short_id(&record.id);
-        let output = self.plan.output_topic().unwrap_or("the stored ids");
-        let input = self.inputs.input_of(record).zip(self.plan.input.as_ref());
+        let output = self.topic.unwrap_or("the stored ids");
+        let input = self.inputs.input_of(record);
         match (self.difference.counts(&record.id), input) {
             ((expected @ 2.., actual), _) => {
                 format!(
@@ -169,8 +168,8 @@ impl<'a> ViolationFinder<'a> {
                     count_of(actual, "time")
                 )
             }
-            (_, Some((input, topic))) => format!(
-                "{name}, from {topic}-{} offset {}, is missing from {output}.",
+            (_, Some(input)) => format!(
+                "{name}, from {} offset {}, is missing from {output}.",
                 input.partition, input.offset
             ),
             (_, None) => format!("{name} is missing from {output}."),
@@ -213,15 +212,15 @@ impl<'a> ViolationFinder<'a> {
         let plural = if records.len() == 1 { "" } else { "s" };
         let offsets = records.iter().map(|record| record.offset.to_string());
         let offsets = list_text(offsets, records.len());
-        let Some(topic) = self.plan.output_topic() else {
+        if self.topic.is_none() {
             return format!("in line{plural} {offsets} of the stored ids");
-        };
-        let partition = records[0].partition;
-        if records.iter().all(|record| record.partition == partition) {
-            return format!("at {topic}-{partition} offset{plural} {offsets}");
+        }
+        let partition = &records[0].partition;
+        if records.iter().all(|record| record.partition == *partition) {
+            return format!("at {partition} offset{plural} {offsets}");
         }
         let places = records.iter();
-        let places = places.map(|one| format!("{topic}-{} offset {}", one.partition, one.offset));
+        let places = places.map(|one| format!("{} offset {}", one.partition, one.offset));
         format!("at {}", list_text(places, records.len()))
     }
 }

@@ -2,13 +2,15 @@
 
 use std::time::Duration;
 
-use klar_base::ids::{BrokerId, PartitionIndex, ProducerEpoch, ProducerId};
+use klar_base::ids::{BrokerId, ProducerEpoch, ProducerId};
 use klar_model::AcknowledgeType;
 use klar_protocol::{ApiKey, ErrorCode};
 
+use super::repeats::{FIX_IDEMPOTENCE, FIX_OWN_RETRY};
 use super::*;
+use crate::difference::tests::records;
 use crate::history::{InputAcknowledgement, InputCommit};
-use crate::verdict::tests::records;
+use crate::partitions::NamedPartition;
 
 /// Builds a history from steps such as `write acks=1 at=0, kill-broker`. Every step concerns one record, whose input is at
 /// offset 0.
@@ -21,11 +23,10 @@ fn history(steps: &str) -> RunHistory {
             values.next().map(|value| value.parse::<i16>().unwrap())
         };
         let transactional_id = words.contains(&"txn").then(|| "billing".to_owned());
-        let (topic, partition) = ("topic".to_owned(), PartitionIndex(0));
+        let partition = NamedPartition::new("topic", 0);
         let event = match words[0] {
             "write" => HistoryEvent::Write(OutputWrite {
                 broker: BrokerId(1),
-                topic,
                 partition,
                 acks: number("acks=").unwrap_or(ACKS_ALL),
                 sequence: number("seq=").map(|seq| (ProducerId(7), ProducerEpoch(0), seq.into())),
@@ -34,7 +35,6 @@ fn history(steps: &str) -> RunHistory {
                 base_offset: number("at=").map(|at| Offset(at.into())),
             }),
             "read" => HistoryEvent::Read {
-                topic,
                 partition,
                 offsets: Offset(0)..Offset(1),
                 delivery_count: number("delivery="),
@@ -43,7 +43,6 @@ fn history(steps: &str) -> RunHistory {
             "expire" => HistoryEvent::LocksExpired,
             "commit" => HistoryEvent::Commit(InputCommit {
                 group: format!("group {:?}", number("group=")),
-                topic,
                 offsets: [(partition, Offset(1))].into(),
                 transactional_id,
             }),
@@ -57,6 +56,8 @@ fn history(steps: &str) -> RunHistory {
                 how: format!("with status {}", u8::from(words[0] == "exit")),
                 is_success: words[0] == "finish",
             },
+            "join" => HistoryEvent::MemberJoined,
+            "sigterm" => HistoryEvent::ProgramTerminated,
             "evict" => HistoryEvent::MemberEvicted,
             "kill-broker" => HistoryEvent::BrokerKilled(BrokerId(1)),
             other => panic!("unknown step {other}"),
@@ -78,8 +79,17 @@ fn history(steps: &str) -> RunHistory {
         process += u32::from(entry.is_program_end());
         entry
     };
+    with_groups(steps.split(',').map(entry).collect())
+}
+
+/// Each process has named the groups that it commits for.
+fn with_groups(entries: Vec<HistoryEntry>) -> RunHistory {
+    let groups = entries
+        .iter()
+        .filter_map(|entry| Some((entry.process, [entry.commit()?.group.clone()].into())));
     RunHistory {
-        entries: steps.split(',').map(entry).collect(),
+        groups: groups.collect(),
+        entries,
     }
 }
 
@@ -93,8 +103,7 @@ fn acknowledgement(words: &[&str]) -> HistoryEvent {
             ApiKey::ShareAcknowledge
         },
         group: "workers".into(),
-        topic: "topic".into(),
-        partition: PartitionIndex(0),
+        partition: NamedPartition::new("topic", 0),
         ranges: vec![(Offset(0)..Offset(1), how)],
     })
 }
@@ -145,6 +154,15 @@ fn losses() {
         ),
         ("write at=0, kill-broker", "min.insync.replicas"),
         ("write acks=1 at=0", ""),
+        ("read, join, commit", "After another member had joined"),
+        (
+            "read, sigterm, write discarded, commit, finish",
+            "After SIGTERM",
+        ),
+        (
+            "read, commit group=1 failed, kill, commit group=2",
+            "and so skipped its input. Keep group.id",
+        ),
         (
             "read, write failed, commit",
             "committed all the same. Check the result",
@@ -155,7 +173,7 @@ fn losses() {
         ),
         (
             "write unanswered, exit",
-            "got no response, and the program did not send it again",
+            "got no response, and the program or its client library did not send it again",
         ),
         (
             "read, write discarded, commit, kill",
@@ -175,7 +193,7 @@ fn losses() {
         ),
         (
             "read, write txn at=0, abort, commit txn, end",
-            "aborted, and the program did not send it again, but committed",
+            "aborted, and the program or its client library did not send it again, but committed",
         ),
         (
             "read, abort, commit",

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::time::Duration;
 
-use klar_base::ids::{Offset, PartitionIndex, TopicId};
+use klar_base::ids::{Offset, TopicId};
 use klar_model::{AcknowledgeType, RequestEnding};
 use klar_protocol::ApiKey;
 use klar_protocol::messages::share_acknowledge::{
@@ -15,6 +15,7 @@ use klar_protocol::messages::share_group_heartbeat::ShareGroupHeartbeatRequest;
 
 use super::{MAX_HISTORY_BYTES, ProgramRequest, RequestTracker, insert_name};
 use crate::history::{HistoryEvent, InputAcknowledgement, RequestOutcome};
+use crate::partitions::NamedPartition;
 
 /// What the program has done as a share consumer in one run.
 #[derive(Debug, Default)]
@@ -25,13 +26,13 @@ pub struct ShareProgress {
     /// How many input records it has tried to accept or reject.
     pub completed_count: usize,
     /// Whether it has tried that, for each input record that it has acquired.
-    is_completed: BTreeMap<(PartitionIndex, Offset), bool>,
+    is_completed: BTreeMap<(NamedPartition, Offset), bool>,
 }
 
 /// The first offset, the last offset and the types of an acknowledgement batch.
 type RawBatch = (i64, i64, Vec<i8>);
 /// A request's group, and the partitions of the input that it names.
-type NamedInput = (String, Vec<(i32, Vec<RawBatch>)>);
+type NamedInput = (String, Vec<(NamedPartition, Vec<RawBatch>)>);
 
 impl ProgramRequest<'_> {
     /// The share group that a member joins with this request.
@@ -43,20 +44,25 @@ impl ProgramRequest<'_> {
         (heartbeat.member_epoch == 0).then_some(heartbeat.group_id)
     }
 
-    fn named_input(&self, input: &Option<String>) -> Option<NamedInput> {
+    fn named_input(&self, inputs: &[String]) -> Option<NamedInput> {
         // The two requests have the same fields in different types.
         macro_rules! named_input {
             ($request:ty) => {{
                 let request: $request = self.body()?;
-                let topics = request.topics.into_iter();
-                let topics = topics.filter(|topic| self.is_topic(input, "", topic.topic_id));
-                let partitions = topics.flat_map(|topic| topic.partitions).map(|data| {
-                    let batches = data.acknowledgement_batches.into_iter();
-                    let batches = batches
-                        .map(|one| (one.first_offset, one.last_offset, one.acknowledge_types));
-                    (data.partition_index, batches.collect())
-                });
-                Some((request.group_id?, partitions.collect()))
+                let mut partitions = Vec::new();
+                for topic in request.topics {
+                    let Some(name) = self.topic_among(inputs, "", topic.topic_id) else {
+                        continue;
+                    };
+                    for data in topic.partitions {
+                        let batches = data.acknowledgement_batches.into_iter();
+                        let batches = batches
+                            .map(|one| (one.first_offset, one.last_offset, one.acknowledge_types));
+                        let partition = NamedPartition::new(&name, data.partition_index);
+                        partitions.push((partition, batches.collect()));
+                    }
+                }
+                Some((request.group_id?, partitions))
             }};
         }
         match self.format.api {
@@ -78,18 +84,18 @@ impl RequestTracker {
         if request.joined_share_group().is_some() {
             (self.shares.has_joined, self.last_activity) = (true, at);
         }
-        let (group, partitions) = request.named_input(&self.input)?;
+        let (group, partitions) = request.named_input(&self.inputs)?;
         let mut events = Vec::new();
-        for (index, batches) in partitions {
+        for (partition, batches) in partitions {
             self.bytes += insert_name(&mut self.shares.groups, &group);
-            if process == self.process.number && self.process.share_groups.insert(group.clone()) {
+            let shared = (group.clone(), partition.topic.clone());
+            if process == self.process.number && self.process.shared_topics.insert(shared) {
                 self.last_activity = at;
             }
             let acknowledgement = InputAcknowledgement {
                 api: request.format.api,
                 group: group.clone(),
-                topic: self.input.clone()?,
-                partition: PartitionIndex(index),
+                partition,
                 ranges: acknowledged_ranges(&batches),
             };
             if self.bytes > MAX_HISTORY_BYTES || acknowledgement.ranges.is_empty() {
@@ -112,26 +118,28 @@ impl RequestTracker {
         let process = self.process_of(request.captured);
         let process = process.filter(|process| *process == self.process.number)?;
         for topic in &response.responses {
-            let is_input = request.is_topic(&self.input, "", topic.topic_id);
+            let Some(name) = request.topic("", topic.topic_id) else {
+                continue;
+            };
             let ranges = topic.partitions.iter().flat_map(|data| {
-                let partition = PartitionIndex(data.partition_index);
-                (data.acquired_records.iter()).map(move |acquired| (partition, acquired))
+                (data.acquired_records.iter()).map(|acquired| (data.partition_index, acquired))
             });
-            for (partition, acquired) in ranges {
+            for (index, acquired) in ranges {
                 self.last_other_activity = at;
-                if !is_input {
+                if !self.inputs.contains(&name) {
+                    self.bytes += insert_name(&mut self.other_inputs, &name);
                     continue;
                 }
+                let partition = NamedPartition::new(&name, index);
                 for offset in acquired.first_offset..=acquired.last_offset {
-                    self.bytes += size_of::<((PartitionIndex, Offset), bool)>();
+                    self.bytes += size_of::<((NamedPartition, Offset), bool)>() + name.len();
                     if self.bytes > MAX_HISTORY_BYTES {
                         return None;
                     }
-                    let key = (partition, Offset(offset));
+                    let key = (partition.clone(), Offset(offset));
                     self.shares.is_completed.entry(key).or_insert(false);
                 }
                 let read = HistoryEvent::Read {
-                    topic: self.input.clone()?,
                     partition,
                     offsets: Offset(acquired.first_offset)..Offset(acquired.last_offset + 1),
                     delivery_count: Some(acquired.delivery_count),
@@ -147,9 +155,9 @@ impl RequestTracker {
 
 impl ShareProgress {
     fn count_completed(&mut self, acknowledgement: &InputAcknowledgement) {
-        let partition = acknowledgement.partition;
+        let partition = &acknowledgement.partition;
         for range in acknowledgement.completed_ranges() {
-            let keys = (partition, range.start)..(partition, range.end);
+            let keys = (partition.clone(), range.start)..(partition.clone(), range.end);
             for (_, is_completed) in self.is_completed.range_mut(keys) {
                 self.completed_count += usize::from(!std::mem::replace(is_completed, true));
             }
@@ -186,7 +194,7 @@ pub(super) fn acknowledge_error(
     sent: &InputAcknowledgement,
     request: &ProgramRequest<'_>,
 ) -> Option<i16> {
-    let is_input = |id: TopicId| request.topic("", id).as_ref() == Some(&sent.topic);
+    let is_input = |id: TopicId| request.topic("", id).as_ref() == Some(&sent.partition.topic);
     macro_rules! error_in {
         ($response:ty, $field:ident) => {{
             let response: $response = request.response()?;
@@ -195,7 +203,7 @@ pub(super) fn acknowledge_error(
                 .iter()
                 .filter(|topic| is_input(topic.topic_id));
             let mut results = topics.flat_map(|topic| &topic.partitions);
-            let result = results.find(|result| result.partition_index == sent.partition.0);
+            let result = results.find(|result| result.partition_index == sent.partition.index.0);
             Some(result.map_or(response.error_code, |result| result.$field))
         }};
     }

@@ -9,7 +9,7 @@ use klar_model::{Command, InjectionRule, SHARE_STATE_TOPIC, ShareCommand, ShareR
 use klar_state::group::partition_for_group;
 use klar_state::share_state::SharePartitionKey;
 
-use super::{ScenarioScript, ScriptStop};
+use super::script::{ScenarioScript, ScriptStop};
 use crate::history::HistoryEvent;
 use crate::run::{RequestBreakpoint, ScenarioRun};
 use crate::supervisor::share_partition;
@@ -53,7 +53,7 @@ pub(super) fn expire_locks(script: &mut ScenarioScript<'_, '_>) -> Result<(), Sc
     {
         script.wait_for(|run| {
             let partitions =
-                (groups.iter()).filter_map(|group| share_partition(run, group, partition));
+                (groups.iter()).filter_map(|group| share_partition(run, group, &partition));
             let mut ranges = partitions.filter_map(|one| one.range_at(offsets.start));
             ranges
                 .find(|range| !matches!(range.state, ShareRecordState::Acquired { .. }))
@@ -61,9 +61,10 @@ pub(super) fn expire_locks(script: &mut ScenarioScript<'_, '_>) -> Result<(), Sc
         })?;
     }
     let run = &mut *script.run;
-    run.log_step("Let the program's locks expire.", true);
-    run.tracker
-        .on_event(run.elapsed(), HistoryEvent::LocksExpired);
+    run.log_fault(
+        "Let the program's locks expire.",
+        HistoryEvent::LocksExpired,
+    );
     run.release();
     Ok(())
 }
@@ -99,7 +100,7 @@ pub(super) fn lose_acknowledgement_response(
         rule = rule
             .api(sent.api.name())
             .group(&sent.group)
-            .topic(&sent.topic);
+            .topic(&sent.partition.topic);
     }
     script.release_into(rule)
 }
@@ -116,8 +117,8 @@ pub(super) fn share_coordinator(run: &ScenarioRun<'_>, index: usize) -> Option<B
     let count = i32::try_from(snapshot.topic(SHARE_STATE_TOPIC)?.partitions.len()).ok()?;
     let key = SharePartitionKey {
         group: sent.group.clone(),
-        topic: snapshot.topic(&sent.topic)?.id,
-        partition: sent.partition.0,
+        topic: snapshot.topic(&sent.partition.topic)?.id,
+        partition: sent.partition.index.0,
     };
     let partition = PartitionIndex(partition_for_group(&key.coordinator_key(), count));
     snapshot.partition(SHARE_STATE_TOPIC, partition)?.leader

@@ -91,7 +91,7 @@ impl<'a> OutputDifference<'a> {
             let Some(source) = inputs.order_source(record) else {
                 continue;
             };
-            let rank = (source.offset, expected.partition, expected.offset);
+            let rank = (source.offset, expected.partition.index, expected.offset);
             let sequence = (&record.key, source.partition, source.offset.is_some());
             let (latest_rank, latest) = latest.entry(sequence).or_insert((rank, record));
             if rank < *latest_rank {
@@ -113,13 +113,15 @@ impl<'a> OutputDifference<'a> {
 pub mod tests {
     use super::*;
     use crate::identity::RecordIdentity;
+    use crate::partitions::NamedPartition;
 
-    /// Records of one partition. The first letter of an id is its key.
+    /// Records of one partition. The first letter of an id is its key, and the rest its value.
     pub fn records(ids: &str) -> Vec<IdentifiedRecord> {
         let record = |(offset, id): (i64, &str)| IdentifiedRecord {
             id: id.to_owned(),
             key: id[..1].to_owned(),
-            partition: PartitionIndex(0),
+            value: Some(id[1..].into()),
+            partition: NamedPartition::new("topic", 0),
             offset: Offset(offset),
         };
         (0..).zip(ids.split_whitespace()).map(record).collect()
@@ -171,7 +173,7 @@ pub mod tests {
             misordered(inputs.clone(), "a2 a1 a3", "a2 a1 a3"),
             ["a1 a2"]
         );
-        inputs[0].partition = PartitionIndex(1);
+        inputs[0].partition.index = PartitionIndex(1);
         assert!(misordered(inputs, "a1 a2 a3", "a2 a3 a1").is_empty());
     }
 
@@ -179,7 +181,7 @@ pub mod tests {
     fn output_of_unknown_input_partitions_has_no_order() {
         let mut inputs = records("x y");
         assert_eq!(misordered(inputs.clone(), "a1 a2", "a2 a1"), ["a1 a2"]);
-        inputs[0].partition = PartitionIndex(1);
+        inputs[0].partition.index = PartitionIndex(1);
         assert!(misordered(inputs.clone(), "a1 a2", "a2 a1").is_empty());
         assert_eq!(misordered(inputs, "x1 x2", "x2 x1"), ["x1 x2"]);
     }
@@ -187,7 +189,7 @@ pub mod tests {
     #[test]
     fn a_key_in_two_partitions_has_no_order() {
         let mut output = records("a1 a2");
-        output[1].partition = PartitionIndex(1);
+        output[1].partition.index = PartitionIndex(1);
         let difference = OutputDifference::new(&output, &output);
         assert_eq!(
             difference.misordered(&output, &InputIndex::default()).len(),

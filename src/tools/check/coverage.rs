@@ -1,0 +1,197 @@
+//! What a check has and has not shown. Without enough evidence, runs that found nothing are not a pass.
+
+use std::collections::BTreeSet;
+
+use klar_base::word_lists::join_with_and;
+
+use crate::baseline::BaselineRun;
+use crate::plan::{CheckPlan, DeliveryGuarantee};
+use crate::report::{ScenarioReport, ScenarioStatus, count_of};
+use crate::scenarios::{NO_FAULT, SCENARIOS};
+use crate::violations::list_text;
+
+/// What one run adds to the evidence, or takes from it.
+#[derive(Debug, Clone, Default)]
+pub struct RunCoverage {
+    /// `None` if the scenario does not kill the program.
+    pub was_killed_during_work: Option<bool>,
+    pub is_only_counted: bool,
+    /// Whether a producer that does not resume was started again, so that only losses count.
+    pub ignores_duplicates: bool,
+    /// Whether only each key's last value was compared.
+    pub is_aggregated: bool,
+    /// Whether a last value is higher than expected, as at-least-once delivery allows.
+    pub has_higher_values: bool,
+    /// Whether a last value is wrong, and either a loss or a repeat could be the reason.
+    pub has_unexplained_values: bool,
+    /// The topics that the program wrote or read, and that the options do not name.
+    pub unchecked_outputs: BTreeSet<String>,
+    pub unchecked_inputs: BTreeSet<String>,
+}
+
+impl RunCoverage {
+    /// Adds the gaps of another run of the same scenario.
+    pub fn merge(&mut self, other: RunCoverage) {
+        self.is_only_counted |= other.is_only_counted;
+        self.ignores_duplicates |= other.ignores_duplicates;
+        self.is_aggregated |= other.is_aggregated;
+        self.has_higher_values |= other.has_higher_values;
+        self.has_unexplained_values |= other.has_unexplained_values;
+        self.unchecked_outputs.extend(other.unchecked_outputs);
+        self.unchecked_inputs.extend(other.unchecked_inputs);
+    }
+}
+
+pub struct CheckCoverage<'a> {
+    pub plan: &'a CheckPlan,
+    pub baseline: &'a BaselineRun,
+    /// The first is the run without faults.
+    pub reports: &'a [ScenarioReport],
+}
+
+impl CheckCoverage<'_> {
+    fn any(&self, property: impl Fn(&RunCoverage) -> bool) -> bool {
+        self.reports.iter().any(|report| property(&report.coverage))
+    }
+
+    fn topics(&self, of: impl Fn(&RunCoverage) -> &BTreeSet<String>) -> Option<String> {
+        let topics: BTreeSet<_> = self
+            .reports
+            .iter()
+            .flat_map(|report| of(&report.coverage))
+            .collect();
+        let count = topics.len();
+        (count > 0).then(|| list_text(topics.into_iter().cloned(), count))
+    }
+
+    /// Why there is no verdict although no run has failed, and what would give one.
+    pub fn missing_evidence(&self) -> Option<String> {
+        let (plan, faults) = (self.plan, &self.reports[1..]);
+        if !plan.only.is_empty() && faults.is_empty() {
+            return None;
+        }
+        let has_passed = |report: &&ScenarioReport| report.status == ScenarioStatus::Passed;
+        let mut passed = faults.iter().filter(has_passed);
+        let is_kill_chosen =
+            plan.only.is_empty() || self.any(|run| run.was_killed_during_work.is_some());
+        let reason = if self.any(|run| run.is_only_counted) {
+            "Records could only be counted, so a duplicate could hide a loss. Name a unique id with --match."
+        } else if self.any(|run| run.has_unexplained_values) {
+            "A key ended with another value, and klar cannot tell whether input was lost or counted twice. \
+             --guarantee exactly-once requires the same values."
+        } else if passed.clone().next().is_none() {
+            "No fault struck, so nothing was checked."
+        } else if !is_kill_chosen
+            || passed.any(|report| report.coverage.was_killed_during_work == Some(true))
+        {
+            return None;
+        } else if plan.inputs.is_empty() {
+            // The command of --drive may be the one that reads.
+            let topics = self
+                .topics(|run| &run.unchecked_inputs)
+                .filter(|_| plan.drive_command.is_none());
+            return match topics {
+                Some(topics) => Some(format!(
+                    "The program consumes {topics}, and was never killed during its work. Add --input."
+                )),
+                None => plan.may_kill_program().then(|| {
+                    "The program was never killed during its work. Let it send more records."
+                        .to_owned()
+                }),
+            };
+        } else if plan.only.is_empty() || plan.only.iter().any(|name| name == "crash-during-work") {
+            "The program was never killed during its work. Give --input more records, in several partitions."
+        } else {
+            "The program was never killed during its work. Add --only crash-during-work."
+        };
+        Some(reason.to_owned())
+    }
+
+    /// Such as `30 records from orders to invoices`.
+    pub fn checked(&self) -> String {
+        let (plan, baseline) = (self.plan, self.baseline);
+        let outputs = match plan.output_topics() {
+            [] => "the stored ids".to_owned(),
+            _ => join_with_and(baseline.sent_records.keys()),
+        };
+        match &plan.inputs[..] {
+            [] => format!(
+                "{} to {outputs}",
+                count_of(baseline.output_records(), "record")
+            ),
+            inputs => format!(
+                "{} from {} to {outputs}",
+                count_of(baseline.input_records, "record"),
+                join_with_and(inputs)
+            ),
+        }
+    }
+
+    /// Each entry ends with the option that would check it, or with the reason.
+    pub fn not_checked(&self) -> Vec<String> {
+        let (plan, baseline) = (self.plan, self.baseline);
+        let mut gaps = Vec::new();
+        let mut add = |names: Vec<&str>, reason: &str| {
+            if !names.is_empty() {
+                gaps.push(format!("{} ({reason})", join_with_and(names)));
+            }
+        };
+        let missed = self
+            .reports
+            .iter()
+            .filter(|one| one.status == ScenarioStatus::NotExercised);
+        add(missed.map(|one| one.name).collect(), "not exercised");
+        let unwritten = plan
+            .output_topics()
+            .iter()
+            .filter(|topic| !baseline.sent_records.contains_key(*topic));
+        add(
+            unwritten.map(String::as_str).collect(),
+            "not written without faults",
+        );
+        if let Some(topics) = self.topics(|run| &run.unchecked_outputs) {
+            add(vec![&format!("writes to {topics}")], "--output");
+        }
+        if let Some(topics) = self.topics(|run| &run.unchecked_inputs) {
+            add(vec![&format!("reads from {topics}")], "--input");
+        }
+        let is_aggregated = baseline.outputs.iter().any(|one| one.may_aggregate);
+        if baseline.output_records() < baseline.input_records && !is_aggregated {
+            add(vec!["input without output"], "taken as filtered");
+        }
+        if !plan.may_kill_program() {
+            add(vec!["crashes of the producer"], "--resumes");
+        }
+        if self.any(|run| run.has_higher_values) {
+            add(
+                vec!["totals that were too high"],
+                "--guarantee exactly-once",
+            );
+        } else if plan.guarantee == DeliveryGuarantee::AtLeastOnce {
+            add(vec!["duplicates"], "--guarantee exactly-once");
+        } else if self.any(|run| run.ignores_duplicates) {
+            add(vec!["duplicates after a refused write"], "--resumes");
+        }
+        if !plan.is_ordered {
+            add(vec!["order"], "--ordered");
+        } else if self.any(|run| run.is_aggregated) {
+            add(vec!["order of a key's updates"], "last values compared");
+        }
+        let skipped = SCENARIOS.iter().filter(|one| {
+            one.unmet_need(plan, baseline).is_none()
+                && self.reports.iter().all(|report| report.name != one.name)
+        });
+        let (on_request, usual): (Vec<_>, Vec<_>) = skipped.partition(|one| one.is_on_request());
+        if usual.is_empty() {
+            add(on_request.iter().map(|one| one.name).collect(), "--also");
+        } else if plan.only.is_empty() {
+            add(vec!["all faults"], &format!("{} failed", NO_FAULT.name));
+        } else {
+            add(
+                vec![&count_of(usual.len(), "other scenario")],
+                "left out by --only",
+            );
+        }
+        gaps
+    }
+}

@@ -1,0 +1,214 @@
+//! Finds why a record was duplicated or reordered.
+
+use super::{
+    FIX_GROUP, RecordDiagnosis, RecordHistory, WriteAttempt, diagnosis, failure_text,
+    interruption_text,
+};
+use crate::history::{HistoryEntry, RequestOutcome, TransactionEnd};
+use crate::identity::IdentifiedRecord;
+
+pub(super) const FIX_IDEMPOTENCE: &str = "Set enable.idempotence=true.";
+pub(super) const FIX_OWN_RETRY: &str = "Leave retries to the producer, with a long delivery.timeout.ms: idempotence does not \
+                             cover a record that the program sends again.";
+
+impl RecordHistory<'_> {
+    /// `copies` are the record's places in the output.
+    pub fn diagnose_duplicate(&self, copies: &[&IdentifiedRecord]) -> Option<RecordDiagnosis> {
+        if self.is_observed && self.is_from_share_group() {
+            return self.delivered_again(None);
+        }
+        if self.is_observed {
+            return self.read_twice(self.read_after(0)?, usize::MAX, None);
+        }
+        let stored = self.stored_attempts(copies)?;
+        let (first, second) = (stored.first()?, stored.get(1)?);
+        let read_twice = if self.is_from_share_group() {
+            self.delivered_again(Some((first.index, second.index)))
+        } else {
+            self.read_twice(first.index, second.index, Some(first))
+        };
+        read_twice.or_else(|| self.sent_twice(first, second))
+    }
+
+    /// The attempts that account for the copies, or `None` if the history leaves that open.
+    fn stored_attempts(&self, copies: &[&IdentifiedRecord]) -> Option<Vec<WriteAttempt<'_>>> {
+        let is_copy = |attempt: &WriteAttempt<'_>| {
+            let place = attempt
+                .offset
+                .map(|offset| (attempt.write.partition.index, offset));
+            copies
+                .iter()
+                .any(|one| Some((one.partition.index, one.offset)) == place)
+        };
+        // The broker recognises the retry of an idempotent batch, and responds with the same offset.
+        let mut known: Vec<_> = self.attempts.iter().copied().filter(is_copy).collect();
+        known.dedup_by_key(|attempt| (attempt.write.partition.index, attempt.offset));
+        // A write without a response may be stored. So may one that failed, such as with a timeout, but that is rarer.
+        let may_be_stored: [fn(&HistoryEntry) -> bool; 3] = [
+            |_| false,
+            |entry| {
+                !matches!(
+                    entry.outcome,
+                    RequestOutcome::Failed(_) | RequestOutcome::Discarded
+                )
+            },
+            |entry| entry.outcome != RequestOutcome::Discarded && entry.rule.is_none(),
+        ];
+        may_be_stored.into_iter().find_map(|may_be_stored| {
+            let unknown = self.attempts.iter().filter(|attempt| {
+                let sequence = attempt.write.sequence;
+                let is_retried =
+                    sequence.is_some() && known.iter().any(|one| one.write.sequence == sequence);
+                attempt.offset.is_none() && !is_retried && may_be_stored(self.entry(attempt.index))
+            });
+            let mut all: Vec<_> = unknown.chain(&known).copied().collect();
+            all.sort_by_key(|attempt| attempt.index);
+            (all.len() == copies.len()).then_some(all)
+        })
+    }
+
+    /// The program fetched the input again between two entries.
+    fn read_twice(
+        &self,
+        after: usize,
+        before: usize,
+        first: Option<&WriteAttempt<'_>>,
+    ) -> Option<RecordDiagnosis> {
+        let read = match self.input {
+            Some(_) => self.read_after(after + 1),
+            None => self.history.rewind_after(after),
+        };
+        let read = read.filter(|read| *read < before)?;
+        let interruption = self.find(after, |entry| interruption_text(entry).is_some());
+        let interruption = interruption.filter(|index| *index < read);
+        let evidence = [after, read].into_iter().chain(interruption);
+        let evidence = evidence.chain(first.map(|_| before));
+        if self.entry(read).process != self.entry(after).process
+            && let Some(found) = self.in_new_group(after, "read the input again", evidence.clone())
+        {
+            return Some(found);
+        }
+        if let Some(commit) = self.covering_commit().filter(|commit| *commit < read) {
+            let cause = "The program or its client library read its input again, although it had committed the offset.";
+            return diagnosis(cause.into(), FIX_GROUP, evidence.chain([commit]));
+        }
+        let written = if self.is_observed {
+            "stored"
+        } else {
+            "written"
+        };
+        let mut cause = match interruption.and_then(|index| interruption_text(self.entry(index))) {
+            // Without the record's input, the requests do not show whether that was committed.
+            Some(interruption) if self.input.is_none() => format!(
+                "{interruption} after {} was {written}, and some input was read again.",
+                self.name
+            ),
+            Some(interruption) => format!(
+                "{interruption} after {} was {written} and before its offset was committed, so the input was read again.",
+                self.name
+            ),
+            None => format!(
+                "The program or its client library read the input again after {} was {written}.",
+                self.name
+            ),
+        };
+        let is_outside = |entry: &HistoryEntry| {
+            (entry.commit()).is_some_and(|commit| commit.transactional_id.is_none())
+        };
+        let end = first.and_then(|first| self.history.transaction_end(first.index));
+        let fix = match end {
+            None if self.is_observed => {
+                "Store each id only once, or store the offsets together with the results."
+            }
+            None => "Write the output and commit the offsets in one transaction.",
+            Some(TransactionEnd::Committed(end)) if self.find(0, is_outside).is_some() => {
+                cause += " Its offsets are committed outside the transaction.";
+                let fix = "Send the offsets to the transaction instead of committing them with the consumer.";
+                return diagnosis(cause, fix, evidence.chain([end]));
+            }
+            Some(_) => return diagnosis(cause, None, evidence),
+        };
+        diagnosis(cause, fix, evidence)
+    }
+
+    fn sent_twice(
+        &self,
+        first: &WriteAttempt<'_>,
+        second: &WriteAttempt<'_>,
+    ) -> Option<RecordDiagnosis> {
+        let evidence = [first.index, second.index].into_iter();
+        let end = self.find(first.index, HistoryEntry::is_program_end);
+        if let Some(end) = end.filter(|end| *end < second.index) {
+            let interruption = interruption_text(self.entry(end))?;
+            let cause = format!(
+                "{interruption} after the first write, and sent it again when it was restarted."
+            );
+            return diagnosis(cause, None, evidence.chain([end]));
+        }
+        if let Some(TransactionEnd::Committed(end) | TransactionEnd::Unknown(end)) =
+            self.history.transaction_end(first.index)
+            && self.entry(end).outcome != RequestOutcome::Succeeded
+        {
+            let cause = "Its transaction was committed, but the program got no response to EndTxn, and sent it \
+                         again in a new transaction.";
+            let fix = "After a commit times out, call commit again. Do not abort, and do not send the records again.";
+            return diagnosis(cause.into(), fix, evidence.chain([end]));
+        }
+        let first_write = match self.entry(first.index).outcome {
+            RequestOutcome::ResponseLost => "The response to the first write was lost".to_owned(),
+            RequestOutcome::Succeeded => {
+                let cause = "The first write was acknowledged, and the program or its client library sent it again all the same.";
+                return diagnosis(
+                    cause.into(),
+                    "Send again only the records that failed.",
+                    evidence,
+                );
+            }
+            outcome => format!("The first write {} but was stored", failure_text(outcome)?),
+        };
+        let (again, fix) = retry_text(first);
+        diagnosis(format!("{first_write}, and {again}."), fix, evidence)
+    }
+
+    /// This record should precede `later` in the output, but follows it.
+    pub fn diagnose_reordering(&self, later: &RecordHistory<'_>) -> Option<RecordDiagnosis> {
+        let (name, later_name) = (self.name, later.name);
+        let (first, later_first) = (self.attempts.first()?, later.attempts.first()?);
+        if later_first.index <= first.index {
+            let cause =
+                format!("The program or its client library sent {later_name} before {name}.");
+            let fix = if self.is_from_share_group() {
+                "A share group does not keep the order of records. Use a consumer group."
+            } else {
+                "Process the records of one key one after the other."
+            };
+            return diagnosis(cause, fix, [later_first.index, first.index]);
+        }
+        let failure = failure_text(self.entry(first.index).outcome)?;
+        let is_done = |one: &&WriteAttempt<'_>| self.entry(one.index).outcome.is_work_done();
+        let overtaking = later.attempts.iter().find(is_done)?;
+        let retry = self
+            .attempts
+            .iter()
+            .find(|one| one.index > overtaking.index)?;
+        let (again, fix) = retry_text(first);
+        let cause = format!(
+            "The write of {name} {failure}, that of {later_name} succeeded, and then {again}."
+        );
+        diagnosis(cause, fix, [first.index, overtaking.index, retry.index])
+    }
+}
+
+/// Who repeated a write, as a clause, and the fix for that.
+fn retry_text(first: &WriteAttempt<'_>) -> (&'static str, &'static str) {
+    match first.write.sequence {
+        None => (
+            "the producer sent it again without idempotence",
+            FIX_IDEMPOTENCE,
+        ),
+        Some(_) => (
+            "it was sent again with a new sequence number or producer id",
+            FIX_OWN_RETRY,
+        ),
+    }
+}

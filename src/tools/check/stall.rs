@@ -1,0 +1,124 @@
+//! Reports a run that did not end within its timeout.
+
+use klar_model::TransactionState;
+use klar_protocol::ApiKey;
+
+use crate::baseline::BaselineRun;
+use crate::evidence::last_requests;
+use crate::history::HistoryEvent;
+use crate::identity::short_id;
+use crate::judgement::compare_output;
+use crate::output::read_output;
+use crate::plan::CheckError;
+use crate::report::{GuaranteeViolation, ScenarioReport, ScenarioStatus, ViolationKind, count_of};
+use crate::run::ScenarioRun;
+use crate::scenarios::CheckScenario;
+use crate::supervisor::is_input_committed;
+use crate::violations::{MAX_LISTED_IDS, list_text};
+
+/// A program that is still busy at the timeout is in a loop, and not just slow, if it was restarted or has fetched a
+/// malformed record this often, or has sent its output this many times over.
+const LOOP_RESTARTS: usize = 4;
+const LOOP_FACTOR: usize = 10;
+
+/// A program that is only slow gets no verdict.
+pub fn report_stall(
+    run: &mut ScenarioRun<'_>,
+    scenario: &CheckScenario,
+    baseline: &BaselineRun,
+) -> Result<ScenarioReport, CheckError> {
+    let timeout = run.context.plan.timeout;
+    let quiet = run.elapsed().saturating_sub(run.tracker.last_activity);
+    let restarts = run.program.process as usize - 1;
+    let [sent, expected] = [&run.tracker.sent_records, &baseline.sent_records]
+        .map(|counts| counts.values().sum::<usize>());
+    let is_looping =
+        restarts.max(run.poison_deliveries()) >= LOOP_RESTARTS || sent > expected * LOOP_FACTOR;
+    let mut summary = if quiet >= timeout / 2 {
+        let seconds = quiet.as_secs();
+        format!(
+            "The program stopped making progress: it read, wrote and committed nothing in the last {seconds} s."
+        )
+    } else if is_looping {
+        format!(
+            "The program kept repeating its work for {} s.",
+            timeout.as_secs_f64()
+        )
+    } else {
+        return Err(CheckError::CannotRun {
+            message: format!(
+                "The program did not finish {} within {} s, but it was still working. Raise --timeout.",
+                scenario.name,
+                timeout.as_secs_f64()
+            ),
+            details: last_requests(run)?,
+        });
+    };
+    if restarts > 0 {
+        summary += &format!(" It was restarted {}.", count_of(restarts, "time"));
+    }
+    let mut transactions = run.snapshot.transactions.iter();
+    if let Some(open) = transactions.find(|one| one.state == TransactionState::Ongoing) {
+        summary += &format!(" Its transaction {} is still open.", short_id(&open.id));
+    }
+    let requests = last_requests(run)?;
+    let mut report = ScenarioReport::new(scenario, ScenarioStatus::Failed);
+    let (mut count, mut ids) = (0, Vec::new());
+    if let Ok(output) = read_output(run)? {
+        report = compare_output(run, scenario, baseline, &output)?;
+        // A record that is missing now may only be late, so it is not called lost.
+        for missing in report
+            .violations
+            .extract_if(.., |one| one.kind == ViolationKind::Lost)
+        {
+            count += missing.count;
+            ids.extend(missing.ids);
+        }
+        ids.truncate(MAX_LISTED_IDS);
+        if count > 0 {
+            let names = list_text(ids.iter().map(|id| short_id(id)), count);
+            summary += &format!(" The output still lacks {names}.");
+        }
+    }
+    let (cause, fix) = stall_cause(run).unzip();
+    let stall = GuaranteeViolation {
+        kind: ViolationKind::Stalled,
+        count,
+        ids,
+        summary,
+        cause,
+        fix: fix.map(str::to_owned),
+        requests,
+    };
+    report.violations.insert(0, stall);
+    (report.status, report.note) = (ScenarioStatus::Failed, None);
+    Ok(report)
+}
+
+/// The cause of a stall and its fix, if the requests show them.
+fn stall_cause(run: &ScenarioRun<'_>) -> Option<(String, &'static str)> {
+    let (process, history) = (&run.tracker.process, &run.tracker.history);
+    if let Some((partition, offset)) = run
+        .fault
+        .poison
+        .as_ref()
+        .filter(|_| !is_input_committed(run))
+    {
+        return Some((
+            format!("The input has a malformed record at {partition} offset {offset}."),
+            "Catch errors of deserialization, and skip such a record or send it to a dead-letter topic.",
+        ));
+    }
+    let has_lost_broker = history
+        .entries
+        .iter()
+        .any(|entry| matches!(entry.event, HistoryEvent::BrokerKilled(_)));
+    let software = process.librdkafka_software.as_ref()?;
+    (has_lost_broker && process.last_transaction_request == Some(ApiKey::AddOffsetsToTxn)).then(|| {
+        let cause = format!(
+            "After AddOffsetsToTxn, {software} never sent TxnOffsetCommit. That fits a defect of librdkafka 2.16 (its issue \
+             5511): send_offsets_to_transaction can hang after a broker restart, on Apache Kafka too."
+        );
+        (cause, "Let the program exit if that call takes too long.")
+    })
+}
