@@ -5,10 +5,14 @@
 
 mod discard;
 mod file;
+mod lines;
 mod memory_size;
+mod reader;
 mod recorder;
 mod security;
+mod stream;
 mod traffic;
+mod writer;
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -16,8 +20,9 @@ use std::sync::Arc;
 use klar_base::ids::Time;
 use klar_model::{ClusterEvent, ClusterSnapshot, EVENTS_KEPT, EventCategory, EventSeverity};
 
-pub use self::file::RecordingError;
+pub use self::lines::RecordingError;
 pub use self::recorder::{KEPT_BYTES, KEPT_US, SnapshotRecorder};
+pub use self::stream::{SnapshotStreamReader, SnapshotStreamWriter};
 pub use self::traffic::MAX_RECORDED_REQUESTS;
 
 /// One broker's settings: name, value and whether it is the default.

@@ -1,0 +1,200 @@
+//! The header and the lines that a recording's file and a stream of snapshots have in common.
+
+use std::io::{self, BufRead, BufReader, Write};
+use std::sync::Arc;
+
+use klar_base::ids::Time;
+use klar_model::{
+    BrokerFiles, BrowseRow, BrowseSnapshot, ClusterEvent, ClusterSnapshot, FocusedRecordFields,
+    GroupSnapshot, RecordLane, RecordLookup, RegistrySnapshot, RequestDetail, SegmentDetail,
+    ShareGroupSnapshot, SharePartitionSnapshot, TopicLabels, TopicSnapshot, TracedRequest,
+    TrafficPage, TrafficQuery,
+};
+use serde::{Deserialize, Serialize};
+
+use super::security::RepeatedSecurityLists;
+use super::{BrokerSettingList, KEPT_BYTES};
+
+/// What a recording begins with.
+const MAGIC: &[u8; 8] = b"klar rec";
+/// The format that is written. Earlier ones are read, too.
+const VERSION: u32 = 1;
+/// zstd's default level. Snapshots repeat each other, so a higher one gains little.
+const LEVEL: i32 = 3;
+/// The most that zstd may look back, as a power of two: more memory than that is not given to a file.
+const WINDOW_LOG: u32 = 23;
+/// The most memory that a loaded recording may use. One that klar wrote needs half of it.
+pub const MAX_LOADED_BYTES: usize = 2 * KEPT_BYTES;
+
+/// Why a file cannot be shown.
+#[derive(Debug, thiserror::Error)]
+pub enum RecordingError {
+    #[error("{0}")]
+    Unreadable(io::Error),
+    #[error("it is not a klar recording")]
+    Foreign,
+    #[error("it was written by a newer klar (format {0}; this klar reads up to {VERSION})")]
+    Newer(u32),
+    #[error("it is truncated after {pictures} snapshots")]
+    Cut { pictures: usize },
+    #[error("it is damaged in line {line}, after {pictures} snapshots: {why}")]
+    Damaged {
+        line: u64,
+        pictures: usize,
+        why: String,
+    },
+    #[error(
+        "after {pictures} snapshots it exceeds the memory limit of {} MiB for a recording",
+        MAX_LOADED_BYTES / 1024 / 1024
+    )]
+    TooLarge { pictures: usize },
+    #[error("it contains no snapshot")]
+    Empty,
+}
+
+impl RecordingError {
+    /// Whether the error leaves the data before it usable.
+    pub(super) fn is_damage(&self) -> bool {
+        matches!(
+            self,
+            RecordingError::Cut { .. } | RecordingError::Damaged { .. }
+        )
+    }
+}
+
+/// One line of the file.
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum RecordingLine {
+    Event(Arc<ClusterEvent>),
+    Settings(Arc<Vec<BrokerSettingList>>),
+    Topic(Arc<TopicSnapshot>),
+    Group(Arc<GroupSnapshot>),
+    SharePartition(Arc<SharePartitionSnapshot>),
+    /// A share group without its partitions, and the indexes of those.
+    ShareGroup(Box<ShareGroupSnapshot>, Vec<usize>),
+    Lane(Arc<RecordLane>),
+    Record(Arc<RecordLookup>),
+    Segment(Arc<SegmentDetail>),
+    Files(Arc<BrokerFiles>),
+    Detail(DetailPart),
+    Picture(Box<StoredSnapshot>),
+    /// In a stream: no later line refers to an earlier one, and indexes begin at 0 again.
+    Restart,
+}
+
+/// A snapshot that refers to its shared parts by their index among the parts of the same kind.
+#[derive(Serialize, Deserialize)]
+pub struct StoredSnapshot {
+    pub at: Time,
+    pub seen: Time,
+    pub unseen_before: bool,
+    pub settings: usize,
+    pub topics: Vec<usize>,
+    pub groups: Vec<usize>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub share_groups: Vec<usize>,
+    pub lanes: Vec<usize>,
+    pub record: Option<usize>,
+    pub segment: Option<usize>,
+    pub files: Option<usize>,
+    #[serde(default)]
+    pub repeated_security: RepeatedSecurityLists,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub details: Option<StoredDetails>,
+    pub rest: ClusterSnapshot,
+}
+
+/// A part that [`StoredDetails`] refers to.
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum DetailPart {
+    Request(Arc<TracedRequest>),
+    RequestDetail(Arc<RequestDetail>),
+    SearchRow(Arc<BrowseRow>),
+    Labels(Arc<TopicLabels>),
+    Registry(Arc<RegistrySnapshot>),
+    RecordFields(Arc<FocusedRecordFields>),
+}
+
+/// A snapshot's traced requests, search results, schemas and decoded records, as indexes.
+#[derive(Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct StoredDetails {
+    /// The watched page without its requests.
+    pub traffic: Option<(TrafficQuery, TrafficPage)>,
+    pub requests: Vec<usize>,
+    pub selected_request: Option<usize>,
+    /// The search without its rows.
+    pub search: Option<BrowseSnapshot>,
+    pub search_rows: Vec<usize>,
+    pub labels: Vec<usize>,
+    pub registry: Option<usize>,
+    pub record_fields: Option<usize>,
+}
+
+pub struct RecordingLineWriter<'a> {
+    to: io::BufWriter<zstd::Encoder<'static, Box<dyn Write + 'a>>>,
+    /// The length of the lines so far, before compression.
+    pub written_bytes: u64,
+}
+
+impl<'a> RecordingLineWriter<'a> {
+    /// Writes the header.
+    pub fn new(mut to: Box<dyn Write + 'a>) -> io::Result<RecordingLineWriter<'a>> {
+        to.write_all(MAGIC)?;
+        to.write_all(&VERSION.to_le_bytes())?;
+        let mut zstd = zstd::Encoder::new(to, LEVEL)?;
+        zstd.include_checksum(true)?;
+        Ok(RecordingLineWriter {
+            to: io::BufWriter::new(zstd),
+            written_bytes: 0,
+        })
+    }
+
+    pub fn write(&mut self, line: &RecordingLine) -> io::Result<()> {
+        let text = serde_json::to_vec(line)?;
+        self.written_bytes += text.len() as u64;
+        self.to.write_all(&text)?;
+        self.to.write_all(b"\n")
+    }
+
+    /// Makes all lines so far readable.
+    pub fn flush(&mut self) -> io::Result<()> {
+        self.to.flush()
+    }
+
+    pub fn finish(self) -> io::Result<()> {
+        let zstd = self
+            .to
+            .into_inner()
+            .map_err(io::IntoInnerError::into_error)?;
+        zstd.finish()?.flush()
+    }
+}
+
+/// Checks the header, and returns the decompressed lines after it.
+pub fn open_lines(mut from: impl BufRead) -> Result<impl BufRead, RecordingError> {
+    let mut head = [0; 12];
+    let is_short = |error: io::Error| match error.kind() {
+        io::ErrorKind::UnexpectedEof => RecordingError::Foreign,
+        _ => RecordingError::Unreadable(error),
+    };
+    from.read_exact(&mut head).map_err(is_short)?;
+    let Some(version) = head.strip_prefix(MAGIC) else {
+        return Err(RecordingError::Foreign);
+    };
+    let version = version
+        .iter()
+        .rev()
+        .fold(0, |all, byte| all << 8 | u32::from(*byte));
+    if version > VERSION {
+        return Err(RecordingError::Newer(version));
+    }
+    let zstd = zstd::Decoder::with_buffer(from).and_then(|mut zstd| {
+        zstd.window_log_max(WINDOW_LOG)?;
+        Ok(zstd)
+    });
+    let zstd = zstd.map_err(RecordingError::Unreadable)?;
+    Ok(BufReader::new(zstd))
+}

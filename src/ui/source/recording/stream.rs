@@ -1,0 +1,110 @@
+//! An endless recording: snapshots with all their details, each readable as soon as it is written.
+//!
+//! A reader must remember every part that a later snapshot may refer to. To bound that memory on both sides, the writer
+//! restarts from time to time and sends everything again.
+
+use std::io::{self, BufRead, Write};
+use std::sync::Arc;
+
+use klar_base::ids::Time;
+use klar_model::ClusterSnapshot;
+
+use super::lines::{RecordingError, RecordingLine, RecordingLineWriter, open_lines};
+use super::reader::RecordingLoader;
+use super::writer::PartIndex;
+use super::{BrokerSettingList, RecordedFrame};
+
+/// The stream restarts after this much JSON, not counting the first snapshot, which has every part.
+const RESTART_BYTES: u64 = 16 * 1024 * 1024;
+
+pub struct SnapshotStreamWriter<'a> {
+    lines: RecordingLineWriter<'a>,
+    parts: PartIndex,
+    settings: Arc<Vec<BrokerSettingList>>,
+    last_event: u64,
+    last_time: Time,
+    restart_at_bytes: Option<u64>,
+}
+
+impl<'a> SnapshotStreamWriter<'a> {
+    pub fn new(to: Box<dyn Write + 'a>) -> io::Result<SnapshotStreamWriter<'a>> {
+        Ok(SnapshotStreamWriter {
+            lines: RecordingLineWriter::new(to)?,
+            parts: PartIndex::default(),
+            settings: Arc::default(),
+            last_event: 0,
+            last_time: Time(0),
+            restart_at_bytes: None,
+        })
+    }
+
+    /// Writes what the reader lacks of this snapshot, and flushes.
+    pub fn write(&mut self, mut snapshot: ClusterSnapshot) -> io::Result<()> {
+        let lines = &mut self.lines;
+        if self
+            .restart_at_bytes
+            .take_if(|limit| lines.written_bytes >= *limit)
+            .is_some()
+        {
+            lines.write(&RecordingLine::Restart)?;
+            (self.parts, self.last_event) = (PartIndex::default(), 0);
+        }
+        for event in std::mem::take(&mut snapshot.events) {
+            if event.number > self.last_event {
+                self.last_event = event.number;
+                lines.write(&RecordingLine::Event(event))?;
+            }
+        }
+        let brokers = snapshot.brokers.iter_mut();
+        let settings: Vec<_> = brokers
+            .map(|broker| std::mem::take(&mut broker.settings))
+            .collect();
+        if *self.settings != settings {
+            self.settings = Arc::new(settings);
+        }
+        self.last_time = snapshot.time.max(self.last_time.plus_us(1));
+        let frame = RecordedFrame {
+            at: self.last_time,
+            seen: self.last_time,
+            unseen_before: false,
+            snapshot,
+            settings: Arc::clone(&self.settings),
+            own_bytes: 0,
+        };
+        let mut stored = self.parts.index_snapshot(&frame, lines)?;
+        stored.details = Some(self.parts.index_details(&frame.snapshot, lines)?);
+        lines.write(&RecordingLine::Picture(Box::new(stored)))?;
+        self.restart_at_bytes
+            .get_or_insert(lines.written_bytes + RESTART_BYTES);
+        lines.flush()
+    }
+}
+
+/// Reads a stream, with the same checks and limits as a file.
+pub struct SnapshotStreamReader<'a> {
+    lines: Box<dyn BufRead + 'a>,
+    loader: RecordingLoader,
+}
+
+impl<'a> SnapshotStreamReader<'a> {
+    pub fn new(from: Box<dyn BufRead + 'a>) -> Result<SnapshotStreamReader<'a>, RecordingError> {
+        Ok(SnapshotStreamReader {
+            lines: Box::new(open_lines(from)?),
+            loader: RecordingLoader::for_stream(),
+        })
+    }
+
+    /// Waits for the next snapshot. Returns `None` when the stream ends, which it may do anywhere.
+    pub fn read(&mut self) -> Result<Option<Arc<ClusterSnapshot>>, RecordingError> {
+        match self.loader.read_snapshot(&mut self.lines) {
+            Ok(true) => {}
+            Ok(false) | Err(RecordingError::Cut { .. }) => return Ok(None),
+            Err(error) => return Err(error),
+        }
+        let recording = &mut self.loader.recording;
+        while recording.len() > 1 {
+            recording.pop();
+        }
+        Ok(recording.snapshot(0))
+    }
+}

@@ -1,0 +1,162 @@
+//! Turns snapshots into lines, one snapshot at a time. A part that several of them share is written once.
+
+use std::any::Any;
+use std::collections::HashMap;
+use std::io;
+use std::sync::{Arc, Weak};
+
+use klar_model::{ClusterSnapshot, SecuritySnapshot, ShareGroupSnapshot, TrafficPage};
+
+use super::RecordedFrame;
+use super::lines::{DetailPart, RecordingLine, RecordingLineWriter, StoredDetails, StoredSnapshot};
+use super::security::RepeatedSecurityLists;
+use super::traffic::only_findings;
+
+/// The indexes of the parts written so far, keyed by address.
+#[derive(Default)]
+pub struct PartIndex {
+    /// Keeps the addresses from being used again, without keeping what the parts own.
+    reserved: Vec<Weak<dyn Any>>,
+    numbers: HashMap<usize, usize>,
+    /// How many there are of each kind.
+    counts: HashMap<&'static str, usize>,
+    security_before: Arc<SecuritySnapshot>,
+}
+
+impl PartIndex {
+    /// Returns a part's index, and writes the part the first time.
+    fn index_of<T: 'static>(
+        &mut self,
+        part: &Arc<T>,
+        line: impl FnOnce(Arc<T>) -> RecordingLine,
+        lines: &mut RecordingLineWriter<'_>,
+    ) -> io::Result<usize> {
+        let address = Arc::as_ptr(part).addr();
+        if let Some(number) = self.numbers.get(&address) {
+            return Ok(*number);
+        }
+        let count = self.counts.entry(std::any::type_name::<T>()).or_default();
+        let number = *count;
+        *count += 1;
+        self.numbers.insert(address, number);
+        self.reserved.push(Arc::<T>::downgrade(part));
+        lines.write(&line(Arc::clone(part)))?;
+        Ok(number)
+    }
+
+    fn index_all<T: 'static>(
+        &mut self,
+        parts: &[Arc<T>],
+        line: fn(Arc<T>) -> RecordingLine,
+        lines: &mut RecordingLineWriter<'_>,
+    ) -> io::Result<Vec<usize>> {
+        let numbers = parts.iter().map(|part| self.index_of(part, line, lines));
+        numbers.collect()
+    }
+
+    fn index_optional<T: 'static>(
+        &mut self,
+        part: &Option<Arc<T>>,
+        line: fn(Arc<T>) -> RecordingLine,
+        lines: &mut RecordingLineWriter<'_>,
+    ) -> io::Result<Option<usize>> {
+        let part = part.as_ref();
+        part.map(|part| self.index_of(part, line, lines))
+            .transpose()
+    }
+
+    fn index_share_group(
+        &mut self,
+        group: &Arc<ShareGroupSnapshot>,
+        lines: &mut RecordingLineWriter<'_>,
+    ) -> io::Result<usize> {
+        let partitions = self.index_all(&group.partitions, RecordingLine::SharePartition, lines)?;
+        let line = |group: Arc<ShareGroupSnapshot>| {
+            let mut alone = Box::new(ShareGroupSnapshot::clone(&group));
+            alone.partitions.clear();
+            RecordingLine::ShareGroup(alone, partitions)
+        };
+        self.index_of(group, line, lines)
+    }
+
+    pub fn index_snapshot(
+        &mut self,
+        frame: &RecordedFrame,
+        lines: &mut RecordingLineWriter<'_>,
+    ) -> io::Result<StoredSnapshot> {
+        let snapshot = &frame.snapshot;
+        let before = std::mem::replace(&mut self.security_before, Arc::clone(&snapshot.security));
+        let repeated_security = RepeatedSecurityLists::between(&snapshot.security, &before);
+        let share_groups = snapshot.share_groups.iter();
+        let share_groups = share_groups.map(|group| self.index_share_group(group, lines));
+        Ok(StoredSnapshot {
+            share_groups: share_groups.collect::<io::Result<_>>()?,
+            repeated_security,
+            details: None,
+            at: frame.at,
+            seen: frame.seen,
+            unseen_before: frame.unseen_before,
+            settings: self.index_of(&frame.settings, RecordingLine::Settings, lines)?,
+            topics: self.index_all(&snapshot.topics, RecordingLine::Topic, lines)?,
+            groups: self.index_all(&snapshot.groups, RecordingLine::Group, lines)?,
+            lanes: self.index_all(&snapshot.lanes, RecordingLine::Lane, lines)?,
+            record: self.index_optional(&snapshot.record, RecordingLine::Record, lines)?,
+            segment: self.index_optional(&snapshot.segment, RecordingLine::Segment, lines)?,
+            files: self.index_optional(&snapshot.files, RecordingLine::Files, lines)?,
+            rest: ClusterSnapshot {
+                topics: Vec::new(),
+                groups: Vec::new(),
+                share_groups: Vec::new(),
+                lanes: Vec::new(),
+                record: None,
+                segment: None,
+                files: None,
+                // These and the traced requests are stored only by `index_details`.
+                browse: None,
+                record_labels: Vec::new(),
+                registry: None,
+                record_fields: None,
+                traffic: only_findings(snapshot.traffic.as_deref(), None),
+                security: repeated_security.leave_out(&snapshot.security),
+                ..snapshot.clone()
+            },
+        })
+    }
+
+    pub fn index_details(
+        &mut self,
+        snapshot: &ClusterSnapshot,
+        lines: &mut RecordingLineWriter<'_>,
+    ) -> io::Result<StoredDetails> {
+        use DetailPart::{Labels, RecordFields, Registry, Request, RequestDetail, SearchRow};
+        use RecordingLine::Detail;
+        let fields = &snapshot.record_fields;
+        let mut details = StoredDetails {
+            labels: self.index_all(&snapshot.record_labels, |one| Detail(Labels(one)), lines)?,
+            registry: self.index_optional(
+                &snapshot.registry,
+                |one| Detail(Registry(one)),
+                lines,
+            )?,
+            record_fields: self.index_optional(fields, |one| Detail(RecordFields(one)), lines)?,
+            ..StoredDetails::default()
+        };
+        if let Some((query, page)) = snapshot.traffic.as_ref().and_then(|all| all.view.as_ref()) {
+            details.requests = self.index_all(&page.requests, |one| Detail(Request(one)), lines)?;
+            details.selected_request =
+                self.index_optional(&page.selected, |one| Detail(RequestDetail(one)), lines)?;
+            let page = TrafficPage {
+                requests: Vec::new(),
+                selected: None,
+                ..**page
+            };
+            details.traffic = Some((query.clone(), page));
+        }
+        details.search = snapshot.browse.as_deref().cloned();
+        if let Some(search) = &mut details.search {
+            let rows = std::mem::take(&mut search.rows);
+            details.search_rows = self.index_all(&rows, |one| Detail(SearchRow(one)), lines)?;
+        }
+        Ok(details)
+    }
+}
