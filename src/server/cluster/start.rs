@@ -28,6 +28,7 @@ use super::brokers::offline_logs::{BACKGROUND_QUEUE_CAPACITY, BackgroundResult};
 use super::brokers::{BrokerSupervisor, BrokerUpdate, SharedBrokerConfig, ports};
 use super::clients::connections::EVENT_QUEUE_CAPACITY;
 use super::control::ControlServer;
+use super::discovery::DiscoveryEntry;
 use super::event_loop::{ClusterLoop, LoopChannels};
 use super::link::{ClusterRequest, REQUEST_QUEUE_CAPACITY};
 use super::listeners::secure::{SecureDirectory, add_default_authorizer};
@@ -452,6 +453,7 @@ impl ClusterThreadContext {
             publisher,
             ..
         } = self;
+        let discovery_entry = DiscoveryEntry::register(&facts.dir, &facts.bootstrap);
         let (events, queued_events) = mpsc::channel(EVENT_QUEUE_CAPACITY);
         let mut event_loop = ClusterLoop::new(
             facts,
@@ -479,6 +481,7 @@ impl ClusterThreadContext {
             end = event_loop.run(channels) => end,
             () = control.serve(acceptor, self.requests) => unreachable!("the control server never returns"),
         };
+        drop(discovery_entry);
         drop(control);
         // Removing an ephemeral directory takes a while. Doing it on another thread lets a second signal exit the
         // program at once.
