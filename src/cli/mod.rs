@@ -4,6 +4,7 @@
 //! Results go to stdout and everything else to stderr. This module contains no Kafka logic.
 
 mod check;
+mod cluster_choice;
 mod consume;
 mod control;
 mod copy;
@@ -16,6 +17,7 @@ mod findings;
 mod flow;
 mod groups;
 mod health;
+mod help;
 mod initial_topics;
 mod injections;
 mod interrupt;
@@ -29,6 +31,7 @@ mod registry;
 mod security;
 mod serve;
 mod share_groups;
+mod shell_files;
 mod sim;
 mod start_files;
 mod tools;
@@ -37,6 +40,7 @@ mod traffic;
 mod traffic_text;
 mod transactions;
 mod transfer;
+mod usage_errors;
 #[cfg(feature = "window")]
 mod window;
 
@@ -54,7 +58,7 @@ use tracing_subscriber::EnvFilter;
 
 /// A Kafka cluster you can see through.
 #[derive(Debug, Parser)]
-#[command(name = "klar", version, about, max_term_width = 100)]
+#[command(name = "klar", version, about, max_term_width = help::MAX_WIDTH)]
 struct CliArguments {
     #[command(flatten)]
     options: GlobalOptions,
@@ -77,6 +81,9 @@ struct CliArguments {
     from_desktop: bool,
     #[command(subcommand)]
     command: Option<CliCommand>,
+    /// The names of the nested subcommands, such as `ctl`, `topics` and `list`.
+    #[arg(skip)]
+    subcommand_names: Vec<String>,
 }
 
 #[derive(Debug, Subcommand)]
@@ -97,6 +104,16 @@ enum CliCommand {
     },
     /// Run seeds in the simulator, or replay a saved schedule
     Sim(sim::SimArguments),
+    /// Print a shell's completion script, as in `source <(klar completions bash)`
+    Completions {
+        /// The shell that will load the script
+        shell: clap_complete::Shell,
+    },
+    /// Write a man page for every command
+    Man {
+        /// The directory for the pages, such as ~/.local/share/man/man1
+        dir: PathBuf,
+    },
     #[cfg(feature = "plants")]
     Plant(plant::PlantArguments),
 }
@@ -124,6 +141,8 @@ const NON_STARTING_SUBCOMMANDS: &[(&str, bool)] = &[
     ("copy", true),
     ("dump", false),
     ("sim", false),
+    ("completions", false),
+    ("man", false),
     ("plant", false),
 ];
 
@@ -156,7 +175,7 @@ impl CliArguments {
 
     /// The clap command, with each subcommand's help limited to the options that apply to it.
     fn command_with_filtered_help() -> Command {
-        let mut command = CliArguments::command();
+        let mut command = CliArguments::command().mut_subcommand("ctl", help::with_groups);
         // Global options are propagated to the subcommands only by `build`.
         command.build();
         for (subcommand, has_directory) in NON_STARTING_SUBCOMMANDS {
@@ -185,8 +204,11 @@ impl CliArguments {
     fn parse_and_validate(
         line: impl IntoIterator<Item = impl Into<OsString> + Clone>,
     ) -> Result<CliArguments, clap::Error> {
-        let matches = CliArguments::command_with_filtered_help().try_get_matches_from(line)?;
-        let arguments = CliArguments::from_arg_matches(&matches)?;
+        let line: Vec<OsString> = line.into_iter().map(Into::into).collect();
+        let matches = usage_errors::parse(grammar, &line)?;
+        let mut arguments = CliArguments::from_arg_matches(&matches)?;
+        let nested = std::iter::successors(matches.subcommand(), |(_, below)| below.subcommand());
+        arguments.subcommand_names = nested.map(|(name, _)| name.to_owned()).collect();
         if arguments.replay.is_some() && arguments.command.is_some() {
             let why = "--replay opens a window and cannot be used with a subcommand";
             return Err(CliArguments::command().error(ErrorKind::ArgumentConflict, why));
@@ -214,7 +236,7 @@ impl CliArguments {
         }
         match START_OPTIONS.iter().find(given) {
             Some(option) if !starts => {
-                let option = option.replace("settings", "set");
+                let option = option.replace("settings", "set").replace('_', "-");
                 let why =
                     format!("--{option} applies only when starting klar, not to this subcommand");
                 Err(CliArguments::command().error(ErrorKind::ArgumentConflict, why))
@@ -227,6 +249,23 @@ impl CliArguments {
 /// Every command and option of klar with its help. The manual's tables are written from it.
 pub fn grammar() -> Command {
     CliArguments::command_with_filtered_help()
+}
+
+/// The command line for completion scripts. They offer hidden options too, so here the start options are not global.
+fn completion_grammar() -> Command {
+    let is_start = |arg: &clap::Arg| START_OPTIONS.contains(&arg.get_id().as_str());
+    let klar = CliArguments::command().mut_args(|arg| {
+        let is_global = arg.is_global_set() && !is_start(&arg);
+        arg.global(is_global)
+    });
+    let start: Vec<_> = klar
+        .get_arguments()
+        .filter(|arg| is_start(arg))
+        .cloned()
+        .collect();
+    let for_check = |arg: &&clap::Arg| CHECK_OPTIONS.iter().any(|(id, _)| arg.get_id() == id);
+    klar.mut_subcommand("serve", |serve| serve.args(&start))
+        .mut_subcommand("check", |check| check.args(start.iter().filter(for_check)))
 }
 
 /// Hides these options from the help of a command and its subcommands.
@@ -254,17 +293,27 @@ pub fn main() -> ExitCode {
     if let Some(code) = tools::run(&line) {
         return code;
     }
-    let arguments = CliArguments::parse_and_validate(line).unwrap_or_else(|error| error.exit());
+    let arguments = CliArguments::parse_and_validate(&line)
+        .unwrap_or_else(|error| usage_errors::exit(&error, &line));
     // The brokers' messages would bury the lines of a check.
     let is_check = matches!(arguments.command, Some(CliCommand::Check(_)));
     write_logs_to_stderr(if is_check { "klar=error" } else { "klar=info" });
     match arguments.command {
         Some(CliCommand::Serve) => serve::run(&arguments.options),
-        Some(CliCommand::Ctl(ctl)) => control::run(&arguments.options, ctl),
+        Some(CliCommand::Ctl(ctl)) => {
+            let names = &arguments.subcommand_names[1..];
+            cluster_choice::run(&arguments.options, names, |options| {
+                control::run(options, ctl)
+            })
+        }
         Some(CliCommand::Check(check)) => check::run(&arguments.options, &check),
         Some(CliCommand::Copy(copy)) => copy::run(&arguments.options, &copy),
         Some(CliCommand::Dump { file }) => dump(&file),
         Some(CliCommand::Sim(arguments)) => sim::run(&arguments),
+        Some(CliCommand::Completions { shell }) => {
+            shell_files::print_completions(completion_grammar(), shell)
+        }
+        Some(CliCommand::Man { dir }) => shell_files::write_man_pages(&grammar(), &dir),
         #[cfg(feature = "plants")]
         Some(CliCommand::Plant(arguments)) => plant::run(&arguments),
         None => open_window(&arguments),

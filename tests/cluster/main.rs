@@ -5,11 +5,14 @@
 mod brokers;
 mod check;
 mod client;
+mod command_help;
 mod compose;
 mod consumers;
 mod copying;
 mod ctl;
 mod decoded_search;
+#[cfg(unix)]
+mod discovery;
 mod doctor;
 mod encoded_records;
 mod flow;

@@ -1,0 +1,94 @@
+//! What klar adds to clap's errors: options whose optional value took the next word, and JSON for `ctl --json`.
+
+use std::ffi::OsString;
+use std::io::Write as _;
+
+use clap::error::{ContextKind, ContextValue, ErrorKind};
+use clap::{ArgMatches, Command, Error};
+
+/// The options whose optional value is any text, so that it cannot be told from a positional argument.
+const OPTIONAL_TEXT_OPTIONS: &[&str] = &["--key-subject", "--value-subject"];
+
+/// Parses a command line. A subcommand's name is an option's value only if it is a valid one: `--data-dir serve` names
+/// a directory, and `--registry serve` names no port.
+pub fn parse(grammar: fn() -> Command, line: &[OsString]) -> Result<ArgMatches, Error> {
+    let mut error = match grammar().try_get_matches_from(line) {
+        Ok(matches) => return Ok(matches),
+        Err(error) => error,
+    };
+    if let Some(ContextValue::String(value)) = error.get(ContextKind::InvalidValue)
+        && grammar().find_subcommand(value).is_some()
+    {
+        let grammar = grammar().subcommand_precedence_over_arg(true);
+        return grammar.try_get_matches_from(line);
+    }
+    let is_given = |option: &&&str| line.iter().any(|word| word == **option);
+    if error.kind() == ErrorKind::MissingRequiredArgument
+        && let Some(option) = OPTIONAL_TEXT_OPTIONS.iter().find(is_given)
+    {
+        let tip = format!("a word after {option} is the subject's name; put the topic first");
+        let tips = ContextValue::StyledStrs(vec![tip.into()]);
+        error.insert(ContextKind::Suggested, tips);
+    }
+    Err(error)
+}
+
+/// Prints the error or the requested help, and exits.
+pub fn exit(error: &Error, line: &[OsString]) -> ! {
+    let options = line.iter().skip(1).take_while(|word| *word != "--");
+    let mut after_ctl = options.skip_while(|word| *word != "ctl");
+    if error.use_stderr() && after_ctl.any(|word| word == "--json") {
+        let json = serde_json::json!({"error": {"name": "USAGE", "message": summary(error)}});
+        // If stdout is closed, stderr and the exit status still report the error.
+        let _ = writeln!(std::io::stdout(), "{json}");
+    }
+    error.exit()
+}
+
+/// The first paragraph of an error, on one line.
+fn summary(error: &Error) -> String {
+    if error.kind() == ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand {
+        return "a subcommand or an argument is missing".to_owned();
+    }
+    let text = error.to_string();
+    let lines = text.trim_start_matches("error: ").lines().map(str::trim);
+    let lines: Vec<&str> = lines.take_while(|line| !line.is_empty()).collect();
+    lines.join(" ")
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::cli::CliArguments;
+
+    fn parse(line: &str) -> Result<CliArguments, clap::Error> {
+        CliArguments::parse_and_validate(line.split(' '))
+    }
+
+    #[test]
+    fn a_subcommand_is_not_taken_for_an_optional_value() {
+        for (line, registry, subcommand) in [
+            ("klar --registry serve", Some(None), "serve"),
+            ("klar --registry 0 serve", Some(Some(0)), "serve"),
+            ("klar --registry check --list", Some(None), "check"),
+            ("klar --data-dir check serve", None, "serve"),
+        ] {
+            let arguments = parse(line).unwrap();
+            assert_eq!(arguments.options.registry, registry, "{line}");
+            assert_eq!(arguments.subcommand_names, [subcommand], "{line}");
+        }
+    }
+
+    #[test]
+    fn a_misplaced_word_is_explained() {
+        for (line, expected) in [
+            ("klar --registry x serve", "invalid value 'x'"),
+            ("klar --port serve", "a value is required for '--port"),
+            ("klar --registry ctl stop", "only when starting"),
+            ("klar ctl --secure-only stop", "--secure-only applies"),
+            ("klar ctl produce --value-subject t", "put the topic first"),
+        ] {
+            let error = parse(line).unwrap_err().to_string();
+            assert!(error.contains(expected), "{line}: {error}");
+        }
+    }
+}

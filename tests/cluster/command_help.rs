@@ -1,0 +1,54 @@
+//! Completion scripts, man pages and usage errors.
+
+use crate::program::{command, fresh_dir};
+
+#[test]
+fn completions_offer_start_options_only_where_they_apply() {
+    let script = |shell| {
+        let output = command().args(["completions", shell]).output().unwrap();
+        assert!(output.status.success(), "{output:?}");
+        String::from_utf8(output.stdout).unwrap()
+    };
+    for shell in ["bash", "zsh", "powershell", "elvish"] {
+        assert!(script(shell).contains("add-partitions"), "{shell}");
+    }
+    let fish = script("fish");
+    let offers = |name, option| fish.lines().any(|l| l.contains(name) && l.contains(option));
+    assert!(offers("subcommand serve", "-l ephemeral"));
+    assert!(offers("subcommand ctl", "-l data-dir"));
+    assert!(!offers("subcommand ctl", "-l ephemeral"));
+}
+
+#[test]
+fn nested_commands_have_man_pages_with_their_options_and_examples() {
+    let dir = fresh_dir();
+    let status = command().arg("man").arg(dir.path()).status().unwrap();
+    assert!(status.success());
+    let page = |name| std::fs::read_to_string(dir.path().join(name)).unwrap();
+    assert!(page("klar.1").contains("ephemeral"));
+    let create = page("klar-ctl-topics-create.1");
+    assert!(create.contains("replication") && create.contains(".SH EXAMPLES"));
+    assert!(!create.contains("ephemeral"), "{create}");
+    assert!(!dir.path().join("klar-help.1").exists());
+}
+
+#[test]
+fn a_usage_error_is_json_only_on_request() {
+    let stdout = |line: &str| {
+        let output = command().args(line.split(' ')).output().unwrap();
+        assert_eq!(output.status.code(), Some(2), "{line}");
+        assert!(!output.stderr.is_empty(), "{line}");
+        output.stdout
+    };
+    for (line, expected) in [
+        ("ctl --json kill", "<BROKER>"),
+        ("ctl kill x --json", "not a broker id"),
+        ("ctl --json topics", "subcommand"),
+    ] {
+        let json: serde_json::Value = serde_json::from_slice(&stdout(line)).unwrap();
+        assert_eq!(json["error"]["name"], "USAGE");
+        let message = json["error"]["message"].as_str().unwrap();
+        assert!(message.contains(expected), "{message}");
+    }
+    assert_eq!(stdout("ctl kill -- --json"), b"");
+}

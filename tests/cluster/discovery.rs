@@ -1,0 +1,75 @@
+//! `klar ctl` without `--data-dir`. Each test has a home directory and a list of running clusters of its own.
+
+use std::fs;
+use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _};
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+
+use crate::program::{Klar, command, fresh_dir};
+
+fn isolated(home: &Path, line: &str) -> Command {
+    let mut klar = command();
+    klar.envs(["HOME", "XDG_DATA_HOME", "KLAR_DISCOVERY_DIR"].map(|name| (name, home)));
+    klar.args(line.split_whitespace()).stderr(Stdio::piped());
+    klar
+}
+
+fn serve(home: &Path, options: &str) -> Klar {
+    let line = format!("serve --port 0 --brokers 1 --durability memory {options}");
+    Klar::from_command(isolated(home, &line).env("TMPDIR", home))
+}
+
+/// Runs `klar ctl`, checks its exit status and returns its stderr.
+fn ctl(home: &Path, line: &str, status: i32) -> String {
+    let output = isolated(home, &format!("ctl {line}")).output().unwrap();
+    assert_eq!(output.status.code(), Some(status), "{line}: {output:?}");
+    String::from_utf8(output.stderr).unwrap()
+}
+
+fn list_dir(home: &Path) -> PathBuf {
+    home.join(format!("klar-running-{}", home.metadata().unwrap().uid()))
+}
+
+#[test]
+fn ctl_uses_the_default_cluster_or_else_the_only_one() {
+    let home = fresh_dir();
+    let home = home.path();
+    let mut first = serve(home, "--ephemeral");
+    for line in ["stop", "reset --empty --yes", "topics create a", "health"] {
+        let error = ctl(home, line, 1);
+        assert!(error.contains("no klar is running on"), "{error}");
+        assert!(error.contains(&first.ready.data_dir), "{error}");
+    }
+
+    let second = serve(home, "--ephemeral");
+    let error = ctl(home, "topics list", 1);
+    for klar in [&first, &second] {
+        assert!(error.contains(&klar.ready.data_dir), "{error}");
+    }
+    second.kill();
+    let using = format!("klar: using --data-dir {}", first.ready.data_dir);
+    assert!(ctl(home, "topics list", 0).starts_with(&using));
+
+    let mut default = serve(home, "");
+    assert_eq!(ctl(home, "stop", 0), "");
+    assert!(default.wait().success() && first.terminate().success());
+    assert_eq!(fs::read_dir(list_dir(home)).unwrap().count(), 0);
+}
+
+#[test]
+fn a_list_that_others_could_write_is_not_used_and_klar_still_starts() {
+    let home = fresh_dir();
+    let (home, list) = (home.path(), list_dir(home.path()));
+    fs::create_dir(&list).unwrap();
+    fs::set_permissions(&list, fs::Permissions::from_mode(0o777)).unwrap();
+    let klar = serve(home, "--ephemeral");
+    klar.ctl_ok(&["health"]);
+    assert_eq!(fs::read_dir(&list).unwrap().count(), 0);
+    assert!(ctl(home, "topics list", 1).contains("not a private directory"));
+
+    let target = home.join("target");
+    klar_os::make_private_dir(&target).unwrap();
+    fs::remove_dir(&list).unwrap();
+    std::os::unix::fs::symlink(&target, &list).unwrap();
+    assert!(ctl(home, "topics list", 1).contains("not a private directory"));
+}
