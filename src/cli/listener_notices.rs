@@ -1,9 +1,9 @@
 //! What klar prints about its listeners when it starts: who else can connect, and how to use the one of `--secure`.
 
+use std::io::Write as _;
 use std::path::Path;
 
 use klar_model::{ClusterSnapshot, ListenerSnapshot, one_line, open_to_others, shell_word};
-use klar_os::shows_colours;
 
 pub fn print(snapshot: &ClusterSnapshot) {
     let open_where = |has_login: bool, has_tls: &[bool]| {
@@ -31,7 +31,11 @@ pub fn print(snapshot: &ClusterSnapshot) {
         ));
     }
     if let Some(open) = open_where(true, &[true]) {
-        eprintln!("{} Clients must authenticate, over TLS.", one_line(&open));
+        let _ = writeln!(
+            std::io::stderr(),
+            "{} Clients must authenticate, over TLS.",
+            one_line(&open)
+        );
     }
     let mut listeners = snapshot.listeners.iter();
     if let Some((listener, files)) =
@@ -41,12 +45,17 @@ pub fn print(snapshot: &ClusterSnapshot) {
         let dir = Path::new(&files.kcat_config)
             .parent()
             .map(Path::to_string_lossy);
-        eprintln!("klar: {name} serves SASL_SSL on {ports}, for the user {user}.");
-        eprintln!(
+        let _ = writeln!(
+            std::io::stderr(),
+            "klar: {name} serves SASL_SSL on {ports}, for the user {user}."
+        );
+        let _ = writeln!(
+            std::io::stderr(),
             "klar: the CA, the password and files for Java, librdkafka and kcat are in {}",
             one_line(&dir.unwrap_or_default())
         );
-        eprintln!(
+        let _ = writeln!(
+            std::io::stderr(),
             "klar: try it: kcat -F {} -L",
             shell_word(&files.kcat_config)
         );
@@ -75,10 +84,9 @@ pub fn warn_of_unenforced_acls(snapshot: &ClusterSnapshot) {
 fn warn_in_red(sentence: &str) {
     // Listener names come from a start file, so they must be escaped.
     let sentence = one_line(sentence);
-    let plain = std::env::var_os("NO_COLOR").is_some_and(|value| !value.is_empty());
-    if shows_colours() && !plain {
-        eprintln!("\x1b[31m{sentence}\x1b[0m")
+    if super::print::uses_colours() {
+        let _ = writeln!(std::io::stderr(), "\x1b[31m{sentence}\x1b[0m");
     } else {
-        eprintln!("{sentence}")
+        let _ = writeln!(std::io::stderr(), "{sentence}");
     }
 }

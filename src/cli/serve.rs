@@ -3,7 +3,7 @@
 use std::io::Write as _;
 use std::process::ExitCode;
 
-use klar_cluster::{Cluster, ClusterEnd, PortChoice};
+use klar_cluster::{Cluster, ClusterEnd, ClusterLink, PortChoice};
 use klar_model::{Command, FailureKind, RegistryCommand, SecurityCommand, one_line};
 use serde::Serialize;
 
@@ -26,16 +26,54 @@ struct ReadyLine<'a> {
     registry: Option<String>,
 }
 
+#[derive(Debug, Default, clap::Args)]
+pub struct ServeArguments {
+    /// Stop cleanly when standard input ends, so that klar does not outlive the program that started it
+    #[arg(long)]
+    exit_on_stdin_close: bool,
+    /// Keep the last five minutes for `klar ctl recording save`
+    #[arg(long)]
+    record: bool,
+}
+
+impl ServeArguments {
+    fn apply(&self, link: &ClusterLink) -> std::io::Result<()> {
+        if self.exit_on_stdin_close {
+            let link = link.clone();
+            let wait = move || {
+                // Input that cannot be read counts as closed, and the cluster may have stopped already.
+                let _ = std::io::copy(&mut std::io::stdin(), &mut std::io::sink());
+                tracing::info!("standard input was closed");
+                let _ = link.run(Command::Stop);
+            };
+            std::thread::Builder::new()
+                .name("stdin".into())
+                .spawn(wait)?;
+        }
+        if self.record {
+            link.start_recording()?;
+        }
+        Ok(())
+    }
+}
+
 /// Serves until it is stopped.
 pub fn run(options: &GlobalOptions) -> ExitCode {
+    run_with(options, &ServeArguments::default())
+}
+
+pub fn run_with(options: &GlobalOptions, arguments: &ServeArguments) -> ExitCode {
     match start(options, false) {
-        Ok(cluster) => serve_until_stopped(options, cluster),
+        Ok(cluster) => match arguments.apply(&cluster.link) {
+            Ok(()) => serve_until_stopped(options, cluster),
+            Err(error) => fail(&format!("cannot start a thread: {error}")),
+        },
         Err(error) => fail(&error),
     }
 }
 
 fn fail(error: &str) -> ExitCode {
-    eprintln!("klar: {}", one_line(error));
+    let _ = writeln!(std::io::stderr(), "klar: {}", one_line(error));
     ExitCode::FAILURE
 }
 
@@ -119,7 +157,7 @@ pub fn wait_for_exit(cluster: Cluster) -> ExitCode {
     match cluster.wait() {
         ClusterEnd::Stopped => ExitCode::SUCCESS,
         ClusterEnd::Crashed { message } => {
-            eprintln!("klar: the broker crashed: {message}");
+            let _ = writeln!(std::io::stderr(), "klar: the broker crashed: {message}");
             ExitCode::from(EXIT_CRASHED)
         }
     }

@@ -14,6 +14,7 @@ use klar_protocol::messages::sasl_authenticate::{
     SaslAuthenticateRequest, SaslAuthenticateResponse,
 };
 use klar_protocol::messages::sasl_handshake::SaslHandshakeRequest;
+use klar_protocol::messages::{alter_configs, alter_user_scram_credentials as scram};
 use serde_json::{Value, json};
 
 use crate::client::Client;
@@ -30,6 +31,7 @@ fn start(setting: &str) -> Klar {
     Klar::with(&[
         "--ephemeral",
         "--brokers=1",
+        "--record",
         "--set=listeners=LOGIN://127.0.0.1:0",
         "--set=listener.security.protocol.map=LOGIN:SASL_PLAINTEXT",
         "--set=inter.broker.listener.name=LOGIN",
@@ -110,6 +112,66 @@ fn a_bare_token_is_not_traced_and_a_jaas_setting_is_not_described() {
         klar.ctl_ok(&["export"])
     );
     assert!(!shown.contains("pencil"));
+}
+
+/// Invariant A2.
+#[test]
+fn a_recording_has_the_requests_that_carried_secrets_but_not_the_secrets() {
+    let (klar, dir) = (start("connections.max.reauth.ms=0"), fresh_dir());
+    let mut client = after_handshake(&klar, 1);
+    let login = SaslAuthenticateRequest {
+        auth_bytes: "\0alice\0pencil-7".into(),
+    };
+    let user = scram::AlterUserScramCredentialsRequest {
+        upsertions: vec![scram::ScramCredentialUpsertion {
+            name: "bob".into(),
+            mechanism: 1,
+            iterations: 4_096,
+            salt: "pencil-salt".into(),
+            salted_password: "pencil-8".repeat(4).into(),
+        }],
+        ..Default::default()
+    };
+    let setting = alter_configs::AlterConfigsRequest {
+        resources: vec![alter_configs::AlterConfigsResource {
+            resource_type: BROKER_RESOURCE,
+            resource_name: "1".into(),
+            configs: vec![alter_configs::AlterableConfig {
+                name: "ssl.key.password".into(),
+                value: Some("pencil-9".into()),
+            }],
+        }],
+        validate_only: false,
+    };
+    let responses = [
+        client.call(ApiKey::SaslAuthenticate, 2, |to| {
+            login.encode(to, 2).unwrap()
+        }),
+        client.call(ApiKey::AlterUserScramCredentials, 0, |to| {
+            user.encode(to, 0).unwrap()
+        }),
+        client.call(ApiKey::AlterConfigs, 2, |to| setting.encode(to, 2).unwrap()),
+    ];
+    assert!(responses.iter().all(Result::is_ok));
+    let file = dir.path().join("saved.klar");
+    eventually("all four requests are saved", || {
+        let saved = klar.ctl_ok(&["recording", "save", file.to_str().unwrap()]);
+        saved.contains(" 4 requests").then_some(())
+    });
+    let lines = zstd::decode_all(&std::fs::read(file).unwrap()[12..]).unwrap();
+    let lines = String::from_utf8(lines).unwrap();
+    assert_eq!(lines.matches(r#"{"request_detail":"#).count(), 4);
+    assert!(lines.contains(r#""bob""#));
+    // The secrets' common start as text, as bytes, in hex and in Base64.
+    for secret in [
+        "pencil",
+        "112,101,110,99,105,108",
+        "70656e63696c",
+        "70 65 6e 63",
+        "cGVuY2ls",
+    ] {
+        assert!(!lines.contains(secret), "{secret}");
+    }
 }
 
 /// The most logins that one connection in a snapshot has made.

@@ -4,6 +4,7 @@ use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use klar_base::ids::Time;
 use klar_model::{CheckPhase, CheckStatus, Command, TrafficCommand, TrafficFilter};
 use klar_os::AtomicFile;
 use klar_source::recording::{SnapshotRecorder, SnapshotRecording};
@@ -51,11 +52,15 @@ pub fn save_evidence(
 ) -> Result<(), CheckError> {
     run.refresh_snapshot()?;
     run.record_snapshot(true);
+    let first = run.recorder.recording().frame(0);
+    let began = first.map_or(Time(0), |first| first.seen);
+    let requests = run.call(|cluster| Ok(cluster.link.requests_for_recording(began)))?;
     let directory = &run.context.plan.report_dir;
-    let (recording, output) = (
+    let (mut recording, output) = (
         with_verdict(run.recorder.recording(), report),
         run.program.output.to_vec(),
     );
+    recording.set_appendix(requests);
     let [recording_path, log_path] = evidence_paths(directory, report.name);
     report.recording = Some(write_file(recording_path, |file| recording.write(file))?);
     report.log = Some(write_file(log_path, |file| file.write_all(&output))?);

@@ -195,6 +195,8 @@ fn a_retry_without_idempotence_violates_exactly_once_and_leaves_evidence() {
     let recording = dir.path(scenario["recording"].as_str().unwrap());
     let recording = SnapshotRecording::open(&recording).unwrap();
     assert!(recording.first_fault().is_some());
+    let lost = &recording.appendix().request_details[0].summary;
+    assert!(lost.api == "Produce" && lost.has_failed(), "{lost:?}");
 }
 
 #[test]

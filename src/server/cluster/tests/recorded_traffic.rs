@@ -93,7 +93,7 @@ fn the_history_keeps_only_the_newest_requests() {
 }
 
 #[test]
-fn a_file_has_the_rules_and_the_findings_but_no_requests() {
+fn a_file_without_an_appendix_has_the_rules_and_the_findings_but_no_requests() {
     let findings = large_findings();
     let recording = record(|nth| busy_snapshot(nth, &findings));
     let mut file = Vec::new();

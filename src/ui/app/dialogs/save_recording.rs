@@ -2,6 +2,7 @@
 
 use egui::Ui;
 use klar_base::ids::Time;
+use klar_source::recording::RecordingAppendix;
 
 use super::file_field::{FileField, FilePurpose, timestamped_path};
 use super::file_write::DialogFileWrite;
@@ -36,12 +37,16 @@ impl SaveRecordingDialog {
     }
 
     pub fn draw(&mut self, ui: &mut Ui, view: &mut ViewContext<'_>) {
+        if view.profile().knows_requests && !view.is_recording() {
+            // Snapshots have the last requests only while they are watched.
+            view.state.traffic.query_outside_view();
+        }
         widgets::title(ui, "Save a recording");
         widgets::paragraph(ui, &describe_recording(view));
         widgets::paragraph(
             ui,
-            "The file contains what the window showed, including names, settings, and record keys and values. Anyone \
-             who has the file can read them.",
+            "The file contains the last requests and what the window showed, including names, settings, and \
+             record keys and values. Anyone who has the file can read them.",
         );
         ui.add_space(space::XS);
         let purpose = FilePurpose::Write("Save a recording");
@@ -69,7 +74,16 @@ impl SaveRecordingDialog {
             path: self.file.file(),
             replace: self.file.is_chosen(),
         };
-        let kept = view.recording.clone();
+        let mut kept = view.recording.clone();
+        if !view.is_recording() {
+            let latest = view
+                .present
+                .map_or(view.snapshot, |present| present.snapshot);
+            kept.set_appendix(RecordingAppendix {
+                traffic: latest.traffic.as_ref().and_then(|all| all.view.clone()),
+                ..RecordingAppendix::default()
+            });
+        }
         let snapshots = format::pluralize(kept.len() as u64, "snapshot");
         let write = move |file: &mut dyn std::io::Write| {
             kept.write(file)?;

@@ -44,6 +44,12 @@ pub fn draw(
             widgets::paragraph(ui, why);
         }
         Some(RecordLookup::Found(record)) => draw_found(ui, view, record),
+        None if !view.recording.appendix().lanes.is_empty() => {
+            widgets::paragraph(
+                ui,
+                "The recording has only the newest records of each partition.",
+            );
+        }
         None if view.present.is_some() => {
             widgets::paragraph(
                 ui,
@@ -249,7 +255,10 @@ fn matching_lookup<'a>(
     partition: PartitionIndex,
     offset: Offset,
 ) -> Option<&'a RecordLookup> {
-    let lookup = view.snapshot.record.as_deref()?;
+    let saved = view
+        .recording
+        .record(view.snapshot, topic, partition, offset);
+    let lookup = saved.or(view.snapshot.record.as_deref())?;
     let about = match lookup {
         RecordLookup::Found(record) if record.topic != topic => return None,
         RecordLookup::Found(record) => (record.partition, record.offset),

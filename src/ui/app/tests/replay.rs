@@ -450,6 +450,25 @@ fn the_last_minutes_are_saved_and_another_window_shows_them() {
     window.get_by_label_contains("Recording at");
 }
 
+#[test]
+fn a_saved_recording_lists_the_requests_although_the_traffic_view_was_never_open() {
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("shop.klar");
+    let fixture = crate::traffic::fake::shop();
+    let mut window = open(&fixture, SIZES[0], true, |_| {});
+    window.state_mut().state_mut().dialog = Some(DialogKind::SaveRecording);
+    window.run();
+    type_over(&mut window, "Output file", path.to_str().unwrap());
+    window.get_by_label("Save").click();
+    step_until_text(&mut window, &format!("written to {}.", path.display()));
+
+    let mut window = replay(SnapshotRecording::open(&path).unwrap());
+    window.state_mut().state_mut().go_to(ViewKey::Traffic);
+    window.run();
+    window.get_by_label("When saved");
+    assert!(window.query_all_by_label_contains("Produce v").count() > 0);
+}
+
 /// A window that opens on a recording after another view was used.
 fn replay(recording: SnapshotRecording) -> Window {
     let last = recording.snapshot(recording.len() - 1).unwrap();

@@ -44,6 +44,11 @@ impl<'a> ViewContext<'a> {
     pub fn request_detail(&self) -> Result<&'a RequestDetail, &'static str> {
         let selected = self.state.selected_request();
         let selected = selected.ok_or("Select a request to see its fields and bytes.")?;
+        if let RequestSelection::Id(id) = selected
+            && let Some(saved) = self.recording.request_detail(*id)
+        {
+            return Ok(saved);
+        }
         let traffic = self.snapshot.traffic.as_ref();
         let watched = traffic.and_then(|traffic| traffic.view.as_ref());
         let watched = watched.filter(|(query, _)| query.selected.as_ref() == Some(selected));

@@ -13,10 +13,10 @@ use std::io::{self, BufRead, BufReader, Write};
 use std::path::Path;
 use std::sync::Arc;
 
-use super::SnapshotRecording;
 use super::lines::{RecordingError, RecordingLine, RecordingLineWriter, open_lines};
 use super::reader::RecordingLoader;
 use super::writer::PartIndex;
+use super::{RecordingAppendix, SnapshotRecording};
 
 impl SnapshotRecording {
     /// Writes everything that is kept.
@@ -34,6 +34,10 @@ impl SnapshotRecording {
         for frame in self.frames() {
             let snapshot = parts.index_snapshot(frame, &mut lines)?;
             lines.write(&RecordingLine::Picture(Box::new(snapshot)))?;
+        }
+        if self.appendix != RecordingAppendix::default() {
+            let appendix = parts.index_appendix(&self.appendix, &mut lines)?;
+            lines.write(&RecordingLine::Appendix(Box::new(appendix)))?;
         }
         lines.finish()
     }

@@ -11,6 +11,7 @@ use klar_model::{
     TrafficPage, TrafficQuery,
 };
 use serde::{Deserialize, Serialize};
+use serde_json::ser::{CompactFormatter, Formatter};
 
 use super::security::RepeatedSecurityLists;
 use super::{BrokerSettingList, KEPT_BYTES};
@@ -18,11 +19,13 @@ use super::{BrokerSettingList, KEPT_BYTES};
 /// What a recording begins with.
 const MAGIC: &[u8; 8] = b"klar rec";
 /// The format that is written. Earlier ones are read, too.
-const VERSION: u32 = 1;
+const VERSION: u32 = 2;
 /// zstd's default level. Snapshots repeat each other, so a higher one gains little.
 const LEVEL: i32 = 3;
 /// The most that zstd may look back, as a power of two: more memory than that is not given to a file.
 const WINDOW_LOG: u32 = 23;
+/// The largest absolute value of an offset or a time, so that sums and differences of a few cannot overflow.
+pub const MAX_MAGNITUDE: u64 = i64::MAX.unsigned_abs() / 4;
 /// The most memory that a loaded recording may use. One that klar wrote needs half of it.
 pub const MAX_LOADED_BYTES: usize = 2 * KEPT_BYTES;
 
@@ -79,6 +82,8 @@ pub enum RecordingLine {
     Files(Arc<BrokerFiles>),
     Detail(DetailPart),
     Picture(Box<StoredSnapshot>),
+    /// In a file: the last line.
+    Appendix(Box<StoredAppendix>),
     /// In a stream: no later line refers to an earlier one, and indexes begin at 0 again.
     Restart,
 }
@@ -133,10 +138,22 @@ pub struct StoredDetails {
     pub record_fields: Option<usize>,
 }
 
+/// A [`super::RecordingAppendix`], as indexes.
+#[derive(Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct StoredAppendix {
+    /// Only the traced requests are used.
+    pub details: StoredDetails,
+    pub request_details: Vec<usize>,
+    pub lanes: Vec<usize>,
+    pub records: Vec<usize>,
+}
+
 pub struct RecordingLineWriter<'a> {
     to: io::BufWriter<zstd::Encoder<'static, Box<dyn Write + 'a>>>,
     /// The length of the lines so far, before compression.
     pub written_bytes: u64,
+    pub clamps_numbers: bool,
 }
 
 impl<'a> RecordingLineWriter<'a> {
@@ -149,11 +166,18 @@ impl<'a> RecordingLineWriter<'a> {
         Ok(RecordingLineWriter {
             to: io::BufWriter::new(zstd),
             written_bytes: 0,
+            clamps_numbers: false,
         })
     }
 
     pub fn write(&mut self, line: &RecordingLine) -> io::Result<()> {
-        let text = serde_json::to_vec(line)?;
+        let mut text = Vec::new();
+        let formatter = NumberFormatter {
+            clamps: self.clamps_numbers,
+        };
+        line.serialize(&mut serde_json::Serializer::with_formatter(
+            &mut text, formatter,
+        ))?;
         self.written_bytes += text.len() as u64;
         self.to.write_all(&text)?;
         self.to.write_all(b"\n")
@@ -170,6 +194,19 @@ impl<'a> RecordingLineWriter<'a> {
             .into_inner()
             .map_err(io::IntoInnerError::into_error)?;
         zstd.finish()?.flush()
+    }
+}
+
+/// A client may send any timestamp or offset. Clamping it to what a reader accepts keeps it from ending a stream.
+struct NumberFormatter {
+    clamps: bool,
+}
+
+impl Formatter for NumberFormatter {
+    fn write_i64<W: Write + ?Sized>(&mut self, to: &mut W, number: i64) -> io::Result<()> {
+        let limit = MAX_MAGNITUDE.cast_signed();
+        let clamped = number.clamp(-limit, limit);
+        CompactFormatter.write_i64(to, if self.clamps { clamped } else { number })
     }
 }
 

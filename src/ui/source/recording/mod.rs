@@ -3,6 +3,7 @@
 //! A [`SnapshotRecorder`] keeps them within limits of time and memory. A [`SnapshotRecording`] returns each one
 //! unchanged, except that search results and most traced requests are left out.
 
+mod appendix;
 mod discard;
 mod file;
 mod lines;
@@ -20,6 +21,7 @@ use std::sync::Arc;
 use klar_base::ids::Time;
 use klar_model::{ClusterEvent, ClusterSnapshot, EVENTS_KEPT, EventCategory, EventSeverity};
 
+pub use self::appendix::{MAX_SAVED_PARTITIONS, MAX_SAVED_REQUEST_DETAILS, RecordingAppendix};
 pub use self::lines::RecordingError;
 pub use self::recorder::{KEPT_BYTES, KEPT_US, SnapshotRecorder};
 pub use self::stream::{SnapshotStreamReader, SnapshotStreamWriter};
@@ -55,6 +57,7 @@ pub struct SnapshotRecording {
     bytes: usize,
     /// What is wrong with the rest of the file that it was read from.
     damage: Option<String>,
+    appendix: RecordingAppendix,
 }
 
 impl SnapshotRecording {
@@ -139,6 +142,7 @@ impl SnapshotRecording {
         let end = self.events.partition_point(|event| event.number <= newest);
         let first = end.saturating_sub(EVENTS_KEPT);
         snapshot.events = self.events.range(first..end).cloned().collect();
+        self.apply_appendix(&mut snapshot);
         Some(Arc::new(snapshot))
     }
 

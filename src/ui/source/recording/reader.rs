@@ -8,23 +8,25 @@ use std::sync::Arc;
 use klar_base::ids::Time;
 use klar_model::{
     BrokerFiles, BrowseRow, ClusterEvent, ClusterSnapshot, FocusedRecordFields, GroupSnapshot,
-    MAX_TRAFFIC_ROWS, RecordLane, RecordLookup, RegistrySnapshot, RequestDetail, SegmentDetail,
-    ShareGroupSnapshot, SharePartitionSnapshot, TopicLabels, TopicSnapshot, TracedRequest,
-    one_line,
+    MAX_TRAFFIC_ROWS, PREVIEWED_CELLS, RecordLane, RecordLookup, RegistrySnapshot, RequestDetail,
+    SegmentDetail, ShareGroupSnapshot, SharePartitionSnapshot, TopicLabels, TopicSnapshot,
+    TracedRequest, one_line,
 };
 
 use super::lines::{
-    DetailPart, MAX_LOADED_BYTES, RecordingError, RecordingLine, StoredDetails, StoredSnapshot,
+    DetailPart, MAX_LOADED_BYTES, MAX_MAGNITUDE, RecordingError, RecordingLine, StoredAppendix,
+    StoredDetails, StoredSnapshot,
 };
 use super::traffic::only_findings;
-use super::{BrokerSettingList, RecordedFrame, SnapshotRecording, memory_size};
+use super::{
+    BrokerSettingList, MAX_SAVED_PARTITIONS, MAX_SAVED_REQUEST_DETAILS, RecordedFrame,
+    RecordingAppendix, SnapshotRecording, memory_size,
+};
 
 /// The longest line: enough for a topic with thousands of partitions, or a record of some MiB.
 const MAX_LINE_BYTES: u64 = 64 * 1024 * 1024;
 /// The last moment a recording may show: the end of the year 9999.
 const MAX_TIME: Time = Time(253_402_300_799_999_999);
-/// The largest absolute value of an offset or a time, so that sums and differences of a few cannot overflow.
-const MAX_MAGNITUDE: u64 = i64::MAX.unsigned_abs() / 4;
 /// The most topics in one snapshot. A cluster cannot have more partitions than this.
 const MAX_TOPICS: usize = 100_000;
 const MAX_GROUPS: usize = 100_000;
@@ -135,6 +137,7 @@ impl RecordingLoader {
                 0
             }
             RecordingLine::Restart => 0,
+            RecordingLine::Appendix(appendix) => memory_size::of(&**appendix),
             RecordingLine::Detail(part) => memory_size::of(part),
             RecordingLine::Event(event) => memory_size::of(&**event),
             RecordingLine::Settings(settings) => memory_size::of(&**settings),
@@ -158,11 +161,51 @@ impl RecordingLoader {
             RecordingLine::Record(record) => self.records.push(record),
             RecordingLine::Segment(segment) => self.segments.push(segment),
             RecordingLine::Files(files) => self.files.push(files),
-            RecordingLine::Detail(part) => self.details.add(part),
+            RecordingLine::Detail(part) => {
+                check_request(&part)?;
+                self.details.add(part);
+            }
+            RecordingLine::Appendix(appendix) => return self.add_appendix(*appendix),
             RecordingLine::Restart if self.is_stream => *self = RecordingLoader::for_stream(),
             RecordingLine::Restart => return Err("only a stream can restart".to_owned()),
             RecordingLine::Picture(snapshot) => return self.add_snapshot(*snapshot),
         }
+        Ok(())
+    }
+
+    fn add_appendix(&mut self, stored: StoredAppendix) -> Result<(), String> {
+        if self.is_stream || self.recording.appendix != RecordingAppendix::default() {
+            return Err("it has an unexpected appendix".to_owned());
+        }
+        let max_cells = PREVIEWED_CELLS as usize;
+        let lanes = resolve_all(&self.lanes, &stored.lanes, MAX_SAVED_PARTITIONS, "lane")?;
+        let is_valid = |lane: &Arc<RecordLane>| {
+            let offsets = || lane.cells.iter().map(|cell| cell.offset);
+            (0..=i64::from(PREVIEWED_CELLS)).contains(&(lane.to - lane.from))
+                && offsets().is_sorted_by(|one, next| one < next)
+                && offsets().all(|offset| (lane.from..lane.to).contains(&offset))
+        };
+        if !lanes.iter().all(is_valid) {
+            return Err("a saved lane has invalid offsets".to_owned());
+        }
+        let mut only_traffic = ClusterSnapshot::default();
+        self.details.restore(stored.details, &mut only_traffic)?;
+        self.recording.appendix = RecordingAppendix {
+            traffic: only_traffic.traffic.and_then(|all| all.view.clone()),
+            request_details: resolve_all(
+                &self.details.request_details,
+                &stored.request_details,
+                MAX_SAVED_REQUEST_DETAILS,
+                "request",
+            )?,
+            records: resolve_all(
+                &self.records,
+                &stored.records,
+                lanes.len() * max_cells,
+                "record",
+            )?,
+            lanes,
+        };
         Ok(())
     }
 
@@ -299,6 +342,37 @@ impl DetailParts {
         }
         Ok(())
     }
+}
+
+/// Rejects the numbers of a request that the window could not add up or use as positions.
+fn check_request(part: &DetailPart) -> Result<(), String> {
+    let (request, frames) = match part {
+        DetailPart::Request(request) => (request, [None, None]),
+        DetailPart::RequestDetail(one) => {
+            (&one.summary, [Some(&one.request), one.response.as_ref()])
+        }
+        _ => return Ok(()),
+    };
+    let stages = &request.stages;
+    let amounts = [
+        stages.read_us,
+        stages.delay_us,
+        stages.handle_us,
+        stages.wait_us,
+        stages.write_us,
+        request.request_bytes,
+        request.response_bytes,
+    ];
+    let mut fields = frames.into_iter().flatten().flat_map(|frame| &frame.fields);
+    let is_valid = is_valid_time(request.time)
+        && amounts
+            .iter()
+            .all(|amount| *amount <= MAX_TIME.0.unsigned_abs())
+        && fields.all(|field| field.range.start <= field.range.end && field.depth < u8::MAX);
+    let id = request.id.0;
+    is_valid
+        .then_some(())
+        .ok_or_else(|| format!("request {id} has an invalid time, size or field"))
 }
 
 fn is_valid_time(time: Time) -> bool {

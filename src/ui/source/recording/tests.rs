@@ -276,6 +276,27 @@ fn snapshot_with_invalid_parts_or_numbers_is_rejected() {
 }
 
 #[test]
+fn an_invalid_appendix_is_reported_and_leaves_the_snapshots() {
+    let lane = r#"{"lane":{"topic":"a","partition":0,"from":5,"to":4,"cells":[],"batches":[]}}"#;
+    let slow = r#"{"detail":{"request":{"stages":{"read_us":18446744073709551615}}}}"#;
+    let valid = text();
+    for (lines, why) in [
+        (
+            &[lane, r#"{"appendix":{"lanes":[0]}}"#][..],
+            "invalid offsets",
+        ),
+        (&[r#"{"appendix":{"request_details":[3]}}"#], "request 3"),
+        (&[r#"{"appendix":{"records":[0]}}"#], "more than 0"),
+        (&[slow], "request 0 has an invalid"),
+    ] {
+        let text = format!("{valid}{}\n", lines.join("\n"));
+        let read = SnapshotRecording::read(&*file_of(text.as_bytes())).unwrap();
+        assert!(read.damage().unwrap().contains(why), "{:?}", read.damage());
+        assert_eq!(*read.appendix(), RecordingAppendix::default());
+    }
+}
+
+#[test]
 fn damaged_file_loads_up_to_the_damage_and_reports_it() {
     let text = text();
     let whole = SnapshotRecording::read(&*file_of(text.as_bytes())).unwrap();

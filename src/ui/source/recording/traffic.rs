@@ -23,7 +23,7 @@ pub(super) fn keep_newest_requests(snapshot: &mut ClusterSnapshot) {
     }
 }
 
-/// The traffic as a file has it, which is only the findings. If `before` has the same findings, they are shared.
+/// The traffic as a snapshot in a file has it, which is only the findings. If `before` has the same findings, they are shared.
 pub(super) fn only_findings(
     traffic: Option<&TrafficSnapshot>,
     before: Option<&TrafficSnapshot>,

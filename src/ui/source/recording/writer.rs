@@ -7,10 +7,12 @@ use std::sync::{Arc, Weak};
 
 use klar_model::{ClusterSnapshot, SecuritySnapshot, ShareGroupSnapshot, TrafficPage};
 
-use super::RecordedFrame;
-use super::lines::{DetailPart, RecordingLine, RecordingLineWriter, StoredDetails, StoredSnapshot};
+use super::lines::{
+    DetailPart, RecordingLine, RecordingLineWriter, StoredAppendix, StoredDetails, StoredSnapshot,
+};
 use super::security::RepeatedSecurityLists;
 use super::traffic::only_findings;
+use super::{RecordedFrame, RecordingAppendix};
 
 /// The indexes of the parts written so far, keyed by address.
 #[derive(Default)]
@@ -120,6 +122,23 @@ impl PartIndex {
                 security: repeated_security.leave_out(&snapshot.security),
                 ..snapshot.clone()
             },
+        })
+    }
+
+    pub fn index_appendix(
+        &mut self,
+        appendix: &RecordingAppendix,
+        lines: &mut RecordingLineWriter<'_>,
+    ) -> io::Result<StoredAppendix> {
+        let mut only_traffic = ClusterSnapshot::default();
+        let traffic = Arc::make_mut(only_traffic.traffic.get_or_insert_default());
+        traffic.view.clone_from(&appendix.traffic);
+        let detail_line = |one| RecordingLine::Detail(DetailPart::RequestDetail(one));
+        Ok(StoredAppendix {
+            details: self.index_details(&only_traffic, lines)?,
+            request_details: self.index_all(&appendix.request_details, detail_line, lines)?,
+            lanes: self.index_all(&appendix.lanes, RecordingLine::Lane, lines)?,
+            records: self.index_all(&appendix.records, RecordingLine::Record, lines)?,
         })
     }
 

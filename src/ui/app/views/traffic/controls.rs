@@ -106,6 +106,7 @@ fn switch(ui: &mut Ui, is_on: bool, name: &str, hint: &str) -> bool {
 fn draw_status(ui: &mut Ui, view: &ViewContext<'_>) {
     let theme = ColorTheme::of(ui);
     let (state, color) = match (view.is_tracing(), view.state.traffic.is_paused) {
+        (false, _) if view.recording.appendix().traffic.is_some() => ("When saved", theme.muted),
         (false, _) => ("Recorded", theme.muted),
         (true, true) => ("Paused", theme.warning),
         (true, false) => ("Live", theme.ok),

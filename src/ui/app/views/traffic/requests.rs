@@ -264,7 +264,7 @@ fn draw_stages(ui: &Ui, row: Response, column: Rangef, request: &TracedRequest) 
 fn draw_empty_state(ui: &mut Ui, view: &mut ViewContext<'_>) {
     if !view.is_tracing() {
         let why = if view.is_recording() {
-            "A recording has findings and injections, but no requests."
+            "This recording has no requests."
         } else if view.traffic_page().is_some() {
             "The list of requests was empty at this moment."
         } else {

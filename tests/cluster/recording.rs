@@ -1,0 +1,99 @@
+//! `serve --exit-on-stdin-close`, `serve --record` and `ctl recording save`.
+
+use std::io::{BufRead as _, BufReader};
+use std::path::Path;
+use std::process::Stdio;
+
+use klar_base::ids::{Offset, PartitionIndex};
+use klar_model::RecordLookup;
+use klar_source::recording::SnapshotRecording;
+
+use crate::program::{Klar, ReadyLine, command, eventually, fresh_dir};
+
+const SERVE: [&str; 3] = ["--ephemeral", "--port=0", "--brokers=1"];
+
+fn save(klar: &Klar) -> (String, SnapshotRecording) {
+    let dir = fresh_dir();
+    let file = dir.path().join("saved.klar");
+    let sentence = klar.ctl_ok(&["recording", "save", file.to_str().unwrap()]);
+    let recording = SnapshotRecording::open(&file).unwrap();
+    assert_eq!(recording.damage(), None);
+    (sentence, recording)
+}
+
+fn value(recording: &SnapshotRecording, frame: usize, offset: i64) -> Option<Vec<u8>> {
+    let shown = recording.snapshot(frame).unwrap();
+    match recording.record(&shown, "orders", PartitionIndex(0), Offset(offset))? {
+        RecordLookup::Found(record) => record.value.clone(),
+        RecordLookup::Absent { .. } => None,
+    }
+}
+
+#[test]
+fn closing_stdin_stops_klar_cleanly_although_nobody_reads_its_output() {
+    let mut serve = command();
+    serve.arg("serve").args(SERVE).arg("--exit-on-stdin-close");
+    serve.stdin(Stdio::piped()).stdout(Stdio::piped());
+    let mut child = serve.stderr(Stdio::piped()).spawn().unwrap();
+    drop(child.stderr.take());
+    let line = BufReader::new(child.stdout.take().unwrap()).lines().next();
+    let ready: ReadyLine = serde_json::from_str(&line.unwrap().unwrap()).unwrap();
+    assert!(Path::new(&ready.data_dir).exists());
+    drop(child.stdin.take());
+    eventually("klar ends", || child.try_wait().unwrap());
+    assert!(child.wait().unwrap().success());
+    assert!(!Path::new(&ready.data_dir).exists());
+}
+
+#[test]
+fn a_recording_reaches_from_the_last_reset_to_the_moment_of_saving() {
+    let klar = Klar::with(&[&SERVE[..], &["--record"]].concat());
+    klar.ctl_ok(&["topics", "create", "earlier-test"]);
+    klar.ctl_ok(&["reset", "--empty", "--yes"]);
+    klar.ctl_ok(&["topics", "create", "orders", "--partitions=1"]);
+    for (offset, text) in [(0, "first"), (1, "second")] {
+        klar.ctl_ok(&["produce", "orders", "--value", text]);
+        let (sentence, saved) = save(&klar);
+        assert!(!sentence.contains("--record"), "{sentence}");
+        assert_eq!(value(&saved, saved.len() - 1, offset), Some(text.into()));
+        assert_eq!(value(&saved, 0, offset), None);
+        let first = saved.snapshot(0).unwrap();
+        assert!(first.events.is_empty() && first.topic("earlier-test").is_none());
+    }
+}
+
+#[test]
+fn without_record_the_present_is_saved_with_a_bounded_number_of_records() {
+    let (klar, dir) = (Klar::with(&SERVE), fresh_dir());
+    let input = dir.path().join("lines.txt");
+    std::fs::write(&input, "small\n".repeat(99) + &"x".repeat(50_000)).unwrap();
+    klar.ctl_ok(&["topics", "create", "orders", "--partitions=1"]);
+    klar.ctl_ok(&["produce", "orders", "--file", input.to_str().unwrap()]);
+    klar.ctl_ok(&["inject", "--api=Fetch", "--disconnect"]);
+    let (sentence, saved) = save(&klar);
+    assert!(sentence.contains("only the present moment"), "{sentence}");
+    assert_eq!((saved.len(), saved.appendix().records.len()), (1, 64));
+    assert_eq!(value(&saved, 0, 99).unwrap().len(), 16 * 1024);
+
+    let below_a_file = input.join("saved.klar");
+    let refused = klar.ctl(&["recording", "save", below_a_file.to_str().unwrap()]);
+    assert!(String::from_utf8_lossy(&refused.stderr).contains("cannot write"));
+    klar.ctl_ok(&["kill", "1"]);
+    assert!(save(&klar).1.appendix().records.is_empty());
+}
+
+#[test]
+fn a_released_recording_of_version_2_has_its_requests_and_records() {
+    let file = include_bytes!("../released/recording-2/failed-produce.klar");
+    let saved = SnapshotRecording::read(&file[..]).unwrap();
+    assert_eq!((file[8], saved.len(), saved.damage()), (2, 7, None));
+    let last = saved.snapshot(6).unwrap();
+    let (_, page) = last.traffic.as_ref().unwrap().view.as_ref().unwrap();
+    assert_eq!(page.requests.len(), 12);
+    let failed = saved.request_detail(page.requests[4].id).unwrap();
+    assert_eq!(failed.summary.errors[0].name, "NOT_ENOUGH_REPLICAS");
+    let cells: Vec<_> = last.lanes.iter().map(|lane| lane.cells.len()).collect();
+    assert_eq!(cells, [3, 3]);
+    let expected = r#"{"order": 2, "item": "tea"}"#;
+    assert_eq!(value(&saved, 6, 1), Some(expected.into()));
+}
