@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use clap::{ArgGroup, Args, ValueEnum};
 use klar_base::ids::{Offset, PartitionIndex};
 use klar_base::typed_time::parse_time;
-use klar_cluster::control::{ControlRequest, ReceivedControlResponse};
+use klar_cluster::control::{ControlRequest, ExportRequest, ReceivedControlResponse};
 use klar_files::{NamedFileFormat, parse_file_format};
 use klar_model::{
     Command, ExportDecoding, ExportEnd, ExportPlan, FileFormat, FormatChoice, Isolation,
@@ -15,7 +15,7 @@ use klar_model::{
 
 use super::control::{CtlError, next_line, parse_response, send_request};
 use super::decoding::{explain_older_klar, parse_filter, parse_record_format};
-use super::print::EscapingWriter;
+use super::print::{self, EscapingWriter};
 use super::produce::parse_enum;
 use super::start_files::absolute;
 use super::transfer;
@@ -46,6 +46,12 @@ pub struct ConsumeArguments {
     /// End before the first record of this time or later
     #[arg(long, value_name = "TIME", value_parser = parse_timestamp)]
     until_time: Option<i64>,
+    /// Keep printing new records as they arrive
+    #[arg(long, short, conflicts_with_all = ["until", "file"])]
+    follow: bool,
+    /// End after printing this many records
+    #[arg(long, value_name = "N", conflicts_with = "file")]
+    limit: Option<u64>,
     /// Only records that contain this text, ignoring case
     #[arg(
         long,
@@ -91,6 +97,7 @@ enum RecordPart {
 }
 
 pub fn run(dir: &Path, mut arguments: ConsumeArguments) -> Result<(), CtlError> {
+    check_format(&arguments)?;
     let file = arguments.file.as_deref().map(absolute).transpose()?;
     let (isolation, is_printed) = (arguments.isolation, file.is_none());
     let is_json = arguments
@@ -104,6 +111,19 @@ pub fn run(dir: &Path, mut arguments: ConsumeArguments) -> Result<(), CtlError> 
             value: arguments.value_format.take().unwrap_or_default(),
         },
     };
+    let (limit, follow) = (arguments.limit, arguments.follow);
+    if follow || limit.is_some() {
+        let plan = plan(arguments, PathBuf::new());
+        let export = Box::new(ExportRequest {
+            plan,
+            isolation,
+            decoding,
+            limit,
+            follow,
+        });
+        return print(dir, &ControlRequest::Consume { export }, is_json)
+            .map_err(|error| explain_older_klar(error, "--follow and --limit"));
+    }
     // Without the new options the requests stay those that an earlier klar knows.
     if decoding != ExportDecoding::default() {
         let plan = Box::new(plan(arguments, file.unwrap_or_default()));
@@ -126,6 +146,54 @@ pub fn run(dir: &Path, mut arguments: ConsumeArguments) -> Result<(), CtlError> 
         Isolation::ReadCommitted => {
             let plan = Box::new(plan);
             transfer::run(dir, Command::ExportIsolated { plan, isolation })
+        }
+    }
+}
+
+fn check_format(arguments: &ConsumeArguments) -> Result<(), CtlError> {
+    let why = match arguments.format.map(|form| form.format) {
+        None | Some(FileFormat::JsonLines) => return Ok(()),
+        _ if print::is_json() && arguments.file.is_none() => {
+            "--json prints JSON lines; leave out --format"
+        }
+        Some(FileFormat::JsonArray) if arguments.follow => {
+            "--follow would never close a JSON array; use --format jsonl"
+        }
+        Some(FileFormat::Table) if arguments.follow && arguments.decode => {
+            "--follow cannot know the columns of a decoded table; use --format jsonl"
+        }
+        _ => return Ok(()),
+    };
+    Err(CtlError::Usage(why.into()))
+}
+
+/// Counts up to `limit` records of a topic, or of one partition from an offset on.
+pub fn count_records(
+    dir: &Path,
+    topic: &str,
+    from: Option<(PartitionIndex, Offset)>,
+    limit: u64,
+) -> Result<u64, CtlError> {
+    let plan = ExportPlan {
+        topic: topic.to_owned(),
+        partition: from.map(|(partition, _)| partition),
+        from: from.map_or(ExportEnd::Log, |(_, offset)| ExportEnd::Offset(offset)),
+        format: Some(FileFormat::Lines),
+        ..ExportPlan::default()
+    };
+    let export = Box::new(ExportRequest {
+        limit: Some(limit),
+        ..ExportRequest::new(plan, Isolation::ReadUncommitted, ExportDecoding::default())
+    });
+    let mut response = send_request(dir, &ControlRequest::Consume { export })?;
+    let mut count = 0;
+    loop {
+        match parse_response(&next_line(&mut response)?)? {
+            ReceivedControlResponse::Text(text) => count += text.lines().count() as u64,
+            ReceivedControlResponse::Failed(failure) => return Err(CtlError::Failed(failure)),
+            ReceivedControlResponse::Done(_) | ReceivedControlResponse::Files(_) => {
+                return Ok(count);
+            }
         }
     }
 }
@@ -162,6 +230,10 @@ fn print(dir: &Path, request: &ControlRequest, is_json: bool) -> Result<(), CtlE
         (true, true) => Box::new(EscapingWriter::json(stdout)),
         (true, false) => Box::new(EscapingWriter::new(stdout)),
     };
+    let is_decoded = match request {
+        ControlRequest::Consume { export } => export.decoding != ExportDecoding::default(),
+        other => matches!(other, ControlRequest::Run { .. }),
+    };
     let mut response = send_request(dir, request)?;
     loop {
         let line = next_line(&mut response)?;
@@ -177,7 +249,7 @@ fn print(dir: &Path, request: &ControlRequest, is_json: bool) -> Result<(), CtlE
             }
             ReceivedControlResponse::Done(done) => {
                 // After decoding, the outcome counts the records that were left out, so it is printed to logs too.
-                if io::stderr().is_terminal() || matches!(request, ControlRequest::Run { .. }) {
+                if io::stderr().is_terminal() || is_decoded {
                     eprintln!("{}", one_line(&done.sentence));
                 }
                 return Ok(());

@@ -1,6 +1,7 @@
-//! `klar ctl produce`: one record, or those of a file.
+//! `klar ctl produce`: one record, piped lines, or the records of a file.
 
 mod dry_run;
+mod piped;
 
 use std::fs::File;
 use std::hash::{BuildHasher as _, Hasher as _, RandomState};
@@ -25,7 +26,7 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use super::consume::parse_partition_index;
-use super::control::{CtlError, execute_and_print};
+use super::control::{CtlError, execute_and_print, parse_timeout_ms};
 use super::decoding::explain_older_klar;
 use super::options::parse_setting;
 use super::start_files::absolute;
@@ -33,6 +34,7 @@ use super::transfer;
 
 #[derive(Debug, Args)]
 pub struct ProduceArguments {
+    /// The topic. Without --key, --value and --file, each line of piped input is a record
     topic: String,
     /// The record's key; without it the key is null
     #[arg(long, allow_hyphen_values = true)]
@@ -63,7 +65,7 @@ pub struct ProduceArguments {
     )]
     end: RecordTransactionEnd,
     /// transaction.timeout.ms: after this time the coordinator aborts an open transaction
-    #[arg(long, value_name = "MS", default_value_t = TRANSACTION_TIMEOUT_MS, value_parser = clap::value_parser!(i32).range(1..), requires = "transactional_id")]
+    #[arg(long, value_name = "MS", default_value_t = TRANSACTION_TIMEOUT_MS, value_parser = parse_timeout_ms, requires = "transactional_id")]
     transaction_timeout: i32,
     /// Send the records of this file instead; - is standard input
     #[arg(long, value_name = "FILE")]
@@ -71,13 +73,13 @@ pub struct ProduceArguments {
     #[command(flatten)]
     reading: FileParsingArguments,
     /// Send to this partition, whatever the file says
-    #[arg(long, value_name = "P", value_parser = parse_partition_index, requires = "file")]
+    #[arg(long, value_name = "P", value_parser = parse_partition_index, conflicts_with_all = ["key", "value"])]
     partition: Option<PartitionIndex>,
     /// none, gzip, snappy, lz4 or zstd
-    #[arg(long, value_name = "CODEC", default_value = "none", value_parser = parse_enum::<Compression>, requires = "file")]
+    #[arg(long, value_name = "CODEC", default_value = "none", value_parser = parse_enum::<Compression>, conflicts_with_all = ["key", "value"])]
     compression: Compression,
     /// all, 1 or 0; with all, each record is written once and in order
-    #[arg(long, default_value = "all", value_parser = parse_acks, requires = "file")]
+    #[arg(long, default_value = "all", value_parser = parse_acks, conflicts_with_all = ["key", "value"])]
     acks: Acks,
     /// Skip the first N records of the file, to resume an import that ended early
     #[arg(long, value_name = "N", default_value_t = 0, requires = "file")]
@@ -216,58 +218,99 @@ fn produce(
         Some(_) if arguments.as_user.is_some() => Err(CtlError::Usage(
             "--as-user is for one record, not for a file".into(),
         )),
+        None if arguments.key.is_none() && arguments.value.is_none() && piped::has_input() => {
+            piped::run(dir, &arguments, &subjects)
+        }
         None => {
-            let user = arguments.as_user.clone();
-            let command = klar_files::with_encoding(subjects, single_record_command(arguments));
-            let Some(user) = user else {
-                return execute_and_print(dir, command);
-            };
-            execute_and_print(
-                dir,
-                Command::AsUser {
-                    user,
-                    run: Box::new(command),
-                },
-            )
-            .map_err(|error| explain_older_klar(error, "--as-user"))
+            let value = arguments.value.clone().map(String::into_bytes);
+            let result = execute_and_print(dir, arguments.record_command(value, subjects));
+            match arguments.as_user {
+                Some(_) => result.map_err(|error| explain_older_klar(error, "--as-user")),
+                None => result,
+            }
         }
         Some(file) if file.as_os_str() == "-" => {
-            let received = SpooledStdin::new().map_err(|error| {
-                CtlError::Usage(format!("cannot buffer standard input: {error}"))
-            })?;
+            let received = SpooledStdin::new().map_err(buffer_error)?;
             import(dir, &received.file(), arguments, subjects)
         }
         Some(file) => import(dir, &absolute(file)?, arguments, subjects),
     }
 }
 
-fn single_record_command(mut arguments: ProduceArguments) -> Command {
-    let Some(transactional_id) = arguments.transactional_id.take() else {
-        return Command::Produce(one_record(arguments));
-    };
-    Command::ProduceTransaction(Box::new(OneTransaction {
-        transactional_id,
-        timeout_ms: arguments.transaction_timeout,
-        end: match arguments.end {
-            RecordTransactionEnd::Commit => Some(EndTransaction::Commit),
-            RecordTransactionEnd::Abort => Some(EndTransaction::Abort),
-            RecordTransactionEnd::Open => None,
-            RecordTransactionEnd::Crash => Some(EndTransaction::Crash),
-        },
-        records: vec![one_record(arguments)],
-    }))
+fn buffer_error(error: io::Error) -> CtlError {
+    CtlError::Usage(format!("cannot buffer standard input: {error}"))
 }
 
-fn one_record(arguments: ProduceArguments) -> ProduceOne {
-    let headers = arguments.headers.into_iter();
-    let headers = headers.map(|(key, value)| (key.into_bytes(), Some(value.into_bytes())));
-    ProduceOne {
-        topic: arguments.topic,
-        key: arguments.key.map(String::into_bytes),
-        value: arguments.value.map(String::into_bytes),
-        headers: headers.collect(),
-        timestamp_ms: arguments.timestamp,
-        ..ProduceOne::default()
+impl ProduceArguments {
+    fn settings(&self) -> ProducerSettings {
+        ProducerSettings {
+            compression: self.compression,
+            acks: self.acks,
+            idempotence: self.acks == Acks::All,
+            partition: self
+                .partition
+                .map_or(PartitionBy::Automatic, PartitionBy::Fixed),
+        }
+    }
+
+    fn record_command(&self, value: Option<Vec<u8>>, subjects: RecordSubjects) -> Command {
+        let headers = self.headers.iter().cloned();
+        let headers = headers.map(|(key, value)| (key.into_bytes(), Some(value.into_bytes())));
+        let mut settings = self.settings();
+        settings.idempotence &= ProducerSettings::default().idempotence;
+        let record = ProduceOne {
+            topic: self.topic.clone(),
+            key: self.key.clone().map(String::into_bytes),
+            value,
+            headers: headers.collect(),
+            timestamp_ms: self.timestamp,
+            settings,
+        };
+        let command = match self.transactional_id.clone() {
+            None => Command::Produce(record),
+            Some(transactional_id) => Command::ProduceTransaction(Box::new(OneTransaction {
+                transactional_id,
+                timeout_ms: self.transaction_timeout,
+                end: match self.end {
+                    RecordTransactionEnd::Commit => Some(EndTransaction::Commit),
+                    RecordTransactionEnd::Abort => Some(EndTransaction::Abort),
+                    RecordTransactionEnd::Open => None,
+                    RecordTransactionEnd::Crash => Some(EndTransaction::Crash),
+                },
+                records: vec![record],
+            })),
+        };
+        let command = klar_files::with_encoding(subjects, command);
+        match self.as_user.clone() {
+            Some(user) => Command::AsUser {
+                user,
+                run: Box::new(command),
+            },
+            None => command,
+        }
+    }
+
+    fn import_plan(&self, file: &Path, reading: FileReadSettings) -> ImportPlan {
+        ImportPlan {
+            file: file.to_owned(),
+            topic: self.topic.clone(),
+            reading,
+            settings: self.settings(),
+            skip: self.skip,
+            skip_wrong: self.skip_wrong,
+        }
+    }
+
+    fn import_command(&self, plan: ImportPlan, subjects: RecordSubjects) -> Command {
+        let command = match self.transactional_id.clone() {
+            Some(transactional_id) => Command::ImportTransaction {
+                plan: Box::new(plan),
+                transactional_id,
+                timeout_ms: self.transaction_timeout,
+            },
+            None => Command::ImportRecords(plan),
+        };
+        klar_files::with_encoding(subjects, command)
     }
 }
 
@@ -278,34 +321,11 @@ fn import(
     subjects: RecordSubjects,
 ) -> Result<(), CtlError> {
     let sample = arguments.reading.sample(file)?;
-    let plan = ImportPlan {
-        file: file.to_owned(),
-        topic: arguments.topic,
-        reading: sample.reading.clone(),
-        settings: ProducerSettings {
-            compression: arguments.compression,
-            acks: arguments.acks,
-            idempotence: arguments.acks == Acks::All,
-            partition: match arguments.partition {
-                Some(partition) => PartitionBy::Fixed(partition),
-                None => PartitionBy::Automatic,
-            },
-        },
-        skip: arguments.skip,
-        skip_wrong: arguments.skip_wrong,
-    };
+    let plan = arguments.import_plan(file, sample.reading.clone());
     if arguments.dry_run {
         return dry_run::run(dir, &plan, &sample, &subjects);
     }
-    let command = match arguments.transactional_id {
-        Some(transactional_id) => Command::ImportTransaction {
-            plan: Box::new(plan),
-            transactional_id,
-            timeout_ms: arguments.transaction_timeout,
-        },
-        None => Command::ImportRecords(plan),
-    };
-    transfer::run(dir, klar_files::with_encoding(subjects, command))?;
+    transfer::run(dir, arguments.import_command(plan, subjects))?;
     // Notes say, for example, that the first line was taken as a header row. The outcome already lists what was skipped
     // after the records.
     for note in &sample.notes {
@@ -360,13 +380,17 @@ struct SpooledStdin {
 }
 
 impl SpooledStdin {
-    fn new() -> io::Result<SpooledStdin> {
+    fn empty() -> io::Result<SpooledStdin> {
         // Other users can write to the system's temporary directory, so the name must be unpredictable.
         let unique = RandomState::new().build_hasher().finish();
         let name = format!("klar-input-{}-{unique:016x}", std::process::id());
         let dir = std::env::temp_dir().join(name);
         make_private_dir(&dir)?;
-        let received = SpooledStdin { dir };
+        Ok(SpooledStdin { dir })
+    }
+
+    fn new() -> io::Result<SpooledStdin> {
+        let received = SpooledStdin::empty()?;
         let mut file = File::create_new(received.file())?;
         io::copy(&mut io::stdin().lock(), &mut file)?;
         Ok(received)

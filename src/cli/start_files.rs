@@ -5,8 +5,8 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use klar_model::{Command, StartFrom};
 
-use super::control::{CtlError, execute, needs_confirmation};
-use super::print::print_line;
+use super::control::{CtlError, execute, execute_and_print, require_confirmation};
+use super::print::{is_json, print_as_json, print_line};
 
 #[derive(Debug, Args)]
 pub struct ExportArguments {
@@ -24,6 +24,9 @@ pub struct ExportArguments {
 pub struct ResetClusterArguments {
     /// The start file [default: the one applied last, such as that of --start]
     file: Option<PathBuf>,
+    /// Delete everything, and apply no start file
+    #[arg(long, conflicts_with = "file")]
+    empty: bool,
     /// Confirm that every other topic, group and schema is deleted
     #[arg(long)]
     yes: bool,
@@ -42,7 +45,7 @@ pub fn absolute(file: &Path) -> Result<PathBuf, CtlError> {
 
 pub fn apply(dir: &Path, file: &Path) -> Result<(), CtlError> {
     let from = start_from_file(file)?;
-    print_line(&execute(dir, Command::ApplyStart { from })?.sentence)
+    execute_and_print(dir, Command::ApplyStart { from })
 }
 
 pub fn export(dir: &Path, arguments: &ExportArguments) -> Result<(), CtlError> {
@@ -53,14 +56,19 @@ pub fn export(dir: &Path, arguments: &ExportArguments) -> Result<(), CtlError> {
         replace: arguments.replace,
     };
     let done = execute(dir, command)?;
+    if is_json() {
+        return print_as_json(&done);
+    }
     print_line(done.text.as_deref().unwrap_or(&done.sentence).trim_end())
 }
 
 pub fn reset(dir: &Path, arguments: &ResetClusterArguments) -> Result<(), CtlError> {
-    if !arguments.yes {
-        let what = "all topics, records, groups and schemas would be deleted";
-        return Err(needs_confirmation(what));
-    }
-    let from = arguments.file.as_deref().map(start_from_file).transpose()?;
-    print_line(&execute(dir, Command::ResetToStart { from })?.sentence)
+    let what = "all topics, records, groups and schemas would be deleted";
+    require_confirmation(what, arguments.yes)?;
+    let file = arguments.file.as_deref().map(start_from_file).transpose()?;
+    let from = file.or(arguments.empty.then(|| StartFrom::Text {
+        name: "an empty cluster".into(),
+        text: String::new(),
+    }));
+    execute_and_print(dir, Command::ResetToStart { from })
 }

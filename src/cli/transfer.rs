@@ -11,7 +11,7 @@ use klar_model::{Command, TransferSnapshot, TransferState};
 
 use super::control::{CtlError, execute, fetch_snapshot};
 use super::interrupt;
-use super::print::print_line;
+use super::print::print_success;
 
 /// How often Ctrl-C is checked.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
@@ -61,7 +61,7 @@ pub fn run(dir: &Path, command: Command) -> Result<(), CtlError> {
         }
     };
     clear_progress();
-    print_line(&outcome?.sentence)
+    print_success(&outcome?)
 }
 
 /// The running transfer that this command started: the first matching one with an id above `before`.

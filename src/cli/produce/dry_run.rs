@@ -15,7 +15,7 @@ use klar_runtime::ClusterClock;
 
 use crate::cli::control::{CtlError, execute, fetch_snapshot};
 use crate::cli::interrupt;
-use crate::cli::print::print_line;
+use crate::cli::print::{is_json, print_as_json, print_line};
 use crate::cli::transfer::{PROGRESS_INTERVAL, clear_progress, show_progress};
 
 /// Records that a dry run prints.
@@ -32,7 +32,9 @@ pub fn run(
     sample: &FormatSample,
     subjects: &RecordSubjects,
 ) -> Result<(), CtlError> {
-    preview(&plan.file, sample)?;
+    if !is_json() {
+        preview(&plan.file, sample)?;
+    }
     let look_up = |command| match execute(dir, command) {
         Err(CtlError::Failed(failure)) => Ok(Err(failure)),
         other => other.map(Ok),
@@ -45,9 +47,12 @@ pub fn run(
     let limits = match fetch_snapshot(dir) {
         Ok(snapshot) => TopicLimits::from_snapshot(&snapshot, &plan.topic),
         Err(CtlError::NotRunning { .. }) => {
-            print_line(
-                "No klar is running: the file is checked against a new topic with Kafka's defaults.",
-            )?;
+            let note = "No klar is running: the file is checked against a new topic with Kafka's defaults.";
+            if is_json() {
+                eprintln!("{note}");
+            } else {
+                print_line(note)?;
+            }
             TopicLimits::with_defaults(&plan.topic, ClusterClock::new().now())
         }
         Err(error) => return Err(error),
@@ -70,7 +75,14 @@ pub fn run(
         Ok(())
     });
     clear_progress();
-    for sentence in checked.map_err(CtlError::Failed)?.forecast(plan, &limits) {
+    let checked = checked.map_err(CtlError::Failed)?;
+    let (records, forecast) = (checked.records, checked.forecast(plan, &limits));
+    if is_json() {
+        return print_as_json(&serde_json::json!({
+            "records": records, "reading": sample.reading, "notes": sample.notes, "forecast": forecast,
+        }));
+    }
+    for sentence in forecast {
         print_line(&one_line(&sentence))?;
     }
     print_line("Nothing was sent: this was a dry run.")

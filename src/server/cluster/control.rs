@@ -1,11 +1,12 @@
 //! The local socket that `klar ctl` connects to. A request is one JSON line; so is the response, except that reading
-//! records yields many lines.
+//! records yields many lines, and an attached window gets a stream.
 //!
 //! The socket is in the data directory, and only its owner may open it. A slow or hostile request costs at most
 //! [`MAX_REQUEST_BYTES`] of memory. Commands run exactly as the window's do.
 
 use std::io;
 use std::path::{Path, PathBuf};
+use std::rc::Rc;
 use std::sync::Arc;
 
 use klar_base::ids::BrokerId;
@@ -14,6 +15,7 @@ use klar_model::{
     FailureKind, Isolation,
 };
 use klar_os::{LocalAcceptor, LocalListener, LocalStream, local_path};
+use klar_source::attached::protocol::StreamRequest;
 use serde::{Deserialize, Serialize};
 use tokio::io::{
     AsyncBufReadExt as _, AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, BufReader,
@@ -22,7 +24,9 @@ use tokio::sync::{Semaphore, mpsc, oneshot};
 use tokio::task::spawn_local;
 
 use super::ClusterRequest;
-use super::link::{self, ExportRequest};
+use super::link;
+pub use super::link::ExportRequest;
+use super::stream::AttachedViewers;
 
 /// The socket's name in the data directory.
 pub const SOCKET: &str = "ctl.sock";
@@ -42,11 +46,15 @@ const MAX_CONNECTIONS: usize = 16;
 pub enum ControlRequest {
     /// Returns the snapshot that the window draws.
     Snapshot,
+    /// Returns a recording: its length as [`ControlResponse::Text`], that many bytes, and then the result.
+    Recording,
     /// Lists the files of a broker that is down.
     Files { broker: BrokerId },
     /// Runs a command and returns its result. A decoding export without a file streams its records like
     /// [`ControlRequest::Read`]; a further field there would be ignored by earlier versions, filter and all.
     Run { command: Command },
+    /// Like [`ControlRequest::Read`], with the options that earlier versions would ignore there.
+    Consume { export: Box<ExportRequest> },
     /// Streams records in an export format: any number of [`ControlResponse::Text`] lines precede the result.
     Read {
         plan: ExportPlan,
@@ -122,6 +130,15 @@ impl ControlServer {
         acceptor: io::Result<LocalAcceptor>,
         requests: mpsc::Sender<ClusterRequest>,
     ) {
+        self.serve_with_viewers(acceptor, None, requests).await;
+    }
+
+    pub(crate) async fn serve_with_viewers(
+        &self,
+        acceptor: io::Result<LocalAcceptor>,
+        viewers: Option<AttachedViewers>,
+        requests: mpsc::Sender<ClusterRequest>,
+    ) {
         let mut acceptor = match acceptor {
             Ok(acceptor) => acceptor,
             Err(error) => {
@@ -129,6 +146,7 @@ impl ControlServer {
                 return std::future::pending().await;
             }
         };
+        let viewers = viewers.map(Rc::new);
         let permits = Arc::new(Semaphore::new(MAX_CONNECTIONS));
         loop {
             let Ok(permit) = Arc::clone(&permits).acquire_owned().await else {
@@ -139,8 +157,9 @@ impl ControlServer {
                 continue;
             };
             let requests = requests.clone();
+            let viewers = viewers.clone();
             spawn_local(async move {
-                if let Err(error) = handle_connection(stream, requests).await {
+                if let Err(error) = handle_connection(stream, viewers.as_deref(), requests).await {
                     tracing::debug!("ctl: {error}");
                 }
                 drop(permit);
@@ -168,12 +187,20 @@ pub fn socket_path(dir: &Path) -> PathBuf {
 
 async fn handle_connection(
     stream: LocalStream,
+    viewers: Option<&AttachedViewers>,
     requests: mpsc::Sender<ClusterRequest>,
 ) -> io::Result<()> {
     let (reader, mut writer) = tokio::io::split(stream);
     let mut lines = BufReader::new(reader.take(MAX_REQUEST_BYTES));
     let mut line = String::new();
     tokio::time::timeout(REQUEST_TIMEOUT, lines.read_line(&mut line)).await??;
+    if let (Some(viewers), Ok(request)) = (viewers, serde_json::from_str(&line)) {
+        match request {
+            StreamRequest::Stream => viewers.serve(writer).await?,
+            StreamRequest::StreamInput { viewer } => viewers.connect_input(viewer, lines),
+        }
+        return Ok(());
+    }
     let mut client = lines.into_inner().into_inner();
     let (response, stopping) = match serde_json::from_str::<ControlRequest>(&line) {
         Ok(control_request) => {
@@ -232,6 +259,7 @@ async fn forward_request(
                 |fresh| ControlResponse::Snapshot(fresh.snapshot),
             ));
         }
+        ControlRequest::Recording => return send_recording(requests, writer).await,
         ControlRequest::Files { broker } => {
             let (reply, files) = oneshot::channel();
             let _ = requests.send(ClusterRequest::Files(broker, reply)).await;
@@ -250,20 +278,15 @@ async fn forward_request(
                     isolation,
                     decoding,
                 },
-        } if plan.file.as_os_str().is_empty() => ExportRequest {
-            plan: *plan,
-            isolation,
-            decoding,
-        },
+        } if plan.file.as_os_str().is_empty() => ExportRequest::new(*plan, isolation, decoding),
         ControlRequest::Run { command } => {
             let _ = requests.send(ClusterRequest::Run(command, reply)).await;
             return Ok(to_response(outcome.await));
         }
-        ControlRequest::Read { plan, isolation } => ExportRequest {
-            plan,
-            isolation,
-            decoding: ExportDecoding::default(),
-        },
+        ControlRequest::Read { plan, isolation } => {
+            ExportRequest::new(plan, isolation, ExportDecoding::default())
+        }
+        ControlRequest::Consume { export } => *export,
     };
     let (texts, mut written) = mpsc::channel(TEXT_QUEUE_CAPACITY);
     let read = ClusterRequest::Read(Box::new(export), texts, reply);
@@ -273,6 +296,20 @@ async fn forward_request(
         write_line(writer, &ControlResponse::Text(text)).await?;
     }
     Ok(to_response(outcome.await))
+}
+
+async fn send_recording(
+    requests: &mpsc::Sender<ClusterRequest>,
+    writer: &mut (impl AsyncWrite + Unpin),
+) -> io::Result<ControlResponse> {
+    match crate::jobs::recording::build_file(requests.clone()).await {
+        Ok((file, success)) => {
+            write_line(writer, &ControlResponse::Text(file.len().to_string())).await?;
+            writer.write_all(&file).await?;
+            Ok(ControlResponse::Done(success))
+        }
+        Err(failure) => Ok(ControlResponse::Failed(failure)),
+    }
 }
 
 fn to_response(

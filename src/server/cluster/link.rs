@@ -22,6 +22,7 @@ use klar_registry::{RegistryClient, RegistryClientError};
 use klar_runtime::{
     ClusterClock, HeldRequest, NewClientConnection, RequestHolder, TimeScale, hold_channel,
 };
+use klar_source::recording::SnapshotRecording;
 use tokio::sync::{mpsc, oneshot, watch};
 
 use super::blocking;
@@ -84,10 +85,27 @@ pub struct CreatedSecurity {
 }
 
 /// What an export reads, and how it decodes it.
+#[derive(Debug, serde::Serialize, serde::Deserialize)]
 pub struct ExportRequest {
     pub plan: ExportPlan,
     pub isolation: Isolation,
     pub decoding: ExportDecoding,
+    /// The export ends after this many records.
+    pub limit: Option<u64>,
+    /// At the end of the topic, the export waits for more records.
+    pub follow: bool,
+}
+
+impl ExportRequest {
+    pub fn new(plan: ExportPlan, isolation: Isolation, decoding: ExportDecoding) -> ExportRequest {
+        ExportRequest {
+            plan,
+            isolation,
+            decoding,
+            limit: None,
+            follow: false,
+        }
+    }
 }
 
 /// A report from a record transfer.
@@ -153,6 +171,14 @@ pub enum CheckRequest {
     Status(Arc<CheckStatus>),
 }
 
+/// A request from an attached window.
+pub enum ViewerRequest {
+    Focus(SnapshotFocus),
+    /// Runs a command whose outcome only this viewer gets.
+    Run(Box<Command>, CommandReply),
+    Leave,
+}
+
 /// How a transfer finished.
 pub enum TransferResult {
     Complete(CommandSuccess),
@@ -168,6 +194,11 @@ pub fn stopping_failure() -> Failure {
         what: "klar is shutting down and accepts no more commands".into(),
         what_to_do: "Restart klar and try again.".into(),
     }
+}
+
+pub struct RecordingSoFar {
+    pub recording: SnapshotRecording,
+    pub has_history: bool,
 }
 
 pub type SnapshotReply = oneshot::Sender<FreshSnapshot>;
@@ -189,6 +220,7 @@ pub enum ClusterRequest {
     /// Like `Run`, for one step of a larger command. Only the larger command's outcome appears in snapshots.
     RunStep(Command, CommandReply),
     Focus(SnapshotFocus),
+    Viewer(u64, ViewerRequest),
     Traffic(TracerUpdate),
     /// The local processes that have opened these connections.
     ClientProcesses(Vec<(NewClientConnection, Arc<ClientProcess>)>),
@@ -212,6 +244,9 @@ pub enum ClusterRequest {
     Schemas(SchemaUpdate),
     Registry(RegistryMessage),
     Check(CheckRequest),
+    /// Keeps the published snapshots from now on. The sender is dropped once that applies.
+    StartRecording(oneshot::Sender<()>),
+    Recording(oneshot::Sender<RecordingSoFar>),
     /// Returns a fresh snapshot.
     Snapshot(SnapshotReply),
     /// Installs handlers that forward stop signals to `requests`. `ack` is dropped once that is done.
@@ -278,6 +313,22 @@ impl ClusterLink {
             self.snapshot_requested.store(false, Ordering::Release);
         }
         self.peek()
+    }
+
+    /// Requests the next snapshot, and waits for room in the queue to do so.
+    pub(crate) async fn request_next_snapshot(&self) {
+        if let Ok(place) = self.requests.reserve().await
+            && !self.snapshot_requested.swap(true, Ordering::AcqRel)
+        {
+            place.send(ClusterRequest::NextSnapshot);
+        }
+    }
+
+    /// Returns a receiver of the snapshots that are published from now on.
+    pub(crate) fn subscribe(&self) -> watch::Receiver<Arc<ClusterSnapshot>> {
+        let mut snapshots = self.snapshots.clone();
+        snapshots.mark_unchanged();
+        snapshots
     }
 
     /// Returns the latest snapshot without requesting the next one.

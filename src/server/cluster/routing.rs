@@ -81,7 +81,7 @@ pub fn route(command: Command) -> RoutedCommand {
     let producers = |command| Client(ClientCommand::Producer(command));
     let send = |source| producers(ProducerCommand::Send(Box::new(RecordsToSend { source, user: None }), RecordEncoders::default()));
     let import = |plan, transaction| Transfer(TransferCommand::Import(Box::new(ImportRequest { plan, transaction, subjects: RecordSubjects::default() })));
-    let export = |plan, isolation, decoding| Transfer(TransferCommand::Export(Box::new(ExportRequest { plan, isolation, decoding })));
+    let export = |plan, isolation, decoding| Transfer(TransferCommand::Export(Box::new(ExportRequest::new(plan, isolation, decoding))));
     let consumers = |command| Client(ClientCommand::Consumer(command));
     let browser = |command| Client(ClientCommand::Browse(command));
     let brokers = |command| Local(LocalCommand::Broker(command));

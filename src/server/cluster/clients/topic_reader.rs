@@ -84,12 +84,17 @@ impl TopicRangeReader {
             deleted: 0,
             driver,
         };
+        source.add_spans(spans);
+        source
+    }
+
+    /// Also reads these offsets. Their partitions must have been read to the end.
+    pub(crate) fn add_spans(&mut self, spans: PartitionSpans) {
         for (partition, (next, end)) in spans {
             if next < end {
-                source.start_partition(partition, next, end);
+                self.start_partition(partition, next, end);
             }
         }
-        source
     }
 
     /// Leaves out the records that do not match.

@@ -14,6 +14,7 @@ const MAX_LOST_CONNECTIONS: usize = 512;
 #[derive(Debug, Default)]
 pub struct LostConnections {
     kept: VecDeque<Arc<ConnectionSnapshot>>,
+    last_reset: Option<Time>,
 }
 
 impl LostConnections {
@@ -31,7 +32,8 @@ impl LostConnections {
                 || !history.activity.groups.is_empty()
                 || !history.activity.missing_topics.is_empty();
             // A broker that fails to start still has the snapshot of its previous run.
-            if !has_evidence || self.kept.iter().any(|one| key(one) == key(connection)) {
+            let is_kept = || self.kept.iter().any(|one| key(one) == key(connection));
+            if !has_evidence || is_kept() || self.ended_before_reset(connection) {
                 continue;
             }
             let mut lost = connection.clone();
@@ -45,6 +47,17 @@ impl LostConnections {
             }
             self.kept.push_back(Arc::new(lost));
         }
+    }
+
+    /// Connections that ended before a reset belong to an earlier test, and so do their problems.
+    pub fn on_reset(&mut self, now: Time) {
+        self.kept.clear();
+        self.last_reset = Some(now);
+    }
+
+    pub fn ended_before_reset(&self, connection: &ConnectionSnapshot) -> bool {
+        let end = connection.contact.ended.as_ref();
+        end.is_some_and(|end| Some(end.at) < self.last_reset)
     }
 
     pub fn snapshots(&self) -> Vec<Arc<ConnectionSnapshot>> {

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use klar_base::ids::TopicId;
+use klar_client::GroupChange;
 use klar_model::{
     AuthorizerSettings, BrokerState, ClusterSnapshot, Command, CreatedResources, Failure,
     ProducerSnapshot, SCHEMAS_TOPIC, TopicSnapshot, TrafficCommand,
@@ -13,7 +14,7 @@ use klar_start_file::{StartFile, plan};
 use super::report::StartFileReport;
 use super::schemas::{await_fresh_registry, remove_subjects};
 use super::security::{self, SecuritySteps};
-use super::share_groups::remove_share_groups;
+use super::share_groups::{connect, remove_share_groups};
 use crate::jobs::JobContext;
 use crate::link::CreatedSecurity;
 
@@ -37,6 +38,7 @@ pub async fn clear(
         ..security::described(&file.security, &snapshot)
     };
     remove_share_groups(context, &snapshot, |_| true, &file.share_groups, report).await?;
+    remove_abandoned_groups(context, &snapshot, report).await?;
     let deleted: BTreeSet<&str> = snapshot.deleting.iter().map(|(n, _)| n.as_str()).collect();
     let is_kept = |existing: &&Arc<TopicSnapshot>| {
         let wanted = file.topics.iter().find(|topic| topic.name == existing.name);
@@ -75,6 +77,40 @@ pub async fn clear(
         report.fail("the traffic", failure);
     }
     Ok(cleared)
+}
+
+/// Deletes the groups whose members have all disconnected without leaving. The next test's consumers would otherwise wait
+/// until those sessions time out.
+async fn remove_abandoned_groups(
+    context: &JobContext,
+    snapshot: &ClusterSnapshot,
+    report: &mut StartFileReport,
+) -> Result<(), Failure> {
+    let connected: BTreeSet<_> = snapshot
+        .connections
+        .iter()
+        .map(|one| &one.client_id)
+        .collect();
+    for group in &snapshot.groups {
+        let is_in_use = group
+            .members
+            .iter()
+            .any(|one| connected.contains(&one.client_id));
+        if is_in_use || group.members.is_empty() {
+            continue;
+        }
+        let members = group.members.iter().map(|one| one.id.clone()).collect();
+        let (group, change) = (group.group.clone(), GroupChange::RemoveMembers(members));
+        let subject = format!("group {group}");
+        // A member may reconnect meanwhile. Its group then stays, like any other that is in use.
+        let mut connection = connect(context).await?;
+        if connection.change_group(group.clone(), change).await.is_ok()
+            && let Ok(done) = context.run(Command::DeleteGroup { group }).await
+        {
+            report.record_deletion(&subject, Ok(done));
+        }
+    }
+    Ok(())
 }
 
 /// Removes whatever still exists of the resources that a start file created.

@@ -344,7 +344,9 @@ async fn reset(
         created_subjects: report.subjects,
         created_injections: report.injections,
         created_security: report.security,
-        applied: Some(from),
+        // After `reset --empty`, a plain reset still returns to the last file.
+        applied: (!matches!(&from, StartFrom::Text { text, .. } if text.is_empty()))
+            .then_some(from),
         cleared: is_cleared,
         ..StartFileJobResult::from_result(result)
     }

@@ -33,7 +33,7 @@ fn share(command: ShareCommand) -> Command {
     Command::Share(Box::new(command))
 }
 
-async fn connect(context: &JobContext) -> Result<AdminConnection, Failure> {
+pub async fn connect(context: &JobContext) -> Result<AdminConnection, Failure> {
     let timeout = CallTimeout {
         duration: REQUEST_TIMEOUT,
         shared_since: None,

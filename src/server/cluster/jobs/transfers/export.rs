@@ -15,6 +15,7 @@ use klar_model::{
 use klar_os::AtomicFile;
 use tokio::sync::mpsc;
 
+use super::follow::FollowedTopic;
 use super::{CancelSignal, ProgressReporter, cancelled_failure};
 use crate::clients::decoding::{
     RangeFilter, SchemaFinder, TopicDecoder, filter_failure, record_input,
@@ -72,7 +73,9 @@ async fn write_file(
     let mut export = RunningExport::open(context, request, RecordWriter::for_name(&name)).await?;
     let (mut text, mut has_more) = (Vec::new(), true);
     while has_more {
-        has_more = export.next_text(&mut text, reporter).await?;
+        has_more = export
+            .next_text(context, request, &mut text, reporter)
+            .await?;
         file.write_all(&text).map_err(failed)?;
         text.clear();
     }
@@ -91,7 +94,9 @@ async fn stream_to_client(
             RunningExport::open(context, request, (FileFormat::JsonLines, ',')).await?;
         let (mut text, mut has_more) = (Vec::new(), true);
         while has_more {
-            has_more = export.next_text(&mut text, reporter).await?;
+            has_more = export
+                .next_text(context, request, &mut text, reporter)
+                .await?;
             if !text.is_empty() {
                 // A disconnect in the meantime is detected below.
                 let _ = client.send(std::mem::take(&mut text)).await;
@@ -111,6 +116,7 @@ async fn stream_to_client(
 
 struct RunningExport {
     source: TopicRangeReader,
+    followed: Option<FollowedTopic>,
     writer: RecordWriter,
     /// `None` writes the stored bytes.
     decoder: Option<TopicDecoder>,
@@ -128,6 +134,8 @@ impl RunningExport {
             plan,
             isolation,
             decoding,
+            follow,
+            ..
         }: &ExportRequest,
         (format, separator): (FileFormat, char),
     ) -> Result<RunningExport, Failure> {
@@ -145,6 +153,11 @@ impl RunningExport {
         let decoder = || TopicDecoder::new(&plan.topic, decoding.formats.clone(), finder.clone());
         let mut driver = context.driver().await?.in_cluster_time();
         let spans = find_spans(&mut driver, CLIENT_ID, plan, *isolation).await?;
+        let followed = if *follow {
+            Some(FollowedTopic::after(context, &plan.topic, &spans).await?)
+        } else {
+            None
+        };
         let source = TopicRangeReader::new(driver, CLIENT_ID, (&plan.topic, spans), *isolation);
         let filter_kind = filter.kind();
         let filters = [RecordFilter::in_raw_bytes(&plan.filter, scope), filter];
@@ -155,6 +168,7 @@ impl RunningExport {
         };
         Ok(RunningExport {
             source: source.matching(RangeFilter::new(decoder(), &filters)),
+            followed,
             writer: new_writer(
                 plan.format.unwrap_or(format),
                 plan.separator.unwrap_or(separator),
@@ -169,17 +183,26 @@ impl RunningExport {
     /// Appends the text of the next records. After the last record, it appends the file's trailer and returns false.
     async fn next_text(
         &mut self,
+        context: &JobContext,
+        request: &ExportRequest,
         text: &mut Vec<u8>,
         reporter: &mut ProgressReporter<'_>,
     ) -> Result<bool, Failure> {
         let progress = self.source.progress(self.records);
         // A filter may read for a long time before it has anything to write.
         let on_progress = |done| reporter.update(TransferProgress { done, ..progress });
-        if !self.source.wait(on_progress).await? {
+        let limit = request.limit.unwrap_or(u64::MAX);
+        if self.records == limit || !self.source.wait(on_progress).await? {
+            if let Some(followed) = self.followed.as_mut().filter(|_| self.records < limit) {
+                self.source
+                    .add_spans(followed.next_spans(context, request).await?);
+                return Ok(true);
+            }
             self.writer.finish(text);
             return Ok(false);
         }
         while text.len() < WRITE_BYTES
+            && self.records < limit
             && let Some((offset, record)) = self.source.next()
         {
             self.records += 1;

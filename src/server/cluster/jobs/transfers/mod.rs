@@ -4,6 +4,7 @@
 //! progress a few times a second, can be cancelled at any time, and has one result.
 
 mod export;
+mod follow;
 mod import;
 mod tally;
 
@@ -27,6 +28,8 @@ use crate::link::{
 };
 
 const MAX_RUNNING: usize = 8;
+/// An export that follows its topic never ends, so such exports must leave transfers and control connections to others.
+const MAX_FOLLOWING: usize = 4;
 /// How many finished transfers remain in snapshots.
 const MAX_FINISHED_SHOWN: usize = 16;
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(250);
@@ -59,6 +62,7 @@ struct RunningTransfer {
     snapshot: TransferSnapshot,
     /// False for output to `klar ctl`, which snapshots omit.
     has_file: bool,
+    is_following: bool,
     /// `None` once it was cancelled.
     cancel: Option<oneshot::Sender<()>>,
     thread: JoinHandle<()>,
@@ -155,6 +159,13 @@ impl RunningTransfers {
             };
             return Some(CommandResult::failed(command, failure));
         }
+        let is_following = matches!(&request, TransferRequest::Export(export, _) if export.follow);
+        let following = self.running.values().filter(|one| one.is_following);
+        if is_following && following.count() == MAX_FOLLOWING {
+            let what = format!("`consume --follow` is already running {MAX_FOLLOWING} times");
+            let failure = Failure::new("BUSY", what, "End one, or use a Kafka client");
+            return Some(CommandResult::failed(command, failure));
+        }
         self.last_id += 1;
         let id = self.last_id;
         let snapshot = request.initial_snapshot(id, now);
@@ -174,6 +185,7 @@ impl RunningTransfers {
                     command,
                     snapshot,
                     has_file,
+                    is_following,
                     cancel: Some(cancel),
                     thread,
                 };

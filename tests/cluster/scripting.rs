@@ -1,0 +1,148 @@
+//! The `ctl` commands for scripts: piped `produce`, `consume --follow`, `wait`, `status` and `reset --empty`.
+
+use std::io::{BufRead as _, BufReader, Write as _};
+use std::process::{Child, Output, Stdio};
+
+use serde_json::{Value, json};
+
+use crate::program::{Klar, command, eventually};
+
+fn serve(brokers: &str) -> Klar {
+    let klar = Klar::with(&["--ephemeral", "--port=0", "--brokers", brokers]);
+    let create = format!("topics create t --partitions=1 --replication-factor={brokers}");
+    run(&klar, &create);
+    klar
+}
+
+fn spawn(klar: &Klar, line: &str) -> Child {
+    let mut ctl = command();
+    ctl.args(["ctl", "--data-dir", &klar.ready.data_dir, "--json"]);
+    ctl.args(line.split(' ')).stdin(Stdio::piped());
+    ctl.stdout(Stdio::piped())
+        .stderr(Stdio::null())
+        .spawn()
+        .unwrap()
+}
+
+fn pipe(klar: &Klar, line: &str, input: &[u8]) -> Output {
+    let mut child = spawn(klar, line);
+    child.stdin.take().unwrap().write_all(input).unwrap();
+    child.wait_with_output().unwrap()
+}
+
+fn run(klar: &Klar, line: &str) -> Vec<Value> {
+    let printed = klar.ctl_ok(&Vec::from_iter(
+        ["--json"].into_iter().chain(line.split(' ')),
+    ));
+    printed.lines().map(|line| line.parse().unwrap()).collect()
+}
+
+fn assert_fails(output: &Output, part: &str) {
+    let printed = String::from_utf8_lossy(&output.stdout);
+    assert!(
+        !output.status.success() && printed.contains(part),
+        "{printed}"
+    );
+}
+
+#[test]
+fn piped_lines_keep_their_bytes_and_the_null_device_gives_a_null_record() {
+    let klar = serve("1");
+    let input = b"\xef\xbb\xbfPAR1\r\n\n \n\xff\x00\n{\"key\":1}";
+    assert!(pipe(&klar, "produce t", input).status.success());
+    assert!(
+        pipe(&klar, "produce t --header=a=b", b"last\n")
+            .status
+            .success()
+    );
+    run(&klar, "produce t");
+    let records = run(&klar, "consume t");
+    let values = Value::from_iter(records.iter().map(|one| one["value"].clone()));
+    assert_eq!(
+        values,
+        json!(["PAR1", " ", null, "{\"key\":1}", "last", null])
+    );
+    assert_eq!(records[2]["value_base64"], "/wA=");
+    assert_eq!(records[4]["headers"], json!({"a": "b"}));
+    assert_eq!(run(&klar, "consume t --follow --limit=2"), records[..2]);
+    assert_eq!(run(&klar, "consume t --find=last --limit=1"), records[4..5]);
+}
+
+#[test]
+fn a_rejected_line_is_numbered_across_batches() {
+    let klar = serve("1");
+    let mut producer = spawn(&klar, "produce t");
+    let mut input = producer.stdin.take().unwrap();
+    input.write_all(b"a\n\nb\n").unwrap();
+    run(&klar, "wait records t 2");
+    input.write_all(&vec![b'x'; 1_100_000]).unwrap();
+    drop(input);
+    assert_fails(
+        &producer.wait_with_output().unwrap(),
+        "standard input, line 4",
+    );
+}
+
+#[test]
+fn follow_and_wait_continue_with_the_new_leader() {
+    let klar = serve("3");
+    let leader = || klar.snapshot()["topics"][0]["partitions"][0]["leader"].clone();
+    let mut consumer = spawn(&klar, "consume t --follow");
+    let mut lines = BufReader::new(consumer.stdout.take().unwrap()).lines();
+    run(&klar, "produce t --value=before");
+    assert!(lines.next().unwrap().unwrap().contains("before"));
+    let killed = leader();
+    run(&klar, &format!("kill {killed}"));
+    run(&klar, "wait leaders --timeout=2m");
+    assert!(leader().is_number() && leader() != killed);
+    run(&klar, "produce t --value=after");
+    assert!(lines.next().unwrap().unwrap().contains("after"));
+    drop(lines);
+    run(&klar, "produce t --value=unread");
+    eventually("consume ends", || consumer.try_wait().unwrap());
+    assert!(consumer.wait().unwrap().success());
+    run(&klar, "reset --empty --yes");
+    let status = &run(&klar, "status")[0];
+    assert_eq!(
+        (&status["topics"], &status["problems"]),
+        (&json!(0), &json!([]))
+    );
+    assert!(!status.to_string().contains("killed"));
+}
+
+#[test]
+fn wait_ignores_markers_and_names_the_state_that_it_gave_up_on() {
+    let klar = serve("1");
+    assert!(
+        pipe(&klar, "produce t --transactional-id=x", b"a\nb\n")
+            .status
+            .success()
+    );
+    let apply = |text: &str| {
+        let from = klar_model::StartFrom::Text {
+            name: "test".into(),
+            text: text.into(),
+        };
+        klar.ctl_ok(&[
+            "run",
+            &json!(klar_model::Command::ApplyStart { from }).to_string(),
+        ]);
+    };
+    apply("group = [{name = 'late', at = {t = 0}}, {name = 'done', at = {t = 2}}]");
+    apply("consumer = [{group = 'g', topic = 't'}]");
+    run(&klar, "wait records t 2");
+    run(&klar, "wait lag done");
+    run(&klar, "wait assignment g --members=1");
+    let rule = &run(&klar, "inject --api=DeleteRecords --disconnect")[0]["injection"];
+    for (condition, state) in [
+        ("records t 3", "t has 2 of 3 records"),
+        ("lag late", "has a lag of"),
+        ("assignment g --members=2", "with 1 member"),
+        ("leaders other", "topic other does not exist"),
+        (&format!("hit {rule}"), "has 0 hits"),
+    ] {
+        let output = pipe(&klar, &format!("wait {condition} --timeout=1ms"), b"");
+        assert_fails(&output, "TIMEOUT");
+        assert_fails(&output, state);
+    }
+}
