@@ -3,6 +3,9 @@
 //!
 //! Results go to stdout and everything else to stderr. This module contains no Kafka logic.
 
+mod attach;
+#[cfg(feature = "window")]
+mod attached_window;
 mod check;
 mod cluster_choice;
 mod consume;
@@ -22,11 +25,13 @@ mod initial_topics;
 mod injections;
 mod interrupt;
 mod listener_notices;
+mod moves;
 mod options;
 #[cfg(feature = "plants")]
 mod plant;
 mod print;
 mod produce;
+mod recording;
 mod registry;
 mod security;
 mod serve;
@@ -34,6 +39,8 @@ mod share_groups;
 mod shell_files;
 mod sim;
 mod start_files;
+mod status;
+mod stream;
 mod tools;
 mod topics;
 mod traffic;
@@ -41,6 +48,7 @@ mod traffic_text;
 mod transactions;
 mod transfer;
 mod usage_errors;
+mod wait;
 #[cfg(feature = "window")]
 mod window;
 
@@ -84,14 +92,18 @@ struct CliArguments {
     /// The names of the nested subcommands, such as `ctl`, `topics` and `list`.
     #[arg(skip)]
     subcommand_names: Vec<String>,
+    #[arg(skip)]
+    is_ctl_json: bool,
 }
 
 #[derive(Debug, Subcommand)]
 enum CliCommand {
     /// Run without a window; prints one JSON line when clients can connect
-    Serve,
+    Serve(serve::ServeArguments),
+    /// Open the window on a running klar, or list the running ones
+    Attach(attach::AttachArguments),
     /// Control the klar that is running on a data directory
-    #[command(subcommand)]
+    #[command(subcommand, arg = control::json_option())]
     Ctl(control::CtlCommand),
     /// Run a program through Kafka's failures, and report the records that it loses or duplicates
     Check(Box<check::CheckArguments>),
@@ -137,6 +149,7 @@ const START_OPTIONS: &[&str] = &[
 
 /// The subcommands that start no cluster, each with whether it accepts `--data-dir`.
 const NON_STARTING_SUBCOMMANDS: &[(&str, bool)] = &[
+    ("attach", true),
     ("ctl", true),
     ("copy", true),
     ("dump", false),
@@ -209,6 +222,8 @@ impl CliArguments {
         let mut arguments = CliArguments::from_arg_matches(&matches)?;
         let nested = std::iter::successors(matches.subcommand(), |(_, below)| below.subcommand());
         arguments.subcommand_names = nested.map(|(name, _)| name.to_owned()).collect();
+        let ctl = matches.subcommand_matches("ctl");
+        arguments.is_ctl_json = ctl.is_some_and(|ctl| ctl.get_flag("json"));
         if arguments.replay.is_some() && arguments.command.is_some() {
             let why = "--replay opens a window and cannot be used with a subcommand";
             return Err(CliArguments::command().error(ErrorKind::ArgumentConflict, why));
@@ -217,7 +232,7 @@ impl CliArguments {
             let why = "--connect and --config open a window and cannot be used with a subcommand";
             return Err(CliArguments::command().error(ErrorKind::ArgumentConflict, why));
         }
-        let starts = matches!(arguments.command, None | Some(CliCommand::Serve));
+        let starts = matches!(arguments.command, None | Some(CliCommand::Serve(_)));
         let given = |option: &&&str| matches.value_source(option) == Some(ValueSource::CommandLine);
         #[cfg(feature = "window")]
         if arguments.lesson.is_some() && arguments.command.is_some() {
@@ -299,13 +314,15 @@ pub fn main() -> ExitCode {
     let is_check = matches!(arguments.command, Some(CliCommand::Check(_)));
     write_logs_to_stderr(if is_check { "klar=error" } else { "klar=info" });
     match arguments.command {
-        Some(CliCommand::Serve) => serve::run(&arguments.options),
+        Some(CliCommand::Serve(serve)) => serve::run_with(&arguments.options, &serve),
         Some(CliCommand::Ctl(ctl)) => {
+            print::set_json(arguments.is_ctl_json);
             let names = &arguments.subcommand_names[1..];
             cluster_choice::run(&arguments.options, names, |options| {
                 control::run(options, ctl)
             })
         }
+        Some(CliCommand::Attach(attach)) => attach::run(&arguments.options, &attach),
         Some(CliCommand::Check(check)) => check::run(&arguments.options, &check),
         Some(CliCommand::Copy(copy)) => copy::run(&arguments.options, &copy),
         Some(CliCommand::Dump { file }) => dump(&file),
@@ -372,8 +389,10 @@ fn write_logs_to_stderr(default_filter: &str) {
     tracing_subscriber::fmt()
         .with_env_filter(filter)
         .with_writer(std::io::stderr)
+        // Reporting a failed write would panic if stderr is a closed pipe.
+        .log_internal_errors(false)
         .with_target(false)
-        .with_ansi(klar_os::shows_colours())
+        .with_ansi(print::uses_colours())
         .init();
 }
 

@@ -19,7 +19,7 @@ use klar_source::recorded::RecordedSource;
 use klar_source::recording::SnapshotRecording;
 
 use super::options::GlobalOptions;
-use super::serve;
+use super::{attached_window, serve};
 
 const INTERRUPT_POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// How long Cmd-Q holds the main thread. As after Ctrl-C, another thread ends the process once the cluster has stopped.
@@ -117,16 +117,22 @@ pub fn run(
         );
         return serve::run(options);
     }
+    let window_options = WindowOptions {
+        lesson: lesson.clone(),
+        ..WindowOptions::for_this_user()
+    };
+    if let Some(dir) = attached_window::directory_to_attach(options) {
+        eprintln!("klar: attaching to the klar that is running on this data directory.");
+        let shown = attached_window::attach_with(&dir, window_options);
+        let shown = shown.inspect_err(|error| reporter.report(error));
+        return shown.map_or(ExitCode::FAILURE, |()| ExitCode::SUCCESS);
+    }
     let cluster = match serve::start(options, true) {
         Ok(cluster) => cluster,
         Err(error) => {
             reporter.report(&error);
             return ExitCode::FAILURE;
         }
-    };
-    let window_options = WindowOptions {
-        lesson: lesson.clone(),
-        ..WindowOptions::for_this_user()
     };
     match show(&cluster, options, window_options) {
         Ok(()) => cluster.link.stop("the window was closed"),

@@ -2,6 +2,7 @@
 
 #![allow(clippy::unwrap_used)]
 
+mod attach;
 mod brokers;
 mod check;
 mod client;
@@ -10,6 +11,7 @@ mod compose;
 mod consumers;
 mod copying;
 mod ctl;
+mod ctl_output;
 mod decoded_search;
 #[cfg(unix)]
 mod discovery;
@@ -31,10 +33,12 @@ mod other_protocols;
 mod packages;
 mod power_loss;
 mod program;
+mod recording;
 mod registry;
 mod released;
 mod remote;
 mod sasl;
+mod scripting;
 mod secure;
 mod secure_only;
 mod security_commands;

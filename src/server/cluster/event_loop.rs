@@ -8,6 +8,8 @@ mod disk_problems;
 mod propagation;
 mod shutdown;
 mod snapshots;
+mod updates;
+mod viewers;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -23,6 +25,7 @@ use tokio::time::Instant;
 use self::disk_problems::HeldRecords;
 use self::propagation::PropagationWaiters;
 use self::shutdown::ClusterShutdown;
+use self::viewers::{OWN_WINDOW, ViewerInterests};
 use super::brokers::offline_logs::BackgroundResult;
 use super::brokers::{BrokerCommand, BrokerSupervisor, BrokerUpdate};
 use super::client_processes::ClientProcesses;
@@ -37,9 +40,10 @@ use super::command_result::{
 };
 use super::injections::InjectionList;
 use super::jobs::encoder_queue::EncoderQueue;
+use super::jobs::recording::ClusterRecorder;
 use super::jobs::start_files::StartFileRunner;
 use super::jobs::transfers::RunningTransfers;
-use super::link::{CheckRequest, ClusterRequest, CommandReply, TracerUpdate, stopping_failure};
+use super::link::{ClusterRequest, CommandReply, stopping_failure};
 use super::registry_host::RegistryHost;
 use super::routing::{LocalCommand, RoutedCommand, route};
 use super::signals;
@@ -68,6 +72,7 @@ pub struct ClusterLoop {
     lost_connections: LostConnections,
     /// Selects the details that snapshots contain.
     focus: SnapshotFocus,
+    viewers: ViewerInterests,
     event_log: EventLog,
     commands: CommandRunner,
     publisher: SnapshotPublisher,
@@ -86,6 +91,7 @@ pub struct ClusterLoop {
     traffic: TrafficService,
     injections: InjectionList,
     check_status: Option<Arc<CheckStatus>>,
+    recorder: ClusterRecorder,
     handles_signals: bool,
 }
 
@@ -124,6 +130,7 @@ impl ClusterLoop {
             client_processes: ClientProcesses::default(),
             lost_connections: LostConnections::default(),
             focus: SnapshotFocus::default(),
+            viewers: ViewerInterests::default(),
             event_log: EventLog::default(),
             publisher,
             snapshot_waiters: SnapshotWaiters::default(),
@@ -139,6 +146,7 @@ impl ClusterLoop {
             traffic,
             injections,
             check_status: None,
+            recorder: ClusterRecorder::default(),
             handles_signals: false,
         };
         let running: Vec<BrokerId> = event_loop.brokers.running().collect();
@@ -267,16 +275,14 @@ impl ClusterLoop {
 
     fn on_request(&mut self, request: ClusterRequest) {
         match request {
-            ClusterRequest::Command(id, command) => self.run_command(id, command),
+            ClusterRequest::Command(id, command) => {
+                let command = self.viewers.combine(OWN_WINDOW, command);
+                self.run_command(id, command);
+            }
             ClusterRequest::Run(command, reply) => self.run_with_reply(command, reply, false),
             ClusterRequest::RunStep(command, reply) => self.run_with_reply(command, reply, true),
-            ClusterRequest::Focus(focus) => {
-                self.brokers.request_snapshots(Some(&focus), None);
-                self.publisher.set_counters_watched(focus.counters);
-                self.focus = focus;
-                // No running broker reports the logs of dead brokers, so the change must be published from here.
-                self.publisher.mark_changed();
-            }
+            ClusterRequest::Focus(focus) => self.set_focus(OWN_WINDOW, focus),
+            ClusterRequest::Viewer(viewer, request) => self.on_viewer_request(viewer, request),
             // klar's own brokers report everything.
             ClusterRequest::VisibleRows(_) => {}
             ClusterRequest::NextSnapshot => {
@@ -290,15 +296,7 @@ impl ClusterLoop {
             ClusterRequest::OnUpdate(wake) => self.publisher.on_update(wake),
             // The caller may have hung up.
             ClusterRequest::ConnectInfo(reply) => drop(reply.send(self.brokers.connect_info())),
-            ClusterRequest::StartFileJobFinished(id, mut ended) => {
-                if self.shutdown.has_begun() && ended.result.is_err() {
-                    // Any failure during shutdown is reported as the shutdown.
-                    ended.result = Err(stopping_failure());
-                }
-                for result in self.start_files.on_job_finished(id, *ended) {
-                    self.complete_command(result);
-                }
-            }
+            ClusterRequest::StartFileJobFinished(id, ended) => self.on_start_file_job(id, *ended),
             ClusterRequest::Read(plan, text, reply) => {
                 let id = self.waiters.register(reply, true);
                 self.run_transfer(id, |transfers, now| {
@@ -328,6 +326,8 @@ impl ClusterLoop {
                 let results = self.registry.on_message(message, &self.brokers.listeners());
                 self.on_registry_changed(results);
             }
+            ClusterRequest::StartRecording(_ack) => self.start_recording(),
+            ClusterRequest::Recording(reply) => drop(reply.send(self.recording_so_far())),
             ClusterRequest::Snapshot(reply) => self.request_fresh_snapshot(reply),
             // Once a stop has begun, no handlers are installed, so a program that outlives the cluster keeps its own
             // signal handling.
@@ -338,26 +338,6 @@ impl ClusterLoop {
                 }
             }
             ClusterRequest::Stop { cause } => self.stop(cause),
-        }
-    }
-
-    fn on_check_request(&mut self, request: CheckRequest) {
-        match request {
-            CheckRequest::HoldRequests(holder, _ack) => self.injections.set_holder(holder),
-            CheckRequest::Event(kind) => self.record_event(None, self.iteration_time, *kind),
-            CheckRequest::Status(status) => self.check_status = Some(status),
-        }
-        self.publisher.mark_changed();
-    }
-
-    fn on_tracer_update(&mut self, update: TracerUpdate) {
-        match update {
-            TracerUpdate::Snapshot(snapshot) => {
-                self.traffic.set_snapshot(snapshot);
-                self.publisher.mark_changed();
-            }
-            TracerUpdate::Finished(result) => self.complete_command(result),
-            TracerUpdate::Read(result) => drop(self.waiters.complete(result)),
         }
     }
 

@@ -44,6 +44,7 @@ mod signals;
 mod snapshot;
 pub mod sources;
 mod start;
+mod stream;
 mod traffic;
 mod waiters;
 

@@ -37,6 +37,7 @@ use super::listeners::{ListenerConfigError, ListenerPlan, why_unused};
 use super::snapshot::merge::{EventLog, SnapshotExtras, merge_snapshots};
 use super::snapshot::merge_topics::MergedTopics;
 use super::snapshot::publisher::SnapshotPublisher;
+use super::stream::AttachedViewers;
 use super::traffic::RequestInterception;
 use super::{
     Cluster, ClusterConfig, ClusterEnd, ClusterFacts, ClusterLink, ClusterThread, MAX_BROKERS,
@@ -374,6 +375,7 @@ fn launch(
         data_dir: locked_dir,
         started,
         control,
+        viewers: AttachedViewers::new(link.clone(), stay_after_crash),
         publisher: SnapshotPublisher::new(snapshot_sender, snapshot_requested),
         next_command,
         requests,
@@ -416,6 +418,7 @@ struct ClusterThreadContext {
     data_dir: LockedDataDir,
     started: StartedBrokers,
     control: ControlServer,
+    viewers: AttachedViewers,
     publisher: SnapshotPublisher,
     next_command: Arc<AtomicU64>,
     requests: mpsc::Sender<ClusterRequest>,
@@ -479,7 +482,7 @@ impl ClusterThreadContext {
         };
         let end = tokio::select! {
             end = event_loop.run(channels) => end,
-            () = control.serve(acceptor, self.requests) => unreachable!("the control server never returns"),
+            () = control.serve_with_viewers(acceptor, Some(self.viewers), self.requests) => unreachable!("the control server never returns"),
         };
         drop(discovery_entry);
         drop(control);

@@ -58,6 +58,7 @@ use jiff::tz::TimeZone;
 use klar_base::ids::Time;
 use klar_model::{ClusterSnapshot, Command, Failure, RegistryCommand, SnapshotFocus, VisibleRows};
 use klar_source::SnapshotSource;
+use klar_source::attached::AttachStatus;
 use klar_source::recording::{SnapshotRecorder, SnapshotRecording};
 
 use self::desktop::child_instance::ChildInstances;
@@ -171,6 +172,7 @@ impl App {
     pub fn resume_registry(&mut self) {
         if self.state.preferences.schema_registry
             && self.is_live
+            && self.source.attachment().is_none()
             && let Some(id) = self
                 .source
                 .send(Command::Registry(RegistryCommand::Start { port: None }))
@@ -210,7 +212,10 @@ impl App {
         }
         // The view is chosen for this recording only and is not saved as a preference.
         self.state.view = ViewKey::Cluster;
-        self.state.playback = recording.first_fault().map(PlaybackPosition::at);
+        // Only the last moment has all of the records that were read when the file was saved.
+        let has_records = !recording.appendix().lanes.is_empty();
+        let end = recording.span().filter(|_| has_records).map(|(_, end)| end);
+        self.state.playback = end.or(recording.first_fault()).map(PlaybackPosition::at);
         self.recorder = SnapshotRecorder::from_recording(recording);
         self.is_live = false;
     }
@@ -247,6 +252,26 @@ impl App {
     /// Draws one frame into `ui`, which is the whole window.
     pub fn draw(&mut self, ui: &mut egui::Ui) {
         self.apply_preferences(ui.ctx());
+        self.update_attachment();
+        match &self.state.attachment {
+            Some(status) if status.received_at.is_none() => {
+                shell::attachment::draw_alone(ui, status);
+            }
+            _ => self.draw_cluster(ui),
+        }
+    }
+
+    fn update_attachment(&mut self) {
+        let before = std::mem::replace(&mut self.state.attachment, self.source.attachment());
+        let is_shared = |status: &AttachStatus| status.has_other_windows;
+        if self.state.attachment.iter().any(is_shared) && !before.iter().any(is_shared) {
+            // What looks like a lesson's leftovers may belong to a lesson that another window is running.
+            let cluster_id = &self.source.latest().cluster_id;
+            self.state.preferences.take_leftovers(cluster_id);
+        }
+    }
+
+    fn draw_cluster(&mut self, ui: &mut egui::Ui) {
         let snapshot = self.schemas_topic.mark(self.source.latest());
         let now = self.now(&snapshot);
         let wall = self.wall_time(snapshot.time);
@@ -354,9 +379,11 @@ impl App {
             .send_topic_formats(snapshot, |command| self.source.send(command));
         self.state.fault_cards.observe(snapshot);
         // With a frozen clock, a snapshot counts as drawn without delay.
-        let late_us = match self.clock {
-            WindowClock::Running { .. } => snapshot_age_us(snapshot),
-            WindowClock::Frozen => 0,
+        let late_us = match (self.clock, &self.state.attachment) {
+            (WindowClock::Frozen, _) => 0,
+            // The clock of an attached cluster may differ from this machine's.
+            (_, Some(status)) => status.received_at.map_or(0, |at| micros(at.elapsed())),
+            (_, None) => snapshot_age_us(snapshot),
         };
         let saves = matches!(
             self.state.dialog,
@@ -369,9 +396,10 @@ impl App {
     /// Rolls back a lesson's changes and writes unsaved preferences. Call when the window closes.
     pub fn close(&mut self) {
         let snapshot = self.source.latest();
-        if !self.is_live || !SourceProfile::of(&snapshot).controls_brokers {
+        let is_reachable = self.is_live && !self.state.is_detached();
+        if !is_reachable || !SourceProfile::of(&snapshot).controls_brokers {
             // There is nothing to roll back in a recording or a remote cluster.
-        } else if snapshot.data_dir.is_some() {
+        } else if snapshot.data_dir.is_some() || self.state.attachment.is_some() {
             self.roll_back_lesson(&snapshot.cluster_id);
         } else {
             // An in-memory cluster disappears together with everything a lesson created.
@@ -453,7 +481,7 @@ impl App {
 
     /// Cluster time: the snapshot's time plus the cluster time that has passed since.
     fn now(&mut self, snapshot: &ClusterSnapshot) -> Time {
-        if !self.is_live {
+        if !self.is_live || self.state.is_detached() {
             return snapshot.time;
         }
         let WindowClock::Running {
@@ -517,7 +545,8 @@ impl App {
             };
             ctx.request_repaint_after(Duration::from_millis(pause));
         }
-        if has_session_countdown(&snapshot) && self.is_live && !snapshot.pace.paused {
+        let time_advances = self.is_live && !snapshot.pace.paused && !self.state.is_detached();
+        if has_session_countdown(&snapshot) && time_advances {
             ctx.request_repaint_after(Duration::from_millis(ANIMATION_FRAME_MS));
         }
         if self.state.lessons.is_busy() && self.state.playback.is_none() {
@@ -534,7 +563,6 @@ impl App {
                 .topic_stats()
                 .iter()
                 .any(|tally| tally.has_countdown);
-        let time_advances = self.is_live && !snapshot.pace.paused;
         let settles = self.is_live && self.history.is_settling(wall, &snapshot);
         if settles
             || self.notices.has_expiring_notice()

@@ -121,6 +121,7 @@ impl ViewContext<'_> {
                 .notices
                 .notify_past_is_read_only(self.wall, present.is_live),
             None if self.is_awaiting_confirmation() => {}
+            None if self.state.is_detached() => self.notices.notify_detached(self.wall),
             None => self.notices.notify_queue_full(),
         }
     }

@@ -6,8 +6,9 @@
 //! Reading the latest snapshot never slows a broker, and a reader may miss snapshots in between. `recording` keeps the
 //! snapshots that a window has seen, within limits of time and memory; it counts shared parts once, and trusts nothing in a
 //! file that it reads. `recorded` presents one of them as a source that rejects every command. `remote` and `copying` let
-//! the window open other clusters without depending on `klar-cluster`.
+//! the window open other clusters without depending on `klar-cluster`. `attached` shows a klar in another process.
 
+pub mod attached;
 pub mod copying;
 pub mod recorded;
 pub mod recording;
@@ -41,6 +42,12 @@ pub trait SnapshotSource {
     /// Registers `wake` to be called, from any thread, whenever a newer snapshot is available. It replaces an earlier
     /// callback.
     fn on_news(&self, wake: Box<dyn Fn() + Send + Sync>);
+
+    /// The state of the connection, if the cluster is a klar in another process.
+    #[doc(hidden)]
+    fn attachment(&self) -> Option<attached::AttachStatus> {
+        None
+    }
 }
 
 /// Expands the placeholders of `ProducerPlan` as a producer does for record number `n`. Returns `None` if the

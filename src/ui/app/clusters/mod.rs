@@ -85,6 +85,7 @@ impl MainWindow {
     ) -> MainWindow {
         own.state.copies.backend = Some(backend);
         let name = match own.source.latest().data_dir {
+            _ if own.source.attachment().is_some() => "klar (attached)",
             Some(_) => "klar's own",
             None => "klar's own (temporary)",
         };

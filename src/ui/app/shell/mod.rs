@@ -1,5 +1,6 @@
 //! The frame around the views: top bar, navigation, inspector, timeline, notices.
 
+pub(crate) mod attachment;
 mod banner;
 mod check_status;
 mod copies;
@@ -42,6 +43,12 @@ pub fn draw(ui: &mut Ui, views: &mut [Box<dyn MainView>], view: &mut ViewContext
     crate::widgets::set_known_names(ui.ctx(), view.history.names());
     view.mark_selection_visible();
     view.update_problems();
+    if let Some(status) = &view.state.attachment
+        && !view.state.presenter.is_exporting
+    {
+        let has_room = !view.state.shows_stage() && !view.state.presenter.is_on;
+        attachment::draw(ui, status, has_room);
+    }
     if view.state.shows_stage() {
         presenter::sync_window_state(ui.ctx(), view.state.presenter.is_on);
         return lesson_frame::draw(ui, view);

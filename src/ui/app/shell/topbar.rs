@@ -118,6 +118,10 @@ fn bootstrap_chip(ui: &mut Ui, view: &mut ViewContext<'_>) {
 /// While a broker is down, the summary is only the count, because the Cluster view explains the consequences. Internal
 /// partitions appear only among the reasons.
 pub fn health(view: &ViewContext<'_>, theme: &ColorTheme) -> (Color32, String, String) {
+    if view.state.is_detached() && view.present.is_none() {
+        let reason = "The window shows the last state that it received.";
+        return (theme.bad, "Detached".into(), reason.into());
+    }
     if let Some(message) = remote::connection_health(view, theme) {
         return message;
     }

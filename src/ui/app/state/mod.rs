@@ -181,6 +181,8 @@ pub enum LaneMove {
 /// Everything the views share.
 #[derive(Debug, Clone, Default)]
 pub struct UiState {
+    /// Set if the cluster is a klar in another process.
+    pub attachment: Option<klar_source::attached::AttachStatus>,
     pub view: ViewKey,
     pub selection: SelectedItem,
     /// The topic whose page is open in the Topics view; `None` is the list.
@@ -275,6 +277,11 @@ impl UiState {
             preferences,
             ..UiState::default()
         }
+    }
+
+    /// Whether the window has lost the cluster that it was attached to.
+    pub fn is_detached(&self) -> bool {
+        (self.attachment.as_ref()).is_some_and(|status| status.detached.is_some())
     }
 
     /// Shows a view.

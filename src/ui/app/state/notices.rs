@@ -73,6 +73,15 @@ impl NoticeQueue {
         self.queue_full = true;
     }
 
+    pub fn notify_detached(&mut self, now: Time) {
+        let failure = Failure {
+            name: "Detached".into(),
+            what: "The window has lost its cluster.".into(),
+            what_to_do: "Close it and attach again.".into(),
+        };
+        self.show_failure(now, &failure);
+    }
+
     /// Tells the user that a command cannot be sent while the past or a recording is shown.
     pub fn notify_past_is_read_only(&mut self, now: Time, is_live: bool) {
         let (what, what_to_do) = if is_live {

@@ -6,6 +6,7 @@
 #![allow(clippy::unwrap_used)]
 
 mod applications;
+mod attachment;
 mod broker_page;
 mod check_status;
 mod cleaner;

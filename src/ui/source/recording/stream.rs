@@ -28,8 +28,10 @@ pub struct SnapshotStreamWriter<'a> {
 
 impl<'a> SnapshotStreamWriter<'a> {
     pub fn new(to: Box<dyn Write + 'a>) -> io::Result<SnapshotStreamWriter<'a>> {
+        let mut lines = RecordingLineWriter::new(to)?;
+        lines.clamps_numbers = true;
         Ok(SnapshotStreamWriter {
-            lines: RecordingLineWriter::new(to)?,
+            lines,
             parts: PartIndex::default(),
             settings: Arc::default(),
             last_event: 0,
@@ -106,5 +108,55 @@ impl<'a> SnapshotStreamReader<'a> {
             recording.pop();
         }
         Ok(recording.snapshot(0))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use klar_model::RegistrySnapshot;
+
+    use super::*;
+
+    #[test]
+    fn an_extreme_time_is_clamped_and_does_not_end_the_stream() {
+        let deleting = vec![("orders".into(), Time(i64::MAX))];
+        let mut bytes = Vec::new();
+        let mut writer = SnapshotStreamWriter::new(Box::new(&mut bytes)).unwrap();
+        let snapshot = ClusterSnapshot {
+            deleting,
+            ..ClusterSnapshot::default()
+        };
+        writer.write(snapshot).unwrap();
+        drop(writer);
+        let mut reader = SnapshotStreamReader::new(Box::new(&bytes[..])).unwrap();
+        let snapshot = reader.read().unwrap().unwrap();
+        assert_eq!(snapshot.deleting[0].1, Time(i64::MAX / 4));
+    }
+
+    #[test]
+    fn parts_are_shared_until_a_restart_frees_them() {
+        let registry = Arc::new(RegistrySnapshot {
+            url: "http://registry".into(),
+            ..RegistrySnapshot::default()
+        });
+        let snapshot = ClusterSnapshot {
+            registry: Some(Arc::clone(&registry)),
+            ..ClusterSnapshot::default()
+        };
+        let mut bytes = Vec::new();
+        let mut writer = SnapshotStreamWriter::new(Box::new(&mut bytes)).unwrap();
+        for skipped_bytes in [0, 0, RESTART_BYTES] {
+            writer.lines.written_bytes += skipped_bytes;
+            writer.write(snapshot.clone()).unwrap();
+        }
+        assert_eq!(Arc::weak_count(&registry), 1);
+        drop(writer);
+        let mut reader = SnapshotStreamReader::new(Box::new(&bytes[..])).unwrap();
+        let mut next = || reader.read().unwrap()?.registry.clone();
+        let first = next().unwrap();
+        assert!(Arc::ptr_eq(&first, &next().unwrap()));
+        assert_eq!(next(), Some(registry));
+        assert_eq!(Arc::strong_count(&first), 1);
+        assert_eq!(next(), None);
     }
 }

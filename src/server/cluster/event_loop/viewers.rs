@@ -1,0 +1,172 @@
+//! Combines what several windows are showing, because they all get the same snapshot.
+//!
+//! Lanes and labels add up. A snapshot has one record, segment, file list, traffic query and search: the window that chose
+//! last gets it. Except for the search, it returns to the other window afterwards.
+
+use klar_base::ids::Offset;
+use klar_model::{
+    Command, LANE_CELLS, LabelRequest, LaneFocus, MAX_LABELLED_TOPICS, SnapshotFocus,
+    TrafficCommand, TrafficQuery,
+};
+use tokio::sync::oneshot;
+
+use super::ClusterLoop;
+use crate::link::ViewerRequest;
+
+/// The window in the cluster's own process. Attached viewers count from 1.
+pub const OWN_WINDOW: u64 = 0;
+
+/// Each list has at most one entry per viewer, and the newest choice comes first.
+#[derive(Default)]
+pub struct ViewerInterests {
+    focuses: Vec<(u64, SnapshotFocus)>,
+    traffic: Vec<(u64, TrafficQuery)>,
+    labels: Vec<(u64, Vec<LabelRequest>)>,
+    searching: Option<u64>,
+}
+
+impl ClusterLoop {
+    pub(super) fn set_focus(&mut self, viewer: u64, focus: SnapshotFocus) {
+        self.on_viewer_request(viewer, ViewerRequest::Focus(focus));
+    }
+
+    pub(super) fn on_viewer_request(&mut self, viewer: u64, request: ViewerRequest) {
+        match request {
+            ViewerRequest::Focus(focus) => self.viewers.set_focus(viewer, focus),
+            ViewerRequest::Run(command, reply) => {
+                let command = self.viewers.combine(viewer, *command);
+                return self.run_with_reply(command, reply, true);
+            }
+            ViewerRequest::Leave => {
+                for command in self.viewers.leave(viewer) {
+                    self.run_with_reply(command, oneshot::channel().0, true);
+                }
+            }
+        }
+        self.focus = self.viewers.combined_focus();
+        self.brokers.request_snapshots(Some(&self.focus), None);
+        self.publisher.set_counters_watched(self.focus.counters);
+        // No running broker reports the logs of dead brokers, so the change must be published from here.
+        self.publisher.mark_changed();
+    }
+}
+
+impl ViewerInterests {
+    fn set_focus(&mut self, viewer: u64, focus: SnapshotFocus) {
+        // Lanes move with every new record. If that counted as a choice, two windows would take turns all the time.
+        let is_same_choice = |old: &SnapshotFocus| {
+            (&old.record, &old.segment, old.files) == (&focus.record, &focus.segment, focus.files)
+        };
+        match self.focuses.iter_mut().find(|(id, _)| *id == viewer) {
+            Some((_, old)) if is_same_choice(old) => *old = focus,
+            _ => put_first(&mut self.focuses, viewer, Some(focus)),
+        }
+    }
+
+    fn combined_focus(&self) -> SnapshotFocus {
+        let mut focuses = self.focuses.iter().map(|(_, focus)| focus.clone());
+        let mut all = focuses.next().unwrap_or_default();
+        for focus in focuses {
+            all.record = all.record.or(focus.record);
+            all.segment = all.segment.or(focus.segment);
+            all.files = all.files.or(focus.files);
+            all.counters |= focus.counters;
+            for lanes in focus.lanes {
+                match all.lanes.iter_mut().find(|one| one.topic == lanes.topic) {
+                    Some(known) => add_ranges(known, lanes),
+                    None => all.lanes.push(lanes),
+                }
+            }
+        }
+        all
+    }
+
+    /// Notes what a viewer's command watches, and returns the command that also serves the other viewers.
+    pub fn combine(&mut self, viewer: u64, mut command: Command) -> Command {
+        match &mut command {
+            Command::Traffic(TrafficCommand::Watch { query }) => {
+                put_first(&mut self.traffic, viewer, query.take());
+                *query = self.traffic.first().map(|(_, query)| query.clone());
+            }
+            Command::LabelRecords { topics } => {
+                let own = (!topics.is_empty()).then(|| topics.clone());
+                put_first(&mut self.labels, viewer, own);
+                for other in self.labels.iter().flat_map(|(_, labels)| labels) {
+                    let is_new = topics.iter().all(|(topic, _)| *topic != other.0);
+                    if is_new && topics.len() < MAX_LABELLED_TOPICS {
+                        topics.push(other.clone());
+                    }
+                }
+            }
+            Command::Browse(_) | Command::SearchRecords(_) => self.searching = Some(viewer),
+            _ => {}
+        }
+        command
+    }
+
+    /// Forgets a viewer, and returns the commands that end the work that was done only for it.
+    fn leave(&mut self, viewer: u64) -> Vec<Command> {
+        put_first(&mut self.focuses, viewer, None);
+        let mut commands = Vec::new();
+        if self.traffic.iter().any(|(id, _)| *id == viewer) {
+            let unwatch = Command::Traffic(TrafficCommand::Watch { query: None });
+            commands.push(self.combine(viewer, unwatch));
+        }
+        if self.labels.iter().any(|(id, _)| *id == viewer) {
+            commands.push(self.combine(viewer, Command::LabelRecords { topics: Vec::new() }));
+        }
+        if self.searching.take_if(|id| *id == viewer).is_some() {
+            commands.push(Command::StopBrowse);
+        }
+        commands
+    }
+}
+
+fn put_first<T>(choices: &mut Vec<(u64, T)>, viewer: u64, choice: Option<T>) {
+    choices.retain(|(id, _)| *id != viewer);
+    if let Some(choice) = choice {
+        choices.insert(0, (viewer, choice));
+    }
+}
+
+/// A partition has one lane. It covers both ranges if it can, and otherwise stays as it is.
+fn add_ranges(to: &mut LaneFocus, other: LaneFocus) {
+    let end = |from: Offset, count: u32| from.0.saturating_add(count.into());
+    for (partition, from, count) in other.ranges {
+        let Some(known) = to.ranges.iter_mut().find(|known| known.0 == partition) else {
+            to.ranges.push((partition, from, count));
+            continue;
+        };
+        let first = from.min(known.1);
+        let span = end(from, count)
+            .max(end(known.1, known.2))
+            .abs_diff(first.0);
+        if let Ok(span @ ..=LANE_CELLS) = u32::try_from(span) {
+            *known = (partition, first, span);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use klar_base::ids::PartitionIndex;
+
+    use super::*;
+
+    #[test]
+    fn a_lane_covers_the_ranges_of_two_windows_if_it_can() {
+        let lane = |from, count| LaneFocus {
+            topic: "t".into(),
+            ranges: vec![(PartitionIndex(0), Offset(from), count)],
+        };
+        for (other, expected) in [
+            (lane(90, 5), lane(90, 20)),
+            (lane(105, 50), lane(100, 55)),
+            (lane(i64::MAX, 9), lane(100, 10)),
+        ] {
+            let mut combined = lane(100, 10);
+            add_ranges(&mut combined, other);
+            assert_eq!(combined, expected);
+        }
+    }
+}

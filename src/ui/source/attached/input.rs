@@ -1,0 +1,110 @@
+//! Writes the window's focus and commands to the relay.
+
+use std::io::{self, Write};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::mpsc::Receiver;
+
+use klar_model::{
+    Command, CommandId, Failure, FormatChoice, RegistryCommand, SchemaQuery, SnapshotFocus,
+    StartFrom,
+};
+use tokio::sync::watch;
+
+use super::protocol::{MAX_MESSAGE_BYTES, ViewerMessage};
+
+pub struct InputWriter {
+    /// `None` only wakes the writer. The focus and the wish for a snapshot are not queued, so a full queue cannot lose them.
+    pub commands: Receiver<Option<(CommandId, Command)>>,
+    pub focus: watch::Receiver<SnapshotFocus>,
+    pub wants_snapshot: Arc<AtomicBool>,
+    pub shares_files: bool,
+}
+
+impl InputWriter {
+    /// Runs until the source is dropped or the relay has ended.
+    pub fn run(mut self, mut to: impl Write) -> io::Result<()> {
+        while let Ok(queued) = self.commands.recv() {
+            if self.focus.has_changed().unwrap_or(false) {
+                let focus = self.focus.borrow_and_update().clone();
+                to.write_all(&to_line(&ViewerMessage::Focus(focus.into()))?)?;
+            }
+            if let Some((id, command)) = queued {
+                let refuse = |failure| to_line(&ViewerMessage::Refused(id, failure));
+                to.write_all(&self.command_line(id, command).or_else(refuse)?)?;
+            }
+            if self.wants_snapshot.swap(false, Ordering::AcqRel) {
+                to.write_all(&to_line(&ViewerMessage::NextSnapshot)?)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn command_line(&self, id: CommandId, mut command: Command) -> Result<Vec<u8>, Failure> {
+        let not_sent = |error: io::Error| Failure {
+            name: "COMMAND_NOT_SENT".into(),
+            what: format!("The command cannot be sent to the attached cluster: {error}"),
+            what_to_do: String::new(),
+        };
+        for file in files_of(&mut command) {
+            if !self.shares_files {
+                return Err(Failure {
+                    name: "FILE_NOT_REACHABLE".into(),
+                    what: format!(
+                        "A cluster that is attached through a command cannot use {} on this machine",
+                        file.display()
+                    ),
+                    what_to_do: "Use klar ctl where the cluster runs, with a file there.".into(),
+                });
+            }
+            // The cluster has another working directory.
+            *file = std::path::absolute(&file).map_err(not_sent)?;
+        }
+        to_line(&ViewerMessage::Run(id, Box::new(command))).map_err(not_sent)
+    }
+}
+
+fn to_line(message: &ViewerMessage) -> io::Result<Vec<u8>> {
+    let mut line = serde_json::to_vec(message)?;
+    line.push(b'\n');
+    if line.len() > MAX_MESSAGE_BYTES {
+        let limit = MAX_MESSAGE_BYTES / 1024 / 1024;
+        return Err(io::Error::other(format!("it exceeds {limit} MiB as JSON")));
+    }
+    Ok(line)
+}
+
+/// The files that the cluster would read or write for this command.
+fn files_of(command: &mut Command) -> Vec<&mut std::path::PathBuf> {
+    match command {
+        Command::ApplyStart {
+            from: StartFrom::File(file),
+        }
+        | Command::ResetToStart {
+            from: Some(StartFrom::File(file)),
+        }
+        | Command::ExportStart {
+            file: Some(file), ..
+        }
+        | Command::Registry(RegistryCommand::FindSchema {
+            query: SchemaQuery::ProtoFile(file),
+        }) => vec![file],
+        Command::ImportRecords(plan) => vec![&mut plan.file],
+        Command::ImportTransaction { plan, .. } => vec![&mut plan.file],
+        Command::ExportRecords(plan) => vec![&mut plan.file],
+        Command::ExportIsolated { plan, .. } | Command::ExportDecoded { plan, .. } => {
+            vec![&mut plan.file]
+        }
+        Command::SetTopicFormats { formats, .. } => [&mut formats.key, &mut formats.value]
+            .into_iter()
+            .filter_map(|format| match format {
+                FormatChoice::ProtoFile { file, .. } => Some(file),
+                _ => None,
+            })
+            .collect(),
+        Command::Encode { records: inner, .. } | Command::AsUser { run: inner, .. } => {
+            files_of(inner)
+        }
+        _ => Vec::new(),
+    }
+}

@@ -1,0 +1,104 @@
+//! What an attached window and its cluster send each other.
+//!
+//! The cluster sends one [`StreamGreeting`] as a JSON line, and then a stream of snapshots in the format of a recording. The
+//! window sends one [`ViewerMessage`] per line.
+
+use klar_base::ids::{BrokerId, Offset, PartitionIndex};
+use klar_model::{
+    Command, CommandId, Failure, LaneFocus, RecordFocus, SegmentFocus, SnapshotFocus,
+};
+use serde::{Deserialize, Serialize};
+
+/// Both sides must have this version, because the window relies on every command and field of its own.
+pub const KLAR_VERSION: &str = env!("CARGO_PKG_VERSION");
+/// The longest [`ViewerMessage`]. JSON needs up to four bytes for each byte of a record.
+pub const MAX_MESSAGE_BYTES: usize = 16 * 1024 * 1024;
+
+/// The relay's requests on the control socket.
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(tag = "ask", rename_all = "snake_case")]
+pub enum StreamRequest {
+    /// Attaches a window. The response is a greeting and a stream of snapshots.
+    Stream,
+    /// The rest of this connection carries the messages of the viewer that a greeting has named.
+    StreamInput { viewer: u64 },
+}
+
+/// The first line. Every version must be able to read it.
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum StreamGreeting {
+    Attached {
+        version: String,
+        viewer: u64,
+        has_other_windows: bool,
+    },
+    Failed(Failure),
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum ViewerMessage {
+    /// The window has read the last snapshot, so the cluster may send one more.
+    NextSnapshot,
+    Focus(StreamedFocus),
+    /// The id is the window's own, and only that window gets the outcome under it.
+    Run(CommandId, Box<Command>),
+    /// A command that could not be sent. Its failure comes back among the other outcomes.
+    Refused(CommandId, Failure),
+}
+
+type LaneRanges = Vec<(PartitionIndex, Offset, u32)>;
+
+/// A [`SnapshotFocus`] as JSON.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct StreamedFocus {
+    lanes: Vec<(String, LaneRanges)>,
+    record: Option<(String, PartitionIndex, Offset)>,
+    segment: Option<(String, PartitionIndex, Offset, Offset)>,
+    counters: bool,
+    files: Option<BrokerId>,
+}
+
+impl From<SnapshotFocus> for StreamedFocus {
+    fn from(focus: SnapshotFocus) -> StreamedFocus {
+        let SnapshotFocus {
+            lanes,
+            record,
+            segment,
+            counters,
+            files,
+        } = focus;
+        StreamedFocus {
+            lanes: Vec::from_iter(lanes.into_iter().map(|lane| (lane.topic, lane.ranges))),
+            record: record.map(|one| (one.topic, one.partition, one.offset)),
+            segment: segment.map(|one| (one.topic, one.partition, one.base_offset, one.from)),
+            counters,
+            files,
+        }
+    }
+}
+
+impl From<StreamedFocus> for SnapshotFocus {
+    fn from(focus: StreamedFocus) -> SnapshotFocus {
+        let lane = |(topic, ranges)| LaneFocus { topic, ranges };
+        let record = |(topic, partition, offset)| RecordFocus {
+            topic,
+            partition,
+            offset,
+        };
+        let segment = |(topic, partition, base_offset, from)| SegmentFocus {
+            topic,
+            partition,
+            base_offset,
+            from,
+        };
+        SnapshotFocus {
+            lanes: focus.lanes.into_iter().map(lane).collect(),
+            record: focus.record.map(record),
+            segment: focus.segment.map(segment),
+            counters: focus.counters,
+            files: focus.files,
+        }
+    }
+}
