@@ -24,6 +24,7 @@ mod failover;
 mod failover_time;
 mod findings;
 mod first_record;
+mod fixtures;
 mod gaps;
 mod groups;
 mod install;
