@@ -1,243 +1,41 @@
 //! `klar ctl`: sends requests over a local socket to the klar that is running on a data directory.
 
-use std::io::{BufRead as _, BufReader, Read as _, Write as _};
-use std::path::{Path, PathBuf};
+mod client;
+mod grammar;
+
+use std::io::{IsTerminal as _, stderr, stdin};
+use std::path::Path;
 use std::process::ExitCode;
 
-use clap::{Subcommand, ValueEnum};
-use klar_base::ids::{BrokerId, PartitionIndex};
-use klar_cluster::control::{ControlRequest, ReceivedControlResponse, socket_path};
-use klar_diagnosis::ReplicaSpreadPlan;
-use klar_model::{
-    ClusterSnapshot, Command, CommandSuccess, Failure, MAX_SLOWDOWN, amounts, one_line,
-};
-use klar_os::{LocalClient, connect};
+use klar_base::ids::BrokerId;
+use klar_cluster::control::{ControlRequest, ReceivedControlResponse};
+use klar_model::{Command, Failure, one_line};
+use serde_json::json;
 
-use super::consume::{self, ConsumeArguments};
+pub use self::client::{execute, fetch_snapshot, next_line, parse_response, send_request};
+use self::client::{round_trip, snapshot_json};
+pub use self::grammar::*;
+use super::consume;
 use super::doctor;
-use super::events::{self, EventsArguments};
-use super::files::{self, FilesArguments};
-use super::flow::{self, FlowArguments};
-use super::groups::{self, GroupsCommand};
+use super::events;
+use super::files;
+use super::flow;
+use super::groups;
 use super::health;
-use super::injections::{self, InjectArguments, InjectionsArguments};
+use super::injections;
+use super::moves;
 use super::options::GlobalOptions;
-use super::print::{print_json, print_line};
-use super::produce::{self, ProduceArguments};
-use super::registry::{self, RegistrySwitchCommand};
-use super::security::{self, AccessCommand};
-use super::share_groups::{self, ShareGroupsCommand};
-use super::start_files::{self, ExportArguments, ResetClusterArguments};
-use super::topics::{TopicsCommand, list_topics, topics_command};
-use super::traffic::{self, TrafficArguments};
-use super::transactions::{self, TransactionsCommand};
+use super::print::{is_json, print_as_json, print_json, print_line, print_success};
+use super::produce;
+use super::registry;
+use super::security;
+use super::share_groups;
+use super::start_files;
+use super::topics;
+use super::traffic;
+use super::transactions;
 
-/// What every snapshot line begins with; the rest of the line is the snapshot and one brace.
-const SNAPSHOT_PREFIX: &str = "{\"snapshot\":";
 const POWER_LOSS_WARNING: &str = "everything that is not synced to disk would be lost";
-
-#[derive(Debug, Subcommand)]
-pub enum CtlCommand {
-    /// Print everything the window shows, as JSON
-    Snapshot,
-    /// Fail if a broker has crashed, its disk is full or its directory was deleted
-    Health,
-    /// Print what happened, oldest first, with the cause of each event
-    Events(EventsArguments),
-    /// Diagnose connections: the address each client dialed, the addresses Metadata returned, and which of them it
-    /// reached
-    Doctor {
-        /// Only clients with this client id
-        client_id: Option<String>,
-    },
-    #[command(flatten)]
-    Requests(RequestsCommand),
-    /// List the files of a broker that is not running: path, kind, offsets, bytes
-    Files(FilesArguments),
-    /// List, create, change and delete topics
-    #[command(subcommand)]
-    Topics(TopicsCommand),
-    /// List, describe and delete consumer groups, and reset their offsets
-    #[command(subcommand)]
-    Groups(GroupsCommand),
-    /// List, describe, configure and delete share groups, and run share consumers
-    #[command(subcommand)]
-    ShareGroups(ShareGroupsCommand),
-    /// List, describe and abort transactions, and run producers that write them
-    #[command(subcommand)]
-    Transactions(TransactionsCommand),
-    #[command(flatten)]
-    Access(AccessCommand),
-    /// Print the schema registry's address and subjects, or turn it on or off
-    Registry {
-        #[command(subcommand)]
-        switch: Option<RegistrySwitchCommand>,
-    },
-    /// Create what a start file describes and the cluster lacks
-    Apply { file: PathBuf },
-    /// Write the cluster to a start file
-    Export(ExportArguments),
-    /// Reset the cluster to a start file, and delete everything else, injection rules included
-    Reset(ResetClusterArguments),
-    /// Send one record, or the records of a file
-    Produce(Box<ProduceArguments>),
-    /// Print records of a topic, or write them to a file
-    Consume(ConsumeArguments),
-    /// Run a command given as JSON, as the window sends it
-    Run { json: String },
-    /// Kill a broker as `kill -9` does: connections are reset, nothing is flushed
-    Kill {
-        #[arg(value_parser = parse_broker_id)]
-        broker: BrokerId,
-    },
-    /// Simulate a power loss: every broker stops, every file is truncated to what was synced, and the cluster restarts
-    PullPlug {
-        /// Confirm that everything not synced may be lost
-        #[arg(long)]
-        yes: bool,
-    },
-    /// Start a broker that is not running, or stop a running one cleanly and start it again
-    Restart {
-        #[arg(value_parser = parse_broker_id)]
-        broker: BrokerId,
-    },
-    /// Pause a broker, as SIGSTOP does
-    Pause {
-        #[arg(value_parser = parse_broker_id)]
-        broker: BrokerId,
-    },
-    /// Resume a paused broker
-    Resume {
-        #[arg(value_parser = parse_broker_id)]
-        broker: BrokerId,
-    },
-    /// Cut the link between two brokers (`cut 1 2`), or one direction of it (`cut "1>2"`)
-    Cut { from: String, to: Option<i32> },
-    /// Delay everything between two brokers by this many milliseconds, each way
-    Slow {
-        #[arg(value_parser = parse_broker_id)]
-        a: BrokerId,
-        #[arg(value_parser = parse_broker_id)]
-        b: BrokerId,
-        delay_ms: u32,
-    },
-    /// Slow time down for the brokers and klar's own clients: `speed 1/100` is a hundred times slower, `speed 1` is real time
-    Speed {
-        #[arg(value_parser = parse_speed)]
-        speed: SlowdownFactor,
-    },
-    /// Pause time, resume it, or release one message between brokers
-    Time {
-        #[arg(value_enum)]
-        what: TimeAction,
-    },
-    /// Stop replication by holding back the followers' fetches, or resume it
-    Replication {
-        #[arg(value_enum)]
-        what: ReplicationAction,
-    },
-    /// Undo every cut and delay of the link between two brokers (`heal 1 2`); without brokers, heal all links and remove all
-    /// injection rules
-    Heal {
-        #[arg(value_parser = parse_broker_id, requires = "b")]
-        a: Option<BrokerId>,
-        #[arg(value_parser = parse_broker_id)]
-        b: Option<BrokerId>,
-    },
-    /// Cut all links between a broker and the other brokers; clients can still reach it
-    Isolate {
-        #[arg(value_parser = parse_broker_id)]
-        broker: BrokerId,
-    },
-    /// Undo every cut and delay between a broker and the other brokers
-    Reconnect {
-        #[arg(value_parser = parse_broker_id)]
-        broker: BrokerId,
-    },
-    /// Start one more broker
-    AddBroker,
-    /// Remove a broker that is stopped, holds no replicas and is not a voter; its directory is set aside
-    RemoveBroker {
-        #[arg(value_parser = parse_broker_id)]
-        broker: BrokerId,
-        /// Confirm that it cannot come back
-        #[arg(long)]
-        yes: bool,
-    },
-    /// Elect a broker as leader of a partition and make it the preferred one, such as `elect orders-0 2`
-    Elect {
-        #[arg(value_name = "TOPIC-P", value_parser = parse_topic_partition)]
-        partition: (String, PartitionIndex),
-        #[arg(value_parser = parse_broker_id)]
-        broker: BrokerId,
-        /// If no in-sync replica can lead, elect this one and lose the records it lacks
-        #[arg(long)]
-        unclean: bool,
-    },
-    /// Reassign a partition's replicas, such as `move orders-0 1,2,4`, the preferred leader first
-    Move {
-        #[arg(value_name = "TOPIC-P", value_parser = parse_topic_partition)]
-        partition: (String, PartitionIndex),
-        #[arg(value_name = "BROKERS", value_delimiter = ',', required = true, value_parser = parse_broker_id)]
-        to: Vec<BrokerId>,
-    },
-    /// Give every partition back to its preferred leader, if that broker is in sync
-    RebalanceLeaders,
-    /// Spread the replicas of all but internal topics evenly over the running brokers, with as few moves as possible
-    SpreadReplicas {
-        /// Print the moves without starting them
-        #[arg(long)]
-        dry_run: bool,
-    },
-    /// Cancel a reassignment that is in progress
-    CancelMove {
-        #[arg(value_name = "TOPIC-P", value_parser = parse_topic_partition)]
-        partition: (String, PartitionIndex),
-    },
-    /// List the reassignments in progress
-    Moves,
-    /// Stop one broker cleanly, or all of klar, and wait until it has stopped
-    Stop {
-        #[arg(value_parser = parse_broker_id)]
-        broker: Option<BrokerId>,
-    },
-}
-
-/// The subcommands that show requests or make them fail.
-#[derive(Debug, Subcommand)]
-pub enum RequestsCommand {
-    /// Print which applications write and read which topics, with rates, lag and problems
-    Flow(FlowArguments),
-    /// Print the requests that clients sent, one line each with its result, or one request in full
-    Traffic(TrafficArguments),
-    /// Print the problems of clients, such as a stuck consumer, with the evidence and the fix
-    Findings {
-        /// Print a JSON object for each finding, with all its fields
-        #[arg(long)]
-        json: bool,
-    },
-    /// Make selected requests fail: with an error, a delay or a broken connection
-    Inject(Box<InjectArguments>),
-    /// List the rules of `inject` with their hits, or remove them
-    Injections(InjectionsArguments),
-}
-
-/// The factor by which the cluster's time is slowed.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct SlowdownFactor(u32);
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-pub enum TimeAction {
-    Pause,
-    Resume,
-    Step,
-}
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-pub enum ReplicationAction {
-    Freeze,
-    Thaw,
-}
 
 /// Why a `klar ctl` command failed.
 #[derive(Debug, thiserror::Error)]
@@ -258,6 +56,24 @@ pub enum CtlError {
     Usage(String),
 }
 
+impl CtlError {
+    fn json(&self) -> serde_json::Value {
+        let (name, message) = match self {
+            CtlError::Failed(failure) => {
+                // The name of a Kafka error ends with its code in parentheses.
+                let name = failure.name.split(" (").next().unwrap_or_default();
+                (name, failure.sentence())
+            }
+            CtlError::NotRunning { .. } => ("NOT_RUNNING", self.to_string()),
+            CtlError::NoResponse(_) => ("NO_RESPONSE", self.to_string()),
+            CtlError::Output(_) => ("OUTPUT_FAILED", self.to_string()),
+            CtlError::InvalidResponse(_) => ("INVALID_RESPONSE", self.to_string()),
+            CtlError::Usage(_) => ("USAGE", self.to_string()),
+        };
+        json!({"error": {"name": name, "message": message}})
+    }
+}
+
 /// Runs a `klar ctl` command and prints its result.
 pub fn run(options: &GlobalOptions, ctl: CtlCommand) -> ExitCode {
     let result = options
@@ -267,6 +83,10 @@ pub fn run(options: &GlobalOptions, ctl: CtlCommand) -> ExitCode {
     match result {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
+            if is_json() {
+                // If stdout is unwritable, stderr and the exit status still report the error.
+                let _ = print_as_json(&error.json());
+            }
             eprintln!("klar: {}", one_line(&error.to_string()));
             ExitCode::FAILURE
         }
@@ -276,6 +96,9 @@ pub fn run(options: &GlobalOptions, ctl: CtlCommand) -> ExitCode {
 fn dispatch(dir: &Path, ctl: CtlCommand) -> Result<(), CtlError> {
     match ctl {
         CtlCommand::Snapshot => print_json(&snapshot_json(dir)?),
+        CtlCommand::Stream => super::stream::run(dir),
+        CtlCommand::Status => super::status::print(&fetch_snapshot(dir)?),
+        CtlCommand::Wait(arguments) => super::wait::run(dir, arguments),
         CtlCommand::Health => health::check(&fetch_snapshot(dir)?),
         CtlCommand::Events(arguments) => events::print(&fetch_snapshot(dir)?, arguments),
         CtlCommand::Doctor { client_id } => {
@@ -289,7 +112,7 @@ fn dispatch(dir: &Path, ctl: CtlCommand) -> Result<(), CtlError> {
             RequestsCommand::Injections(arguments) => injections::list_or_remove(dir, &arguments),
         },
         CtlCommand::Files(arguments) => list_files(dir, &arguments),
-        CtlCommand::Topics(TopicsCommand::List) => list_topics(&fetch_snapshot(dir)?),
+        CtlCommand::Topics(command) => topics::run(dir, command),
         CtlCommand::Groups(groups) => groups::run(dir, groups),
         CtlCommand::ShareGroups(command) => share_groups::run(dir, command),
         CtlCommand::Transactions(transactions) => transactions::run(dir, transactions),
@@ -299,9 +122,20 @@ fn dispatch(dir: &Path, ctl: CtlCommand) -> Result<(), CtlError> {
         CtlCommand::Export(arguments) => start_files::export(dir, &arguments),
         CtlCommand::Reset(arguments) => start_files::reset(dir, &arguments),
         CtlCommand::Produce(arguments) => produce::run(dir, *arguments),
+        CtlCommand::Recording(command) => super::recording::run(dir, command),
         CtlCommand::Consume(arguments) => consume::run(dir, arguments),
-        CtlCommand::SpreadReplicas { dry_run } => spread_replicas(dir, dry_run),
-        CtlCommand::Stop { broker: None } => stop(dir),
+        CtlCommand::SpreadReplicas { dry_run } => moves::spread_replicas(dir, dry_run),
+        CtlCommand::Moves => moves::list(dir),
+        CtlCommand::Stop { broker: None } => print_success(&client::stop(dir)?),
+        CtlCommand::PullPlug { yes } => {
+            require_confirmation(POWER_LOSS_WARNING, yes)?;
+            execute_and_print(dir, Command::PullPlug)
+        }
+        CtlCommand::RemoveBroker { yes, broker } => {
+            let warning = format!("broker {broker} would be removed permanently");
+            require_confirmation(&warning, yes)?;
+            execute_and_print(dir, Command::RemoveBroker { broker })
+        }
         other => execute_and_print(dir, to_command(other)?),
     }
 }
@@ -310,11 +144,18 @@ fn dispatch(dir: &Path, ctl: CtlCommand) -> Result<(), CtlError> {
 fn to_command(ctl: CtlCommand) -> Result<Command, CtlError> {
     Ok(match ctl {
         CtlCommand::Snapshot
+        | CtlCommand::Stream
         | CtlCommand::Health
+        | CtlCommand::Status
+        | CtlCommand::Wait(_)
         | CtlCommand::Events(_)
         | CtlCommand::Doctor { .. }
         | CtlCommand::Requests(_)
         | CtlCommand::Files(_)
+        | CtlCommand::Topics(_)
+        | CtlCommand::Moves
+        | CtlCommand::PullPlug { .. }
+        | CtlCommand::RemoveBroker { .. }
         | CtlCommand::Groups(_)
         | CtlCommand::ShareGroups(_)
         | CtlCommand::Transactions(_)
@@ -325,9 +166,9 @@ fn to_command(ctl: CtlCommand) -> Result<Command, CtlError> {
         | CtlCommand::Reset(_)
         | CtlCommand::Produce(_)
         | CtlCommand::Consume(_)
+        | CtlCommand::Recording(_)
         | CtlCommand::SpreadReplicas { .. }
         | CtlCommand::Stop { broker: None } => unreachable!("handled before a command is built"),
-        CtlCommand::Topics(topics) => topics_command(topics),
         CtlCommand::Run { json } => serde_json::from_str(&json)
             .map_err(|error| CtlError::Usage(format!("not a command: {error}")))?,
         CtlCommand::Kill { broker } => Command::KillBroker { broker },
@@ -344,17 +185,10 @@ fn to_command(ctl: CtlCommand) -> Result<Command, CtlError> {
         CtlCommand::Heal { a, b } => a
             .zip(b)
             .map_or(Command::HealLinks, |(a, b)| Command::HealLink { a, b }),
-        CtlCommand::PullPlug { yes: true } => Command::PullPlug,
-        CtlCommand::PullPlug { yes: false } => return Err(needs_confirmation(POWER_LOSS_WARNING)),
         CtlCommand::Isolate { broker } => Command::IsolateBroker { broker },
         CtlCommand::Reconnect { broker } => Command::ReconnectBroker { broker },
         CtlCommand::RebalanceLeaders => Command::RebalanceLeaders,
         CtlCommand::AddBroker => Command::AddBroker,
-        CtlCommand::RemoveBroker { yes: false, broker } => {
-            let warning = format!("broker {broker} would be removed permanently");
-            return Err(needs_confirmation(&warning));
-        }
-        CtlCommand::RemoveBroker { broker, .. } => Command::RemoveBroker { broker },
         CtlCommand::Elect {
             partition: (topic, partition),
             broker,
@@ -373,7 +207,6 @@ fn to_command(ctl: CtlCommand) -> Result<Command, CtlError> {
         CtlCommand::CancelMove {
             partition: (topic, partition),
         } => Command::CancelMove { topic, partition },
-        CtlCommand::Moves => Command::ListMoves,
         CtlCommand::Stop {
             broker: Some(broker),
         } => Command::StopBroker { broker },
@@ -404,104 +237,58 @@ pub fn needs_confirmation(what: &str) -> CtlError {
     CtlError::Usage(format!("{what}; confirm with --yes"))
 }
 
-/// Parses from bytes, as recordings do, so that both share one compiled deserializer for each snapshot type.
-pub fn parse_response<T: serde::de::DeserializeOwned>(json: &str) -> Result<T, CtlError> {
-    serde_json::from_slice(json.as_bytes()).map_err(CtlError::InvalidResponse)
+/// Whether somebody can read a question and answer it.
+pub fn is_interactive() -> bool {
+    stdin().is_terminal() && stderr().is_terminal()
 }
 
-/// Fetches a snapshot from the running klar.
-pub fn fetch_snapshot(dir: &Path) -> Result<ClusterSnapshot, CtlError> {
-    parse_response(&snapshot_json(dir)?)
-}
-
-/// Fetches a snapshot exactly as the running klar wrote it, including fields that this version does not know.
-fn snapshot_json(dir: &Path) -> Result<String, CtlError> {
-    let (line, _) = round_trip(dir, &ControlRequest::Snapshot)?;
-    let line = line.trim_end();
-    match line
-        .strip_prefix(SNAPSHOT_PREFIX)
-        .and_then(|rest| rest.strip_suffix('}'))
-    {
-        Some(snapshot) => Ok(snapshot.to_owned()),
-        None => Err(response_text(line)
-            .err()
-            .unwrap_or_else(|| CtlError::Usage("the running klar sent no snapshot".into()))),
-    }
-}
-
-fn spread_replicas(dir: &Path, dry_run: bool) -> Result<(), CtlError> {
-    let plan = ReplicaSpreadPlan::new(&fetch_snapshot(dir)?);
-    if plan.moves.is_empty() {
-        return print_line("No replica needs to move.");
-    }
-    for one in &plan.moves {
-        let (topic, index, size) = (&one.topic, one.partition, amounts::bytes(one.bytes));
-        print_line(&format!(
-            "{topic}-{index}\tbroker {} → {}\t{size}",
-            one.from, one.to
-        ))?;
-    }
-    if dry_run {
+/// Asks on a terminal, unless `--yes` was given. A script proceeds without a question.
+pub fn confirm_on_terminal(question: &str, yes: bool) -> Result<(), CtlError> {
+    if yes || !is_interactive() || is_affirmed(question) {
         return Ok(());
     }
-    execute_and_print(dir, plan.command())
+    Err(CtlError::Usage("nothing was changed".into()))
 }
 
-fn list_files(dir: &Path, arguments: &FilesArguments) -> Result<(), CtlError> {
+/// Asks on a terminal, unless `--yes` was given. A script is refused without `--yes`.
+pub fn require_confirmation(what: &str, yes: bool) -> Result<(), CtlError> {
+    if !yes && !is_interactive() {
+        return Err(needs_confirmation(what));
+    }
+    confirm_on_terminal(&format!("klar: {what}. Continue?"), yes)
+}
+
+/// Asks a question on the terminal.
+pub fn is_affirmed(question: &str) -> bool {
+    eprint!("{} [y/N] ", one_line(question));
+    let answer = stdin().lines().next().and_then(Result::ok);
+    matches!(
+        answer.unwrap_or_default().trim().to_lowercase().as_str(),
+        "y" | "yes"
+    )
+}
+
+fn list_files(dir: &Path, arguments: &files::FilesArguments) -> Result<(), CtlError> {
     let request = ControlRequest::Files {
         broker: arguments.broker,
     };
     let (line, _) = round_trip(dir, &request)?;
-    match parse_response(&line)? {
-        ReceivedControlResponse::Files(found) => files::print(&found, arguments.json),
-        ReceivedControlResponse::Text(text) => print_line(&text),
-        ReceivedControlResponse::Done(done) => print_line(&done.sentence),
-        ReceivedControlResponse::Failed(failure) => Err(CtlError::Failed(failure)),
-    }
+    print_response(&line)
 }
 
 pub fn execute_and_print(dir: &Path, command: Command) -> Result<(), CtlError> {
     let (line, _) = round_trip(dir, &ControlRequest::Run { command })?;
-    print_line(&response_text(&line)?)
+    print_response(&line)
 }
 
-/// Executes a command in the running klar and returns its outcome.
-pub fn execute(dir: &Path, command: Command) -> Result<CommandSuccess, CtlError> {
-    let (line, _) = round_trip(dir, &ControlRequest::Run { command })?;
-    match parse_response(&line)? {
-        ReceivedControlResponse::Done(done) => Ok(done),
-        ReceivedControlResponse::Files(_) | ReceivedControlResponse::Text(_) => {
-            let why = "the running klar sent an unexpected response";
-            Err(CtlError::Usage(why.into()))
-        }
+fn print_response(line: &str) -> Result<(), CtlError> {
+    match parse_response(line)? {
+        ReceivedControlResponse::Files(found) => files::print(&found, is_json()),
+        ReceivedControlResponse::Text(text) if is_json() => print_as_json(&json!({"text": text})),
+        ReceivedControlResponse::Text(text) => print_line(&text),
+        ReceivedControlResponse::Done(done) => print_success(&done),
         ReceivedControlResponse::Failed(failure) => Err(CtlError::Failed(failure)),
     }
-}
-
-pub fn parse_broker_id(text: &str) -> Result<BrokerId, String> {
-    let number = text.trim().parse();
-    number
-        .map(BrokerId)
-        .map_err(|_| "not a broker id".to_owned())
-}
-
-/// Parses a speed as the window shows it: `1`, `1/20`.
-fn parse_speed(text: &str) -> Result<SlowdownFactor, String> {
-    let text = text.trim().trim_end_matches(['x', '×']);
-    let times = text.strip_prefix("1/").unwrap_or(text).parse();
-    let whole = text.starts_with("1/") || text == "1";
-    match times {
-        Ok(times) if whole && (1..=MAX_SLOWDOWN).contains(&times) => Ok(SlowdownFactor(times)),
-        _ => Err(format!("write 1 for real time, or 1/2 to 1/{MAX_SLOWDOWN}")),
-    }
-}
-
-/// Parses a topic partition: `orders-0`.
-pub fn parse_topic_partition(text: &str) -> Result<(String, PartitionIndex), String> {
-    let parts = text.rsplit_once('-').filter(|(topic, _)| !topic.is_empty());
-    let named = parts.and_then(|(topic, index)| Some((topic.to_owned(), index.parse().ok()?)));
-    let (topic, index) = named.ok_or("write topic and partition as in orders-0")?;
-    Ok((topic, PartitionIndex(index)))
 }
 
 /// `A B` is both directions, `A>B` one.
@@ -520,63 +307,4 @@ fn cut_command(from: &str, to: Option<i32>) -> Result<Command, CtlError> {
         to,
         both_ways,
     })
-}
-
-fn stop(dir: &Path) -> Result<(), CtlError> {
-    let request = ControlRequest::Run {
-        command: Command::Stop,
-    };
-    let (line, mut rest) = round_trip(dir, &request)?;
-    let sentence = response_text(&line)?;
-    // The socket closes when the running klar exits.
-    let mut discarded = Vec::new();
-    let _ = rest.read_to_end(&mut discarded);
-    print_line(&sentence)
-}
-
-fn response_text(line: &str) -> Result<String, CtlError> {
-    match parse_response(line)? {
-        ReceivedControlResponse::Done(done) => Ok(done.sentence),
-        ReceivedControlResponse::Files(files) => Ok(format!("{} files", files.count())),
-        ReceivedControlResponse::Text(text) => Ok(text),
-        ReceivedControlResponse::Failed(failure) => Err(CtlError::Failed(failure)),
-    }
-}
-
-fn round_trip(
-    dir: &Path,
-    request: &ControlRequest,
-) -> Result<(String, BufReader<LocalClient>), CtlError> {
-    let mut response = send_request(dir, request)?;
-    Ok((next_line(&mut response)?, response))
-}
-
-/// Sends a request. The response is read line by line from the returned reader.
-pub fn send_request(
-    dir: &Path,
-    request: &ControlRequest,
-) -> Result<BufReader<LocalClient>, CtlError> {
-    let stream = connect(&socket_path(dir));
-    let mut stream = stream.map_err(|cause| CtlError::NotRunning {
-        dir: dir.display().to_string(),
-        cause,
-    })?;
-    let mut text = serde_json::to_vec(request).map_err(CtlError::InvalidResponse)?;
-    text.push(b'\n');
-    stream.write_all(&text).map_err(CtlError::NoResponse)?;
-    Ok(BufReader::new(stream))
-}
-
-pub fn next_line(response: &mut BufReader<LocalClient>) -> Result<String, CtlError> {
-    let mut line = String::new();
-    response
-        .read_line(&mut line)
-        .map_err(CtlError::NoResponse)?;
-    if line.is_empty() {
-        Err(CtlError::NoResponse(
-            std::io::ErrorKind::UnexpectedEof.into(),
-        ))
-    } else {
-        Ok(line)
-    }
 }

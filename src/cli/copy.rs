@@ -19,7 +19,7 @@ use klar_model::{
 };
 
 use super::consume::parse_timestamp;
-use super::control::{CtlError, fetch_snapshot};
+use super::control::{CtlError, fetch_snapshot, is_affirmed};
 use super::decoding::parse_filter;
 use super::interrupt;
 use super::options::GlobalOptions;
@@ -275,16 +275,6 @@ fn confirm(target: &str) -> Result<(), CtlError> {
     } else {
         Err(CtlError::Usage("nothing was copied".into()))
     }
-}
-
-/// Asks a question on the terminal.
-fn is_affirmed(question: &str) -> bool {
-    eprint!("{} [y/N] ", one_line(question));
-    let answer = stdin().lines().next().and_then(Result::ok);
-    matches!(
-        answer.unwrap_or_default().trim().to_lowercase().as_str(),
-        "y" | "yes"
-    )
 }
 
 impl CopyArguments {

@@ -1,9 +1,12 @@
 //! `klar ctl doctor`: the address each client dialed, the addresses Metadata returned, and whether it reached them.
 
-use klar_model::{AddressContact, ApiUsage, ClientDiagnosis, ClusterSnapshot, one_line};
+use klar_model::{AddressContact, ApiUsage, ClientDiagnosis, ClusterSnapshot};
 
 use super::control::CtlError;
-use super::print::print_line;
+use super::print::{
+    counted, is_json, labelled, print_as_json, print_line, print_section, print_table,
+    shows_tables, suffixed,
+};
 
 /// Prints the diagnosis of every client, or of those with the given client id, worst first.
 pub fn print(snapshot: &ClusterSnapshot, client_id: Option<&str>) -> Result<(), CtlError> {
@@ -15,64 +18,67 @@ pub fn print(snapshot: &ClusterSnapshot, client_id: Option<&str>) -> Result<(), 
             return Err(CtlError::Usage(why));
         }
     }
-    checkups.iter().try_for_each(print_checkup)
+    if is_json() {
+        return checkups.iter().try_for_each(print_as_json);
+    }
+    for (index, checkup) in checkups.iter().enumerate() {
+        if index > 0 && shows_tables() {
+            print_line("\n")?;
+        }
+        print_checkup(checkup)?;
+    }
+    Ok(())
 }
 
 fn print_checkup(checkup: &ClientDiagnosis) -> Result<(), CtlError> {
-    let or_dash = |text: &str| match text {
-        "" => "-".to_owned(),
-        text => one_line(text).into_owned(),
-    };
-    print_line(&format!(
-        "{}\t{}\t{}\t{}\t{} open\t{} ended",
+    let or_dash = |text: &str| if text.is_empty() { "-" } else { text }.to_owned();
+    let row = vec![
         or_dash(&checkup.client_id),
-        checkup.host,
+        checkup.host.clone(),
         or_dash(&checkup.software),
-        checkup.finding.label(),
-        checkup.open,
-        checkup.gone
-    ))?;
+        checkup.finding.label().to_string(),
+        suffixed(checkup.open, "open"),
+        suffixed(checkup.gone, "ended"),
+    ];
+    let headings = ["client", "host", "software", "finding", "open", "ended"];
+    print_table(&headings, [row])?;
     let (broker, address, since) = &checkup.first_dial;
-    print_line(&format!(
-        "first dial\t{address}\tbroker {broker}\t{}\tlistener {}",
-        since.iso(),
-        or_dash(&checkup.listener)
-    ))?;
-    for api_usage in &checkup.asked {
-        print_line(&api_usage_line(api_usage))?;
-    }
-    for advertised in &checkup.told {
-        print_line(&advertised_address_line(advertised))?;
-    }
-    for (why, times) in &checkup.closed {
-        print_line(&format!("closed\t{times} times\t{why}"))?;
-    }
-    print_line(&format!("means\t{}", checkup.means))?;
-    match checkup.remedy.as_str() {
-        "" => Ok(()),
-        remedy => print_line(&format!("to do\t{remedy}")),
-    }
+    let row = vec![
+        address.clone(),
+        labelled("broker", broker),
+        since.iso().to_string(),
+        labelled("listener", or_dash(&checkup.listener)),
+    ];
+    let headings = ["first dial", "broker", "time", "listener"];
+    print_section(Some("first dial"), &headings, [row])?;
+    let rows = checkup.asked.iter().map(api_usage_row);
+    let headings = ["api", "requests", "errors", "last error"];
+    print_section(Some("asked"), &headings, rows)?;
+    let rows = checkup.told.iter().map(advertised_address_row);
+    print_section(Some("told"), &["advertised", "broker", "state"], rows)?;
+    let closed = checkup.closed.iter();
+    let rows = closed.map(|(why, times)| vec![counted(times, "time"), why.clone()]);
+    print_section(Some("closed"), &["closed", "reason"], rows)?;
+    print_section(Some("means"), &["diagnosis"], [vec![checkup.means.clone()]])?;
+    let remedy = (!checkup.remedy.is_empty()).then(|| vec![checkup.remedy.clone()]);
+    print_section(Some("to do"), &["to do"], remedy)
 }
 
-fn api_usage_line(api_usage: &ApiUsage) -> String {
-    format!(
-        "asked\t{} v{}\t{} requests\t{} errors\t{}",
-        api_usage.api,
-        api_usage.version,
-        api_usage.requests,
-        api_usage.errors,
-        api_usage.last_error.as_deref().unwrap_or("-")
-    )
+fn api_usage_row(usage: &ApiUsage) -> Vec<String> {
+    vec![
+        format!("{} v{}", usage.api, usage.version),
+        counted(usage.requests, "request"),
+        counted(usage.errors, "error"),
+        usage.last_error.as_deref().unwrap_or("-").to_owned(),
+    ]
 }
 
-fn advertised_address_line(advertised: &AddressContact) -> String {
+fn advertised_address_row(advertised: &AddressContact) -> Vec<String> {
     let arrived = match advertised.since {
         Some(since) => format!("connected {}", since.iso()),
         None if advertised.by_first_dial => "uses its bootstrap connection".to_owned(),
         None => "not connected since".to_owned(),
     };
-    format!(
-        "told\t{}\tbroker {}\t{arrived}",
-        advertised.address, advertised.broker
-    )
+    let broker = labelled("broker", advertised.broker);
+    vec![advertised.address.clone(), broker, arrived]
 }

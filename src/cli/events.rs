@@ -6,7 +6,7 @@ use klar_diagnosis::{EventFilter, EventSubject};
 use klar_model::{ClusterSnapshot, EventCategory, EventFormat};
 
 use super::control::{CtlError, parse_broker_id, parse_topic_partition};
-use super::print::{print_json, print_line};
+use super::print::{print_json, print_line, print_table, shows_tables};
 
 #[derive(Debug, Args)]
 #[command(group(ArgGroup::new("about").args(["broker", "topic", "partition"])))]
@@ -43,7 +43,18 @@ pub fn print(snapshot: &ClusterSnapshot, arguments: EventsArguments) -> Result<(
         EventFormat::Text
     };
     let filter = filter(arguments);
-    for event in snapshot.events.iter().filter(|event| filter.matches(event)) {
+    let events = snapshot.events.iter().filter(|event| filter.matches(event));
+    if matches!(form, EventFormat::Text) && shows_tables() {
+        let rows = events.map(|event| {
+            vec![
+                event.time.iso().to_string(),
+                event.reporter(),
+                event.kind.sentence(),
+            ]
+        });
+        return print_table(&["time", "source", "event"], rows);
+    }
+    for event in events {
         let line = event.line(form);
         match form {
             EventFormat::JsonLines => print_json(&line)?,

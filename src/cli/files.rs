@@ -2,18 +2,15 @@
 
 use clap::Args;
 use klar_base::ids::BrokerId;
-use klar_model::{BrokerFile, BrokerFiles, one_line};
+use klar_model::{BrokerFile, BrokerFiles};
 
 use super::control::{CtlError, parse_broker_id};
-use super::print::{print_as_json, print_line};
+use super::print::{counted, print_as_json, print_line, print_table};
 
 #[derive(Debug, Args)]
 pub struct FilesArguments {
     #[arg(value_parser = parse_broker_id)]
     pub broker: BrokerId,
-    /// Print one JSON object instead of a line for each file
-    #[arg(long)]
-    pub json: bool,
 }
 
 /// Prints the list: path, kind, offsets and bytes of each file.
@@ -24,45 +21,44 @@ pub fn print(files: &BrokerFiles, json: bool) -> Result<(), CtlError> {
     if let Some(trouble) = &files.trouble {
         return print_line(trouble);
     }
+    let mut rows = Vec::new();
     for directory in &files.directories {
-        for file in &directory.files {
-            print_line(&line(&directory.name, file))?;
-        }
+        rows.extend(
+            directory
+                .files
+                .iter()
+                .map(|file| row(&directory.name, file)),
+        );
         let place = match directory.name.as_str() {
             "" => &files.dir,
             name => name,
         };
-        if let Some(trouble) = &directory.trouble {
-            print_line(trouble)?;
-        }
-        if directory.left_out > 0 {
-            let words = format!(
-                "{} more files in {place} are not listed",
-                directory.left_out
-            );
-            print_line(&words)?;
+        rows.extend(directory.trouble.clone().map(|trouble| vec![trouble]));
+        match directory.left_out {
+            0 => {}
+            1 => rows.push(vec![format!("1 more file in {place} is not listed")]),
+            more => rows.push(vec![format!("{more} more files in {place} are not listed")]),
         }
     }
+    print_table(&["path", "kind", "offsets", "bytes"], rows)?;
     match files.left_out {
         0 => Ok(()),
+        1 => print_line("1 more directory is not listed"),
         more => print_line(&format!("{more} more directories are not listed")),
     }
 }
 
-fn line(directory: &str, file: &BrokerFile) -> String {
+fn row(directory: &str, file: &BrokerFile) -> Vec<String> {
     let path = match directory {
         "" => file.name.clone(),
         directory => format!("{directory}/{}", file.name),
     };
-    let path = one_line(&path);
     let offsets = file.format_offsets(|number| number.to_string());
     let offsets = match offsets.as_str() {
         "" => "-",
         words => words,
     };
-    let (kind, bytes) = (file.kind.label(), file.bytes);
-    match &file.trouble {
-        Some(trouble) => format!("{path}\t{kind}\t{offsets}\t{trouble}"),
-        None => format!("{path}\t{kind}\t{offsets}\t{bytes} bytes"),
-    }
+    let trouble = file.trouble.clone();
+    let size = trouble.unwrap_or_else(|| counted(file.bytes, "byte"));
+    vec![path, file.kind.label().into(), offsets.into(), size]
 }

@@ -8,7 +8,7 @@ use klar_model::{ClusterSnapshot, one_line};
 use serde_json::{Value, json};
 
 use super::control::CtlError;
-use super::print::{print_as_json, print_line};
+use super::print::{print_as_json, print_line, print_table, shows_tables};
 
 #[derive(Debug, Args)]
 pub struct FlowArguments {
@@ -33,6 +33,18 @@ pub fn print(snapshot: &ClusterSnapshot, arguments: &FlowArguments) -> Result<()
     let lines = match (arguments.json, arguments.mermaid) {
         (true, _) => return print_as_json(&report.json()),
         (_, true) => report.mermaid(),
+        _ if shows_tables() && !report.graph.topics.is_empty() => {
+            // Tabs in names are escaped, so each one that remains separates two columns.
+            let cells = |line: &String| {
+                line.splitn(3, '\t')
+                    .map(|cell| cell.replace('\t', ", "))
+                    .collect()
+            };
+            return print_table(
+                &["kind", "name", "details"],
+                report.text().iter().map(cells),
+            );
+        }
         _ => report.text(),
     };
     lines.iter().try_for_each(|line| print_line(line))

@@ -9,11 +9,17 @@ use klar_base::ids::{Offset, PartitionIndex};
 use klar_diagnosis::{ResetRow, ResetTo, reset_effect};
 use klar_model::{
     ClusterSnapshot, Command, GroupLag, GroupOffset, GroupSnapshot, GroupType, NamedPartition,
-    ShareGroupSnapshot, TopicSnapshot, one_line,
+    ShareGroupSnapshot, TopicSnapshot,
 };
+use serde_json::{Value, json};
 
-use super::control::{CtlError, execute, fetch_snapshot, parse_topic_partition};
-use super::print::print_line;
+use super::control::{
+    CtlError, execute, execute_and_print, fetch_snapshot, parse_topic_partition,
+    require_confirmation,
+};
+use super::print::{
+    counted, is_json, labelled, print_as_json, print_line, print_section, print_table,
+};
 
 #[derive(Debug, Subcommand)]
 pub enum GroupsCommand {
@@ -30,6 +36,7 @@ pub enum GroupsCommand {
         dry_run: bool,
     },
     /// Delete a group with its offsets; refused while it has members
+    #[command(visible_alias = "remove")]
     Delete {
         /// The group's id
         group: String,
@@ -38,6 +45,7 @@ pub enum GroupsCommand {
         yes: bool,
     },
     /// Delete a group's committed offsets of some partitions, such as `delete-offsets billing orders-0`
+    #[command(visible_alias = "remove-offsets")]
     DeleteOffsets {
         /// The group's id
         group: String,
@@ -95,38 +103,29 @@ pub fn run(dir: &Path, groups: GroupsCommand) -> Result<(), CtlError> {
             describe(&snapshot, find_group(&snapshot, &group)?)
         }
         GroupsCommand::Reset { arguments, dry_run } => reset(dir, &arguments, dry_run),
-        GroupsCommand::Delete { group, yes: true } => {
+        GroupsCommand::Delete { group, yes } => {
+            let what = format!("this would delete group {group} and its committed offsets");
+            require_confirmation(&what, yes)?;
             refuse_share_group(&fetch_snapshot(dir)?, &group)?;
-            execute_and_print_outcome(dir, Command::DeleteGroup { group })
+            execute_and_print(dir, Command::DeleteGroup { group })
         }
         GroupsCommand::DeleteOffsets {
             group,
             mut partitions,
-            yes: true,
-        } => {
-            refuse_share_group(&fetch_snapshot(dir)?, &group)?;
-            partitions.sort();
-            execute_and_print_outcome(dir, Command::DeleteOffsets { group, partitions })
-        }
-        GroupsCommand::Delete { group, .. } => Err(CtlError::Usage(format!(
-            "this would delete group {group} and its committed offsets; confirm with --yes"
-        ))),
-        GroupsCommand::DeleteOffsets {
-            group, partitions, ..
+            yes,
         } => {
             let names = partitions
                 .iter()
                 .map(|(topic, index)| format!("{topic}-{index}"));
             let names = names.collect::<Vec<_>>().join(", ");
-            Err(CtlError::Usage(format!(
-                "this would delete the committed offsets of group {group} for {names}; confirm with --yes"
-            )))
+            let what =
+                format!("this would delete the committed offsets of group {group} for {names}");
+            require_confirmation(&what, yes)?;
+            refuse_share_group(&fetch_snapshot(dir)?, &group)?;
+            partitions.sort();
+            execute_and_print(dir, Command::DeleteOffsets { group, partitions })
         }
     }
-}
-
-fn execute_and_print_outcome(dir: &Path, command: Command) -> Result<(), CtlError> {
-    print_line(&execute(dir, command)?.sentence)
 }
 
 fn refuse_share_group(snapshot: &ClusterSnapshot, name: &str) -> Result<(), CtlError> {
@@ -174,69 +173,102 @@ fn protocol_name(protocol: GroupType) -> &'static str {
     }
 }
 
+fn total_lag(snapshot: &ClusterSnapshot, group: &GroupSnapshot) -> Option<i64> {
+    let lags = group.offsets.iter().filter_map(|o| {
+        let partition = snapshot.partition(&o.topic, o.partition)?;
+        GroupLag::new(&o.topic, partition, Some(o.committed)).lag()
+    });
+    lags.reduce(|sum, lag| sum + lag)
+}
+
+/// Prints the group's snapshot, with its `lag` and its `partitions` added.
+fn print_group_json(snapshot: &ClusterSnapshot, group: &GroupSnapshot) -> Result<(), CtlError> {
+    let partition_json = |(topic, index): NamedPartition| {
+        let partition = snapshot.partition(&topic, index)?;
+        let committed = group.offset(&topic, index).map(|offset| offset.committed);
+        Some(json!({
+            "topic": topic, "partition": index, "committed": committed, "end": partition.high_watermark,
+            "lag": GroupLag::new(&topic, partition, committed).lag(),
+            "member": group.owner(&topic, index).map(|member| &member.id),
+        }))
+    };
+    let partitions = group_partitions(snapshot, group).into_iter();
+    let mut json = serde_json::to_value(group).map_err(CtlError::InvalidResponse)?;
+    json["lag"] = Value::from(total_lag(snapshot, group));
+    json["partitions"] = partitions.filter_map(partition_json).collect();
+    print_as_json(&json)
+}
+
 fn list(snapshot: &ClusterSnapshot) -> Result<(), CtlError> {
-    for group in &snapshot.groups {
-        let committed = group.offsets.iter();
-        let lags = committed.filter_map(|o| {
-            let partition = snapshot.partition(&o.topic, o.partition)?;
-            GroupLag::new(&o.topic, partition, Some(o.committed)).lag()
-        });
-        let line = format!(
-            "{}\t{}\t{}\t{} members\tlag {}\tbroker {}",
-            one_line(&group.group),
-            protocol_name(group.kind),
-            group.state,
-            group.members.len(),
-            or_dash(lags.reduce(|sum, lag| sum + lag)),
-            group.coordinator,
-        );
-        print_line(&line)?;
+    let mut groups = snapshot.groups.iter();
+    if is_json() {
+        return groups.try_for_each(|group| print_group_json(snapshot, group));
     }
-    Ok(())
+    let rows = groups.map(|group| {
+        vec![
+            group.group.clone(),
+            protocol_name(group.kind).into(),
+            group.state.clone(),
+            counted(group.members.len(), "member"),
+            labelled("lag", or_dash(total_lag(snapshot, group))),
+            format!("broker {}", group.coordinator),
+        ]
+    });
+    let headings = ["group", "type", "state", "members", "lag", "coordinator"];
+    print_table(&headings, rows)
 }
 
 fn describe(snapshot: &ClusterSnapshot, group: &GroupSnapshot) -> Result<(), CtlError> {
-    let assignor = match group.assignor.as_str() {
-        "" => "-".into(),
-        assignor => one_line(assignor),
-    };
-    print_line(&format!(
-        "{}\t{}\t{}\tgeneration {}\t{assignor}\tbroker {} (__consumer_offsets-{})",
-        one_line(&group.group),
-        protocol_name(group.kind),
-        group.state,
-        group.generation,
-        group.coordinator,
-        group.offsets_partition
-    ))?;
-    for member in &group.members {
-        let owned: usize = member.owned().map(|a| a.partitions.len()).sum();
-        let instance = one_line(member.instance.as_deref().unwrap_or("-"));
-        print_line(&format!(
-            "member\t{}\t{}\t{instance}\t{}\t{owned} partitions\t{}",
-            one_line(&member.client_id),
-            one_line(&member.id),
-            member.host,
-            protocol_name(member.protocol)
-        ))?;
+    if is_json() {
+        return print_group_json(snapshot, group);
     }
-    for (topic, index) in group_partitions(snapshot, group) {
-        let Some(partition) = snapshot.partition(&topic, index) else {
-            continue;
-        };
-        let owner = group.owner(&topic, index);
+    let (broker, index) = (group.coordinator, group.offsets_partition);
+    let row = vec![
+        group.group.clone(),
+        protocol_name(group.kind).into(),
+        group.state.clone(),
+        labelled("generation", group.generation),
+        or_dash(Some(&group.assignor).filter(|name| !name.is_empty())),
+        format!("broker {broker} (__consumer_offsets-{index})"),
+    ];
+    let headings = [
+        "group",
+        "type",
+        "state",
+        "generation",
+        "assignor",
+        "coordinator",
+    ];
+    print_table(&headings, [row])?;
+    let members = group.members.iter().map(|member| {
+        let owned: usize = member.owned().map(|a| a.partitions.len()).sum();
+        vec![
+            member.client_id.clone(),
+            member.id.clone(),
+            or_dash(member.instance.as_ref()),
+            member.host.clone(),
+            counted(owned, "partition"),
+            protocol_name(member.protocol).into(),
+        ]
+    });
+    let headings = ["client", "member", "instance", "host", "partitions", "type"];
+    print_section(Some("member"), &headings, members)?;
+    let partitions = group_partitions(snapshot, group).into_iter();
+    let rows = partitions.filter_map(|(topic, index)| {
+        let partition = snapshot.partition(&topic, index)?;
         let committed = group.offset(&topic, index).map(|offset| offset.committed);
         let lag = GroupLag::new(&topic, partition, committed);
-        print_line(&format!(
-            "{topic}-{index}\tcommitted {}\tend {}\tlag {}\t{}\t{}",
-            or_dash(committed),
-            partition.high_watermark,
-            or_dash(lag.lag()),
-            one_line(owner.map_or("-", |member| &member.client_id)),
+        Some(vec![
+            format!("{topic}-{index}"),
+            labelled("committed", or_dash(committed)),
+            labelled("end", partition.high_watermark),
+            labelled("lag", or_dash(lag.lag())),
+            or_dash(group.owner(&topic, index).map(|member| &member.client_id)),
             to_receive_text(&lag),
-        ))?;
-    }
-    Ok(())
+        ])
+    });
+    let headings = ["partition", "committed", "end", "lag", "owner", "records"];
+    print_section(None, &headings, rows)
 }
 
 /// Describes how many records a group will receive from a partition.
@@ -246,7 +278,8 @@ fn to_receive_text(lag: &GroupLag<'_>) -> String {
         return format!("no committed offset: up to {all} if auto.offset.reset is earliest");
     };
     match lag.deleted() {
-        Some(deleted @ 1..) => {
+        Some(1) => format!("receives up to {up_to}, 1 was deleted before it was read"),
+        Some(deleted @ 2..) => {
             format!("receives up to {up_to}, {deleted} were deleted before they were read")
         }
         _ => format!("receives up to {up_to}"),
@@ -279,21 +312,31 @@ pub fn print_reset(
     rows: &[ResetRow],
     outcome: &str,
 ) -> Result<(), CtlError> {
-    for row in rows {
+    if is_json() {
+        let partitions = Vec::from_iter(rows.iter().map(|row| {
+            let (skipped, reread) = reset_effect(snapshot, group, row);
+            json!({
+                "topic": row.topic, "partition": row.partition, "before": row.now, "after": row.becomes,
+                "skipped": skipped, "reread": reread,
+            })
+        }));
+        return print_as_json(&json!({"sentence": outcome, "partitions": partitions}));
+    }
+    let rows = rows.iter().map(|row| {
         let change = match reset_effect(snapshot, group, row) {
             (0, 0) => "-".to_owned(),
             (0, again) => format!("re-read {again}"),
             (skipped, 0) => format!("skip {skipped}"),
             (skipped, again) => format!("skip {skipped}, re-read {again}"),
         };
-        print_line(&format!(
-            "{}-{}\tnow {}\tbecomes {}\t{change}",
-            row.topic,
-            row.partition,
-            or_dash(row.now),
-            or_dash(row.becomes)
-        ))?;
-    }
+        vec![
+            format!("{}-{}", row.topic, row.partition),
+            labelled("now", or_dash(row.now)),
+            labelled("becomes", or_dash(row.becomes)),
+            change,
+        ]
+    });
+    print_table(&["partition", "now", "becomes", "effect"], rows)?;
     print_line(outcome)
 }
 
@@ -329,6 +372,10 @@ fn rows(
         places.extend(GroupPositions::of(snapshot, other)?.partitions);
     }
     if let Some(name) = &arguments.topic {
+        if let Some((topic, index)) = arguments.partitions.iter().find(|(topic, _)| topic != name) {
+            let why = format!("--partition {topic}-{index} is not a partition of --topic {name}");
+            return Err(CtlError::Usage(why));
+        }
         let found = snapshot.topic(name);
         let found = found.ok_or_else(|| CtlError::Usage(format!("topic {name} does not exist")))?;
         places.extend(topic_partitions(found));

@@ -5,10 +5,11 @@
 use klar_model::{BrokerSnapshot, BrokerState, ClusterSnapshot, Failure};
 
 use super::control::CtlError;
-use super::print::print_line;
+use super::print::{is_json, print_as_json, print_line};
 
 pub fn check(snapshot: &ClusterSnapshot) -> Result<(), CtlError> {
     match snapshot.brokers.iter().find_map(problem) {
+        None if is_json() => print_as_json(&serde_json::json!({"healthy": true})),
         None => print_line("Healthy."),
         Some(what) => Err(CtlError::Failed(Failure::new(
             "UNHEALTHY",

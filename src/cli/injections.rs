@@ -5,13 +5,13 @@ use std::path::Path;
 use clap::{ArgGroup, Args};
 use klar_base::ids::{BrokerId, PartitionIndex};
 use klar_model::{
-    Command, InjectedFault, InjectionRule, InjectionSchedule, RequestSelector, amounts, one_line,
+    Command, InjectedFault, InjectionRule, InjectionSchedule, RequestSelector, amounts,
 };
 use klar_start_file::{parse_delay_ms, parse_duration_ms};
 
 use super::consume::parse_partition_index;
 use super::control::{CtlError, execute_and_print, fetch_snapshot, parse_broker_id};
-use super::print::{print_as_json, print_line};
+use super::print::{print_as_json, print_table, suffixed};
 use super::traffic::{explain_older_klar, older_klar_error};
 
 const FAULT_HEADING: &str = "What happens (exactly one)";
@@ -25,7 +25,7 @@ pub struct InjectArguments {
     /// Respond with this error, such as NOT_LEADER_OR_FOLLOWER
     #[arg(long, value_name = "NAME", group = "fault", help_heading = FAULT_HEADING)]
     error: Option<String>,
-    /// Handle the request this many milliseconds later
+    /// Handle the request this many milliseconds later, or after a duration such as 2s
     #[arg(long, value_name = "MS", value_parser = parse_delay_ms, group = "fault", help_heading = FAULT_HEADING)]
     delay: Option<u64>,
     /// Close the connection before the work is done
@@ -76,16 +76,20 @@ pub struct InjectArguments {
 }
 
 #[derive(Debug, Args)]
-#[group(multiple = false)]
 pub struct InjectionsArguments {
     /// Print a JSON object for each rule, with all its fields
     #[arg(long)]
     json: bool,
     /// Remove the rule with this id
-    #[arg(long, value_name = "ID")]
+    #[arg(
+        long,
+        value_name = "ID",
+        alias = "delete",
+        conflicts_with = "remove_all"
+    )]
     remove: Option<u64>,
     /// Remove all rules
-    #[arg(long)]
+    #[arg(long, alias = "delete-all")]
     remove_all: bool,
 }
 
@@ -160,18 +164,17 @@ pub fn list_or_remove(dir: &Path, arguments: &InjectionsArguments) -> Result<(),
     }
     if snapshot.injections.is_empty() {
         eprintln!("No injection rules.");
+        return Ok(());
     }
-    for injection in &snapshot.injections {
+    let rows = snapshot.injections.iter().map(|injection| {
         let (id, hits) = (injection.id, amounts::pluralize(injection.hits, "hit"));
-        let matches = amounts::count(injection.matches);
+        let matches = suffixed(amounts::count(injection.matches), "matched");
         let state = if injection.is_armed { "armed" } else { "ended" };
         let rule = &injection.rule;
         let (what, when) = (rule.description(), rule.schedule.description());
-        let preset = injection.preset.as_deref().map(one_line);
-        let preset = preset.map_or_else(String::new, |name| format!("\tpreset {name}"));
-        print_line(&format!(
-            "{id}\t{state}\t{hits}\t{matches} matched\t{what}\t{when}{preset}"
-        ))?;
-    }
-    Ok(())
+        let mut row = vec![id.to_string(), state.into(), hits, matches, what, when];
+        row.extend(injection.preset.iter().map(|name| format!("preset {name}")));
+        row
+    });
+    print_table(&["id", "state", "hits", "matched", "fault", "when"], rows)
 }

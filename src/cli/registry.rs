@@ -6,7 +6,7 @@ use clap::Subcommand;
 use klar_model::{Command, RegistryCommand};
 
 use super::control::{CtlError, execute_and_print, fetch_snapshot};
-use super::print::print_line;
+use super::print::{is_json, labelled, print_as_json, print_line, print_section};
 
 #[derive(Debug, Clone, Copy, Subcommand)]
 pub enum RegistrySwitchCommand {
@@ -38,16 +38,21 @@ fn print_subjects(dir: &Path) -> Result<(), CtlError> {
         let why = "the schema registry is off; start it with `klar ctl registry on`";
         return Err(CtlError::Usage(why.into()));
     };
-    print_line(&registry.url)?;
-    for subject in &registry.subjects {
-        let level = subject.compatibility.unwrap_or(registry.compatibility);
-        if let Some(latest) = subject.version(None) {
-            let (name, kind) = (&subject.name, latest.schema.schema_type.label());
-            let (version, id, level) = (latest.version, latest.id, level.name());
-            print_line(&format!(
-                "{name}\t{kind}\tversion {version}\tid {id}\t{level}"
-            ))?;
-        }
+    if is_json() {
+        return print_as_json(&registry);
     }
-    Ok(())
+    print_line(&registry.url)?;
+    let rows = registry.subjects.iter().filter_map(|subject| {
+        let level = subject.compatibility.unwrap_or(registry.compatibility);
+        let latest = subject.version(None)?;
+        Some(vec![
+            subject.name.clone(),
+            latest.schema.schema_type.label().into(),
+            labelled("version", latest.version),
+            labelled("id", latest.id),
+            level.name().into(),
+        ])
+    });
+    let headings = ["subject", "type", "version", "id", "compatibility"];
+    print_section(None, &headings, rows)
 }

@@ -1,16 +1,30 @@
-//! `klar ctl topics`: lists, creates, changes and deletes topics.
+//! `klar ctl topics`: lists, describes, creates, changes and deletes topics.
+
+use std::collections::BTreeMap;
+use std::path::Path;
 
 use clap::Subcommand;
-use klar_model::{ClusterSnapshot, Command};
+use klar_model::amounts::pluralize;
+use klar_model::{ClusterSnapshot, Command, Failure, FailureKind, TopicSnapshot};
+use serde_json::{Value, json};
 
-use super::control::CtlError;
+use super::control::{
+    CtlError, confirm_on_terminal, execute_and_print, fetch_snapshot, is_interactive,
+};
+use super::groups::or_dash;
 use super::options::parse_setting;
-use super::print::print_line;
+use super::print::{
+    comma_separated, counted, is_json, labelled, print_as_json, print_section, print_table,
+};
+
+const TOPIC_HEADINGS: &[&str] = &["topic", "partitions", "id", "records"];
 
 #[derive(Debug, Subcommand)]
 pub enum TopicsCommand {
     /// Print each topic's name, partitions, id and records
     List,
+    /// Print a topic's own configurations, and each partition with leader, replicas, ISR, offsets and size
+    Describe { name: String },
     /// Create a topic
     Create {
         name: String,
@@ -25,16 +39,25 @@ pub enum TopicsCommand {
         configs: Vec<(String, String)>,
     },
     /// Delete a topic
+    #[command(visible_alias = "remove")]
     Delete {
         name: String,
         /// Delete after ten seconds; until then `undo-delete` cancels it
         #[arg(long)]
         undoable: bool,
+        /// Do not ask on a terminal
+        #[arg(long)]
+        yes: bool,
     },
     /// Cancel a pending deletion
     UndoDelete { name: String },
     /// Delete all records of a topic and keep the topic
-    Empty { name: String },
+    Empty {
+        name: String,
+        /// Do not ask on a terminal
+        #[arg(long)]
+        yes: bool,
+    },
     /// Apply retention now instead of at its next check, to one topic or to all
     ApplyRetention { name: Option<String> },
     /// Compact one topic, or all compacted topics, now and regardless of the dirty ratio
@@ -53,9 +76,12 @@ pub enum TopicsCommand {
     },
 }
 
-pub fn topics_command(topics: TopicsCommand) -> Command {
-    match topics {
-        TopicsCommand::List => unreachable!("answered from a snapshot"),
+pub fn run(dir: &Path, topics: TopicsCommand) -> Result<(), CtlError> {
+    let command = match topics {
+        TopicsCommand::List => return list(&fetch_snapshot(dir)?),
+        TopicsCommand::Describe { name } => {
+            return describe(find_topic(&fetch_snapshot(dir)?, &name)?);
+        }
         TopicsCommand::Create {
             name,
             partitions,
@@ -67,12 +93,22 @@ pub fn topics_command(topics: TopicsCommand) -> Command {
             replication_factor,
             configs,
         },
-        TopicsCommand::Delete { name, undoable } => Command::DeleteTopic {
+        TopicsCommand::Delete {
             name,
-            now: !undoable,
-        },
+            undoable,
+            yes,
+        } => {
+            confirm(dir, "Delete", &name, yes)?;
+            Command::DeleteTopic {
+                name,
+                now: !undoable,
+            }
+        }
         TopicsCommand::UndoDelete { name } => Command::UndoDelete { name },
-        TopicsCommand::Empty { name } => Command::EmptyTopic { name },
+        TopicsCommand::Empty { name, yes } => {
+            confirm(dir, "Empty", &name, yes)?;
+            Command::EmptyTopic { name }
+        }
         TopicsCommand::ApplyRetention { name } => Command::ApplyRetention { name },
         TopicsCommand::Compact { name } => Command::CompactNow { name },
         TopicsCommand::AddPartitions { name, total } => Command::AddPartitions { name, total },
@@ -88,26 +124,109 @@ pub fn topics_command(topics: TopicsCommand) -> Command {
                 configs: set.chain(unset).collect(),
             }
         }
+    };
+    execute_and_print(dir, command)
+}
+
+fn confirm(dir: &Path, verb: &str, name: &str, yes: bool) -> Result<(), CtlError> {
+    if yes || !is_interactive() {
+        return Ok(());
+    }
+    let records = record_count(find_topic(&fetch_snapshot(dir)?, name)?);
+    let records = pluralize(records.unsigned_abs(), "record");
+    confirm_on_terminal(&format!("{verb} topic {name} (≈{records})?"), yes)
+}
+
+fn find_topic<'a>(
+    snapshot: &'a ClusterSnapshot,
+    name: &str,
+) -> Result<&'a TopicSnapshot, CtlError> {
+    match snapshot.topic(name) {
+        Some(topic) => Ok(topic),
+        None => Err(CtlError::Failed(Failure::new(
+            FailureKind::UnknownTopicOrPartition.name(),
+            format!("Topic {name} does not exist"),
+            "`klar ctl topics list` prints the topics",
+        ))),
     }
 }
 
-pub fn list_topics(snapshot: &ClusterSnapshot) -> Result<(), CtlError> {
-    for topic in &snapshot.topics {
-        let offsets: i64 = topic
-            .partitions
-            .iter()
-            .map(|partition| partition.log_end - partition.log_start)
-            .sum();
-        let partitions = match topic.partitions.len() {
-            1 => "1 partition".to_owned(),
-            n => format!("{n} partitions"),
-        };
-        let noun = if offsets == 1 { "record" } else { "records" };
-        let line = format!(
-            "{}\t{partitions}\t{}\t≈{offsets} {noun}",
-            topic.name, topic.id
-        );
-        print_line(&line)?;
+/// Counts offsets, so transaction markers and compacted records are included.
+fn record_count(topic: &TopicSnapshot) -> i64 {
+    let partitions = topic.partitions.iter();
+    partitions.map(|one| one.log_end - one.log_start).sum()
+}
+
+fn own_configs(topic: &TopicSnapshot) -> BTreeMap<String, String> {
+    let own = topic.configs.iter().filter(|config| config.set);
+    own.map(|config| (config.name.to_string(), config.value.clone()))
+        .collect()
+}
+
+fn topic_row(topic: &TopicSnapshot) -> Vec<String> {
+    vec![
+        topic.name.clone(),
+        counted(topic.partitions.len(), "partition"),
+        topic.id.to_string(),
+        format!("≈{}", counted(record_count(topic), "record")),
+    ]
+}
+
+fn topic_json(topic: &TopicSnapshot) -> Value {
+    let partitions = topic.partitions.iter().map(|one| {
+        let replicas = Vec::from_iter(one.replicas.iter().map(|replica| replica.broker));
+        json!({
+            "partition": one.index, "leader": one.leader, "replicas": replicas, "isr": one.isr,
+            "log_start": one.log_start, "high_watermark": one.high_watermark, "log_end": one.log_end,
+            "bytes": one.bytes,
+        })
+    });
+    json!({
+        "name": topic.name, "id": topic.id, "internal": topic.internal,
+        "replication_factor": topic.replication_factor, "records": record_count(topic),
+        "configs": own_configs(topic), "partitions": Vec::from_iter(partitions),
+    })
+}
+
+fn list(snapshot: &ClusterSnapshot) -> Result<(), CtlError> {
+    let mut topics = snapshot.topics.iter();
+    if is_json() {
+        return topics.try_for_each(|topic| print_as_json(&topic_json(topic)));
     }
-    Ok(())
+    print_table(TOPIC_HEADINGS, topics.map(|topic| topic_row(topic)))
+}
+
+fn describe(topic: &TopicSnapshot) -> Result<(), CtlError> {
+    if is_json() {
+        return print_as_json(&topic_json(topic));
+    }
+    print_table(TOPIC_HEADINGS, [topic_row(topic)])?;
+    let configs = own_configs(topic).into_iter();
+    let configs = configs.map(|(name, value)| vec![format!("{name}={value}")]);
+    print_section(Some("config"), &["config"], configs)?;
+    let rows = topic.partitions.iter().map(|one| {
+        let replicas = one.replicas.iter().map(|replica| replica.broker);
+        vec![
+            format!("{}-{}", topic.name, one.index),
+            labelled("leader", or_dash(one.leader)),
+            labelled("replicas", comma_separated(replicas)),
+            labelled("isr", comma_separated(&one.isr)),
+            labelled("start", one.log_start),
+            labelled("end", one.high_watermark),
+            counted(one.bytes, "byte"),
+        ]
+    });
+    print_section(
+        None,
+        &[
+            "partition",
+            "leader",
+            "replicas",
+            "isr",
+            "start",
+            "end",
+            "bytes",
+        ],
+        rows,
+    )
 }

@@ -8,6 +8,7 @@ use klar_model::{
     FrameDetail, RequestDetail, RequestStages, TracedRequest, WaitReason, amounts, one_line,
 };
 use klar_traffic::{result_text, subject_text};
+use unicode_width::UnicodeWidthStr as _;
 
 /// Each column's heading, its initial width, and whether it is aligned to the right.
 const COLUMNS: [(&str, usize, bool); 9] = [
@@ -28,26 +29,33 @@ const MAX_COLUMN_CHARS: usize = 40;
 pub struct RequestColumns {
     widths: [usize; COLUMNS.len()],
     needs_headings: bool,
+    /// A terminal aligns by display width, and a script by characters.
+    measure: fn(&str) -> usize,
     time_zone: TimeZone,
 }
 
 impl RequestColumns {
-    pub fn new(has_headings: bool) -> RequestColumns {
+    pub fn new(is_terminal: bool) -> RequestColumns {
         RequestColumns {
             widths: COLUMNS.map(|(_, width, _)| width),
-            needs_headings: has_headings,
+            needs_headings: is_terminal,
+            measure: if is_terminal {
+                |cell| cell.width()
+            } else {
+                |cell| cell.chars().count()
+            },
             time_zone: TimeZone::system(),
         }
     }
 
     pub fn lines(&mut self, requests: &[Arc<TracedRequest>]) -> Vec<String> {
         let headings = std::mem::take(&mut self.needs_headings);
-        let headings = headings.then(|| COLUMNS.map(|(heading, ..)| heading.to_owned()));
+        let headings = headings.then(|| COLUMNS.map(|(heading, ..)| heading.to_uppercase()));
         let rows = requests.iter().map(|request| self.cells(request));
         let rows: Vec<_> = headings.into_iter().chain(rows).collect();
         for row in &rows {
             for (width, cell) in self.widths.iter_mut().zip(row) {
-                *width = cell.chars().count().min(MAX_COLUMN_CHARS).max(*width);
+                *width = (self.measure)(cell).min(MAX_COLUMN_CHARS).max(*width);
             }
         }
         rows.iter().map(|row| self.line(row)).collect()
@@ -73,10 +81,11 @@ impl RequestColumns {
     fn line(&self, cells: &[String]) -> String {
         let columns = cells.iter().zip(self.widths).zip(COLUMNS);
         let padded = columns.map(|((cell, width), (.., is_right_aligned))| {
+            let padding = " ".repeat(width.saturating_sub((self.measure)(cell)));
             if is_right_aligned {
-                format!("{cell:>width$}")
+                format!("{padding}{cell}")
             } else {
-                format!("{cell:<width$}")
+                format!("{cell}{padding}")
             }
         });
         padded.collect::<Vec<_>>().join("  ").trim_end().to_owned()

@@ -11,19 +11,22 @@ use clap::{Args, Subcommand, ValueEnum};
 use klar_base::ids::{Offset, PartitionIndex, ProducerEpoch, ProducerId, Time};
 use klar_model::{
     ClusterSnapshot, Command, EndTransaction, OpenTransaction, ProducerPlan, ProducerSettings,
-    TRANSACTION_TIMEOUT_MS, TransactionSnapshot, TransactionalPlan, one_line,
+    TRANSACTION_TIMEOUT_MS, TransactionSnapshot, TransactionalPlan,
 };
 use serde::Serialize;
 
-use super::control::{CtlError, execute_and_print, fetch_snapshot, parse_topic_partition};
-use super::print::{print_as_json, print_line};
+use super::control::{
+    CtlError, execute_and_print, fetch_snapshot, parse_minutes_as_ms, parse_ms, parse_timeout_ms,
+    parse_topic_partition,
+};
+use super::print::{print_as_json, print_line, print_table, shows_tables};
 
 #[derive(Debug, Subcommand)]
 pub enum TransactionsCommand {
     /// List transactional ids with their coordinators, producer ids and states
     List {
-        /// Only transactions that have been open for longer than this many milliseconds
-        #[arg(long, value_name = "MS")]
+        /// Only transactions that have been open for longer than this: milliseconds, or a duration such as 30s
+        #[arg(long, value_name = "MS", value_parser = parse_ms::<i64>)]
         duration_filter: Option<i64>,
         /// Print a JSON object for each transactional id, with all its fields
         #[arg(long)]
@@ -45,8 +48,8 @@ pub enum TransactionsCommand {
         /// Only in this partition of the topic
         #[arg(long, value_name = "P", requires = "topic")]
         partition: Option<i32>,
-        /// Only transactions that nobody has written to for this many minutes
-        #[arg(long, value_name = "MINUTES", default_value_t = 15)]
+        /// Only transactions that nobody has written to for this long: minutes, or a duration such as 30s
+        #[arg(long, value_name = "MINUTES", default_value = "15", value_parser = parse_minutes_as_ms)]
         max_transaction_timeout: i64,
         /// Print a JSON object for each transaction
         #[arg(long)]
@@ -94,8 +97,8 @@ pub struct StartProducerArguments {
     /// Stop after this many records
     #[arg(long, value_name = "N")]
     count: Option<u64>,
-    /// End each transaction after this many milliseconds; 0 leaves that to `transactions end`
-    #[arg(long, value_name = "MS", default_value_t = 1_000)]
+    /// End each transaction after this many milliseconds, or a duration such as 2s; 0 leaves that to `transactions end`
+    #[arg(long, value_name = "MS", default_value_t = 1_000, value_parser = parse_ms::<u32>)]
     every: u32,
     /// Abort one in N transactions; 0 aborts none
     #[arg(long, value_name = "N", default_value_t = 0)]
@@ -109,7 +112,7 @@ pub struct TransactionArguments {
     #[arg(long, value_name = "ID", value_parser = NonEmptyStringValueParser::new())]
     pub transactional_id: String,
     /// transaction.timeout.ms: after this time the coordinator aborts an open transaction
-    #[arg(long, value_name = "MS", default_value_t = TRANSACTION_TIMEOUT_MS, value_parser = clap::value_parser!(i32).range(1..))]
+    #[arg(long, value_name = "MS", default_value_t = TRANSACTION_TIMEOUT_MS, value_parser = parse_timeout_ms)]
     pub transaction_timeout: i32,
 }
 
@@ -231,8 +234,7 @@ fn duration_ms(snapshot: &ClusterSnapshot, transaction: &TransactionSnapshot) ->
 }
 
 /// Open transactions that nobody has written to for so long, and that no coordinator will end there.
-fn find_hanging(snapshot: &ClusterSnapshot, minutes: i64) -> Vec<HangingTransactionRow<'_>> {
-    let limit_ms = minutes.saturating_mul(60_000);
+fn find_hanging(snapshot: &ClusterSnapshot, limit_ms: i64) -> Vec<HangingTransactionRow<'_>> {
     let mut found = Vec::new();
     for topic in &snapshot.topics {
         for partition in &topic.partitions {
@@ -283,28 +285,32 @@ fn list(
         Some(ms) if ms >= 0 => duration_ms(snapshot, one).is_some_and(|lasted| lasted > ms),
         _ => true,
     };
-    if !json {
-        print_line("TransactionalId\tCoordinator\tProducerId\tTransactionState")?;
+    let all = snapshot.transactions.iter().map(Arc::as_ref);
+    let mut matching = all.filter(matches_filter);
+    if json {
+        return matching.try_for_each(print_as_json);
     }
-    for one in snapshot
-        .transactions
-        .iter()
-        .map(Arc::as_ref)
-        .filter(matches_filter)
-    {
-        if json {
-            print_as_json(one)?;
-            continue;
-        }
-        print_line(&format!(
-            "{}\t{}\t{}\t{}",
-            one_line(&one.id),
-            one.coordinator,
-            one.producer_id,
-            one.state.name()
-        ))?;
+    let rows = matching.map(|one| {
+        vec![
+            one.id.clone(),
+            one.coordinator.to_string(),
+            one.producer_id.to_string(),
+            one.state.name().to_owned(),
+        ]
+    });
+    print_piped_headings("TransactionalId\tCoordinator\tProducerId\tTransactionState")?;
+    print_table(
+        &["transactional id", "coordinator", "producer id", "state"],
+        rows,
+    )
+}
+
+/// Like `kafka-transactions.sh`, these lists have headings in a pipe, too.
+fn print_piped_headings(line: &str) -> Result<(), CtlError> {
+    if shows_tables() {
+        return Ok(());
     }
-    Ok(())
+    print_line(line)
 }
 
 fn describe(snapshot: &ClusterSnapshot, id: &str, json: bool) -> Result<(), CtlError> {
@@ -321,9 +327,9 @@ fn describe(snapshot: &ClusterSnapshot, id: &str, json: bool) -> Result<(), CtlE
         0 => {}
         more => partitions.push(format!("and {more} more")),
     }
-    for (name, value) in [
+    let fields = [
         ("CoordinatorId", one.coordinator.to_string()),
-        ("TransactionalId", one_line(&one.id).into_owned()),
+        ("TransactionalId", one.id.clone()),
         ("ProducerId", one.producer_id.to_string()),
         ("ProducerEpoch", one.producer_epoch.to_string()),
         ("TransactionState", one.state.name().to_owned()),
@@ -334,10 +340,9 @@ fn describe(snapshot: &ClusterSnapshot, id: &str, json: bool) -> Result<(), CtlE
         ),
         ("TransactionDurationMs", number(duration_ms(snapshot, one))),
         ("TopicPartitions", partitions.join(",")),
-    ] {
-        print_line(&format!("{name}\t{value}"))?;
-    }
-    Ok(())
+    ];
+    let rows = fields.map(|(name, value)| vec![name.to_owned(), value]);
+    print_table(&["field", "value"], rows)
 }
 
 fn print_hanging(
@@ -348,23 +353,31 @@ fn print_hanging(
     if json {
         return hanging.iter().try_for_each(print_as_json);
     }
-    print_line(
+    print_piped_headings(
         "Topic\tPartition\tProducerId\tProducerEpoch\tStartOffset\tLastTimestamp\tDuration(min)",
     )?;
-    for one in hanging {
+    let rows = hanging.iter().map(|one| {
         let idle_ms = snapshot.wall_time().as_ms() - one.last_timestamp.as_ms();
-        print_line(&format!(
-            "{}\t{}\t{}\t{}\t{}\t{}\t{}",
-            one.topic,
-            one.partition,
-            one.producer_id,
-            one.producer_epoch,
-            one.start_offset,
-            one.last_timestamp.as_ms(),
-            idle_ms / 60_000
-        ))?;
-    }
-    Ok(())
+        vec![
+            one.topic.to_owned(),
+            one.partition.to_string(),
+            one.producer_id.to_string(),
+            one.producer_epoch.to_string(),
+            one.start_offset.to_string(),
+            one.last_timestamp.as_ms().to_string(),
+            (idle_ms / 60_000).to_string(),
+        ]
+    });
+    let headings = [
+        "topic",
+        "partition",
+        "producer id",
+        "epoch",
+        "start offset",
+        "last timestamp",
+        "minutes",
+    ];
+    print_table(&headings, rows)
 }
 
 #[cfg(test)]
@@ -415,7 +428,7 @@ mod tests {
             })],
             ..ClusterSnapshot::default()
         };
-        let found = find_hanging(&snapshot, 15);
+        let found = find_hanging(&snapshot, 15 * 60_000);
         let found: Vec<_> = found
             .iter()
             .map(|h| (h.partition.0, h.producer_id.0))

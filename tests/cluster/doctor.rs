@@ -67,7 +67,7 @@ fn tls_client_is_diagnosed_with_the_reason_for_its_disconnect() {
         .write_all(&[0x16, 3, 1, 2, 0, 1, 0, 1, 0xfc])
         .unwrap();
     let said = doctor(&klar, &[], "rejected");
-    assert!(said.contains("closed\t1 times\tit used TLS"), "{said}");
+    assert!(said.contains("closed\t1 time\tit used TLS"), "{said}");
     assert!(said.contains("security.protocol=PLAINTEXT"), "{said}");
     let nobody = klar.ctl(&["doctor", "someone"]);
     assert!(!nobody.status.success());

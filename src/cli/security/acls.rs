@@ -13,7 +13,7 @@ use klar_start_file::parse_acl_operation;
 
 use super::suggest::{self, SuggestArguments};
 use super::{change, print_list};
-use crate::cli::control::{CtlError, fetch_snapshot};
+use crate::cli::control::{CtlError, confirm_on_terminal, fetch_snapshot};
 
 const RESOURCE_HEADING: &str = "Resource (exactly one; '*' is every one)";
 
@@ -28,7 +28,14 @@ pub enum AclsCommand {
     /// Add ACLs, such as `add alice Read,Write --topic orders`
     Add(AclArguments),
     /// Remove exactly the ACLs that `add` creates from the same arguments
-    Remove(AclArguments),
+    #[command(visible_alias = "delete")]
+    Remove {
+        #[command(flatten)]
+        arguments: AclArguments,
+        /// Do not ask on a terminal
+        #[arg(long)]
+        yes: bool,
+    },
     /// Print what the authorizer denied, the newest first, with the rule that decided
     Denials {
         /// Print a JSON object for each denied action
@@ -119,9 +126,13 @@ pub fn run(dir: &Path, command: AclsCommand) -> Result<(), CtlError> {
         AclsCommand::Denials { json } => return denials(&fetch_snapshot(dir)?.security, json),
         AclsCommand::Suggest(arguments) => return suggest::print(&fetch_snapshot(dir)?, arguments),
         AclsCommand::Add(arguments) => return add(dir, arguments.into_acls()),
-        AclsCommand::Remove(arguments) => SecurityCommand::DeleteAcls {
-            acls: arguments.into_acls(),
-        },
+        AclsCommand::Remove { arguments, yes } => {
+            let count = pluralize(arguments.operations.len() as u64, "ACL");
+            confirm_on_terminal(&format!("Remove {count} of {}?", arguments.principal), yes)?;
+            SecurityCommand::DeleteAcls {
+                acls: arguments.into_acls(),
+            }
+        }
         AclsCommand::On {
             deny_by_default,
             super_users,
@@ -173,7 +184,8 @@ fn authorizer_sentence(security: &SecuritySnapshot) -> String {
 
 fn list(security: &SecuritySnapshot, json: bool) -> Result<(), CtlError> {
     eprintln!("{}", authorizer_sentence(security));
-    print_list(&security.acls, json, "No ACLs.", |acl| {
+    let headings = ["permission", "principal", "operation", "resource", "host"];
+    print_list(&security.acls, json, "No ACLs.", &headings, |acl| {
         let host = match acl.host.as_str() {
             ACL_WILDCARD => "any host",
             host => host,
@@ -190,7 +202,8 @@ fn list(security: &SecuritySnapshot, json: bool) -> Result<(), CtlError> {
 
 fn denials(security: &SecuritySnapshot, json: bool) -> Result<(), CtlError> {
     let if_empty = format!("Nothing was denied. {}", authorizer_sentence(security));
-    print_list(&security.denials, json, &if_empty, |denial| {
+    let headings = ["time", "principal", "action", "denied", "request", "reason"];
+    print_list(&security.denials, json, &if_empty, &headings, |denial| {
         vec![
             denial.time.iso().to_string(),
             denial.principal.clone(),

@@ -13,8 +13,8 @@ use klar_model::{Command, FailureKind, SecurityCommand, UserPassword, one_line};
 use klar_start_file::read_password;
 use serde::Serialize;
 
-use super::control::{CtlError, execute_and_print, fetch_snapshot};
-use super::print::{print_as_json, print_line};
+use super::control::{CtlError, confirm_on_terminal, execute_and_print, fetch_snapshot};
+use super::print::{print_as_json, print_table};
 
 #[derive(Debug, Subcommand)]
 pub enum AccessCommand {
@@ -45,7 +45,13 @@ pub enum UsersCommand {
         password_file: Option<PathBuf>,
     },
     /// Delete a SCRAM user; open connections stay, and so do the user's ACLs and quotas
-    Delete { name: String },
+    #[command(visible_alias = "remove")]
+    Delete {
+        name: String,
+        /// Do not ask on a terminal
+        #[arg(long)]
+        yes: bool,
+    },
 }
 
 pub fn run(dir: &Path, command: AccessCommand) -> Result<(), CtlError> {
@@ -54,7 +60,7 @@ pub fn run(dir: &Path, command: AccessCommand) -> Result<(), CtlError> {
         AccessCommand::Quotas(command) => quotas::run(dir, command),
         AccessCommand::Users(UsersCommand::List { json }) => {
             let users = &fetch_snapshot(dir)?.security.users;
-            print_list(users, json, "No users.", |user| {
+            print_list(users, json, "No users.", &["user", "mechanisms"], |user| {
                 vec![user.name.clone(), user.mechanisms.join(", ")]
             })
         }
@@ -65,7 +71,8 @@ pub fn run(dir: &Path, command: AccessCommand) -> Result<(), CtlError> {
             let password = password(&name, password_file.as_deref()).map_err(CtlError::Usage)?;
             change(dir, SecurityCommand::SetUser { name, password })
         }
-        AccessCommand::Users(UsersCommand::Delete { name }) => {
+        AccessCommand::Users(UsersCommand::Delete { name, yes }) => {
+            confirm_on_terminal(&format!("Delete user {name}?"), yes)?;
             change(dir, SecurityCommand::DeleteUser { name })
         }
     }
@@ -101,6 +108,7 @@ fn print_list<T: Serialize>(
     items: &[T],
     json: bool,
     if_empty: &str,
+    headings: &[&str],
     columns: impl Fn(&T) -> Vec<String>,
 ) -> Result<(), CtlError> {
     if json {
@@ -108,10 +116,7 @@ fn print_list<T: Serialize>(
     }
     if items.is_empty() {
         eprintln!("{if_empty}");
+        return Ok(());
     }
-    items.iter().try_for_each(|item| {
-        let columns = columns(item);
-        let columns: Vec<_> = columns.iter().map(|column| one_line(column)).collect();
-        print_line(&columns.join("\t"))
-    })
+    print_table(headings, items.iter().map(columns))
 }

@@ -10,7 +10,7 @@ use klar_model::{
 use serde::Serialize;
 
 use super::{change, print_list};
-use crate::cli::control::{CtlError, fetch_snapshot};
+use crate::cli::control::{CtlError, confirm_on_terminal, fetch_snapshot};
 use crate::cli::options::parse_setting;
 
 #[derive(Debug, Subcommand)]
@@ -31,11 +31,15 @@ pub enum QuotasCommand {
         quotas: Vec<(String, f64)>,
     },
     /// Remove these quotas of an entity, or all of them
+    #[command(visible_alias = "delete")]
     Remove {
         #[command(flatten)]
         entity: QuotaEntityArguments,
         #[arg(value_name = "KEY")]
         keys: Vec<String>,
+        /// Do not ask on a terminal
+        #[arg(long)]
+        yes: bool,
     },
 }
 
@@ -100,9 +104,11 @@ pub fn run(dir: &Path, command: QuotasCommand) -> Result<(), CtlError> {
             let changes = quotas.into_iter().map(|(key, value)| (key, Some(value)));
             (entity.into_entity(), changes.collect())
         }
-        QuotasCommand::Remove { entity, keys } => {
+        QuotasCommand::Remove { entity, keys, yes } => {
             let entity = entity.into_entity();
             let keys = keys_to_remove(&fetch_snapshot(dir)?.security, &entity, keys)?;
+            let (names, whom) = (keys.join(", "), quota_entity_text(&entity));
+            confirm_on_terminal(&format!("Remove {names} for {whom}?"), yes)?;
             (entity, keys.into_iter().map(|key| (key, None)).collect())
         }
     };
@@ -144,7 +150,8 @@ fn list(security: &SecuritySnapshot, json: bool) -> Result<(), CtlError> {
         }
     });
     let listed: Vec<ListedQuota<'_>> = listed.collect();
-    print_list(&listed, json, "No quotas.", |listed| {
+    let headings = ["entity", "quota", "value", "throttled"];
+    print_list(&listed, json, "No quotas.", &headings, |listed| {
         let ClientQuota { entity, key, value } = listed.quota;
         let mut columns = vec![quota_entity_text(entity), key.clone(), value.to_string()];
         columns.extend(listed.throttled.iter().map(|client| {

@@ -13,9 +13,12 @@ use klar_model::{
 };
 
 use self::notes::{dead_letter_note, print_notes, reset_note, start_note};
-use super::control::{CtlError, execute, execute_and_print, fetch_snapshot, needs_confirmation};
+use super::control::{
+    CtlError, execute, execute_and_print, fetch_snapshot, parse_ms, require_confirmation,
+};
 use super::groups::{ResetOffsetsArguments, plan_reset, print_reset};
 use super::options::parse_setting;
+use super::print::is_json;
 
 #[derive(Debug, Subcommand)]
 pub enum ShareGroupsCommand {
@@ -54,6 +57,7 @@ pub enum ShareGroupsCommand {
         dry_run: bool,
     },
     /// Delete a share group with its start offsets and record states; refused while it has members
+    #[command(visible_alias = "remove")]
     Delete {
         group: String,
         /// Confirm that they are deleted
@@ -61,6 +65,7 @@ pub enum ShareGroupsCommand {
         yes: bool,
     },
     /// Delete a share group's start offsets and record states of some topics; refused while it has members
+    #[command(visible_alias = "remove-offsets")]
     DeleteOffsets {
         group: String,
         #[arg(value_name = "TOPIC", required = true)]
@@ -118,8 +123,8 @@ pub struct StartShareConsumersArguments {
     /// What they do with each record
     #[arg(long, value_enum, default_value = "accept")]
     behaviour: ShareBehaviourChoice,
-    /// How long they work on each record
-    #[arg(long, value_name = "MS", default_value_t = 0)]
+    /// How long they work on each record: milliseconds, or a duration such as 2s
+    #[arg(long, value_name = "MS", default_value_t = 0, value_parser = parse_ms::<u32>)]
     processing_ms: u32,
     /// The most records that one of them holds at a time
     #[arg(long, value_name = "N", default_value_t = 1)]
@@ -180,21 +185,19 @@ pub fn run(dir: &Path, command: ShareGroupsCommand) -> Result<(), CtlError> {
         } => reset(dir, &arguments, yes, dry_run),
         ShareGroupsCommand::Delete { group, yes } => {
             refuse_consumer_group(&fetch_snapshot(dir)?, &group)?;
-            if !yes {
-                return Err(needs_confirmation(&format!(
-                    "this would delete share group {group} with its start offsets and record states"
-                )));
-            }
+            let what = format!(
+                "this would delete share group {group} with its start offsets and record states"
+            );
+            require_confirmation(&what, yes)?;
             execute_and_print(dir, Command::DeleteGroup { group })
         }
         ShareGroupsCommand::DeleteOffsets { group, topics, yes } => {
             refuse_consumer_group(&fetch_snapshot(dir)?, &group)?;
-            if !yes {
-                let topics = topics.join(", ");
-                return Err(needs_confirmation(&format!(
-                    "this would delete the start offsets and record states of share group {group} for {topics}"
-                )));
-            }
+            let names = topics.join(", ");
+            let what = format!(
+                "this would delete the start offsets and record states of share group {group} for {names}"
+            );
+            require_confirmation(&what, yes)?;
             execute_and_print(dir, share(ShareCommand::DeleteOffsets { group, topics }))
         }
         ShareGroupsCommand::Start(arguments) => {
@@ -303,10 +306,14 @@ fn reset(
         print_notes(reset_note(&snapshot, &group));
         Ok(())
     } else {
-        print("Nothing was changed.")?;
+        if !is_json() {
+            print("Nothing was changed.")?;
+        }
         print_notes(reset_note(&snapshot, &group));
-        Err(needs_confirmation(&format!(
+        let what = format!(
             "this would reset share group {group} and forget the states of its records in flight"
-        )))
+        );
+        require_confirmation(&what, yes)?;
+        execute_and_print(dir, share(ShareCommand::ResetOffsets { group, offsets }))
     }
 }

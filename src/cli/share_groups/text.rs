@@ -1,6 +1,7 @@
-//! Prints share groups and klar's own share consumers, as tab-separated lines or as JSON.
+//! Prints share groups and klar's own share consumers, as tables or as JSON.
 
-use klar_model::amounts::pluralize;
+use std::sync::Arc;
+
 use klar_model::{
     ArchiveCause, ArchivedRecord, ClusterSnapshot, DeadLetterStatus, ShareConsumerSnapshot,
     ShareGroupSettings, ShareGroupSnapshot, ShareMemberSnapshot, SharePartitionSnapshot,
@@ -11,24 +12,29 @@ use serde_json::Value;
 
 use crate::cli::control::CtlError;
 use crate::cli::groups::or_dash;
-use crate::cli::print::{print_as_json, print_line};
+use crate::cli::print::{
+    counted, labelled, print_as_json, print_section, print_table, shows_tables, suffixed,
+};
 
 pub fn list(snapshot: &ClusterSnapshot, json: bool) -> Result<(), CtlError> {
-    for group in &snapshot.share_groups {
-        if json {
-            print_group_json(snapshot, group)?;
-            continue;
-        }
-        print_line(&format!(
-            "{}\t{}\t{}\tlag {}\tbroker {}",
-            one_line(&group.group),
-            group.state,
-            pluralize(group.members.len() as u64, "member"),
-            or_dash(group.lag(snapshot)),
-            or_dash(group.coordinator),
-        ))?;
+    let mut groups = snapshot.share_groups.iter();
+    if json {
+        return groups.try_for_each(|group| print_group_json(snapshot, group));
     }
-    Ok(())
+    let rows = groups.map(|group| {
+        vec![
+            group.group.clone(),
+            group.state.clone(),
+            grouped_count(group.members.len(), "member"),
+            labelled("lag", or_dash(group.lag(snapshot))),
+            format!("broker {}", or_dash(group.coordinator)),
+        ]
+    });
+    print_table(&["group", "state", "members", "lag", "coordinator"], rows)
+}
+
+fn grouped_count(number: usize, noun: &str) -> String {
+    counted(klar_model::amounts::count(number as u64), noun)
 }
 
 /// Prints the group's snapshot, with a `lag` added to the group and to each partition.
@@ -52,61 +58,93 @@ pub fn describe(
     if json {
         return print_group_json(snapshot, group);
     }
-    let mut lines = vec![format!(
-        "{}\t{}\tepoch {}\tbroker {} (__consumer_offsets-{})",
-        one_line(&group.group),
-        group.state,
-        group.epoch,
-        or_dash(group.coordinator),
-        or_dash(group.offsets_partition),
-    )];
-    lines.extend(group.settings.iter().flat_map(settings_lines));
-    lines.extend(group.members.iter().map(|one| member_line(group, one)));
-    for partition in &group.partitions {
+    let (broker, index) = (or_dash(group.coordinator), or_dash(group.offsets_partition));
+    let row = vec![
+        group.group.clone(),
+        group.state.clone(),
+        labelled("epoch", group.epoch),
+        format!("broker {broker} (__consumer_offsets-{index})"),
+    ];
+    print_table(&["group", "state", "epoch", "coordinator"], [row])?;
+    group.settings.iter().try_for_each(print_settings)?;
+    let members = group.members.iter().map(|one| member_row(group, one));
+    let headings = ["client", "member", "host", "partitions", "locked"];
+    print_section(Some("member"), &headings, members)?;
+    if shows_tables() {
+        return print_partitions(snapshot, group, &group.partitions);
+    }
+    // In a pipe, each partition's records follow its own line.
+    let mut partitions = group.partitions.chunks(1);
+    partitions.try_for_each(|one| print_partitions(snapshot, group, one))
+}
+
+fn print_partitions(
+    snapshot: &ClusterSnapshot,
+    group: &ShareGroupSnapshot,
+    partitions: &[Arc<SharePartitionSnapshot>],
+) -> Result<(), CtlError> {
+    let (mut rows, mut in_flight, mut archived) = (Vec::new(), Vec::new(), Vec::new());
+    for partition in partitions {
         let name = format!("{}-{}", partition.topic, partition.partition);
         let log = snapshot.partition(&partition.topic, partition.partition);
-        lines.push(format!(
-            "{name}\tstart {}\tend {}\tlag {}\t{} locked",
-            or_dash(partition.start_offset),
-            or_dash(log.map(|log| log.high_watermark)),
-            or_dash(partition.lag(snapshot)),
-            partition.locked_count,
-        ));
-        let in_flight = in_flight_lines(snapshot, group, partition).into_iter();
-        lines.extend(in_flight.map(|line| format!("records\t{name}\t{line}")));
-        let archived = partition.archived.iter().map(archived_line);
-        lines.extend(archived.map(|line| format!("archived\t{name}\t{line}")));
+        let cells =
+            |line: String| Vec::from_iter(format!("{name}\t{line}").split('\t').map(str::to_owned));
+        let lines = in_flight_lines(snapshot, group, partition);
+        in_flight.extend(lines.into_iter().map(cells));
+        archived.extend(partition.archived.iter().map(archived_line).map(cells));
+        rows.push(vec![
+            name,
+            labelled("start", or_dash(partition.start_offset)),
+            labelled("end", or_dash(log.map(|log| log.high_watermark))),
+            labelled("lag", or_dash(partition.lag(snapshot))),
+            suffixed(partition.locked_count, "locked"),
+        ]);
     }
-    lines.iter().try_for_each(|line| print_line(line))
+    print_section(None, &["partition", "start", "end", "lag", "locked"], rows)?;
+    let headings = ["partition", "in flight", "state", "delivery", "details"];
+    print_section(Some("records"), &headings, in_flight)?;
+    let headings = ["partition", "archived", "cause", "delivery", "dead letter"];
+    print_section(Some("archived"), &headings, archived)
 }
 
-fn settings_lines(settings: &ShareGroupSettings) -> Vec<String> {
-    let mut lines = vec![format!(
-        "settings\tlock {} ms\tat most {} deliveries\tbegins at {}\t{}\tdead letters to {}",
-        settings.lock_duration_ms,
-        settings.delivery_count_limit,
-        one_line(&settings.auto_offset_reset),
-        settings.isolation.name(),
-        one_line(settings.dead_letter_topic.as_deref().unwrap_or("-")),
-    )];
+fn print_settings(settings: &ShareGroupSettings) -> Result<(), CtlError> {
+    let limit = settings.delivery_count_limit;
+    let noun = if limit == 1 { "delivery" } else { "deliveries" };
+    let row = vec![
+        labelled("lock", format!("{} ms", settings.lock_duration_ms)),
+        suffixed(format!("at most {limit}"), noun),
+        labelled("begins at", &settings.auto_offset_reset),
+        settings.isolation.name().into(),
+        labelled(
+            "dead letters to",
+            or_dash(settings.dead_letter_topic.as_ref()),
+        ),
+    ];
+    let headings = [
+        "lock",
+        "deliveries",
+        "begins at",
+        "isolation",
+        "dead letters",
+    ];
+    print_section(Some("settings"), &headings, [row])?;
     let overrides = settings.overrides.iter();
-    lines.extend(overrides.map(|(name, value)| format!("config\t{name}={}", one_line(value))));
-    lines
+    let rows = overrides.map(|(name, value)| vec![format!("{name}={value}")]);
+    print_section(Some("config"), &["config"], rows)
 }
 
-fn member_line(group: &ShareGroupSnapshot, member: &ShareMemberSnapshot) -> String {
+fn member_row(group: &ShareGroupSnapshot, member: &ShareMemberSnapshot) -> Vec<String> {
     let assigned: usize = member.assigned.iter().map(|a| a.partitions.len()).sum();
     let activities = group.partitions.iter().flat_map(|one| &one.members);
     let own = activities.filter(|activity| activity.member == member.id);
-    format!(
-        "member\t{}\t{}\t{}\t{}\t{} locked",
-        one_line(&member.client_id),
-        one_line(&member.id),
-        member.host,
-        pluralize(assigned as u64, "partition"),
-        own.map(|activity| u64::from(activity.locked_count))
-            .sum::<u64>(),
-    )
+    let locked: u64 = own.map(|activity| u64::from(activity.locked_count)).sum();
+    vec![
+        member.client_id.clone(),
+        member.id.clone(),
+        member.host.clone(),
+        grouped_count(assigned, "partition"),
+        suffixed(locked, "locked"),
+    ]
 }
 
 /// One line for each range of records from the start offset on that have been delivered.
@@ -188,17 +226,25 @@ fn archived_line(record: &ArchivedRecord) -> String {
 }
 
 pub fn consumers(snapshot: &ClusterSnapshot, json: bool) -> Result<(), CtlError> {
-    for consumer in &snapshot.share_consumers {
-        if json {
-            print_as_json(consumer)?;
-        } else {
-            print_line(&consumer_line(consumer))?;
-        }
+    let mut consumers = snapshot.share_consumers.iter();
+    if json {
+        return consumers.try_for_each(print_as_json);
     }
-    Ok(())
+    let headings = [
+        "id",
+        "group",
+        "state",
+        "behaviour",
+        "accepted",
+        "released",
+        "rejected",
+        "records",
+        "error",
+    ];
+    print_table(&headings, consumers.map(consumer_row))
 }
 
-fn consumer_line(consumer: &ShareConsumerSnapshot) -> String {
+fn consumer_row(consumer: &ShareConsumerSnapshot) -> Vec<String> {
     let holds = match consumer.held.first().map(|held| &held.record) {
         None => "holds nothing".to_owned(),
         Some(first) => {
@@ -213,17 +259,17 @@ fn consumer_line(consumer: &ShareConsumerSnapshot) -> String {
     let error = consumer.last_error.as_ref();
     let error = error.map(|error| format!("{}: {}", error.name, error.sentence()));
     let counts = consumer.counts;
-    format!(
-        "{}\t{}\t{}\t{}\t{} accepted\t{} released\t{} rejected\t{holds}\t{}",
-        consumer.id,
-        one_line(&consumer.plan.group),
+    vec![
+        consumer.id.to_string(),
+        consumer.plan.group.clone(),
         json_name(consumer.state),
         json_name(consumer.plan.behaviour),
-        counts.accepted,
-        counts.released,
-        counts.rejected,
-        one_line(&or_dash(error)),
-    )
+        suffixed(counts.accepted, "accepted"),
+        suffixed(counts.released, "released"),
+        suffixed(counts.rejected, "rejected"),
+        holds,
+        or_dash(error),
+    ]
 }
 
 /// The name that a variant has in JSON.
