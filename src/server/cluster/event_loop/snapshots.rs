@@ -7,7 +7,7 @@ use klar_model::ClusterSnapshot;
 use tokio::time::Instant;
 
 use super::ClusterLoop;
-use crate::link::{FreshSnapshot, SnapshotReply};
+use crate::link::{FreshSnapshot, RecordingSoFar, SnapshotReply};
 use crate::snapshot::merge::{SnapshotExtras, merge_snapshots};
 
 impl ClusterLoop {
@@ -64,8 +64,25 @@ impl ClusterLoop {
             .is_some_and(|due| due <= Instant::now())
         {
             let snapshot = Arc::new(self.build_snapshot());
+            self.recorder.observe(&snapshot);
             self.publisher.publish(snapshot);
         }
+    }
+
+    pub(super) fn start_recording(&mut self) {
+        self.recorder.is_on = true;
+        let present = self.build_snapshot();
+        self.recorder.observe(&present);
+    }
+
+    pub(super) fn restart_recording(&mut self) {
+        let present = self.build_snapshot();
+        self.recorder.restart(&present);
+    }
+
+    pub(super) fn recording_so_far(&mut self) -> RecordingSoFar {
+        let present = self.build_snapshot();
+        self.recorder.up_to(present)
     }
 
     pub(super) fn build_snapshot(&mut self) -> ClusterSnapshot {
@@ -91,7 +108,9 @@ impl ClusterLoop {
             },
         );
         merged.share_groups = self.merged_share_groups.merge(&views, &merged.topics);
-        merged.lost_connections = self.lost_connections.snapshots();
+        let lost = &self.lost_connections;
+        merged.lost_connections = lost.snapshots();
+        merged.gone.retain(|one| !lost.ended_before_reset(one));
         self.client_processes.complete_snapshot(&mut merged);
         let mut snapshot = self.schemas.complete_snapshot(merged);
         snapshot.record_labels = self.commands.label_lanes(self.iteration_time, &snapshot);

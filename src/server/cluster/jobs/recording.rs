@@ -18,7 +18,6 @@ use klar_model::{
 use klar_protocol::records::batches;
 use klar_source::recording::{
     MAX_SAVED_PARTITIONS, MAX_SAVED_REQUEST_DETAILS, RecordingAppendix, SnapshotRecorder,
-    SnapshotRecording,
 };
 use klar_state::contents::{LaneContents, record_detail};
 use tokio::sync::{mpsc, oneshot};
@@ -27,7 +26,7 @@ use tokio::time::{Instant, timeout_at};
 use super::JobContext;
 use crate::blocking;
 use crate::clients::range_reader::{RangeChunk, RangeEvent, RangeReader};
-use crate::link::{ClusterLink, ClusterRequest, call, stopping_failure};
+use crate::link::{ClusterLink, ClusterRequest, RecordingSoFar, call, stopping_failure};
 
 /// Injection rules spare this client, and the traffic does not list it.
 const CLIENT_ID: &str = klar_runtime::administration_client_ids::BROWSE;
@@ -47,11 +46,6 @@ pub struct ClusterRecorder {
     recorder: SnapshotRecorder,
     /// The number of the last event before the reset.
     earlier_events: u64,
-}
-
-pub struct RecordingSoFar {
-    recording: SnapshotRecording,
-    has_history: bool,
 }
 
 impl ClusterRecorder {

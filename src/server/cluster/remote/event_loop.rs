@@ -279,7 +279,10 @@ impl RemoteLoop {
             | ClusterRequest::Registry(_)
             | ClusterRequest::Traffic(_)
             | ClusterRequest::ClientProcesses(_)
+            | ClusterRequest::Viewer(..)
             | ClusterRequest::Check(_)
+            | ClusterRequest::StartRecording(_)
+            | ClusterRequest::Recording(_)
             | ClusterRequest::HandleSignals { .. } => {}
         }
     }

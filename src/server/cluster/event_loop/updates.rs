@@ -1,0 +1,42 @@
+//! Applies what other threads report to the event loop: start-file jobs, `klar check` and the tracer.
+
+use klar_model::CommandId;
+
+use super::ClusterLoop;
+use crate::link::{CheckRequest, StartFileJobResult, TracerUpdate, stopping_failure};
+
+impl ClusterLoop {
+    pub(super) fn on_start_file_job(&mut self, id: CommandId, mut ended: StartFileJobResult) {
+        if ended.cleared {
+            self.lost_connections.on_reset(self.iteration_time);
+            self.restart_recording();
+        }
+        if self.shutdown.has_begun() && ended.result.is_err() {
+            // Any failure during shutdown is reported as the shutdown.
+            ended.result = Err(stopping_failure());
+        }
+        for result in self.start_files.on_job_finished(id, ended) {
+            self.complete_command(result);
+        }
+    }
+
+    pub(super) fn on_check_request(&mut self, request: CheckRequest) {
+        match request {
+            CheckRequest::HoldRequests(holder, _ack) => self.injections.set_holder(holder),
+            CheckRequest::Event(kind) => self.record_event(None, self.iteration_time, *kind),
+            CheckRequest::Status(status) => self.check_status = Some(status),
+        }
+        self.publisher.mark_changed();
+    }
+
+    pub(super) fn on_tracer_update(&mut self, update: TracerUpdate) {
+        match update {
+            TracerUpdate::Snapshot(snapshot) => {
+                self.traffic.set_snapshot(snapshot);
+                self.publisher.mark_changed();
+            }
+            TracerUpdate::Finished(result) => self.complete_command(result),
+            TracerUpdate::Read(result) => drop(self.waiters.complete(result)),
+        }
+    }
+}
