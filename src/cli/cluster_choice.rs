@@ -6,11 +6,11 @@
 use std::io::IsTerminal as _;
 use std::process::ExitCode;
 
-use klar_cluster::control::socket_path;
 use klar_cluster::discovery::{RunningCluster, running_clusters};
 use klar_model::one_line;
 
 use super::options::GlobalOptions;
+use super::stream::is_running_on;
 
 /// Runs the `ctl` command with these names, such as `topics` and `list`, on the chosen cluster.
 pub fn run(
@@ -18,8 +18,7 @@ pub fn run(
     names: &[String],
     command: impl FnOnce(&GlobalOptions) -> ExitCode,
 ) -> ExitCode {
-    let is_running = |dir: std::path::PathBuf| klar_os::connect(&socket_path(&dir)).is_ok();
-    if options.data_dir.is_some() || options.directory().is_ok_and(is_running) {
+    if options.data_dir.is_some() || options.directory().is_ok_and(|dir| is_running_on(&dir)) {
         return command(options);
     }
     let clusters = running_clusters();

@@ -40,9 +40,7 @@ fn write_pages(command: &Command, dir: &Path) -> io::Result<()> {
     for below in command.get_subcommands().filter(|c| !c.is_hide_set()) {
         write_pages(below, dir)?;
     }
-    let man = Man::new(command)
-        .source(concat!("klar ", env!("CARGO_PKG_VERSION")))
-        .manual("klar manual");
+    let man = Man::new(command).source(concat!("klar ", env!("CARGO_PKG_VERSION")));
     let mut page = Vec::new();
     man.render(&mut page)?;
     let page = String::from_utf8_lossy(&page).replace(".SH EXTRA\nExamples:", ".SH EXAMPLES");
