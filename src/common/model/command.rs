@@ -266,6 +266,13 @@ pub enum Command {
         plan: Box<IsolatedPlan>,
         members: u32,
     },
+    /// Like [`Command::StartIsolated`], with the members' `max.poll.interval.ms`.
+    #[doc(hidden)]
+    StartWithPollInterval {
+        plan: Box<IsolatedPlan>,
+        members: u32,
+        max_poll_interval_ms: i32,
+    },
     /// Makes the coordinator abort the transaction of a transactional id. Its producer is fenced.
     AbortTransaction {
         transactional_id: String,

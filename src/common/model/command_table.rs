@@ -74,7 +74,7 @@ fn row(command: &Command) -> (CommandEffect, &'static [CommandProperty]) {
         AsUser { run, .. } => (LocalOnly, row(run).1),
 
         // A consumer takes partitions from the application whose group it joins.
-        StartConsumer { .. } | StartIsolated { .. } => (Writes, &[Destructive]),
+        StartConsumer { .. } | StartIsolated { .. } | StartWithPollInterval { .. } => (Writes, &[Destructive]),
         ResumeConsumer { .. } => (Writes, &[LessonScoped, Quiet]),
         PauseConsumer { .. } | CrashConsumer { .. } | StopConsumer { .. } => (Reads, &[LessonScoped, Quiet]),
 

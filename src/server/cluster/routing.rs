@@ -124,7 +124,8 @@ pub fn route(command: Command) -> RoutedCommand {
         C::StopProducer { id } => producers(ProducerCommand::Stop(id)),
 
         C::StartConsumer { plan, members } => consumers(ConsumerCommand::Start(plan, members, None)),
-        C::StartIsolated { plan, members } => consumers(ConsumerCommand::StartIsolated(plan, members, None)),
+        C::StartIsolated { plan, members } => consumers(ConsumerCommand::StartIsolated(plan, None, members, None)),
+        C::StartWithPollInterval { plan, members, max_poll_interval_ms: ms } => consumers(ConsumerCommand::StartIsolated(plan, Some(ms), members, None)),
         C::PauseConsumer { id } => consumers(ConsumerCommand::Pause(id)),
         C::ResumeConsumer { id } => consumers(ConsumerCommand::Resume(id)),
         C::CrashConsumer { id } => consumers(ConsumerCommand::Crash(id)),
@@ -211,7 +212,7 @@ fn as_user(name: String, mut command: RoutedCommand) -> RoutedCommand {
         }
         RoutedCommand::Encode(encoded) => &mut encoded.1.user,
         RoutedCommand::Client(ClientCommand::Consumer(
-            Start(_, _, user) | StartIsolated(_, _, user) | StartShare(_, _, user),
+            Start(_, _, user) | StartIsolated(_, _, _, user) | StartShare(_, _, user),
         )) => user,
         _ => return RoutedCommand::Invalid(cannot_act_as_user_failure()),
     };

@@ -134,6 +134,7 @@ pub struct RawConsumer {
     auto_offset_reset: Option<AutoOffsetReset>,
     commit: Option<Spanned<SettingValue>>,
     max_poll_records: Option<u32>,
+    max_poll_interval_ms: Option<Spanned<i32>>,
     // For every consumer.
     #[serde(default)]
     isolation_level: Isolation,
@@ -247,6 +248,12 @@ impl RawConsumer {
             return Err(error_at(at, "0 members: remove the consumer instead"));
         }
         let (rate, isolation) = (self.rate, self.isolation_level);
+        let max_poll_interval_ms = match &self.max_poll_interval_ms {
+            Some(ms) if *ms.get_ref() < 1 => {
+                return Err(error_at(ms.span(), "max_poll_interval_ms must be above 0"));
+            }
+            ms => ms.as_ref().map(|ms| *ms.get_ref()),
+        };
         let reads = match self.group.take() {
             Some(group) => ConsumerMode::Group(self.member(group)?),
             None => self.standalone()?,
@@ -254,6 +261,7 @@ impl RawConsumer {
         Ok(StartConsumers {
             plan: ConsumerPlan { reads, rate },
             isolation,
+            max_poll_interval_ms,
             members,
         })
     }
@@ -274,6 +282,7 @@ impl RawConsumer {
             || self.group_instance_id.is_some()
             || self.auto_offset_reset.is_some()
             || self.commit.is_some()
+            || self.max_poll_interval_ms.is_some()
             || self.max_poll_records.is_some();
         let several = !self.topics.is_empty() || self.pattern.is_some();
         let topic = match self.topic {

@@ -106,6 +106,7 @@ pub enum GroupStartPosition {
 pub struct StartConsumers {
     pub plan: ConsumerPlan,
     pub isolation: Isolation,
+    pub max_poll_interval_ms: Option<i32>,
     pub members: u32,
 }
 

@@ -9,8 +9,8 @@ use klar_base::ids::{Offset, PartitionIndex};
 use klar_files::FileRecord;
 use klar_model::{
     BrokerSnapshot, BrokerState, ClusterSnapshot, Command, ConsumerMode, ConsumerPlan,
-    CreatedResources, Failure, FailureKind, IsolatedPlan, Isolation, PartitionSnapshot,
-    ProducerSnapshot, TopicSnapshot,
+    CreatedResources, Failure, FailureKind, IsolatedPlan, PartitionSnapshot, ProducerSnapshot,
+    TopicSnapshot,
 };
 
 use super::clients::StartProducer;
@@ -350,31 +350,34 @@ pub fn producers<'a>(
 /// one by one.
 pub fn consumers(file: &StartFile, snapshot: &ClusterSnapshot) -> Vec<StartConsumers> {
     let alive = snapshot.consumers.iter().filter(|c| c.state.is_alive());
-    let mut existing: Vec<(&ConsumerPlan, Isolation)> = alive
-        .map(|consumer| (&consumer.plan, consumer.isolation))
+    let mut existing: Vec<_> = alive
+        .map(|one| (&one.plan, one.isolation, one.max_poll_interval_ms))
         .collect();
     let mut missing: Vec<StartConsumers> = Vec::new();
-    for wanted in file.consumers.iter().flat_map(expand_members) {
-        let IsolatedPlan {
+    for entry in &file.consumers {
+        for IsolatedPlan {
             consumer: plan,
             isolation,
-        } = wanted;
-        let is_match = |(existing, level): &(&ConsumerPlan, Isolation)| {
-            **existing == plan && *level == isolation
-        };
-        if let Some(at) = existing.iter().position(is_match) {
-            existing.swap_remove(at);
-            continue;
-        }
-        match missing.last_mut() {
-            Some(last) if last.plan == plan && last.isolation == isolation && !is_static(&plan) => {
-                last.members += 1;
+        } in expand_members(entry)
+        {
+            let wanted = (&plan, isolation, entry.max_poll_interval_ms);
+            if let Some(at) = existing.iter().position(|one| *one == wanted) {
+                existing.swap_remove(at);
+                continue;
             }
-            _ => missing.push(StartConsumers {
-                plan,
-                isolation,
-                members: 1,
-            }),
+            match missing.last_mut() {
+                Some(last)
+                    if (&last.plan, last.isolation, last.max_poll_interval_ms) == wanted
+                        && !is_static(&plan) =>
+                {
+                    last.members += 1;
+                }
+                _ => missing.push(StartConsumers {
+                    plan,
+                    members: 1,
+                    ..*entry
+                }),
+            }
         }
     }
     missing

@@ -118,6 +118,10 @@ fn errors_name_their_line() {
             "[[consumer]]\ntopic = \"a\"\nisolation_level = \"committed\"",
             "unknown variant `committed`",
         ),
+        (
+            "[[consumer]]\ngroup = \"g\"\ntopic = \"a\"\nmax_poll_interval_ms = 0",
+            "line 4: max_poll_interval_ms must be above 0",
+        ),
         ("name = ", "line 1: "),
     ] {
         let error = parse(text, None).unwrap_err();
@@ -513,6 +517,9 @@ fn file() -> impl Strategy<Value = StartFile> {
                 consumers: consumers
                     .into_iter()
                     .map(|(reads, rate, members, isolation)| StartConsumers {
+                        max_poll_interval_ms: (members > 2
+                            && matches!(reads, ConsumerMode::Group(_)))
+                        .then_some(4_000),
                         plan: ConsumerPlan { reads, rate },
                         isolation,
                         members,

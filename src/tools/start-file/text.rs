@@ -404,6 +404,9 @@ impl TomlWriter {
         if consumers.plan.rate != 0.0 {
             self.put("rate", consumers.plan.rate);
         }
+        if let Some(ms) = consumers.max_poll_interval_ms {
+            self.put("max_poll_interval_ms", ms);
+        }
         if consumers.isolation != Isolation::default() {
             self.put_text("isolation_level", Some(consumers.isolation.name()));
         }

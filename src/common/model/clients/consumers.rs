@@ -169,6 +169,9 @@ pub struct ConsumerSnapshot {
     pub plan: ConsumerPlan,
     #[serde(default)]
     pub isolation: crate::Isolation,
+    /// `max.poll.interval.ms`; `None` is Kafka's default of five minutes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub max_poll_interval_ms: Option<i32>,
     pub state: ConsumerState,
     /// When it entered this state.
     pub since: Time,

@@ -51,7 +51,8 @@ pub enum ProducerCommand {
 /// A plan comes with its number of members. The other numbers are consumer ids, as snapshots show them.
 pub enum ConsumerCommand {
     Start(ConsumerPlan, u32, ActingUser),
-    StartIsolated(Box<IsolatedPlan>, u32, ActingUser),
+    /// The second field is `max.poll.interval.ms`.
+    StartIsolated(Box<IsolatedPlan>, Option<i32>, u32, ActingUser),
     StartShare(ShareConsumerPlan, u32, ActingUser),
     Acknowledge(u64, AcknowledgeType),
     SetBehaviour(u64, ShareBehaviour),
@@ -227,8 +228,8 @@ impl CommandRunner {
         let consumers = &mut self.consumers;
         let clients: Vec<OwnClientId> = match command {
             C::Start(plan, members, user) => consumers.start(now, id, plan, members, &user),
-            C::StartIsolated(plan, members, user) => {
-                consumers.start_isolated(now, id, &plan, members, &user)
+            C::StartIsolated(plan, max_poll_interval_ms, members, user) => {
+                consumers.start_isolated(now, id, &plan, max_poll_interval_ms, members, &user)
             }
             C::StartShare(plan, members, user) => {
                 consumers.start_share(now, id, &plan, members, &user)

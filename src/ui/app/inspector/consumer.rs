@@ -109,4 +109,10 @@ fn add_membership_facts(facts: &mut widgets::PropertyList<'_>, consumer: &Consum
         "Poll",
         &format::pluralize(plan.max_poll_records.into(), "record"),
     );
+    if let Some(ms) = consumer.max_poll_interval_ms {
+        facts.mono(
+            "Poll within",
+            &format::duration_ms(ms.unsigned_abs().into()),
+        );
+    }
 }

@@ -101,7 +101,13 @@ impl<'a> AnyConsumer<'a> {
     /// The command that starts another consumer like it.
     pub fn restart_command(self) -> Command {
         match self {
-            AnyConsumer::Regular(own) => start_command(own.plan.clone(), own.isolation, 1),
+            AnyConsumer::Regular(own) => {
+                let plan = IsolatedPlan {
+                    consumer: own.plan.clone(),
+                    isolation: own.isolation,
+                };
+                plan.start_with_poll_interval(1, own.max_poll_interval_ms)
+            }
             AnyConsumer::Share(own) => share_command(ShareCommand::StartConsumers {
                 plan: own.plan.clone(),
                 members: 1,

@@ -82,7 +82,9 @@ pub fn preview(snapshot: &ClusterSnapshot, command: &Command) -> Option<Destruct
         }
         CommitOffsets { group, offsets } => reset_offsets(snapshot, group, offsets),
         StartConsumer { plan, members } => join_group(snapshot, plan.group()?, *members)?,
-        StartIsolated { plan, members } => join_group(snapshot, plan.consumer.group()?, *members)?,
+        StartIsolated { plan, members } | StartWithPollInterval { plan, members, .. } => {
+            join_group(snapshot, plan.consumer.group()?, *members)?
+        }
         AbortTransaction { transactional_id } => abort(snapshot, transactional_id),
         AbortHanging {
             topic,

@@ -83,6 +83,7 @@ fn consumer(snapshot: &ClusterSnapshot, id: u64, state: ConsumerState) -> Consum
             paused: state == ConsumerState::Paused,
         }],
         partition_count: 1,
+        max_poll_interval_ms: None,
         in_hand: 6,
         records: (12_000 + since).max(0) as u64,
         bytes: 1_482_113,

@@ -136,6 +136,7 @@ fn idle(change: impl Fn(&mut ConsumerSnapshot) + 'static) -> Fixture {
                 paused: false,
             }],
             partition_count: 1,
+            max_poll_interval_ms: None,
             in_hand: 0,
             records: 0,
             bytes: 0,

@@ -50,11 +50,16 @@ impl ConsumerInput {
         now: Time,
         reads: &ConsumerMode,
         isolation: Isolation,
+        max_poll_interval_ms: Option<i32>,
         links: ClientConfig,
     ) -> Result<ConsumerInput, Failure> {
         match reads {
             ConsumerMode::Group(plan) => {
-                let member = GroupConsumer::new(group_config(plan, links));
+                let mut config = group_config(plan, links);
+                if let Some(ms) = max_poll_interval_ms {
+                    config.max_poll_interval_ms = ms;
+                }
+                let member = GroupConsumer::new(config);
                 let member = member.map_err(|error| error.to_failure())?;
                 let member = member.with_isolation(isolation);
                 Ok(ConsumerInput::Member(Box::new(member)))

@@ -67,15 +67,16 @@ impl RunningConsumers {
             consumer: plan,
             isolation: Isolation::default(),
         };
-        self.start_isolated(now, id, &plan, members, user)
+        self.start_isolated(now, id, &plan, None, members, user)
     }
 
-    /// Like `start`, with an isolation level.
+    /// Like `start`, with an isolation level and a poll interval.
     pub fn start_isolated(
         &mut self,
         now: Time,
         id: CommandId,
         plan: &IsolatedPlan,
+        max_poll_interval_ms: Option<i32>,
         members: u32,
         user: &ActingUser,
     ) -> Vec<OwnClientId> {
@@ -89,7 +90,8 @@ impl RunningConsumers {
                 1 => plan.clone(),
                 _ => with_instance_suffix(plan, n),
             };
-            let mut worker = ConsumerWorker::new(now, number, plan, isolation, links)?;
+            let mut worker =
+                ConsumerWorker::new(now, number, plan, isolation, max_poll_interval_ms, links)?;
             worker.user.clone_from(user);
             Ok(OwnConsumer::Regular(Box::new(worker)))
         })

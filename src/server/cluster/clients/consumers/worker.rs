@@ -36,6 +36,7 @@ pub struct ConsumerWorker {
     number: u64,
     client_id: String,
     isolation: Isolation,
+    max_poll_interval_ms: Option<i32>,
     plan: ConsumerPlan,
     state: ConsumerState,
     since: Time,
@@ -81,14 +82,16 @@ impl ConsumerWorker {
         number: u64,
         plan: ConsumerPlan,
         isolation: Isolation,
+        max_poll_interval_ms: Option<i32>,
         links: ClientConfig,
     ) -> Result<ConsumerWorker, Failure> {
         validate_plan(&plan)?;
         let client_id = links.client_id.clone();
         Ok(ConsumerWorker {
-            input: ConsumerInput::new(now, &plan.reads, isolation, links)?,
+            input: ConsumerInput::new(now, &plan.reads, isolation, max_poll_interval_ms, links)?,
             user: None,
             isolation,
+            max_poll_interval_ms,
             number,
             client_id,
             pacer: ProcessingPacer {
@@ -174,6 +177,7 @@ impl ConsumerWorker {
         }
         ConsumerSnapshot {
             isolation: self.isolation,
+            max_poll_interval_ms: self.max_poll_interval_ms,
             id: self.number,
             client_id: self.client_id.clone(),
             plan: self.plan.clone(),

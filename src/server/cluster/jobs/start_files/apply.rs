@@ -345,7 +345,8 @@ async fn start_clients(
             consumer: missing.plan,
             isolation: missing.isolation,
         };
-        let started = context.run(plan.start(missing.members));
+        let started = context
+            .run(plan.start_with_poll_interval(missing.members, missing.max_poll_interval_ms));
         if let Some(done) = report.record(&subject, "started", started.await) {
             report.created.consumers.extend(done.consumers);
         }

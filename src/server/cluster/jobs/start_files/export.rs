@@ -354,13 +354,16 @@ fn consumers(snapshot: &ClusterSnapshot) -> Vec<StartConsumers> {
     let mut all: Vec<StartConsumers> = Vec::new();
     for consumer in snapshot.consumers.iter().filter(|c| c.state.is_alive()) {
         let is_alike = |other: &&mut StartConsumers| {
-            other.plan == consumer.plan && other.isolation == consumer.isolation
+            other.plan == consumer.plan
+                && other.isolation == consumer.isolation
+                && other.max_poll_interval_ms == consumer.max_poll_interval_ms
         };
         match all.iter_mut().find(is_alike) {
             Some(alike) => alike.members += 1,
             None => all.push(StartConsumers {
                 plan: consumer.plan.clone(),
                 isolation: consumer.isolation,
+                max_poll_interval_ms: consumer.max_poll_interval_ms,
                 members: 1,
             }),
         }

@@ -161,6 +161,7 @@ fn consumer(isolation: Isolation) -> ConsumerSnapshot {
         member: None,
         partitions: Vec::new(),
         partition_count: 0,
+        max_poll_interval_ms: None,
         in_hand: 0,
         records: 0,
         bytes: 0,
