@@ -6,7 +6,9 @@ use std::path::{Path, PathBuf};
 use clap::{ArgGroup, Args, ValueEnum};
 use klar_base::ids::{Offset, PartitionIndex};
 use klar_base::typed_time::parse_time;
-use klar_cluster::control::{ControlRequest, ExportRequest, ReceivedControlResponse};
+use klar_cluster::control::{
+    ControlRequest, ExportRequest, ReceivedControlResponse, SocketRequest,
+};
 use klar_files::{NamedFileFormat, parse_file_format};
 use klar_model::{
     Command, ExportDecoding, ExportEnd, ExportPlan, FileFormat, FormatChoice, Isolation,
@@ -114,14 +116,14 @@ pub fn run(dir: &Path, mut arguments: ConsumeArguments) -> Result<(), CtlError> 
     let (limit, follow) = (arguments.limit, arguments.follow);
     if follow || limit.is_some() {
         let plan = plan(arguments, PathBuf::new());
-        let export = Box::new(ExportRequest {
+        let export = ExportRequest {
             plan,
             isolation,
             decoding,
             limit,
             follow,
-        });
-        return print(dir, &ControlRequest::Consume { export }, is_json)
+        };
+        return print(dir, &SocketRequest::Consume { export }, is_json)
             .map_err(|error| explain_older_klar(error, "--follow and --limit"));
     }
     // Without the new options the requests stay those that an earlier klar knows.
@@ -133,7 +135,11 @@ pub fn run(dir: &Path, mut arguments: ConsumeArguments) -> Result<(), CtlError> 
             decoding,
         };
         let result = if is_printed {
-            print(dir, &ControlRequest::Run { command }, is_json)
+            print(
+                dir,
+                &SocketRequest::Public(ControlRequest::Run { command }),
+                is_json,
+            )
         } else {
             transfer::run(dir, command)
         };
@@ -141,7 +147,11 @@ pub fn run(dir: &Path, mut arguments: ConsumeArguments) -> Result<(), CtlError> 
     }
     let plan = plan(arguments, file.unwrap_or_else(|| "klar ctl".into()));
     match isolation {
-        _ if is_printed => print(dir, &ControlRequest::Read { plan, isolation }, is_json),
+        _ if is_printed => print(
+            dir,
+            &SocketRequest::Public(ControlRequest::Read { plan, isolation }),
+            is_json,
+        ),
         Isolation::ReadUncommitted => transfer::run(dir, Command::ExportRecords(plan)),
         Isolation::ReadCommitted => {
             let plan = Box::new(plan);
@@ -181,11 +191,11 @@ pub fn count_records(
         format: Some(FileFormat::Lines),
         ..ExportPlan::default()
     };
-    let export = Box::new(ExportRequest {
+    let export = ExportRequest {
         limit: Some(limit),
         ..ExportRequest::new(plan, Isolation::ReadUncommitted, ExportDecoding::default())
-    });
-    let mut response = send_request(dir, &ControlRequest::Consume { export })?;
+    };
+    let mut response = send_request(dir, &SocketRequest::Consume { export })?;
     let mut count = 0;
     loop {
         match parse_response(&next_line(&mut response)?)? {
@@ -222,7 +232,7 @@ fn plan(arguments: ConsumeArguments, file: PathBuf) -> ExportPlan {
 }
 
 /// Prints records as they come.
-fn print(dir: &Path, request: &ControlRequest, is_json: bool) -> Result<(), CtlError> {
+fn print(dir: &Path, request: &SocketRequest, is_json: bool) -> Result<(), CtlError> {
     let stdout = io::stdout().lock();
     // Redirected output gets the exact bytes, without escaping.
     let mut out: Box<dyn Write> = match (stdout.is_terminal(), is_json) {
@@ -231,8 +241,8 @@ fn print(dir: &Path, request: &ControlRequest, is_json: bool) -> Result<(), CtlE
         (true, false) => Box::new(EscapingWriter::new(stdout)),
     };
     let is_decoded = match request {
-        ControlRequest::Consume { export } => export.decoding != ExportDecoding::default(),
-        other => matches!(other, ControlRequest::Run { .. }),
+        SocketRequest::Consume { export } => export.decoding != ExportDecoding::default(),
+        other => matches!(other, SocketRequest::Public(ControlRequest::Run { .. })),
     };
     let mut response = send_request(dir, request)?;
     loop {

@@ -4,7 +4,7 @@ use std::io::{self, Read as _};
 use std::path::{Path, PathBuf};
 
 use clap::Subcommand;
-use klar_cluster::control::{ControlRequest, ReceivedControlResponse};
+use klar_cluster::control::{ReceivedControlResponse, SocketRequest};
 use klar_os::AtomicFile;
 
 use super::control::{CtlError, next_line, parse_response, send_request};
@@ -22,7 +22,7 @@ pub enum RecordingCommand {
 pub fn run(dir: &Path, RecordingCommand::Save { file }: RecordingCommand) -> Result<(), CtlError> {
     let unwritable = |error| CtlError::Usage(format!("cannot write {}: {error}", file.display()));
     let unexpected = || CtlError::Usage("the running klar sent an unexpected response".into());
-    let mut response = send_request(dir, &ControlRequest::Recording)?;
+    let mut response = send_request(dir, &SocketRequest::Recording)?;
     let length: u64 = match parse_response(&next_line(&mut response)?)? {
         ReceivedControlResponse::Text(length) => length.parse().map_err(|_| unexpected())?,
         ReceivedControlResponse::Failed(failure) => return Err(CtlError::Failed(failure)),

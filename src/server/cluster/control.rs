@@ -46,21 +46,29 @@ const MAX_CONNECTIONS: usize = 16;
 pub enum ControlRequest {
     /// Returns the snapshot that the window draws.
     Snapshot,
-    /// Returns a recording: its length as [`ControlResponse::Text`], that many bytes, and then the result.
-    Recording,
     /// Lists the files of a broker that is down.
     Files { broker: BrokerId },
     /// Runs a command and returns its result. A decoding export without a file streams its records like
     /// [`ControlRequest::Read`]; a further field there would be ignored by earlier versions, filter and all.
     Run { command: Command },
-    /// Like [`ControlRequest::Read`], with the options that earlier versions would ignore there.
-    Consume { export: Box<ExportRequest> },
     /// Streams records in an export format: any number of [`ControlResponse::Text`] lines precede the result.
     Read {
         plan: ExportPlan,
         #[serde(default)]
         isolation: Isolation,
     },
+}
+
+/// All requests. [`ControlRequest`] is part of the library, and cannot get new variants.
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(tag = "ask", rename_all = "snake_case")]
+pub enum SocketRequest {
+    /// Returns a recording: its length as [`ControlResponse::Text`], that many bytes, and then the result.
+    Recording,
+    /// Like [`ControlRequest::Read`], with the options that earlier versions would ignore there.
+    Consume { export: ExportRequest },
+    #[serde(untagged, skip_deserializing)]
+    Public(ControlRequest),
 }
 
 #[derive(Debug, Serialize)]
@@ -202,13 +210,15 @@ async fn handle_connection(
         return Ok(());
     }
     let mut client = lines.into_inner().into_inner();
-    let (response, stopping) = match serde_json::from_str::<ControlRequest>(&line) {
+    let parsed = serde_json::from_str(&line)
+        .or_else(|_| serde_json::from_str(&line).map(SocketRequest::Public));
+    let (response, stopping) = match parsed {
         Ok(control_request) => {
             let stopping = matches!(
                 control_request,
-                ControlRequest::Run {
+                SocketRequest::Public(ControlRequest::Run {
                     command: Command::Stop
-                }
+                })
             );
             let response = tokio::select! {
                 response = forward_request(control_request, &requests, &mut writer) => response?,
@@ -244,12 +254,16 @@ async fn wait_for_disconnect(client: &mut (impl AsyncRead + Unpin)) {
 
 /// Forwards a request to the cluster and returns the final response. Earlier lines are written immediately.
 async fn forward_request(
-    control_request: ControlRequest,
+    request: SocketRequest,
     requests: &mpsc::Sender<ClusterRequest>,
     writer: &mut (impl AsyncWrite + Unpin),
 ) -> io::Result<ControlResponse> {
-    let (reply, outcome) = oneshot::channel();
-    let export = match control_request {
+    let request = match request {
+        SocketRequest::Recording => return send_recording(requests, writer).await,
+        SocketRequest::Consume { export } => return send_records(export, requests, writer).await,
+        SocketRequest::Public(request) => request,
+    };
+    let export = match request {
         ControlRequest::Snapshot => {
             let (reply, snapshot) = oneshot::channel();
             // A cluster that has stopped drops the reply sender.
@@ -259,7 +273,6 @@ async fn forward_request(
                 |fresh| ControlResponse::Snapshot(fresh.snapshot),
             ));
         }
-        ControlRequest::Recording => return send_recording(requests, writer).await,
         ControlRequest::Files { broker } => {
             let (reply, files) = oneshot::channel();
             let _ = requests.send(ClusterRequest::Files(broker, reply)).await;
@@ -280,14 +293,23 @@ async fn forward_request(
                 },
         } if plan.file.as_os_str().is_empty() => ExportRequest::new(*plan, isolation, decoding),
         ControlRequest::Run { command } => {
+            let (reply, outcome) = oneshot::channel();
             let _ = requests.send(ClusterRequest::Run(command, reply)).await;
             return Ok(to_response(outcome.await));
         }
         ControlRequest::Read { plan, isolation } => {
             ExportRequest::new(plan, isolation, ExportDecoding::default())
         }
-        ControlRequest::Consume { export } => *export,
     };
+    send_records(export, requests, writer).await
+}
+
+async fn send_records(
+    export: ExportRequest,
+    requests: &mpsc::Sender<ClusterRequest>,
+    writer: &mut (impl AsyncWrite + Unpin),
+) -> io::Result<ControlResponse> {
+    let (reply, outcome) = oneshot::channel();
     let (texts, mut written) = mpsc::channel(TEXT_QUEUE_CAPACITY);
     let read = ClusterRequest::Read(Box::new(export), texts, reply);
     let _ = requests.send(read).await;
