@@ -79,8 +79,20 @@ pub fn print(snapshot: &ClusterSnapshot) -> Result<(), CtlError> {
         ]
     });
     print_table(&["broker", "state", "port", "leaders", "role"], rows)?;
+    print_problems(snapshot, &problems)
+}
+
+fn print_problems(snapshot: &ClusterSnapshot, problems: &[Problem]) -> Result<(), CtlError> {
     if problems.is_empty() {
-        return print_line("\nNo problems.");
+        let is_whole = snapshot
+            .brokers
+            .iter()
+            .all(|one| one.state == BrokerState::Running && one.is_in_use());
+        return print_line(if is_whole {
+            "\nNo problems."
+        } else {
+            "\nNot all brokers are running."
+        });
     }
     problems.iter().try_for_each(|one| {
         let severity = one.severity.name();

@@ -16,9 +16,16 @@ pub fn parse(grammar: fn() -> Command, line: &[OsString]) -> Result<ArgMatches, 
         Ok(matches) => return Ok(matches),
         Err(error) => error,
     };
-    if let Some(ContextValue::String(value)) = error.get(ContextKind::InvalidValue)
-        && grammar().find_subcommand(value).is_some()
-    {
+    // clap reports the subcommand's own arguments as unknown before it validates the port.
+    let word = match error.get(ContextKind::InvalidValue) {
+        Some(ContextValue::String(value)) => Some(value.into()),
+        _ => line
+            .iter()
+            .skip_while(|word| *word != "--registry")
+            .nth(1)
+            .cloned(),
+    };
+    if word.is_some_and(|word| grammar().find_subcommand(word).is_some()) {
         let grammar = grammar().subcommand_precedence_over_arg(true);
         return grammar.try_get_matches_from(line);
     }
