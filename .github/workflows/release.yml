@@ -16,8 +16,8 @@ jobs:
       fail-fast: false
       matrix:
         include:
-          - { name: linux-x86_64, runner: ubuntu-24.04, packages: archive deb appimage image }
-          - { name: linux-arm64, runner: ubuntu-24.04-arm, packages: archive deb appimage image }
+          - { name: linux-x86_64, runner: ubuntu-24.04, packages: archive deb appimage image python node java }
+          - { name: linux-arm64, runner: ubuntu-24.04-arm, packages: archive deb appimage image python }
           - { name: windows-x86_64, runner: ubuntu-24.04, packages: windows }
     runs-on: ${{ matrix.runner }}
     # The runner's own glibc is too new for the packages. Their checks create namespaces, which needs the privileges.

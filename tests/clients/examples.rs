@@ -40,7 +40,7 @@ const NODE: ExampleProject = ExampleProject {
 
 const GO: ExampleProject = ExampleProject {
     name: "go",
-    program: &["go", "test", "-count=1", "-v", "-run=Program"],
+    program: &["go", "test", "-count=1", "-v", "-run=Program|Fixture"],
     container: &["go", "test", "-count=1", "-v", "-run=Container"],
     passed: "--- PASS",
 };
