@@ -10,57 +10,61 @@ use super::print::{
 
 /// Prints the diagnosis of every client, or of those with the given client id, worst first.
 pub fn print(snapshot: &ClusterSnapshot, client_id: Option<&str>) -> Result<(), CtlError> {
-    let mut checkups = snapshot.client_diagnoses(snapshot.time);
+    let mut diagnoses = snapshot.client_diagnoses(snapshot.time);
     if let Some(client_id) = client_id {
-        checkups.retain(|checkup| checkup.client_id == client_id);
-        if checkups.is_empty() {
+        diagnoses.retain(|diagnosis| diagnosis.client_id == client_id);
+        if diagnoses.is_empty() {
             let why = format!("no client {client_id} is connected or was connected recently");
             return Err(CtlError::Usage(why));
         }
     }
     if is_json() {
-        return checkups.iter().try_for_each(print_as_json);
+        return diagnoses.iter().try_for_each(print_as_json);
     }
-    for (index, checkup) in checkups.iter().enumerate() {
+    for (index, diagnosis) in diagnoses.iter().enumerate() {
         if index > 0 && shows_tables() {
             print_line("\n")?;
         }
-        print_checkup(checkup)?;
+        print_diagnosis(diagnosis)?;
     }
     Ok(())
 }
 
-fn print_checkup(checkup: &ClientDiagnosis) -> Result<(), CtlError> {
+fn print_diagnosis(diagnosis: &ClientDiagnosis) -> Result<(), CtlError> {
     let or_dash = |text: &str| if text.is_empty() { "-" } else { text }.to_owned();
     let row = vec![
-        or_dash(&checkup.client_id),
-        checkup.host.clone(),
-        or_dash(&checkup.software),
-        checkup.finding.label().to_string(),
-        suffixed(checkup.open, "open"),
-        suffixed(checkup.gone, "ended"),
+        or_dash(&diagnosis.client_id),
+        diagnosis.host.clone(),
+        or_dash(&diagnosis.software),
+        diagnosis.finding.label().to_string(),
+        suffixed(diagnosis.open, "open"),
+        suffixed(diagnosis.gone, "ended"),
     ];
     let headings = ["client", "host", "software", "finding", "open", "ended"];
     print_table(&headings, [row])?;
-    let (broker, address, since) = &checkup.first_dial;
+    let (broker, address, since) = &diagnosis.first_dial;
     let row = vec![
         address.clone(),
         labelled("broker", broker),
         since.iso().to_string(),
-        labelled("listener", or_dash(&checkup.listener)),
+        labelled("listener", or_dash(&diagnosis.listener)),
     ];
     let headings = ["first dial", "broker", "time", "listener"];
     print_section(Some("first dial"), &headings, [row])?;
-    let rows = checkup.asked.iter().map(api_usage_row);
+    let rows = diagnosis.asked.iter().map(api_usage_row);
     let headings = ["api", "requests", "errors", "last error"];
     print_section(Some("asked"), &headings, rows)?;
-    let rows = checkup.told.iter().map(advertised_address_row);
+    let rows = diagnosis.told.iter().map(advertised_address_row);
     print_section(Some("told"), &["advertised", "broker", "state"], rows)?;
-    let closed = checkup.closed.iter();
+    let closed = diagnosis.closed.iter();
     let rows = closed.map(|(why, times)| vec![counted(times, "time"), why.clone()]);
     print_section(Some("closed"), &["closed", "reason"], rows)?;
-    print_section(Some("means"), &["diagnosis"], [vec![checkup.means.clone()]])?;
-    let remedy = (!checkup.remedy.is_empty()).then(|| vec![checkup.remedy.clone()]);
+    print_section(
+        Some("means"),
+        &["diagnosis"],
+        [vec![diagnosis.means.clone()]],
+    )?;
+    let remedy = (!diagnosis.remedy.is_empty()).then(|| vec![diagnosis.remedy.clone()]);
     print_section(Some("to do"), &["to do"], remedy)
 }
 

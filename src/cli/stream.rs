@@ -20,7 +20,7 @@ pub fn is_running_on(dir: &Path) -> bool {
 pub fn run(dir: &Path) -> Result<(), CtlError> {
     let mut stdout = io::stdout().lock();
     if stdout.is_terminal() {
-        let why = "the stream is binary and cannot pass a terminal; run it through `klar attach -- COMMAND`, without -t";
+        let why = "the stream is binary and cannot go to a terminal; run it through `klar attach -- COMMAND`, without -t";
         return Err(CtlError::Usage(why.into()));
     }
     let mut print = |bytes: &[u8]| {

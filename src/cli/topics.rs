@@ -128,13 +128,13 @@ pub fn run(dir: &Path, topics: TopicsCommand) -> Result<(), CtlError> {
     execute_and_print(dir, command)
 }
 
-fn confirm(dir: &Path, verb: &str, name: &str, yes: bool) -> Result<(), CtlError> {
+fn confirm(dir: &Path, action: &str, name: &str, yes: bool) -> Result<(), CtlError> {
     if yes || !is_interactive() {
         return Ok(());
     }
     let records = record_count(find_topic(&fetch_snapshot(dir)?, name)?);
     let records = pluralize(records.unsigned_abs(), "record");
-    confirm_on_terminal(&format!("{verb} topic {name} (≈{records})?"), yes)
+    confirm_on_terminal(&format!("{action} topic {name} (≈{records})?"), yes)
 }
 
 fn find_topic<'a>(

@@ -6,7 +6,7 @@ use std::io::Write as _;
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{ArgMatches, Command, Error};
 
-/// The options whose optional value is any text, so that it cannot be told from a positional argument.
+/// The options whose optional value is any text, so that it cannot be distinguished from a positional argument.
 const OPTIONAL_TEXT_OPTIONS: &[&str] = &["--key-subject", "--value-subject"];
 
 /// Parses a command line. A subcommand's name is an option's value only if it is a valid one: `--data-dir serve` names

@@ -81,7 +81,7 @@ pub fn run(
     dir: &Path,
     WaitArguments { timeout, condition }: WaitArguments,
 ) -> Result<(), CtlError> {
-    let (begun, limit) = (Instant::now(), Duration::from_millis(timeout));
+    let (started, limit) = (Instant::now(), Duration::from_millis(timeout));
     let mut checker = ConditionChecker {
         dir: dir.to_owned(),
         last_read: None,
@@ -106,7 +106,7 @@ pub fn run(
             Err(Failed(error)) => return Err(error),
             Err(Pending(present)) => state = present,
         }
-        remaining = limit.saturating_sub(begun.elapsed());
+        remaining = limit.saturating_sub(started.elapsed());
     }
     Err(CtlError::Failed(Failure::new(
         "TIMEOUT",
@@ -128,7 +128,7 @@ impl ConditionChecker {
         let snapshot = &fetch_snapshot(&self.dir).map_err(Failed)?;
         match condition {
             AwaitedCondition::Leaders { topic: Some(name) } => {
-                led_topic(snapshot, name)?;
+                topic_with_leaders(snapshot, name)?;
                 Ok(format!("Every partition of {name} has a leader."))
             }
             AwaitedCondition::Leaders { topic: None } => {
@@ -136,7 +136,7 @@ impl ConditionChecker {
                     return Err(Pending("no broker is running".into()));
                 }
                 for topic in &snapshot.topics {
-                    led_topic(snapshot, &topic.name)?;
+                    topic_with_leaders(snapshot, &topic.name)?;
                 }
                 Ok("Every partition has a leader.".into())
             }
@@ -171,7 +171,7 @@ impl ConditionChecker {
         name: &str,
         wanted: u64,
     ) -> Result<String, UnmetCondition> {
-        let partitions = &led_topic(snapshot, name)?.partitions;
+        let partitions = &topic_with_leaders(snapshot, name)?.partitions;
         let mut count: u64 = partitions
             .iter()
             .map(|one| offsets_from(one, one.log_start))
@@ -201,7 +201,7 @@ impl ConditionChecker {
         let (mut lag, mut is_replicated) = (0, true);
         let mut behind: Vec<(&str, PartitionIndex, Offset)> = Vec::new();
         for topic in topics {
-            for partition in &led_topic(snapshot, topic)?.partitions {
+            for partition in &topic_with_leaders(snapshot, topic)?.partitions {
                 let committed = group.offset(topic, partition.index);
                 let next = committed.map_or(partition.log_start, |one| one.committed);
                 let unread = offsets_from(partition, next);
@@ -238,7 +238,7 @@ fn is_in_use(snapshot: &ClusterSnapshot, id: Option<BrokerId>) -> bool {
         .any(|broker| Some(broker.id) == id && broker.is_in_use())
 }
 
-fn led_topic<'a>(
+fn topic_with_leaders<'a>(
     snapshot: &'a ClusterSnapshot,
     name: &str,
 ) -> Result<&'a TopicSnapshot, UnmetCondition> {

@@ -137,7 +137,7 @@ fn windows_that_never_read_get_nothing_more_and_leave_room_for_ctl() {
     });
 
     klar.kill();
-    assert_eq!(detached(&idle[0]).title, "The cluster is gone");
+    assert_eq!(detached(&idle[0]).title, "The cluster is down");
     assert_eq!(idle[0].send(Command::AddBroker), None);
     assert!(idle[0].latest().topic("late").is_some());
     let failed = detached(&attach(dir.path(), true));

@@ -98,8 +98,11 @@ fn follow_and_wait_continue_with_the_new_leader() {
     run(&klar, "produce t --value=after");
     assert!(lines.next().unwrap().unwrap().contains("after"));
     drop(lines);
-    run(&klar, "produce t --value=unread");
-    eventually("consume ends", || consumer.try_wait().unwrap());
+    // A process that another test is starting holds the pipe open until its `exec`, so one write may still succeed.
+    eventually("consume ends", || {
+        run(&klar, "produce t --value=unread");
+        consumer.try_wait().unwrap()
+    });
     assert!(consumer.wait().unwrap().success());
     run(&klar, "reset --empty --yes");
     let status = &run(&klar, "status")[0];
@@ -111,7 +114,7 @@ fn follow_and_wait_continue_with_the_new_leader() {
 }
 
 #[test]
-fn wait_ignores_markers_and_names_the_state_that_it_gave_up_on() {
+fn wait_ignores_markers_and_names_the_state_at_its_timeout() {
     let klar = serve("1");
     assert!(
         pipe(&klar, "produce t --transactional-id=x", b"a\nb\n")

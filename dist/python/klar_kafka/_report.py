@@ -1,4 +1,4 @@
-"""Describes the cluster of a failed test. A part that cannot be had never hides the test's own failure."""
+"""Describes the cluster of a failed test. A part that cannot be collected never hides the test's own failure."""
 
 import re
 import secrets

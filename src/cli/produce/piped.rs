@@ -53,7 +53,7 @@ pub fn run(
         let why = "a transaction of piped lines takes no --end, --header, --timestamp or --as-user; use --value";
         return Err(CtlError::Usage(why.into()));
     }
-    // If no klar runs, this fails before the first line comes.
+    // If no klar is running, this fails without waiting for the first line.
     fetch_snapshot(dir)?;
     let mut sender = PipedLineSender {
         dir,
@@ -161,11 +161,11 @@ impl PipedLineSender<'_> {
         let spool = SpooledStdin::empty().map_err(buffer_error)?;
         let mut file = BufWriter::new(File::create_new(spool.file()).map_err(buffer_error)?);
         let mut writer = RecordWriter::new(FileFormat::Lines, ',');
-        let (begun, mut lines, mut records) = (Instant::now(), 0, 0);
+        let (started, mut lines, mut records) = (Instant::now(), 0, 0);
         let more = std::iter::from_fn(|| match self.arguments.transactional_id {
             Some(_) => chunks.recv().ok(),
             None => chunks
-                .recv_timeout(LINGER.checked_sub(begun.elapsed())?)
+                .recv_timeout(LINGER.checked_sub(started.elapsed())?)
                 .ok(),
         });
         // The empty first line keeps a value such as `PAR1` from being taken for the signature of a file format.

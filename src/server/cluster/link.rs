@@ -317,10 +317,10 @@ impl ClusterLink {
 
     /// Requests the next snapshot, and waits for room in the queue to do so.
     pub(crate) async fn request_next_snapshot(&self) {
-        if let Ok(place) = self.requests.reserve().await
+        if let Ok(permit) = self.requests.reserve().await
             && !self.snapshot_requested.swap(true, Ordering::AcqRel)
         {
-            place.send(ClusterRequest::NextSnapshot);
+            permit.send(ClusterRequest::NextSnapshot);
         }
     }
 

@@ -42,7 +42,7 @@ pub struct AttachedViewers {
     link: ClusterLink,
     has_own_window: bool,
     last_id: Cell<u64>,
-    /// Every viewer, with the place for its second connection until that has arrived.
+    /// Every viewer, with the sender for its second connection until that has arrived.
     viewers: RefCell<BTreeMap<u64, Option<oneshot::Sender<ViewerInput>>>>,
 }
 
@@ -135,7 +135,7 @@ impl ViewerSession<'_> {
         frames: watch::Sender<ViewerFrame>,
     ) -> io::Result<()> {
         let mut published = self.link.subscribe();
-        // The published snapshot is as old as the last time that somebody looked.
+        // Snapshots are published only on request, so the last one may be stale.
         let Some(fresh) = self.link.call(ClusterRequest::Snapshot).await else {
             return Ok(());
         };

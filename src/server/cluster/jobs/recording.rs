@@ -111,7 +111,7 @@ impl ClusterLink {
     }
 }
 
-/// Builds a recording's file on another thread. The sentence says what the file has.
+/// Builds a recording's file on another thread. The sentence lists the file's contents.
 pub async fn build_file(
     requests: mpsc::Sender<ClusterRequest>,
 ) -> Result<(Vec<u8>, CommandSuccess), Failure> {
@@ -226,7 +226,7 @@ async fn read_records(
     let mut reader = RangeReader::new(Consumer::new(config));
     let mut tails = BTreeMap::new();
     for (topic, one) in &partitions {
-        let (place, end) = ((topic.name.clone(), one.index), one.high_watermark);
+        let (key, end) = ((topic.name.clone(), one.index), one.high_watermark);
         let from = (end + -i64::from(PREVIEWED_CELLS)).max(one.log_start);
         let mut tail = PartitionTail {
             lane: LaneContents::default(),
@@ -235,8 +235,8 @@ async fn read_records(
             partition_count: i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX),
         };
         tail.lane.move_to(from..end, from, PREVIEWED_CELLS);
-        reader.read(driver.now(), place.clone(), from..end);
-        tails.insert(place, tail);
+        reader.read(driver.now(), key.clone(), from..end);
+        tails.insert(key, tail);
     }
     let deadline = Instant::now() + READ_TIMEOUT;
     while !reader.is_idle()

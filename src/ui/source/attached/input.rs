@@ -14,7 +14,7 @@ use tokio::sync::watch;
 use super::protocol::{MAX_MESSAGE_BYTES, ViewerMessage};
 
 pub struct InputWriter {
-    /// `None` only wakes the writer. The focus and the wish for a snapshot are not queued, so a full queue cannot lose them.
+    /// `None` only wakes the writer. The focus and the snapshot request are not queued, so a full queue cannot lose them.
     pub commands: Receiver<Option<(CommandId, Command)>>,
     pub focus: watch::Receiver<SnapshotFocus>,
     pub wants_snapshot: Arc<AtomicBool>,

@@ -30,7 +30,7 @@ const COMMAND_QUEUE_CAPACITY: usize = 256;
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct AttachStatus {
-    /// The data directory or the command.
+    /// The cluster's data directory, or the relay's command line.
     pub target: String,
     /// When the newest snapshot arrived; `None` before the first.
     pub received_at: Option<Instant>,

@@ -155,7 +155,7 @@ impl RelayProcess {
             }
             Some(status) => DetachReason::command_failed(&format!("{stderr} ({status}).")),
             None if was_attached => DetachReason::new(
-                "The cluster is gone",
+                "The cluster is down",
                 "It has stopped, or its process was killed.",
             ),
             None => DetachReason::command_failed(&format!(
