@@ -7,7 +7,7 @@ use klar_model::{AclOperation, AclPermission, ClusterSnapshot, CompatibilityLeve
 use serde::Deserialize;
 
 use super::metric::{LessonMetric, LessonProbe};
-use super::stage::LessonStage;
+use super::stage::{LessonStage, StageLayout};
 
 /// A lesson, as parsed from its file.
 #[derive(Debug, Clone, PartialEq, Deserialize)]
@@ -28,6 +28,12 @@ pub struct Lesson {
     /// The durability that the cluster must have, if the result depends on it.
     #[serde(default)]
     pub durability: Option<Durability>,
+    /// How Apache Kafka behaves by default, and what the lesson changed. It is shown at the end.
+    #[serde(default)]
+    pub in_kafka: String,
+    /// See [`Lesson::shuffles_guesses`].
+    #[serde(default)]
+    pub shuffle: Option<bool>,
     /// A start file with everything it needs.
     pub start: String,
     pub stage: LessonStage,
@@ -57,9 +63,13 @@ pub struct Lesson {
 pub struct LessonStep {
     /// The actions that are performed before the step is shown.
     pub prepare: Vec<LessonAction>,
+    /// While a task is unsolved, these conditions repeat `prepare`, to renew a fault that would heal by itself.
+    pub prepare_again: Vec<LessonProbe>,
     /// Values that must be known before the step is shown. They are kept up to date until the learner guesses.
     pub measure: Vec<LessonProbe>,
     pub intro: String,
+    /// What the question needs from the stage, in words. The chapter's review has no stage, and shows this instead.
+    pub review_context: String,
     pub question: String,
     pub guesses: Vec<String>,
     /// The right guess, counted from 1.
@@ -69,10 +79,15 @@ pub struct LessonStep {
     pub actions: Vec<LessonAction>,
     /// What the learner is to do. A step has either this or a question.
     pub task: String,
+    /// In an incident, the hints that the learner can request one at a time.
+    pub hints: Vec<String>,
     /// The form with which the learner sends records during a task, as it is filled in at first.
     pub form: Option<LessonRecord>,
     #[serde(rename = "button")]
     pub buttons: Vec<LessonButton>,
+    /// The wrong attempts at a task.
+    #[serde(rename = "refuse")]
+    pub refusals: Vec<LessonRefusal>,
     /// The conditions that must hold before the answer is shown.
     pub until: Vec<LessonProbe>,
     /// The text that follows "Waiting for".
@@ -81,6 +96,8 @@ pub struct LessonStep {
     pub explanation: String,
     /// The groups on the stage; by default all of the lesson's.
     pub groups: Option<Vec<String>>,
+    /// Details that the stage draws in this step only, because they would give an answer away earlier.
+    pub show: Vec<super::stage::StageDetail>,
 }
 
 impl LessonStep {
@@ -98,6 +115,14 @@ impl LessonStep {
         let of_buttons = self.buttons.iter().flat_map(|button| &button.actions);
         self.prepare.iter().chain(&self.actions).chain(of_buttons)
     }
+}
+
+/// A wrong attempt at a task. While all of its conditions hold, the task is not solved and the reason is shown.
+#[derive(Debug, Clone, PartialEq, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct LessonRefusal {
+    pub when: Vec<LessonProbe>,
+    pub reason: String,
 }
 
 /// Something that a step does.
@@ -120,6 +145,8 @@ pub enum LessonAction {
     },
     CreateAcl(LessonAcl),
     DeleteAcl(LessonAcl),
+    /// Stops klar's own consumers in a group, and waits until they have ended.
+    StopConsumers(String),
     /// Waits until all conditions hold.
     Until(Vec<LessonProbe>),
     /// Runs a command again and again until all conditions hold. It is for a command that has its effect only once a
@@ -142,6 +169,7 @@ impl LessonAction {
             | LessonAction::Read { .. }
             | LessonAction::CreateAcl(_)
             | LessonAction::DeleteAcl(_)
+            | LessonAction::StopConsumers(_)
             | LessonAction::Compatibility(_) => None,
         }
     }
@@ -176,6 +204,7 @@ impl LessonAction {
             | LessonAction::Read { .. }
             | LessonAction::CreateAcl(_)
             | LessonAction::DeleteAcl(_)
+            | LessonAction::StopConsumers(_)
             | LessonAction::Compatibility(_) => &[],
         }
     }
@@ -264,6 +293,17 @@ impl LessonCode {
 }
 
 impl Lesson {
+    /// Whether the guesses are shown in a random order. A teacher's file has to ask for that, since it may have a guess
+    /// such as "None of the above".
+    pub fn shuffles_guesses(&self) -> bool {
+        self.shuffle.unwrap_or(self.path.is_none())
+    }
+
+    /// Whether it is a broken system that the learner diagnoses and repairs in the ordinary views.
+    pub fn is_incident(&self) -> bool {
+        self.stage.layout == StageLayout::Views
+    }
+
     /// The lesson's topic, group and producer names that are already in use.
     pub fn conflicting_names(&self, snapshot: &ClusterSnapshot) -> Vec<&str> {
         let exists = |name: &&String| {

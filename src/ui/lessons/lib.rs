@@ -12,9 +12,12 @@ mod acls;
 mod facts;
 mod file;
 mod groups;
+mod incident;
 mod metric;
 mod probes;
 mod producers;
+mod repairs;
+mod records;
 mod replicas;
 mod restore;
 mod run;
@@ -24,9 +27,10 @@ mod stage;
 mod validate;
 
 pub use acls::AccessAttempt;
+pub use facts::{LessonFact, LessonFacts};
 pub use file::{
     ButtonPlace, CONSOLE_TOOLS, Lesson, LessonAcl, LessonAction, LessonButton, LessonCode,
-    LessonRecord, LessonStep,
+    LessonRecord, LessonRefusal, LessonStep,
 };
 pub use groups::is_same_record;
 pub use metric::{LessonMetric, LessonProbe};
@@ -41,23 +45,30 @@ const TEXTS: &[&str] = &[
     include_str!("files/01-partitions.toml"),
     include_str!("files/04-offsets.toml"),
     include_str!("files/12-adding-partitions.toml"),
+    include_str!("files/22-no-welcome.toml"),
     include_str!("files/02-groups.toml"),
     include_str!("files/03-scaling.toml"),
     include_str!("files/10-rebalancing.toml"),
     include_str!("files/09-commits.toml"),
     include_str!("files/14-lag.toml"),
     include_str!("files/21-share-groups.toml"),
+    include_str!("files/23-late-parcels.toml"),
+    include_str!("files/24-same-photos.toml"),
     include_str!("files/05-failover.toml"),
     include_str!("files/06-acks.toml"),
     include_str!("files/07-min-insync-replicas.toml"),
     include_str!("files/08-power-cut.toml"),
     include_str!("files/13-growing.toml"),
+    include_str!("files/25-no-bookings.toml"),
     include_str!("files/19-idempotence.toml"),
     include_str!("files/15-transactions.toml"),
     include_str!("files/18-schemas.toml"),
+    include_str!("files/26-frozen-statements.toml"),
     include_str!("files/11-retention.toml"),
     include_str!("files/16-compaction.toml"),
+    include_str!("files/27-missing-prices.toml"),
     include_str!("files/20-acls.toml"),
+    include_str!("files/28-no-wages.toml"),
 ];
 
 /// The built-in lessons, in the order of the course.

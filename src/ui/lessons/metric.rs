@@ -44,6 +44,28 @@ pub enum LessonMetric {
     Lost,
     /// Committed records of a topic or a partition that a power cut lost, once all brokers are back.
     LostInPowerCut,
+    /// The first offset that a partition still has.
+    LogStart,
+    /// The offset of a partition's newest committed record.
+    LastOffset,
+
+    /// New records of a topic or a partition that are where Java's partitioner puts their key. `cars-1 car-7` counts
+    /// only that key.
+    Keyed,
+    /// The partition of the newest new record, if Java's partitioner puts its key there.
+    LastKeyed,
+    /// The partition of the newest new record, if it has no key.
+    LastKeyless,
+    /// The partition of the newest new record, if Java's partitioner puts its key elsewhere.
+    LastMisplaced,
+    /// New commit markers in a topic or a partition.
+    CommitMarkers,
+    /// New abort markers in a topic or a partition.
+    AbortMarkers,
+    /// How many times the last write reached a partition's log, once it is new and acknowledged.
+    LastWriteAttempts,
+    /// How many times that write is stored.
+    LastWriteCopies,
 
     /// The id of the newest of klar's own producers with this name.
     Producer,
@@ -66,6 +88,10 @@ pub enum LessonMetric {
     Processed,
     /// Records that a group's new consumers processed although an earlier one had.
     Duplicates,
+    /// Like `Duplicates`, for the newest running consumer alone.
+    Replayed,
+    /// New crashes of klar's own consumers in a group.
+    Crashes,
     /// Records below a group's committed offsets that none of its consumers in this step has processed.
     Skipped,
     Lag,
@@ -90,6 +116,8 @@ pub enum LessonMetric {
     NewLeader,
     /// An in-sync follower of a partition, if possible one that is not the controller.
     Follower,
+    /// A follower of a partition that was killed, while the leader is unchanged and running.
+    KilledFollower,
     /// The size of a partition's ISR.
     Isr,
     /// The replica count of a topic or a partition, once all replicas are in sync and none is being moved.
@@ -100,6 +128,12 @@ pub enum LessonMetric {
     NewBroker,
     /// The offsets of a partition that the newest broker has copied.
     Copied,
+    /// How many replicas of a topic or a partition are assigned to the newest broker.
+    NewBrokerReplicas,
+    /// How many directions of the newest broker's links are slow or cut.
+    NewBrokerLinkFaults,
+    /// 1 while replication is frozen, and 0 otherwise.
+    ReplicationFrozen,
     /// Milliseconds from the kill of a partition's leader to the first write that its successor acknowledged.
     WriteOutageMs,
     /// Milliseconds from the kill of a broker until the controller fenced it.
@@ -116,4 +150,39 @@ pub enum LessonMetric {
     DenyAcls,
     /// `allow.everyone.if.no.acl.found`, as text.
     AllowEveryone,
+
+    /// How many of klar's own consumers run in a group.
+    Consumers,
+    /// How many of them are new.
+    NewConsumers,
+    /// How many of them need longer than `max.poll.interval.ms` for a full poll.
+    SlowConsumers,
+    /// How many of them have committed one of the records that they processed last.
+    CommittingConsumers,
+    /// How many of them have `isolation.level=read_uncommitted`.
+    UncommittedConsumers,
+    /// The distinct keys among the records that each of a group's consumers processed last.
+    RecentKeys,
+    /// How many of klar's own producers are writing to a topic.
+    Producers,
+    /// How many of them send no key.
+    KeylessProducers,
+    /// How many of them have `acks=0` or `acks=1`.
+    WeakAcksProducers,
+    /// A topic's partition count.
+    Partitions,
+    /// Offsets that were newly deleted from the start of a topic's logs, or with the topic.
+    Deleted,
+    /// A topic's `min.insync.replicas`.
+    MinInsyncReplicas,
+    /// 1 if a topic's `cleanup.policy` has `compact`, and otherwise 0.
+    Compacted,
+    /// A topic's `retention.ms`, or -1 if its `cleanup.policy` lacks `delete`.
+    RetentionMs,
+    /// Milliseconds since an open transaction last wrote to a topic.
+    TransactionIdleMs,
+    /// 1 if a user may read a topic (`ana wages`), and otherwise 0.
+    MayRead,
+    /// How many super users were newly added.
+    NewSuperUsers,
 }

@@ -3,12 +3,14 @@
 use klar_base::ids::{BrokerId, PartitionIndex, Time};
 use klar_diagnosis::faults::list;
 use klar_model::{
-    AclPermission, AclResourceType, BrokerState, ClusterSnapshot, EventKind, PartitionSnapshot,
+    AclPermission, AclResourceType, BrokerState, CellKind, ClusterSnapshot, EventKind,
+    PartitionSnapshot,
 };
 
 use super::facts::LessonFact;
 use super::metric::{LessonMetric, LessonProbe};
 use super::producers::last_produce_error;
+use super::records::RecordPlacement::{Keyed, Keyless, Misplaced};
 
 /// Two snapshots to compare.
 pub struct SnapshotPair<'a> {
@@ -38,37 +40,36 @@ pub fn parse_partition(name: &str) -> Option<(&str, PartitionIndex)> {
     Some((topic, PartitionIndex(number.parse().ok()?)))
 }
 
-fn number(subject: impl TryInto<i64>) -> Option<LessonFact> {
+pub(super) fn number(subject: impl TryInto<i64>) -> Option<LessonFact> {
     subject.try_into().ok().map(LessonFact::Number)
 }
 
 impl<'a> SnapshotPair<'a> {
     fn measure(&self, metric: LessonMetric, subject: &str) -> Option<LessonFact> {
-        let grown = || self.grown(subject).filter(|(_, records)| *records > 0);
         match metric {
-            LessonMetric::Records => {
-                let held =
-                    partitions(self.now, subject).map(|(_, p)| p.high_watermark - p.log_start);
-                number(held.sum::<i64>())
-            }
-            LessonMetric::Written => number(grown().map(|(_, records)| records).sum::<i64>()),
+            LessonMetric::Records => self.held_records(subject),
+            LessonMetric::Written => number(self.grown(subject).map(|(_, n)| n).sum::<i64>()),
             LessonMetric::Appended => number(self.appended(subject)),
-            LessonMetric::PartitionsWritten => number(grown().count()),
-            LessonMetric::WrittenTo => {
-                let names: Vec<String> = grown().map(|(index, _)| index.to_string()).collect();
-                (!names.is_empty()).then(|| LessonFact::Text(list(&names)))
-            }
+            LessonMetric::PartitionsWritten => number(self.grown(subject).count()),
+            LessonMetric::WrittenTo => self.written_to(subject),
             LessonMetric::Unstable => number(self.unstable(subject)),
             LessonMetric::Cleaned => number(self.cleaned(subject)?),
             LessonMetric::Unsynced => number(self.unsynced(subject)?),
             LessonMetric::Lost => number(self.lost(subject)?),
             LessonMetric::LostInPowerCut => number(self.lost_in_power_cut(subject)?),
+            LessonMetric::LogStart => number(partitions(self.now, subject).next()?.1.log_start.0),
+            LessonMetric::LastOffset => number(self.last_offset(subject)?),
+            LessonMetric::Keyed => number(self.keyed(subject)?),
+            LessonMetric::LastKeyed => number(self.last_placed(subject, Keyed)?),
+            LessonMetric::LastKeyless => number(self.last_placed(subject, Keyless)?),
+            LessonMetric::LastMisplaced => number(self.last_placed(subject, Misplaced)?),
+            LessonMetric::CommitMarkers => number(self.markers(subject, CellKind::Commit)?),
+            LessonMetric::AbortMarkers => number(self.markers(subject, CellKind::Abort)?),
+            LessonMetric::LastWriteAttempts => number(self.last_write(subject)?.len()),
+            LessonMetric::LastWriteCopies => number(self.last_write_copies(subject)?),
             LessonMetric::Producer => number(self.producer(subject)?.id),
             LessonMetric::Acked => number(self.acked(subject)?),
-            LessonMetric::Error => {
-                let error = last_produce_error(self.now, self.producer(subject)?)?;
-                Some(LessonFact::Text(error.to_owned()))
-            }
+            LessonMetric::Error => self.produce_error(subject),
             LessonMetric::Consumer => number(self.newest_consumer(subject)?),
             LessonMetric::Owner => number(self.owner(subject)?),
             LessonMetric::NewOwner => number(self.new_owner(subject)?),
@@ -76,6 +77,8 @@ impl<'a> SnapshotPair<'a> {
             LessonMetric::BusyMembers => number(self.busy_members(subject)?),
             LessonMetric::Processed => number(self.processed(subject)),
             LessonMetric::Duplicates => number(self.duplicates(subject)),
+            LessonMetric::Replayed => number(self.replayed(subject)?),
+            LessonMetric::Crashes => number(self.crashes(subject)),
             LessonMetric::Skipped => number(self.skipped(subject)?),
             LessonMetric::Lag => number(self.lag(subject)?),
             LessonMetric::ReassignmentDelayMs => number(self.reassignment_delay_ms(subject)?),
@@ -85,29 +88,56 @@ impl<'a> SnapshotPair<'a> {
             LessonMetric::Unattended => number(self.unattended(subject)?),
             LessonMetric::Rejected => number(self.rejected(subject)?),
             LessonMetric::Leader => number(leader(self.now, subject)?.0),
-            LessonMetric::NewLeader => {
-                let now = leader(self.now, subject)?;
-                number(now.0).filter(|_| leader(self.before, subject) != Some(now))
-            }
+            LessonMetric::NewLeader => self.new_leader(subject),
             LessonMetric::Follower => number(self.follower(subject)?.0),
+            LessonMetric::KilledFollower => number(self.killed_follower(subject)?.0),
             LessonMetric::Isr => number(self.isr(subject)?),
             LessonMetric::InSync => number(self.in_sync(subject)?),
             LessonMetric::Brokers => number(self.brokers()),
             LessonMetric::NewBroker => number(self.new_broker()?.0),
             LessonMetric::Copied => number(self.copied(subject)?),
+            LessonMetric::NewBrokerReplicas => number(self.new_broker_replicas(subject)?),
+            LessonMetric::NewBrokerLinkFaults => number(self.new_broker_link_faults()?),
+            LessonMetric::ReplicationFrozen => number(self.now.pace.replication_frozen),
             LessonMetric::WriteOutageMs => number(self.write_outage_ms(subject)?),
             LessonMetric::FencingDelayMs => number(self.fencing_delay_ms()?),
             LessonMetric::RefusedSchemas => number(self.refused_schemas()),
             LessonMetric::InjectionHits => number(self.injection_hits(subject)),
             LessonMetric::Denials => number(self.denials(subject)),
             LessonMetric::DenyAcls => number(self.deny_acls(subject)),
-            LessonMetric::AllowEveryone => {
-                let authorizer = self.now.security.authorizer.as_ref()?;
-                Some(LessonFact::Text(
-                    authorizer.allows_everyone_if_no_acl.to_string(),
-                ))
-            }
+            LessonMetric::AllowEveryone => self.allow_everyone(),
+            _ => self.measure_repair(metric, subject),
         }
+    }
+
+    fn held_records(&self, subject: &str) -> Option<LessonFact> {
+        let held = partitions(self.now, subject).map(|(_, p)| p.high_watermark - p.log_start);
+        number(held.sum::<i64>())
+    }
+
+    fn written_to(&self, subject: &str) -> Option<LessonFact> {
+        let names: Vec<String> = self
+            .grown(subject)
+            .map(|(index, _)| index.to_string())
+            .collect();
+        (!names.is_empty()).then(|| LessonFact::Text(list(&names)))
+    }
+
+    fn produce_error(&self, subject: &str) -> Option<LessonFact> {
+        let error = last_produce_error(self.now, self.producer(subject)?)?;
+        Some(LessonFact::Text(error.to_owned()))
+    }
+
+    fn new_leader(&self, subject: &str) -> Option<LessonFact> {
+        let now = leader(self.now, subject)?;
+        number(now.0).filter(|_| leader(self.before, subject) != Some(now))
+    }
+
+    fn allow_everyone(&self) -> Option<LessonFact> {
+        let authorizer = self.now.security.authorizer.as_ref()?;
+        Some(LessonFact::Text(
+            authorizer.allows_everyone_if_no_acl.to_string(),
+        ))
     }
 
     fn deny_acls(&self, topic: &str) -> usize {
@@ -140,6 +170,18 @@ impl<'a> SnapshotPair<'a> {
         whole.sum()
     }
 
+    fn killed_follower(&self, subject: &str) -> Option<BrokerId> {
+        let (_, partition) = partitions(self.now, subject).next()?;
+        if !partition.has_live_leader() || partition.leader != leader(self.before, subject) {
+            return None;
+        }
+        let brokers = self.now.brokers.iter();
+        let mut killed = brokers
+            .filter(|one| one.state == BrokerState::Killed)
+            .map(|one| one.id);
+        killed.find(|id| Some(*id) != partition.leader && partition.replica(*id).is_some())
+    }
+
     /// An in-sync follower, preferably not the controller, so that a lesson shows one failure at a time.
     fn follower(&self, subject: &str) -> Option<BrokerId> {
         let (topic, index) = parse_partition(subject)?;
@@ -152,13 +194,15 @@ impl<'a> SnapshotPair<'a> {
         followers.first().copied()
     }
 
-    /// How many records each partition got.
+    /// The partitions that got records, each with their number.
     fn grown(&self, subject: &str) -> impl Iterator<Item = (PartitionIndex, i64)> {
-        partitions(self.now, subject).map(|(topic, now)| {
-            let before = self.before.partition(topic, now.index);
-            let before = before.map_or(0, |before| before.high_watermark.0.max(0));
-            (now.index, (now.high_watermark.0 - before).max(0))
-        })
+        partitions(self.now, subject)
+            .map(|(topic, now)| {
+                let before = self.before.partition(topic, now.index);
+                let before = before.map_or(0, |before| before.high_watermark.0.max(0));
+                (now.index, now.high_watermark.0 - before)
+            })
+            .filter(|(_, records)| *records > 0)
     }
 
     pub(super) fn events(&self) -> impl Iterator<Item = (Time, &'a EventKind)> {

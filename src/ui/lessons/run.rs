@@ -3,15 +3,16 @@
 //! The caller passes in each new snapshot with a way to send commands ([`LessonRun::advance`]). One command is in
 //! flight at a time. A failure stays until the user retries or leaves.
 
+mod clients;
+
 use std::collections::VecDeque;
 use std::sync::Arc;
 
 use klar_base::ids::{BrokerId, Time};
 use klar_diagnosis::faults::TrackedFault;
 use klar_model::{
-    BrokerSnapshot, BrokerState, ClusterSnapshot, Command, CommandId, ConsumerSnapshot, Failure,
-    OUTCOMES_KEPT, ProducerSnapshot, RegistryCommand, SchemaSource, ShareConsumerSnapshot,
-    StartFrom,
+    BrokerSnapshot, BrokerState, ClusterSnapshot, Command, CommandId, Failure, OUTCOMES_KEPT,
+    RegistryCommand, SchemaSource, StartFrom,
 };
 
 use super::acls::{AccessAttempt, LessonAcls};
@@ -87,7 +88,7 @@ impl LessonRun {
         ]);
         pending_actions.extend(lesson.steps[0].prepare.iter().cloned());
         let changes = match lesson.stage.layout {
-            StageLayout::Cluster => LessonChanges::with_fault_buttons(),
+            StageLayout::Cluster | StageLayout::Views => LessonChanges::with_fault_buttons(),
             _ => LessonChanges::default(),
         };
         // A lesson gets going only once time runs, so that is the state to restore.
@@ -147,6 +148,19 @@ impl LessonRun {
         self.failure.as_ref()
     }
 
+    /// Why the learner's attempt does not solve the task: the reason of the first refusal whose conditions hold.
+    pub fn refusal(&self) -> Option<String> {
+        if self.phase != LessonPhase::Asking {
+            return None;
+        }
+        self.step().refusals.iter().find_map(|refusal| {
+            let values = self.measure(&refusal.when)?;
+            let mut facts = self.facts.clone();
+            store_values(&mut facts, &refusal.when, values);
+            Some(facts.fill(&refusal.reason))
+        })
+    }
+
     /// The schema that the lesson tried to register last, if the registry refused it.
     pub fn refused_schema(&self) -> Option<&SchemaSource> {
         self.schemas.refused()
@@ -155,6 +169,10 @@ impl LessonRun {
     /// What the broker decided about a user's last request in this step, unless the ACLs have changed since.
     pub fn access_attempt(&self, user: &str) -> Option<&AccessAttempt> {
         self.acls.attempts.get(user)
+    }
+
+    pub fn facts(&self) -> &LessonFacts {
+        &self.facts
     }
 
     /// A text of the lesson with the measured values filled in.
@@ -188,55 +206,14 @@ impl LessonRun {
         self.changes.wants_pause()
     }
 
-    /// The producers that write to the stage's topic and were started during the lesson, oldest first.
-    pub fn producers<'a>(&self, snapshot: &'a ClusterSnapshot) -> Vec<&'a ProducerSnapshot> {
-        let last_before = self.first.producers.iter().map(|one| one.id).max();
-        let new = snapshot
-            .producers
-            .iter()
-            .filter(|one| Some(one.id) > last_before);
-        new.filter(|one| one.plan.topic == self.lesson.stage.topic)
-            .collect()
-    }
-
-    /// The consumers of a group that were started during the lesson, oldest first.
-    pub fn consumers<'a>(
-        &self,
-        snapshot: &'a ClusterSnapshot,
-        group: &str,
-    ) -> Vec<&'a ConsumerSnapshot> {
-        let last_before = self.first.consumers.iter().map(|one| one.id).max();
-        let new = snapshot
-            .consumers
-            .iter()
-            .filter(|one| Some(one.id) > last_before);
-        let mut found: Vec<_> = new.filter(|one| one.plan.group() == Some(group)).collect();
-        found.sort_by_key(|one| one.id);
-        found
-    }
-
-    /// The share consumers of a group that were started during the lesson, oldest first.
-    pub fn share_consumers<'a>(
-        &self,
-        snapshot: &'a ClusterSnapshot,
-        group: &str,
-    ) -> Vec<&'a ShareConsumerSnapshot> {
-        let last_before = self.first.share_consumers.iter().map(|one| one.id).max();
-        let all = snapshot.share_consumers.iter();
-        let mut found: Vec<_> = all
-            .filter(|one| Some(one.id) > last_before && one.plan.group == group)
-            .collect();
-        found.sort_by_key(|one| one.id);
-        found
-    }
-
     /// Whether the lesson caused this fault: it happened after the lesson began, to brokers that the lesson stopped,
     /// paused or added.
     pub fn has_caused(&self, fault: &TrackedFault) -> bool {
         let mut brokers = fault.brokers.iter();
         let is_own = |id: &BrokerId| self.changes.has_hit(*id) || self.first.broker(*id).is_none();
-        // This layout has buttons with which the learner causes faults.
-        let has_fault_buttons = self.lesson.stage.layout == StageLayout::Cluster;
+        // These layouts have buttons with which the learner causes faults.
+        let has_fault_buttons =
+            self.lesson.stage.layout == StageLayout::Cluster || self.lesson.is_incident();
         fault.number > self.first.event_number && (has_fault_buttons || brokers.all(is_own))
     }
 
@@ -387,8 +364,13 @@ impl LessonRun {
     }
 
     fn check_result(&mut self) {
+        let again = self.step().prepare_again.clone();
+        if !again.is_empty() && self.failure.is_none() && self.evaluate_probes(&again) {
+            self.pending_actions = self.step().prepare.clone().into();
+            return;
+        }
         let until = self.step().until.clone();
-        if self.evaluate_probes(&until) {
+        if self.refusal().is_none() && self.evaluate_probes(&until) {
             self.phase = LessonPhase::Answered;
         }
     }
@@ -415,11 +397,7 @@ impl LessonRun {
         let Some(facts) = self.measure(probes) else {
             return false;
         };
-        for (probe, fact) in probes.iter().zip(facts) {
-            if let Some(name) = &probe.name {
-                self.facts.set(name, fact);
-            }
-        }
+        store_values(&mut self.facts, probes, facts);
         true
     }
 
@@ -464,6 +442,9 @@ impl LessonRun {
         if LessonAcls::must_wait(&self.lesson, &action, &self.latest) {
             return;
         }
+        if let LessonAction::StopConsumers(group) = &action {
+            return self.stop_consumers(group, send);
+        }
         let mut prerequisite = self.acls.prerequisite(&self.lesson, &action, &self.latest);
         if prerequisite.is_none() && action.uses_registry() {
             prerequisite = self.schemas.prerequisite(&self.lesson, &self.latest);
@@ -487,7 +468,7 @@ impl LessonRun {
     /// The command that performs an action, noted for undoing; `None` while the action has to wait.
     fn command_for(&mut self, action: LessonAction) -> Result<Option<Command>, String> {
         let command = match action {
-            LessonAction::Until(_) => return Ok(None),
+            LessonAction::Until(_) | LessonAction::StopConsumers(_) => return Ok(None),
             LessonAction::Register(avro) => self.schemas.register(&self.lesson, &avro),
             LessonAction::Read { user } => return Ok(self.acls.finish_read(&user, &self.latest)),
             LessonAction::CreateAcl(acl) => self.acls.create(&self.lesson, &acl),
@@ -541,6 +522,8 @@ impl LessonRun {
                 .next_restore_command(&self.lesson, &self.first, &self.latest)
         {
             Some(command)
+        } else if let Some(command) = self.stop_learners_client() {
+            Some(command)
         } else if self.removals < MAX_REMOVAL_ATTEMPTS && self.has_resources() {
             Some(Command::RemoveMade {
                 name: self.lesson.start_file_name(),
@@ -584,6 +567,15 @@ impl LessonRun {
         self.phase = LessonPhase::Left;
         if self.restart {
             *self = LessonRun::begin(Arc::clone(&self.lesson), &self.latest);
+        }
+    }
+}
+
+/// Stores the value of each probe that has a name.
+fn store_values(facts: &mut LessonFacts, probes: &[LessonProbe], values: Vec<LessonFact>) {
+    for (probe, value) in probes.iter().zip(values) {
+        if let Some(name) = &probe.name {
+            facts.set(name, value);
         }
     }
 }

@@ -34,8 +34,8 @@ fn steps_are_short() {
 }
 
 #[test]
-fn every_lesson_ends_with_a_task_and_offers_code() {
-    for lesson in lessons() {
+fn every_experiment_ends_with_a_task_and_offers_code() {
+    for lesson in lessons().iter().filter(|one| !one.is_incident()) {
         let tasks: Vec<bool> = lesson.steps.iter().map(LessonStep::is_task).collect();
         let (last, questions) = tasks.split_last().unwrap();
         assert!(
@@ -52,6 +52,30 @@ fn every_lesson_ends_with_a_task_and_offers_code() {
             );
         }
     }
+}
+
+#[test]
+fn every_lesson_says_briefly_what_apache_kafka_does() {
+    for lesson in lessons() {
+        let length = lesson.in_kafka.chars().count();
+        assert!((1..=220).contains(&length), "{}: {length}", lesson.title);
+    }
+}
+
+#[test]
+fn every_chapter_ends_with_an_incident() {
+    for chapter in lessons().chunk_by(|a, b| a.chapter == b.chapter) {
+        let last = chapter.last().unwrap();
+        assert!(last.is_incident(), "{}", last.title);
+    }
+}
+
+#[test]
+fn an_incident_stops_only_its_own_consumers() {
+    let text = include_str!("files/22-no-welcome.toml");
+    let text = text.replace("stop_consumers = \"welcome", "stop_consumers = \"payroll");
+    let error = Lesson::parse(&text).unwrap_err();
+    assert!(error.cause.contains("`payroll` is not a topic"), "{error}");
 }
 
 #[test]
@@ -80,7 +104,7 @@ fn the_lessons_that_break_brokers_or_change_the_clock_are_disruptive() {
     let disruptive = lessons().into_iter().filter(|one| one.is_disruptive);
     let mut numbers: Vec<u32> = disruptive.filter_map(|one| one.number).collect();
     numbers.sort_unstable();
-    assert_eq!(numbers, [5, 6, 7, 8, 9, 13, 21]);
+    assert_eq!(numbers, [5, 6, 7, 8, 9, 13, 21, 25]);
 }
 
 #[test]
@@ -188,6 +212,16 @@ fn a_lesson_changes_only_what_it_can_undo_in_a_share_group() {
         assert!(error.cause.contains(cause), "{wrong}: {error}");
         let line = text.lines().nth(error.line - 1).unwrap();
         assert!(line.contains(wrong), "{wrong}: {error} points at {line:?}");
+    }
+}
+
+#[test]
+fn records_and_requests_are_measured_only_where_the_stage_draws_them() {
+    let lesson = include_str!("files/19-idempotence.toml");
+    for stage in ["show = []", r#"layout = "cluster""#] {
+        let text = lesson.replacen(r#"show = ["produce_requests"]"#, stage, 1);
+        let error = Lesson::parse(&text).unwrap_err();
+        assert!(error.cause.contains("the metric can measure"), "{error}");
     }
 }
 

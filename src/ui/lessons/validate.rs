@@ -39,12 +39,12 @@ pub struct LessonFileError {
 }
 
 /// A mistake that is not located yet. `quote` is a piece of the file's text at the mistake.
-struct LessonMistake {
+pub(super) struct LessonMistake {
     quote: String,
     cause: String,
 }
 
-fn mistake<T>(quote: &str, cause: impl Into<String>) -> Result<T, LessonMistake> {
+pub(super) fn mistake<T>(quote: &str, cause: impl Into<String>) -> Result<T, LessonMistake> {
     Err(LessonMistake {
         quote: quote.to_owned(),
         cause: cause.into(),
@@ -230,16 +230,22 @@ struct StepChecker<'a> {
 impl StepChecker<'_> {
     fn check_step(&mut self, step: &LessonStep) -> Result<(), LessonMistake> {
         check_step_kind(step)?;
+        super::incident::check_step(self.lesson, step)?;
         check_controls(step, self.lesson.stage.layout)?;
         for group in step.groups.iter().flatten() {
             check_own(&self.lesson.names, group)?;
         }
         self.check_actions(&step.prepare)?;
         self.check_probes(&step.measure)?;
+        self.check_probes(&step.prepare_again)?;
         let shown_first = [&step.intro, &step.question, &step.task, &step.waiting_for];
         for text in shown_first.into_iter().chain(&step.guesses) {
             self.check_text(text)?;
         }
+        for hint in &step.hints {
+            self.check_text(hint)?;
+        }
+        self.check_text(&step.review_context)?;
         self.check_actions(&step.actions)?;
         for button in &step.buttons {
             if button.on != ButtonPlace::Task {
@@ -248,9 +254,27 @@ impl StepChecker<'_> {
             self.check_probes(&button.needs)?;
             self.check_actions(&button.actions)?;
         }
+        self.check_refusals(step)?;
         self.check_probes(&step.until)?;
         self.check_text(&step.answer)?;
         self.check_text(&step.explanation)
+    }
+
+    fn check_refusals(&mut self, step: &LessonStep) -> Result<(), LessonMistake> {
+        for refusal in &step.refusals {
+            if !step.is_task() {
+                return mistake("refuse", "only a task can `refuse` an attempt");
+            }
+            if refusal.when.is_empty() || refusal.reason.trim().is_empty() {
+                return mistake("refuse", "`refuse` needs a `when` condition and a `reason`");
+            }
+            // A refusal may never apply, so only its own reason can use its values.
+            let known = self.facts.clone();
+            self.check_probes(&refusal.when)?;
+            self.check_text(&refusal.reason)?;
+            self.facts = known;
+        }
+        Ok(())
     }
 
     fn check_text(&self, text: &str) -> Result<(), LessonMistake> {
@@ -300,14 +324,18 @@ impl StepChecker<'_> {
         let is_share_record = parse_share_record(of)
             .is_some_and(|(group, partition, _)| names.contains(group) && is_partition(partition));
         let is_known = match probe.metric {
-            Brokers | NewBroker | FencingDelayMs | RefusedSchemas => true,
+            Brokers | NewSuperUsers | NewBroker | FencingDelayMs | RefusedSchemas => true,
             Denials | DenyAcls | AllowEveryone if !self.lesson.needs_authorizer() => {
                 return mistake(
                     "metric",
                     "this metric needs an action with a `user`, or a `create_acl`",
                 );
             }
-            AllowEveryone => true,
+            AllowEveryone | NewBrokerLinkFaults | ReplicationFrozen => true,
+            Keyed | LastKeyed | LastKeyless | LastMisplaced | CommitMarkers | AbortMarkers => {
+                self.lesson.stage.draws_records_of(probe)
+            }
+            LastWriteAttempts | LastWriteCopies => self.lesson.stage.draws_writes_to(of),
             _ if of.contains('{') => true,
             Producer | Acked | Error => self.lesson.producer_names.contains(of),
             InjectionHits | Denials | DenyAcls | Holders | Unattended | Rejected => {
@@ -315,6 +343,11 @@ impl StepChecker<'_> {
             }
             Holder => names.contains(of) || is_share_record,
             Deliveries => is_share_record,
+            LogStart | LastOffset | KilledFollower => is_partition(of),
+            MayRead => matches!(of.rsplit_once(' '), Some((_, topic)) if names.contains(topic)),
+            Partitions | Deleted | MinInsyncReplicas | Compacted | RetentionMs => {
+                names.contains(of)
+            }
             Owner | NewOwner => of
                 .rsplit_once(' ')
                 .is_some_and(|(group, partition)| names.contains(group) && is_partition(partition)),
@@ -334,6 +367,9 @@ impl StepChecker<'_> {
         for action in actions {
             if let Some(command) = action.command() {
                 self.check_command(command)?;
+            }
+            if let LessonAction::StopConsumers(group) = action {
+                check_own(&self.lesson.names, group)?;
             }
             let user = match action {
                 LessonAction::CreateAcl(acl) | LessonAction::DeleteAcl(acl) => {
@@ -466,12 +502,6 @@ fn check_step_kind(step: &LessonStep) -> Result<(), LessonMistake> {
                 "a task needs `until`, so that klar notices when it is done",
             );
         }
-        if step.buttons.len() > MAX_BUTTONS {
-            return mistake(
-                "button",
-                format!("a task has at most {MAX_BUTTONS} buttons"),
-            );
-        }
         return Ok(());
     }
     if step.form.is_some() || !step.buttons.is_empty() {
@@ -501,6 +531,10 @@ fn check_step_kind(step: &LessonStep) -> Result<(), LessonMistake> {
 /// Checks that the stage's layout has a place for each of a task's controls.
 fn check_controls(step: &LessonStep, layout: StageLayout) -> Result<(), LessonMistake> {
     use StageLayout::{Assignment, Log, Replicas};
+    if layout != StageLayout::Views && step.buttons.len() > MAX_BUTTONS {
+        let cause = format!("a task has at most {MAX_BUTTONS} buttons");
+        return mistake("button", cause);
+    }
     if step.form.is_some() && !matches!(layout, Log | Replicas) {
         return mistake(
             "form",

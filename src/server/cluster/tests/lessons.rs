@@ -1,5 +1,5 @@
 //! Runs every lesson from its first step to its last on three real brokers: each right guess is what really happens,
-//! each task can be done, and nothing is left behind, even if the user leaves in the middle.
+//! each task can be done but not by a wrong attempt, and nothing is left behind, even if the user leaves in the middle.
 //!
 //! Lessons are read when the test runs, so a changed file can be tried with the test's existing executable.
 
@@ -9,7 +9,7 @@ use std::time::Instant;
 
 use klar_cluster::sources::LiveSource;
 use klar_cluster::{Cluster, ClusterConfig};
-use klar_lessons::{ButtonPlace, Lesson, LessonPhase, LessonRecord, LessonRun};
+use klar_lessons::{Lesson, LessonPhase, LessonRun};
 use klar_model::{
     AclBinding, AuthorizerSettings, BrokerState, ClusterSnapshot, Command, ConsumerState,
     InjectionRule, PaceSnapshot,
@@ -17,8 +17,9 @@ use klar_model::{
 use klar_source::SnapshotSource;
 use klar_testing::{eventually_ok, steady_settings};
 
-use self::LearnerAction::{KillBroker, Press, Send};
 use crate::lesson_answers::{self as answers, CompletedStep};
+use crate::lesson_tasks::LearnerAction::{self, Send};
+use crate::lesson_tasks::{self as tasks, perform, watch_stage};
 
 /// These lessons stop brokers, so they need the default timeouts to detect that.
 const WITH_BROKER_FAILURES: [&str; 5] = [
@@ -32,23 +33,12 @@ const WITH_BROKER_FAILURES: [&str; 5] = [
 /// Checks the cluster and the measured values once a step is answered.
 type AnswerCheck = fn(&CompletedStep<'_>);
 
-/// Something that the learner does during a task.
-#[derive(Clone, Copy)]
-enum LearnerAction {
-    /// Sends a record with this key from the form.
-    Send(&'static str),
-    /// Presses the button with this index, on the first thing that has it.
-    Press(usize),
-    /// Kills broker 1 from its card.
-    KillBroker,
-}
-
 /// One test for each lesson: what the learner does in its task, and what is checked of its answers.
 macro_rules! lessons {
     ($($name:ident: $file:literal, $task:expr;)*) => {
         $(#[test]
         fn $name() {
-            run_lesson($file, &$task, answers::$name);
+            run_lesson($file, $task, answers::$name);
         })*
 
         const TESTED: &[&str] = &[$($file),*];
@@ -56,27 +46,27 @@ macro_rules! lessons {
 }
 
 lessons! {
-    partitions: "01-partitions", [Send("car-23"), Send("car-3")];
-    groups: "02-groups", [Send("my-car")];
-    scaling: "03-scaling", [Press(0), Press(0)];
-    offsets: "04-offsets", [Press(0), Press(1)];
-    failover: "05-failover", [KillBroker];
-    acks: "06-acks", [Press(0)];
-    min_insync_replicas: "07-min-insync-replicas", [Press(0)];
-    power_cut: "08-power-cut", [Send("me")];
-    commits: "09-commits", [Press(0)];
-    rebalancing: "10-rebalancing", [Press(0)];
-    retention: "11-retention", [Press(0)];
-    adding_partitions: "12-adding-partitions", [Send("car-7"), Send("car-3")];
-    growing: "13-growing", [Press(0)];
-    lag: "14-lag", [Press(0), Send("a"), Send("b")];
-    transactions: "15-transactions", [Press(0), Press(1)];
-    compaction: "16-compaction", [Send("car-2"), Press(0)];
-    records: "17-records", [Send("my-car")];
-    schemas: "18-schemas", [Press(0)];
-    idempotence: "19-idempotence", [Press(0), Press(0), Press(1)];
-    acls: "20-acls", [Press(0), Press(2), Press(1), Press(2)];
-    share_groups: "21-share-groups", [Press(0), Press(3)];
+    partitions: "01-partitions", tasks::PARTITIONS;
+    groups: "02-groups", tasks::GROUPS;
+    scaling: "03-scaling", tasks::SCALING;
+    offsets: "04-offsets", tasks::OFFSETS;
+    failover: "05-failover", tasks::FAILOVER;
+    acks: "06-acks", tasks::ACKS;
+    min_insync_replicas: "07-min-insync-replicas", tasks::MIN_INSYNC_REPLICAS;
+    power_cut: "08-power-cut", tasks::POWER_CUT;
+    commits: "09-commits", tasks::COMMITS;
+    rebalancing: "10-rebalancing", tasks::REBALANCING;
+    retention: "11-retention", tasks::RETENTION;
+    adding_partitions: "12-adding-partitions", tasks::ADDING_PARTITIONS;
+    growing: "13-growing", tasks::GROWING;
+    lag: "14-lag", tasks::LAG;
+    transactions: "15-transactions", tasks::TRANSACTIONS;
+    compaction: "16-compaction", tasks::COMPACTION;
+    records: "17-records", tasks::RECORDS;
+    schemas: "18-schemas", tasks::SCHEMAS;
+    idempotence: "19-idempotence", tasks::IDEMPOTENCE;
+    acls: "20-acls", tasks::ACLS;
+    share_groups: "21-share-groups", tasks::SHARE_GROUPS;
 }
 
 #[test]
@@ -85,8 +75,8 @@ fn no_lesson_is_without_a_test() {
     let stem = |path: std::path::PathBuf| path.file_stem().unwrap().to_str().unwrap().to_owned();
     let mut files: Vec<String> = files.map(|file| stem(file.unwrap().path())).collect();
     files.sort();
-    assert_eq!(files, TESTED);
-    assert_eq!(klar_lessons::all().len(), TESTED.len());
+    assert_eq!(files, [TESTED, &crate::incidents::TESTED].concat());
+    assert_eq!(klar_lessons::all().len(), files.len());
 }
 
 #[test]
@@ -168,7 +158,7 @@ fn acls_on_a_cluster_that_denies_by_default() {
     config
         .settings
         .push(("authorizer.class.name".into(), class.into()));
-    run_lesson_on(config, "20-acls", &[Press(1), Press(2)], |step| {
+    run_lesson_on(config, "20-acls", tasks::ACLS, |step| {
         assert!(
             !step
                 .now
@@ -318,41 +308,6 @@ pub(crate) fn leave(source: &LiveSource, run: &mut LessonRun, first: &ClusterSna
     });
 }
 
-/// Does one thing as the learner would, once it is possible, and waits until the cluster has executed it.
-fn perform(source: &LiveSource, run: &mut LessonRun, action: LearnerAction) {
-    match action {
-        Send(key) => run.send_record(LessonRecord {
-            key: key.to_owned(),
-            value: "1".to_owned(),
-            ..LessonRecord::default()
-        }),
-        Press(nth) => {
-            let now = until(source, run, |run, _| run.can_press(nth));
-            let mut brokers = now.brokers.iter();
-            let mut consumers = now.consumers.iter();
-            let clicked = match run.step().buttons[nth].on {
-                ButtonPlace::Task => None,
-                ButtonPlace::Consumer => {
-                    let running = consumers.rfind(|one| one.state == ConsumerState::Running);
-                    running.map(|one| i64::try_from(one.id).unwrap())
-                }
-                place => {
-                    let wants_running = place == ButtonPlace::RunningBroker;
-                    let found =
-                        brokers.find(|one| (one.state == BrokerState::Running) == wants_running);
-                    found.map(|one| one.id.0.into())
-                }
-            };
-            run.press(nth, clicked);
-        }
-        KillBroker => {
-            let broker = klar_base::ids::BrokerId(1);
-            source.send(Command::KillBroker { broker }).unwrap();
-        }
-    }
-    until(source, run, |run, _| !run.has_pending_actions());
-}
-
 fn run_lesson(file: &str, task: &[LearnerAction], check: AnswerCheck) {
     run_lesson_on(config_for(file), file, task, check);
 }
@@ -382,6 +337,7 @@ fn run_lesson_on(config: ClusterConfig, file: &str, task: &[LearnerAction], chec
         println!("{}{}", run.text(&step.question), run.text(&step.task));
         let begun = Instant::now();
         if step.is_task() {
+            watch_stage(&source, &lesson);
             for action in task {
                 perform(&source, &mut run, *action);
             }

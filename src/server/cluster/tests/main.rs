@@ -7,8 +7,10 @@ mod check_support;
 mod embedded;
 #[path = "../../../records/registry/tests/http_call.rs"]
 mod http_call;
+mod incidents;
 mod injection_rules;
 mod lesson_answers;
+mod lesson_tasks;
 mod lessons;
 mod lessons_abandoned;
 mod record_labels;

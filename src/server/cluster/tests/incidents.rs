@@ -1,0 +1,310 @@
+//! Runs every incident on three real brokers: it begins unsolved, wrong repairs are refused with their reasons, the
+//! right repair then solves it, and leaving removes everything.
+
+use std::sync::Arc;
+
+use klar_base::ids::{Offset, PartitionIndex};
+use klar_cluster::sources::LiveSource;
+use klar_cluster::{Cluster, ClusterConfig};
+use klar_lessons::{LessonPhase, LessonRun};
+use klar_model::{AclPermission, BrokerState, ClusterSnapshot, Command, SecurityCommand};
+use klar_source::SnapshotSource;
+use klar_testing::eventually_ok;
+
+use crate::lessons::{config_for, leave, read, until};
+
+pub(crate) const TESTED: [&str; 7] = [
+    "22-no-welcome",
+    "23-late-parcels",
+    "24-same-photos",
+    "25-no-bookings",
+    "26-frozen-statements",
+    "27-missing-prices",
+    "28-no-wages",
+];
+
+struct IncidentFixture {
+    cluster: Cluster,
+    source: LiveSource,
+    first: Arc<ClusterSnapshot>,
+    run: LessonRun,
+}
+
+impl IncidentFixture {
+    fn begin(file: &str) -> IncidentFixture {
+        let lesson = Arc::new(read(file));
+        // Only the default timeouts detect a dead broker soon.
+        let config = if lesson.is_disruptive {
+            ClusterConfig::default()
+        } else {
+            config_for(file)
+        };
+        let cluster = Cluster::start(config).unwrap();
+        let source = LiveSource::new(cluster.link.clone());
+        let first = source.latest();
+        let mut run = LessonRun::begin(lesson, &first);
+        until(&source, &mut run, |run, _| {
+            run.phase() == LessonPhase::Asking
+        });
+        let mut incident = IncidentFixture {
+            cluster,
+            source,
+            first,
+            run,
+        };
+        incident.unsolved_until(|_| true);
+        assert_eq!(incident.run.refusal(), None);
+        incident
+    }
+
+    fn unsolved_until(&mut self, holds: impl Fn(&ClusterSnapshot) -> bool) -> Arc<ClusterSnapshot> {
+        until(&self.source, &mut self.run, |run, now| {
+            assert_eq!(run.phase(), LessonPhase::Asking);
+            holds(now)
+        })
+    }
+
+    fn press(&mut self, label: &str) {
+        let buttons = &self.run.step().buttons;
+        let nth = buttons.iter().position(|one| one.label == label).unwrap();
+        assert!(self.run.can_press(nth));
+        self.run.press(nth, None);
+        until(&self.source, &mut self.run, |run, _| {
+            !run.has_pending_actions()
+        });
+        assert_eq!(self.run.failure(), None);
+    }
+
+    /// Runs a command as the ordinary views do.
+    fn send(&mut self, command: Command) {
+        let id = self.source.send(command).unwrap();
+        let now = until(&self.source, &mut self.run, |_, now| {
+            now.outcome(id).is_some()
+        });
+        now.outcome(id).unwrap().result.as_ref().unwrap();
+    }
+
+    fn topic(&self) -> String {
+        self.run.lesson().stage.topic.clone()
+    }
+
+    fn set(&mut self, setting: &str, value: &str) {
+        let configs = vec![(setting.to_owned(), Some(value.to_owned()))];
+        self.send(Command::AlterTopic {
+            name: self.topic(),
+            configs,
+        });
+    }
+
+    /// Stops all consumers, and sets the group's offset in the first partition.
+    fn reset_offset(&mut self, group: &str, offset: i64) {
+        let now = self.source.latest();
+        for one in now.consumers.iter().filter(|one| one.state.is_alive()) {
+            self.send(Command::StopConsumer { id: one.id });
+        }
+        self.unsolved_until(|now| now.group(group).unwrap().state == "Empty");
+        let offsets = vec![(self.topic(), PartitionIndex(0), Offset(offset))];
+        self.send(Command::CommitOffsets {
+            group: group.to_owned(),
+            offsets,
+        });
+    }
+
+    fn expect_refusal(&mut self, reason: &str) {
+        println!("expecting the refusal: {reason}");
+        until(&self.source, &mut self.run, |run, _| {
+            assert_eq!(run.phase(), LessonPhase::Asking);
+            run.refusal().is_some_and(|text| text.contains(reason))
+        });
+    }
+
+    fn expect_solved(mut self) {
+        until(&self.source, &mut self.run, |run, _| {
+            run.phase() == LessonPhase::Answered
+        });
+        self.leave();
+    }
+
+    fn leave(mut self) {
+        leave(&self.source, &mut self.run, &self.first);
+        self.source.send(Command::Stop);
+        self.cluster.wait();
+    }
+}
+
+#[test]
+fn a_consumer_that_gets_nothing() {
+    let mut incident = IncidentFixture::begin("22-no-welcome");
+    incident.press("Set auto.offset.reset=earliest");
+    incident.expect_refusal("continues at its committed offset");
+    let now = incident.unsolved_until(|now| {
+        now.consumers
+            .iter()
+            .any(|one| one.state.is_alive() && one.partition_count == 1)
+    });
+    incident.reset_offset("welcome", 0);
+    // The learner starts this consumer, and leaving must stop it all the same.
+    let plan = now.consumers[0].plan.clone();
+    incident.send(Command::StartConsumer { plan, members: 1 });
+    incident.expect_solved();
+}
+
+#[test]
+fn deleting_the_data_is_no_repair() {
+    let name = || "signups".to_owned();
+    for command in [
+        Command::EmptyTopic { name: name() },
+        Command::DeleteTopic {
+            name: name(),
+            now: true,
+        },
+    ] {
+        let mut incident = IncidentFixture::begin("22-no-welcome");
+        incident.send(command);
+        incident.expect_refusal("were deleted");
+        incident.leave();
+    }
+}
+
+#[test]
+fn a_hot_key() {
+    let mut incident = IncidentFixture::begin("23-late-parcels");
+    incident.press("Run six consumers");
+    incident.expect_refusal("More consumers do not help");
+    incident.send(Command::AddPartitions {
+        name: incident.topic(),
+        total: 8,
+    });
+    incident.expect_refusal("more partitions");
+    incident.press("Send without a key");
+    incident.expect_refusal("lose their order");
+    incident.press("Use the parcel as the key");
+    incident.expect_solved();
+}
+
+#[test]
+fn a_rebalance_loop() {
+    let mut incident = IncidentFixture::begin("24-same-photos");
+    // A consumer is in its second poll, and nothing of the first was committed.
+    let now = incident.unsolved_until(|now| now.consumers.iter().any(|one| one.records > 42));
+    let group = now.group("thumbnails").unwrap();
+    assert!(group.generation > 1, "{group:?}");
+    assert!(
+        group.offsets.iter().all(|one| one.committed == Offset(0)),
+        "{group:?}"
+    );
+    incident.press("Raise session.timeout.ms");
+    incident.expect_refusal("heartbeats were never late");
+    incident.press("Lower max.poll.records");
+    incident.expect_solved();
+}
+
+#[test]
+fn a_longer_poll_interval_ends_the_loop_and_skipping_does_not() {
+    let mut incident = IncidentFixture::begin("24-same-photos");
+    incident.reset_offset("thumbnails", 4_000);
+    incident.expect_refusal("skipped photos");
+    incident.reset_offset("thumbnails", 0);
+    incident.press("Raise max.poll.interval.ms");
+    incident.expect_solved();
+}
+
+#[test]
+fn rejected_writes() {
+    let mut incident = IncidentFixture::begin("25-no-bookings");
+    incident.press("Send with acks=1");
+    incident.expect_refusal("Without `acks=all`");
+    incident.press("Send with acks=all");
+    incident.set("min.insync.replicas", "1");
+    incident.expect_refusal("Set it back to 2");
+    incident.set("min.insync.replicas", "2");
+    let now = incident.unsolved_until(|_| true);
+    let dead = now
+        .brokers
+        .iter()
+        .find(|one| one.state == BrokerState::Killed);
+    incident.send(Command::RestartBroker {
+        broker: dead.unwrap().id,
+    });
+    incident.expect_solved();
+}
+
+fn abort_interest() -> Command {
+    Command::AbortTransaction {
+        transactional_id: "klar-lesson-interest".to_owned(),
+    }
+}
+
+#[test]
+fn a_consumer_behind_an_open_transaction() {
+    let mut incident = IncidentFixture::begin("26-frozen-statements");
+    incident.press("Restart with read_uncommitted");
+    incident.expect_refusal("never completed");
+    incident.press("Restart with read_committed");
+    incident.expect_refusal("waits just like the old one");
+    incident.send(abort_interest());
+    incident.expect_solved();
+}
+
+#[test]
+fn the_open_transaction_is_replaced_before_it_times_out() {
+    let mut incident = IncidentFixture::begin("26-frozen-statements");
+    let last_stable =
+        |now: &ClusterSnapshot| now.topic("ledger").unwrap().partitions[0].last_stable;
+    let IncidentFixture { source, run, .. } = &mut incident;
+    let old = last_stable(&source.latest());
+    eventually_ok("another transaction is open", || {
+        // The run sees the first transaction as eleven minutes old.
+        let mut now = ClusterSnapshot::clone(&source.latest());
+        let topic = now
+            .topics
+            .iter_mut()
+            .find(|one| one.name == "ledger")
+            .unwrap();
+        let open = &mut Arc::make_mut(topic).partitions[0].open_transactions;
+        for one in open.iter_mut().filter(|one| one.first == old) {
+            one.last_written = one.last_written.plus_ms(-660_000);
+        }
+        let is_replaced = open.iter().any(|one| one.first > old);
+        run.advance(&Arc::new(now), &mut |command| source.send(command));
+        assert_eq!((run.phase(), run.failure()), (LessonPhase::Asking, None));
+        (is_replaced && !run.has_pending_actions())
+            .then_some(())
+            .ok_or_else(|| "it is not".to_owned())
+    });
+    incident.unsolved_until(|now| last_stable(now) > old);
+    incident.send(abort_interest());
+    incident.expect_solved();
+}
+
+#[test]
+fn a_table_that_loses_keys() {
+    let mut incident = IncidentFixture::begin("27-missing-prices");
+    incident.press("Publish all prices again");
+    incident.expect_refusal("will vanish again");
+    incident.set("retention.ms", "-1");
+    incident.expect_refusal("grows forever");
+    incident.set("retention.ms", "6048000000");
+    incident.expect_refusal("only postpones");
+    incident.set("cleanup.policy", "compact,delete");
+    incident.expect_refusal("still in the policy");
+    incident.set("cleanup.policy", "compact");
+    incident.expect_solved();
+}
+
+#[test]
+fn an_acl_that_denies_everybody() {
+    let mut incident = IncidentFixture::begin("28-no-wages");
+    let now = incident.unsolved_until(|now| !now.security.denials.is_empty());
+    let delete_wildcard = |permission| {
+        let mut acls = now.security.acls.to_vec();
+        acls.retain(|acl| acl.principal == "User:*" && acl.permission == permission);
+        Command::Security(Box::new(SecurityCommand::DeleteAcls { acls }))
+    };
+    incident.send(delete_wildcard(AclPermission::Deny));
+    incident.expect_refusal("`intern` can read");
+    incident.send(delete_wildcard(AclPermission::Allow));
+    incident.press("Run the job again");
+    assert!(incident.run.access_attempt("payroll").unwrap().is_allowed);
+    incident.expect_solved();
+}

@@ -1,0 +1,94 @@
+//! Finds and stops klar's own clients that were started during a lesson.
+
+use klar_model::{
+    ClusterSnapshot, Command, ConsumerSnapshot, ConsumerState, ProducerSnapshot,
+    ShareConsumerSnapshot,
+};
+
+use super::{LessonRun, MAX_UNDO_COMMANDS, SendCommand};
+
+impl LessonRun {
+    /// The producers that write to the stage's topic and were started during the lesson, oldest first.
+    pub fn producers<'a>(&self, snapshot: &'a ClusterSnapshot) -> Vec<&'a ProducerSnapshot> {
+        let last_before = self.first.producers.iter().map(|one| one.id).max();
+        let new = snapshot
+            .producers
+            .iter()
+            .filter(|one| Some(one.id) > last_before);
+        new.filter(|one| one.plan.topic == self.lesson.stage.topic)
+            .collect()
+    }
+
+    /// The consumers of a group that were started during the lesson, oldest first.
+    pub fn consumers<'a>(
+        &self,
+        snapshot: &'a ClusterSnapshot,
+        group: &str,
+    ) -> Vec<&'a ConsumerSnapshot> {
+        let last_before = self.first.consumers.iter().map(|one| one.id).max();
+        let new = snapshot
+            .consumers
+            .iter()
+            .filter(|one| Some(one.id) > last_before);
+        let mut found: Vec<_> = new.filter(|one| one.plan.group() == Some(group)).collect();
+        found.sort_by_key(|one| one.id);
+        found
+    }
+
+    /// The share consumers of a group that were started during the lesson, oldest first.
+    pub fn share_consumers<'a>(
+        &self,
+        snapshot: &'a ClusterSnapshot,
+        group: &str,
+    ) -> Vec<&'a ShareConsumerSnapshot> {
+        let last_before = self.first.share_consumers.iter().map(|one| one.id).max();
+        let all = snapshot.share_consumers.iter();
+        let mut found: Vec<_> = all
+            .filter(|one| Some(one.id) > last_before && one.plan.group == group)
+            .collect();
+        found.sort_by_key(|one| one.id);
+        found
+    }
+
+    /// Stops the group's next consumer. The pending action is complete once all have ended.
+    pub(super) fn stop_consumers(&mut self, group: &str, send: SendCommand<'_>) {
+        let consumers = self.consumers(&self.latest, group);
+        if let Some(one) = consumers.iter().find(|one| can_stop(one)) {
+            self.sent = send(Command::StopConsumer { id: one.id });
+            self.is_preparing_action = self.sent.is_some();
+        } else if !consumers.iter().any(|one| one.state.is_alive()) {
+            self.pending_actions.pop_front();
+        }
+    }
+
+    /// The command that stops a client which the learner started to repair an incident. Half of the undo commands are
+    /// kept for the rest of the cleanup.
+    pub(super) fn stop_learners_client(&self) -> Option<Command> {
+        if !self.lesson.is_incident() || self.undo_commands >= MAX_UNDO_COMMANDS / 2 {
+            return None;
+        }
+        let (now, name) = (&self.latest, self.lesson.start_file_name());
+        let own = now.made.iter().find(|made| made.name == name);
+        let consumer = self
+            .lesson
+            .names
+            .iter()
+            .flat_map(|group| self.consumers(now, group))
+            .find(|one| can_stop(one) && !own.is_some_and(|made| made.consumers.contains(&one.id)));
+        if let Some(one) = consumer {
+            return Some(Command::StopConsumer { id: one.id });
+        }
+        let producer = self
+            .producers(now)
+            .into_iter()
+            .find(|one| one.running && !own.is_some_and(|made| made.producers.contains(&one.id)))?;
+        Some(Command::StopProducer { id: producer.id })
+    }
+}
+
+fn can_stop(consumer: &ConsumerSnapshot) -> bool {
+    matches!(
+        consumer.state,
+        ConsumerState::Running | ConsumerState::Paused
+    )
+}
