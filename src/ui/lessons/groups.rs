@@ -66,17 +66,30 @@ impl SnapshotPair<'_> {
     /// The records that consumers started in this step received after an earlier consumer had. A snapshot holds only
     /// each consumer's newest records, so only those are compared.
     pub(super) fn duplicates(&self, group: &str) -> usize {
-        let repeated_by = |consumer: &ConsumerSnapshot| {
-            let is_repeated = |record: &&ConsumedRecord| {
-                let earlier = self.consumers(group).filter(|one| one.id < consumer.id);
-                let mut received = earlier.flat_map(|one| one.newest.iter());
-                received.any(|other| is_same_record(record, other))
-            };
-            consumer.newest.iter().filter(is_repeated).count()
-        };
         let all = self.consumers(group);
         let new = all.filter(|one| self.before.consumer(one.id).is_none());
-        new.map(repeated_by).sum()
+        new.map(|one| self.repeated_by(group, one)).sum()
+    }
+
+    pub(super) fn replayed(&self, group: &str) -> Option<usize> {
+        let newest = self.now.consumer(self.newest_consumer(group)?)?;
+        let is_new = self.before.consumer(newest.id).is_none();
+        is_new.then(|| self.repeated_by(group, newest))
+    }
+
+    fn repeated_by(&self, group: &str, consumer: &ConsumerSnapshot) -> usize {
+        let is_repeated = |record: &&ConsumedRecord| {
+            let earlier = self.consumers(group).filter(|one| one.id < consumer.id);
+            let mut received = earlier.flat_map(|one| one.newest.iter());
+            received.any(|other| is_same_record(record, other))
+        };
+        consumer.newest.iter().filter(is_repeated).count()
+    }
+
+    pub(super) fn crashes(&self, group: &str) -> usize {
+        let all = self.consumers(group);
+        let crashed = all.filter(|one| one.state == ConsumerState::Crashed);
+        crashed.filter(|one| one.since >= self.before.time).count()
     }
 
     /// The records below the committed offsets that no consumer of this step has processed.

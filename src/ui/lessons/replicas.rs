@@ -27,6 +27,23 @@ impl SnapshotPair<'_> {
         Some(self.now.partition(topic, index)?.replica(newest)?.log_end.0)
     }
 
+    pub(super) fn new_broker_replicas(&self, subject: &str) -> Option<usize> {
+        let newest = self.now.brokers.last()?.id;
+        let replicas = partitions(self.now, subject).filter_map(|(_, one)| one.replica(newest));
+        Some(replicas.count())
+    }
+
+    pub(super) fn new_broker_link_faults(&self) -> Option<usize> {
+        let newest = self.now.brokers.last()?.id;
+        let ends = self.now.links.iter().map(|link| [link.from, link.to]);
+        Some(ends.filter(|ends| ends.contains(&newest)).count())
+    }
+
+    pub(super) fn last_offset(&self, subject: &str) -> Option<i64> {
+        let (_, partition) = partitions(self.now, subject).next()?;
+        (partition.high_watermark > partition.log_start).then(|| partition.high_watermark.0 - 1)
+    }
+
     pub(super) fn isr(&self, subject: &str) -> Option<usize> {
         let (topic, index) = parse_partition(subject)?;
         Some(self.now.partition(topic, index)?.isr.len())

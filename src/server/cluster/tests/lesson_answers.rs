@@ -82,10 +82,10 @@ pub fn partitions(step: &CompletedStep<'_>) {
             step.number("p"),
             i64::from(partition_for_key(b"car-17", 3).0)
         );
-        assert_eq!(written, [2, 1, 4]);
+        assert_eq!(written, [2, 0, 4]);
     } else {
         assert!(
-            written[0] > 2 && written[1] > 1 && written[2] > 4,
+            written[0] > 2 && written[1] > 0 && written[2] > 4,
             "{written:?}"
         );
     }
@@ -93,8 +93,11 @@ pub fn partitions(step: &CompletedStep<'_>) {
 
 pub fn offsets(step: &CompletedStep<'_>) {
     assert_eq!(step.partition().log_start, Offset(0));
-    let expected = [range(0..6), range(3..6), range(0..6)];
-    assert_eq!(step.received("invoices"), expected[..=step.index()]);
+    let expected = [range(0..6), range(3..6), vec![], range(0..6)];
+    assert_eq!(
+        step.received("invoices"),
+        expected[..[1, 2, 4][step.index()]]
+    );
 }
 
 pub fn adding_partitions(step: &CompletedStep<'_>) {
@@ -106,7 +109,7 @@ pub fn adding_partitions(step: &CompletedStep<'_>) {
     assert_eq!(step.number("p"), 1);
     assert_eq!(
         step.written("cars"),
-        [[1, 3, 2, 0], [1, 4, 3, 0]][step.index()]
+        [[1, 3, 2, 0], [1, 5, 4, 0]][step.index()]
     );
 }
 
@@ -152,14 +155,15 @@ pub fn lag(step: &CompletedStep<'_>) {
     let archived = step.received("archive").concat();
     match step.index() {
         0 => assert!(step.received("alerts") == [range(0..7)] && archived.len() < 7),
-        _ => assert_eq!(archived, range(0..9), "each record once"),
+        1 => assert_eq!(archived, range(0..9), "each record once"),
+        _ => assert_eq!((archived, step.written("cars")), (range(0..10), vec![12])),
     }
 }
 
 pub fn share_groups(step: &CompletedStep<'_>) {
     let group = step.now.share_group("mailers").unwrap();
     let state = group.partition("emails", PartitionIndex(0)).unwrap();
-    assert_eq!(step.written("emails"), [[5, 5, 6, 6, 7, 8][step.index()]]);
+    assert_eq!(step.written("emails"), [[5, 5, 6, 6, 7, 9][step.index()]]);
     let dead_letters = [0, 0, 0, 0, 1, 2][step.index()];
     let workers = ["first", "second", "third"].map(|name| step.number(name));
     assert_eq!(BTreeSet::from(workers).len(), 3);
@@ -187,14 +191,14 @@ pub fn share_groups(step: &CompletedStep<'_>) {
             assert_eq!(step.number("tries"), 5);
             assert_eq!(last_archived, Some((6, Some(ArchiveCause::DeliveryLimit))));
         }
-        _ => assert_eq!(last_archived, Some((7, Some(ArchiveCause::Rejected)))),
+        _ => assert_eq!(last_archived, Some((8, Some(ArchiveCause::Rejected)))),
     }
 }
 
 pub fn failover(step: &CompletedStep<'_>) {
     let leader = step
         .now
-        .partition("sales", PartitionIndex(1))
+        .partition("sales", PartitionIndex(0))
         .unwrap()
         .leader;
     match step.index() {
@@ -207,7 +211,11 @@ pub fn failover(step: &CompletedStep<'_>) {
             assert!(0 < dead && dead <= ms, "{dead} of {ms} ms");
             assert!(step.now.pace.is_real());
         }
-        _ => assert!(!step.now.broker(BrokerId(1)).unwrap().is_in_use()),
+        _ => {
+            assert_eq!(Some(step.number("t")), leader.map(|id| id.0.into()));
+            let down = step.now.brokers.iter().filter(|one| !one.is_in_use());
+            assert_eq!(down.count(), 1);
+        }
     }
 }
 
@@ -250,17 +258,23 @@ pub fn growing(step: &CompletedStep<'_>) {
 }
 
 pub fn idempotence(step: &CompletedStep<'_>) {
-    // The log begins with one record. Anna's and Cleo's bookings are stored twice, and the other two once.
-    assert_eq!(step.written("tickets"), [[3, 4, 6, 7][step.index()]]);
+    // The log begins with one record. Anna's, Cleo's and Gus's bookings are stored twice, and the others once.
+    assert_eq!(step.written("tickets"), [[3, 4, 6, 10][step.index()]]);
     let producer = *step.run.producers(step.now).last().unwrap();
     let sent = [1, 1, 2, 1][step.index()];
     assert_eq!((producer.sent, producer.acked), (sent, sent));
     assert_eq!(producer.plan.settings.idempotence, step.index() > 0);
-    assert_eq!(step.now.injections.len(), [1, 2, 2, 4][step.index()]);
+    assert_eq!(step.now.injections.len(), [1, 2, 2, 5][step.index()]);
+    let producers = step.run.producers(step.now);
+    let names: BTreeSet<_> = producers.iter().map(|one| &one.plan.name).collect();
+    assert_eq!(names.len(), producers.len(), "each starts at sequence 0");
+    if step.index() == 3 {
+        assert_eq!(["offset", "attempts"].map(|name| step.number(name)), [9, 3]);
+    }
 }
 
 pub fn transactions(step: &CompletedStep<'_>) {
-    let expected = [vec![], vec![2, 3], vec![2, 3, 5, 6]];
+    let expected = [vec![], vec![2, 3], vec![2, 3, 5, 6, 10, 11]];
     assert_eq!(step.received("bank"), [expected[step.index()].clone()]);
     assert_eq!(step.received("audit")[0][0], 0, "it got the aborted record");
 }
@@ -273,8 +287,11 @@ pub fn retention(step: &CompletedStep<'_>) {
 
 pub fn compaction(step: &CompletedStep<'_>) {
     let cleaning = step.partition().cleaning.as_ref().unwrap();
-    // One record for each of the four cars; from the second step on, one of them is a tombstone.
-    assert_eq!(cleaning.last_run.as_ref().unwrap().records_after, 4);
+    // One record for each car; from the second step on, one of them is a tombstone. The task adds a fifth car.
+    assert_eq!(
+        cleaning.last_run.as_ref().unwrap().records_after,
+        [4, 4, 5][step.index()]
+    );
     assert_eq!(step.number("k"), 6);
 }
 
@@ -328,7 +345,7 @@ pub fn acls(step: &CompletedStep<'_>) {
     assert_eq!(step.run.text("{everyone}"), allows_everyone.to_string());
     // The first step ends with ben's response, which may be ahead of the snapshot.
     if step.index() > 0 {
-        let written = [2, 2, 3, 4][step.index() - 1] + i64::from(allows_everyone);
+        let written = [2, 2, 3, 5][step.index() - 1] + i64::from(allows_everyone);
         assert_eq!(step.written("menu"), [written]);
     }
 }

@@ -1,0 +1,353 @@
+//! What the learner does in the task of each built-in lesson: first wrong attempts, then the solution.
+
+use klar_base::ids::{BrokerId, Offset, PartitionIndex};
+use klar_cluster::sources::LiveSource;
+use klar_lessons::{ButtonPlace, Lesson, LessonPhase, LessonRecord, LessonRun, StageDetail};
+use klar_model::{
+    BrokerState, ClusterSnapshot, Command, ConsumerSnapshot, ConsumerState, LaneFocus,
+    PREVIEWED_CELLS, PartitionBy, ProduceOne, ProducerSettings, SnapshotFocus, TrafficCommand,
+    TrafficQuery,
+};
+use klar_source::SnapshotSource;
+
+use self::LearnerAction::{Press, Refused, Run, Send, UnsolvedOnce};
+use crate::lessons::until;
+
+/// Something that the learner does or sees during a task.
+#[derive(Clone, Copy)]
+pub enum LearnerAction {
+    /// Sends a record with this key from the form.
+    Send(&'static str),
+    /// Presses the button with this index, on the first thing that has it.
+    Press(usize),
+    /// Acts outside the lesson's panel, as a menu or the learner's own program would.
+    Run(fn(&LessonRun, &ClusterSnapshot) -> Command),
+    /// Sees the attempt refused, with this in the reason.
+    Refused(&'static str),
+    /// Sees the task still open once the attempt has had this effect.
+    UnsolvedOnce(fn(&LessonRun, &ClusterSnapshot) -> bool),
+}
+
+pub const PARTITIONS: &[LearnerAction] = &[
+    Run(|run, _| produce(run, None, 1)),
+    Refused("has no key"),
+    Run(|run, _| produce(run, Some("car-17"), 1)),
+    Refused("chose partition 1 in another way"),
+    Send("car-17"),
+    Refused("goes to partition 2"),
+    Send("car-3"),
+];
+
+pub const GROUPS: &[LearnerAction] = &[
+    Run(|run, now| pause(newest(run, now, "archive"))),
+    UnsolvedOnce(|run, now| newest(run, now, "archive").state == ConsumerState::Paused),
+    Send("my-car"),
+    UnsolvedOnce(|run, now| processed(run, now, "alerts") == 7),
+    Run(|run, now| resume(newest(run, now, "archive"))),
+];
+
+pub const SCALING: &[LearnerAction] = &[
+    Press(0),
+    UnsolvedOnce(|_, now| {
+        let group = now.group("alerts").unwrap();
+        group.state == "Stable" && group.members.len() == 2
+    }),
+    Press(0),
+];
+
+pub const OFFSETS: &[LearnerAction] = &[
+    Press(1),
+    Refused("not at offset 0"),
+    Press(2),
+    Press(0),
+    Press(1),
+];
+
+pub const FAILOVER: &[LearnerAction] = &[
+    Run(|_, now| {
+        let partition = &now.topic("sales").unwrap().partitions[0];
+        let mut replicas = partition.replicas.iter().map(|one| one.broker);
+        let follower = replicas.find(|id| ![partition.leader, now.controller].contains(&Some(*id)));
+        Command::KillBroker {
+            broker: follower.unwrap(),
+        }
+    }),
+    UnsolvedOnce(|_, now| now.topic("sales").unwrap().partitions[0].isr.len() < 3),
+    Refused("only a follower"),
+    Press(1),
+    UnsolvedOnce(|run, _| run.can_press(0)),
+    Run(|_, now| Command::KillBroker {
+        broker: now.topic("sales").unwrap().partitions[0].leader.unwrap(),
+    }),
+];
+
+pub const ACKS: &[LearnerAction] = &[
+    Run(|_, _| Command::FreezeReplication),
+    Press(0),
+    UnsolvedOnce(|_, now| now.brokers.iter().all(|one| one.is_in_use())),
+    Refused("Replication is frozen"),
+    Run(|_, _| Command::ThawReplication),
+];
+
+pub const MIN_INSYNC_REPLICAS: &[LearnerAction] = ACKS;
+
+pub const POWER_CUT: &[LearnerAction] = &[
+    Run(|_, _| Command::PullPlug),
+    Refused("No new payment"),
+    Send("me"),
+];
+
+pub const COMMITS: &[LearnerAction] = &[
+    Run(|run, now| pause(newest(run, now, "invoices"))),
+    UnsolvedOnce(|run, now| newest(run, now, "invoices").state == ConsumerState::Paused),
+    Run(|run, now| resume(newest(run, now, "invoices"))),
+    UnsolvedOnce(|run, now| newest(run, now, "invoices").state == ConsumerState::Running),
+    Press(0),
+];
+
+pub const REBALANCING: &[LearnerAction] = &[
+    Run(|run, now| Command::StopConsumer {
+        id: newest(run, now, "alerts").id,
+    }),
+    Refused("was in `alerts`"),
+    Press(0),
+];
+
+pub const RETENTION: &[LearnerAction] = &[
+    // A further record must not make the task unsolvable.
+    Run(|run, _| produce(run, Some("car-4"), 0)),
+    Run(|_, _| Command::AlterTopic {
+        name: "cars".to_owned(),
+        configs: vec![("retention.ms".to_owned(), Some("561600000".to_owned()))],
+    }),
+    Refused("still too long"),
+    Press(0),
+];
+
+pub const ADDING_PARTITIONS: &[LearnerAction] = &[
+    Send("car-17"),
+    Refused("another key"),
+    Run(|run, _| produce(run, None, 2)),
+    Refused("has no key"),
+    Send("car-7"),
+    Refused("car-3 is still missing"),
+    Send("car-3"),
+];
+
+pub const GROWING: &[LearnerAction] = &[
+    Run(|_, _| move_cars([1, 2, 3])),
+    Refused("broker 4 has no replica"),
+    Press(0),
+    UnsolvedOnce(|_, now| now.links.is_empty()),
+    Run(|run, _| {
+        move_cars(["{leader}", "{kept}", "{new}"].map(|id| run.text(id).parse().unwrap()))
+    }),
+];
+
+pub const LAG: &[LearnerAction] = &[
+    Send("a"),
+    Refused("still running"),
+    Press(0),
+    UnsolvedOnce(|_, now| now.group("archive").unwrap().members.is_empty()),
+    Send("b"),
+    Send("c"),
+];
+
+pub const TRANSACTIONS: &[LearnerAction] = &[
+    Run(|run, _| produce(run, Some("ben"), 0)),
+    Run(|run, _| produce(run, Some("cleo"), 0)),
+    UnsolvedOnce(|run, now| processed(run, now, "bank") == 4),
+    Refused("without a transaction"),
+    Press(0),
+    Press(2),
+    Refused("aborted"),
+    // The offered programs end with an abort, which must not count as lag forever.
+    UnsolvedOnce(|_, now| {
+        now.group("bank").unwrap().lags(now)[0]
+            .lag()
+            .is_some_and(|lag| lag <= 1)
+    }),
+    Press(0),
+    Press(1),
+];
+
+pub const COMPACTION: &[LearnerAction] = &[
+    Send("car-5"),
+    Press(0),
+    Refused("removed nothing"),
+    Send("car-2"),
+    Press(0),
+];
+
+pub const RECORDS: &[LearnerAction] = &[
+    Run(|run, now| pause(newest(run, now, "display"))),
+    UnsolvedOnce(|run, now| newest(run, now, "display").state == ConsumerState::Paused),
+    Send("my-car"),
+    UnsolvedOnce(|_, now| now.topic("cars").unwrap().partitions[0].high_watermark == Offset(4)),
+    Run(|run, now| resume(newest(run, now, "display"))),
+];
+
+/// Like the offered program, the wrong attempt reads everything, but not as `kitchen`.
+pub const SCHEMAS: &[LearnerAction] = &[
+    Run(|_, _| {
+        let reads = klar_model::ConsumerMode::Standalone {
+            topic: "drinks".to_owned(),
+            partition: None,
+            from: klar_model::ReadFrom::Earliest,
+        };
+        let plan = klar_model::ConsumerPlan { reads, rate: 0.0 };
+        Command::StartConsumer { plan, members: 1 }
+    }),
+    UnsolvedOnce(|_, now| {
+        now.consumers
+            .last()
+            .is_some_and(|one| one.plan.group().is_none() && one.records == 3)
+    }),
+    Run(|_, now| Command::StopConsumer {
+        id: now.consumers.last().unwrap().id,
+    }),
+    Press(0),
+];
+
+pub const IDEMPOTENCE: &[LearnerAction] = &[
+    Press(1),
+    Refused("No response to that booking was lost"),
+    Press(0),
+    Run(|run, _| produce(run, Some("gus"), 0)),
+    Refused("stored 2 times"),
+    Press(0),
+    Press(0),
+    Press(1),
+];
+
+pub const ACLS: &[LearnerAction] = &[
+    Run(|run, _| produce(run, Some("juice"), 0)),
+    Press(0),
+    Press(2),
+    Refused("still denies ben"),
+    Press(1),
+    Refused("not ben's"),
+    Press(2),
+];
+
+pub const SHARE_GROUPS: &[LearnerAction] = &[
+    Press(0),
+    Press(1),
+    Refused("was accepted"),
+    Press(0),
+    Press(3),
+];
+
+/// Writes like kcat: without idempotence, and not with Java's partitioner.
+fn produce(run: &LessonRun, key: Option<&str>, partition: i32) -> Command {
+    Command::Produce(ProduceOne {
+        topic: run.lesson().stage.topic.clone(),
+        key: key.map(Vec::from),
+        value: Some(b"1".to_vec()),
+        settings: ProducerSettings {
+            idempotence: false,
+            partition: PartitionBy::Fixed(PartitionIndex(partition)),
+            ..ProducerSettings::default()
+        },
+        ..ProduceOne::default()
+    })
+}
+
+fn move_cars(brokers: [i32; 3]) -> Command {
+    Command::MoveReplicas {
+        topic: "cars".to_owned(),
+        partition: PartitionIndex(0),
+        brokers: brokers.map(BrokerId).into(),
+    }
+}
+
+fn newest<'a>(run: &LessonRun, now: &'a ClusterSnapshot, group: &str) -> &'a ConsumerSnapshot {
+    let mut consumers = run.consumers(now, group).into_iter();
+    consumers.rfind(|one| one.state.is_alive()).unwrap()
+}
+
+fn processed(run: &LessonRun, now: &ClusterSnapshot, group: &str) -> u64 {
+    let consumers = run.consumers(now, group);
+    consumers.iter().map(|one| one.records).sum()
+}
+
+fn pause(consumer: &ConsumerSnapshot) -> Command {
+    Command::PauseConsumer { id: consumer.id }
+}
+
+fn resume(consumer: &ConsumerSnapshot) -> Command {
+    Command::ResumeConsumer { id: consumer.id }
+}
+
+/// Requests the records and the traffic that the window's stage would.
+pub fn watch_stage(source: &LiveSource, lesson: &Lesson) {
+    let (now, topic) = (source.latest(), lesson.stage.topic.clone());
+    if lesson.stage.shows(StageDetail::ProduceRequests) {
+        let mut query = TrafficQuery::default();
+        query.filter.apis = vec!["Produce".to_owned()];
+        query.filter.topic = Some(topic.clone());
+        let watch = TrafficCommand::Watch { query: Some(query) };
+        source.send(Command::Traffic(watch)).unwrap();
+    }
+    let partitions = now.topic(&topic).unwrap().partitions.iter();
+    let ranges = partitions
+        .map(|one| (one.index, one.high_watermark, PREVIEWED_CELLS))
+        .collect();
+    source.set_focus(SnapshotFocus {
+        lanes: vec![LaneFocus { topic, ranges }],
+        ..SnapshotFocus::default()
+    });
+}
+
+/// Does one thing as the learner would, once it is possible, and waits until the cluster has executed it.
+pub fn perform(source: &LiveSource, run: &mut LessonRun, action: LearnerAction) {
+    assert_eq!(run.phase(), LessonPhase::Asking, "solved too early");
+    match action {
+        Send(key) => run.send_record(LessonRecord {
+            key: key.to_owned(),
+            value: "1".to_owned(),
+            ..LessonRecord::default()
+        }),
+        Press(nth) => {
+            let now = until(source, run, |run, _| run.can_press(nth));
+            let mut brokers = now.brokers.iter();
+            let mut consumers = now.consumers.iter();
+            let clicked = match run.step().buttons[nth].on {
+                ButtonPlace::Task => None,
+                ButtonPlace::Consumer => {
+                    let running = consumers.rfind(|one| one.state == ConsumerState::Running);
+                    running.map(|one| i64::try_from(one.id).unwrap())
+                }
+                place => {
+                    let wants_running = place == ButtonPlace::RunningBroker;
+                    let found =
+                        brokers.find(|one| (one.state == BrokerState::Running) == wants_running);
+                    found.map(|one| one.id.0.into())
+                }
+            };
+            run.press(nth, clicked);
+        }
+        Run(command) => {
+            let id = source.send(command(run, &source.latest())).unwrap();
+            let now = until(source, run, |_, now| now.outcome(id).is_some());
+            now.outcome(id).unwrap().result.as_ref().unwrap();
+        }
+        Refused(reason) => assert_unsolved(source, run, |run, _| {
+            run.refusal().is_some_and(|shown| shown.contains(reason))
+        }),
+        UnsolvedOnce(has_effect) => assert_unsolved(source, run, has_effect),
+    }
+    until(source, run, |run, _| !run.has_pending_actions());
+}
+
+/// The run has judged the snapshot that shows the attempt's effect, so no waiting is needed to prove the verdict.
+fn assert_unsolved(
+    source: &LiveSource,
+    run: &mut LessonRun,
+    has_effect: impl Fn(&LessonRun, &ClusterSnapshot) -> bool,
+) {
+    until(source, run, |run, now| {
+        assert_eq!(run.phase(), LessonPhase::Asking, "a wrong attempt counted");
+        has_effect(run, now)
+    });
+}
