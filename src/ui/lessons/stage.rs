@@ -47,6 +47,8 @@ pub enum StageLayout {
     Acls,
     /// The cluster diagram with the stages of a failover.
     Cluster,
+    /// No stage: the lesson is an incident, which the learner investigates in the ordinary views.
+    Views,
 }
 
 /// Something that a stage draws only if the lesson asks for it.
@@ -75,4 +77,10 @@ pub enum StageDetail {
     MinInsyncReplicas,
     /// Which records each replica has on disk.
     Synced,
+    /// An arrow from each partition to the consumers that read it, from the lesson's first guess on.
+    Assignment,
+    /// The records that a new leader has taken since the old one died.
+    Takeover,
+    /// How long each part of this step's failover took.
+    FailoverTimes,
 }

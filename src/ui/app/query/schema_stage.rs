@@ -8,6 +8,9 @@ use klar_model::{
 };
 use serde_json::Value;
 
+/// The most fields on a card.
+pub const MAX_FIELDS: usize = 3;
+
 #[derive(Debug, Default)]
 pub struct FieldCard {
     pub title: String,
@@ -25,6 +28,8 @@ pub struct FieldLine {
     pub value: String,
     /// The value is a schema's default.
     pub is_default: bool,
+    /// Only the previous version has the field.
+    pub is_removed: bool,
 }
 
 /// Builds cards with the versions of the lesson's subject.
@@ -37,9 +42,51 @@ impl<'a> SchemaStageCards<'a> {
         SchemaStageCards { subject }
     }
 
-    pub fn versions(&self) -> impl Iterator<Item = FieldCard> + 'a {
-        let versions = self.subject.versions.iter();
-        versions.map(|one| schema_card(format!("version {}", one.version), &one.schema))
+    pub fn versions(&self) -> impl Iterator<Item = FieldCard> {
+        self.subject.versions.iter().map(|one| {
+            let card = schema_card(format!("version {}", one.version), &one.schema);
+            self.with_removed_fields(card, one.version, "removed")
+        })
+    }
+
+    /// A schema that the registry refused as the next version.
+    pub fn refused(&self, schema: &SchemaSource) -> FieldCard {
+        let version = self
+            .subject
+            .versions
+            .last()
+            .map_or(1, |last| last.version + 1);
+        let card = schema_card(format!("version {version}: refused"), schema);
+        FieldCard {
+            is_failure: true,
+            ..self.with_removed_fields(card, version, "removed")
+        }
+    }
+
+    /// Adds the fields that only the version before this one has, in their old places, as far as the card has space.
+    fn with_removed_fields(&self, mut card: FieldCard, version: i32, note: &str) -> FieldCard {
+        let previous = self
+            .subject
+            .versions
+            .iter()
+            .rfind(|one| one.version < version);
+        let declared = previous
+            .into_iter()
+            .flat_map(|one| declared_fields(&one.schema));
+        for (nth, field) in declared.enumerate() {
+            let name = field["name"].as_str().unwrap_or_default();
+            if card.fields.len() < MAX_FIELDS && card.fields.iter().all(|one| one.name != name) {
+                card.description = format!("{}, {name} {note}", card.description);
+                let line = FieldLine {
+                    name: name.to_owned(),
+                    value: note.to_owned(),
+                    is_default: false,
+                    is_removed: true,
+                };
+                card.fields.insert(nth.min(card.fields.len()), line);
+            }
+        }
+        card
     }
 
     /// A record with the fields that it was written with.
@@ -49,14 +96,19 @@ impl<'a> SchemaStageCards<'a> {
             Ok(writer) => format!("written with version {}", writer.version),
             Err(_) => format!("offset {offset}"),
         };
+        let version = writer.as_ref().ok().map(|writer| writer.version);
         let fields = writer.and_then(|writer| read_fields(writer, writer, payload));
         let subjects = [
             format!("Offset {offset} has"),
             format!("Offset {offset} cannot be read"),
         ];
-        FieldCard {
+        let card = FieldCard {
             title,
             ..record_card(fields, subjects)
+        };
+        match version.filter(|_| !card.is_failure) {
+            Some(version) => self.with_removed_fields(card, version, "missing"),
+            None => card,
         }
     }
 
@@ -89,7 +141,7 @@ impl<'a> SchemaStageCards<'a> {
 }
 
 /// The fields of an Avro record schema, each with its type, or else its default.
-pub fn schema_card(title: String, schema: &SchemaSource) -> FieldCard {
+fn schema_card(title: String, schema: &SchemaSource) -> FieldCard {
     let line = |field: Value| {
         let text = |value: &Value| {
             value
@@ -102,6 +154,7 @@ pub fn schema_card(title: String, schema: &SchemaSource) -> FieldCard {
         FieldLine {
             name: text(&field["name"]),
             is_default: default.is_some(),
+            is_removed: false,
             value: default.unwrap_or_else(|| text(&field["type"])),
         }
     };
@@ -142,6 +195,7 @@ fn read_fields(
             name,
             value: format!("{prefix}{}", value_text(&tree, index)),
             is_default,
+            is_removed: false,
         }
     };
     Ok(tree.children(0).map(line).collect())

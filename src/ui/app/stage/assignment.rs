@@ -1,8 +1,12 @@
 //! The stage's `assignment` layout: the partitions on the left, each joined to the consumer on the right that reads it.
+//! The `log` layout can show the same with arrows left of its rows.
 
 use egui::{Align2, Rangef, Rect, Stroke, Ui, pos2, vec2};
+use klar_lessons::StageDetail;
 
-use super::canvas::{PanelEdge, StageCanvas, draw_phrases, draw_text, draw_wire, take_top};
+use super::canvas::{
+    PanelEdge, StageCanvas, draw_arrow, draw_phrases, draw_text, draw_wire, take_top,
+};
 use super::consumers::{self, StageConsumer};
 use super::record_row::OffsetColumns;
 use crate::theme::{self, size, space, stage};
@@ -63,15 +67,46 @@ pub fn draw(ui: &mut Ui, canvas: &mut StageCanvas<'_>, area: Rect) {
                 );
             }
         }
-        let reads = |one: &StageConsumer<'_>| {
-            let mut assigned = one.consumer.partitions.iter();
-            one.consumer.state.is_alive()
-                && assigned.any(|assigned| assigned.partition == partition.index)
-        };
-        if let Some(owner) = consumers.iter().position(reads) {
+        if let Some(owner) = consumers.iter().position(|one| one.reads(partition.index)) {
             let stroke = Stroke::new(size::LINE_STRONG, theme.accent);
             draw_wire(ui, panel.right_center(), inputs[owner], stroke);
         }
+    }
+}
+
+/// Whether the `log` layout shows who reads which partition.
+pub fn is_revealed(canvas: &StageCanvas<'_>) -> bool {
+    canvas.shows(StageDetail::Assignment) && !canvas.awaits_first_guess()
+}
+
+pub fn gutter_width(canvas: &StageCanvas<'_>) -> f32 {
+    canvas.partitions().len() as f32 * space::L + space::M
+}
+
+/// Draws an arrow from each partition's panel down to the row of the group's consumer that reads it.
+pub fn draw_in_gutter(
+    ui: &Ui,
+    canvas: &StageCanvas<'_>,
+    group: &str,
+    panels: &[Rect],
+    rows: &[Rect],
+) {
+    let consumers = consumers::of_group(canvas, group);
+    for (nth, (partition, panel)) in canvas.partitions().iter().zip(panels).enumerate() {
+        let mut readers = consumers.iter().zip(rows);
+        let Some((_, row)) = readers.find(|(one, _)| one.reads(partition.index)) else {
+            continue;
+        };
+        // Neighbouring arrows differ in colour, so that they can be followed where they cross.
+        let color = [canvas.theme.accent, canvas.theme.text][nth % 2];
+        let x = panel.left() - gutter_width(canvas) + space::XS + nth as f32 * space::L;
+        let y = row.bottom() - row.height() * (nth + 1) as f32 / (panels.len() + 1) as f32;
+        let points = vec![panel.left_center(), pos2(x, panel.center().y), pos2(x, y)];
+        ui.painter()
+            .line(points, Stroke::new(size::LINE_STRONG, color));
+        ui.painter()
+            .circle_filled(panel.left_center(), space::XS, color);
+        draw_arrow(ui, pos2(x, y), pos2(row.left(), y), color);
     }
 }
 

@@ -5,11 +5,12 @@ use egui::{
     Align2, Color32, FontId, Pos2, Rect, Role, Sense, Shape, Stroke, StrokeKind, Ui, UiBuilder,
     Vec2, WidgetInfo, pos2, vec2,
 };
-use klar_base::ids::{Offset, PartitionIndex, Time};
+use klar_base::ids::{BrokerId, Offset, PartitionIndex, Time};
 use klar_lessons::{ButtonPlace, LessonRecord, LessonRun, StageDetail};
 use klar_model::{ClusterSnapshot, PartitionSnapshot, TopicSnapshot};
 
 use crate::query::key_colours::KeyPalette;
+use crate::query::replicas::is_up;
 use crate::state::SelectedItem;
 use crate::state::lessons::LessonInput;
 use crate::state::stage_memory::{MAX_STAGE_PARTITIONS, SeenRecord, StageMemory};
@@ -48,7 +49,22 @@ pub enum PanelEdge {
 
 impl<'a> StageCanvas<'a> {
     pub fn shows(&self, detail: StageDetail) -> bool {
-        self.run.lesson().stage.shows(detail)
+        self.run.lesson().stage.shows(detail) || self.run.step().show.contains(&detail)
+    }
+
+    /// Whether the lesson's first question is still open, so that the stage must not show its answer.
+    pub fn awaits_first_guess(&self) -> bool {
+        self.run.step_index() == 0 && !self.run.step().is_task() && self.run.guessed().is_none()
+    }
+
+    /// A broker that led the first partition in this step and is down now.
+    pub fn dead_leader(&self) -> Option<BrokerId> {
+        let is_down = |id: &BrokerId| {
+            self.snapshot
+                .broker(*id)
+                .is_some_and(|one| !is_up(&one.state))
+        };
+        self.memory.leaders.iter().copied().find(is_down)
     }
 
     pub fn partitions(&self) -> &'a [PartitionSnapshot] {

@@ -1,12 +1,13 @@
 //! The consumers on the stage: each with its state and an inbox of the records that it received.
 
 use egui::{Align2, Color32, Rangef, Rect, Ui, pos2};
-use klar_base::ids::Offset;
+use klar_base::ids::{Offset, PartitionIndex};
 use klar_lessons::{ButtonPlace, StageDetail, is_same_record};
 use klar_model::{
     CellKind, ConsumedRecord, ConsumerSnapshot, ConsumerState, Isolation, PartitionSnapshot,
 };
 
+use super::assignment;
 use super::canvas::{PanelEdge, StageCanvas, draw_arrow, draw_text, take_top};
 use super::log::RowLayout;
 use super::record_row::{OffsetColumns, draw_note};
@@ -43,6 +44,22 @@ pub fn of_group<'a>(canvas: &StageCanvas<'a>, group: &str) -> Vec<StageConsumer<
 }
 
 impl StageConsumer<'_> {
+    pub fn reads(&self, partition: PartitionIndex) -> bool {
+        let mut assigned = self.consumer.partitions.iter();
+        self.consumer.state.is_alive() && assigned.any(|one| one.partition == partition)
+    }
+
+    /// Its partitions where the lesson is about them, and otherwise how much it has received.
+    fn activity(&self, canvas: &StageCanvas<'_>) -> String {
+        if !assignment::is_revealed(canvas) {
+            return format!("received {}", format::count(self.consumer.records));
+        }
+        let assigned = self.consumer.partitions.iter();
+        let indexes: Vec<String> = assigned.map(|one| one.partition.to_string()).collect();
+        let plural = if indexes.len() == 1 { "" } else { "s" };
+        format!("reads partition{plural} {}", indexes.join(", "))
+    }
+
     /// Its state in a few words, their colour, and the edge of its panel.
     pub fn status(&self, canvas: &StageCanvas<'_>) -> (String, Color32, PanelEdge) {
         let (consumer, theme) = (self.consumer, canvas.theme);
@@ -156,14 +173,14 @@ fn draw_group_caption(ui: &Ui, canvas: &StageCanvas<'_>, caption: Rect, group: &
     }
 }
 
-/// Draws a group's caption and its consumers from the top of the area.
+/// Draws a group's caption and its consumers from the top of the area, and returns each consumer's panel.
 pub fn draw_group(
     ui: &mut Ui,
     canvas: &mut StageCanvas<'_>,
     area: &mut Rect,
     group: &str,
     layout: RowLayout,
-) {
+) -> Vec<Rect> {
     let theme = canvas.theme;
     draw_group_caption(ui, canvas, take_top(area, CAPTION_HEIGHT), group);
     let height = row_frame_height(canvas, layout.has_name_column) - space::XS + layout.card_height;
@@ -181,8 +198,10 @@ pub fn draw_group(
             panel.width(),
         );
     }
+    let mut panels = Vec::new();
     for (nth, one) in consumers.iter().enumerate() {
         let panel = take_top(area, height);
+        panels.push(panel);
         take_top(area, space::XS);
         let (mut status, color, edge) = one.status(canvas);
         canvas.draw_panel(ui, panel, edge);
@@ -202,7 +221,7 @@ pub fn draw_group(
             one.draw_inbox(ui, canvas, layout.columns, cards);
         }
         if status.is_empty() {
-            status = format!("received {}", format::count(one.consumer.records));
+            status = one.activity(canvas);
         }
         layout.draw_name(ui, canvas, name, &one.name, (&status, color));
         one.draw_button(
@@ -211,6 +230,7 @@ pub fn draw_group(
             pos2(panel.right() - space::S, panel.top() + space::L),
         );
     }
+    panels
 }
 
 /// Draws the sum of the values that a consumer received, at the right of its title.

@@ -38,7 +38,13 @@ fn flags(canvas: &StageCanvas<'_>, partition: &PartitionSnapshot) -> Vec<OffsetF
                     color,
                 });
             } else if canvas.shows(StageDetail::CommittedOffsets) {
-                let label = format!("{group}: committed offset {offset}");
+                // Beside a crashed consumer's position, the flag stays where the next consumer started.
+                let at_crash = canvas.memory.committed_at_crash(group, partition.index);
+                let (offset, label) =
+                    match at_crash.filter(|_| canvas.shows(StageDetail::Positions)) {
+                        Some(offset) => (offset, format!("committed offset {offset} at the crash")),
+                        None => (offset, format!("{group}: committed offset {offset}")),
+                    };
                 flags.push(OffsetFlag {
                     offset,
                     label,

@@ -8,7 +8,7 @@ use klar_model::{Isolation, PartitionSnapshot, TransactionOutcome};
 
 use super::canvas::{PanelEdge, StageCanvas, draw_phrases, draw_text, take_top};
 use super::record_row::{OffsetColumns, draw_bracket, draw_note, draw_offset};
-use super::{consumers, flags, produce_requests, producers};
+use super::{assignment, consumers, flags, produce_requests, producers};
 use crate::format;
 use crate::query::isolation::IsolationFilter;
 use crate::theme::{self, radius, size, space, stage};
@@ -88,13 +88,19 @@ pub fn draw(ui: &mut Ui, canvas: &mut StageCanvas<'_>, mut area: Rect) {
     if canvas.shows(StageDetail::ProduceRequests) {
         produce_requests::draw(ui, canvas, &mut area);
     }
+    if canvas.shows(StageDetail::Assignment) {
+        area.min.x += assignment::gutter_width(canvas);
+    }
     let layout = fit_rows(canvas, area);
     let panels = draw_topic(ui, canvas, &mut area, layout);
     if let Some(column) = column {
         producers::draw_column(ui, canvas, column, &panels);
     }
     for group in canvas.groups() {
-        consumers::draw_group(ui, canvas, &mut area, group, layout);
+        let rows = consumers::draw_group(ui, canvas, &mut area, group, layout);
+        if assignment::is_revealed(canvas) {
+            assignment::draw_in_gutter(ui, canvas, group, &panels, &rows);
+        }
     }
     if canvas.shows(StageDetail::RecordFields) {
         draw_record_fields(ui, canvas, take_top(&mut area, stage::FIELDS_HEIGHT));
@@ -130,7 +136,9 @@ fn fit_rows(canvas: &StageCanvas<'_>, area: Rect) -> RowLayout {
         fixed += stage::FIELDS_HEIGHT;
     }
     let card_height = (area.height() - fixed) / (rows.len() + inboxes).max(1) as f32;
-    let names = if has_name_column {
+    let names = if has_name_column && canvas.shows(StageDetail::Assignment) {
+        stage::WIDE_NAME_WIDTH
+    } else if has_name_column {
         stage::NAME_WIDTH
     } else {
         0.0
@@ -329,7 +337,9 @@ fn draw_records(
             draw_note(ui, below, "duplicate", canvas.theme.bad);
         }
     }
-    if content == RowContent::Log && columns.offsets().contains(&partition.log_end.0) {
+    // The first lesson asks where the next record goes.
+    let has_next = content == RowContent::Log && !canvas.awaits_first_guess();
+    if has_next && columns.offsets().contains(&partition.log_end.0) {
         let next = columns.card(partition.log_end.0, cards);
         dashed_outline(ui, next, canvas.theme.line);
         draw_text(

@@ -7,6 +7,7 @@ mod acls;
 mod assignment;
 mod canvas;
 mod consumers;
+mod failover_times;
 mod flags;
 mod log;
 mod produce_requests;
@@ -80,11 +81,12 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
         StageLayout::Replicas => replicas::draw(ui, &mut canvas, area),
         StageLayout::Schemas => schemas::draw(ui, &canvas, area),
         StageLayout::Acls => acls::draw(ui, &mut canvas, area),
-        StageLayout::Cluster => {}
+        StageLayout::Cluster | StageLayout::Views => {}
     }
     let record_to_read = produce_requests::record_to_read(&canvas);
+    let shows_requests = canvas.shows(StageDetail::ProduceRequests);
     let (form, clicked_record, input) = (canvas.form, canvas.clicked_record, canvas.input);
-    if lesson.stage.shows(StageDetail::ProduceRequests) {
+    if shows_requests {
         view.state.traffic.query_outside_view().filter = produce_requests::filter(&topic.name);
         // A record that the learner has opened comes first.
         view.focus.record = view.focus.record.take().or(record_to_read);

@@ -8,9 +8,11 @@ use klar_model::{Acks, ProducerSnapshot};
 use super::canvas::{
     PanelEdge, StageCanvas, draw_arrow, draw_phrases, draw_text, draw_wire, take_top,
 };
+use crate::query::key_colours::KeyShade;
 use crate::state::lessons::LessonInput;
 use crate::theme::{self, size, space, stage};
 use crate::views::cluster::waiting_records;
+use crate::widgets::record_card::{CardStyle, RecordCard};
 use crate::{format, widgets};
 
 /// The most producers in the strip; the newest are shown.
@@ -162,6 +164,21 @@ fn producer_status(
     (status, color, PanelEdge::Plain)
 }
 
+/// The record of the newest producer, if the leader rejects it for a lack of in-sync replicas.
+pub fn rejected_record(canvas: &StageCanvas<'_>) -> Option<RecordCard> {
+    let producer = canvas.run.producers(canvas.snapshot).pop()?;
+    let is_rejected = producer.acked < producer.sent
+        && last_produce_error(canvas.snapshot, producer) == Some("NOT_ENOUGH_REPLICAS");
+    // No broker has the record, so its text is known only if the plan has no placeholders.
+    let literal = |template: &Option<String>| template.clone().filter(|text| !text.contains('{'));
+    is_rejected.then(|| RecordCard {
+        key: literal(&producer.plan.key).unwrap_or_else(|| "record".to_owned()),
+        value: literal(&producer.plan.value).unwrap_or_default(),
+        shade: KeyShade::Null,
+        style: CardStyle::Lost,
+    })
+}
+
 /// Draws the fields for a record's key and value, in a row or in a column.
 fn draw_form(ui: &mut Ui, canvas: &mut StageCanvas<'_>, rect: Rect, is_row: bool) {
     let layout = if is_row {
@@ -296,26 +313,47 @@ fn partitioner_lines(canvas: &StageCanvas<'_>) -> (Vec<(String, Color32)>, Optio
         ];
         return (lines.into(), chosen);
     };
-    let mut lines = vec![
-        (format!("hash({})", record.card.key), theme.text),
-        (format!("= {}", format::count(hash)), theme.muted),
-    ];
-    let count = canvas.topic.partitions.len() as u64;
-    let before = canvas
-        .memory
-        .first_partition_count
-        .map(|before| before as u64);
-    if let Some(before) = before.filter(|before| (1..count).contains(before)) {
-        lines.push((
-            format!("was: mod {before} = {}", hash % before),
-            theme.muted,
-        ));
-        lines.push((format!("now: mod {count} = {}", hash % count), theme.accent));
-    } else {
-        lines.push((
-            format!("mod {count} = {}", hash % count.max(1)),
-            theme.accent,
-        ));
-    }
+    let count = canvas.topic.partitions.len();
+    let before = canvas.memory.first_partition_count.unwrap_or(count);
+    let texts = hash_lines(
+        &record.card.key,
+        hash,
+        [before as u64, count as u64],
+        partition,
+    );
+    let last = texts.len() - 1;
+    let color = |nth: usize| match nth {
+        0 => theme.text,
+        _ if nth == last => theme.accent,
+        _ => theme.muted,
+    };
+    let lines = texts.into_iter().zip((0..).map(color)).collect();
     (lines, chosen)
+}
+
+/// Java's calculation for a key, with the topic's first and current partition counts. It is shown only if it leads to
+/// the record's partition: kcat hashes differently by default, and any producer may name a partition.
+fn hash_lines(
+    key: &str,
+    hash: u64,
+    [before, now]: [u64; 2],
+    partition: PartitionIndex,
+) -> Vec<String> {
+    let leads_there = |count: u64| Ok(hash % count.max(1)) == u64::try_from(partition.0);
+    let modulo = |count: u64| format!("mod {count} = {}", hash % count.max(1));
+    let mut lines = vec![format!("hash({key})"), format!("= {}", format::count(hash))];
+    if leads_there(now) && before < now {
+        lines.push(format!("was: {}", modulo(before)));
+        lines.push(format!("now: {}", modulo(now)));
+    } else if leads_there(now) {
+        lines.push(modulo(now));
+    } else if leads_there(before) {
+        lines.push(format!("was: {}", modulo(before)));
+    } else {
+        lines = [key, "its client has", "another rule:"]
+            .map(str::to_owned)
+            .into();
+        lines.push(format!("partition {partition}"));
+    }
+    lines
 }

@@ -52,7 +52,7 @@ pub fn draw(
         selected_member: None,
         controls_height: 0.0,
         // What becomes of a locked record is for the learner to guess.
-        predicts_expiry: false,
+        predicts_outcomes: false,
     };
     let below = space::L + stage::CAPTION_LINE + stage::ACCEPTED_ROW;
     let output = diagram.show(ui, area.with_max_y(area.bottom() - below));

@@ -2,7 +2,7 @@
 
 use egui::{Align2, Color32, Rangef, Rect, Ui, pos2, vec2};
 use klar_base::ids::Time;
-use klar_model::ConsumerState;
+use klar_model::{ConsumerMode, ConsumerState, MemberProtocol};
 
 use super::canvas::{PanelEdge, StageCanvas, draw_arrow, draw_phrases, draw_text, take_top};
 use super::consumers::{self, StageConsumer};
@@ -56,8 +56,10 @@ impl BarClock {
 }
 
 pub fn draw(ui: &Ui, canvas: &StageCanvas<'_>, mut area: Rect) {
-    let (groups, theme) = (canvas.groups(), canvas.theme);
+    let (groups, theme, memory) = (canvas.groups(), canvas.theme, canvas.memory);
+    let notes = &canvas.run.lesson().stage.notes;
     let clock = BarClock::new(canvas);
+    let has_result = memory.acted_at.or(memory.answered_at).is_some();
     let bars = (groups.len() * canvas.partitions().len()).max(1) as f32;
     let around = stage::CAPTION_LINE + 2.0 * space::S + space::L;
     let pitch = (area.height() - groups.len() as f32 * around - stage::TITLE_LINE) / bars;
@@ -67,20 +69,10 @@ pub fn draw(ui: &Ui, canvas: &StageCanvas<'_>, mut area: Rect) {
         area.right() - space::M - stage::VERDICT_WIDTH,
     );
     for group in groups {
-        let note = canvas
-            .run
-            .lesson()
-            .stage
-            .notes
-            .get(group)
-            .map_or("", String::as_str);
-        canvas.draw_caption(
-            ui,
-            take_top(&mut area, stage::CAPTION_LINE),
-            "Consumer group",
-            group,
-            note,
-        );
+        let note = notes.get(group).map_or("", String::as_str);
+        let caption = take_top(&mut area, stage::CAPTION_LINE);
+        let names = caption.with_max_x(caption.right() - 2.0 * stage::VERDICT_WIDTH);
+        canvas.draw_caption(ui, names, "Consumer group", group, note);
         let panel = take_top(
             &mut area,
             pitch * canvas.partitions().len() as f32 + 2.0 * space::S,
@@ -89,37 +81,107 @@ pub fn draw(ui: &Ui, canvas: &StageCanvas<'_>, mut area: Rect) {
         canvas.draw_panel(ui, panel, PanelEdge::Plain);
         let mut inside = panel.shrink2(vec2(space::M, space::S));
         let consumers = consumers::of_group(canvas, group);
+        let mut stopped = 0;
         for partition in canvas.partitions() {
             let row = take_top(&mut inside, pitch);
             let name = format!("Partition {}", partition.index);
             draw_phrases(ui, row, [(name.as_str(), theme::heading(), theme.text)]);
             let bar = Rect::from_x_y_ranges(span, row.y_range().shrink(space::XS));
-            let spans = canvas.memory.reading_spans(group, partition.index);
-            let (verdict, color) = match draw_bar(ui, canvas, &clock, &spans, &consumers, bar) {
-                None if spans.iter().all(|span| span.consumer.is_none()) => {
-                    (String::new(), theme.muted)
-                }
-                None => ("never stopped".to_owned(), theme.ok),
-                Some(ms) if ms < RESOLUTION_MS => ("stopped briefly".to_owned(), theme.bad),
-                Some(ms) => (
-                    format!(
-                        "stopped {}",
-                        format::duration_ms(ms.next_multiple_of(RESOLUTION_MS))
-                    ),
-                    theme.bad,
-                ),
-            };
+            let spans = memory.reading_spans(group, partition.index);
+            let gaps = draw_bar(ui, canvas, &clock, &spans, &consumers, bar);
+            stopped += usize::from(!gaps.is_empty());
+            if has_result && spans.iter().any(|span| span.consumer.is_some()) {
+                let (verdict, color) = verdict(canvas, &gaps);
+                let (at, style) = (row.right_center(), (theme::heading(), color));
+                draw_text(
+                    ui,
+                    at,
+                    Align2::RIGHT_CENTER,
+                    &verdict,
+                    style,
+                    stage::VERDICT_WIDTH,
+                );
+            }
+        }
+        if has_result {
+            let text = format!(
+                "{stopped} of {} partitions stopped",
+                canvas.partitions().len()
+            );
+            let (at, style) = (caption.right_center(), (theme::headline(), theme.text));
             draw_text(
                 ui,
-                row.right_center(),
+                at,
                 Align2::RIGHT_CENTER,
-                &verdict,
-                (theme::heading(), color),
-                stage::VERDICT_WIDTH,
+                &text,
+                style,
+                2.0 * stage::VERDICT_WIDTH,
             );
         }
     }
     draw_time_axis(ui, canvas, &clock, span, area);
+}
+
+/// A time in which nobody read a partition.
+struct ReadingGap {
+    rect: Rect,
+    ms: u64,
+    cause: GapCause,
+}
+
+#[derive(PartialEq, Eq)]
+enum GapCause {
+    /// The gap ended before this step's actions began.
+    EarlierStep,
+    /// The consumer with this name crashed.
+    Crash(String),
+    /// The partition's next owner learns of it only with its next heartbeat (KIP-848). That takes anything up to the
+    /// heartbeat interval, and often longer than a small classic group's whole rebalance.
+    Handover,
+    Rebalance,
+}
+
+impl GapCause {
+    fn of(
+        canvas: &StageCanvas<'_>,
+        last_reader: Option<&StageConsumer<'_>>,
+        end: Time,
+    ) -> GapCause {
+        if canvas.memory.asked_at.is_none_or(|at| end < at) {
+            return GapCause::EarlierStep;
+        }
+        let Some(one) = last_reader else {
+            return GapCause::Rebalance;
+        };
+        match &one.consumer.plan.reads {
+            _ if one.consumer.state == ConsumerState::Crashed => GapCause::Crash(one.name.clone()),
+            ConsumerMode::Group(member)
+                if !matches!(member.protocol, MemberProtocol::Classic { .. }) =>
+            {
+                GapCause::Handover
+            }
+            _ => GapCause::Rebalance,
+        }
+    }
+}
+
+/// What happened to a partition in this step. Only the wait after a crash is timed, because the others depend on when
+/// a heartbeat happens to be due.
+fn verdict(canvas: &StageCanvas<'_>, gaps: &[ReadingGap]) -> (String, Color32) {
+    let theme = canvas.theme;
+    let crash = gaps
+        .iter()
+        .find(|gap| matches!(gap.cause, GapCause::Crash(_)));
+    if let Some(crash) = crash {
+        let duration = format::duration_ms(crash.ms.next_multiple_of(RESOLUTION_MS));
+        (format!("stopped {duration}"), theme.bad)
+    } else if gaps.is_empty() {
+        ("never stopped".to_owned(), theme.ok)
+    } else if gaps.iter().all(|gap| gap.cause == GapCause::Handover) {
+        ("handed over".to_owned(), theme.warning)
+    } else {
+        ("stopped".to_owned(), theme.bad)
+    }
 }
 
 /// Draws an arrow below the bars that says how much time they cover.
@@ -153,7 +215,7 @@ fn draw_time_axis(
     );
 }
 
-/// Draws who read a partition when. Returns for how many milliseconds nobody did, if reading was interrupted.
+/// Draws who read a partition when. Returns this step's interruptions.
 fn draw_bar(
     ui: &Ui,
     canvas: &StageCanvas<'_>,
@@ -161,10 +223,12 @@ fn draw_bar(
     spans: &[ReadingSpan],
     consumers: &[StageConsumer<'_>],
     bar: Rect,
-) -> Option<u64> {
+) -> Vec<ReadingGap> {
     let theme = canvas.theme;
     // The time before the group's first assignment is no interruption.
-    let first = spans.iter().position(|span| span.consumer.is_some())?;
+    let Some(first) = spans.iter().position(|span| span.consumer.is_some()) else {
+        return Vec::new();
+    };
     let ends = spans[first + 1..]
         .iter()
         .map(|next| next.since)
@@ -181,11 +245,9 @@ fn draw_bar(
         );
         let rect = Rect::from_x_y_ranges(x, bar.y_range());
         let Some(id) = span.consumer else {
-            gaps.push((
-                rect,
-                last_reader,
-                end.min(clock.end).since_us(span.since.max(clock.start)) / 1_000,
-            ));
+            let ms = end.min(clock.end).since_us(span.since.max(clock.start)) / 1_000;
+            let cause = GapCause::of(canvas, last_reader, end);
+            gaps.push(ReadingGap { rect, ms, cause });
             continue;
         };
         last_reader = consumers.iter().find(|one| one.consumer.id == id);
@@ -202,21 +264,34 @@ fn draw_bar(
             );
         }
     }
-    for (rect, last_reader, _) in &gaps {
-        let rect = rect.expand2(vec2(
-            (stage::GAP_MIN_WIDTH - rect.width()).max(0.0) / 2.0,
-            0.0,
-        ));
-        ui.painter().rect_filled(rect, radius::SMALL, theme.bad);
-        let crashed = last_reader.filter(|one| one.consumer.state == ConsumerState::Crashed);
-        let crashed = crashed.map(|one| format!("{} crashed: nobody reads", one.name));
-        let labels: Vec<String> = crashed
-            .into_iter()
-            .chain(["nobody reads", "nobody"].map(str::to_owned))
-            .collect();
-        draw_label(ui, rect, &labels, theme.on_record(theme.bad));
+    for gap in &gaps {
+        draw_gap(ui, canvas, gap);
     }
-    gaps.iter().map(|(.., ms)| *ms).reduce(|sum, ms| sum + ms)
+    gaps.retain(|gap| gap.cause != GapCause::EarlierStep);
+    gaps
+}
+
+fn draw_gap(ui: &Ui, canvas: &StageCanvas<'_>, gap: &ReadingGap) {
+    let theme = canvas.theme;
+    let missing = (stage::GAP_MIN_WIDTH - gap.rect.width()).max(0.0);
+    let rect = gap.rect.expand2(vec2(missing / 2.0, 0.0));
+    let mut labels = Vec::from(["nobody reads", "nobody"].map(str::to_owned));
+    let fill = match &gap.cause {
+        GapCause::EarlierStep => theme.muted,
+        GapCause::Crash(name) => {
+            labels.insert(0, format!("{name} crashed: nobody reads"));
+            theme.bad
+        }
+        GapCause::Handover => {
+            labels = ["waits for a heartbeat", "handover"]
+                .map(str::to_owned)
+                .into();
+            theme.warning
+        }
+        GapCause::Rebalance => theme.bad,
+    };
+    ui.painter().rect_filled(rect, radius::SMALL, fill);
+    draw_label(ui, rect, &labels, theme.on_record(fill));
 }
 
 /// Writes the first of several labels that fits on a part of a bar, if any does.

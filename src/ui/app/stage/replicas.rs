@@ -8,8 +8,8 @@ use klar_lessons::{ButtonPlace, StageDetail};
 use klar_model::{BrokerSnapshot, BrokerState, PartitionSnapshot, ReplicaSnapshot};
 
 use super::canvas::{PanelEdge, StageCanvas, draw_arrow, draw_phrases, draw_text, take_top};
-use super::producers;
 use super::record_row::{OffsetColumns, draw_bracket, draw_offset};
+use super::{failover_times, producers};
 use crate::query::replicas::{ReplicaDisplayRole, broker_state_label, is_up};
 use crate::state::stage_memory::epoch_at;
 use crate::theme::{self, size, space, stage};
@@ -18,11 +18,22 @@ use crate::widgets::record_card::CardStyle;
 
 /// The most brokers on the stage. Those with a replica come first.
 const MAX_BROKERS: usize = 5;
+/// The details that need a line above the cards.
+const BRACKET_DETAILS: [StageDetail; 3] = [
+    StageDetail::Acks,
+    StageDetail::Synced,
+    StageDetail::Takeover,
+];
 
 pub fn draw(ui: &mut Ui, canvas: &mut StageCanvas<'_>, mut area: Rect) {
     let Some(partition) = canvas.partitions().first() else {
         return;
     };
+    if canvas.shows(StageDetail::FailoverTimes) {
+        let (rest, times) = area.split_top_bottom_at_y(area.bottom() - failover_times::HEIGHT);
+        failover_times::draw(ui, canvas, times);
+        area = rest;
+    }
     let wire_start = producers::draw_strip(ui, canvas, &mut area, false);
     area.min.x += if wire_start.is_some() {
         stage::GUTTER
@@ -35,8 +46,7 @@ pub fn draw(ui: &mut Ui, canvas: &mut StageCanvas<'_>, mut area: Rect) {
         draw_isr_count(ui, canvas, partition, caption);
     }
     let brokers = shown_brokers(canvas, partition);
-    let has_brackets = canvas.shows(StageDetail::Acks) || canvas.shows(StageDetail::Synced);
-    let above = if has_brackets {
+    let above = if BRACKET_DETAILS.iter().any(|detail| canvas.shows(*detail)) {
         stage::BRACKET_LINE
     } else {
         0.0
@@ -73,6 +83,10 @@ pub fn draw(ui: &mut Ui, canvas: &mut StageCanvas<'_>, mut area: Rect) {
             };
             row.draw_records(ui, canvas);
             row.draw_brackets(ui, canvas);
+            if is_leader {
+                row.draw_takeover(ui, canvas);
+                row.draw_rejected(ui, canvas);
+            }
         }
     }
 }
@@ -143,7 +157,8 @@ fn broker_status(
     };
     let (status, color) = match ReplicaDisplayRole::of(partition, replica) {
         ReplicaDisplayRole::Leader => {
-            return ("leader".to_owned(), theme.accent, PanelEdge::Highlighted);
+            let status = canvas.dead_leader().map_or("leader", |_| "new leader");
+            return (status.to_owned(), theme.accent, PanelEdge::Highlighted);
         }
         ReplicaDisplayRole::Adding => {
             let behind = (partition.log_end - replica.log_end.max(Offset(0))).max(0);
@@ -274,6 +289,58 @@ impl ReplicaRow<'_> {
         }
     }
 
+    /// Marks what this leader had when the old one died, and what it has taken since.
+    fn draw_takeover(&self, ui: &Ui, canvas: &StageCanvas<'_>) {
+        let dead = canvas
+            .dead_leader()
+            .and_then(|id| self.partition.replica(id));
+        let Some(dead) = dead.filter(|_| canvas.shows(StageDetail::Takeover)) else {
+            return;
+        };
+        let end = self.replica.log_end.0;
+        let mut epochs = self.replica.epochs.iter();
+        let own = epochs.find(|(epoch, _)| dead.epochs.iter().all(|(known, _)| epoch > known));
+        let start = own.map_or(end, |(_, start)| start.0);
+        for (offsets, label) in [
+            (0..start, ("before the failover", canvas.theme.muted)),
+            (start..end, ("after it", canvas.theme.ok)),
+        ] {
+            if let Some(extent) = self.columns.extent(offsets) {
+                draw_bracket(ui, extent, self.cards.min, label, extent.max);
+            }
+        }
+    }
+
+    /// Draws the record that this leader rejects, in the place where it would have been stored.
+    fn draw_rejected(&self, ui: &Ui, canvas: &StageCanvas<'_>) {
+        let end = self.replica.log_end.0;
+        let is_shown = canvas.shows(StageDetail::MinInsyncReplicas)
+            && self.partition.isr.len() < canvas.topic.min_insync_replicas()
+            && self.columns.offsets().contains(&end);
+        let Some(card) = producers::rejected_record(canvas).filter(|_| is_shown) else {
+            return;
+        };
+        let (rect, theme) = (self.columns.card(end, self.cards), canvas.theme);
+        card.paint(ui, rect);
+        let beside = Rangef::new(rect.right() + space::M, self.columns.span.max);
+        let middle = self.cards.center();
+        let mut lines = Rect::from_x_y_ranges(
+            beside,
+            middle - stage::TITLE_LINE..=middle + stage::TITLE_LINE,
+        );
+        let first = take_top(&mut lines, stage::TITLE_LINE);
+        draw_phrases(
+            ui,
+            first,
+            [("Rejected, not stored", theme::headline(), theme.bad)],
+        );
+        draw_phrases(
+            ui,
+            lines,
+            [("too few replicas are in sync", theme::body(), theme.muted)],
+        );
+    }
+
     /// The newest offsets whose records were lost with a leader in this step, and then written again.
     fn resent_offsets(&self, canvas: &StageCanvas<'_>) -> Range<i64> {
         let (memory, index, end) = (canvas.memory, self.partition.index, self.replica.log_end.0);
@@ -308,7 +375,7 @@ impl ReplicaRow<'_> {
         {
             bracket(replica.log_start.0..synced.0.min(end), "on disk", theme.ok);
             bracket(synced.0..end, "only in memory", theme.warning);
-        } else if canvas.shows(StageDetail::Acks) {
+        } else if canvas.shows(StageDetail::Acks) && !canvas.awaits_first_guess() {
             let others = self
                 .partition
                 .replicas

@@ -4,17 +4,14 @@
 use std::sync::Arc;
 
 use egui::{Align2, Color32, Rect, Role, Sense, Stroke, StrokeKind, Ui, WidgetInfo, pos2};
-use klar_model::SchemaSource;
 
 use super::canvas::{PanelEdge, StageCanvas, draw_text, take_top};
-use crate::query::schema_stage::{FieldCard, FieldLine, SchemaStageCards, schema_card};
+use crate::query::schema_stage::{FieldCard, FieldLine, MAX_FIELDS, SchemaStageCards};
 use crate::theme::{self, radius, size, space, stage};
 use crate::widgets::record_card::dashed_outline;
 
 /// The most cards in a row; the newest are shown.
 const COLUMNS: usize = 4;
-/// The most fields on a card.
-const MAX_FIELDS: usize = 3;
 
 pub fn draw(ui: &Ui, canvas: &StageCanvas<'_>, mut area: Rect) {
     let lesson = canvas.run.lesson();
@@ -41,7 +38,7 @@ pub fn draw(ui: &Ui, canvas: &StageCanvas<'_>, mut area: Rect) {
     let refused = canvas
         .run
         .refused_schema()
-        .map(|schema| refused_card(schema, subject.versions.len() + 1));
+        .map(|schema| cards.refused(schema));
     let versions = cards.versions().chain(refused).collect();
     rows.draw(
         [
@@ -84,13 +81,6 @@ pub fn draw(ui: &Ui, canvas: &StageCanvas<'_>, mut area: Rect) {
             read.collect(),
             false,
         );
-    }
-}
-
-fn refused_card(schema: &SchemaSource, version: usize) -> FieldCard {
-    FieldCard {
-        is_failure: true,
-        ..schema_card(format!("version {version}: refused"), schema)
     }
 }
 
@@ -176,7 +166,17 @@ impl CardRows<'_, '_> {
             )
         };
         let name = draw(line.left(), &field.name, theme.muted);
-        let color = if field.is_default {
+        let color = if field.is_removed {
+            let stroke = Stroke::new(size::LINE, theme.bad);
+            self.ui
+                .painter()
+                .hline(name.x_range(), name.center().y, stroke);
+            let around = line.expand2(egui::vec2(space::XS, 0.0));
+            self.ui
+                .painter()
+                .rect_stroke(around, radius::CONTROL, stroke, StrokeKind::Inside);
+            theme.bad
+        } else if field.is_default {
             theme.accent
         } else {
             theme.text

@@ -9,7 +9,7 @@ use klar_base::ids::{BrokerId, LeaderEpoch, Offset, PartitionIndex, Time};
 use klar_lessons::{LessonPhase, LessonRun, StageLayout};
 use klar_model::{
     AcknowledgeType, ClassicAssignor, ClusterSnapshot, ConsumedRecord, ConsumerMode,
-    ConsumerSnapshot, MemberProtocol, PartitionSnapshot, RecordLane, RecordLookup,
+    ConsumerSnapshot, ConsumerState, MemberProtocol, PartitionSnapshot, RecordLane, RecordLookup,
     ShareConsumerSnapshot, TopicSnapshot,
 };
 
@@ -59,6 +59,8 @@ pub struct StageMemory {
     /// How far each broker has synced the first partition. A broker that restarts has forgotten that.
     synced: BTreeMap<BrokerId, Offset>,
     committed: BTreeMap<(String, PartitionIndex), Offset>,
+    /// The committed offsets when a group's first consumer crashed.
+    committed_at_crash: BTreeMap<(String, PartitionIndex), Offset>,
     /// The offsets from which and to which a group was moved back in this step.
     rewound: BTreeMap<(String, PartitionIndex), (Offset, Offset)>,
     /// The records that the lesson's share consumers accepted, oldest first.
@@ -71,6 +73,8 @@ pub struct StageMemory {
     pub first_replicas: BTreeSet<BrokerId>,
     /// The brokers that have led the first partition in this step.
     pub leaders: BTreeSet<BrokerId>,
+    /// When this step's preparation ended.
+    pub asked_at: Option<Time>,
     /// When this step's actions began.
     pub acted_at: Option<Time>,
     pub answered_at: Option<Time>,
@@ -88,9 +92,12 @@ impl StageMemory {
     pub fn observe(&mut self, run: &LessonRun, snapshot: &ClusterSnapshot) {
         if self.step != run.step_index() {
             self.step = run.step_index();
-            (self.acted_at, self.answered_at) = (None, None);
+            (self.asked_at, self.acted_at, self.answered_at) = (None, None, None);
             self.rewound.clear();
             self.leaders.clear();
+        }
+        if run.phase() != LessonPhase::Preparing {
+            self.asked_at.get_or_insert(snapshot.time);
         }
         match run.phase() {
             LessonPhase::Acting => self.acted_at = self.acted_at.or(Some(snapshot.time)),
@@ -124,8 +131,18 @@ impl StageMemory {
         }
         for group in &lesson.names {
             self.observe_offsets(snapshot, topic, group);
+            let consumers = run.consumers(snapshot, group);
+            if consumers
+                .first()
+                .is_some_and(|first| first.state == ConsumerState::Crashed)
+            {
+                for (key, offset) in self.committed.iter().filter(|(key, _)| key.0 == *group) {
+                    self.committed_at_crash
+                        .entry(key.clone())
+                        .or_insert(*offset);
+                }
+            }
             if lesson.stage.layout == StageLayout::Rebalances {
-                let consumers = run.consumers(snapshot, group);
                 self.observe_readers(snapshot.time, topic, group, &consumers);
             }
             self.observe_accepted(&run.share_consumers(snapshot, group));
@@ -337,6 +354,13 @@ impl StageMemory {
     /// The records that the lesson's share consumers accepted, oldest first.
     pub fn accepted(&self) -> &VecDeque<ConsumedRecord> {
         &self.accepted
+    }
+
+    /// The group's committed offset when its first consumer crashed.
+    pub fn committed_at_crash(&self, group: &str, partition: PartitionIndex) -> Option<Offset> {
+        self.committed_at_crash
+            .get(&(group.to_owned(), partition))
+            .copied()
     }
 
     /// From where to where the group's committed offset was moved back in this step.

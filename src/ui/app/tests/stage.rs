@@ -10,9 +10,13 @@ use egui_kittest::kittest::{NodeT as _, Queryable};
 use klar_app::query::scenes::is_cluster_empty;
 use klar_app::state::lessons::{self, ALL_LESSONS, ActiveLesson};
 use klar_app::state::{ThemeChoice, UiState, ViewKey};
+use klar_base::ids::PartitionIndex;
 use klar_cluster::ClusterConfig;
 use klar_lessons::LessonPhase;
-use klar_model::{Command, InjectionRule, SecurityCommand, ShareCommand, ShareConsumerPlan};
+use klar_model::{
+    Command, InjectionRule, PartitionBy, ProduceOne, SecurityCommand, ShareCommand,
+    ShareConsumerPlan,
+};
 use klar_source::SnapshotSource as _;
 use klar_testing::steady_settings;
 
@@ -29,6 +33,8 @@ enum LearnerInput {
     Send(&'static str),
     /// Clicks the first enabled button whose name begins with this.
     Click(&'static str),
+    /// Kills the leader of `sales-0`.
+    KillLeader,
 }
 
 /// What the learner does in the task of the lesson with this number.
@@ -37,7 +43,7 @@ fn task_of(number: u32) -> &'static [LearnerInput] {
         1 => &[Send("car-23"), Send("car-3")],
         3 => &[Click("Stop Consumer"), Click("Stop Consumer")],
         4 => &[Click("Move the bookmark"), Click("Start a consumer")],
-        5 => &[Click("Kill")],
+        5 => &[LearnerInput::KillLeader],
         6 | 7 => &[Click("Restart broker")],
         9 => &[Click("Crash")],
         10 => &[Click("Stop a consumer")],
@@ -136,6 +142,11 @@ impl LessonTaker {
         });
     }
 
+    fn does_not_see(&self, text: &str) {
+        let found = self.live.window.query_all_by_label_contains(text);
+        assert_eq!(found.count(), 0, "{text}");
+    }
+
     fn click(&mut self, name: &str) {
         self.wait(name, |learner| {
             let mut buttons = learner.live.window.query_all_by_role(Role::Button);
@@ -179,6 +190,11 @@ impl LessonTaker {
                 self.click("Send");
             }
             Click(name) => self.click(name),
+            LearnerInput::KillLeader => {
+                let now = self.live.source.latest();
+                let leader = now.topic("sales").unwrap().partitions[0].leader.unwrap();
+                self.click(&format!("Kill broker {leader}"));
+            }
         }
         self.wait("the action", |learner| {
             !learner.active().run.has_pending_actions()
@@ -252,7 +268,7 @@ fn a_beginner_writes_a_record_opens_it_and_goes_on_to_the_next_lesson() {
     learner.check_legibility();
     learner.click("Close");
     learner.click("Next experiment");
-    learner.sees("Basics · 2 of 4");
+    learner.sees("Basics · 2 of 5");
     learner.take_step();
     learner.sees("hash(car-17)");
     learner.sees("mod 3 = 2");
@@ -268,11 +284,104 @@ fn a_beginner_writes_a_record_opens_it_and_goes_on_to_the_next_lesson() {
 }
 
 #[test]
+fn the_stage_shows_an_answer_only_after_the_guess() {
+    let cases: [(&str, &[&str]); 2] = [
+        ("Groups", &["reads partition 0", "reads partition 1"]),
+        (
+            "Rebalancing",
+            &[
+                "3 of 3 partitions stopped",
+                "1 of 3 partitions stopped",
+                "handed over",
+                "never stopped",
+            ],
+        ),
+    ];
+    for (lesson, labels) in cases {
+        let mut learner = LessonTaker::at(lesson);
+        learner.wait_for_phase(LessonPhase::Asking);
+        labels.iter().for_each(|label| learner.does_not_see(label));
+        learner.take_step();
+        labels.iter().for_each(|label| learner.sees(label));
+        learner.check_legibility();
+        learner.live.close();
+    }
+}
+
+#[test]
+fn the_first_failover_has_no_new_terms_and_no_times() {
+    let mut learner = LessonTaker::with_settings("Failover", Vec::new());
+    learner.take_step();
+    learner.sees("before the failover");
+    for text in ["fenced", "Controller", "ISR", "Deciding"] {
+        learner.does_not_see(text);
+    }
+    learner.check_legibility();
+    learner.live.close();
+}
+
+#[test]
+fn a_rejected_record_is_drawn_until_writes_work_again() {
+    let mut learner = LessonTaker::with_settings("7", Vec::new());
+    learner.take_step();
+    learner.sees("Rejected, not stored");
+    learner.check_legibility();
+    learner.click("Next");
+    learner.take_step();
+    learner.does_not_see("Rejected, not stored");
+    learner.live.close();
+}
+
+#[test]
+fn the_committed_offset_of_a_crash_stays_after_the_next_commit() {
+    let mut learner = LessonTaker::at("Commits");
+    learner.take_step();
+    learner.sees("committed offset 0 at the crash");
+    learner.check_legibility();
+    learner.live.close();
+}
+
+#[test]
+fn the_partitioner_shows_no_hash_that_leads_elsewhere() {
+    let mut learner = LessonTaker::at("Partitions");
+    learner.take_step();
+    learner.sees("mod 3 = 2");
+    let mut record = ProduceOne {
+        topic: "cars".to_owned(),
+        key: Some(b"car-17".to_vec()),
+        ..ProduceOne::default()
+    };
+    record.settings.partition = PartitionBy::Fixed(PartitionIndex(1));
+    learner.live.send(Command::Produce(record));
+    learner.sees("another rule");
+    learner.does_not_see("mod 3");
+    learner.check_legibility();
+    learner.live.close();
+}
+
+#[test]
+fn a_chapter_asks_its_missed_questions_again_before_its_incident() {
+    let mut learner = LessonTaker::with_settings("Adding partitions", steady_settings());
+    learner.take_step();
+    learner.click("Next");
+    learner.wait_for_phase(LessonPhase::Asking);
+    learner.click("Skip");
+    learner.sees("Basics: missed question 1 of 1");
+    learner.click("To another partition, while");
+    learner.sees("you were right");
+    learner.click("Next: incident");
+    learner.wait_for_phase(LessonPhase::Asking);
+    assert!(learner.active().run.lesson().is_incident());
+    learner.live.close();
+}
+
+#[test]
 fn lost_records_stay_on_the_stage_with_their_labels() {
     let mut learner = LessonTaker::with_settings("acks", Vec::new());
     learner.wait_for_phase(LessonPhase::Asking);
-    learner.sees("only on this broker");
+    learner.does_not_see("only on this broker");
     learner.take_step();
+    learner.sees("only on this broker");
     learner.sees("acknowledged, but lost");
     learner.sees("offset 4: eli 18 €");
     learner.check_legibility();
@@ -315,7 +424,7 @@ fn a_lost_response_and_its_retry_are_drawn_with_what_the_broker_did() {
             "already has sequence 0",
         ],
         &["sent 2 records", "at offset 4"],
-        &["your kiosk", "retry 2", "at offset 6"],
+        &["kiosk 6", "retry 2", "at offset 6"],
     ];
     for (index, labels) in steps.into_iter().enumerate() {
         if index > 0 {
@@ -373,7 +482,7 @@ fn retries_after_a_lost_request_or_an_error_are_drawn_and_a_seat_can_be_booked_t
     learner.perform(Click("Book a seat"));
     learner.live.wait_until("the first booking", |now| {
         let mut producers = now.producers.iter();
-        producers.any(|one| one.plan.name == "your kiosk" && one.acked == 1 && !one.running)
+        producers.any(|one| one.plan.name == "kiosk 6" && one.acked == 1 && !one.running)
     });
     learner.sees("at offset 6");
     learner.perform(Click("Lose a response"));
@@ -389,9 +498,10 @@ fn retries_after_a_lost_request_or_an_error_are_drawn_and_a_seat_can_be_booked_t
 fn a_share_group_is_drawn_with_its_workers_and_the_order_of_their_work() {
     let mut learner = LessonTaker::at("Share groups");
     learner.take_step();
-    learner.sees("Consumers · 6 of 6");
+    learner.sees("Consumers · 6 of 8");
     learner.sees("offset 4: box-58");
     learner.sees("Worker 3");
+    learner.does_not_see("dlq.emails");
     learner.check_legibility();
     learner.click("Next");
     learner.take_step();
@@ -460,6 +570,8 @@ fn an_old_consumer_reads_what_its_schema_allows() {
     learner.click("Next");
     learner.take_step();
     learner.sees("cashier cannot read offset 2");
+    learner.sees("version 3: drink string, size default small, price removed");
+    learner.sees("Offset 2 has drink mocha, size large, price missing");
     learner.click("Next");
     learner.take_step();
     learner.sees("refused");
@@ -526,7 +638,7 @@ pub fn at_first_answer(lesson: &str) -> LiveWindow {
 #[ignore = "saves screenshots of every lesson, or of those whose numbers KLAR_LESSONS lists"]
 fn every_step_of_every_lesson() {
     let wanted = std::env::var("KLAR_LESSONS").unwrap_or_default();
-    for lesson in ALL_LESSONS.iter() {
+    for lesson in ALL_LESSONS.iter().filter(|one| !one.is_incident()) {
         let number = lesson.number.unwrap().to_string();
         if !wanted.is_empty() && !wanted.split(',').any(|one| one == number) {
             continue;

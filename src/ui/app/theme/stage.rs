@@ -19,6 +19,8 @@ pub const CARD_MIN_HEIGHT: f32 = 18.0;
 pub const MAX_COLUMNS: i64 = 13;
 /// The column with the rows' names.
 pub const NAME_WIDTH: f32 = 88.0;
+/// The same column where it also lists a consumer's partitions.
+pub const WIDE_NAME_WIDTH: f32 = 140.0;
 /// The least and the greatest width of the column with the producer and the partitioner.
 pub const COLUMN_WIDTH: [f32; 2] = [164.0, 220.0];
 pub const PRODUCER_HEIGHT: f32 = 56.0;

@@ -41,7 +41,7 @@ fn open(fixture: &Fixture, size: Vec2, dark: bool) -> (Window, Clicks) {
             selected_record: None,
             selected_member: None,
             controls_height: 0.0,
-            predicts_expiry: true,
+            predicts_outcomes: true,
         };
         let area = ui.max_rect();
         ui.painter().rect_filled(area, 0, ColorTheme::of(ui).window);

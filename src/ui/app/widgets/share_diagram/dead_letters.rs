@@ -14,7 +14,11 @@ use crate::widgets::record_card::CardStyle;
 
 /// The group's dead-letter topic, if it has one.
 pub(super) fn topic<'a>(frame: &DiagramFrame<'a>) -> Option<&'a str> {
-    frame.settings?.dead_letter_topic.as_deref()
+    let is_used = frame
+        .state
+        .is_some_and(|state| state.counts.dead_lettered > 0);
+    let topic = frame.settings?.dead_letter_topic.as_deref();
+    topic.filter(|_| is_used || frame.diagram.predicts_outcomes)
 }
 
 pub(super) fn draw(

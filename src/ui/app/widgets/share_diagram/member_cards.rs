@@ -234,7 +234,7 @@ fn detail_texts(
         let predictions = [long, short].map(|what| format!("{name} {what} in {time}"));
         let predictions = predictions.into_iter();
         return predictions
-            .filter(|_| frame.diagram.predicts_expiry)
+            .filter(|_| frame.diagram.predicts_outcomes)
             .chain([format!("lock ends in {time}"), format!("{time} left")])
             .collect();
     }

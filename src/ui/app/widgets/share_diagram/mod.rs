@@ -37,8 +37,9 @@ pub struct ShareDiagram<'a> {
     pub selected_member: Option<&'a str>,
     /// The height that stays free at the bottom of each member's card, for the caller's buttons.
     pub controls_height: f32,
-    /// Whether a silent member's card says what becomes of its record. A lesson that asks this turns it off.
-    pub predicts_expiry: bool,
+    /// Whether a silent member's card says what becomes of its record, and the dead-letter topic is drawn before a
+    /// record has reached it. A lesson that asks about these turns it off.
+    pub predicts_outcomes: bool,
 }
 
 /// What was drawn and clicked in one frame.

@@ -157,7 +157,7 @@ fn draw_diagram(
         selected_record,
         selected_member,
         controls_height: 0.0,
-        predicts_expiry: true,
+        predicts_outcomes: true,
     };
     let mut area = ui.available_rect_before_wrap();
     area.max.y -= SENTENCE_HEIGHT;
