@@ -5,9 +5,11 @@ use std::fmt;
 
 use klar_model::Command;
 use klar_model::amounts::count;
+use serde::{Deserialize, Serialize};
 
 /// A value measured from snapshots.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
 pub enum LessonFact {
     Number(i64),
     Text(String),
@@ -28,7 +30,7 @@ impl fmt::Display for LessonFact {
 }
 
 /// The measured values, by the names that the lesson gives them.
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
 pub struct LessonFacts(BTreeMap<String, LessonFact>);
 
 impl LessonFacts {
@@ -38,6 +40,11 @@ impl LessonFacts {
 
     pub fn contains(&self, name: &str) -> bool {
         self.0.contains_key(name)
+    }
+
+    /// Whether every `{name}` in the text has a value.
+    pub fn can_fill(&self, text: &str) -> bool {
+        placeholders(text).all(|name| self.contains(name))
     }
 
     /// Replaces each `{name}` in the text with its value. Other braces are left alone.

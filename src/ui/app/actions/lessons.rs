@@ -24,7 +24,8 @@ macro_rules! guess {
             group: GROUP,
             shortcut: Some(GUESS_KEYS[$nth]),
             is_enabled: |view| {
-                view.state.shows_lesson() && lesson_accepts(view, LessonInput::Guess($nth))
+                view.state.shows_lesson_or_review()
+                    && lesson_accepts(view, LessonInput::Guess($nth))
             },
             run: |view| view.state.send_lesson_input(LessonInput::Guess($nth)),
         }
@@ -56,7 +57,9 @@ pub const ACTIONS: &[UiAction] = &[
         is_enabled: |view| {
             // A focused button handles Enter itself.
             let is_free = view.ctx.memory(|memory| memory.focused().is_none());
-            is_free && view.state.shows_lesson() && lesson_accepts(view, LessonInput::Continue)
+            is_free
+                && view.state.shows_lesson_or_review()
+                && lesson_accepts(view, LessonInput::Continue)
         },
         run: |view| view.state.send_lesson_input(LessonInput::Continue),
     },
@@ -64,6 +67,7 @@ pub const ACTIONS: &[UiAction] = &[
         LessonInput::TryAgain,
         "Retry the experiment's failed action"
     ),
+    palette_action!(LessonInput::Back, "Read the experiment's previous step"),
     palette_action!(LessonInput::Skip, "Skip the experiment's task"),
     palette_action!(LessonInput::StartOver, "Start the experiment over"),
     palette_action!(LessonInput::Leave, "Leave the experiment"),
@@ -72,6 +76,13 @@ pub const ACTIONS: &[UiAction] = &[
         LessonInput::StartElsewhere,
         "Run the experiment on a separate cluster"
     ),
+    UiAction {
+        name: "Show a hint for the incident",
+        group: GROUP,
+        shortcut: None,
+        is_enabled: |view| view.state.has_next_hint(),
+        run: |view| view.state.show_next_hint(),
+    },
     UiAction {
         name: "Go back to the experiment",
         group: GROUP,
@@ -90,5 +101,9 @@ pub const ACTIONS: &[UiAction] = &[
 
 /// Whether the lesson accepts this input now. It accepts none while the past is shown.
 pub fn lesson_accepts(view: &ViewContext<'_>, input: LessonInput) -> bool {
-    view.present.is_none() && view.state.lessons.accepts(input)
+    let in_review = view
+        .state
+        .shown_review()
+        .is_some_and(|review| review.accepts(input));
+    view.present.is_none() && (in_review || view.state.lessons.accepts(input))
 }

@@ -59,5 +59,5 @@ pub const ACTIONS: &[UiAction] = &[
 
 /// Whether a lesson is shown in presenter mode.
 fn is_presenting_lesson(view: &ViewContext<'_>) -> bool {
-    view.state.presenter.is_on && view.state.shows_lesson()
+    view.state.presenter.is_on && view.state.shows_lesson_or_review()
 }

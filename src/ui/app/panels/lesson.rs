@@ -2,24 +2,21 @@
 //!
 //! A clicked control stays in place: the guesses are marked where they stand, and the answer appears below them.
 
-use egui::{
-    Align, Color32, CornerRadius, Frame, Label, Layout, Margin, Rect, RichText, Role, ScrollArea,
-    Sense, Stroke, StrokeKind, Ui, WidgetInfo, pos2, vec2,
-};
+use egui::{Align, CornerRadius, Frame, Label, Layout, Margin, RichText, ScrollArea, Stroke, Ui};
 use klar_base::word_lists::join_with_or;
 use klar_lessons::{ButtonPlace, LessonPhase};
 use klar_model::{Command, Failure, FailureKind};
 
+use super::lesson_step;
 use crate::query::lessons::LessonStall;
 use crate::state::DialogKind;
 use crate::state::lessons::{
     ActiveLesson, LessonController, LessonInput, PendingLesson, next_in_course,
 };
-use crate::theme::{self, ColorTheme, radius, size, space, stage};
+use crate::theme::{self, ColorTheme, radius, size, space};
 use crate::view_context::ViewContext;
-use crate::widgets::{self, inline_code_job, inline_code_paragraph};
+use crate::widgets::{self, inline_code_paragraph};
 
-const PROGRESS_BAR_HEIGHT: f32 = 4.0;
 /// The tooltip of a disabled button.
 const DISABLED_HINT: &str = "Only while the experiment is running";
 /// The opacity of a tinted card's background.
@@ -33,9 +30,10 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
     let lessons = &view.state.lessons;
     let presenter = &view.state.presenter;
     let marked = presenter.is_on.then_some(presenter.marked_answer);
-    let mut input = draw_footer(ui, lessons);
+    let mut input = draw_footer(ui, lessons, view.state.is_review_next());
+    input = input.or(draw_progress(ui, lessons));
     let (mut remedy, mut wants_code) = (None, false);
-    let step = lessons.active().map(|active| active.run.step_index());
+    let step = lessons.active().map(ActiveLesson::shown_step_index);
     // An answer that appears below the visible part is scrolled into view.
     let area = ScrollArea::vertical().id_salt(step).stick_to_bottom(true);
     area.auto_shrink([false, false]).show(ui, |ui| {
@@ -63,8 +61,25 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
     }
 }
 
+/// Draws the progress of a lesson that has several steps.
+fn draw_progress(ui: &mut Ui, lessons: &LessonController) -> Option<LessonInput> {
+    let active = lessons
+        .active()
+        .filter(|active| active.run.lesson().steps.len() > 1)?;
+    let current = active.transcript();
+    let steps = active.earlier_steps.iter().chain([&current]);
+    let mut results: Vec<_> = steps.map(|step| step.is_right()).collect();
+    results.resize(current.lesson.steps.len(), None);
+    let can_go_back = lessons.accepts(LessonInput::Back);
+    lesson_step::draw_progress(ui, &results, active.shown_step_index(), can_go_back)
+}
+
 /// Draws the buttons that are present throughout a lesson.
-fn draw_footer(ui: &mut Ui, lessons: &LessonController) -> Option<LessonInput> {
+fn draw_footer(
+    ui: &mut Ui,
+    lessons: &LessonController,
+    is_review_next: bool,
+) -> Option<LessonInput> {
     // Match the width of the content above, which leaves space for its scroll bar.
     let margin = Margin {
         left: 0,
@@ -90,8 +105,8 @@ fn draw_footer(ui: &mut Ui, lessons: &LessonController) -> Option<LessonInput> {
                     let last = lessons.active().filter(|active| active.is_last_step());
                     let label = match last.map(|active| next_in_course(active.run.lesson())) {
                         None => "Next",
-                        Some(Some(_)) => "Next experiment",
-                        Some(None) => "Finish",
+                        Some(_) if is_review_next => "Next: review",
+                        Some(next) => lesson_step::continue_label(next),
                     };
                     let can_continue = lessons.accepts(LessonInput::Continue);
                     offer(
@@ -113,14 +128,10 @@ fn draw_current_step(
 ) -> Option<LessonInput> {
     let (run, phase) = (&active.run, active.shown_phase);
     let is_stalled = view.state.lessons.stall().is_some();
-    ui.add_space(space::S);
-    draw_progress_bar(
-        ui,
-        run.step_index(),
-        run.lesson().steps.len(),
-        phase == LessonPhase::Answered,
-    );
-    ui.add_space(space::XS);
+    if let Some(earlier) = active.reread_step() {
+        lesson_step::draw_earlier(ui, earlier);
+        return None;
+    }
     let mut input = None;
     match phase {
         LessonPhase::Preparing if run.failure().is_none() && !is_stalled => {
@@ -153,64 +164,11 @@ fn draw_muted(ui: &mut Ui, text: &str) {
     inline_code_paragraph(ui, text, &theme::stage_body(), ColorTheme::of(ui).muted);
 }
 
-/// Draws one segment per step, coloured as done, current or upcoming.
-fn draw_progress_bar(ui: &mut Ui, at: usize, steps: usize, is_answered: bool) {
-    let theme = ColorTheme::of(ui);
-    let whole = vec2(ui.available_width(), PROGRESS_BAR_HEIGHT);
-    let (rect, response) = ui.allocate_exact_size(whole, Sense::hover());
-    response.widget_info(|| {
-        WidgetInfo::labeled(
-            Role::ProgressIndicator,
-            true,
-            format!("Step {} of {steps}", at + 1),
-        )
-    });
-    let pitch = (rect.width() + space::XS) / steps as f32;
-    for step in 0..steps {
-        let left = rect.left() + pitch * step as f32;
-        let piece = Rect::from_min_size(
-            pos2(left, rect.top()),
-            vec2(pitch - space::XS, PROGRESS_BAR_HEIGHT),
-        );
-        let color = match step {
-            step if step < at || (step == at && is_answered) => theme.ok,
-            step if step == at => theme.accent,
-            _ => theme.line,
-        };
-        ui.painter()
-            .rect_filled(piece, PROGRESS_BAR_HEIGHT / 2.0, color);
-    }
-}
-
 fn draw_question(ui: &mut Ui, active: &ActiveLesson, marked: Option<usize>) -> Option<LessonInput> {
-    let theme = ColorTheme::of(ui);
     let (run, step, phase) = (&active.run, active.run.step(), active.shown_phase);
-    if !step.intro.is_empty() {
-        inline_code_paragraph(ui, &run.text(&step.intro), &theme::stage_body(), theme.text);
-    }
-    inline_code_paragraph(
-        ui,
-        &run.text(&step.question),
-        &theme::headline(),
-        theme.text,
-    );
-    let mut input = None;
-    for (nth, text) in step.guesses.iter().enumerate() {
-        let is_chosen = run.guessed() == Some(nth);
-        let state = match (phase, is_chosen, step.is_right(nth)) {
-            (LessonPhase::Asking, ..) => GuessState::Open {
-                is_marked: marked == Some(nth),
-            },
-            (LessonPhase::Answered, true, true) => GuessState::Right,
-            (LessonPhase::Answered, true, false) => GuessState::Wrong,
-            (LessonPhase::Answered, false, true) => GuessState::Happened,
-            (_, true, _) => GuessState::Chosen,
-            (_, false, _) => GuessState::NotChosen,
-        };
-        if guess_button(ui, &run.text(text), state) {
-            input = Some(LessonInput::Guess(nth));
-        }
-    }
+    let transcript = active.transcript();
+    lesson_step::draw_text(ui, &transcript, &step.intro);
+    let input = lesson_step::draw_question(ui, &transcript, marked);
     match phase {
         LessonPhase::Asking if marked.is_some() => {
             _ = widgets::small(ui, "Pick a guess with ↑ and ↓, and try it with →.")
@@ -225,98 +183,6 @@ fn draw_question(ui: &mut Ui, active: &ActiveLesson, marked: Option<usize>) -> O
         _ => {}
     }
     input
-}
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum GuessState {
-    Open {
-        is_marked: bool,
-    },
-    Chosen,
-    NotChosen,
-    /// The learner's guess, which was right.
-    Right,
-    /// The learner's guess, which was wrong.
-    Wrong,
-    /// The right guess, which the learner did not choose.
-    Happened,
-}
-
-impl GuessState {
-    /// The verdict that is written on the guess, and its colour.
-    fn verdict(self, theme: &ColorTheme) -> Option<(&'static str, Color32)> {
-        match self {
-            GuessState::Right => Some(("✓ you were right", theme.ok)),
-            GuessState::Wrong => Some(("× your guess", theme.warning)),
-            GuessState::Happened => Some(("✓ what happened", theme.ok)),
-            GuessState::Open { .. } | GuessState::Chosen | GuessState::NotChosen => None,
-        }
-    }
-}
-
-/// Draws one guess. Its verdict sits on its top edge, so that it needs no space of its own.
-fn guess_button(ui: &mut Ui, text: &str, state: GuessState) -> bool {
-    let theme = ColorTheme::of(ui);
-    let is_open = matches!(state, GuessState::Open { .. });
-    let color = if state == GuessState::NotChosen {
-        theme.muted
-    } else {
-        theme.text
-    };
-    let width = ui.available_width();
-    let mut job = inline_code_job(text, &theme::stage_body(), color);
-    job.wrap.max_width = width - 2.0 * space::M;
-    let galley = ui.painter().layout_job(job);
-    let height = (galley.size().y + space::S + space::M).max(stage::GUESS_HEIGHT);
-    let sense = if is_open {
-        Sense::click()
-    } else {
-        Sense::hover()
-    };
-    ui.add_space(space::XS / 2.0);
-    let (rect, response) = ui.allocate_exact_size(vec2(width, height), sense);
-    let verdict = state.verdict(theme);
-    let name = galley.text().to_owned();
-    response.widget_info(|| match verdict {
-        _ if is_open => WidgetInfo::labeled(Role::Button, true, &name),
-        Some((verdict, _)) => WidgetInfo::labeled(Role::Label, true, format!("{name}: {verdict}")),
-        None => WidgetInfo::selected(Role::RadioButton, false, state == GuessState::Chosen, &name),
-    });
-    let (fill, edge) = match state {
-        GuessState::Chosen => (theme.selected, theme.accent),
-        GuessState::Open { is_marked: true } => (theme.hover, theme.accent),
-        GuessState::Open { .. } if response.hovered() => (theme.hover, theme.faint),
-        _ => (theme.card, verdict.map_or(theme.line, |(_, color)| color)),
-    };
-    let painter = ui.painter();
-    painter.rect(
-        rect,
-        radius::CONTROL,
-        fill,
-        Stroke::new(size::LINE, edge),
-        StrokeKind::Inside,
-    );
-    widgets::focus_ring(ui, &response, rect);
-    if let Some((verdict, color)) = verdict {
-        let ink = theme.on_record(color);
-        let label = painter.layout_no_wrap(verdict.to_owned(), theme::small_heading(), ink);
-        let at = pos2(
-            rect.right() - space::M - label.size().x,
-            rect.top() - label.size().y / 2.0,
-        );
-        let badge = Rect::from_min_size(at, label.size()).expand2(vec2(space::XS, 0.0));
-        painter.rect_filled(badge, radius::SMALL, color);
-        painter.galley(at, label, ink);
-    }
-    painter.galley(
-        pos2(
-            rect.left() + space::M,
-            rect.center().y - galley.size().y / 2.0,
-        ),
-        galley,
-        color,
-    );
-    response.clicked()
 }
 
 /// Draws what the learner is to do, with the buttons that are not on the stage.
@@ -344,26 +210,24 @@ fn draw_task(ui: &mut Ui, active: &ActiveLesson, is_on_stage: bool) -> Option<Le
     {
         widgets::small_wrapped(ui, "The controls for this are on the stage.");
     }
+    if let Some(reason) = run.refusal() {
+        tinted_card(ui, theme.warning, |ui| {
+            widgets::heading(ui, "Not yet");
+            inline_code_paragraph(ui, &reason, &theme::body(), theme.text);
+        });
+    }
     input
 }
 
 fn draw_answer(ui: &mut Ui, active: &ActiveLesson) {
-    let theme = ColorTheme::of(ui);
-    let (run, step) = (&active.run, active.run.step());
-    ui.add_space(space::XS);
-    let (answer, color) = if step.is_task() {
-        (format!("✓ {}", run.text(&step.answer)), theme.ok)
-    } else {
-        (run.text(&step.answer), theme.text)
-    };
-    inline_code_paragraph(ui, &answer, &theme::headline(), color);
-    if !step.explanation.is_empty() {
-        inline_code_paragraph(
-            ui,
-            &run.text(&step.explanation),
-            &theme::stage_body(),
-            theme.text,
-        );
+    lesson_step::draw_answer(ui, &active.transcript());
+    let in_kafka = active.run.lesson().in_kafka.trim();
+    if active.is_last_step() && !in_kafka.is_empty() {
+        let theme = ColorTheme::of(ui);
+        tinted_card(ui, theme.accent, |ui| {
+            widgets::heading(ui, "In Apache Kafka");
+            inline_code_paragraph(ui, in_kafka, &theme::body(), theme.text);
+        });
     }
 }
 
@@ -467,6 +331,9 @@ fn draw_pending(
         ui,
         "It opens in another window and is deleted when you close that window.",
     );
+    if !obstacle.deletions.is_empty() && widgets::danger_button(ui, "Delete and start").clicked() {
+        input = Some(LessonInput::DeleteAndStart);
+    }
     let can_start = lessons.accepts(LessonInput::StartAnyway);
     if obstacle.can_override
         && widgets::button_if(ui, can_start, "Start here anyway", DISABLED_HINT).clicked()

@@ -5,6 +5,7 @@ pub mod consume;
 pub mod consume_running;
 pub mod consume_share;
 pub mod lesson;
+pub mod lesson_step;
 pub mod open_transaction;
 pub mod problems;
 pub mod produce;

@@ -9,10 +9,13 @@ use klar_base::ids::Time;
 use klar_lessons::{Lesson, LessonPhase, LessonRecord, LessonRun, SendCommand, StageLayout};
 use klar_model::{ClusterSnapshot, Command};
 
-use super::lesson_leftovers::{LessonLeftovers, MAX_CLEANUP_ATTEMPTS};
+use super::lesson_leftovers::{ConfirmedDeletions, LessonLeftovers, MAX_CLEANUP_ATTEMPTS};
+use super::lesson_review::ChapterReview;
+use super::lesson_transcript::StepTranscript;
 use super::stage_memory::StageMemory;
-use super::{UiPreferences, UiState, ViewKey};
+use super::{UiState, ViewKey};
 use crate::forms::sent_command::SentCommand;
+use crate::query::lesson_conflicts::client_took_topic;
 use crate::query::lessons::{LessonObstacle, LessonStall, lacks_brokers};
 
 /// The built-in lessons, in the order of the course.
@@ -25,13 +28,15 @@ const SETTLE_MS: i64 = 2_000;
 /// User input to the visible lesson.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum LessonInput {
-    /// Chooses a guess by its index.
+    /// Chooses a guess by its position on the screen.
     Guess(usize),
     /// Presses a task's button by its index, with the id of the consumer or broker that it is on.
     Press(usize, Option<i64>),
     /// Sends what is typed in a task's form.
     SendRecord,
     Continue,
+    /// Shows the text of the previous step.
+    Back,
     /// Continues without finishing the task.
     Skip,
     TryAgain,
@@ -39,6 +44,8 @@ pub enum LessonInput {
     Leave,
     /// Starts the lesson although it affects other users of the cluster.
     StartAnyway,
+    /// Deletes the topics and groups whose names the lesson needs, and starts it.
+    DeleteAndStart,
     /// Starts the lesson in another klar instance, on a cluster that nobody else uses.
     StartElsewhere,
 }
@@ -84,15 +91,6 @@ pub fn place_in_chapter(lesson: &Arc<Lesson>) -> Option<String> {
     ))
 }
 
-impl UiPreferences {
-    /// Whether the user has answered all questions of a lesson, in this release or an earlier one.
-    pub fn has_completed(&self, lesson: &Lesson) -> bool {
-        lesson
-            .titles()
-            .any(|title| self.lessons_seen.contains(title))
-    }
-}
-
 /// A lesson that has started.
 #[derive(Debug, Clone)]
 pub struct ActiveLesson {
@@ -103,6 +101,9 @@ pub struct ActiveLesson {
     pub memory: StageMemory,
     /// What is typed in the task's form.
     pub form: LessonRecord,
+    pub earlier_steps: Vec<StepTranscript>,
+    /// How far the learner has gone back to read an earlier step. The run stays at the current one.
+    pub steps_back: usize,
 }
 
 /// A lesson that was requested and has not started.
@@ -112,6 +113,7 @@ pub struct PendingLesson {
     pub obstacle: Option<LessonObstacle>,
     /// Ignore obstacles that can be overridden.
     start_anyway: bool,
+    deletions: ConfirmedDeletions,
     /// It continues in another klar instance.
     pub elsewhere: bool,
     /// Its panel closes once the click guard has expired.
@@ -123,6 +125,7 @@ pub struct PendingLesson {
 pub struct LessonController {
     active: Option<ActiveLesson>,
     pending: Option<PendingLesson>,
+    pub(super) review: Option<ChapterReview>,
     /// Why the lesson cannot continue by itself. Not updated within a second of a click.
     stall: Option<LessonStall>,
     /// A lesson that another klar instance should start.
@@ -146,11 +149,13 @@ impl ActiveLesson {
             run: LessonRun::begin(lesson, snapshot),
             shown_phase: LessonPhase::Preparing,
             memory: StageMemory::default(),
+            earlier_steps: Vec::new(),
+            steps_back: 0,
         }
     }
 
     pub fn is_last_step(&self) -> bool {
-        self.run.step_index() + 1 == self.run.lesson().steps.len()
+        self.shown_step_index() + 1 == self.run.lesson().steps.len()
     }
 
     /// Whether the lesson's changes are being rolled back or have been.
@@ -159,8 +164,10 @@ impl ActiveLesson {
     }
 
     fn accepts(&self, input: LessonInput) -> bool {
-        let is_asking = self.shown_phase == LessonPhase::Asking;
+        let is_asking = self.shown_phase == LessonPhase::Asking && self.steps_back == 0;
         match input {
+            LessonInput::Back => self.shown_step_index() > 0 && !self.is_leaving(),
+            LessonInput::Continue if self.reread_step().is_some() => true,
             LessonInput::Guess(nth) => {
                 is_asking
                     && self.run.missing_broker().is_none()
@@ -176,21 +183,29 @@ impl ActiveLesson {
             LessonInput::StartOver => !self.is_leaving(),
             LessonInput::Leave => !self.is_leaving() || self.run.will_start_over(),
             LessonInput::StartAnyway | LessonInput::StartElsewhere => false,
+            LessonInput::DeleteAndStart => false,
         }
     }
 
     /// Passes input to the run. The shown phase changes at once, because by the next frame the run may be further than
     /// the panel may show.
     fn handle_input(&mut self, input: LessonInput) {
+        let steps_back = std::mem::take(&mut self.steps_back);
         match input {
-            LessonInput::Guess(nth) => self.run.guess(nth),
+            LessonInput::Back => return self.steps_back = steps_back + 1,
+            LessonInput::Continue if steps_back > 0 => return self.steps_back = steps_back - 1,
+            LessonInput::Guess(nth) => self.run.guess(self.transcript().guess_order()[nth]),
             LessonInput::Press(nth, clicked) => return self.run.press(nth, clicked),
             LessonInput::SendRecord => return self.run.send_record(self.form.clone()),
-            LessonInput::Continue | LessonInput::Skip => self.run.next_step(),
+            LessonInput::Continue | LessonInput::Skip => {
+                self.earlier_steps.push(self.transcript());
+                self.run.next_step();
+            }
             LessonInput::TryAgain => return self.run.try_again(),
             LessonInput::StartOver => self.run.start_over(),
             LessonInput::Leave => self.run.leave(),
             LessonInput::StartAnyway | LessonInput::StartElsewhere => return,
+            LessonInput::DeleteAndStart => return,
         }
         self.shown_phase = self.run.phase();
         self.form = self.run.step().form.clone().unwrap_or_default();
@@ -214,6 +229,7 @@ impl ActiveLesson {
         }
         if was_leaving {
             // The lesson may start over.
+            (self.earlier_steps, self.steps_back) = (Vec::new(), 0);
             self.memory = StageMemory::default();
             self.form = self.run.step().form.clone().unwrap_or_default();
         } else {
@@ -228,6 +244,7 @@ impl PendingLesson {
             lesson,
             obstacle: None,
             start_anyway: false,
+            deletions: ConfirmedDeletions::default(),
             elsewhere: false,
             is_dismissed: false,
         }
@@ -237,6 +254,7 @@ impl PendingLesson {
         let obstacle = self.obstacle.as_ref().filter(|_| !self.is_dismissed);
         match input {
             LessonInput::StartAnyway => obstacle.is_some_and(|obstacle| obstacle.can_override),
+            LessonInput::DeleteAndStart => obstacle.is_some_and(|one| !one.deletions.is_empty()),
             LessonInput::StartElsewhere => obstacle.is_some(),
             LessonInput::Leave => !self.is_dismissed,
             _ => false,
@@ -314,6 +332,13 @@ impl LessonController {
             }
             active.handle_input(input);
         } else if let Some(next) = &mut self.pending {
+            if let Some(obstacle) = next
+                .obstacle
+                .take_if(|_| input == LessonInput::DeleteAndStart)
+            {
+                next.deletions = ConfirmedDeletions::new(obstacle.deletions);
+                return;
+            }
             next.start_anyway |= input == LessonInput::StartAnyway;
             next.elsewhere |= input == LessonInput::StartElsewhere;
             next.is_dismissed |= input != LessonInput::StartAnyway;
@@ -394,6 +419,7 @@ impl LessonController {
             self.active = Some(ActiveLesson::begin(Arc::clone(&next.lesson), snapshot));
             self.pending = None;
             self.has_run = true;
+            self.cleanup_attempts = 0;
         }
     }
 }
@@ -401,6 +427,7 @@ impl LessonController {
 impl UiState {
     /// Starts a lesson, after leaving the running one. If that is the same lesson, it is just shown again.
     pub fn begin_lesson(&mut self, lesson: &Arc<Lesson>) {
+        self.lessons.review = None;
         self.show_lesson();
         if let Some(active) = &mut self.lessons.active {
             if Arc::ptr_eq(active.run.lesson(), lesson) && !active.is_leaving() {
@@ -416,7 +443,12 @@ impl UiState {
         self.playback = None;
         self.close_panels();
         self.close_record();
-        self.go_to(ViewKey::Start);
+        let is_incident = self.open_incident().is_some();
+        self.go_to(if is_incident {
+            ViewKey::Flow
+        } else {
+            ViewKey::Start
+        });
     }
 
     /// Closes a record or request that was opened during a lesson, which uncovers the lesson's text.
@@ -435,6 +467,7 @@ impl UiState {
         (self.open_broker, self.open_group) = (None, None);
         match stage.layout {
             StageLayout::Log => self.open_log(&stage.topic),
+            StageLayout::Views => self.go_to(ViewKey::Flow),
             StageLayout::Acls => self.go_to(ViewKey::Security),
             StageLayout::Schemas => self.go_to(ViewKey::Schemas),
             StageLayout::Assignment | StageLayout::Rebalances | StageLayout::Queue => {
@@ -447,19 +480,22 @@ impl UiState {
     /// Passes input to the visible lesson and resets presenter mode's marked answer.
     pub fn send_lesson_input(&mut self, input: LessonInput) {
         self.presenter.marked_answer = 0;
-        self.lessons.handle_input(input);
+        self.route_lesson_input(input);
     }
 
     /// Whether a lesson's stage fills the window. It takes the Start view's place while there is a lesson.
     pub fn shows_stage(&self) -> bool {
-        self.view == ViewKey::Start && self.lessons.visible().is_some() && self.playback.is_none()
+        self.view == ViewKey::Start
+            && self.open_incident().is_none()
+            && self.lessons.visible().is_some()
+            && self.playback.is_none()
     }
 
     /// Whether the side panel belongs to a lesson: it shows its text, or a record that was opened over that.
     pub fn has_lesson_panel(&self) -> bool {
         let is_covered = self.form_panel.is_some() || self.playback.is_some();
         let is_open = self.preferences.inspector_open || self.shows_stage();
-        self.lessons.visible().is_some() && is_open && !is_covered
+        self.lessons.visible().is_some() && is_open && !is_covered && self.open_incident().is_none()
     }
 
     /// Whether the side panel shows a lesson's text.
@@ -477,6 +513,11 @@ impl UiState {
     ) {
         let mut leftovers = self.preferences.take_leftovers(&snapshot.cluster_id);
         if let Some(active) = &mut self.lessons.active {
+            if client_took_topic(&active.run, snapshot) {
+                leftovers.topics.remove(&active.run.lesson().stage.topic);
+                self.lessons.pending = Some(PendingLesson::new(Arc::clone(active.run.lesson())));
+                active.run.leave();
+            }
             active.observe(snapshot, is_guarded, send);
             if active.is_leaving() {
                 leftovers.forget_deleted(snapshot, true);
@@ -505,11 +546,17 @@ impl UiState {
             }
             // Give brokers that were just restarted time to come back before counting them as missing.
             let brokers_are_returning = now < self.lessons.settled_at && lacks_brokers(snapshot);
-            if leftovers.is_empty() && !brokers_are_returning {
+            let was_tried = self.lessons.cleanup_attempts > 0 && self.lessons.removal.is_none();
+            if let Some(next) = &mut self.lessons.pending
+                && (leftovers.is_empty() || was_tried && leftovers.can_outlast(&next.lesson))
+                && !brokers_are_returning
+                && (next.is_dismissed || next.deletions.advance(now, &next.lesson, snapshot, send))
+            {
                 self.lessons.start_pending(snapshot, is_guarded);
             }
         }
         self.preferences.put_leftovers(leftovers);
+        self.track_incident();
         if self.lessons.selection_may_be_stale && self.lessons.active.is_none() {
             while !self.selection.exists_in(snapshot) {
                 self.selection = self.selection.parent();
@@ -521,7 +568,7 @@ impl UiState {
         }
     }
 
-    /// Remembers a lesson as completed once its questions are answered, and closes it once it is left.
+    /// Saves the learner's progress, and closes the lesson once it is left.
     fn track_lesson_end(&mut self, now: Time, is_guarded: bool) {
         let Some(active) = &self.lessons.active else {
             return;
@@ -542,6 +589,7 @@ impl UiState {
             }
             return;
         }
+        self.preferences.save_answer(&active.transcript());
         let is_at_end = active.shown_phase == LessonPhase::Answered || active.run.is_hands_on();
         let lesson = active.run.lesson();
         if is_at_end && active.is_last_step() && lesson.path.is_none() {
@@ -553,6 +601,7 @@ impl UiState {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::state::UiPreferences;
 
     #[test]
     fn the_numbers_and_names_of_earlier_releases_find_the_same_lessons() {

@@ -7,8 +7,13 @@ mod copies;
 mod fault_cards;
 mod featured_topic;
 mod flow;
+mod incident;
 mod injections;
+pub(crate) mod lesson_clients;
 mod lesson_leftovers;
+pub mod lesson_progress;
+pub mod lesson_review;
+pub mod lesson_transcript;
 pub mod lessons;
 pub mod notices;
 mod playback_position;
@@ -206,6 +211,7 @@ pub struct UiState {
     pub traffic: TrafficViewState,
     pub security: SecurityViewState,
     pub problems: ProblemListState,
+    pub incident: incident::IncidentState,
     /// The listener that the programs of the Connect dialog use, once the user has chosen one.
     pub connect_listener: Option<String>,
     pub dialog: Option<DialogKind>,

@@ -6,6 +6,7 @@ use klar_model::TopicFormats;
 use serde::{Deserialize, Serialize};
 
 use super::lesson_leftovers::{LessonLeftovers, MAX_CLUSTERS_WITH_LEFTOVERS};
+use super::lesson_progress::SavedAnswer;
 use crate::forms::records::RecordSearchOptions;
 use crate::query::isolation::LogPerspective;
 use crate::query::value_colours::ColourChoice;
@@ -65,8 +66,9 @@ pub struct UiPreferences {
     /// The formats that the user has chosen for keys and values, the oldest choice first.
     pub topic_formats: Vec<SavedTopicFormats>,
     pub topics: BTreeMap<String, TopicViewOptions>,
-    /// The names of completed lessons.
+    /// The titles of the lessons whose last step was reached.
     pub lessons_seen: BTreeSet<String>,
+    pub lesson_answers: Vec<SavedAnswer>,
     /// What lessons created and have not removed yet, by cluster.
     pub traces: Vec<LessonLeftovers>,
 }
@@ -97,6 +99,7 @@ impl Default for UiPreferences {
             topic_formats: Vec::new(),
             topics: BTreeMap::new(),
             lessons_seen: BTreeSet::new(),
+            lesson_answers: Vec::new(),
             traces: Vec::new(),
         }
     }

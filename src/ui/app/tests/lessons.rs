@@ -17,6 +17,7 @@ use klar_model::*;
 use klar_source::SnapshotSource as _;
 
 use crate::cluster::{healthy, orders};
+use crate::course::{check_view, click};
 use crate::failover_story::LiveWindow;
 use crate::fixture::{Fixture, NOW_MS, fake_topic};
 use crate::groups::group;
@@ -274,6 +275,66 @@ fn a_guess_is_marked_right_or_wrong() {
 }
 
 #[test]
+fn an_earlier_step_is_read_again_without_running_it() {
+    for (dark, size) in themes_and_sizes() {
+        let scripted = ScriptedCluster::new();
+        let mut window = scripted.at_a_question(size, dark);
+        guess(&mut window, 0);
+        scripted.advance(&mut window, FakeClusterStage::Written);
+        assert_eq!(
+            state(&mut window)
+                .preferences
+                .missed_questions("Basics")
+                .len(),
+            1
+        );
+        click(&mut window, "Next");
+        let sent = scripted.fixture.commands();
+        click(&mut window, "← Previous");
+        window.get_by_label("All four are in partition 2.");
+        window.get_by_label_contains("× your guess");
+        check_view(&mut window, "course-earlier", dark, size);
+        // The hidden question takes no guess.
+        window.key_press_modifiers(Modifiers::COMMAND, Key::Num1);
+        window.run();
+        click(&mut window, "Next");
+        window.get_by_label("Step 2 of 3");
+        assert_eq!(shown(&mut window), Some(LessonPhase::Asking));
+        assert_eq!(scripted.fixture.commands(), sent);
+    }
+}
+
+#[test]
+fn a_refused_attempt_shows_its_reason_and_a_later_one_can_succeed() {
+    let text = r#"
+        title = "Restart"
+        in_kafka = "A broker is fenced after `broker.session.timeout.ms`, 9 s by default."
+        start = 'topic = [{ name = "cars" }]'
+        stage = { topic = "cars" }
+        [[step]]
+        task = "Keep all brokers running."
+        until = [{ metric = "written", of = "cars", at_least = 7 }]
+        refuse = [{ when = [{ metric = "brokers", at_most = 2, as = "up" }], reason = "Only {up} are up." }]
+        answer = "They are running."
+    "#;
+    let lesson = std::sync::Arc::new(klar_lessons::Lesson::parse(text).unwrap());
+    for (dark, size) in themes_and_sizes() {
+        let scripted = ScriptedCluster::new();
+        let mut window = open(&scripted.fixture, size, dark, |state| {
+            state.begin_lesson(&lesson)
+        });
+        scripted.advance(&mut window, FakeClusterStage::Created);
+        scripted.advance(&mut window, FakeClusterStage::Killed);
+        window.get_by_label("Only 2 are up.");
+        check_view(&mut window, "course-refused", dark, size);
+        scripted.advance(&mut window, FakeClusterStage::Written);
+        assert!(window.query_by_label("Not yet").is_none());
+        window.get_by_label("In Apache Kafka");
+        check_view(&mut window, "course-in-kafka", dark, size);
+    }
+}
+
+#[test]
 fn a_failure_is_shown_and_can_be_tried_again() {
     let scripted = ScriptedCluster::new();
     let mut window = open(&scripted.fixture, SIZES[0], true, |_| {});
@@ -354,10 +415,13 @@ fn a_lesson_is_found_and_taken_with_the_keyboard() {
     window.run();
     scripted.advance(&mut window, FakeClusterStage::Created);
     assert_eq!(shown(&mut window), Some(LessonPhase::Asking));
-    window.key_press_modifiers(Modifiers::COMMAND, Key::Num2);
+    window.key_press_modifiers(Modifiers::COMMAND, Key::Num1);
     window.run();
     let active = state(&mut window).lessons.active().unwrap();
-    assert_eq!(active.run.guessed(), Some(1));
+    assert_eq!(
+        active.run.guessed(),
+        Some(active.transcript().guess_order()[0])
+    );
     scripted.advance(&mut window, FakeClusterStage::Written);
     assert_eq!(shown(&mut window), Some(LessonPhase::Answered));
     window.key_press(Key::Enter);

@@ -124,7 +124,10 @@ fn arrow_keys_go_through_a_lesson() {
     let mut window = at_a_question(PROJECTORS[0], true);
     let guessed = |window: &mut Window| {
         let course = window.state_mut().state_mut().lessons.active().unwrap();
-        course.run.guessed()
+        let order = course.transcript().guess_order();
+        order
+            .iter()
+            .position(|nth| Some(*nth) == course.run.guessed())
     };
     for key in [
         Key::F5,

@@ -40,6 +40,7 @@ fn progress_that_cfde7d26_saved_is_kept() {
         .filter(|lesson| preferences.has_completed(lesson));
     let numbers: Vec<_> = completed.map(|lesson| lesson.number).collect();
     assert_eq!(numbers, [Some(17)]);
+    assert_eq!(preferences.seen_and_passed(&ALL_LESSONS), (1, 0));
     assert!(preferences.has_leftovers("fsvWfribAo8gaCwTvDen6w"));
 }
 

@@ -3,6 +3,7 @@
 //! The window opens on this view while the cluster is empty. Cards form a row if there is space, otherwise a column.
 
 mod lessons;
+mod review;
 
 use egui::{
     Align, CornerRadius, Layout, Rect, ScrollArea, Sense, StrokeKind, Ui, UiBuilder, Vec2, vec2,
@@ -52,11 +53,8 @@ impl MainView for StartView {
         if view.is_recording() {
             return "recording".to_owned();
         }
-        let preferences = &view.state.preferences;
-        let done = ALL_LESSONS
-            .iter()
-            .filter(|lesson| preferences.has_completed(lesson));
-        format!("{} of {}", done.count(), ALL_LESSONS.len())
+        let (_, passed) = view.state.preferences.seen_and_passed(&ALL_LESSONS);
+        format!("{passed} of {}", ALL_LESSONS.len())
     }
 
     fn draw(&mut self, ui: &mut Ui, view: &mut ViewContext<'_>) {
@@ -65,6 +63,12 @@ impl MainView for StartView {
         }
         if view.is_recording() {
             draw_recording_intro(ui, view);
+            return;
+        }
+        if let Some(shown) = view.state.shown_review() {
+            if let Some(input) = review::draw(ui, view.state, shown) {
+                view.state.send_lesson_input(input);
+            }
             return;
         }
         widgets::title(ui, &greeting(view.snapshot));

@@ -169,3 +169,25 @@ fn a_task_is_done_when_the_cluster_shows_it_and_not_before() {
     see(&mut run, &[Running, Running, Running]);
     assert_eq!(run.phase(), LessonPhase::Answered);
 }
+
+#[test]
+fn a_refusal_keeps_a_task_open_although_its_conditions_hold() {
+    use BrokerState::{Killed, Running};
+    let text = KILLS.split("[[step]]").next().unwrap().to_owned()
+        + "[[step]]\ntask = 'Restart.'\nanswer = 'Done.'\nuntil = [{ metric = 'brokers', at_least = 1 }]\n\
+           [[step.refuse]]\nwhen = [{ metric = 'brokers', at_most = 1, as = 'up' }]\nreason = 'Only {up}.'";
+    let lesson = Arc::new(Lesson::parse(&text).unwrap());
+    let mut run = LessonRun::begin(lesson, &cluster(&[Running, Killed]));
+    see(&mut run, &[Running, Killed]);
+    see(&mut run, &[Running, Killed]);
+    assert_eq!(run.refusal().as_deref(), Some("Only 1."));
+    see(&mut run, &[Running, Running]);
+    assert_eq!((run.phase(), run.refusal()), (LessonPhase::Answered, None));
+    for (right, wrong, cause) in [
+        ("Done.", "{up}", "has not been measured"),
+        ("Only {up}.", " ", "and a `reason`"),
+    ] {
+        let error = Lesson::parse(&text.replace(right, wrong)).unwrap_err();
+        assert!(error.cause.contains(cause), "{error}");
+    }
+}

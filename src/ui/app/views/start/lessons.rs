@@ -2,38 +2,48 @@
 
 use std::sync::Arc;
 
-use egui::{Align2, Rect, Role, Sense, Stroke, StrokeKind, Ui, WidgetInfo, pos2, vec2};
+use egui::{
+    Align, Align2, Layout, Pos2, Rect, Role, Sense, Shape, Stroke, StrokeKind, Ui, Vec2,
+    WidgetInfo, pos2, vec2,
+};
 use klar_lessons::Lesson;
 
-use super::{ROW_LAYOUT_MIN_WIDTH, draw_card_content, section_heading};
+use super::{ROW_LAYOUT_MIN_WIDTH, draw_card_content};
+use crate::state::lesson_progress::LessonProgress;
 use crate::state::lessons::ALL_LESSONS;
 use crate::theme::{self, ColorTheme, radius, size, space};
 use crate::view_context::ViewContext;
-use crate::widgets;
+use crate::{format, widgets};
 
 const ROW_HEIGHT: f32 = 52.0;
-/// The radius of the circle that shows whether a lesson is completed.
+/// The radius of the mark that shows a lesson's progress.
 const CHECK_RADIUS: f32 = 9.0;
 
-/// Draws the card that starts the first lesson that is not completed.
+/// Draws the card that starts the first lesson that was not seen, or else the first that was not passed.
 pub fn draw_suggested(ui: &mut Ui, view: &mut ViewContext<'_>) {
-    let is_completed = |lesson: &&Arc<Lesson>| view.state.preferences.has_completed(lesson);
-    let (done, all) = (
-        ALL_LESSONS.iter().filter(is_completed).count(),
-        ALL_LESSONS.len(),
-    );
-    let next = ALL_LESSONS.iter().find(|lesson| !is_completed(lesson));
+    let preferences = &view.state.preferences;
+    let (seen, passed) = preferences.seen_and_passed(&ALL_LESSONS);
+    let first = |wanted| {
+        ALL_LESSONS
+            .iter()
+            .find(|one| preferences.progress(one) == wanted)
+    };
+    let next = first(LessonProgress::NotSeen).or_else(|| first(LessonProgress::Seen));
+    let incidents = ALL_LESSONS.iter().filter(|one| one.is_incident()).count();
+    let experiments = ALL_LESSONS.len() - incidents;
     let (description, button) = match next {
         None => (
-            format!("You have completed all {all} experiments."),
+            "You have answered every question right and solved every incident.".to_owned(),
             "Start again",
         ),
-        Some(_) if done == 0 => (
-            format!("{all} short experiments on this cluster. No prior knowledge needed."),
+        Some(_) if seen == 0 => (
+            format!(
+                "{experiments} short experiments and {incidents} incidents. No prior knowledge needed."
+            ),
             "Start",
         ),
         Some(next) => (
-            format!("{done} of {all} done. Next: {}", next.title),
+            format!("{seen} seen, {passed} answered right. Next: {}", next.title),
             "Continue",
         ),
     };
@@ -59,42 +69,88 @@ pub fn draw_chapters(ui: &mut Ui, view: &mut ViewContext<'_>) {
     let columns = if width >= ROW_LAYOUT_MIN_WIDTH { 2 } else { 1 };
     let pitch = vec2((width + space::S) / columns as f32, ROW_HEIGHT + space::S).floor();
     for chapter in ALL_LESSONS.chunk_by(|a, b| a.chapter == b.chapter) {
-        let done = chapter
-            .iter()
-            .filter(|one| view.state.preferences.has_completed(one))
-            .count();
-        section_heading(
-            ui,
-            &chapter[0].chapter,
-            &format!("{done} of {} done", chapter.len()),
-        );
+        draw_chapter_heading(ui, view, chapter);
         let rows = chapter.len().div_ceil(columns) as f32;
         let (place, _) =
             ui.allocate_exact_size(vec2(width, rows * pitch.y - space::S), Sense::hover());
         for (nth, lesson) in chapter.iter().enumerate() {
             let corner = place.min + vec2((nth % columns) as f32, (nth / columns) as f32) * pitch;
             let rect = Rect::from_min_size(corner, pitch - vec2(space::S, space::S));
-            if draw_row(
-                ui,
-                lesson,
-                view.state.preferences.has_completed(lesson),
-                rect,
-            ) {
+            if draw_row(ui, lesson, view.state.preferences.progress(lesson), rect) {
                 view.state.begin_lesson(lesson);
             }
         }
     }
 }
 
+/// Draws a chapter's name and counts, and offers its review if it has missed questions.
+fn draw_chapter_heading(ui: &mut Ui, view: &mut ViewContext<'_>, chapter: &[Arc<Lesson>]) {
+    let name = &chapter[0].chapter;
+    let (seen, passed) = view.state.preferences.seen_and_passed(chapter);
+    let missed = view.state.preferences.missed_questions(name).len();
+    ui.horizontal(|ui| {
+        widgets::heading(ui, name);
+        let offer = format!(
+            "Review {}",
+            format::pluralize(missed as u64, "missed question")
+        );
+        if missed > 0
+            && widgets::link(ui, &offer)
+                .accessible_name(format!("{offer}: {name}"))
+                .clicked()
+        {
+            view.state.begin_review(name, view.wall.as_ms(), None);
+        }
+        let counts = format!("{seen} of {} seen · {passed} answered right", chapter.len());
+        ui.with_layout(Layout::right_to_left(Align::Center), |ui| {
+            widgets::small(ui, &counts)
+        });
+    });
+}
+
+/// Draws a circle for an experiment and a diamond for an incident. It has a dot once seen, and a tick once passed.
+fn draw_mark(ui: &Ui, center: Pos2, progress: LessonProgress, is_incident: bool) {
+    let (theme, painter) = (ColorTheme::of(ui), ui.painter());
+    let (fill, edge) = match progress {
+        LessonProgress::Passed => (theme.ok, theme.ok),
+        _ if is_incident => (theme.card, theme.accent),
+        _ => (theme.card, theme.faint),
+    };
+    let edge = Stroke::new(size::LINE, edge);
+    if is_incident {
+        let corners = [Vec2::UP, Vec2::RIGHT, Vec2::DOWN, Vec2::LEFT];
+        let corners = corners.map(|side| center + side * (CHECK_RADIUS + space::XS / 2.0));
+        painter.add(Shape::convex_polygon(corners.to_vec(), fill, edge));
+    } else {
+        painter.circle(center, CHECK_RADIUS, fill, edge);
+    }
+    match progress {
+        LessonProgress::NotSeen => {}
+        LessonProgress::Seen => _ = painter.circle_filled(center, space::XS, theme.muted),
+        LessonProgress::Passed => {
+            let ink = theme.on_record(theme.ok);
+            painter.text(
+                center,
+                Align2::CENTER_CENTER,
+                "✓",
+                theme::small_heading(),
+                ink,
+            );
+        }
+    }
+}
+
 /// Draws one lesson. Returns true if it was clicked.
-fn draw_row(ui: &Ui, lesson: &Lesson, is_completed: bool, rect: Rect) -> bool {
+fn draw_row(ui: &Ui, lesson: &Lesson, progress: LessonProgress, rect: Rect) -> bool {
     let theme = ColorTheme::of(ui);
     let response = ui.interact(rect, ui.scope_id().with(&lesson.title), Sense::click());
-    let name = format!(
-        "{}, {}",
-        lesson.title,
-        if is_completed { "done" } else { "not done" }
-    );
+    let status = match progress {
+        LessonProgress::NotSeen => "not seen",
+        LessonProgress::Seen => "seen",
+        LessonProgress::Passed if lesson.is_incident() => "solved",
+        LessonProgress::Passed => "answered right",
+    };
+    let name = format!("{}, {status}", lesson.title);
     response.widget_info(|| WidgetInfo::labeled(Role::Button, true, &name));
     let (fill, edge) = if response.hovered() {
         (theme.hover, theme.faint)
@@ -112,22 +168,15 @@ fn draw_row(ui: &Ui, lesson: &Lesson, is_completed: bool, rect: Rect) -> bool {
     widgets::focus_ring(ui, &response, rect);
     let middle = rect.center().y;
     let check = pos2(rect.left() + space::M + CHECK_RADIUS, middle);
-    if is_completed {
-        painter.circle_filled(check, CHECK_RADIUS, theme.ok);
-        painter.text(
-            check,
-            Align2::CENTER_CENTER,
-            "✓",
-            theme::small_heading(),
-            theme.on_record(theme.ok),
-        );
-    } else {
-        painter.circle_stroke(check, CHECK_RADIUS, Stroke::new(size::LINE, theme.faint));
-    }
+    draw_mark(ui, check, progress, lesson.is_incident());
     let left = check.x + CHECK_RADIUS + space::M;
     let width = rect.right() - space::S - left;
     let title = widgets::elided(ui, &lesson.title, theme::heading(), theme.text, width);
-    let summary = widgets::elided(ui, &lesson.summary, theme::small(), theme.muted, width);
+    let summary = match progress {
+        LessonProgress::Seen => format!("Seen · {}", lesson.summary),
+        LessonProgress::NotSeen | LessonProgress::Passed => lesson.summary.clone(),
+    };
+    let summary = widgets::elided(ui, &summary, theme::small(), theme.muted, width);
     let is_cut = title.elided || summary.elided;
     painter.galley(pos2(left, middle - title.size().y), title, theme.text);
     painter.galley(pos2(left, middle + space::XS / 2.0), summary, theme.muted);

@@ -1,0 +1,151 @@
+//! Tests of the learner's progress through the course: the order of guesses, what earns a tick, and the review.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use egui::{Key, Modifiers, Vec2};
+use egui_kittest::kittest::Queryable;
+use klar_app::state::lesson_transcript::StepTranscript;
+use klar_app::state::lessons::{ALL_LESSONS, find};
+use klar_app::state::{UiPreferences, ViewKey};
+use klar_lessons::{Lesson, LessonFact, LessonFacts, LessonPhase};
+
+use crate::harness::{Window, a_second_later, open, save_screenshot, themes_and_sizes};
+use crate::legibility::problems;
+use crate::lessons::ScriptedCluster;
+
+pub fn click(window: &mut Window, label: &str) {
+    window.get_by_label(label).click();
+    window.run();
+    a_second_later(window);
+}
+
+pub fn check_view(window: &mut Window, name: &str, dark: bool, size: Vec2) {
+    save_screenshot(window, name, dark, size);
+    assert_eq!(problems(window), Vec::<String>::new(), "{name}, {size:?}");
+}
+
+/// A step that was answered right or wrong, and in which every measured value was 2.
+fn answered(lesson: &Arc<Lesson>, index: usize, is_right: bool) -> StepTranscript {
+    let mut facts = LessonFacts::default();
+    for step in &lesson.steps {
+        let awaited = step.all_actions().flat_map(|action| action.conditions());
+        let probes = awaited.chain(&step.measure).chain(&step.until);
+        for name in probes.filter_map(|probe| probe.name.as_ref()) {
+            facts.set(name, LessonFact::Number(2));
+        }
+    }
+    let step = &lesson.steps[index];
+    let is_skipped = step.is_task() && !is_right;
+    StepTranscript {
+        lesson: Arc::clone(lesson),
+        index,
+        facts,
+        seed: 0,
+        guess: (0..step.guesses.len()).find(|nth| step.is_right(*nth) == is_right),
+        phase: if is_skipped {
+            LessonPhase::Asking
+        } else {
+            LessonPhase::Answered
+        },
+    }
+}
+
+fn take(preferences: &mut UiPreferences, lesson: &Arc<Lesson>, is_right: bool) {
+    preferences.lessons_seen.insert(lesson.title.clone());
+    for index in 0..lesson.steps.len() {
+        preferences.save_answer(&answered(lesson, index, is_right));
+    }
+}
+
+#[test]
+fn only_right_answers_earn_a_tick() {
+    let (mut preferences, all) = (UiPreferences::default(), ALL_LESSONS.len());
+    for (is_right, passed) in [(false, 0), (true, all)] {
+        for lesson in ALL_LESSONS.iter() {
+            take(&mut preferences, lesson, is_right);
+        }
+        assert_eq!(preferences.seen_and_passed(&ALL_LESSONS), (all, passed));
+        for chapter in ALL_LESSONS.chunk_by(|a, b| a.chapter == b.chapter) {
+            let steps = chapter.iter().flat_map(|lesson| &lesson.steps);
+            let missed = steps.filter(|step| !step.is_task() && !is_right);
+            assert_eq!(
+                preferences.missed_questions(&chapter[0].chapter).len(),
+                missed.count()
+            );
+        }
+    }
+}
+
+#[test]
+fn guesses_come_in_every_order_but_a_teachers_only_on_request() {
+    let orders = |lesson: &Lesson| {
+        let step = answered(&Arc::new(lesson.clone()), 0, true);
+        let order = |seed| {
+            StepTranscript {
+                seed,
+                ..step.clone()
+            }
+            .guess_order()
+        };
+        (0..100).map(order).collect::<BTreeSet<_>>()
+    };
+    let mut lesson = Lesson::clone(&find("Partitions").unwrap());
+    assert_eq!(orders(&lesson).len(), 6);
+    lesson.path = Some("copy.toml".into());
+    assert_eq!(orders(&lesson), BTreeSet::from([vec![0, 1, 2]]));
+    lesson.shuffle = Some(true);
+    assert_eq!(orders(&lesson).len(), 6);
+    let mut preferences = UiPreferences::default();
+    preferences.save_answer(&answered(&Arc::new(lesson), 0, true));
+    assert_eq!(
+        preferences.lesson_answers,
+        [],
+        "a copy is not the built-in lesson"
+    );
+}
+
+/// Presses the shortcut for the position at which a guess of the review's question is drawn.
+fn press_key_of(window: &mut Window, guess: usize) {
+    let review = window.state_mut().state_mut().shown_review().unwrap();
+    let guesses = review.current().step().guesses.clone();
+    let top = |text: &String| window.get_by_label(text).rect().top();
+    let above = guesses
+        .iter()
+        .filter(|other| top(other) < top(&guesses[guess]))
+        .count();
+    window.key_press_modifiers(Modifiers::COMMAND, [Key::Num1, Key::Num2, Key::Num3][above]);
+    window.run();
+}
+
+#[test]
+fn missed_questions_are_asked_again_after_a_restart() {
+    let mut preferences = UiPreferences::default();
+    take(&mut preferences, &find("Records").unwrap(), true);
+    take(&mut preferences, &find("Partitions").unwrap(), false);
+    let saved = serde_json::to_string(&preferences).unwrap();
+    for (dark, size) in themes_and_sizes() {
+        let scripted = ScriptedCluster::new();
+        let mut window = open(&scripted.fixture, size, dark, |state| {
+            let read: UiPreferences = serde_json::from_str(&saved).unwrap();
+            state.preferences.lessons_seen = read.lessons_seen;
+            state.preferences.lesson_answers = read.lesson_answers;
+            state.go_to(ViewKey::Start);
+        });
+        check_view(&mut window, "course-list", dark, size);
+        click(&mut window, "Review 2 missed questions: Basics");
+        press_key_of(&mut window, 1);
+        window.get_by_label("All four are in partition 2.");
+        click(&mut window, "Next");
+        window.get_by_label_contains("Earlier: The topic");
+        press_key_of(&mut window, 0);
+        check_view(&mut window, "course-review", dark, size);
+        click(&mut window, "Finish");
+        window.get_by_label("Partitions: where does a record go?, seen");
+        click(&mut window, "Review 1 missed question: Basics");
+        press_key_of(&mut window, 2);
+        click(&mut window, "Finish");
+        window.get_by_label("Partitions: where does a record go?, answered right");
+        assert_eq!(scripted.fixture.commands(), []);
+    }
+}
