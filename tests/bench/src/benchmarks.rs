@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 
 use memmap2::{Advice, MmapMut};
 
+use crate::attached;
 use crate::compaction;
 use crate::filter;
 use crate::groups;
@@ -123,6 +124,9 @@ const BENCHMARKS: &[(&str, BenchFunction)] = &[
         tracing::throughput(bench, &tracing::BATCHED)
     }),
     ("TLS", tls::throughput),
+    ("attached window", |bench| {
+        attached::throughput(bench, SMALL)
+    }),
 ];
 
 /// Runs each benchmark whose name contains one of `only` (all if it is empty). Returns how many failed.

@@ -11,6 +11,7 @@
 
 #[path = "../../apache/mod.rs"]
 mod apache;
+mod attached;
 mod benchmarks;
 mod compaction;
 mod filter;

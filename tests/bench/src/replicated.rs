@@ -13,7 +13,7 @@ use crate::raw::RawConnection;
 use crate::server::{BenchServer, ServerKind, ServerSpec};
 use crate::sink;
 
-const KLAR: ServerSpec = ServerSpec {
+pub const KLAR: ServerSpec = ServerSpec {
     kind: ServerKind::Klar,
     brokers: 3,
 };
