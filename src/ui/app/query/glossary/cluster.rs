@@ -23,7 +23,7 @@ pub const ENTRIES: &[GlossaryEntry] = &[
         aliases: &["KRaft controller"],
         labels: &[],
         definition: [
-            "The broker that manages the cluster and chooses each partition's leader.",
+            "The server that chooses each partition's leader: a broker in klar, usually a separate process in production.",
             "It elects new leaders when a broker stops sending heartbeats; if the controller \
              itself fails, another voter takes over.",
         ],

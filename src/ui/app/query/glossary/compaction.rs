@@ -12,7 +12,7 @@ pub const ENTRIES: &[GlossaryEntry] = &[
         aliases: &["cleanup.policy", "log compaction", "changelog"],
         labels: &["cleanup.policy"],
         definition: [
-            "Compaction keeps the latest record for each key instead of deleting records by age.",
+            "Compaction keeps the latest record for each key, and eventually removes the older ones.",
             "Offsets never change, so a compacted log has gaps where older records were removed.",
         ],
         example: |context| {

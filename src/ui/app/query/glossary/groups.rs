@@ -215,7 +215,7 @@ pub const ENTRIES: &[GlossaryEntry] = &[
         definition: [
             "A rebalance redistributes a group's partitions when a member joins or leaves, or \
              when partitions are added.",
-            "Partitions that are changing owner are not consumed until it finishes.",
+            "By default all partitions pause until it finishes; with newer protocols, only those that move.",
         ],
         example: |context| {
             let group = context.group()?;

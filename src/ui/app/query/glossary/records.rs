@@ -33,7 +33,7 @@ pub const ENTRIES: &[GlossaryEntry] = &[
         labels: &["Key", "key", "colour = key"],
         definition: [
             "An optional label that says what a record is about, such as a customer id.",
-            "Records with the same key go to the same partition, so they stay in order.",
+            "Records with the same key go to the same partition and stay in order, unless partitions are added.",
         ],
         example: |context| {
             let (record, place) = context.record()?;

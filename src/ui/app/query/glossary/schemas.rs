@@ -26,7 +26,7 @@ pub const ENTRIES: &[GlossaryEntry] = &[
         labels: &["Registry"],
         definition: [
             "An HTTP service beside the brokers that stores schemas and gives each one an id.",
-            "It rejects a new version of a schema that would break the applications that use the earlier ones.",
+            "It rejects a new version of a schema that violates the compatibility level.",
         ],
         example: |context| {
             let registry = context.snapshot.registry.as_ref()?;

@@ -25,7 +25,7 @@ pub const ENTRIES: &[GlossaryEntry] = &[
         labels: &["Authorizer"],
         definition: [
             "The part of a broker that checks every request against the ACLs.",
-            "Without one, every client may do everything; with one, only super users may.",
+            "By default there is none, and every client may do everything; with one, only super users may.",
         ],
         example: |context| {
             let settings = context.snapshot.security.authorizer.as_ref()?;

@@ -22,7 +22,7 @@ pub const ENTRIES: &[GlossaryEntry] = &[
         definition: [
             "A set of writes to one or more partitions, plus any offset commits, that take effect \
              together or not at all.",
-            "Consumers that use read_committed never see records from an aborted transaction.",
+            "Consumers skip aborted records only with read_committed, which is not Java's default.",
         ],
         example: |context| {
             let all = open_transactions(context.snapshot, context.now);
