@@ -71,6 +71,7 @@ use self::query::internal_topics::SchemasTopicMarker;
 use self::query::replicas::has_session_countdown;
 use self::query::scenes;
 use self::query::source_profile::SourceProfile;
+use self::state::lesson_clients::LessonClientFilter;
 use self::state::lessons::LessonInput;
 use self::state::notices::{NoticePolicy, NoticeQueue};
 use self::state::{DialogKind, PlaybackPosition, ThemeChoice, UiState, ViewKey};
@@ -96,6 +97,7 @@ const CLOSE_POLL_INTERVAL: Duration = Duration::from_millis(20);
 pub struct App {
     source: Box<dyn SnapshotSource>,
     schemas_topic: SchemasTopicMarker,
+    lesson_clients: LessonClientFilter,
     state: UiState,
     history: MetricsHistory,
     request_animations: RequestAnimations,
@@ -139,6 +141,7 @@ impl App {
             state: UiState::new(settings.remembered()),
             source,
             schemas_topic: SchemasTopicMarker::default(),
+            lesson_clients: LessonClientFilter::default(),
             history: MetricsHistory::default(),
             request_animations: RequestAnimations::default(),
             recorder: SnapshotRecorder::default(),
@@ -271,8 +274,15 @@ impl App {
         }
     }
 
-    fn draw_cluster(&mut self, ui: &mut egui::Ui) {
+    /// The newest snapshot, as the window shows it.
+    fn latest_snapshot(&mut self) -> Arc<ClusterSnapshot> {
         let snapshot = self.schemas_topic.mark(self.source.latest());
+        let run = self.state.lessons.active().map(|active| &active.run);
+        self.lesson_clients.apply(snapshot, run)
+    }
+
+    fn draw_cluster(&mut self, ui: &mut egui::Ui) {
+        let snapshot = self.latest_snapshot();
         let now = self.now(&snapshot);
         let wall = self.wall_time(snapshot.time);
         self.observe(ui.ctx(), now, wall, &snapshot);

@@ -22,7 +22,7 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
     widgets::title(ui, "Do this with a real client");
     widgets::paragraph(
         ui,
-        "Run it during the last step, while the experiment is running. What it writes appears on the stage.",
+        "Run it during the last step, and stop it before you go on. What it writes appears on the stage.",
     );
     let preferred = &mut view.state.preferences.snippet;
     let mut chosen = programs

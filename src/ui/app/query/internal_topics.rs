@@ -34,7 +34,7 @@ impl SchemasTopicMarker {
 }
 
 /// A changed copy of `original`. It is made again only if `last` was made from another allocation.
-fn changed_copy<T: Clone>(
+pub fn changed_copy<T: Clone>(
     last: &mut Option<(Arc<T>, Arc<T>)>,
     original: &Arc<T>,
     change: impl FnOnce(&mut T),

@@ -18,32 +18,28 @@ const REQUIRED_BROKERS: usize = 3;
 const MAX_NAMED_CLIENTS: usize = 2;
 
 /// Why a lesson does not begin at once.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq)]
 pub struct LessonObstacle {
     /// The explanation, with Kafka names in backticks.
     pub message: String,
     /// The user may start the lesson anyway.
     pub can_override: bool,
+    /// The commands that would free the lesson's names. They are sent only if the user asks.
+    pub deletions: Vec<Command>,
 }
 
 impl LessonObstacle {
     /// The first thing in the way of a lesson on this cluster.
     pub fn find(lesson: &Lesson, snapshot: &ClusterSnapshot) -> Option<LessonObstacle> {
-        let taken = lesson.conflicting_names(snapshot);
-        if !taken.is_empty() {
-            let names: Vec<String> = taken.iter().map(|name| format!("`{name}`")).collect();
-            let (exist, them) = match taken.len() {
-                1 => ("exists", "it"),
-                _ => ("exist", "them"),
-            };
-            return Some(LessonObstacle {
-                message: format!(
-                    "{} already {exist} on this cluster. The experiment needs to create {them}, and it never changes your data.",
-                    list(&names)
-                ),
-                can_override: false,
-            });
-        }
+        let other = LessonObstacle::find_apart_from_names(lesson, snapshot);
+        let can_start = other.as_ref().is_none_or(|other| other.can_override);
+        super::lesson_conflicts::find(lesson, snapshot, can_start).or(other)
+    }
+
+    fn find_apart_from_names(
+        lesson: &Lesson,
+        snapshot: &ClusterSnapshot,
+    ) -> Option<LessonObstacle> {
         if lesson
             .durability
             .is_some_and(|needed| needed != snapshot.durability)
@@ -52,12 +48,14 @@ impl LessonObstacle {
                 message: "The experiment needs a cluster started with a different `--durability`."
                     .to_owned(),
                 can_override: false,
+                deletions: Vec::new(),
             });
         }
         if let Some(message) = security_conflict(lesson, snapshot) {
             return Some(LessonObstacle {
                 message,
                 can_override: false,
+                deletions: Vec::new(),
             });
         }
         let is_disruptive = lesson.is_disruptive;
@@ -70,6 +68,7 @@ impl LessonObstacle {
             return Some(LessonObstacle {
                 message: format!("The experiment needs three brokers, but {there}."),
                 can_override: !is_disruptive,
+                deletions: Vec::new(),
             });
         }
         let others = bystanders(snapshot);
@@ -79,6 +78,7 @@ impl LessonObstacle {
                 list(&others)
             ),
             can_override: true,
+            deletions: Vec::new(),
         })
     }
 }

@@ -17,6 +17,7 @@ pub mod injections;
 pub mod internal_topics;
 pub mod isolation;
 pub mod key_colours;
+pub mod lesson_conflicts;
 pub mod lessons;
 pub mod links;
 pub mod partition_stats;

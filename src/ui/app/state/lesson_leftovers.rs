@@ -5,15 +5,76 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use klar_lessons::Lesson;
+use klar_base::ids::Time;
+use klar_lessons::{Lesson, SendCommand};
 use klar_model::{AclBinding, ClusterSnapshot, Command, SecurityCommand, ShareCommand};
 use serde::{Deserialize, Serialize};
+
+use crate::forms::sent_command::SentCommand;
+use crate::query::lessons::LessonObstacle;
 
 /// The maximum number of clusters whose leftovers are saved.
 pub const MAX_CLUSTERS_WITH_LEFTOVERS: usize = 8;
 /// How often a group that cannot be removed is checked, two seconds apart, before it is left to its members. The
 /// sessions of members that died with klar expire after 45 seconds.
 pub const MAX_CLEANUP_ATTEMPTS: u32 = 30;
+/// How often a name is freed after one confirmation. A client that is still running may take it again at once.
+const MAX_DELETIONS_PER_NAME: usize = 3;
+/// How long snapshots get to show a deletion before it is repeated.
+const DELETION_RETRY_MS: i64 = 1_000;
+
+/// The deletions that the user has confirmed, so that a lesson can start.
+#[derive(Debug, Clone, Default)]
+pub struct ConfirmedDeletions {
+    commands: Vec<Command>,
+    sent: Vec<SentCommand>,
+    attempts: usize,
+    retry_at: Option<Time>,
+}
+
+impl ConfirmedDeletions {
+    pub fn new(commands: Vec<Command>) -> ConfirmedDeletions {
+        ConfirmedDeletions {
+            commands,
+            ..ConfirmedDeletions::default()
+        }
+    }
+
+    /// Sends those that are still needed. Returns true once they are done or given up; the confirmation then expires.
+    pub fn advance(
+        &mut self,
+        now: Time,
+        lesson: &Lesson,
+        snapshot: &ClusterSnapshot,
+        send: SendCommand<'_>,
+    ) -> bool {
+        if self.commands.is_empty() {
+            return true;
+        }
+        self.sent.retain_mut(|sent| {
+            sent.observe(snapshot);
+            sent.is_pending() && !sent.is_missed(snapshot)
+        });
+        if !self.sent.is_empty() || snapshot.pace.paused {
+            return false;
+        }
+        let obstacle = LessonObstacle::find(lesson, snapshot);
+        let mut needed = obstacle.map(|one| one.deletions).unwrap_or_default();
+        needed.retain(|command| self.commands.contains(command));
+        if !needed.is_empty() && Some(now) < self.retry_at {
+            return false;
+        }
+        if needed.is_empty() || self.attempts == MAX_DELETIONS_PER_NAME {
+            self.commands.clear();
+            return true;
+        }
+        let ids = needed.into_iter().filter_map(send);
+        self.sent = ids.map(SentCommand::new).collect();
+        self.attempts += 1;
+        self.retry_at = Some(now.plus_ms(DELETION_RETRY_MS));
+        false
+    }
+}
 
 /// The topics, groups and ACLs that lessons created in one cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
@@ -33,6 +94,11 @@ pub struct LessonLeftovers {
 impl LessonLeftovers {
     pub fn is_empty(&self) -> bool {
         self.topics.is_empty() && self.groups.is_empty() && self.acls.is_empty()
+    }
+
+    /// Whether only groups are left that this lesson does not use, so that they can be removed after it.
+    pub fn can_outlast(&self, lesson: &Lesson) -> bool {
+        self.topics.is_empty() && self.acls.is_empty() && self.groups.is_disjoint(&lesson.names)
     }
 
     /// Records what a lesson has created so far.
@@ -300,7 +366,7 @@ mod tests {
     }
 
     #[test]
-    fn a_foreign_member_does_not_block_the_next_lesson_forever() {
+    fn a_foreign_member_does_not_delay_a_lesson_with_other_groups() {
         let snapshot = Arc::new(ClusterSnapshot {
             controller: Some(BrokerId(1)),
             brokers: (1..=3)
@@ -320,6 +386,81 @@ mod tests {
                 begun = begun.or(Some(second));
             }
         }
-        assert_eq!(begun, Some(i64::from(2 * (MAX_CLEANUP_ATTEMPTS - 1))));
+        assert_eq!(begun, Some(0));
+
+        // A lesson that needs the group waits, but not forever.
+        let mut state = UiState::default();
+        state.preferences.traces = vec![leftovers()];
+        state.begin_lesson(&crate::state::lessons::find("Groups").unwrap());
+        let (second, obstacle) = (0..i64::from(3 * MAX_CLEANUP_ATTEMPTS))
+            .find_map(|second| {
+                let now = Time(0).plus_ms(1_000 * second);
+                state.advance_lesson(now, &snapshot, false, &mut |_| Some(CommandId(1)));
+                Some((second, state.lessons.pending()?.obstacle.clone()?))
+            })
+            .unwrap();
+        assert_eq!(second, i64::from(2 * (MAX_CLEANUP_ATTEMPTS - 1)));
+        assert!(obstacle.message.ends_with("stopped its consumers."));
+        assert_eq!(obstacle.deletions, []);
+    }
+
+    #[test]
+    fn a_starting_lesson_does_not_adopt_a_topic_that_a_client_has_just_created() {
+        let empty = Arc::new(ClusterSnapshot {
+            controller: Some(BrokerId(1)),
+            brokers: (1..=3)
+                .map(|id| BrokerSnapshot::running(BrokerId(id)))
+                .collect(),
+            ..ClusterSnapshot::default()
+        });
+        let mut state = UiState::default();
+        state.begin_lesson(&crate::state::lessons::ALL_LESSONS[0]);
+        state.advance_lesson(Time(0), &empty, false, &mut |_| None);
+        assert!(state.lessons.active().is_some());
+        let created = klar_model::ClusterEvent {
+            number: 1,
+            time: Time(0),
+            broker: None,
+            kind: klar_model::EventKind::TopicCreated {
+                topic: "cars".to_owned(),
+                partitions: 1,
+                cause: "requested by broker-2 through another broker".to_owned(),
+            },
+        };
+        let taken = Arc::new(ClusterSnapshot {
+            topics: with_cars(7).topics,
+            events: vec![Arc::new(created)],
+            ..ClusterSnapshot::clone(&empty)
+        });
+        for second in 0..10 {
+            let now = Time(0).plus_ms(1_000 * second);
+            state.advance_lesson(now, &taken, false, &mut |sent| panic!("{sent:?}"));
+        }
+        let obstacle = state.lessons.pending().unwrap().obstacle.as_ref().unwrap();
+        assert!(obstacle.message.starts_with("`cars` already exists"));
+    }
+
+    #[test]
+    fn a_confirmation_covers_only_what_was_shown_and_expires() {
+        let lesson = crate::state::lessons::find("Groups").unwrap();
+        let shown = LessonObstacle::find(&lesson, &with_cars(0)).unwrap();
+        let mut deletions = ConfirmedDeletions::new(shown.deletions);
+        let mut sent = Vec::new();
+        for second in 0..10 {
+            // A client keeps creating the topic, and a group has appeared since the confirmation.
+            let snapshot = ClusterSnapshot {
+                groups: vec![alerts(&[], Vec::new())],
+                ..with_cars(second)
+            };
+            let now = Time(0).plus_ms(DELETION_RETRY_MS * i64::from(second));
+            let is_over = deletions.advance(now, &lesson, &snapshot, &mut |command| {
+                sent.push(command);
+                None
+            });
+            assert_eq!(is_over, usize::from(second) >= MAX_DELETIONS_PER_NAME);
+        }
+        let name = "cars".to_owned();
+        let deletion = Command::DeleteTopic { name, now: true };
+        assert_eq!(sent, vec![deletion; MAX_DELETIONS_PER_NAME]);
     }
 }

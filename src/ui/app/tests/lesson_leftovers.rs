@@ -1,0 +1,109 @@
+//! Tests of what lessons and their code leave behind, in a window on a real cluster.
+
+use std::sync::Arc;
+
+use klar_app::state::lessons::{self, LessonInput};
+use klar_app::state::{ClientsTab, ViewKey};
+use klar_lessons::{Lesson, LessonPhase};
+use klar_model::{Command, ProducerPlan};
+use klar_source::SnapshotSource as _;
+
+use crate::failover_story::{LiveWindow, orders_gen};
+use crate::harness::screen_text;
+
+/// A cluster with a topic as a client creates it, to which the user's producer `orders-gen` has written two records.
+fn with_topic(name: &str) -> LiveWindow {
+    let mut live = LiveWindow::on(klar_cluster::ClusterConfig {
+        port: 0,
+        brokers: Some(3),
+        settings: klar_testing::steady_settings(),
+        ..Default::default()
+    });
+    live.wait_until("three brokers", |now| {
+        now.brokers.iter().filter(|one| one.is_in_use()).count() == 3
+    });
+    live.send(Command::CreateTopic {
+        name: name.into(),
+        partitions: 1,
+        replication_factor: 1,
+        configs: Vec::new(),
+    });
+    live.wait_until("the topic", |now| now.topic(name).is_some());
+    live.send(Command::StartProducer(ProducerPlan {
+        topic: name.into(),
+        count: Some(2),
+        ..orders_gen()
+    }));
+    live.wait_until("the producer to end", |now| {
+        now.producers
+            .iter()
+            .any(|one| one.acked == 2 && !one.running)
+    });
+    live
+}
+
+fn wait_for_phase(live: &mut LiveWindow, phase: Option<LessonPhase>) {
+    live.wait_for_window("the lesson's phase", |window| {
+        let active = window.state_mut().state_mut().lessons.active();
+        active.map(|active| active.run.phase()) == phase
+    });
+}
+
+#[test]
+fn a_topic_in_the_way_is_deleted_only_on_request() {
+    let mut live = with_topic("cars");
+    let id = live.source.latest().topic("cars").unwrap().id;
+    let lesson = lessons::find("Partitions").unwrap();
+    live.window.state_mut().state_mut().begin_lesson(&lesson);
+    live.wait_for_text("You would lose cars with its 2 records");
+    assert_eq!(live.source.latest().topic("cars").unwrap().id, id);
+    live.click("Delete and start");
+    wait_for_phase(&mut live, Some(LessonPhase::Asking));
+    assert_ne!(live.source.latest().topic("cars").unwrap().id, id);
+    live.close();
+}
+
+fn show_own_clients(live: &mut LiveWindow) {
+    let state = live.window.state_mut().state_mut();
+    state.go_to(ViewKey::Clients);
+    state.clients_tab = ClientsTab::Connections;
+}
+
+const WITH_CLIENTS: &str = r#"
+title = "Clients"
+stage = { topic = "cars" }
+start = '''
+topic = [{ name = "cars" }]
+producer = [{ name = "camera", topic = "cars", value = "88", rate = 5 }]
+consumer = [{ group = "alerts", topic = "cars" }]
+share_consumer = [{ group = "mailers", topic = "cars" }]
+'''
+
+[[step]]
+measure = [{ metric = "busy_members", of = "alerts", at_least = 1 }, { metric = "busy_members", of = "mailers", at_least = 1 }]
+task = "Wait."
+until = [{ metric = "members", of = "alerts", at_least = 2 }]
+answer = "Done."
+"#;
+
+#[test]
+fn a_lessons_stopped_clients_disappear_and_the_users_stay() {
+    let mut live = with_topic("orders");
+    let lesson = Arc::new(Lesson::parse(WITH_CLIENTS).unwrap());
+    live.window.state_mut().state_mut().begin_lesson(&lesson);
+    wait_for_phase(&mut live, Some(LessonPhase::Asking));
+    let names = ["camera", "cars in alerts", "cars in mailers"];
+    show_own_clients(&mut live);
+    for name in names {
+        live.wait_for_window(name, |window| screen_text(window).contains(name));
+    }
+    let state = live.window.state_mut().state_mut();
+    state.send_lesson_input(LessonInput::Leave);
+    wait_for_phase(&mut live, None);
+    show_own_clients(&mut live);
+    live.wait_for_window("only the user's producer", |window| {
+        let text = screen_text(window);
+        text.contains("orders-gen") && !names.iter().any(|name| text.contains(name))
+    });
+    live.close();
+}
