@@ -39,7 +39,8 @@ class ClusterSlot {
   async prepare(options: KlarOptions): Promise<Klar> {
     const startFile = options.startFile ? resolve(options.startFile) : undefined;
     const old = this.server;
-    if (old?.isRunning && !this.hadFailure && old.brokers === options.brokers && old.startFile === startFile) {
+    const isReusable = old?.isRunning && !old.hasOtherBrokers && !this.hadFailure;
+    if (isReusable && old.brokers === options.brokers && old.startFile === startFile) {
       try {
         await old.ctl(["--json", "reset", "--yes", startFile ?? "--empty"]);
         return new Klar(old);

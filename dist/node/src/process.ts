@@ -28,6 +28,8 @@ export class ServerProcess {
   readonly program: string;
   ready = { bootstrap: "", registry: "", data_dir: "", pid: 0 };
   isRunning = true;
+  // A reset does not bring back the original set of brokers.
+  hasOtherBrokers = false;
   logTail = "";
   readonly #child: ChildProcessWithoutNullStreams;
   readonly #closed: Promise<void>;
@@ -77,6 +79,7 @@ export class ServerProcess {
   }
 
   ctl(args: string[], stdin = "", timeout = COMMAND_TIMEOUT_MS): Promise<string[]> {
+    this.hasOtherBrokers ||= args.includes("add-broker") || args.includes("remove-broker");
     const command = ["ctl", `--data-dir=${this.ready.data_dir}`, ...args];
     const options = { env: this.#env, timeout, maxBuffer: MAX_OUTPUT_BYTES, windowsHide: true };
     return new Promise((done, fail) => {

@@ -61,3 +61,14 @@ test("tests that overlap have their own clusters", async (t) => {
   const outer = await useKlar(t, options);
   await withKlar("inner", (inner) => assert.notEqual(inner.pid, outer.pid), options);
 });
+
+test("a cluster with an added broker is replaced", async () => {
+  const directories = new Set();
+  /** @param {import("klar-kafka").Klar} klar */
+  async function body(klar) {
+    directories.add(klar.dataDir);
+    await klar.ctl("add-broker");
+  }
+  for (const name of ["first", "second"]) await withKlar(name, body, options);
+  assert.equal(directories.size, 2);
+});

@@ -58,6 +58,8 @@ def parse_json_lines(output: bytes) -> list[dict[str, Any]]:
 class ServerProcess:
     def __init__(self, options: ClusterOptions) -> None:
         self.options = options
+        # A reset does not bring back the original set of brokers.
+        self.has_other_brokers = False
         self.program = find_program()
         # klar reads these variables as broker settings, but here they are meant for the application.
         self._environment = {name: value for name, value in os.environ.items() if not name.startswith("KAFKA_")}
@@ -104,6 +106,7 @@ class ServerProcess:
 
     def ctl(self, *arguments: str, stdin: bytes = b"", timeout: float = COMMAND_TIMEOUT_S) -> bytes:
         __tracebackhide__ = True
+        self.has_other_brokers |= "add-broker" in arguments or "remove-broker" in arguments
         command = [self.program, "ctl", f"--data-dir={self.ready['data_dir']}", *arguments]
         try:
             result = subprocess.run(

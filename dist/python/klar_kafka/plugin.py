@@ -19,6 +19,8 @@ class WorkerCluster:
 
     def prepare(self, options: ClusterOptions) -> ServerProcess:
         """Resets before a test rather than after it, so that a failure in teardown can still be recorded."""
+        if self.server and self.server.has_other_brokers:
+            self.stop()
         if self.server and self.server.options == options and self.server.is_running() and not self.had_failure:
             try:
                 self.server.reset()

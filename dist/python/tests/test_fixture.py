@@ -60,3 +60,10 @@ def test_one_cluster_is_reset_to_its_start_file(klar: Klar, value: str) -> None:
     klar.kill(1)
     klar.restart(1)
     klar.wait_for_leaders("orders")
+
+
+@pytest.mark.klar(brokers=1)
+@pytest.mark.parametrize("run", [1, 2])
+def test_an_added_broker_does_not_reach_the_next_test(klar: Klar, run: int) -> None:
+    assert len(klar.ctl("status")[0]["brokers"]) == 1, run
+    klar.ctl("add-broker")

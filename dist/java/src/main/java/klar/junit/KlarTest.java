@@ -50,7 +50,7 @@ import org.junit.jupiter.api.parallel.ResourceLock;
 @ExtendWith(KlarExtension.class)
 @ResourceLock("klar.junit.Klar")
 public @interface KlarTest {
-    /** The number of brokers. With 0, it is that of the start file, or else three. */
+    /** The number of brokers. With 0, it is that of the start file, or else three. A reset keeps added brokers. */
     int brokers() default 0;
 
     /** The path of a start file that every test begins with. Without one, every test begins with an empty cluster. */
