@@ -48,7 +48,7 @@ pub struct ConsumeArguments {
     /// End before the first record of this time or later
     #[arg(long, value_name = "TIME", value_parser = parse_timestamp)]
     until_time: Option<i64>,
-    /// Keep printing new records as they arrive
+    /// Keep printing new records as they arrive; to end after N records, use --limit rather than a pipe to head
     #[arg(long, short, conflicts_with_all = ["until", "file"])]
     follow: bool,
     /// End after printing this many records

@@ -54,6 +54,9 @@ pub enum CtlError {
     Failed(Failure),
     #[error("{0}")]
     Usage(String),
+    /// Something does not exist. Only JSON output has Kafka's name for the error.
+    #[error("{1}")]
+    NotFound(&'static str, String),
 }
 
 impl CtlError {
@@ -68,6 +71,7 @@ impl CtlError {
             CtlError::NoResponse(_) => ("NO_RESPONSE", self.to_string()),
             CtlError::Output(_) => ("OUTPUT_FAILED", self.to_string()),
             CtlError::InvalidResponse(_) => ("INVALID_RESPONSE", self.to_string()),
+            CtlError::NotFound(name, _) => (*name, self.to_string()),
             CtlError::Usage(_) => ("USAGE", self.to_string()),
         };
         json!({"error": {"name": name, "message": message}})

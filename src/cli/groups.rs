@@ -147,7 +147,7 @@ fn find_group<'a>(
 }
 
 fn no_such_group(name: &str) -> CtlError {
-    CtlError::Usage(format!("group {name} does not exist"))
+    CtlError::NotFound("GROUP_ID_NOT_FOUND", format!("group {name} does not exist"))
 }
 
 /// Every partition that the group has committed, owns or subscribes to.
@@ -377,7 +377,12 @@ fn rows(
             return Err(CtlError::Usage(why));
         }
         let found = snapshot.topic(name);
-        let found = found.ok_or_else(|| CtlError::Usage(format!("topic {name} does not exist")))?;
+        let found = found.ok_or_else(|| {
+            CtlError::NotFound(
+                "UNKNOWN_TOPIC_OR_PARTITION",
+                format!("topic {name} does not exist"),
+            )
+        })?;
         places.extend(topic_partitions(found));
         places.retain(|(topic, _)| topic == name);
     }
@@ -386,9 +391,10 @@ fn rows(
         .iter()
         .find(|(t, p)| snapshot.partition(t, *p).is_none())
     {
-        return Err(CtlError::Usage(format!(
-            "partition {topic}-{index} does not exist"
-        )));
+        return Err(CtlError::NotFound(
+            "UNKNOWN_TOPIC_OR_PARTITION",
+            format!("partition {topic}-{index} does not exist"),
+        ));
     }
     if places.is_empty() && chosen.is_empty() {
         let name = &arguments.group;

@@ -222,6 +222,11 @@ fn produce(
             piped::run(dir, &arguments, &subjects)
         }
         None => {
+            if arguments.value.is_none() && piped::is_redirected() {
+                eprintln!(
+                    "klar: warning: --key without --value writes a tombstone and ignores standard input"
+                );
+            }
             let value = arguments.value.clone().map(String::into_bytes);
             let result = execute_and_print(dir, arguments.record_command(value, subjects));
             match arguments.as_user {
@@ -397,7 +402,7 @@ impl SpooledStdin {
     }
 
     fn file(&self) -> PathBuf {
-        self.dir.join("standard input")
+        self.dir.join(klar_cluster::control::STDIN_FILE_NAME)
     }
 }
 

@@ -1,11 +1,13 @@
 //! `klar ctl recording`: saves what the running klar has recorded. This process writes the file.
 
+use std::fs::File;
 use std::io::{self, Read as _};
 use std::path::{Path, PathBuf};
 
 use clap::Subcommand;
 use klar_cluster::control::{ReceivedControlResponse, SocketRequest};
 use klar_os::AtomicFile;
+use klar_source::recording::MAGIC;
 
 use super::control::{CtlError, next_line, parse_response, send_request};
 use super::print::{is_json, print_as_json, print_line};
@@ -14,12 +16,24 @@ use super::print::{is_json, print_as_json, print_line};
 pub enum RecordingCommand {
     /// Write the last minutes, the last requests and the newest records to a file for `klar --replay`
     Save {
-        /// The file; an existing one is replaced
+        /// The file; an earlier recording is replaced
         file: PathBuf,
+        /// Replace the file even if it is not a recording
+        #[arg(long)]
+        replace: bool,
     },
 }
 
-pub fn run(dir: &Path, RecordingCommand::Save { file }: RecordingCommand) -> Result<(), CtlError> {
+pub fn run(
+    dir: &Path,
+    RecordingCommand::Save { file, replace }: RecordingCommand,
+) -> Result<(), CtlError> {
+    if !replace && has_other_content(&file) {
+        return Err(CtlError::Usage(format!(
+            "{} exists and is not a klar recording; use --replace to overwrite it",
+            file.display()
+        )));
+    }
     let unwritable = |error| CtlError::Usage(format!("cannot write {}: {error}", file.display()));
     let unexpected = || CtlError::Usage("the running klar sent an unexpected response".into());
     let mut response = send_request(dir, &SocketRequest::Recording)?;
@@ -42,4 +56,16 @@ pub fn run(dir: &Path, RecordingCommand::Save { file }: RecordingCommand) -> Res
     } else {
         print_line(&done.sentence)
     }
+}
+
+fn has_other_content(path: &Path) -> bool {
+    if !path
+        .metadata()
+        .is_ok_and(|file| file.is_file() && file.len() > 0)
+    {
+        return false;
+    }
+    let mut beginning = [0; MAGIC.len()];
+    let read = File::open(path).and_then(|mut file| file.read_exact(&mut beginning));
+    read.is_err() || beginning != *MAGIC
 }

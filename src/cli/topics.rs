@@ -19,6 +19,8 @@ use super::print::{
 
 const TOPIC_HEADINGS: &[&str] = &["topic", "partitions", "id", "records"];
 
+const MISSING_TOPIC_ADVICE: &str = "`klar ctl topics list` prints the topics";
+
 #[derive(Debug, Subcommand)]
 pub enum TopicsCommand {
     /// Print each topic's name, partitions, id and records
@@ -125,7 +127,13 @@ pub fn run(dir: &Path, topics: TopicsCommand) -> Result<(), CtlError> {
             }
         }
     };
-    execute_and_print(dir, command)
+    let mut result = execute_and_print(dir, command);
+    if let Err(CtlError::Failed(failure)) = &mut result
+        && failure.is(FailureKind::UnknownTopicOrPartition)
+    {
+        failure.what_to_do = MISSING_TOPIC_ADVICE.into();
+    }
+    result
 }
 
 fn confirm(dir: &Path, action: &str, name: &str, yes: bool) -> Result<(), CtlError> {
@@ -146,7 +154,7 @@ fn find_topic<'a>(
         None => Err(CtlError::Failed(Failure::new(
             FailureKind::UnknownTopicOrPartition.name(),
             format!("Topic {name} does not exist"),
-            "`klar ctl topics list` prints the topics",
+            MISSING_TOPIC_ADVICE,
         ))),
     }
 }

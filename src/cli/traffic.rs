@@ -229,7 +229,7 @@ fn has_stopped(error: &CtlError) -> bool {
         CtlError::Failed(failure) => failure.is(FailureKind::Stopping),
         // The process ended in the middle of a page.
         CtlError::InvalidResponse(error) => error.is_eof(),
-        CtlError::Output(_) | CtlError::Usage(_) => false,
+        CtlError::Output(_) | CtlError::Usage(_) | CtlError::NotFound(..) => false,
     }
 }
 

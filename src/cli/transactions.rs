@@ -315,7 +315,10 @@ fn print_piped_headings(line: &str) -> Result<(), CtlError> {
 
 fn describe(snapshot: &ClusterSnapshot, id: &str, json: bool) -> Result<(), CtlError> {
     let Some(one) = snapshot.transaction(id) else {
-        return Err(CtlError::Usage(format!("unknown transactional id {id}")));
+        return Err(CtlError::NotFound(
+            "TRANSACTIONAL_ID_NOT_FOUND",
+            format!("unknown transactional id {id}"),
+        ));
     };
     if json {
         return print_as_json(one);

@@ -182,3 +182,17 @@ fn the_command_line_lists_clusters_and_names_mistakes() {
         );
     }
 }
+
+#[test]
+fn a_window_gets_the_faults_since_the_last_reset() {
+    let klar = Klar::with(&["--ephemeral", "--port=0", "--brokers=1"]);
+    let shows_kill = || {
+        let snapshot = attach(&klar.dir(), true).latest();
+        let mut kinds = snapshot.events.iter().map(|event| &event.kind);
+        kinds.any(|kind| matches!(kind, klar_model::EventKind::BrokerKilled { .. }))
+    };
+    klar.ctl_ok(&["kill", "1"]);
+    wait_until("the fault", shows_kill);
+    klar.ctl_ok(&["reset", "--empty", "--yes"]);
+    assert!(!shows_kill());
+}

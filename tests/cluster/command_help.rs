@@ -16,6 +16,8 @@ fn completions_offer_start_options_only_where_they_apply() {
     let offers = |name, option| fish.lines().any(|l| l.contains(name) && l.contains(option));
     assert!(offers("subcommand serve", "-l ephemeral"));
     assert!(offers("subcommand ctl", "-l data-dir"));
+    assert!(offers("word_is 4 reset", "-l to-latest"));
+    assert!(offers("word_is 3 reset", "-l empty"));
     assert!(!offers("subcommand ctl", "-l ephemeral"));
 }
 

@@ -74,6 +74,7 @@ fn without_record_the_present_is_saved_with_a_bounded_number_of_records() {
     assert!(sentence.contains("only the present moment"), "{sentence}");
     assert_eq!((saved.len(), saved.appendix().records.len()), (1, 64));
     assert_eq!(value(&saved, 0, 99).unwrap().len(), 16 * 1024);
+    assert_eq!(saved.snapshot(0).unwrap().transfers, []);
 
     let below_a_file = input.join("saved.klar");
     let refused = klar.ctl(&["recording", "save", below_a_file.to_str().unwrap()]);
@@ -96,4 +97,28 @@ fn a_released_recording_of_version_2_has_its_requests_and_records() {
     assert_eq!(cells, [3, 3]);
     let expected = r#"{"order": 2, "item": "tea"}"#;
     assert_eq!(value(&saved, 6, 1), Some(expected.into()));
+}
+
+#[test]
+fn the_schemas_topic_is_internal_in_a_replay() {
+    let klar = Klar::with(&SERVE);
+    klar.ctl_ok(&["topics", "create", "_schemas"]);
+    let shown = save(&klar).1.snapshot(0).unwrap();
+    assert!(shown.topic("_schemas").unwrap().internal);
+}
+
+#[test]
+fn only_an_empty_file_or_a_recording_is_replaced_by_default() {
+    let (klar, dir) = (Klar::with(&SERVE), fresh_dir());
+    let file = dir.path().join("notes");
+    let save = ["recording", "save", file.to_str().unwrap()];
+    for text in ["short", "longer than the signature"] {
+        std::fs::write(&file, text).unwrap();
+        assert!(String::from_utf8_lossy(&klar.ctl(&save).stderr).contains("--replace"));
+        assert_eq!(std::fs::read_to_string(&file).unwrap(), text);
+    }
+    klar.ctl_ok(&[&save[..], &["--replace"]].concat());
+    klar.ctl_ok(&save);
+    std::fs::write(&file, "").unwrap();
+    klar.ctl_ok(&save);
 }

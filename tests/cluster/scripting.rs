@@ -19,7 +19,7 @@ fn spawn(klar: &Klar, line: &str) -> Child {
     ctl.args(["ctl", "--data-dir", &klar.ready.data_dir, "--json"]);
     ctl.args(line.split(' ')).stdin(Stdio::piped());
     ctl.stdout(Stdio::piped())
-        .stderr(Stdio::null())
+        .stderr(Stdio::piped())
         .spawn()
         .unwrap()
 }
@@ -148,4 +148,76 @@ fn wait_ignores_markers_and_names_the_state_at_its_timeout() {
         assert_fails(&output, "TIMEOUT");
         assert_fails(&output, state);
     }
+}
+
+#[test]
+fn piped_records_spread_over_partitions_and_a_reset_forgets_their_imports() {
+    let klar = serve("1");
+    run(&klar, "topics create wide --partitions=4");
+    for _ in 0..6 {
+        assert!(pipe(&klar, "produce wide", b"x\n").status.success());
+    }
+    let records = run(&klar, "consume wide");
+    assert!(
+        records
+            .iter()
+            .any(|one| one["partition"] != records[0]["partition"])
+    );
+    run(&klar, "reset --empty --yes");
+    assert_eq!(klar.snapshot()["transfers"], json!([]));
+}
+
+#[test]
+fn a_tombstone_warns_that_it_ignores_a_pipe() {
+    let klar = serve("1");
+    let warning = pipe(&klar, "produce t --key=k", b"").stderr;
+    assert!(String::from_utf8_lossy(&warning).contains("ignores standard input"));
+    assert_eq!(klar.ctl(&["produce", "t", "--key=k"]).stderr, b"");
+    assert_eq!(pipe(&klar, "produce t --key=k --value=v", b"").stderr, b"");
+}
+
+#[test]
+fn status_reports_an_outage_at_once_and_does_not_count_the_schemas_topic() {
+    let klar = serve("1");
+    run(&klar, "topics create _schemas");
+    run(&klar, "kill 1");
+    let status = &run(&klar, "status")[0];
+    assert_eq!(status["topics"], 1);
+    assert_eq!(status["offline_partitions"], 1);
+    let text = klar.ctl_ok(&["status"]);
+    assert!(
+        text.contains("Broker 1: killed\nController: none\nOffline partitions: 1"),
+        "{text}"
+    );
+}
+
+#[test]
+fn what_is_missing_has_its_kafka_name_and_fitting_advice() {
+    let klar = serve("1");
+    for (line, part) in [
+        ("groups describe no", "GROUP_ID_NOT_FOUND"),
+        (
+            "groups reset g --to-latest --topic=no",
+            "UNKNOWN_TOPIC_OR_PARTITION",
+        ),
+        ("share-groups describe no", "GROUP_ID_NOT_FOUND"),
+        ("transactions describe no", "TRANSACTIONAL_ID_NOT_FOUND"),
+        ("topics delete no", "klar ctl topics list"),
+        ("kill 9", "klar ctl status"),
+    ] {
+        assert_fails(&pipe(&klar, line, b""), part);
+    }
+}
+
+#[test]
+fn follow_mentions_no_file_when_klar_stops() {
+    let mut klar = serve("1");
+    run(&klar, "produce t --value=v");
+    let mut consumer = spawn(&klar, "consume t --follow");
+    let mut lines = BufReader::new(consumer.stdout.take().unwrap()).lines();
+    lines.next().unwrap().unwrap();
+    klar.terminate();
+    let error = lines.next().unwrap().unwrap();
+    assert!(!error.contains("No file"), "{error}");
+    assert!(!consumer.wait().unwrap().success());
 }

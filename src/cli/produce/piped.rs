@@ -27,15 +27,15 @@ type LineChunk = Result<Vec<Vec<u8>>, String>;
 
 /// Whether stdin is neither a terminal nor the null device.
 pub fn has_input() -> bool {
+    let mut stdin = io::stdin().lock();
+    is_redirected() || !stdin.is_terminal() && stdin.fill_buf().is_ok_and(|bytes| !bytes.is_empty())
+}
+
+/// Whether stdin is known to be a pipe or a file. This never waits for input.
+pub fn is_redirected() -> bool {
     let kind = |path| fs::metadata(path).map(|file| file.file_type());
-    match (kind("/dev/stdin"), kind("/dev/null")) {
-        _ if io::stdin().is_terminal() => false,
-        (Ok(stdin), Ok(null)) if stdin != null => true,
-        _ => io::stdin()
-            .lock()
-            .fill_buf()
-            .is_ok_and(|bytes| !bytes.is_empty()),
-    }
+    let kinds = (kind("/dev/stdin"), kind("/dev/null"));
+    !io::stdin().is_terminal() && matches!(kinds, (Ok(stdin), Ok(null)) if stdin != null)
 }
 
 pub fn run(

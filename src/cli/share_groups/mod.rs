@@ -275,7 +275,12 @@ fn find_group<'a>(
     name: &str,
 ) -> Result<&'a ShareGroupSnapshot, CtlError> {
     refuse_consumer_group(snapshot, name)?;
-    let missing = || CtlError::Usage(format!("share group {name} does not exist"));
+    let missing = || {
+        CtlError::NotFound(
+            "GROUP_ID_NOT_FOUND",
+            format!("share group {name} does not exist"),
+        )
+    };
     let group = snapshot.share_group(name).ok_or_else(missing)?;
     Ok(group)
 }

@@ -28,6 +28,9 @@ use super::link;
 pub use super::link::ExportRequest;
 use super::stream::AttachedViewers;
 
+#[doc(hidden)]
+pub use crate::link::STDIN_FILE_NAME;
+
 /// The socket's name in the data directory.
 pub const SOCKET: &str = "ctl.sock";
 /// The file that holds the socket's path when the socket cannot be in the data directory: the path may be too long, and

@@ -328,6 +328,7 @@ impl ClusterLoop {
             }
             ClusterRequest::StartRecording(_ack) => self.start_recording(),
             ClusterRequest::Recording(reply) => drop(reply.send(self.recording_so_far())),
+            ClusterRequest::LastEventBeforeReset(to) => _ = to.send(self.recorder.earlier_events),
             ClusterRequest::Snapshot(reply) => self.request_fresh_snapshot(reply),
             // Once a stop has begun, no handlers are installed, so a program that outlives the cluster keeps its own
             // signal handling.

@@ -28,6 +28,8 @@ use tokio::sync::{mpsc, oneshot, watch};
 use super::blocking;
 use super::command_result::CommandResult;
 
+/// The name of the temporary file in which `klar ctl produce` passes on its standard input.
+pub const STDIN_FILE_NAME: &str = "standard input";
 /// The capacity of the request queue to the cluster's thread.
 pub const REQUEST_QUEUE_CAPACITY: usize = 1_024;
 
@@ -247,6 +249,7 @@ pub enum ClusterRequest {
     /// Keeps the published snapshots from now on. The sender is dropped once that applies.
     StartRecording(oneshot::Sender<()>),
     Recording(oneshot::Sender<RecordingSoFar>),
+    LastEventBeforeReset(oneshot::Sender<u64>),
     /// Returns a fresh snapshot.
     Snapshot(SnapshotReply),
     /// Installs handlers that forward stop signals to `requests`. `ack` is dropped once that is done.

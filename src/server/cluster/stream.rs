@@ -85,7 +85,8 @@ impl AttachedViewers {
         let served = async {
             greet(&mut output, &greeting).await?;
             let input = tokio::time::timeout(INPUT_TIMEOUT, input).await?;
-            let (frames, mut chunks) = spawn_encoder()?;
+            let earlier_events = self.link.call(ClusterRequest::LastEventBeforeReset).await;
+            let (frames, mut chunks) = spawn_encoder(earlier_events.unwrap_or(0))?;
             let write_chunks = async {
                 while let Some(chunk) = chunks.recv().await {
                     output.write_all(&chunk).await?;
@@ -224,17 +225,20 @@ impl ViewerSession<'_> {
 }
 
 /// Starts a thread that turns the newest frame into chunks of the stream, until either channel is dropped.
-fn spawn_encoder() -> io::Result<(watch::Sender<ViewerFrame>, mpsc::Receiver<Vec<u8>>)> {
+/// It leaves out the events up to `earlier_events`, so that the window does not report the faults of an earlier test.
+fn spawn_encoder(
+    earlier_events: u64,
+) -> io::Result<(watch::Sender<ViewerFrame>, mpsc::Receiver<Vec<u8>>)> {
     let (frames, mut newest) = watch::channel(ViewerFrame::default());
     let (chunk_sender, chunks) = mpsc::channel(CHUNK_QUEUE_CAPACITY);
     let encode = move || -> io::Result<()> {
         let mut stream = SnapshotStreamWriter::new(Box::new(ChunkWriter(chunk_sender)))?;
         while blocking::wait(newest.changed()).is_ok() {
             let (snapshot, outcomes) = newest.borrow_and_update().clone();
-            stream.write(ClusterSnapshot {
-                outcomes,
-                ..Arc::unwrap_or_clone(snapshot)
-            })?;
+            let mut snapshot = Arc::unwrap_or_clone(snapshot);
+            snapshot.outcomes = outcomes;
+            snapshot.events.retain(|one| one.number > earlier_events);
+            stream.write(snapshot)?;
         }
         Ok(())
     };

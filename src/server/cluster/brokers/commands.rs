@@ -498,7 +498,7 @@ pub(super) fn broker_failure(name: &str, what: String) -> Failure {
     Failure {
         name: name.to_owned(),
         what,
-        what_to_do: "`klar ctl snapshot` lists the brokers and their states.".into(),
+        what_to_do: "`klar ctl status` lists the brokers and their states.".into(),
     }
 }
 

@@ -9,6 +9,7 @@ impl ClusterLoop {
     pub(super) fn on_start_file_job(&mut self, id: CommandId, mut ended: StartFileJobResult) {
         if ended.cleared {
             self.lost_connections.on_reset(self.iteration_time);
+            self.transfers.forget_finished();
             self.restart_recording();
         }
         if self.shutdown.has_begun() && ended.result.is_err() {

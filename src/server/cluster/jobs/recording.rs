@@ -45,7 +45,7 @@ pub struct ClusterRecorder {
     pub is_on: bool,
     recorder: SnapshotRecorder,
     /// The number of the last event before the reset.
-    earlier_events: u64,
+    pub earlier_events: u64,
 }
 
 impl ClusterRecorder {

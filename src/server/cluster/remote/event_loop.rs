@@ -283,6 +283,7 @@ impl RemoteLoop {
             | ClusterRequest::Check(_)
             | ClusterRequest::StartRecording(_)
             | ClusterRequest::Recording(_)
+            | ClusterRequest::LastEventBeforeReset(_)
             | ClusterRequest::HandleSignals { .. } => {}
         }
     }

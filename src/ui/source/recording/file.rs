@@ -32,7 +32,9 @@ impl SnapshotRecording {
         }
         let mut parts = PartIndex::default();
         for frame in self.frames() {
-            let snapshot = parts.index_snapshot(frame, &mut lines)?;
+            let mut snapshot = parts.index_snapshot(frame, &mut lines)?;
+            // A replay would announce them as if they had just finished.
+            snapshot.rest.transfers.clear();
             lines.write(&RecordingLine::Picture(Box::new(snapshot)))?;
         }
         if self.appendix != RecordingAppendix::default() {

@@ -17,7 +17,8 @@ use super::security::RepeatedSecurityLists;
 use super::{BrokerSettingList, KEPT_BYTES};
 
 /// What a recording begins with.
-const MAGIC: &[u8; 8] = b"klar rec";
+/// The first bytes of every recording.
+pub const MAGIC: &[u8; 8] = b"klar rec";
 /// The format that is written. Earlier ones are read, too.
 const VERSION: u32 = 2;
 /// zstd's default level. Snapshots repeat each other, so a higher one gains little.

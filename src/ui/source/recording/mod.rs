@@ -22,7 +22,7 @@ use klar_base::ids::Time;
 use klar_model::{ClusterEvent, ClusterSnapshot, EVENTS_KEPT, EventCategory, EventSeverity};
 
 pub use self::appendix::{MAX_SAVED_PARTITIONS, MAX_SAVED_REQUEST_DETAILS, RecordingAppendix};
-pub use self::lines::RecordingError;
+pub use self::lines::{MAGIC, RecordingError};
 pub use self::recorder::{KEPT_BYTES, KEPT_US, SnapshotRecorder};
 pub use self::stream::{SnapshotStreamReader, SnapshotStreamWriter};
 pub use self::traffic::MAX_RECORDED_REQUESTS;

@@ -151,7 +151,13 @@ impl RecordingLoader {
         match line {
             RecordingLine::Event(event) => return self.add_event(event),
             RecordingLine::Settings(settings) => self.settings.push(settings),
-            RecordingLine::Topic(topic) => self.add_topic(topic),
+            RecordingLine::Topic(mut topic) => {
+                // The window counts the registry's topic as internal, but a cluster that records itself does not.
+                if topic.name == klar_model::SCHEMAS_TOPIC {
+                    Arc::make_mut(&mut topic).internal = true;
+                }
+                self.add_topic(topic);
+            }
             RecordingLine::Group(group) => self.groups.push(group),
             RecordingLine::SharePartition(partition) => self.share_partitions.push(partition),
             RecordingLine::ShareGroup(group, numbers) => {

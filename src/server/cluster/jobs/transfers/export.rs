@@ -42,7 +42,17 @@ pub async fn export(
     reporter: &mut ProgressReporter<'_>,
     cancelled: CancelSignal,
 ) -> TransferResult {
-    let what = format!("the export of {} was cancelled", request.plan.topic);
+    let topic = &request.plan.topic;
+    let (what, consequence) = match sink {
+        ExportSink::File => (
+            format!("the export of {topic} was cancelled"),
+            "No file was written",
+        ),
+        ExportSink::ControlClient(_) => (
+            format!("klar stopped reading {topic}"),
+            "The output ends here",
+        ),
+    };
     let written = async {
         match sink {
             ExportSink::File => write_file(context, request, reporter).await,
@@ -53,7 +63,7 @@ pub async fn export(
     };
     tokio::select! {
         biased;
-        _ = cancelled => cancelled_failure(what, "No file was written".into()),
+        _ = cancelled => cancelled_failure(what, consequence.into()),
         written = written => match written {
             Ok(done) => TransferResult::Complete(done),
             Err(failure) => TransferResult::Failed(failure),

@@ -32,7 +32,7 @@ use super::tally::{DeliveryTally, RejectedBatch};
 use super::{CancelSignal, ImportRequest, ProgressReporter, cancelled_failure};
 use crate::clients::driver::ClientDriver;
 use crate::jobs::JobContext;
-use crate::link::{TransferProgress, TransferResult};
+use crate::link::{STDIN_FILE_NAME, TransferProgress, TransferResult};
 
 /// A batch of this size is sent without waiting.
 const BATCH_BYTES: usize = 512 * 1024;
@@ -69,7 +69,11 @@ pub async fn import(
         }
         let chunks = spawn_reader(&plan, &limits, &encoder)?;
         let driver = context.driver().await?.in_cluster_time();
-        let import = RunningImport::new(plan, &limits, transaction, &driver, file_bytes)?;
+        // A file's keyless records always go to the same partitions. Piped lines must not all go to the first.
+        let is_piped = plan.file.ends_with(STDIN_FILE_NAME)
+            && plan.reading.format == Some(klar_model::FileFormat::Lines);
+        let seed = if is_piped { reporter.id } else { 0 };
+        let import = RunningImport::new(plan, &limits, transaction, &driver, file_bytes, seed)?;
         Ok::<_, Failure>((import, driver, chunks))
     };
     let opened = tokio::select! {
@@ -212,6 +216,7 @@ impl RunningImport {
         transaction: Option<&ImportTransactionConfig>,
         driver: &ClientDriver,
         file_bytes: u64,
+        seed: u64,
     ) -> Result<RunningImport, Failure> {
         let settings = ProducerSettings {
             idempotence: plan.settings.acks == Acks::All,
@@ -225,6 +230,7 @@ impl RunningImport {
             batch_bytes: limits.batch_bytes(BATCH_BYTES),
             max_request_bytes: MAX_SENT_RECORD_BYTES,
             buffer_bytes: BUFFER_BYTES,
+            seed,
             ..config
         };
         let producer = match transaction {

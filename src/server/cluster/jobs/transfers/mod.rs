@@ -259,6 +259,10 @@ impl RunningTransfers {
         all
     }
 
+    pub fn forget_finished(&mut self) {
+        self.finished.clear();
+    }
+
     /// Cancels all transfers, because klar is stopping.
     pub fn cancel_all(&mut self) {
         for running in self.running.values_mut() {
