@@ -5,6 +5,7 @@
 
 pub mod flow;
 pub mod group;
+pub mod incident;
 pub mod injections;
 pub mod problems;
 pub mod records;

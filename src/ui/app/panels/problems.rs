@@ -25,6 +25,10 @@ pub fn severity_color(theme: &ColorTheme, severity: ProblemSeverity) -> Color32 
 
 /// Draws the heading, the problems, and the advice behind a link. It has no scroll area of its own.
 pub fn draw_list(ui: &mut Ui, view: &mut ViewContext<'_>) {
+    if view.state.hides_diagnosis() {
+        let text = "Select an application or a topic to inspect it. Problems are hidden until the last hint.";
+        widgets::paragraph(ui, text);
+    }
     if !view.state.shows_problems() {
         return;
     }
@@ -38,7 +42,12 @@ pub fn draw_list(ui: &mut Ui, view: &mut ViewContext<'_>) {
             "klar finds problems in the requests that its own brokers receive.",
         );
     } else if counted == 0 && dismissed == 0 {
-        widgets::paragraph(ui, "None found in your applications.");
+        let text = if view.state.open_incident().is_some() {
+            "None found. klar does not recognise every cause by itself."
+        } else {
+            "None found in your applications."
+        };
+        widgets::paragraph(ui, text);
     }
     draw_cards(ui, view, Problem::is_counted);
     let advice = problems.len() - counted;

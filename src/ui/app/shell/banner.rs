@@ -32,6 +32,9 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
         return;
     }
     time_scale_banner(ui, view);
+    if view.state.hides_diagnosis() {
+        return loading_banner(ui, view);
+    }
     // With a single broker, the top bar already shows its state.
     if view.snapshot.brokers.len() > 1 {
         brokers_down_banner(ui, view);
@@ -85,7 +88,8 @@ fn loading_banner(ui: &mut Ui, view: &mut ViewContext<'_>) {
 /// Offers to return to a lesson whose panel is hidden.
 fn hidden_lesson_banner(ui: &mut Ui, view: &mut ViewContext<'_>) {
     let hidden = view.state.lessons.visible().cloned();
-    let Some(lesson) = hidden.filter(|_| !view.state.has_lesson_panel()) else {
+    let has_panel = view.state.has_lesson_panel() || view.state.open_incident().is_some();
+    let Some(lesson) = hidden.filter(|_| !has_panel) else {
         return;
     };
     let name = &lesson.title;

@@ -54,7 +54,13 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
     };
     CentralPanel::no_frame()
         .frame(frame(theme.window, side, top))
-        .show(ui, |ui| crate::stage::draw(ui, view));
+        .show(ui, |ui| match view.state.lessons.visible() {
+            Some(lesson) if lesson.is_incident() => {
+                let text = "An incident is a broken system. You find the cause in klar's ordinary views, and repair it.";
+                widgets::placeholder(ui, text, None);
+            }
+            _ => crate::stage::draw(ui, view),
+        });
     view.state.has_inline_form = false;
     view.state.clear_key_requests();
 }

@@ -8,6 +8,7 @@ mod event_labels;
 mod file_drop;
 mod followed_key;
 mod glossary_popup;
+mod incident;
 mod lesson_frame;
 mod nav;
 mod notices;
@@ -69,6 +70,7 @@ pub fn draw(ui: &mut Ui, views: &mut [Box<dyn MainView>], view: &mut ViewContext
         .show(ui, |ui| {
             replay_bar::draw_below(ui, view, size::TOP_BAR, topbar::draw)
         });
+    incident::draw(ui, view);
     if view.state.preferences.timeline_open {
         timeline::draw_panel(ui, view);
     }

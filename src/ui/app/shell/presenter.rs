@@ -99,6 +99,9 @@ pub fn draw(ui: &mut Ui, views: &mut [Box<dyn MainView>], view: &mut ViewContext
             Some(_) => replay_bar::draw(ui, view, ui.max_rect(), draw_pressed_key),
             None => draw_status_line(ui, view),
         });
+    if !view.state.presenter.is_exporting {
+        super::incident::draw(ui, view);
+    }
     if view.state.view != ViewKey::Cluster {
         Panel::bottom("presenter timeline")
             .exact_size(TIMELINE_HEIGHT)

@@ -31,6 +31,8 @@ pub struct FaultCards {
     replayed: Option<Time>,
     /// Whether the details are shown.
     pub is_expanded: bool,
+    /// Faults are tracked, but have no cards. An incident sets this.
+    pub is_hidden: bool,
 }
 
 /// The state of all fault reports from some moment on.
@@ -122,7 +124,7 @@ impl FaultCards {
             self.replayed == Some(fault.began) || left.any(|one| one.number == fault.number)
         };
         let then = then.unwrap_or_default().iter().map(AsRef::as_ref);
-        then.filter(is_left).chain(now)
+        then.filter(is_left).chain(now).filter(|_| !self.is_hidden)
     }
 
     /// The visible fault.

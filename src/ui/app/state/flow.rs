@@ -54,7 +54,7 @@ impl UiState {
         }
         self.flow.followed = Some(id);
         self.flow.searches_again = true;
-        if self.lessons.visible().is_none() {
+        if self.lessons.visible().is_none() || self.open_incident().is_some() {
             self.show_path();
         }
     }

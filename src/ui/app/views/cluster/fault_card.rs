@@ -80,11 +80,15 @@ fn offers_replication(view: &ViewContext<'_>) -> bool {
 
 /// Whether faults are up to the user, rather than to a lesson or a check.
 fn invites_faults(view: &ViewContext<'_>) -> bool {
-    view.abilities.break_things && !view.state.shows_stage() && view.snapshot.check.is_none()
+    let is_lesson = view.state.shows_stage() || view.state.open_incident().is_some();
+    view.abilities.break_things && !is_lesson && view.snapshot.check.is_none()
 }
 
 /// What the card says while it has no fault to report.
 fn idle_sentence(view: &ViewContext<'_>) -> String {
+    if view.state.hides_diagnosis() {
+        return "Fault reports are hidden until the last hint.".to_owned();
+    }
     let brokers = &view.snapshot.brokers;
     let down = brokers.iter().filter(|broker| !is_up(&broker.state));
     let down: Vec<BrokerId> = down.map(|broker| broker.id).collect();

@@ -1,0 +1,196 @@
+//! Investigates incidents in the window, on a real cluster.
+//!
+//! `make pictures ARGS='--ignored incidents::every'` saves the views of every built-in incident.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use egui::accesskit::Role;
+use egui_kittest::kittest::{NodeT as _, Queryable};
+use klar_app::query::scenes::is_cluster_empty;
+use klar_app::state::lessons::ALL_LESSONS;
+use klar_app::state::{ThemeChoice, UiState, ViewKey};
+use klar_lessons::Lesson;
+use klar_model::{BrokerState, Command, StartFrom};
+use klar_source::SnapshotSource as _;
+
+use crate::failover_story::LiveWindow;
+use crate::harness::{SIZES, a_second_later, save_screenshot, screen_text, themes_and_sizes};
+
+const EXAMPLE: &str = include_str!("../../../../docs/examples/incident.toml");
+
+fn state(live: &mut LiveWindow) -> &mut UiState {
+    live.window.state_mut().state_mut()
+}
+
+fn open(lesson: &Arc<Lesson>) -> LiveWindow {
+    let mut live = LiveWindow::open(3);
+    live.wait_until("three brokers", |snapshot| {
+        snapshot.brokers.iter().all(|one| one.is_in_use())
+    });
+    state(&mut live).begin_lesson(lesson);
+    live.wait_for_text("Complaint");
+    live
+}
+
+fn open_example() -> LiveWindow {
+    open(&Arc::new(Lesson::parse(EXAMPLE).unwrap()))
+}
+
+fn click(live: &mut LiveWindow, name: &str) {
+    live.wait_for_window(name, |window| {
+        let mut named = window.query_all_by_label(name);
+        let control = named.find(|one| {
+            let node = one.accesskit_node();
+            !node.is_disabled() && node.role() != Role::Label
+        });
+        control.inspect(|one| one.click_accesskit()).is_some()
+    });
+    a_second_later(&mut live.window);
+}
+
+fn shows(live: &LiveWindow, text: &str) -> bool {
+    screen_text(&live.window).contains(text)
+}
+
+fn save_screenshots(live: &mut LiveWindow, name: &str) {
+    for (is_dark, size) in themes_and_sizes() {
+        state(live).preferences.theme = if is_dark {
+            ThemeChoice::Dark
+        } else {
+            ThemeChoice::Light
+        };
+        live.window.set_size(size);
+        live.window.run_steps(3);
+        save_screenshot(&mut live.window, &format!("incident-{name}"), is_dark, size);
+    }
+    live.window.set_size(SIZES[0]);
+}
+
+#[test]
+fn the_diagnosis_is_hidden_until_the_last_hint_and_again_after_starting_over() {
+    let mut live = open_example();
+    let diagnosis = |live: &mut LiveWindow| {
+        [
+            state(live).shows_problems(),
+            state(live).fault_cards.fault().is_some(),
+            live.window.query_by_label("Undo: Restart").is_some(),
+        ]
+    };
+    assert_eq!(diagnosis(&mut live), [false; 3]);
+    assert!(!shows(&live, "Look at the responses"));
+    click(&mut live, "Show a hint");
+    assert!(shows(&live, "Look at the responses") && !shows(&live, "has a replica"));
+    assert_eq!(diagnosis(&mut live), [false; 3]);
+    click(&mut live, "Show a hint");
+    assert!(shows(&live, "has a replica"));
+    click(&mut live, "Hint 1");
+    assert!(shows(&live, "Look at the responses"));
+    assert_eq!(diagnosis(&mut live), [true; 3]);
+
+    click(&mut live, "Start over");
+    live.wait_for_text("Your turn");
+    assert_eq!(diagnosis(&mut live), [false; 3]);
+    live.close();
+}
+
+#[test]
+fn a_wrong_repair_is_refused_and_one_from_outside_the_panel_solves_it() {
+    let mut live = open_example();
+    assert_eq!(state(&mut live).view, ViewKey::Flow);
+    live.wait_for_text("box-office");
+    live.wait_for_text("printing");
+    assert!(!shows(&live, "Start another consumer"));
+    click(&mut live, "Change an application…");
+    save_screenshots(&mut live, "menu");
+    click(&mut live, "Start another consumer of printing");
+    live.wait_for_text("More consumers do not help");
+
+    state(&mut live).go_to(ViewKey::Traffic);
+    live.wait_for_text("NOT_ENOUGH_REPLICAS");
+    live.wait_for_window("the producer's name", |window| {
+        screen_text(window).contains("box-office")
+    });
+    click(&mut live, "Show a hint");
+    save_screenshots(&mut live, "refused");
+
+    let snapshot = live.source.latest();
+    let mut brokers = snapshot.brokers.iter();
+    let down = brokers.find(|one| one.state == BrokerState::Killed);
+    let broker = down.unwrap().id;
+    live.send(Command::RestartBroker { broker });
+    live.wait_for_text(&format!("✓ Broker {broker} was down."));
+    assert!(shows(&live, "In Apache Kafka") && state(&mut live).shows_problems());
+    save_screenshots(&mut live, "solved");
+    click(&mut live, "Continue");
+    live.wait_until("an empty cluster", is_cluster_empty);
+    live.close();
+}
+
+#[test]
+fn starting_over_recovers_from_the_learners_own_consumer_and_a_deleted_topic() {
+    let mut live = open_example();
+    let from = StartFrom::Text {
+        name: "mine".into(),
+        text: "[[consumer]]\ngroup = 'printing'\ntopic = 'tickets'\nmembers = 2\nsession_timeout_ms = 6000".into(),
+    };
+    live.send(Command::ApplyStart { from });
+    live.wait_for_text("More consumers do not help");
+    live.send(Command::DeleteTopic {
+        name: "tickets".into(),
+        now: true,
+    });
+    live.wait_for_text("was deleted with its records");
+    click(&mut live, "Start over");
+    live.wait_for_text("Your turn");
+    click(&mut live, "Leave");
+    live.wait_until("no topic and no group", |snapshot| {
+        snapshot.topic("tickets").is_none() && snapshot.group("printing").is_none()
+    });
+    live.close();
+}
+
+#[test]
+fn mistakes_in_an_incident_are_reported() {
+    let with_buttons =
+        |more| EXAMPLE.to_owned() + &"[[step.button]]\nlabel = 'a'\ndo = []\n".repeat(more);
+    assert!(Lesson::parse(&with_buttons(5)).unwrap().is_incident());
+    for (text, cause) in [
+        (with_buttons(6), "at most 6 buttons"),
+        (EXAMPLE.replace("\"views\"", "\"log\""), "only the layout"),
+        (EXAMPLE.replace("hints =", "# "), "1 to 5 `hints`"),
+        (EXAMPLE.replace("hints = [", "hints = ['', "), "empty"),
+        (EXAMPLE.replace("{f} has", "{g} has"), "{g} has not been"),
+        (format!("{EXAMPLE}[[step]]"), "one step"),
+    ] {
+        let error = Lesson::parse(&text).unwrap_err();
+        assert!(error.cause.contains(cause), "{error}");
+    }
+}
+
+#[test]
+#[ignore = "saves screenshots of every incident, or of those whose numbers KLAR_LESSONS lists"]
+fn every_incident_in_the_ordinary_views() {
+    let wanted = std::env::var("KLAR_LESSONS").unwrap_or_default();
+    for lesson in ALL_LESSONS.iter().filter(|one| one.is_incident()) {
+        let number = lesson.number.unwrap().to_string();
+        if !wanted.is_empty() && !wanted.split(',').any(|one| one == number) {
+            continue;
+        }
+        let mut live = open(lesson);
+        for view in [
+            ViewKey::Groups,
+            ViewKey::Traffic,
+            ViewKey::Cluster,
+            ViewKey::Flow,
+        ] {
+            state(&mut live).go_to(view);
+            live.run_for(Duration::from_secs(1));
+            save_screenshots(&mut live, &format!("{number}-{view:?}"));
+            state(&mut live).show_next_hint();
+        }
+        click(&mut live, "Leave");
+        live.wait_until("an empty cluster", is_cluster_empty);
+        live.close();
+    }
+}
