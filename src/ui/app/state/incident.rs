@@ -64,7 +64,6 @@ impl UiState {
                 self.show_lesson();
             }
         }
-        self.problems.includes_own_consumers = is_open;
         self.fault_cards.is_hidden = self.hides_diagnosis();
     }
 }

@@ -16,8 +16,6 @@ const SEARCH_INTERVAL_S: f64 = 0.5;
 #[derive(Debug, Clone, Default)]
 pub struct ProblemListState {
     pub shows_advice: bool,
-    /// In an incident, klar's own consumers play the applications, so they can have problems too.
-    pub includes_own_consumers: bool,
     searched: Weak<ClusterSnapshot>,
     /// In seconds of the window's own clock.
     searched_at: Option<f64>,
@@ -47,11 +45,7 @@ impl ProblemListState {
                 return Some(SEARCH_INTERVAL_S);
             }
             (self.searched, self.searched_at) = (Arc::downgrade(snapshot), Some(frame_s));
-            self.report = if self.includes_own_consumers {
-                ProblemReport::of(&with_consumers_as_external(snapshot), now)
-            } else {
-                ProblemReport::of(snapshot, now)
-            };
+            self.report = ProblemReport::of(snapshot, now);
             if is_present {
                 let problems = &self.report.problems;
                 self.dismissed
@@ -87,15 +81,6 @@ impl ProblemListState {
             .cloned()
             .collect();
     }
-}
-
-fn with_consumers_as_external(snapshot: &ClusterSnapshot) -> ClusterSnapshot {
-    let mut copy = snapshot.clone();
-    for connection in &mut copy.connections {
-        let mut consumers = snapshot.consumers.iter();
-        connection.own &= !consumers.any(|one| one.client_id == connection.client_id);
-    }
-    copy
 }
 
 impl UiState {
