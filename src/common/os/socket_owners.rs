@@ -70,7 +70,7 @@ pub(crate) fn has_tcp_listener(process_ids: impl Iterator<Item = u32>) -> bool {
     let inodes: std::collections::BTreeSet<u64> = (descriptors.flatten().flatten())
         .filter_map(|descriptor| socket_inode(&descriptor.path()))
         .collect();
-    // Only a listening socket has no remote port. As a table can skip a row, it gets a second reading.
+    // Only a listening socket has no remote port. A read can miss a row, so each table is read twice.
     (["/proc/net/tcp", "/proc/net/tcp6"].repeat(2).into_iter())
         .flat_map(fs::File::open)
         .flat_map(|file| BufReader::new(file).lines().map_while(Result::ok))
