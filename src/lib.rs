@@ -3,7 +3,7 @@
 //! The public modules are [`cluster`], [`inspect`], [`source`] and [`client`], and [`ids`] for the types in them. The
 //! crates behind them (`klar-*`), and every item that is hidden from this documentation, are internal and can change at
 //! any time.
-#![doc = include_str!("../docs/library.md")]
+#![doc = include_str!("../docs/reference/library.md")]
 
 // Each name here is a promise, and also stands in tests/released/library-items.txt.
 

@@ -71,7 +71,7 @@ fn the_manual_has_every_key() {
         let actions = section.actions.iter();
         lines.extend(actions.map(|action| key_row(action, place)));
     }
-    check_or_write_section("window.md", "keys", &lines);
+    check_or_write_section("reference/window.md", "keys", &lines);
 }
 
 fn key_row(action: &UiAction, place: &str) -> String {
@@ -90,7 +90,7 @@ fn the_manual_has_every_option() {
     let klar = klar::cli::grammar();
     let mut lines = vec![row(&["option", "does"]), "|---|---|".into()];
     lines.extend(options(&klar).map(|arg| row(&[&code(&usage(arg)), &help_text(arg)])));
-    check_or_write_section("ctl.md", "options", &lines);
+    check_or_write_section("reference/ctl.md", "options", &lines);
 }
 
 #[test]
@@ -107,8 +107,8 @@ fn the_manual_has_every_ctl_command() {
         let own = options(command).filter(|arg| !arg.is_global_set());
         more.extend(own.map(|arg| row(&[&code(&name), &code(&usage(arg)), &help_text(arg)])));
     }
-    check_or_write_section("ctl.md", "commands", &commands);
-    check_or_write_section("ctl.md", "command options", &more);
+    check_or_write_section("reference/ctl.md", "commands", &commands);
+    check_or_write_section("reference/ctl.md", "command options", &more);
 }
 
 #[test]
@@ -118,12 +118,12 @@ fn the_manual_has_every_scenario_and_option_of_a_check() {
         .into_iter()
         .chain(klar_check::SCENARIOS);
     scenarios.extend(all.map(|one| row(&[&code(one.name), one.description])));
-    check_or_write_section("check.md", "scenarios", &scenarios);
+    check_or_write_section("guides/check.md", "scenarios", &scenarios);
     let klar = klar::cli::grammar();
     let all = options(klar.find_subcommand("check").unwrap());
     let mut lines = vec![row(&["option", "does"]), "|---|---|".into()];
     lines.extend(all.map(|arg| row(&[&code(&usage(arg)), &help_text(arg)])));
-    check_or_write_section("check.md", "options", &lines);
+    check_or_write_section("guides/check.md", "options", &lines);
 }
 
 #[test]
@@ -132,7 +132,7 @@ fn the_manual_has_every_option_of_a_copy() {
     let own = options(klar.find_subcommand("copy").unwrap()).filter(|arg| !arg.is_global_set());
     let mut lines = vec![row(&["option", "does"]), "|---|---|".into()];
     lines.extend(own.map(|arg| row(&[&code(&usage(arg)), &help_text(arg)])));
-    check_or_write_section("copying.md", "options", &lines);
+    check_or_write_section("guides/copying.md", "options", &lines);
 }
 
 /// The commands that have no subcommands, each with its full command line.
@@ -220,7 +220,7 @@ fn the_manual_has_every_api() {
             &differences_from_kafka(file),
         ]));
     }
-    check_or_write_section("apis.md", "apis", &lines);
+    check_or_write_section("reference/apis.md", "apis", &lines);
 }
 
 #[test]
@@ -230,7 +230,7 @@ fn the_manual_has_the_acls_of_every_api() {
         .collect();
     rows.sort();
     let head = [row(&["API", "needs"]), "|---|---|".into()];
-    check_or_write_section("acls.md", "acls", &[&head[..], &rows].concat());
+    check_or_write_section("reference/acls.md", "acls", &[&head[..], &rows].concat());
 }
 
 /// Each supported API with the file of its handler, read from the broker's table.

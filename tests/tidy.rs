@@ -546,7 +546,7 @@ fn colours_are_defined_only_in_the_theme() {
 
 #[test]
 fn every_crate_is_in_a_group_and_on_the_architecture_page() {
-    let page = fs::read_to_string(root().join("docs/architecture.md")).unwrap();
+    let page = fs::read_to_string(root().join("docs/internals/architecture.md")).unwrap();
     let folders: BTreeSet<String> = sources().into_iter().map(|source| source.folder).collect();
     let is_listed = |name: &String| {
         GROUPS.iter().any(|group| {
@@ -561,7 +561,7 @@ fn every_crate_is_in_a_group_and_on_the_architecture_page() {
         .filter(|name| !root_package.contains(&name.as_str()));
     fail_on(
         crates.filter(|name| !is_listed(name)).collect(),
-        "these crates lack a group, or a row in the table of docs/architecture.md:",
+        "these crates lack a group, or a row in the table of docs/internals/architecture.md:",
     );
 }
 
@@ -580,7 +580,7 @@ fn all_sources() -> Vec<(String, String)> {
 
 #[test]
 fn every_invariant_that_the_source_names_is_documented() {
-    let page = fs::read_to_string(root().join("docs/invariants.md")).unwrap();
+    let page = fs::read_to_string(root().join("docs/internals/invariants.md")).unwrap();
     // As in "(D1, E3)" and in `fn e3_an_unclean_election…`.
     let named =
         Regex::new(r"\b([DHEKPTC][1-9]|S[1-4]|V[12])\b|\bfn ([dhekptc][1-9]|s[1-4]|v[12])_")
@@ -597,13 +597,16 @@ fn every_invariant_that_the_source_names_is_documented() {
     }
     fail_on(
         broken.into_iter().collect(),
-        "docs/invariants.md has no row for:",
+        "docs/internals/invariants.md has no row for:",
     );
 }
 
-/// The README and every page below docs/.
+/// The README and every page of the manual.
 fn pages() -> Vec<(PathBuf, String)> {
-    let docs = fs::read_dir(root().join("docs")).unwrap();
+    let parts = ["", "getting-started", "guides", "reference", "internals"];
+    let docs = parts
+        .into_iter()
+        .flat_map(|part| fs::read_dir(root().join("docs").join(part)).unwrap());
     let docs = docs.map(|entry| entry.unwrap().path());
     let pages = [root().join("README.md")].into_iter().chain(docs);
     let pages = pages.filter(|path| path.extension().is_some_and(|ending| ending == "md"));

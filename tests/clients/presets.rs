@@ -1,4 +1,4 @@
-//! Every client against every preset of fault injection: the tables of docs/presets.md.
+//! Every client against every preset of fault injection: the tables of docs/reference/presets.md.
 //!
 //! What a client does can depend on timing, so the tables are written (with `KLAR_WRITE_MANUAL=1`) but never compared.
 //! The test asserts what must always hold: the rule hits, nothing that was acknowledged is lost, an idempotent producer
@@ -311,7 +311,7 @@ fn run_table(
 
 /// Replaces the lines between `<!-- NAME: begin -->` and `<!-- NAME: end -->` of the page.
 fn write_table(name: &str, lines: &[String]) {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/presets.md");
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/reference/presets.md");
     let page = fs::read_to_string(&path).unwrap();
     let begin = format!("<!-- {name}: begin -->\n");
     let start = page.find(&begin).expect("the page has the mark") + begin.len();

@@ -279,7 +279,7 @@ fn scenes_and_examples_are_applied_as_they_stand() {
         .unwrap()
         .map(|entry| entry.unwrap().path())
         .collect();
-    let page = std::fs::read_to_string(root.join("docs/start-files.md")).unwrap();
+    let page = std::fs::read_to_string(root.join("docs/reference/start-files.md")).unwrap();
     let examples = page.split("```toml\n").skip(1);
     for (number, example) in examples.enumerate() {
         let file = dir.path().join(format!("example-{number}.toml"));

@@ -1,7 +1,7 @@
 //! Decodes, encodes and filters the keys and values of records. It does no I/O: the caller supplies the schemas.
 //!
 //! Each format has one reader, which reports fields to a sink (`sink.rs`). The sinks build a tree, write JSON, search
-//! for text, or keep the fields that a filter reads. `docs/decoding.md` and `docs/filters.md` describe the behaviour.
+//! for text, or keep the fields that a filter reads. `docs/reference/decoding.md` and `docs/reference/filters.md` describe the behaviour.
 
 mod arena;
 mod avro;

@@ -1,4 +1,4 @@
-//! Decides how a key or value is read, and remembers the schemas for that. `docs/decoding.md` has the order.
+//! Decides how a key or value is read, and remembers the schemas for that. `docs/reference/decoding.md` has the order.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -2,7 +2,7 @@
 //! save them.
 //!
 //! [`sample`] detects a file's format from its beginning. [`RecordReader`] reads the file in chunks, with memory that
-//! does not grow with its size. [`RecordWriter`] writes records so that they read back unchanged. `docs/files.md`
+//! does not grow with its size. [`RecordWriter`] writes records so that they read back unchanged. `docs/reference/files.md`
 //! describes the user-visible behaviour. Only [`import`] and [`read_schema_file`] open files, and nothing here uses a
 //! thread or a clock.
 //!

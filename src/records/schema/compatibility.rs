@@ -1,4 +1,4 @@
-//! The compatibility levels. The rules of each format are in its own module, and in `docs/compatibility.md`.
+//! The compatibility levels. The rules of each format are in its own module, and in `docs/reference/compatibility.md`.
 
 use klar_model::CompatibilityLevel;
 

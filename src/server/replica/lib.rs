@@ -8,7 +8,7 @@
 //! ISR shrinks only when the controller says so. A log is truncated only where leader epochs prove that it diverges.
 //!
 //! Nothing here reads a log, sends a frame or looks at a clock: log state, responses and the time come in, positions
-//! and steps go out. It implements guarantees H1 to H4, E4, E7 and E8 of docs/invariants.md. `tests/` checks them
+//! and steps go out. It implements guarantees H1 to H4, E4, E7 and E8 of docs/internals/invariants.md. `tests/` checks them
 //! with a controller, messages that are lost, delayed and duplicated, and brokers that crash.
 
 #![deny(clippy::disallowed_methods, clippy::disallowed_types)]

@@ -1,6 +1,6 @@
 //! Reading for consumers: the batches that have records, with gaps where compaction has removed the others.
 //!
-//! A compacted log stores empty batches, which followers need (docs/storage.md). Consumers cannot rely on them:
+//! A compacted log stores empty batches, which followers need (docs/internals/storage.md). Consumers cannot rely on them:
 //! kafka-go panics at two in a row and starts over after a response that has nothing else, and librdkafka's position
 //! does not move. So they are left out, and where no record follows, a marker that is not in the log takes the consumer
 //! past them.

@@ -1,6 +1,6 @@
 //! Classifies the bytes of a segment file as valid batches, damage, or a torn tail to truncate.
 //!
-//! The rules (docs/storage.md, "Opening"): at or above the recovery point the log ends after the last valid batch.
+//! The rules (docs/internals/storage.md, "Opening"): at or above the recovery point the log ends after the last valid batch.
 //! Below it nothing is ever truncated: bytes that do not parse as the next batch form a damaged range, and reading
 //! continues at the next valid batch. A batch is valid if it has format 2, its CRC-32C matches, its offsets continue
 //! the log without a gap, and its leader epoch is the one in the epoch cache or not smaller than the previous one.

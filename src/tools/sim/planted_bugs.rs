@@ -16,7 +16,7 @@ pub struct PlantedBugCase {
     pub plant: PlantedBug,
     /// The name that `klar plant` accepts.
     pub name: &'static str,
-    /// The invariant that it breaks, by its code in docs/invariants.md.
+    /// The invariant that it breaks, by its code in docs/internals/invariants.md.
     pub invariant: &'static str,
     pub profile: &'static str,
     /// Seeds, from 1 on, within which it must be caught.

@@ -1,4 +1,4 @@
-//! Checks S1–S4 and the dead letters against what share consumers observed. docs/invariants.md lists the exceptions.
+//! Checks S1–S4 and the dead letters against what share consumers observed. docs/internals/invariants.md lists the exceptions.
 //!
 //! A consumer knows only that a record was acquired between its request and the response, and a broker confirms any
 //! acknowledgement below the start offset. So every check uses only what those observations prove.

@@ -2,7 +2,7 @@
 //! it, and writes one.
 //!
 //! It reads the start file and the files that it names, and connects to nothing. `klar-cluster` runs the commands that
-//! [`plan`] returns. `docs/start-files.md` describes the keys.
+//! [`plan`] returns. `docs/reference/start-files.md` describes the keys.
 //!
 //! Reading order: `format`; the tables in `records`, `schemas`, `clients`, `security_tables`, `share_tables` and
 //! `injections`; then `plan` and `text`.

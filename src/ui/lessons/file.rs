@@ -1,4 +1,4 @@
-//! The format of a lesson's file; `docs/lessons.md` describes it for teachers. `validate` checks what serde cannot.
+//! The format of a lesson's file; `docs/reference/lessons.md` describes it for teachers. `validate` checks what serde cannot.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;

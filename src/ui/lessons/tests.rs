@@ -7,7 +7,7 @@ use super::*;
 /// The most words that a step shows before its guess, and again after it.
 const MAX_WORDS: usize = 40;
 
-/// The example of `docs/lessons.md`.
+/// The example of `docs/reference/lessons.md`.
 const EXAMPLE: &str = include_str!("../../../docs/examples/lesson.toml");
 
 fn lessons() -> Vec<Lesson> {

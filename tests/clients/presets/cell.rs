@@ -48,7 +48,7 @@ pub struct CellEvidence {
     after: Option<CheckedOperation>,
 }
 
-/// docs/presets.md explains each of these.
+/// docs/reference/presets.md explains each of these.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub enum CellOutcome {
     NotExercised,

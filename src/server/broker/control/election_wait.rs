@@ -13,7 +13,7 @@ use klar_base::ids::{BrokerId, Time};
 use klar_state::metadata::PartitionImage;
 
 /// For how long after the loss of a leader responses may wait. With the default settings, that is enough to elect a new
-/// controller first. docs/differences.md repeats the number.
+/// controller first. docs/reference/differences.md repeats the number.
 const MAX_ELECTION_WAIT_MS: i64 = 1_000;
 
 /// The leaders that this broker cannot fetch from.

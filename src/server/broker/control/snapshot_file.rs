@@ -1,6 +1,6 @@
 //! The snapshot file: an image as record batches, as Kafka keeps it (KIP-630).
 //!
-//! docs/storage.md shows the bytes. Each batch carries its own CRC-32C. Consecutive offsets from 0, the leader epoch,
+//! docs/internals/storage.md shows the bytes. Each batch carries its own CRC-32C. Consecutive offsets from 0, the leader epoch,
 //! and the control records at both ends show that no batch is missing, duplicated or from another snapshot. No part of
 //! an incomplete file is used.
 

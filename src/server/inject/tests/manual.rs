@@ -1,4 +1,4 @@
-//! The tables of docs/injectable-errors.md, generated from the error table.
+//! The tables of docs/reference/injectable-errors.md, generated from the error table.
 
 use std::fs;
 use std::ops::RangeInclusive;
@@ -98,7 +98,7 @@ fn the_manual_has_every_error() {
     );
     let folder = std::env::var_os("CARGO_MANIFEST_DIR");
     let folder = folder.map_or_else(|| env!("CARGO_MANIFEST_DIR").into(), PathBuf::from);
-    let path = folder.join("../../../docs/injectable-errors.md");
+    let path = folder.join("../../../docs/reference/injectable-errors.md");
     let page = fs::read_to_string(&path).unwrap();
     let (before, rest) = page.split_once(BEGIN).unwrap();
     let (there, after) = rest.split_once(END).unwrap();
@@ -108,6 +108,6 @@ fn the_manual_has_every_error() {
     }
     assert!(
         there == tables,
-        "docs/injectable-errors.md differs from the program. Run `make manual`, or {UPDATE_ENV_VAR}=1 on this test."
+        "docs/reference/injectable-errors.md differs from the program. Run `make manual`, or {UPDATE_ENV_VAR}=1 on this test."
     );
 }

@@ -1,5 +1,5 @@
 //! A segment cut at every byte and flipped at every bit: above the recovery point the log ends after the last whole
-//! batch, below it nothing is cut and only the damaged batch is lost (docs/storage.md, "Opening").
+//! batch, below it nothing is cut and only the damaged batch is lost (docs/internals/storage.md, "Opening").
 
 use std::ops::Range;
 

@@ -199,7 +199,7 @@ fn everything_klar_writes_can_be_dumped() {
 
 #[test]
 fn the_storage_page_names_every_file_and_magic() {
-    let text = include_str!("../../../../docs/storage.md");
+    let text = include_str!("../../../../docs/internals/storage.md");
     for part in [
         "KLAREPOC",
         "KLARLOGS",

@@ -2,7 +2,7 @@
 //!
 //! Reading order: `graph` has the types. `join` decides which connections, groups and clients of klar's own are one
 //! application, with the help of `client_ids` and `groups`. `applications` names the result, and `edges` finds its
-//! topics. docs/flow.md has the rules in words.
+//! topics. docs/guides/flow.md has the rules in words.
 
 mod applications;
 mod client_ids;

@@ -1,5 +1,5 @@
 //! Why a client gets nothing, or works badly: one list from the traffic findings, the connection doctor, the denials and
-//! the state of groups and partitions. `docs/findings.md` has the rules.
+//! the state of groups and partitions. `docs/reference/findings.md` has the rules.
 //!
 //! Everything is derived from one snapshot, so a problem goes away with its cause, and a recording shows the problems of
 //! its moment. Of the clients, only external ones have problems: klar's own do what a lesson or the user has told them to.

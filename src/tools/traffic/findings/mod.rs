@@ -1,4 +1,4 @@
-//! Finds applications that use Kafka badly; `docs/findings.md` has the thresholds.
+//! Finds applications that use Kafka badly; `docs/reference/findings.md` has the thresholds.
 //!
 //! `kinds` is the table of findings, and `list` holds the current ones. `observed` prepares each request for the detectors:
 //! `producers`, `partitioners`, `consumers`, `poll_interval`, `rebalances`, `metadata` and `throttling`.

@@ -73,7 +73,7 @@ fn a_regular_expression_matches_the_existing_topics() {
     assert!(fixture.group().stored.patterns.is_empty(), "nobody uses it");
 }
 
-/// Apache Kafka takes two steps (docs/differences.md).
+/// Apache Kafka takes two steps (docs/reference/differences.md).
 #[test]
 fn a_name_and_a_pattern_are_assigned_by_the_first_heartbeat() {
     let mut fixture = ConsumerFixture::new(1);
