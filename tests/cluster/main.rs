@@ -52,5 +52,8 @@ mod tls;
 mod traffic_commands;
 mod transactions;
 mod transfers;
+// The test relies on `klar` serving when the variables name no display.
+#[cfg(target_os = "linux")]
+mod tutorial;
 #[cfg(unix)]
 mod unwritable_disk;
