@@ -1,4 +1,4 @@
-//! `klar ctl` without `--data-dir`. Each test has a home directory and a list of running clusters of its own.
+//! `klar ctl` without `--data-dir`. Each test has a separate home directory and list of running clusters.
 
 use std::fs;
 use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _};

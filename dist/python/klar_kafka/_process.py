@@ -71,7 +71,7 @@ class ServerProcess:
             command.append(f"--start={options.start_file}")
         self.ready: dict[str, Any] = {}
         self._log = tempfile.TemporaryFile("a+b")  # noqa: SIM115 (`stop` closes it.)
-        # In a session of its own, klar can still delete its directory when the runner's process group is killed.
+        # In a separate session, klar can still delete its directory when the runner's process group is killed.
         self._process = subprocess.Popen(
             command,
             stdin=subprocess.PIPE,

@@ -70,7 +70,7 @@ pub fn execute<'a>(
     Ok((run, ending))
 }
 
-/// A fault at a write strikes each output topic in a run of its own. The report is that of the worst run.
+/// A fault at a write strikes each output topic in a separate run. The report is that of the worst run.
 pub fn run_scenario(
     context: CheckContext<'_>,
     scenario: &CheckScenario,

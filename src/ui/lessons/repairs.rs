@@ -1,5 +1,5 @@
-//! Measurements that tell a repair from a workaround: how topics and klar's own clients are configured, and whether
-//! data was given up.
+//! Measurements that distinguish a repair from a workaround: how topics and klar's own clients are configured, and whether
+//! data was deleted.
 
 use std::collections::BTreeSet;
 
@@ -43,7 +43,7 @@ impl SnapshotPair<'_> {
             TransactionIdleMs => number(self.transaction_idle_ms(of)?),
             MayRead => number(self.may_read(of)?),
             NewSuperUsers => number(self.new_super_users()),
-            _ => None,
+            _ => unreachable!("{metric:?} is not a repair metric"),
         }
     }
 

@@ -167,7 +167,7 @@ impl GuessState {
     }
 }
 
-/// Draws one guess. Its verdict sits on its top edge, so that it needs no space of its own.
+/// Draws one guess. Its verdict sits on its top edge, so that it needs no extra space.
 fn guess_button(ui: &mut Ui, text: &str, state: GuessState) -> bool {
     let theme = ColorTheme::of(ui);
     let is_open = matches!(state, GuessState::Open { .. });

@@ -40,7 +40,8 @@ impl ConfirmedDeletions {
         }
     }
 
-    /// Sends those that are still needed. Returns true once they are done or given up; the confirmation then expires.
+    /// Sends the deletions that are still needed. Returns true once they are done or no attempts are left; the
+    /// confirmation then expires.
     pub fn advance(
         &mut self,
         now: Time,

@@ -16,7 +16,7 @@ pub struct SavedAnswer {
     /// The lesson's number.
     lesson: u32,
     step: usize,
-    /// The result no longer counts if a later release asks something else in this step.
+    /// The result is ignored if a later release asks something else in this step.
     question: String,
     is_right: bool,
     facts: LessonFacts,

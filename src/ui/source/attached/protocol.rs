@@ -9,7 +9,7 @@ use klar_model::{
 };
 use serde::{Deserialize, Serialize};
 
-/// Both sides must have this version, because the window relies on every command and field of its own.
+/// Both sides must have this version, because the window relies on every command and field that it knows.
 pub const KLAR_VERSION: &str = env!("CARGO_PKG_VERSION");
 /// The longest [`ViewerMessage`]. JSON needs up to four bytes for each byte of a record.
 pub const MAX_MESSAGE_BYTES: usize = 16 * 1024 * 1024;
