@@ -112,7 +112,7 @@ pub struct CopyArguments {
     /// Print the plan and write nothing
     #[arg(long)]
     dry_run: bool,
-    /// Copy, and call the registries of config files, without asking
+    /// Copy without asking; a registry that only a config file names is then not used
     #[arg(long)]
     yes: bool,
     /// Print the plan, the progress and the result as JSON lines
