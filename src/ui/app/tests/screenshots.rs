@@ -1,4 +1,5 @@
-//! The screenshots for the docs: the window on a running cluster that has producers and consumers and loses a broker.
+//! The screenshots for the docs, one test for each. They show a running cluster, except for Flow and Security, which
+//! are about other programs' clients and so use the fixtures of their tests.
 //!
 //! `make screenshots` writes them to `screenshots/`. No two runs are alike, so nothing compares them.
 
@@ -7,9 +8,11 @@ use std::io::BufWriter;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use egui_kittest::kittest::Queryable as _;
 use image::DynamicImage;
 use image::codecs::png::{CompressionType, FilterType, PngEncoder};
 use klar_app::query::scenes;
+use klar_app::state::lessons::ALL_LESSONS;
 use klar_app::state::{
     ImageKind, SelectedItem, ThemeChoice, TopicTab, TopicViewOptions, UiState, ViewKey,
 };
@@ -20,27 +23,161 @@ use klar_model::*;
 use klar_source::SnapshotSource as _;
 
 use crate::failover_story::LiveWindow;
+use crate::harness::{self, SIZES, Window, a_second_later, settle_on_text};
 use crate::images::{kill_a_leader, save_image};
+use crate::record_browser::shop::ORDER_SCHEMA;
 
-/// How long the shop runs before a screenshot, which is the span that the timeline shows. Rendering a screenshot leaves
-/// a gap in it.
+/// How long the shop runs before a screenshot, which is the span that the timeline shows.
 const WARM_UP: Duration = Duration::from_secs(60);
 /// How long the window shows a view before its screenshot. After a failover, this is enough to see which replica lags.
 const SETTLE_TIME: Duration = Duration::from_secs(6);
+const MAX_SCREENSHOT_BYTES: u64 = 300_000;
 const MAX_ANIMATION_BYTES: u64 = 1_500_000;
 /// Eight customers, each with a colour of its own, two or three on each partition.
 const CUSTOMERS: &str = "{pick tom|leo|hugo|kim|mia|sam|bob|jan}";
 
-#[test]
-#[ignore = "takes three minutes: make screenshots runs it"]
-fn for_the_docs() {
-    let mut stage = LiveWindow::on(ClusterConfig {
-        port: 9092,
-        ..ClusterConfig::default()
-    });
-    open_shop(&mut stage);
-    stage.run_for(WARM_UP);
+const AVRO_ORDERS: &str = r#"
+[[topic]]
+name = "orders"
+partitions = 3
 
+[[producer]]
+name = "checkout"
+topic = "orders"
+key = "o-10{n}"
+value = '''{"id": "o-10{n}", "status": "{pick NEW|PAID|PAID|SHIPPED}", "total": {int 9 480}.90, "placed": "{now}",
+  "customer": {"name": "{name}", "city": "{cycle Oslo|Bergen|Tromsø}"},
+  "items": [{"sku": "bike-{int 1 20}", "quantity": {int 1 3}}], "coupon": null}'''
+value_subject = "orders-value"
+headers = { source = "web" }
+rate = 60
+count = 300
+"#;
+
+const CHECKOUT: &str = r#"
+topic = [{ name = "orders", partitions = 3 }]
+producer = [{ name = "checkout", topic = "orders", key = "bike-{int 1 20}", value = '{"qty": {int 1 5}}', rate = 3 }]
+consumer = [{ group = "billing", topic = "orders", group_protocol = "consumer", auto_offset_reset = "earliest" }]
+"#;
+
+/// A queue with two members that work, one that releases what it gets, and one that hangs.
+const MAILERS: &str = r#"
+topic = [{ name = "emails", partitions = 1 }]
+share_group = [{ name = "mailers", at = { emails = "earliest" } }]
+producer = [{ name = "signup", topic = "emails", key = "mail-{n}", value = "{pick welcome|receipt}", rate = 2 }]
+share_consumer = [
+  { group = "mailers", topic = "emails", members = 2, processing_ms = 2700 },
+  { group = "mailers", topic = "emails", behaviour = "release", processing_ms = 3500 },
+  { group = "mailers", topic = "emails", behaviour = "hang" },
+]
+"#;
+
+#[test]
+#[ignore = "overwrites screenshots/start.png: make screenshots runs it"]
+fn start_page() {
+    let mut live = open_cluster();
+    state_of(&mut live).go_to(ViewKey::Start);
+    take_screenshot(&mut live, "start", ThemeChoice::Dark);
+    live.close();
+}
+
+#[test]
+#[ignore = "overwrites screenshots/records.png: make screenshots runs it"]
+fn filtered_records() {
+    let mut live = open_cluster();
+    let schema = format!("[[schema]]\nsubject = 'orders-value'\ntext = '''{ORDER_SCHEMA}'''");
+    apply(&live, &(schema + AVRO_ORDERS));
+    wait_for_records(&mut live, "orders", 300);
+    state_of(&mut live).open_tab("orders", TopicTab::Records);
+    let window = &mut live.window;
+    settle_on_text(window, "value: Avro, orders-value v1");
+    window.get_by_label("Filter records").focus();
+    window.step();
+    let filter = r#"value.total > 100 && value.customer.city == "Oslo""#;
+    window.get_by_label("Filter records").type_text(filter);
+    window.step();
+    window.key_press(egui::Key::Enter);
+    settle_on_text(window, "matches · all 300 scanned");
+    let row = window.get_all_by_label_contains(", o-10").nth(2);
+    row.unwrap().click_accesskit();
+    live.wait_for_text("decimal(9,2)");
+    take_screenshot(&mut live, "records", ThemeChoice::Dark);
+    live.close();
+}
+
+#[test]
+#[ignore = "overwrites screenshots/traffic.png: make screenshots runs it"]
+fn injected_error() {
+    let mut live = open_cluster();
+    state_of(&mut live).go_to(ViewKey::Traffic);
+    apply(&live, CHECKOUT);
+    wait_for_records(&mut live, "orders", 20);
+    let rule = InjectionRule::error("NOT_ENOUGH_REPLICAS").api("Produce");
+    live.send(Command::Inject(Box::new(rule.times(1))));
+    let row = "NOT_ENOUGH_REPLICAS (injected)";
+    live.wait_for_text(row);
+    // The retry is listed too before the selection stops the list.
+    live.run_for(Duration::from_millis(400));
+    live.window.get_by_label_contains(row).click_accesskit();
+    live.wait_for_text("What the client did next");
+    take_screenshot(&mut live, "traffic", ThemeChoice::Dark);
+    live.close();
+}
+
+#[test]
+#[ignore = "overwrites screenshots/incident.png: make screenshots runs it"]
+fn an_incident() {
+    let mut live = open_cluster();
+    let lesson = ALL_LESSONS
+        .iter()
+        .find(|one| one.title.ends_with("tracking falls behind"));
+    state_of(&mut live).begin_lesson(lesson.unwrap());
+    live.wait_for_text("Your turn");
+    state_of(&mut live).show_next_hint();
+    state_of(&mut live).open_group("tracking");
+    state_of(&mut live).preferences.timeline_span_s = 60;
+    live.run_for(WARM_UP);
+    take_screenshot(&mut live, "incident", ThemeChoice::Dark);
+    live.close();
+}
+
+#[test]
+#[ignore = "overwrites screenshots/share-group.png: make screenshots runs it"]
+fn share_group() {
+    let mut live = open_cluster();
+    live.window.set_size(SIZES[1]);
+    apply(&live, MAILERS);
+    wait_for_records(&mut live, "emails", 8);
+    state_of(&mut live).open_group("mailers");
+    take_screenshot(&mut live, "share-group", ThemeChoice::Dark);
+    live.close();
+}
+
+#[test]
+#[ignore = "overwrites screenshots/security.png: make screenshots runs it"]
+fn denied_requests() {
+    let fixture = crate::security::secured_shop();
+    let mut window = harness::open(&fixture, egui::vec2(1280.0, 600.0), true, |state| {
+        state.go_to(ViewKey::Security);
+        state.preferences.inspector_open = false;
+    });
+    a_second_later(&mut window);
+    save(&mut window, "security");
+}
+
+#[test]
+#[ignore = "overwrites screenshots/flow.png: make screenshots runs it"]
+fn flow() {
+    let fixture = crate::flow::fake::shop();
+    let mut window = harness::open(&fixture, SIZES[0], true, |state| state.go_to(ViewKey::Flow));
+    a_second_later(&mut window);
+    save(&mut window, "flow");
+}
+
+#[test]
+#[ignore = "overwrites screenshots/topic-log.png: make screenshots runs it"]
+fn topic_log() {
+    let mut stage = running_shop();
     let state = state_of(&mut stage);
     state.open_topic("orders");
     let choices = TopicViewOptions {
@@ -50,13 +187,22 @@ fn for_the_docs() {
     state.set_topic_options("orders", choices);
     state.select(SelectedItem::Partition("orders".into(), PartitionIndex(1)));
     take_screenshot(&mut stage, "topic-log", ThemeChoice::Light);
+    stage.close();
+}
 
+#[test]
+#[ignore = "overwrites screenshots/group.png: make screenshots runs it"]
+fn lagging_group() {
+    let mut stage = running_shop();
     state_of(&mut stage).open_group("billing");
-    stage.run_for(WARM_UP);
     take_screenshot(&mut stage, "group", ThemeChoice::Light);
+    stage.close();
+}
 
-    state_of(&mut stage).go_to(ViewKey::Cluster);
-    stage.run_for(WARM_UP);
+#[test]
+#[ignore = "overwrites screenshots/cluster.png: make screenshots runs it"]
+fn killed_broker() {
+    let mut stage = running_shop();
     let snapshot = stage.source.latest();
     let orders = snapshot.topics.iter().find(|t| t.name == "orders").unwrap();
     let mut leaders = orders.partitions.iter().filter_map(|p| p.leader);
@@ -106,13 +252,52 @@ fn failover_animation() {
 #[ignore = "overwrites screenshots/experiment.png: make screenshots runs it"]
 fn an_experiment() {
     let mut live = crate::stage::at_first_answer("Partitions");
-    live.window.set_size(crate::harness::SIZES[1]);
+    live.window.set_size(SIZES[1]);
     take_screenshot(&mut live, "experiment", ThemeChoice::Dark);
     live.close();
 }
 
 fn state_of(stage: &mut LiveWindow) -> &mut UiState {
     stage.window.state_mut().state_mut()
+}
+
+/// Starts three brokers on Kafka's usual port.
+fn open_cluster() -> LiveWindow {
+    let mut live = LiveWindow::on(ClusterConfig {
+        port: 9092,
+        ..ClusterConfig::default()
+    });
+    live.wait_until("three brokers", |snapshot| {
+        snapshot.brokers.iter().all(|one| one.is_in_use())
+    });
+    live
+}
+
+fn apply(live: &LiveWindow, start_file: &str) {
+    let from = StartFrom::Text {
+        name: "shop".into(),
+        text: start_file.into(),
+    };
+    live.send(Command::ApplyStart { from });
+}
+
+fn wait_for_records(live: &mut LiveWindow, topic: &str, count: i64) {
+    live.wait_until("the records", |snapshot| {
+        let partitions = snapshot
+            .topic(topic)
+            .into_iter()
+            .flat_map(|one| &one.partitions);
+        partitions.map(|one| one.high_watermark.0).sum::<i64>() >= count
+    });
+}
+
+/// Shows the Cluster view of a shop that has run for [`WARM_UP`].
+fn running_shop() -> LiveWindow {
+    let mut live = open_cluster();
+    open_shop(&mut live);
+    state_of(&mut live).go_to(ViewKey::Cluster);
+    live.run_for(WARM_UP);
+    live
 }
 
 /// Creates two topics, their producers, and two groups that read them, one of which cannot keep up.
@@ -179,9 +364,15 @@ fn take_screenshot(stage: &mut LiveWindow, name: &str, theme: ThemeChoice) {
     state_of(stage).preferences.theme = theme;
     // The first frames request the records that are drawn; later ones have them.
     stage.run_for(SETTLE_TIME);
+    save(&mut stage.window, name);
+}
+
+fn save(window: &mut Window, name: &str) {
     let path = screenshot_path(name);
-    write(&stage.window.render().unwrap().into(), &path);
-    println!("{}", path.display());
+    write(&window.render().unwrap().into(), &path);
+    let bytes = std::fs::metadata(&path).unwrap().len();
+    assert!(bytes < MAX_SCREENSHOT_BYTES, "{name}: {bytes} bytes");
+    println!("{}: {bytes} bytes", path.display());
 }
 
 /// Writes an image. Flat areas and repeating letters compress best without a filter.

@@ -177,7 +177,7 @@ fn shop_security() -> SecuritySnapshot {
     }
 }
 
-fn secured_shop() -> Fixture {
+pub fn secured_shop() -> Fixture {
     let (fixture, security) = (Fixture::shop(), Arc::new(shop_security()));
     fixture.edit(move |snapshot| {
         snapshot.security = Arc::clone(&security);
