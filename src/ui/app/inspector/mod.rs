@@ -189,6 +189,10 @@ pub fn draw_recent_events(
     view: &mut ViewContext<'_>,
     concerns: impl Fn(&ClusterEvent) -> bool,
 ) {
+    // The events would give away the cause of an incident.
+    if !view.state.shows_problems() {
+        return;
+    }
     let snapshot = view.snapshot.clone();
     let since = view.state.selection.topic();
     let since = since.map_or(0, |topic| topic_creation_event(&snapshot, topic));

@@ -116,12 +116,12 @@ fn repair_status(
         return Some(column("Not solved", theme.warning, reason));
     }
     let button = run.step().buttons.get(view.state.incident.last_change?)?;
-    let heading = if run.has_pending_actions() {
-        "Applying your change…"
-    } else {
-        "Changed, but not solved so far"
-    };
-    Some(column(heading, theme.muted, run.text(&button.label)))
+    if run.has_pending_actions() {
+        let change = run.text(&button.label);
+        return Some(column("Applying your change…", theme.muted, change));
+    }
+    let text = "klar keeps checking whether the system works again.";
+    Some(column("Changed, but not solved so far", theme.muted, text))
 }
 
 /// Divides the width by the lengths of the texts, so that they take about the same number of lines.

@@ -157,7 +157,9 @@ fn producer_status(
             theme.warning,
         ),
         None if canvas.run.lesson().stage.layout == StageLayout::Replicas => {
-            (format!("{acked} acknowledged, none waiting"), theme.ok)
+            // The log may also hold records from before this producer started.
+            let records = format::pluralize(producer.acked, "new record");
+            (format!("{records} acknowledged"), theme.ok)
         }
         None => (format!("sent {sent}"), theme.muted),
     };

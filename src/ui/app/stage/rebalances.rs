@@ -68,6 +68,7 @@ pub fn draw(ui: &Ui, canvas: &StageCanvas<'_>, mut area: Rect) {
         area.left() + space::M + stage::NAME_WIDTH,
         area.right() - space::M - stage::VERDICT_WIDTH,
     );
+    let mut has_stop = false;
     for group in groups {
         let note = notes.get(group).map_or("", String::as_str);
         let caption = take_top(&mut area, stage::CAPTION_LINE);
@@ -90,6 +91,7 @@ pub fn draw(ui: &Ui, canvas: &StageCanvas<'_>, mut area: Rect) {
             let spans = memory.reading_spans(group, partition.index);
             let gaps = draw_bar(ui, canvas, &clock, &spans, &consumers, bar);
             stopped += usize::from(!gaps.is_empty());
+            has_stop |= gaps.iter().any(|gap| gap.cause != GapCause::Handover);
             if has_result && spans.iter().any(|span| span.consumer.is_some()) {
                 let (verdict, color) = verdict(canvas, &gaps);
                 let (at, style) = (row.right_center(), (theme::heading(), color));
@@ -119,7 +121,7 @@ pub fn draw(ui: &Ui, canvas: &StageCanvas<'_>, mut area: Rect) {
             );
         }
     }
-    draw_time_axis(ui, canvas, &clock, span, area);
+    draw_time_axis(ui, canvas, &clock, span, area, has_stop);
 }
 
 /// A time in which nobody read a partition.
@@ -184,13 +186,15 @@ fn verdict(canvas: &StageCanvas<'_>, gaps: &[ReadingGap]) -> (String, Color32) {
     }
 }
 
-/// Draws an arrow below the bars that says how much time they cover.
+/// Draws an arrow below the bars that says how much time they cover. If a partition stopped, a legend follows,
+/// because a short stop is too narrow for a label.
 fn draw_time_axis(
     ui: &Ui,
     canvas: &StageCanvas<'_>,
     clock: &BarClock,
     span: Rangef,
     mut area: Rect,
+    has_stop: bool,
 ) {
     let theme = canvas.theme;
     let axis = take_top(&mut area, stage::TITLE_LINE).translate(vec2(0.0, -space::S));
@@ -213,6 +217,13 @@ fn draw_time_axis(
         pos2(span.max, at.y),
         theme.faint,
     );
+    if has_stop {
+        let center = pos2(span.max + space::L, at.y);
+        let swatch = Rect::from_center_size(center, vec2(space::M, space::M));
+        ui.painter().rect_filled(swatch, radius::SMALL, theme.bad);
+        let line = axis.with_min_x(swatch.right() + space::XS);
+        draw_phrases(ui, line, [("nobody reads", theme::body(), theme.text)]);
+    }
 }
 
 /// Draws who read a partition when. Returns this step's interruptions.

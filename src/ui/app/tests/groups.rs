@@ -688,3 +688,17 @@ fn a_partition_belongs_to_its_member_until_it_is_revoked() {
     let owners = owners.map(|owner| owner.map(|member| member.client_id.as_str()));
     assert_eq!(owners, [Some("c1"), Some("c1"), None]);
 }
+
+#[test]
+fn members_take_the_space_that_is_too_low_for_the_chart() {
+    let fixture = shop().with_groups(|snapshot| {
+        let members =
+            (0..6).map(|nth| member(&format!("m{nth}"), &["orders"], &[("orders", &[nth])]));
+        snapshot.groups = vec![Arc::new(group("tracking", members.collect()))];
+    });
+    let window = open(&fixture, egui::vec2(1280.0, 600.0), true, |state| {
+        state.open_group("tracking");
+    });
+    let text = crate::harness::screen_text(&window);
+    assert!(text.contains("m5"), "{text}");
+}

@@ -95,6 +95,23 @@ fn the_diagnosis_is_hidden_until_the_last_hint_and_again_after_starting_over() {
 }
 
 #[test]
+fn a_groups_page_gives_the_cause_away_only_after_the_last_hint() {
+    let lesson = ALL_LESSONS.iter().find(|one| one.number == Some(22));
+    let mut live = open(lesson.unwrap());
+    state(&mut live).open_group("welcome");
+    live.wait_for_window("the lag", |window| screen_text(window).contains("lag 0"));
+    let clues = ["Recent events", "Reading from the start would return 6"];
+    for _ in 0..3 {
+        assert_eq!(clues.map(|clue| shows(&live, clue)), [false; 2]);
+        click(&mut live, "Show a hint");
+    }
+    for clue in clues {
+        live.wait_for_text(clue);
+    }
+    live.close();
+}
+
+#[test]
 fn a_wrong_repair_is_refused_and_one_from_outside_the_panel_solves_it() {
     let mut live = open_example();
     assert_eq!(state(&mut live).view, ViewKey::Flow);

@@ -293,6 +293,7 @@ fn the_stage_shows_an_answer_only_after_the_guess() {
                 "3 of 3 partitions stopped",
                 "1 of 3 partitions stopped",
                 "handed over",
+                "nobody reads",
                 "never stopped",
             ],
         ),
@@ -313,6 +314,7 @@ fn the_first_failover_has_no_new_terms_and_no_times() {
     let mut learner = LessonTaker::with_settings("Failover", Vec::new());
     learner.take_step();
     learner.sees("before the failover");
+    learner.sees("3 new records acknowledged");
     for text in ["fenced", "Controller", "ISR", "Deciding"] {
         learner.does_not_see(text);
     }

@@ -231,7 +231,7 @@ pub const ENTRIES: &[GlossaryEntry] = &[
     GlossaryEntry {
         term: "rebalance timeout",
         aliases: &["max.poll.interval.ms", "rebalance.timeout.ms"],
-        labels: &["Rebalance"],
+        labels: &["Rebalance", "Poll within"],
         definition: [
             "How long a member has to rejoin its group once a rebalance starts.",
             "The Java client uses max.poll.interval.ms for this, and a consumer that takes longer \

@@ -193,6 +193,19 @@ fn draw_row(
     }
 }
 
+/// The records per second that an application of klar's own consumers processes. Brokers count fetched records,
+/// which include those that wait in a buffer or are fetched again after a rebalance.
+fn processing_rate(view: &ViewContext<'_>, application: &FlowApplication) -> Option<f64> {
+    if !application.is_own || application.is_stopped {
+        return None;
+    }
+    let consumers = view.snapshot.consumers.iter();
+    consumers
+        .filter(|one| application.own_consumers.contains(&one.id))
+        .map(|one| view.consumer_rate(one))
+        .reduce(|a, b| a + b)
+}
+
 fn draw_application(
     ui: &mut Ui,
     view: &ViewContext<'_>,
@@ -230,7 +243,8 @@ fn draw_application(
             .filter_map(|edge| edge.rate)
             .reduce(|a, b| a + b)
     };
-    let rate = rate(FlowDirection::Read)
+    let rate = processing_rate(view, application)
+        .or_else(|| rate(FlowDirection::Read))
         .into_iter()
         .chain(rate(FlowDirection::Write))
         .reduce(f64::max);

@@ -16,10 +16,12 @@ use crate::view_context::ViewContext;
 use crate::views::topics::step_index;
 use crate::widgets;
 
-/// The largest share of the tab's height that the members take.
+/// The largest share of the tab's height that the members take above the chart.
 const MAX_MEMBERS_SHARE: f32 = 0.62;
 /// The height of the chart's heading, legend and spacing.
 const CHART_CHROME_HEIGHT: f32 = 64.0;
+/// The height kept for a sentence below the members.
+const NOTE_HEIGHT: f32 = 56.0;
 
 pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, group: &Arc<GroupSnapshot>) {
     let snapshot = Arc::clone(view.snapshot);
@@ -43,15 +45,26 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, group: &Arc<GroupSnapshot>)
         draw_empty_reason(ui, view, &reason);
         ui.add_space(space::XS);
     }
+    let idle_note = idle_members_explanation(group, &snapshot, &names);
+    // The offer to read from the start would give away the cause of an incident.
+    let caught_up_note = caught_up(&snapshot, group).filter(|_| {
+        view.state.shows_problems()
+            && reported::has_lag(&snapshot, group)
+            && has_no_incoming_records(view, &shown)
+    });
     if !shown.is_empty() || !group.members.is_empty() {
-        matrix::draw(ui, view, group, &shown, &names, whole * MAX_MEMBERS_SHARE);
+        let has_note = idle_note.is_some() || caught_up_note.is_some();
+        let room = ui.available_height() - if has_note { NOTE_HEIGHT } else { 0.0 };
+        let share = whole * MAX_MEMBERS_SHARE;
+        let chart_fits =
+            room - share - ui.spacing().item_spacing.y >= CHART_CHROME_HEIGHT + measure::CHART_MIN;
+        let most = if chart_fits { share } else { room.max(share) };
+        matrix::draw(ui, view, group, &shown, &names, most);
     }
-    if let Some(sentence) = idle_members_explanation(group, &snapshot, &names) {
+    if let Some(sentence) = idle_note {
         ui.add_space(space::S);
         widgets::paragraph(ui, &sentence);
-    } else if let Some(reason) = caught_up(&snapshot, group)
-        .filter(|_| reported::has_lag(&snapshot, group) && has_no_incoming_records(view, &shown))
-    {
+    } else if let Some(reason) = caught_up_note {
         ui.add_space(space::S);
         if widgets::compact_empty_state(ui, &reason, view.abilities.change_topics) {
             view.state.open_reset_to_start(&group.group);

@@ -75,11 +75,16 @@ pub fn draw(
             .unwrap_or(0),
         layout,
     };
-    ScrollArea::both()
-        .id_salt(("assignment", &group.group))
-        .max_height(most)
-        .auto_shrink([false, true])
-        .show_viewport(ui, |ui, viewport| matrix.draw(ui, view, viewport));
+    ui.scope(|ui| {
+        // When the view ends between two rows, only the scrollbar shows that there are more.
+        let scroll = &mut ui.spacing_mut().scroll;
+        scroll.dormant_handle_opacity = scroll.active_handle_opacity;
+        ScrollArea::both()
+            .id_salt(("assignment", &group.group))
+            .max_height(most)
+            .auto_shrink([false, true])
+            .show_viewport(ui, |ui, viewport| matrix.draw(ui, view, viewport));
+    });
 }
 
 impl AssignmentMatrix<'_> {
