@@ -92,19 +92,13 @@ impl SnapshotPair<'_> {
         crashed.filter(|one| one.since >= self.before.time).count()
     }
 
-    /// The records below the committed offsets that no consumer of this step has processed.
+    /// The records below the committed offsets that no consumer of this lesson has processed.
     pub(super) fn skipped(&self, group: &str) -> Option<i64> {
         let offsets = &self.now.group(group)?.offsets;
-        let committed: i64 = offsets.iter().map(|one| one.committed.0.max(0)).sum();
-        // A consumer of an earlier lesson may have had the same group name. It ended before this step began.
-        let is_recent =
-            |one: &&ConsumerSnapshot| one.state.is_alive() || one.since >= self.before.time;
-        let processed: u64 = self
-            .consumers(group)
-            .filter(is_recent)
-            .map(|one| one.records)
-            .sum();
-        Some((committed - i64::try_from(processed).ok()?).max(0))
+        let missing = offsets
+            .iter()
+            .map(|one| self.processed_offsets.missing_below(group, one));
+        Some(missing.sum())
     }
 
     /// The id of klar's own consumer that reads a partition. `subject` has the form `alerts cars-1`.

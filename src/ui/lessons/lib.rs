@@ -15,6 +15,7 @@ mod groups;
 mod incident;
 mod metric;
 mod probes;
+mod processed;
 mod producers;
 mod records;
 mod repairs;

@@ -92,7 +92,7 @@ pub enum LessonMetric {
     Replayed,
     /// New crashes of klar's own consumers in a group.
     Crashes,
-    /// Records below a group's committed offsets that none of its consumers in this step has processed.
+    /// Records below a group's committed offsets that none of its consumers in this lesson has processed.
     Skipped,
     Lag,
     /// Milliseconds from the crash of one of klar's own group members until its partitions were reassigned.
@@ -181,7 +181,7 @@ pub enum LessonMetric {
     RetentionMs,
     /// Milliseconds since an open transaction last wrote to a topic.
     TransactionIdleMs,
-    /// 1 if a user may read a topic (`ana wages`), and otherwise 0.
+    /// 1 if a user may read a topic (`ana wages`), and otherwise 0. `*` stands for a user whom no ACL names.
     MayRead,
     /// How many super users were newly added.
     NewSuperUsers,

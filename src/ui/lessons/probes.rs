@@ -9,6 +9,7 @@ use klar_model::{
 
 use super::facts::LessonFact;
 use super::metric::{LessonMetric, LessonProbe};
+use super::processed::ProcessedOffsets;
 use super::producers::last_produce_error;
 use super::records::RecordPlacement;
 
@@ -16,6 +17,7 @@ use super::records::RecordPlacement;
 pub struct SnapshotPair<'a> {
     pub before: &'a ClusterSnapshot,
     pub now: &'a ClusterSnapshot,
+    pub processed_offsets: &'a ProcessedOffsets,
 }
 
 impl LessonProbe {

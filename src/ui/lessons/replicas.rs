@@ -151,6 +151,7 @@ mod tests {
     };
 
     use super::*;
+    use crate::processed::ProcessedOffsets;
 
     fn replica(
         broker: i32,
@@ -199,6 +200,7 @@ mod tests {
             let snapshots = SnapshotPair {
                 before: &before,
                 now: &now,
+                processed_offsets: &ProcessedOffsets::default(),
             };
             snapshots.lost("cars-0")
         };
@@ -244,9 +246,11 @@ mod tests {
         };
         let before = compacted(50, 40);
         let later = compacted(70, 60);
+        let processed_offsets = &ProcessedOffsets::default();
         let snapshots = |now| SnapshotPair {
             before: &before,
             now,
+            processed_offsets,
         };
         assert_eq!(snapshots(&before).cleaned("cars"), None);
         assert_eq!(snapshots(&later).cleaned("cars"), Some(88));
@@ -298,7 +302,12 @@ mod tests {
         };
         let unsynced = |now: &ClusterSnapshot, subject: &str| {
             let before = &before;
-            SnapshotPair { before, now }.lost_in_power_cut(subject)
+            SnapshotPair {
+                before,
+                now,
+                processed_offsets: &ProcessedOffsets::default(),
+            }
+            .lost_in_power_cut(subject)
         };
         assert_eq!(unsynced(&now(9), "cars"), Some(15));
         assert_eq!(unsynced(&now(9), "cars-1"), Some(15));

@@ -20,6 +20,7 @@ use super::facts::{LessonFact, LessonFacts};
 use super::file::{CLICKED, Lesson, LessonAction, LessonRecord, LessonStep};
 use super::metric::LessonProbe;
 use super::probes::SnapshotPair;
+use super::processed::ProcessedOffsets;
 use super::producers::produce_command;
 use super::restore::{LeftoverGroup, LessonChanges, check_own_client, leftover};
 use super::schemas::LessonSchemas;
@@ -55,6 +56,7 @@ pub struct LessonRun {
     changes: LessonChanges,
     schemas: LessonSchemas,
     acls: LessonAcls,
+    processed_offsets: ProcessedOffsets,
     /// The command in flight only prepares the first pending action.
     is_preparing_action: bool,
     /// The cluster before the lesson. `before` is from before this step's actions, and `latest` is the newest.
@@ -106,6 +108,7 @@ impl LessonRun {
             changes,
             schemas: LessonSchemas::default(),
             acls: LessonAcls::default(),
+            processed_offsets: ProcessedOffsets::default(),
             is_preparing_action: false,
             first: Arc::new(first),
             before: Arc::clone(snapshot),
@@ -318,6 +321,9 @@ impl LessonRun {
 
     /// Processes a snapshot and takes the next action.
     pub fn advance(&mut self, snapshot: &Arc<ClusterSnapshot>, send: SendCommand<'_>) {
+        for group in &self.lesson.names {
+            self.processed_offsets.record(group, &self.latest, snapshot);
+        }
         self.latest = Arc::clone(snapshot);
         if !self.take_outcome() {
             return;
@@ -380,6 +386,7 @@ impl LessonRun {
         let snapshots = SnapshotPair {
             before: &self.before,
             now: &self.latest,
+            processed_offsets: &self.processed_offsets,
         };
         let evaluate = |probe: &LessonProbe| {
             let of = self.facts.fill(&probe.of);

@@ -7,7 +7,9 @@ use klar_base::ids::{Offset, PartitionIndex};
 use klar_cluster::sources::LiveSource;
 use klar_cluster::{Cluster, ClusterConfig};
 use klar_lessons::{LessonPhase, LessonRun};
-use klar_model::{AclPermission, BrokerState, ClusterSnapshot, Command, SecurityCommand};
+use klar_model::{
+    AclBinding, AclPermission, BrokerState, ClusterSnapshot, Command, SecurityCommand,
+};
 use klar_source::SnapshotSource;
 use klar_testing::eventually_ok;
 
@@ -210,6 +212,57 @@ fn a_longer_poll_interval_ends_the_loop_and_skipping_does_not() {
 }
 
 #[test]
+fn duplicates_do_not_hide_skipped_records() {
+    let mut incident = IncidentFixture::begin("24-same-photos");
+    // A copy of the run sees the consumers repeat their first poll for a long time.
+    let mut run = incident.run.clone();
+    let mut see_duplicates = |source: &LiveSource| {
+        let mut now = ClusterSnapshot::clone(&source.latest());
+        for consumer in &mut now.consumers {
+            consumer.records = 10_000;
+        }
+        run.advance(&Arc::new(now), &mut |_| None);
+        run.refusal()
+    };
+    assert_eq!(see_duplicates(&incident.source), None);
+    incident.reset_offset("thumbnails", 4_000);
+    incident.expect_refusal("skipped photos");
+    assert_eq!(see_duplicates(&incident.source), incident.run.refusal());
+    incident.leave();
+}
+
+#[test]
+fn records_of_consumers_that_are_no_longer_listed_are_not_skipped() {
+    let mut incident = IncidentFixture::begin("24-same-photos");
+    let mut plan = incident.source.latest().consumers[0].plan.clone();
+    plan.rate = 0.0;
+    incident.reset_offset("thumbnails", 0);
+    // The run does not advance meanwhile, so the task stays open.
+    incident
+        .source
+        .send(Command::StartConsumer { plan, members: 1 })
+        .unwrap();
+    let mut now = eventually_ok("all photos are committed", || {
+        let now = ClusterSnapshot::clone(&incident.source.latest());
+        let offsets = now.group("thumbnails").unwrap().offsets.iter();
+        let committed: i64 = offsets.map(|one| one.committed.0).sum();
+        let is_done = committed == 20_000 && now.consumers.iter().any(|one| one.records >= 20_000);
+        is_done
+            .then_some(now)
+            .ok_or_else(|| format!("{committed} are"))
+    });
+    for consumer in &mut now.consumers {
+        consumer.state = klar_model::ConsumerState::Stopped;
+    }
+    let mut run = incident.run.clone();
+    run.advance(&Arc::new(now.clone()), &mut |_| None);
+    now.consumers.clear();
+    run.advance(&Arc::new(now), &mut |_| None);
+    assert_eq!((run.phase(), run.refusal()), (LessonPhase::Asking, None));
+    incident.leave();
+}
+
+#[test]
 fn rejected_writes() {
     let mut incident = IncidentFixture::begin("25-no-bookings");
     incident.press("Send with acks=1");
@@ -238,9 +291,9 @@ fn abort_interest() -> Command {
 #[test]
 fn a_consumer_behind_an_open_transaction() {
     let mut incident = IncidentFixture::begin("26-frozen-statements");
-    incident.press("Restart with read_uncommitted");
+    incident.press("Restart statements with read_uncommitted");
     incident.expect_refusal("never completed");
-    incident.press("Restart with read_committed");
+    incident.press("Restart statements with read_committed");
     incident.expect_refusal("waits just like the old one");
     incident.send(abort_interest());
     incident.expect_solved();
@@ -303,6 +356,21 @@ fn an_acl_that_denies_everybody() {
     };
     incident.send(delete_wildcard(AclPermission::Deny));
     incident.expect_refusal("`intern` can read");
+    let deny = now
+        .security
+        .acls
+        .iter()
+        .find(|acl| acl.permission == AclPermission::Deny);
+    let acls = ["User:intern", "User:guest"]
+        .map(|principal| AclBinding {
+            principal: principal.to_owned(),
+            ..deny.unwrap().clone()
+        })
+        .into();
+    incident.send(Command::Security(Box::new(SecurityCommand::CreateAcls {
+        acls,
+    })));
+    incident.expect_refusal("not denied by name");
     incident.send(delete_wildcard(AclPermission::Allow));
     incident.press("Run the job again");
     assert!(incident.run.access_attempt("payroll").unwrap().is_allowed);

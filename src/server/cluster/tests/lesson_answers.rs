@@ -213,7 +213,11 @@ pub fn failover(step: &CompletedStep<'_>) {
         }
         _ => {
             assert_eq!(Some(step.number("t")), leader.map(|id| id.0.into()));
-            let down = step.now.brokers.iter().filter(|one| !one.is_in_use());
+            let down = step
+                .now
+                .brokers
+                .iter()
+                .filter(|one| one.state == klar_model::BrokerState::Killed);
             assert_eq!(down.count(), 1);
         }
     }

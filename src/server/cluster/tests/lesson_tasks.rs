@@ -1,16 +1,19 @@
 //! What the learner does in the task of each built-in lesson: first wrong attempts, then the solution.
 
+use std::sync::Arc;
+
 use klar_base::ids::{BrokerId, Offset, PartitionIndex};
 use klar_cluster::sources::LiveSource;
 use klar_lessons::{ButtonPlace, Lesson, LessonPhase, LessonRecord, LessonRun, StageDetail};
 use klar_model::{
     BrokerState, ClusterSnapshot, Command, ConsumerSnapshot, ConsumerState, LaneFocus,
-    PREVIEWED_CELLS, PartitionBy, ProduceOne, ProducerSettings, SnapshotFocus, TrafficCommand,
-    TrafficQuery,
+    PREVIEWED_CELLS, PartitionBy, ProduceOne, ProducerSettings, ReplicaState, SnapshotFocus,
+    TrafficCommand, TrafficQuery,
 };
 use klar_source::SnapshotSource;
+use klar_testing::eventually_ok;
 
-use self::LearnerAction::{Press, Refused, Run, Send, UnsolvedOnce};
+use self::LearnerAction::{Press, Refused, Run, Script, Send, UnsolvedOnce};
 use crate::lessons::until;
 
 /// Something that the learner does or sees during a task.
@@ -26,6 +29,8 @@ pub enum LearnerAction {
     Refused(&'static str),
     /// Sees the task still open once the attempt has had this effect.
     UnsolvedOnce(fn(&LessonRun, &ClusterSnapshot) -> bool),
+    /// Makes an attempt that advances the run and checks the verdict by itself.
+    Script(fn(&LiveSource, &mut LessonRun)),
 }
 
 pub const PARTITIONS: &[LearnerAction] = &[
@@ -64,22 +69,57 @@ pub const OFFSETS: &[LearnerAction] = &[
 ];
 
 pub const FAILOVER: &[LearnerAction] = &[
-    Run(|_, now| {
-        let partition = &now.topic("sales").unwrap().partitions[0];
-        let mut replicas = partition.replicas.iter().map(|one| one.broker);
-        let follower = replicas.find(|id| ![partition.leader, now.controller].contains(&Some(*id)));
-        Command::KillBroker {
-            broker: follower.unwrap(),
-        }
-    }),
-    UnsolvedOnce(|_, now| now.topic("sales").unwrap().partitions[0].isr.len() < 3),
-    Refused("only a follower"),
-    Press(1),
+    Script(kill_and_restart_follower),
     UnsolvedOnce(|run, _| run.can_press(0)),
-    Run(|_, now| Command::KillBroker {
-        broker: now.topic("sales").unwrap().partitions[0].leader.unwrap(),
+    Run(|run, _| Command::KillBroker {
+        broker: leader_at_task_start(run),
     }),
 ];
+
+fn leader_at_task_start(run: &LessonRun) -> BrokerId {
+    BrokerId(run.text("{third}").parse().unwrap())
+}
+
+/// On a busy machine the leader can change at any time, which would solve the task. So while the follower is down, the
+/// run gets snapshots in which the leader has stayed.
+fn kill_and_restart_follower(source: &LiveSource, run: &mut LessonRun) {
+    let (leader, first) = (Some(leader_at_task_start(run)), source.latest());
+    let mut brokers = first.brokers.iter().map(|one| one.id);
+    let broker = brokers
+        .find(|id| ![leader, first.controller].contains(&Some(*id)))
+        .unwrap();
+    let unsolved_until =
+        |run: &mut LessonRun, holds: &dyn Fn(&LessonRun, &ClusterSnapshot) -> bool| {
+            eventually_ok("the attempt has its effect", || {
+                let mut now = ClusterSnapshot::clone(&source.latest());
+                let topic = now.topics.iter_mut().find(|one| one.name == "sales");
+                let partition = &mut Arc::make_mut(topic.unwrap()).partitions[0];
+                partition.leader = leader;
+                let mut replicas = partition.replicas.iter_mut();
+                replicas
+                    .find(|one| Some(one.broker) == leader)
+                    .unwrap()
+                    .state = ReplicaState::Leader;
+                let now = Arc::new(now);
+                run.advance(&now, &mut |command| source.send(command));
+                assert_eq!(run.phase(), LessonPhase::Asking, "a wrong attempt counted");
+                holds(run, &now)
+                    .then_some(())
+                    .ok_or_else(|| format!("{:?}", now.topic("sales")))
+            });
+        };
+    source.send(Command::KillBroker { broker }).unwrap();
+    unsolved_until(run, &|run, now| {
+        !now.topic("sales").unwrap().partitions[0]
+            .isr
+            .contains(&broker)
+            && run
+                .refusal()
+                .is_some_and(|text| text.contains("only a follower"))
+    });
+    run.press(1, Some(broker.0.into()));
+    unsolved_until(run, &|run, _| run.can_press(0));
+}
 
 pub const ACKS: &[LearnerAction] = &[
     Run(|_, _| Command::FreezeReplication),
@@ -335,6 +375,7 @@ pub fn perform(source: &LiveSource, run: &mut LessonRun, action: LearnerAction) 
         Refused(reason) => assert_unsolved(source, run, |run, _| {
             run.refusal().is_some_and(|shown| shown.contains(reason))
         }),
+        Script(attempt) => attempt(source, run),
         UnsolvedOnce(has_effect) => assert_unsolved(source, run, has_effect),
     }
     until(source, run, |run, _| !run.has_pending_actions());
