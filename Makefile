@@ -44,7 +44,7 @@ help:
 	@echo 'make manual   write the tables of docs/ anew from the program'
 	@echo 'make looks    keep how the window looks now as what tests compare with'
 	@echo 'make image    the headless klar as a container image, in a file that docker and podman load (Linux)'
-	@echo 'make screenshots  take the pictures of screenshots/ anew, of a cluster that runs and is broken for them'
+	@echo 'make screenshots  take the pictures of screenshots/ anew'
 
 cargo:
 	@command -v cargo >/dev/null || { echo 'klar needs Rust 1.95 or newer. Run this, then try again:' >&2; \
