@@ -89,3 +89,14 @@ fn the_users_applications_have_one_row_each_and_the_others_are_folded() {
     window.get_by_label_contains("Application klar-import");
     assert!(window.query_by_label(billing).is_none());
 }
+
+#[test]
+fn the_rate_of_klars_own_consumers_is_what_they_process() {
+    let mut window = open(&crate::consumers::running(), SIZES[0], true, |state| {
+        state.go_to(ViewKey::Clients)
+    });
+    type_over(&mut window, "Filter by client or group", "billing");
+    let row = window.get_by_label_contains("Application billing").rect();
+    let texts = crate::legibility::texts_within(&window, row);
+    assert!(texts.iter().any(|text| text == "30/s"), "{texts:?}");
+}
