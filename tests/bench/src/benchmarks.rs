@@ -93,10 +93,10 @@ const BENCHMARKS: &[(&str, BenchFunction)] = &[
         throughput(bench, "100 B", SMALL)
     }),
     ("replicated produce 1 KiB", |bench| {
-        replicated::throughput(bench, "1 KiB", LARGE, 0.85)
+        replicated::throughput(bench, "1 KiB", LARGE)
     }),
     ("replicated produce 100 B", |bench| {
-        replicated::throughput(bench, "100 B", SMALL, 0.95)
+        replicated::throughput(bench, "100 B", SMALL)
     }),
     ("replicated, against Apache Kafka", |bench| {
         replicated::against_apache(bench, [("1 KiB", LARGE), ("100 B", SMALL)])
@@ -192,7 +192,7 @@ pub fn error_text(error: std::io::Error) -> String {
 }
 
 /// The results of the rounds of a throughput benchmark.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub struct ThroughputRounds {
     megabytes_per_second: Vec<f64>,
     cpu_seconds_per_gigabyte: Vec<f64>,
@@ -221,18 +221,31 @@ impl ThroughputRounds {
     }
 
     pub fn print(self, name: &str, ideal: ThroughputRounds, least_rate: f64, most_cpu: f64) {
+        self.print_with_goals(
+            name,
+            ideal,
+            BenchGoal::RatioAtLeast(least_rate),
+            BenchGoal::RatioAtMost(most_cpu),
+        );
+    }
+
+    pub fn print_with_goals(
+        self,
+        name: &str,
+        ideal: ThroughputRounds,
+        rate: BenchGoal,
+        cpu: BenchGoal,
+    ) {
         let (klar, ideal_rate) = (
             median(self.megabytes_per_second),
             median(ideal.megabytes_per_second),
         );
-        let wanted = BenchGoal::RatioAtLeast(least_rate);
-        print_pair(name, "MB/s", klar, Some(ideal_rate), wanted);
+        print_pair(name, "MB/s", klar, Some(ideal_rate), rate);
         let (klar, ideal_cpu) = (
             median(self.cpu_seconds_per_gigabyte),
             median(ideal.cpu_seconds_per_gigabyte),
         );
-        let wanted = BenchGoal::RatioAtMost(most_cpu);
-        print_pair(name, "CPU s/GB", klar, Some(ideal_cpu), wanted);
+        print_pair(name, "CPU s/GB", klar, Some(ideal_cpu), cpu);
     }
 }
 
@@ -284,17 +297,17 @@ fn throughput(bench: &BenchConfig, name: &str, records: RecordLoad) -> BenchResu
 }
 
 /// Produces to klar and to the ideal sink in alternating rounds.
-pub fn produce_rounds(
+pub fn produce_rounds<const N: usize>(
     bench: &BenchConfig,
-    shapes: [ServerSpec; 2],
+    shapes: [ServerSpec; N],
     topic: &str,
     records: RecordLoad,
-) -> Result<[ThroughputRounds; 2], String> {
-    let mut taken = <[ThroughputRounds; 2]>::default();
+) -> Result<[ThroughputRounds; N], String> {
+    let mut taken = shapes.map(|_| ThroughputRounds::default());
     for round in 0..=bench.rounds {
         // The first round warms the machine up.
         if round == 1 {
-            taken = Default::default();
+            taken.fill_with(Default::default);
         }
         for (shape, rates) in shapes.into_iter().zip(&mut taken) {
             let server =

@@ -42,7 +42,8 @@ fn main() {
             "sink" => {
                 let dir = PathBuf::from(arguments.next().expect("sink DIR COUNT"));
                 let count = arguments.next().and_then(|word| word.parse().ok());
-                sink::run(&dir, count.expect("sink DIR COUNT")).expect("the sink serves");
+                let syncs = arguments.any(|word| word == "--sync");
+                sink::run(&dir, count.expect("sink DIR COUNT"), syncs).expect("the sink serves");
                 return;
             }
             "--rounds" => {

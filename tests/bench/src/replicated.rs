@@ -22,24 +22,27 @@ const CHAIN: ServerSpec = ServerSpec {
     brokers: 3,
 };
 
+const SYNCED_CHAIN: ServerSpec = ServerSpec {
+    kind: ServerKind::SyncedIdeal,
+    brokers: 3,
+};
+
 /// How long a cluster that has just become ready needs to go idle.
 const SETTLING: Duration = Duration::from_secs(2);
 /// How long the idle cluster is measured.
 const IDLE_ROUND: Duration = Duration::from_secs(10);
 
-/// Produces with acks=all.
-pub fn throughput(
-    bench: &BenchConfig,
-    name: &str,
-    records: RecordLoad,
-    least_rate: f64,
-) -> BenchResult {
-    let [klar, ideal] = produce_rounds(bench, [KLAR, CHAIN], TOPIC, records)?;
-    klar.print(
-        &format!("3 replicas: produce {name}"),
-        ideal,
-        least_rate,
-        1.15,
+/// Produces with acks=all. The goals apply to the chain that syncs; the other shows what the disk costs.
+pub fn throughput(bench: &BenchConfig, name: &str, records: RecordLoad) -> BenchResult {
+    let [klar, synced, unsynced] =
+        produce_rounds(bench, [KLAR, SYNCED_CHAIN, CHAIN], TOPIC, records)?;
+    klar.clone()
+        .print(&format!("3 replicas: {name}"), synced, 0.9, 1.2);
+    klar.print_with_goals(
+        &format!("3 replicas, no sync: {name}"),
+        unsynced,
+        BenchGoal::Nothing,
+        BenchGoal::Nothing,
     );
     Ok(())
 }
@@ -83,7 +86,7 @@ pub fn against_apache(bench: &BenchConfig, loads: [(&str, RecordLoad); 2]) -> Be
 }
 
 pub fn latency(bench: &BenchConfig) -> BenchResult {
-    ack_latency(bench, [KLAR, CHAIN], "3 replicas: ack")
+    ack_latency(bench, [KLAR, SYNCED_CHAIN], "3 replicas: ack")
 }
 
 /// How soon three brokers serve, and what they cost with a topic nobody uses.

@@ -14,6 +14,8 @@ use crate::sink;
 pub enum ServerKind {
     Klar,
     Ideal,
+    /// Ideal sinks that sync their files as often as klar does.
+    SyncedIdeal,
 }
 
 pub fn klar_command() -> io::Result<Command> {
@@ -113,9 +115,10 @@ impl BenchServer {
                 command.args(["--set", &partitions]).args(options);
                 command
             }
-            ServerKind::Ideal => {
+            ServerKind::Ideal | ServerKind::SyncedIdeal => {
                 let mut command = Command::new(std::env::current_exe()?);
                 command.arg("sink").arg(dir).arg(&brokers);
+                command.args((kind == ServerKind::SyncedIdeal).then_some("--sync"));
                 command
             }
         };

@@ -1,7 +1,7 @@
 //! The ideal sink: the minimal server that serves as the benchmarks' baseline. It reads the same frames as a broker,
 //! checks each batch's CRC-32C, assigns its offsets, appends it to a file and responds; it serves reads from a memory
-//! map of that file. It has no retention, recovery, sessions, idempotence, sync or introspection, so what a broker
-//! costs beyond it is the price of being a broker.
+//! map of that file. It has no retention, recovery, sessions, idempotence or introspection, so what a broker
+//! costs beyond it is the price of being a broker. It syncs only on request.
 //!
 //! Every topic exists, with [`partitions`] partitions. It uses one blocking thread per connection.
 //!
@@ -15,6 +15,7 @@ use std::net::{TcpListener, TcpStream};
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
+use std::time::{Duration, Instant};
 
 use memmap2::{Mmap, MmapOptions};
 
@@ -45,6 +46,8 @@ const APIS: &[(i16, i16, i16)] = &[
     (18, 0, 3),
 ];
 
+/// As with klar's default durability.
+const SYNC_INTERVAL: Duration = Duration::from_secs(1);
 const NO_COORDINATOR: i16 = 15;
 /// Bytes of the length in front of each frame.
 const PREFIX_BYTES: usize = 4;
@@ -71,7 +74,7 @@ struct IdealSink {
 }
 
 /// Serves as `count` sinks until killed; prints the first one's port when clients can connect.
-pub fn run(dir: &Path, count: usize) -> io::Result<()> {
+pub fn run(dir: &Path, count: usize, syncs: bool) -> io::Result<()> {
     let listen = |_| TcpListener::bind("127.0.0.1:0");
     let for_clients: Vec<_> = (0..count).map(listen).collect::<io::Result<_>>()?;
     let for_leaders: Vec<_> = (0..count).map(listen).collect::<io::Result<_>>()?;
@@ -92,6 +95,10 @@ pub fn run(dir: &Path, count: usize) -> io::Result<()> {
             followers: Vec::new(),
             ..leader.clone()
         };
+        if syncs {
+            let sink = leader.clone();
+            std::thread::spawn(move || sink.sync_periodically().expect("the files sync"));
+        }
         std::thread::spawn(move || leader.accept(&clients));
         std::thread::spawn(move || follower.accept(&leaders));
     }
@@ -144,6 +151,23 @@ impl FollowerChain {
 }
 
 impl IdealSink {
+    /// Appends continue during a sync, as in klar.
+    fn sync_periodically(&self) -> io::Result<()> {
+        loop {
+            let began = Instant::now();
+            let logs = self.logs.lock().expect("no thread panics with it").clone();
+            for log in logs.values() {
+                let file = log
+                    .lock()
+                    .expect("no thread panics with it")
+                    .file
+                    .try_clone()?;
+                file.sync_data()?;
+            }
+            std::thread::sleep(SYNC_INTERVAL.saturating_sub(began.elapsed()));
+        }
+    }
+
     fn accept(&self, listener: &TcpListener) {
         for stream in listener.incoming().flatten() {
             let sink = self.clone();
@@ -322,9 +346,7 @@ impl IdealSink {
             }
         }
         if records == 0 {
-            std::thread::sleep(std::time::Duration::from_millis(
-                max_wait_ms.clamp(0, 50) as u64
-            ));
+            std::thread::sleep(Duration::from_millis(max_wait_ms.clamp(0, 50) as u64));
         }
         parts.send(stream)
     }

@@ -22,6 +22,9 @@ const RECORD_BYTES: usize = 1024;
 /// How long records are written before they are committed.
 const INTERVALS: [Duration; 2] = [Duration::from_millis(10), Duration::from_millis(100)];
 const ROUND: Duration = Duration::from_secs(5);
+/// The JVM compiles the path of a commit only after thousands of them, so Kafka first gets many small transactions.
+const WARM_UP_ROUNDS: usize = 12;
+const WARM_UP_INTERVAL: Duration = Duration::from_micros(20);
 /// librdkafka's queue limit. It is small so that flushing at the end of a transaction is quick.
 const MAX_QUEUED_RECORDS: &str = "10000";
 /// The settings that a single Apache Kafka broker needs to create its internal topics.
@@ -53,6 +56,13 @@ pub fn commits(bench: &BenchConfig) -> BenchResult {
         let made =
             RawConnection::open(bootstrap).and_then(|mut c| c.create_topic(TOPIC, PARTITIONS, 1));
         made.map_err(error_text)?;
+    }
+    for _ in 0..WARM_UP_ROUNDS {
+        transact(
+            &apache.bootstrap,
+            WARM_UP_INTERVAL,
+            &mut TransactionRounds::default(),
+        )?;
     }
     for interval in INTERVALS {
         let mut taken = [TransactionRounds::default(), TransactionRounds::default()];
