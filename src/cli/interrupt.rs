@@ -21,7 +21,7 @@ pub(super) fn listen() -> std::io::Result<Arc<AtomicBool>> {
             signals.next().await;
             flag.store(true, Ordering::Relaxed);
             signals.next_request().await;
-            std::process::exit(130);
+            klar_os::exit_immediately(130);
         });
     });
     Ok(interrupted)

@@ -251,7 +251,7 @@ pub fn watch_check(
             drop(cluster);
             // After Ctrl-C or Cmd-Q, the main thread is still inside the window's loop.
             if !is_closed.load(Ordering::Relaxed) {
-                std::process::exit(status.into());
+                klar_os::exit_immediately(status.into());
             }
             status
         });

@@ -34,8 +34,9 @@ pub use this::local::{
 #[cfg(feature = "window")]
 pub use this::pointer::ScreenPointer;
 pub use this::process::{
-    PORT_RESERVATION, StopSignals, bind, disable_connect_retries, keep_freed_buffers,
-    leave_own_console, open_files, raise_open_files, shows_colours, without_console,
+    PORT_RESERVATION, StopSignals, bind, disable_connect_retries, exit_immediately,
+    keep_freed_buffers, leave_own_console, open_files, raise_open_files, shows_colours,
+    without_console,
 };
 pub use this::process_tree::{ProcessTree, program_command, shell_command};
 #[cfg(unix)]

@@ -52,5 +52,5 @@ async fn forward_signals(mut signals: ShutdownSignals, requests: mpsc::Sender<Cl
     if requests.send(ClusterRequest::Stop { cause }).await.is_ok() {
         signals.next_request().await;
     }
-    std::process::exit(130);
+    klar_os::exit_immediately(130);
 }

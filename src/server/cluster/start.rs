@@ -442,7 +442,7 @@ impl ClusterThreadContext {
             },
         };
         if exit.load(std::sync::atomic::Ordering::Acquire) {
-            std::process::exit(i32::from(end != ClusterEnd::Stopped));
+            klar_os::exit_immediately(i32::from(end != ClusterEnd::Stopped));
         }
         end
     }

@@ -29,6 +29,18 @@ pub fn keep_freed_buffers() {
     }
 }
 
+/// Ends the process from any thread. With glibc, it skips the exit handlers of libraries, because those of the graphics
+/// driver free what the window's thread may be drawing with. An unfinished line on stdout is lost.
+pub fn exit_immediately(status: i32) -> ! {
+    #[cfg(all(target_os = "linux", target_env = "gnu"))]
+    // SAFETY: the call takes no pointer, and does not return.
+    unsafe {
+        libc::_exit(status)
+    }
+    #[cfg(not(all(target_os = "linux", target_env = "gnu")))]
+    std::process::exit(status)
+}
+
 /// Receives the signals that ask a program to stop, from the moment it is created.
 pub struct StopSignals(Vec<(Signal, &'static str)>);
 

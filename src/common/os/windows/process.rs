@@ -112,6 +112,10 @@ pub fn open_files() -> Option<u64> {
 
 pub fn keep_freed_buffers() {}
 
+pub fn exit_immediately(status: i32) -> ! {
+    std::process::exit(status)
+}
+
 pub fn raise_open_files(wanted: u64) -> Option<u64> {
     Some(wanted)
 }
