@@ -181,7 +181,8 @@ pub enum LessonMetric {
     RetentionMs,
     /// Milliseconds since an open transaction last wrote to a topic.
     TransactionIdleMs,
-    /// 1 if a user may read a topic (`ana wages`), and otherwise 0. `*` stands for a user whom no ACL names.
+    /// 1 if a user may read a topic (`ana wages`), and otherwise 0. `*` stands for a user whom no ACL names, and
+    /// `!ana` for any other user whom an ACL names.
     MayRead,
     /// How many super users were newly added.
     NewSuperUsers,

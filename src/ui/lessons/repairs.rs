@@ -118,8 +118,21 @@ impl SnapshotPair<'_> {
     /// `subject` has the form `ana wages`.
     fn may_read(&self, subject: &str) -> Option<bool> {
         let (user, topic) = subject.rsplit_once(' ')?;
+        let Some(excepted) = user.strip_prefix('!') else {
+            return Some(self.is_read_allowed(format!("User:{user}"), topic));
+        };
+        let excepted = format!("User:{excepted}");
+        let acls = self
+            .now
+            .security
+            .acls_of_resource(AclResourceType::Topic, topic);
+        let mut others = acls.iter().filter(|acl| acl.principal != excepted);
+        Some(others.any(|acl| self.is_read_allowed(acl.principal.clone(), topic)))
+    }
+
+    fn is_read_allowed(&self, principal: String, topic: &str) -> bool {
         let request = AccessDenial {
-            principal: format!("User:{user}"),
+            principal,
             action: AclAction {
                 resource_type: AclResourceType::Topic,
                 resource_name: topic.to_owned(),
@@ -132,7 +145,7 @@ impl SnapshotPair<'_> {
             client_id: String::new(),
             host: "127.0.0.1".to_owned(),
         };
-        Some(self.now.security.present_cause(&request, &[]).is_none())
+        self.now.security.present_cause(&request, &[]).is_none()
     }
 
     fn new_super_users(&self) -> usize {

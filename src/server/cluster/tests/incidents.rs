@@ -371,7 +371,19 @@ fn an_acl_that_denies_everybody() {
         acls,
     })));
     incident.expect_refusal("not denied by name");
+    let acls = vec![AclBinding {
+        principal: "User:auditor".to_owned(),
+        permission: AclPermission::Allow,
+        ..deny.unwrap().clone()
+    }];
+    incident.send(Command::Security(Box::new(SecurityCommand::CreateAcls {
+        acls: acls.clone(),
+    })));
     incident.send(delete_wildcard(AclPermission::Allow));
+    incident.expect_refusal("another user can read");
+    incident.send(Command::Security(Box::new(SecurityCommand::DeleteAcls {
+        acls,
+    })));
     incident.press("Run the job again");
     assert!(incident.run.access_attempt("payroll").unwrap().is_allowed);
     incident.expect_solved();
