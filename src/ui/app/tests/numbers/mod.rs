@@ -28,6 +28,7 @@ use klar_base::ids::{BrokerId, LeaderEpoch, Offset, PartitionIndex};
 use klar_cluster::control::{ControlRequest, socket_path};
 use klar_cluster::sources::LiveSource;
 use klar_cluster::{Cluster, ClusterConfig, ClusterEnd};
+use klar_diagnosis::problems::find_problems;
 use klar_model::*;
 use klar_source::SnapshotSource;
 use printed_snapshot::PrintedSnapshot;
@@ -302,6 +303,7 @@ fn every_number_in_a_frame_matches_the_snapshot() {
         replicas.any(|replica| replica.from_files)
     };
     checked.check_until("what its files hold", buried);
+
     checked.send(Command::HealLinks);
     checked.send(Command::RestartBroker { broker: two });
     checked.check_until("it to be back", all_in_sync);
@@ -441,6 +443,20 @@ const TAMPERINGS: &[(&str, Tamper)] = &[
     }),
     ("a topic", |p| drop(p.topics.pop())),
 ];
+
+/// On a real cluster, only a slow machine makes an outage last long enough.
+#[test]
+fn the_count_of_problems_is_compared() {
+    let topics = vec![fake_topic(TOPIC, 3, 4_711, 10.0)];
+    let healthy = crate::cluster::healthy(topics, 3, 3).latest();
+    let mut offline = healthy.as_ref().clone();
+    first(&mut offline).leader = None;
+    offline.time = offline.time.plus_ms(60_000);
+    assert_eq!(find_problems(&offline, offline.time).len(), 1);
+    assert_eq!(first_mismatches(&offline, &offline), [""; 0]);
+    let mismatches = first_mismatches(&offline, &healthy);
+    assert!(mismatches.iter().any(|one| one.starts_with("problems:")));
+}
 
 #[test]
 fn a_wrong_number_in_a_frame_is_noticed() {

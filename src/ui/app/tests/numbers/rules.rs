@@ -4,6 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use egui::Rangef;
 use klar_app::format::{bytes, count, signed};
+use klar_diagnosis::problems::find_problems;
+use klar_model::ClusterSnapshot;
 use serde_json::Value;
 
 use super::frame::{FrameContent, PlacedText};
@@ -216,6 +218,21 @@ fn everywhere(report: &mut ComparisonReport, frame: &FrameContent, printed: &Pri
     let events = format!("{} events", printed.list("events").len());
     let said = after(frame, "Timeline: ").and_then(|rest| rest.split(", ").next());
     report.expect_drawn("events", said.map(str::to_owned), events);
+    problem_count(report, frame, printed);
+}
+
+/// The top bar counts the errors and warnings of `klar ctl findings`. A short outage is none, but a long one is.
+fn problem_count(report: &mut ComparisonReport, frame: &FrameContent, printed: &PrintedSnapshot) {
+    let snapshot: ClusterSnapshot = serde_json::from_value(printed.0.clone()).unwrap();
+    let problems = find_problems(&snapshot, snapshot.time);
+    let counted = problems.iter().filter(|one| one.is_counted()).count();
+    let drawn = frame.names.iter().find_map(|name| {
+        let (number, noun) = name.text.split_once(' ')?;
+        matches!(noun, "problem" | "problems").then(|| (number.to_owned(), name.text.clone()))
+    });
+    // Where space is short, only the number is painted.
+    let expected = (counted > 0).then(|| (counted.to_string(), plural(counted, "problem")));
+    report.expect_eq("problems", drawn, expected);
 }
 
 fn expected_health(printed: &PrintedSnapshot) -> String {
