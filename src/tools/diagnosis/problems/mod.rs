@@ -2,7 +2,7 @@
 //! the state of groups and partitions. `docs/reference/findings.md` has the rules.
 //!
 //! Everything is derived from one snapshot, so a problem goes away with its cause, and a recording shows the problems of
-//! its moment. Of the clients, only external ones have problems: klar's own do what a lesson or the user has told them to.
+//! its moment. [`DiagnosisScope`] decides which clients can have problems.
 //!
 //! `problem` has the types and `search` what the rules share. The rules are in `stuck`, `waiting`, `topics`,
 //! `unavailable` and `reported`.
@@ -27,6 +27,15 @@ use search::ProblemSearch;
 /// The most problems in a list. The mildest are left out.
 const MAX_PROBLEMS: usize = 500;
 
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub enum DiagnosisScope {
+    /// klar's own clients are left out, because they do what a lesson or the user has told them to.
+    #[default]
+    External,
+    /// In an incident, klar's own consumers stand for the learner's applications.
+    ExternalAndOwnConsumers,
+}
+
 #[derive(Debug, Clone, Default)]
 pub struct ProblemReport {
     /// The most severe first, and otherwise by id, so that they keep their places.
@@ -36,8 +45,8 @@ pub struct ProblemReport {
 }
 
 impl ProblemReport {
-    pub fn of(snapshot: &ClusterSnapshot, now: Time) -> ProblemReport {
-        let search = ProblemSearch::new(snapshot, now);
+    pub fn of(snapshot: &ClusterSnapshot, now: Time, clients: DiagnosisScope) -> ProblemReport {
+        let search = ProblemSearch::new(snapshot, now, clients);
         let diagnoses = snapshot.client_diagnoses(now);
         let mut problems = Vec::new();
         unavailable::find(&search, &mut problems);
@@ -59,14 +68,15 @@ impl ProblemReport {
 
 /// Every problem that the snapshot shows at this cluster time, the most severe first.
 pub fn find_problems(snapshot: &ClusterSnapshot, now: Time) -> Vec<Problem> {
-    ProblemReport::of(snapshot, now).problems
+    ProblemReport::of(snapshot, now, DiagnosisScope::External).problems
 }
 
 /// The problems, and the `missing-topic` findings that none of them covers any more. Scripts read those long after the
 /// client has exited.
 pub fn find_problems_and_past_findings(snapshot: &ClusterSnapshot, now: Time) -> Vec<Problem> {
     let mut problems = find_problems(snapshot, now);
-    reported::add_past_missing_topics(&ProblemSearch::new(snapshot, now), &mut problems);
+    let search = ProblemSearch::new(snapshot, now, DiagnosisScope::External);
+    reported::add_past_missing_topics(&search, &mut problems);
     problems.sort_by_key(|problem| problem.severity);
     problems
 }

@@ -1,4 +1,4 @@
-//! What all rules share: the external clients of a snapshot, and the passing of time.
+//! What all rules share: the clients of a snapshot, and the passing of time.
 
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -8,6 +8,7 @@ use klar_model::{
     ClusterSnapshot, ConnectionSnapshot, GroupSnapshot, TopicSnapshot, is_broker_name,
 };
 
+use super::DiagnosisScope;
 use super::problem::{Problem, ProblemSeverity, ProblemSubject};
 
 /// How long a group or a client must have been in a state before it counts. Programs start in any order, and a rebalance
@@ -29,7 +30,7 @@ const DEFAULT_CLIENT_IDS: &[&str] = &[
 
 /// The connections with one client id from one process, or from one host where the process is not known.
 #[derive(Default)]
-pub(super) struct ExternalClient<'a> {
+pub(super) struct DiagnosedClient<'a> {
     pub client_id: &'a str,
     pub host: &'a str,
     /// Open and recently closed ones.
@@ -39,7 +40,7 @@ pub(super) struct ExternalClient<'a> {
     pub groups: BTreeSet<&'a str>,
 }
 
-impl<'a> ExternalClient<'a> {
+impl<'a> DiagnosedClient<'a> {
     pub fn open_connections(&self) -> impl Iterator<Item = &'a ConnectionSnapshot> {
         let connections = self.connections.iter().copied();
         connections.filter(|connection| connection.contact.ended.is_none())
@@ -92,14 +93,18 @@ pub(super) fn client_name(client_id: &str) -> &str {
 pub(super) struct ProblemSearch<'a> {
     pub snapshot: &'a ClusterSnapshot,
     pub now: Time,
-    pub clients: Vec<ExternalClient<'a>>,
+    pub clients: Vec<DiagnosedClient<'a>>,
     /// Indexes into `clients`.
     clients_by_group: BTreeMap<&'a str, Vec<usize>>,
     next_check: Cell<Option<Time>>,
 }
 
 impl<'a> ProblemSearch<'a> {
-    pub fn new(snapshot: &'a ClusterSnapshot, now: Time) -> ProblemSearch<'a> {
+    pub fn new(
+        snapshot: &'a ClusterSnapshot,
+        now: Time,
+        diagnosed: DiagnosisScope,
+    ) -> ProblemSearch<'a> {
         let mut search = ProblemSearch {
             snapshot,
             now,
@@ -107,7 +112,7 @@ impl<'a> ProblemSearch<'a> {
             clients_by_group: BTreeMap::new(),
             next_check: Cell::new(None),
         };
-        search.clients = search.external_clients();
+        search.clients = search.find_clients(diagnosed);
         for (index, client) in search.clients.iter().enumerate() {
             for group in &client.groups {
                 search
@@ -120,22 +125,29 @@ impl<'a> ProblemSearch<'a> {
         search
     }
 
-    fn external_clients(&self) -> Vec<ExternalClient<'a>> {
+    fn find_clients(&self, diagnosed: DiagnosisScope) -> Vec<DiagnosedClient<'a>> {
         let snapshot = self.snapshot;
+        let own_consumers: BTreeSet<&str> = (snapshot.consumers.iter())
+            .filter(|_| diagnosed == DiagnosisScope::ExternalAndOwnConsumers)
+            .map(|one| one.client_id.as_str())
+            .collect();
+
         let mut clients = BTreeMap::new();
         let listed = snapshot.connections.iter().chain(&snapshot.gone);
         let lost = snapshot.lost_connections.iter().map(|one| (&**one, true));
         for (connection, is_lost) in listed.map(|one| (one, false)).chain(lost) {
             let (client_id, host) = (connection.client_id.as_str(), connection.host());
-            if connection.own || is_broker_name(client_id) && !connection.is_surely_a_client() {
+            if connection.own && !own_consumers.contains(client_id)
+                || is_broker_name(client_id) && !connection.is_surely_a_client()
+            {
                 continue;
             }
             let process = connection.contact.process.as_ref().map(|one| one.id);
             let client = clients.entry((client_id, host, process));
-            let client = client.or_insert_with(|| ExternalClient {
+            let client = client.or_insert_with(|| DiagnosedClient {
                 client_id,
                 host,
-                ..ExternalClient::default()
+                ..DiagnosedClient::default()
             });
             // A restarted broker shows its old connections until its first snapshot.
             let key = |one: &ConnectionSnapshot| (one.broker, one.id, one.since);
@@ -151,7 +163,7 @@ impl<'a> ProblemSearch<'a> {
             let groups = connection.contact.activity.groups.iter();
             client.groups.extend(groups.map(String::as_str));
         }
-        let is_present = |one: &ExternalClient<'a>| {
+        let is_present = |one: &DiagnosedClient<'a>| {
             !one.connections.is_empty() || self.just_interrupted(one).next().is_some()
         };
         clients.into_values().filter(is_present).collect()
@@ -160,7 +172,7 @@ impl<'a> ProblemSearch<'a> {
     /// The connections that the client lost with their broker, and may not have replaced yet.
     pub fn just_interrupted<'c>(
         &self,
-        client: &ExternalClient<'c>,
+        client: &DiagnosedClient<'c>,
     ) -> impl Iterator<Item = &'c ConnectionSnapshot> {
         client.lost_connections.iter().copied().filter(|one| {
             let end = one.contact.ended.as_ref();
@@ -186,12 +198,12 @@ impl<'a> ProblemSearch<'a> {
         self.next_check.get()
     }
 
-    pub fn clients_of(&self, group: &GroupSnapshot) -> impl Iterator<Item = &ExternalClient<'a>> {
+    pub fn clients_of(&self, group: &GroupSnapshot) -> impl Iterator<Item = &DiagnosedClient<'a>> {
         let indexes = self.clients_by_group.get(group.group.as_str());
         indexes.into_iter().flatten().map(|at| &self.clients[*at])
     }
 
-    /// The consumer groups that have members, and an external client that is connected.
+    /// The consumer groups that have members, and a diagnosed client that is connected.
     pub fn running_groups(&self) -> impl Iterator<Item = &'a GroupSnapshot> {
         let groups = self.snapshot.groups.iter().map(|group| &**group);
         groups.filter(|group| {

@@ -10,7 +10,7 @@ use klar_model::{ConnectionSnapshot, GroupSnapshot, PartitionRead, RepeatedFetch
 
 use super::problem::{Problem, ProblemLink, ProblemSeverity};
 use super::search::{
-    ExternalClient, MAX_RECONNECT_US, ProblemSearch, client_subject, duration_text,
+    DiagnosedClient, MAX_RECONNECT_US, ProblemSearch, client_subject, duration_text,
     is_closed_by_client, subscribes_to,
 };
 use crate::AvailabilityCheck;
@@ -42,7 +42,7 @@ pub(super) fn find(search: &ProblemSearch<'_>, problems: &mut Vec<Problem>) {
 
 fn find_retries(
     search: &ProblemSearch<'_>,
-    client: &ExternalClient<'_>,
+    client: &DiagnosedClient<'_>,
     problems: &mut Vec<Problem>,
 ) {
     let mut records: BTreeMap<_, Vec<ConnectionRetries<'_>>> = BTreeMap::new();
@@ -87,7 +87,7 @@ struct ConnectionRetries<'a> {
 /// Adds up the retries of one record at its successive leaders; `None` if they are too few or have ended.
 fn ongoing_retries<'a>(
     search: &ProblemSearch<'_>,
-    client: &ExternalClient<'_>,
+    client: &DiagnosedClient<'_>,
     mut retries: Vec<ConnectionRetries<'a>>,
 ) -> Option<(&'a PartitionRead, RepeatedFetch)> {
     retries.sort_by_key(|one| one.repeated.first);
@@ -117,7 +117,7 @@ fn ongoing_retries<'a>(
 /// Whether the consumer may have had no chance to retry since its broker went down.
 fn awaits_leader(
     search: &ProblemSearch<'_>,
-    client: &ExternalClient<'_>,
+    client: &DiagnosedClient<'_>,
     retries: &ConnectionRetries<'_>,
     interrupted: Time,
 ) -> bool {
@@ -141,7 +141,7 @@ fn awaits_leader(
 
 fn retry_problem(
     search: &ProblemSearch<'_>,
-    client: &ExternalClient<'_>,
+    client: &DiagnosedClient<'_>,
     read: &PartitionRead,
     repeated: &RepeatedFetch,
 ) -> Option<Problem> {

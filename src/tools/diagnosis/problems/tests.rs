@@ -207,7 +207,10 @@ fn a_consumer_that_keeps_seeking_back_is_stuck_until_it_commits_further() {
         offset: Offset(7),
     };
     assert_eq!(problem.links, [record]);
-    assert_eq!(ProblemReport::of(&snapshot, NOW).next_check, Some(ago(-10)));
+    assert_eq!(
+        ProblemReport::of(&snapshot, NOW, DiagnosisScope::External).next_check,
+        Some(ago(-10))
+    );
     commit(&mut snapshot, 8);
     assert_eq!(only(&snapshot).id, problem.id);
     commit(&mut snapshot, 9);

@@ -11,7 +11,7 @@ use klar_model::{
 use super::near_name::{is_misspelling, suggestion};
 use super::problem::{Problem, ProblemLink, ProblemSeverity, ProblemSubject};
 use super::search::{
-    ExternalClient, ProblemSearch, SETTLING_MS, client_subject, is_unwritten, subscriptions,
+    DiagnosedClient, ProblemSearch, SETTLING_MS, client_subject, is_unwritten, subscriptions,
 };
 
 pub(super) const MISSING_TOPIC: &str = "missing-topic";
@@ -69,7 +69,7 @@ fn traffic_finding<'a>(
 /// Finds the producers, and the consumers that are in no group yet, that ask for a missing topic.
 fn find_failed_lookups(
     search: &ProblemSearch<'_>,
-    client: &ExternalClient<'_>,
+    client: &DiagnosedClient<'_>,
     diagnoses: &[ClientDiagnosis],
     subscribers: &BTreeMap<&str, Vec<&GroupSnapshot>>,
     missing: &mut Vec<Problem>,
@@ -140,7 +140,7 @@ fn find_failed_lookups(
 
 /// The group that these connections want to join. While its topics are missing, librdkafka only looks up the coordinator.
 fn awaited_group<'a>(
-    client: &ExternalClient<'a>,
+    client: &DiagnosedClient<'a>,
     requesters: &[&'a ConnectionSnapshot],
 ) -> Option<&'a str> {
     let only_group = |connections: &[&'a ConnectionSnapshot]| {
@@ -236,7 +236,7 @@ fn find_misspelt(
 /// returns that name.
 fn misspelt_by_producer<'a>(
     search: &ProblemSearch<'_>,
-    client: &ExternalClient<'_>,
+    client: &DiagnosedClient<'_>,
     topic: &str,
     subscribers: &BTreeMap<&'a str, Vec<&GroupSnapshot>>,
 ) -> Option<(Problem, &'a str)> {

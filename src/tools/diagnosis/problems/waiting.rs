@@ -11,7 +11,7 @@ use klar_model::{
 
 use super::problem::{Problem, ProblemLink};
 use super::search::{
-    ExternalClient, ProblemSearch, SETTLING_MS, client_subject, duration_text, subscribes_to,
+    DiagnosedClient, ProblemSearch, SETTLING_MS, client_subject, duration_text, subscribes_to,
     subscriptions,
 };
 
@@ -26,7 +26,7 @@ pub(super) fn find(search: &ProblemSearch<'_>, problems: &mut Vec<Problem>) {
         let mut fresh_starts: BTreeMap<&str, Vec<Time>> = BTreeMap::new();
         let connections = search
             .clients_of(group)
-            .flat_map(ExternalClient::all_connections);
+            .flat_map(DiagnosedClient::all_connections);
         for start in connections.flat_map(|one| &one.contact.reads.fresh_starts) {
             if start.group == group.group {
                 fresh_starts
@@ -54,7 +54,7 @@ fn started_at_end(
     let connections = || {
         search
             .clients_of(group)
-            .flat_map(ExternalClient::open_or_interrupted)
+            .flat_map(DiagnosedClient::open_or_interrupted)
     };
     let mut fetched = connections().flat_map(|one| &one.contact.activity.fetched);
     let has_fetched = fetched.any(|one| *one.topic == *topic && one.records > 0);
@@ -192,7 +192,7 @@ fn blocking_transaction<'a>(
 
 fn find_open_transactions(
     search: &ProblemSearch<'_>,
-    client: &ExternalClient<'_>,
+    client: &DiagnosedClient<'_>,
     problems: &mut Vec<Problem>,
 ) {
     let reads_committed =
@@ -211,7 +211,7 @@ fn find_open_transactions(
 
 fn held_back(
     search: &ProblemSearch<'_>,
-    client: &ExternalClient<'_>,
+    client: &DiagnosedClient<'_>,
     blocking: &BlockingTransaction<'_>,
 ) -> Problem {
     let (topic, partition) = (blocking.topic.name.as_str(), blocking.partition);

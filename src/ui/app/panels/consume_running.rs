@@ -86,7 +86,8 @@ fn draw_card(ui: &mut Ui, view: &mut ViewContext<'_>, consumer: &ConsumerSnapsho
 
 /// If a consumer has read nothing, explains why and offers a remedy.
 pub fn draw_idle_reason(ui: &mut Ui, view: &mut ViewContext<'_>, consumer: &ConsumerSnapshot) {
-    let Some(reason) = no_records_consumed(view.snapshot, consumer) else {
+    let reason = no_records_consumed(view.snapshot, consumer);
+    let Some(reason) = reason.filter(|_| !view.state.hides_diagnosis()) else {
         return;
     };
     let can = remedies::is_available(view, &reason.remedy);

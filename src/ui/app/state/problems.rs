@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, Weak};
 
 use klar_base::ids::Time;
-use klar_diagnosis::problems::{Problem, ProblemReport};
+use klar_diagnosis::problems::{DiagnosisScope, Problem, ProblemReport};
 use klar_model::ClusterSnapshot;
 
 use super::UiState;
@@ -34,6 +34,7 @@ impl ProblemListState {
         now: Time,
         frame_s: f64,
         is_present: bool,
+        clients: DiagnosisScope,
     ) -> Option<f64> {
         let is_due = self.report.next_check.is_some_and(|next| now >= next);
         if is_due || self.searched.as_ptr() != Arc::as_ptr(snapshot) {
@@ -45,7 +46,7 @@ impl ProblemListState {
                 return Some(SEARCH_INTERVAL_S);
             }
             (self.searched, self.searched_at) = (Arc::downgrade(snapshot), Some(frame_s));
-            self.report = ProblemReport::of(snapshot, now);
+            self.report = ProblemReport::of(snapshot, now, clients);
             if is_present {
                 let problems = &self.report.problems;
                 self.dismissed

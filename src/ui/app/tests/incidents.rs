@@ -112,6 +112,18 @@ fn a_groups_page_gives_the_cause_away_only_after_the_last_hint() {
 }
 
 #[test]
+fn the_last_hint_shows_the_problems_of_the_incidents_consumers() {
+    let lesson = ALL_LESSONS.iter().find(|one| one.number == Some(26));
+    let mut live = open(lesson.unwrap());
+    for _ in 0..3 {
+        assert!(state(&mut live).listed_problems().is_empty());
+        click(&mut live, "Show a hint");
+    }
+    live.wait_for_text("statements waits for an open transaction");
+    live.close();
+}
+
+#[test]
 fn a_wrong_repair_is_refused_and_one_from_outside_the_panel_solves_it() {
     let mut live = open_example();
     assert_eq!(state(&mut live).view, ViewKey::Flow);

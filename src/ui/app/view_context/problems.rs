@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use egui::{Id, Popup};
-use klar_diagnosis::problems::Problem;
+use klar_diagnosis::problems::{DiagnosisScope, Problem};
 
 use super::ViewContext;
 
@@ -17,10 +17,18 @@ impl ViewContext<'_> {
     /// Call it once per frame, before anything is drawn.
     pub fn update_problems(&mut self) {
         let frame_s = self.ctx.input(|input| input.time);
+        let clients = match self.state.open_incident() {
+            Some(_) => DiagnosisScope::ExternalAndOwnConsumers,
+            None => DiagnosisScope::External,
+        };
         let problems = &mut self.state.problems;
-        if let Some(seconds) =
-            problems.update(self.snapshot, self.now, frame_s, self.present.is_none())
-        {
+        if let Some(seconds) = problems.update(
+            self.snapshot,
+            self.now,
+            frame_s,
+            self.present.is_none(),
+            clients,
+        ) {
             self.ctx
                 .request_repaint_after(Duration::from_secs_f64(seconds));
         }

@@ -116,7 +116,10 @@ fn the_offline_partitions_of_all_topics_are_one_problem() {
     snapshot.topics.push(topic("shipments", 1));
     kill_broker(&mut snapshot);
     assert_healthy(&snapshot);
-    assert_eq!(ProblemReport::of(&snapshot, NOW).next_check, Some(ago(-5)));
+    assert_eq!(
+        ProblemReport::of(&snapshot, NOW, DiagnosisScope::External).next_check,
+        Some(ago(-5))
+    );
     assert_eq!(kinds_after(&snapshot, 5), ["offline-partitions"]);
     let problem = find_problems(&snapshot, ago(-5)).remove(0);
     assert_eq!(
