@@ -4,13 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use klar_base::ids::BrokerId;
 use klar_model::{
-    BrokerState, ClusterSnapshot, Command, CommandOutcome, CommandProperty, ShareCommand,
+    BrokerState, ClusterSnapshot, Command, CommandOutcome, CommandProperty, ConsumerState,
+    ShareCommand,
 };
 
 /// A group that remains after the lesson's resources were removed.
 pub enum LeftoverGroup {
-    /// It still waits for a consumer that has ended, until that session expires.
-    HasCrashedMember,
+    /// It still waits for a consumer that is stopping or has ended, at most until that session expires.
+    HasLeavingMember,
     Empty(Box<Command>),
 }
 
@@ -39,15 +40,17 @@ pub fn leftover(
             })));
         }
         // A consumer that was stopped while it joined never learned its member id, so only its client id matches.
-        let is_dead = |client_id: &str| {
+        let is_leaving = |client_id: &str| {
             let consumers = now.consumers.iter().map(|one| (&one.client_id, one.state));
             let share_consumers = now.share_consumers.iter();
             let mut own = consumers.chain(share_consumers.map(|one| (&one.client_id, one.state)));
-            own.any(|(id, state)| id == client_id && !state.is_alive())
+            own.any(|(id, state)| {
+                id == client_id && (state == ConsumerState::Stopping || !state.is_alive())
+            })
         };
         // Sessions do not expire while time is paused.
-        let all_dead = client_ids.into_iter().all(is_dead);
-        (all_dead && !now.pace.paused).then_some(LeftoverGroup::HasCrashedMember)
+        let are_all_leaving = client_ids.into_iter().all(is_leaving);
+        (are_all_leaving && !now.pace.paused).then_some(LeftoverGroup::HasLeavingMember)
     })
 }
 

@@ -547,7 +547,7 @@ impl LessonRun {
             Some(command)
         } else {
             match leftover(&self.lesson.names, &self.first, &self.latest) {
-                Some(LeftoverGroup::HasCrashedMember) => return,
+                Some(LeftoverGroup::HasLeavingMember) => return,
                 Some(LeftoverGroup::Empty(command)) => Some(*command),
                 None => None,
             }

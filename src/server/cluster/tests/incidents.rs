@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use klar_base::ids::{Offset, PartitionIndex};
+use klar_base::ids::Offset;
 use klar_cluster::sources::LiveSource;
 use klar_cluster::{Cluster, ClusterConfig};
 use klar_lessons::{LessonPhase, LessonRun};
@@ -98,14 +98,24 @@ impl IncidentFixture {
         });
     }
 
-    /// Stops all consumers, and sets the group's offset in the first partition.
+    /// Stops all consumers, and sets the group's offset in the first partition, and 0 in the others.
     fn reset_offset(&mut self, group: &str, offset: i64) {
         let now = self.source.latest();
         for one in now.consumers.iter().filter(|one| one.state.is_alive()) {
             self.send(Command::StopConsumer { id: one.id });
         }
-        self.unsolved_until(|now| now.group(group).unwrap().state == "Empty");
-        let offsets = vec![(self.topic(), PartitionIndex(0), Offset(offset))];
+        // A group is also empty for a moment while its members rejoin.
+        self.unsolved_until(|now| now.consumers.iter().all(|one| !one.state.is_alive()));
+        klar_testing::wait_until("the group is empty", || {
+            let now = self.cluster.snapshot().unwrap();
+            now.group(group).unwrap().state == "Empty"
+        });
+        let partitions = now.topic(&self.topic()).unwrap().partitions.iter();
+        let mut offsets: Vec<_> = partitions
+            .map(|one| (self.topic(), one.index, Offset::ZERO))
+            .collect();
+        offsets[0].2 = Offset(offset);
+
         self.send(Command::CommitOffsets {
             group: group.to_owned(),
             offsets,
@@ -149,6 +159,21 @@ fn a_consumer_that_gets_nothing() {
     let plan = now.consumers[0].plan.clone();
     incident.send(Command::StartConsumer { plan, members: 1 });
     incident.expect_solved();
+}
+
+#[test]
+fn leaving_waits_for_a_consumer_that_is_still_stopping() {
+    let mut incident = IncidentFixture::begin("22-no-welcome");
+    let now = incident.unsolved_until(|now| !now.group("welcome").unwrap().members.is_empty());
+    // A copy of the run sees everything removed, except for the group and its member.
+    let mut now = ClusterSnapshot::clone(&now);
+    now.made.clear();
+    now.consumers[0].state = klar_model::ConsumerState::Stopping;
+    let mut run = incident.run.clone();
+    run.leave();
+    run.advance(&Arc::new(now), &mut |command| panic!("{command:?}"));
+    assert_eq!(run.phase(), LessonPhase::Leaving);
+    incident.leave();
 }
 
 #[test]
@@ -204,7 +229,7 @@ fn a_rebalance_loop() {
 #[test]
 fn a_longer_poll_interval_ends_the_loop_and_skipping_does_not() {
     let mut incident = IncidentFixture::begin("24-same-photos");
-    incident.reset_offset("thumbnails", 4_000);
+    incident.reset_offset("thumbnails", 160);
     incident.expect_refusal("skipped photos");
     incident.reset_offset("thumbnails", 0);
     incident.press("Raise max.poll.interval.ms");
