@@ -5,10 +5,16 @@ use std::process::{Child, Output, Stdio};
 
 use serde_json::{Value, json};
 
-use crate::program::{Klar, command, eventually};
+use crate::program::{Klar, LONGER_SESSION, command, eventually};
 
 fn serve(brokers: &str) -> Klar {
-    let klar = Klar::with(&["--ephemeral", "--port=0", "--brokers", brokers]);
+    let klar = Klar::with(&[
+        "--ephemeral",
+        "--port=0",
+        "--brokers",
+        brokers,
+        LONGER_SESSION,
+    ]);
     let create = format!("topics create t --partitions=1 --replication-factor={brokers}");
     run(&klar, &create);
     klar
