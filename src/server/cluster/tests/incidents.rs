@@ -229,7 +229,7 @@ fn a_rebalance_loop() {
 #[test]
 fn a_longer_poll_interval_ends_the_loop_and_skipping_does_not() {
     let mut incident = IncidentFixture::begin("24-same-photos");
-    incident.reset_offset("thumbnails", 160);
+    incident.reset_offset("thumbnails", 80);
     incident.expect_refusal("skipped photos");
     incident.reset_offset("thumbnails", 0);
     incident.press("Raise max.poll.interval.ms");

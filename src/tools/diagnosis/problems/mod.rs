@@ -45,8 +45,8 @@ pub struct ProblemReport {
 }
 
 impl ProblemReport {
-    pub fn of(snapshot: &ClusterSnapshot, now: Time, clients: DiagnosisScope) -> ProblemReport {
-        let search = ProblemSearch::new(snapshot, now, clients);
+    pub fn of(snapshot: &ClusterSnapshot, now: Time, scope: DiagnosisScope) -> ProblemReport {
+        let search = ProblemSearch::new(snapshot, now, scope);
         let diagnoses = snapshot.client_diagnoses(now);
         let mut problems = Vec::new();
         unavailable::find(&search, &mut problems);

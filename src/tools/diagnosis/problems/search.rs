@@ -103,7 +103,7 @@ impl<'a> ProblemSearch<'a> {
     pub fn new(
         snapshot: &'a ClusterSnapshot,
         now: Time,
-        diagnosed: DiagnosisScope,
+        scope: DiagnosisScope,
     ) -> ProblemSearch<'a> {
         let mut search = ProblemSearch {
             snapshot,
@@ -112,7 +112,7 @@ impl<'a> ProblemSearch<'a> {
             clients_by_group: BTreeMap::new(),
             next_check: Cell::new(None),
         };
-        search.clients = search.find_clients(diagnosed);
+        search.clients = search.find_clients(scope);
         for (index, client) in search.clients.iter().enumerate() {
             for group in &client.groups {
                 search
@@ -125,21 +125,24 @@ impl<'a> ProblemSearch<'a> {
         search
     }
 
-    fn find_clients(&self, diagnosed: DiagnosisScope) -> Vec<DiagnosedClient<'a>> {
+    fn find_clients(&self, scope: DiagnosisScope) -> Vec<DiagnosedClient<'a>> {
         let snapshot = self.snapshot;
-        let own_consumers: BTreeSet<&str> = (snapshot.consumers.iter())
-            .filter(|_| diagnosed == DiagnosisScope::ExternalAndOwnConsumers)
-            .map(|one| one.client_id.as_str())
-            .collect();
+        let own_consumers: BTreeSet<&str> = match scope {
+            DiagnosisScope::External => BTreeSet::new(),
+            DiagnosisScope::ExternalAndOwnConsumers => {
+                let consumers = snapshot.consumers.iter();
+                consumers.map(|one| one.client_id.as_str()).collect()
+            }
+        };
 
         let mut clients = BTreeMap::new();
         let listed = snapshot.connections.iter().chain(&snapshot.gone);
         let lost = snapshot.lost_connections.iter().map(|one| (&**one, true));
         for (connection, is_lost) in listed.map(|one| (one, false)).chain(lost) {
             let (client_id, host) = (connection.client_id.as_str(), connection.host());
-            if connection.own && !own_consumers.contains(client_id)
-                || is_broker_name(client_id) && !connection.is_surely_a_client()
-            {
+            let is_in_scope = !connection.own || own_consumers.contains(client_id);
+            let is_broker = is_broker_name(client_id) && !connection.is_surely_a_client();
+            if !is_in_scope || is_broker {
                 continue;
             }
             let process = connection.contact.process.as_ref().map(|one| one.id);

@@ -418,6 +418,9 @@ fn a_member_without_partitions_counts_once_the_group_has_settled() {
     assert_eq!(find_problems(&snapshot, ago(88)), []);
     snapshot.connections[0].own = true;
     assert_healthy(&snapshot);
+    // An incident adds klar's own consumers, and none of its other clients.
+    let report = ProblemReport::of(&snapshot, NOW, DiagnosisScope::ExternalAndOwnConsumers);
+    assert_eq!(report.problems, []);
 }
 
 #[test]

@@ -19,6 +19,7 @@ pub struct ProblemListState {
     searched: Weak<ClusterSnapshot>,
     /// In seconds of the window's own clock.
     searched_at: Option<f64>,
+    scope: DiagnosisScope,
     report: ProblemReport,
     /// An id is forgotten when its problem ends, so that the problem is shown if it comes back.
     dismissed: BTreeSet<String>,
@@ -34,10 +35,10 @@ impl ProblemListState {
         now: Time,
         frame_s: f64,
         is_present: bool,
-        clients: DiagnosisScope,
+        scope: DiagnosisScope,
     ) -> Option<f64> {
         let is_due = self.report.next_check.is_some_and(|next| now >= next);
-        if is_due || self.searched.as_ptr() != Arc::as_ptr(snapshot) {
+        if is_due || scope != self.scope || self.searched.as_ptr() != Arc::as_ptr(snapshot) {
             let items = snapshot.connections.len() + snapshot.groups.len() + snapshot.topics.len();
             let is_recent = self
                 .searched_at
@@ -46,7 +47,8 @@ impl ProblemListState {
                 return Some(SEARCH_INTERVAL_S);
             }
             (self.searched, self.searched_at) = (Arc::downgrade(snapshot), Some(frame_s));
-            self.report = ProblemReport::of(snapshot, now, clients);
+            self.scope = scope;
+            self.report = ProblemReport::of(snapshot, now, scope);
             if is_present {
                 let problems = &self.report.problems;
                 self.dismissed

@@ -9,7 +9,7 @@ use egui::accesskit::Role;
 use egui_kittest::kittest::{NodeT as _, Queryable};
 use klar_app::query::scenes::is_cluster_empty;
 use klar_app::state::lessons::ALL_LESSONS;
-use klar_app::state::{ThemeChoice, UiState, ViewKey};
+use klar_app::state::{SelectedItem, ThemeChoice, UiState, ViewKey};
 use klar_lessons::Lesson;
 use klar_model::{BrokerState, Command, StartFrom};
 use klar_source::SnapshotSource as _;
@@ -108,6 +108,25 @@ fn a_groups_page_gives_the_cause_away_only_after_the_last_hint() {
     for clue in clues {
         live.wait_for_text(clue);
     }
+    live.close();
+}
+
+#[test]
+fn a_consumers_inspector_gives_the_cause_away_only_after_the_last_hint() {
+    let lesson = ALL_LESSONS.iter().find(|one| one.number == Some(22));
+    let mut live = open(lesson.unwrap());
+    live.wait_until("the consumer has a position", |snapshot| {
+        let mut partitions = snapshot.consumers.iter().flat_map(|one| &one.partitions);
+        partitions.any(|one| one.position.is_some())
+    });
+    let id = live.source.latest().consumers[0].id;
+    state(&mut live).select(SelectedItem::Consumer(id));
+    let clue = "Reading from the start would return 6";
+    for _ in 0..3 {
+        assert!(!shows(&live, clue));
+        click(&mut live, "Show a hint");
+    }
+    live.wait_for_text(clue);
     live.close();
 }
 

@@ -17,7 +17,7 @@ impl ViewContext<'_> {
     /// Call it once per frame, before anything is drawn.
     pub fn update_problems(&mut self) {
         let frame_s = self.ctx.input(|input| input.time);
-        let clients = match self.state.open_incident() {
+        let scope = match self.state.open_incident() {
             Some(_) => DiagnosisScope::ExternalAndOwnConsumers,
             None => DiagnosisScope::External,
         };
@@ -27,7 +27,7 @@ impl ViewContext<'_> {
             self.now,
             frame_s,
             self.present.is_none(),
-            clients,
+            scope,
         ) {
             self.ctx
                 .request_repaint_after(Duration::from_secs_f64(seconds));

@@ -303,7 +303,6 @@ fn every_number_in_a_frame_matches_the_snapshot() {
         replicas.any(|replica| replica.from_files)
     };
     checked.check_until("what its files hold", buried);
-
     checked.send(Command::HealLinks);
     checked.send(Command::RestartBroker { broker: two });
     checked.check_until("it to be back", all_in_sync);
@@ -444,7 +443,7 @@ const TAMPERINGS: &[(&str, Tamper)] = &[
     ("a topic", |p| drop(p.topics.pop())),
 ];
 
-/// On a real cluster, only a slow machine makes an outage last long enough.
+/// On a real cluster, only a slow machine makes an outage last long enough to count as a problem.
 #[test]
 fn the_count_of_problems_is_compared() {
     let topics = vec![fake_topic(TOPIC, 3, 4_711, 10.0)];

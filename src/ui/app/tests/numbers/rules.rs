@@ -221,7 +221,7 @@ fn everywhere(report: &mut ComparisonReport, frame: &FrameContent, printed: &Pri
     problem_count(report, frame, printed);
 }
 
-/// The top bar counts the errors and warnings of `klar ctl findings`. A short outage is none, but a long one is.
+/// The top bar counts the errors and warnings of `klar ctl findings`. Only a long outage counts as a problem.
 fn problem_count(report: &mut ComparisonReport, frame: &FrameContent, printed: &PrintedSnapshot) {
     let snapshot: ClusterSnapshot = serde_json::from_value(printed.0.clone()).unwrap();
     let problems = find_problems(&snapshot, snapshot.time);
