@@ -419,6 +419,28 @@ fn platform_interfaces_stay_in_the_os_crate() {
 }
 
 #[test]
+fn only_the_command_line_prints() {
+    let may_print = |source: &SourceFile| {
+        ["cli/", "testing/", "protocol/codegen/"]
+            .iter()
+            .any(|start| source.path.starts_with(start))
+    };
+
+    let mut broken = Vec::new();
+    for source in sources().iter().filter(|source| !may_print(source)) {
+        for name in ["print!", "println!", "eprint!", "eprintln!"] {
+            if !words(&source.code, name).is_empty() {
+                broken.push(format!("{}: uses `{name}`", source.path));
+            }
+        }
+    }
+    fail_on(
+        broken,
+        "these macros panic on a closed pipe; log with `tracing`:",
+    );
+}
+
+#[test]
 fn files_stay_short() {
     let mut broken = Vec::new();
     for source in sources() {

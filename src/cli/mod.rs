@@ -3,6 +3,12 @@
 //!
 //! Results go to stdout and everything else to stderr. This module contains no Kafka logic.
 
+#![deny(clippy::print_stderr, clippy::print_stdout)]
+
+// Macros are visible only after their definition, so this module comes first.
+#[macro_use]
+mod print_macros;
+
 mod attach;
 #[cfg(feature = "window")]
 mod attached_window;

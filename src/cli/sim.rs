@@ -19,17 +19,6 @@ use klar_sim::{
 };
 
 use super::interrupt;
-use super::print::print_unescaped;
-
-/// Like `println!`, which would panic on a closed pipe (`| head`).
-macro_rules! print_line {
-    ($($arguments:tt)*) => {
-        if let Err(error) = print_unescaped(&format!($($arguments)*)) {
-            eprintln!("klar: {error}");
-            std::process::exit(1);
-        }
-    };
-}
 
 /// One in this many seeds runs twice, to check determinism.
 const DETERMINISM_CHECK_EVERY: u64 = 100;
@@ -85,7 +74,7 @@ pub(super) fn parse_profile(name: &str) -> Result<SimProfile, String> {
 /// Runs what the arguments ask for.
 pub fn run(arguments: &SimArguments) -> ExitCode {
     if arguments.plan {
-        print_line!(
+        println!(
             "{}",
             klar_sim::plan(arguments.from, &arguments.profile).to_json()
         );
@@ -124,15 +113,15 @@ fn replay(file: &Path, arguments: &SimArguments) -> Result<bool, String> {
     if arguments.trace {
         watch.on_event = Some(Box::new(|number, time, line| {
             let ms = time.as_ms() % 1_000_000;
-            print_line!("{number:>8} {ms:>6} ms  {line}");
+            println!("{number:>8} {ms:>6} ms  {line}");
         }));
     }
     let report = klar_sim::run(&schedule, watch);
     for violation in &report.violations {
-        print_line!("{violation}");
+        println!("{violation}");
     }
     print_counts(&report.counters);
-    print_line!("{} events, hash {:016x}", report.events, report.hash);
+    println!("{} events, hash {:016x}", report.events, report.hash);
     Ok(report.passed())
 }
 
@@ -174,7 +163,7 @@ fn try_seeds(arguments: &SimArguments, interrupted: &AtomicBool) -> bool {
     totals.print(began.elapsed());
     let all = totals.seeds == arguments.seeds;
     if !all {
-        print_line!("ended early: {} seeds were asked for", arguments.seeds);
+        println!("ended early: {} seeds were asked for", arguments.seeds);
     }
     for (count, report) in totals.failures.values() {
         report_failure(arguments, *count, report, interrupted);
@@ -265,14 +254,14 @@ impl SimRunTotals {
         let seconds = took.as_secs_f64().max(0.001);
         let per_hour = self.seeds as f64 / seconds * 3_600.0;
         print_counts(&self.tally);
-        print_line!(
+        println!(
             "{} seeds ({} of them twice), {} events, {} virtual seconds in {seconds:.1} s: {per_hour:.0} seeds per hour",
             self.seeds,
             self.repeated_seeds,
             self.events,
             self.tally.get("simulated ms") / 1_000,
         );
-        print_line!("{} seeds with violations", self.failing());
+        println!("{} seeds with violations", self.failing());
     }
 
     /// Checks coverage: a counter that is still zero after many runs means that the generator never produces that
@@ -287,7 +276,7 @@ impl SimRunTotals {
             .filter(|name| self.tally.get(name) == 0)
             .collect();
         if !never.is_empty() {
-            print_line!("never happened: {}", never.join(", "));
+            println!("never happened: {}", never.join(", "));
         }
         never.is_empty()
     }
@@ -295,7 +284,7 @@ impl SimRunTotals {
 
 fn print_counts(tally: &SimCounters) {
     for (name, count) in tally.iter() {
-        print_line!("{count:>12}  {name}");
+        println!("{count:>12}  {name}");
     }
 }
 
@@ -308,12 +297,12 @@ fn report_failure(
     interrupted: &AtomicBool,
 ) {
     let kind = report.kind().unwrap_or_default().to_owned();
-    print_line!("\n{kind} in {count} seeds; seed {}:", report.seed);
+    println!("\n{kind} in {count} seeds; seed {}:", report.seed);
     for violation in &report.violations {
-        print_line!("  {violation}");
+        println!("  {violation}");
     }
     let Ok(schedule) = catch_unwind(|| klar_sim::plan(report.seed, &arguments.profile)) else {
-        print_line!("  its schedule cannot be generated");
+        println!("  its schedule cannot be generated");
         return;
     };
     let fails = |smaller: &SimSchedule| {
@@ -326,16 +315,16 @@ fn report_failure(
     let name = format!("klar-sim-{}-{}.json", arguments.profile.name, report.seed);
     let path = arguments.keep.join(name);
     if let Err(error) = std::fs::write(&path, small.to_json()) {
-        print_line!(
+        println!(
             "  its schedule could not be saved to {}: {error}",
             path.display()
         );
         return;
     }
     for violation in &again.violations {
-        print_line!("  after shrinking: {violation}");
+        println!("  after shrinking: {violation}");
     }
-    print_line!(
+    println!(
         "  klar sim --replay {} --until {} --trace",
         path.display(),
         again.events

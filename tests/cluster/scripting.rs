@@ -227,3 +227,22 @@ fn follow_mentions_no_file_when_klar_stops() {
     assert!(!error.contains("No file"), "{error}");
     assert!(!consumer.wait().unwrap().success());
 }
+
+#[test]
+fn closed_pipes_do_not_change_the_exit_status() {
+    let klar = serve("1");
+    for (line, status) in [
+        ("topics list", 0),
+        ("produce t --key=k", 0),
+        ("topics describe missing", 1),
+    ] {
+        let (reader, writer) = std::io::pipe().unwrap();
+        drop(reader);
+
+        let mut ctl = command();
+        ctl.args(["ctl", "--data-dir", &klar.ready.data_dir]);
+        ctl.args(line.split(' ')).stdin(Stdio::piped());
+        ctl.stdout(writer.try_clone().unwrap()).stderr(writer);
+        assert_eq!(ctl.status().unwrap().code(), Some(status), "{line}");
+    }
+}
