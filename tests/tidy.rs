@@ -358,6 +358,22 @@ fn the_modules_of_the_large_crates_have_no_import_cycles() {
     fail_on(broken, "import cycles:");
 }
 
+/// `Time::iso` is released, so its signature cannot refuse cluster time.
+#[test]
+fn cluster_time_is_not_formatted_as_a_date() {
+    let given_wall_time = ["base/wall_clock.rs", "client/template.rs"];
+    let mut broken = Vec::new();
+    for source in sources() {
+        let mut statements = source.code.split(';');
+        if !given_wall_time.contains(&source.path.as_str())
+            && statements.any(|code| code.contains(".iso()") && !code.contains("Time::from_ms("))
+        {
+            broken.push(source.path.clone());
+        }
+    }
+    fail_on(broken, "use snapshot.wall_time_at(time).to_iso() in:");
+}
+
 #[test]
 fn independent_modules_do_not_import_each_other() {
     let graphs = import_graphs();

@@ -25,12 +25,15 @@ pub fn print(snapshot: &ClusterSnapshot, client_id: Option<&str>) -> Result<(), 
         if index > 0 && shows_tables() {
             print_line("\n")?;
         }
-        print_diagnosis(diagnosis)?;
+        print_diagnosis(snapshot, diagnosis)?;
     }
     Ok(())
 }
 
-fn print_diagnosis(diagnosis: &ClientDiagnosis) -> Result<(), CtlError> {
+fn print_diagnosis(
+    snapshot: &ClusterSnapshot,
+    diagnosis: &ClientDiagnosis,
+) -> Result<(), CtlError> {
     let or_dash = |text: &str| if text.is_empty() { "-" } else { text }.to_owned();
     let row = vec![
         or_dash(&diagnosis.client_id),
@@ -46,7 +49,7 @@ fn print_diagnosis(diagnosis: &ClientDiagnosis) -> Result<(), CtlError> {
     let row = vec![
         address.clone(),
         labelled("broker", broker),
-        since.iso().to_string(),
+        snapshot.wall_time_at(*since).to_iso(),
         labelled("listener", or_dash(&diagnosis.listener)),
     ];
     let headings = ["first dial", "broker", "time", "listener"];
@@ -54,7 +57,8 @@ fn print_diagnosis(diagnosis: &ClientDiagnosis) -> Result<(), CtlError> {
     let rows = diagnosis.asked.iter().map(api_usage_row);
     let headings = ["api", "requests", "errors", "last error"];
     print_section(Some("asked"), &headings, rows)?;
-    let rows = diagnosis.told.iter().map(advertised_address_row);
+    let told = diagnosis.told.iter();
+    let rows = told.map(|advertised| advertised_address_row(snapshot, advertised));
     print_section(Some("told"), &["advertised", "broker", "state"], rows)?;
     let closed = diagnosis.closed.iter();
     let rows = closed.map(|(why, times)| vec![counted(times, "time"), why.clone()]);
@@ -77,9 +81,9 @@ fn api_usage_row(usage: &ApiUsage) -> Vec<String> {
     ]
 }
 
-fn advertised_address_row(advertised: &AddressContact) -> Vec<String> {
+fn advertised_address_row(snapshot: &ClusterSnapshot, advertised: &AddressContact) -> Vec<String> {
     let arrived = match advertised.since {
-        Some(since) => format!("connected {}", since.iso()),
+        Some(since) => format!("connected {}", snapshot.wall_time_at(since).to_iso()),
         None if advertised.by_first_dial => "uses its bootstrap connection".to_owned(),
         None => "not connected since".to_owned(),
     };

@@ -47,7 +47,7 @@ pub fn print(snapshot: &ClusterSnapshot, arguments: EventsArguments) -> Result<(
     if matches!(form, EventFormat::Text) && shows_tables() {
         let rows = events.map(|event| {
             vec![
-                event.time.iso().to_string(),
+                snapshot.wall_time_at(event.time).to_iso(),
                 event.reporter(),
                 event.kind.sentence(),
             ]
@@ -55,7 +55,7 @@ pub fn print(snapshot: &ClusterSnapshot, arguments: EventsArguments) -> Result<(
         return print_table(&["time", "source", "event"], rows);
     }
     for event in events {
-        let line = event.line(form);
+        let line = snapshot.event_line(event, form);
         match form {
             EventFormat::JsonLines => print_json(&line)?,
             EventFormat::Text => print_line(&line)?,

@@ -228,6 +228,10 @@ impl StartProducerArguments {
     }
 }
 
+fn start_time_ms(snapshot: &ClusterSnapshot, transaction: &TransactionSnapshot) -> Option<i64> {
+    Some(snapshot.wall_time_at(transaction.began?).as_ms())
+}
+
 fn duration_ms(snapshot: &ClusterSnapshot, transaction: &TransactionSnapshot) -> Option<i64> {
     let began = transaction.began?;
     Some(snapshot.time.as_ms() - began.as_ms())
@@ -239,7 +243,7 @@ fn find_hanging(snapshot: &ClusterSnapshot, limit_ms: i64) -> Vec<HangingTransac
     for topic in &snapshot.topics {
         for partition in &topic.partitions {
             for open in &partition.open_transactions {
-                let idle_ms = snapshot.wall_time().as_ms() - open.last_written.as_ms();
+                let idle_ms = snapshot.wall_time().as_ms() - open.last_written_at().as_ms();
                 if idle_ms > limit_ms
                     && !is_coordinated(snapshot, &topic.name, partition.index, open)
                 {
@@ -249,7 +253,7 @@ fn find_hanging(snapshot: &ClusterSnapshot, limit_ms: i64) -> Vec<HangingTransac
                         producer_id: open.producer_id,
                         producer_epoch: open.producer_epoch,
                         start_offset: open.first,
-                        last_timestamp: open.last_written,
+                        last_timestamp: open.last_written_at().as_time(),
                     });
                 }
             }
@@ -339,7 +343,7 @@ fn describe(snapshot: &ClusterSnapshot, id: &str, json: bool) -> Result<(), CtlE
         ("TransactionTimeoutMs", one.timeout_ms.to_string()),
         (
             "CurrentTransactionStartTimeMs",
-            number(one.began.map(Time::as_ms)),
+            number(start_time_ms(snapshot, one)),
         ),
         ("TransactionDurationMs", number(duration_ms(snapshot, one))),
         ("TopicPartitions", partitions.join(",")),

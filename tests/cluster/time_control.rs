@@ -385,4 +385,14 @@ fn after_a_pause_timestamps_and_traffic_have_the_wall_clock() {
         traced["time"].as_i64().unwrap() / 1_000 >= earliest_ms,
         "{traced}"
     );
+
+    let open = "produce t --value paid --transactional-id pay --end open";
+    klar.ctl_ok(&open.split(' ').collect::<Vec<_>>());
+    let began_ms: i64 = eventually("the transaction has a start", || {
+        klar.snapshot()["transactions"][0]["began"].as_i64()?;
+        let described = klar.ctl_ok(&["transactions", "describe", "pay"]);
+        let (_, rest) = described.split_once("StartTimeMs")?;
+        rest.split_whitespace().next()?.parse().ok()
+    });
+    assert!(began_ms >= earliest_ms, "{began_ms} < {earliest_ms}");
 }

@@ -6,8 +6,8 @@ use clap::{ArgGroup, Args, Subcommand};
 use klar_model::amounts::pluralize;
 use klar_model::{
     ACL_WILDCARD, AclBinding, AclOperation, AclPatternType, AclPermission, AclResourceType,
-    AuthorizerSettings, CLUSTER_RESOURCE_NAME, SecurityCommand, SecuritySnapshot, full_principal,
-    one_line,
+    AuthorizerSettings, CLUSTER_RESOURCE_NAME, ClusterSnapshot, SecurityCommand, SecuritySnapshot,
+    full_principal, one_line,
 };
 use klar_start_file::parse_acl_operation;
 
@@ -123,7 +123,7 @@ impl AclArguments {
 pub fn run(dir: &Path, command: AclsCommand) -> Result<(), CtlError> {
     let command = match command {
         AclsCommand::List { json } => return list(&fetch_snapshot(dir)?.security, json),
-        AclsCommand::Denials { json } => return denials(&fetch_snapshot(dir)?.security, json),
+        AclsCommand::Denials { json } => return denials(&fetch_snapshot(dir)?, json),
         AclsCommand::Suggest(arguments) => return suggest::print(&fetch_snapshot(dir)?, arguments),
         AclsCommand::Add(arguments) => return add(dir, arguments.into_acls()),
         AclsCommand::Remove { arguments, yes } => {
@@ -200,12 +200,13 @@ fn list(security: &SecuritySnapshot, json: bool) -> Result<(), CtlError> {
     })
 }
 
-fn denials(security: &SecuritySnapshot, json: bool) -> Result<(), CtlError> {
+fn denials(snapshot: &ClusterSnapshot, json: bool) -> Result<(), CtlError> {
+    let security = &snapshot.security;
     let if_empty = format!("Nothing was denied. {}", authorizer_sentence(security));
     let headings = ["time", "principal", "action", "denied", "request", "reason"];
     print_list(&security.denials, json, &if_empty, &headings, |denial| {
         vec![
-            denial.time.iso().to_string(),
+            snapshot.wall_time_at(denial.time).to_iso(),
             denial.principal.clone(),
             denial.action.to_string(),
             pluralize(denial.count, "time"),

@@ -4,8 +4,8 @@ use std::path::Path;
 
 use clap::{Args, Subcommand};
 use klar_model::{
-    ClientQuota, QuotaEntity, SecurityCommand, SecuritySnapshot, ThrottledClient, amounts,
-    quota_entity_text,
+    ClientQuota, ClusterSnapshot, QuotaEntity, SecurityCommand, SecuritySnapshot, ThrottledClient,
+    amounts, quota_entity_text,
 };
 use serde::Serialize;
 
@@ -99,7 +99,7 @@ fn parse_quota(text: &str) -> Result<(String, f64), String> {
 
 pub fn run(dir: &Path, command: QuotasCommand) -> Result<(), CtlError> {
     let (entity, changes): (_, Vec<_>) = match command {
-        QuotasCommand::List { json } => return list(&fetch_snapshot(dir)?.security, json),
+        QuotasCommand::List { json } => return list(&fetch_snapshot(dir)?, json),
         QuotasCommand::Set { entity, quotas } => {
             let changes = quotas.into_iter().map(|(key, value)| (key, Some(value)));
             (entity.into_entity(), changes.collect())
@@ -139,7 +139,8 @@ fn keys_to_remove(
     Err(CtlError::Usage(format!("there is no {missing} for {whom}")))
 }
 
-fn list(security: &SecuritySnapshot, json: bool) -> Result<(), CtlError> {
+fn list(snapshot: &ClusterSnapshot, json: bool) -> Result<(), CtlError> {
+    let security = &snapshot.security;
     let listed = security.quotas.iter().map(|quota| {
         let clients = security.throttled.iter();
         let clients =
@@ -160,7 +161,7 @@ fn list(security: &SecuritySnapshot, json: bool) -> Result<(), CtlError> {
                 client.principal,
                 client.client_id,
                 amounts::count(client.throttle_time_ms),
-                client.time.iso(),
+                snapshot.wall_time_at(client.time).to_iso(),
                 amounts::count(client.total_ms)
             )
         }));

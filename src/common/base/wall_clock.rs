@@ -32,12 +32,22 @@ impl WallTime {
         WallTime(self.as_time().plus_ms(ms).0)
     }
 
+    /// This moment moved forward by `us` microseconds, saturating.
+    pub fn plus_us(self, us: u64) -> WallTime {
+        WallTime(self.as_time().plus_us(us).0)
+    }
+
+    /// This moment in UTC with milliseconds: `2024-02-29T12:34:56.789Z`.
+    pub fn to_iso(self) -> String {
+        self.as_time().iso().to_string()
+    }
+
     /// Microseconds from `earlier` to this time; 0 if `earlier` is later.
     pub fn since_us(self, earlier: WallTime) -> u64 {
         self.as_time().since_us(earlier.as_time())
     }
 
-    /// The same reading, not converted to cluster time, for formatting and for the library's types that hold a [`Time`].
+    /// The same reading, not converted to cluster time, for the library's types that hold a [`Time`].
     pub fn as_time(self) -> Time {
         Time(self.0)
     }

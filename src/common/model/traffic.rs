@@ -2,10 +2,13 @@
 //!
 //! `klar-traffic` builds these values from captured frames. None of them holds a credential or a secret setting.
 
+#![allow(clippy::disallowed_fields, reason = "defines their accessors")]
+
 use std::ops::Range;
 use std::sync::Arc;
 
 use klar_base::ids::{BrokerId, ConnectionId, Offset, PartitionIndex, Time};
+use klar_base::wall_clock::WallTime;
 use serde::{Deserialize, Serialize};
 
 use super::{InjectedFault, WaitReason};
@@ -119,6 +122,11 @@ impl Default for TracedRequest {
 }
 
 impl TracedRequest {
+    #[doc(hidden)]
+    pub fn arrived_at(&self) -> WallTime {
+        WallTime(self.time.0)
+    }
+
     /// Whether the client got an unexpected error, or lost its response. A client that closes its connection during a
     /// long poll has not failed.
     pub fn has_failed(&self) -> bool {
@@ -207,7 +215,15 @@ pub struct InjectionHit {
 pub struct FoldedRequests {
     /// At least 1.
     pub count: u64,
+    /// When the last of them arrived, on the wall clock.
     pub last_time: Time,
+}
+
+impl FoldedRequests {
+    #[doc(hidden)]
+    pub fn last_arrived_at(&self) -> WallTime {
+        WallTime(self.last_time.0)
+    }
 }
 
 /// Selects traced requests. A request must match every field that is set.
@@ -386,6 +402,19 @@ pub struct TrafficFinding {
     pub fix: String,
     /// A few requests that show it. They may have left the buffer.
     pub examples: Vec<TraceId>,
+    /// This and `last_seen` are on the wall clock.
     pub first_seen: Time,
     pub last_seen: Time,
+}
+
+impl TrafficFinding {
+    #[doc(hidden)]
+    pub fn first_seen_at(&self) -> WallTime {
+        WallTime(self.first_seen.0)
+    }
+
+    #[doc(hidden)]
+    pub fn last_seen_at(&self) -> WallTime {
+        WallTime(self.last_seen.0)
+    }
 }

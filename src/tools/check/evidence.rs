@@ -4,7 +4,7 @@ use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use klar_base::ids::Time;
+use klar_base::wall_clock::WallTime;
 use klar_model::{CheckPhase, CheckStatus, Command, TrafficCommand, TrafficFilter};
 use klar_os::AtomicFile;
 use klar_source::recording::{SnapshotRecorder, SnapshotRecording};
@@ -53,7 +53,7 @@ pub fn save_evidence(
     run.refresh_snapshot()?;
     run.record_snapshot(true);
     let first = run.recorder.recording().frame(0);
-    let began = first.map_or(Time(0), |first| first.seen);
+    let began = WallTime(first.map_or(0, |first| first.seen.0));
     let requests = run.call(|cluster| Ok(cluster.link.requests_for_recording(began)))?;
     let directory = &run.context.plan.report_dir;
     let (mut recording, output) = (

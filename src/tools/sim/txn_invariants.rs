@@ -8,7 +8,6 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use klar_base::ids::{BrokerId, Offset, PartitionIndex, ProducerEpoch, ProducerId, Time};
-use klar_base::wall_clock::WallTime;
 use klar_model::{Durability, OpenTransaction, PartitionSnapshot, SnapshotFocus};
 use klar_protocol::records::{BatchView, ControlType, batches};
 
@@ -59,9 +58,9 @@ impl SimWorld {
             let open = shown.open_transactions.iter();
             let mut open = open.filter(|open| !may_hang(&clock, now, open, cut.get(&name)));
             let open = open.find(|open| {
- let mut written = clock.times_showing(now, WallTime(open.last_written.0));
- late.is_some_and(|late| written.all(|at| at < late))
-})?;
+                let mut written = clock.times_showing(now, open.last_written_at());
+                late.is_some_and(|late| written.all(|at| at < late))
+            })?;
             let (producer, index) = (open.producer_id, shown.index);
             let what = format!("{topic}-{index}: the transaction of producer {producer} stays open");
             Some(("T5", what))
@@ -199,7 +198,7 @@ impl SimWorld {
 
 /// Whether an unclean election at this time may have lost a transaction's marker. It then stays open, as in Kafka.
 fn may_hang(clock: &SimWallClock, now: Time, open: &OpenTransaction, cut: Option<&Time>) -> bool {
-    let mut written = clock.times_showing(now, WallTime(open.last_written.0));
+    let mut written = clock.times_showing(now, open.last_written_at());
     cut.is_some_and(|cut| written.any(|at| at <= *cut))
 }
 

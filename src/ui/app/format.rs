@@ -1,7 +1,8 @@
 //! Formats numbers, sizes, times and bytes for display.
 //!
 //! Numbers have thousands separators and keep all 64 bits, sizes are in KiB and MiB, and times are absolute with
-//! milliseconds, in the machine's time zone or in UTC. The timeline shows the zone's name.
+//! milliseconds, in the machine's time zone or in UTC. The timeline shows the zone's name. Dates take only
+//! a [`WallTime`] or a [`TimestampMs`], because cluster time falls behind with every pause.
 
 use std::cell::RefCell;
 use std::sync::OnceLock;
@@ -10,6 +11,7 @@ use jiff::civil::DateTime;
 use jiff::tz::TimeZone;
 use jiff::{Timestamp, Zoned};
 use klar_base::ids::{Offset, Time};
+use klar_base::wall_clock::WallTime;
 pub use klar_model::amounts::{bytes, count, pluralize};
 
 /// A signed whole number with thousands separators.
@@ -75,6 +77,29 @@ pub fn byte_rate(per_second: f64) -> String {
     }
 }
 
+/// A Kafka timestamp. A producer can write any number there, even one that no [`WallTime`] can hold.
+#[derive(Debug, Clone, Copy)]
+pub struct TimestampMs(pub(crate) i64);
+
+impl From<WallTime> for TimestampMs {
+    fn from(time: WallTime) -> TimestampMs {
+        TimestampMs(time.as_ms())
+    }
+}
+
+// For the callers that do not name their clock yet.
+impl From<i64> for TimestampMs {
+    fn from(ms: i64) -> TimestampMs {
+        TimestampMs(ms)
+    }
+}
+
+impl From<Time> for TimestampMs {
+    fn from(time: Time) -> TimestampMs {
+        TimestampMs(time.as_ms())
+    }
+}
+
 static ZONE: OnceLock<TimeZone> = OnceLock::new();
 
 thread_local! {
@@ -122,8 +147,8 @@ pub fn in_local_zone(ms: i64) -> Zoned {
 }
 
 /// Name of the zone at a moment: `UTC`, `CET`.
-pub fn zone_name(ms: i64) -> String {
-    let Ok(moment) = Timestamp::from_millisecond(ms) else {
+pub fn zone_name(time: impl Into<TimestampMs>) -> String {
+    let Ok(moment) = Timestamp::from_millisecond(time.into().0) else {
         return "UTC".to_owned();
     };
     zone().to_offset_info(moment).abbreviation().to_owned()
@@ -150,13 +175,13 @@ pub fn instant(seconds: i64, nanos: u32) -> String {
 }
 
 /// Time of day: `22:17:05.413`. `–` for a negative timestamp, which Kafka uses for "none".
-pub fn time_of_day(ms: i64) -> String {
-    format_timestamp(ms, |shown| clock(shown.time()))
+pub fn time_of_day(time: impl Into<TimestampMs>) -> String {
+    format_timestamp(time, |shown| clock(shown.time()))
 }
 
 /// Date: `2026-11-21`.
-pub fn date(ms: i64) -> String {
-    format_timestamp(ms, |shown| shown.date().to_string())
+pub fn date(time: impl Into<TimestampMs>) -> String {
+    format_timestamp(time, |shown| shown.date().to_string())
 }
 
 fn clock(time: jiff::civil::Time) -> String {
@@ -168,7 +193,8 @@ fn clock(time: jiff::civil::Time) -> String {
 }
 
 /// Formats a timestamp with `form`, or as a plain number if it is outside the calendar's range.
-fn format_timestamp(ms: i64, form: impl FnOnce(DateTime) -> String) -> String {
+fn format_timestamp(time: impl Into<TimestampMs>, form: impl FnOnce(DateTime) -> String) -> String {
+    let ms = time.into().0;
     match to_local(ms) {
         _ if ms < 0 => "\u{2013}".to_owned(),
         Some(shown) => form(shown),
@@ -177,37 +203,40 @@ fn format_timestamp(ms: i64, form: impl FnOnce(DateTime) -> String) -> String {
 }
 
 /// Date and time: `2026-11-21 22:17:05.413`.
-pub fn date_time(ms: i64) -> String {
-    format_timestamp(ms, |shown| {
+pub fn date_time(time: impl Into<TimestampMs>) -> String {
+    format_timestamp(time, |shown| {
         format!("{} {}", shown.date(), clock(shown.time()))
     })
 }
 
 /// Date, hour and minute: `2026-11-21 22:17`.
-pub fn date_minute(ms: i64) -> String {
-    format_timestamp(ms, |shown| shown.strftime("%Y-%m-%d %H:%M").to_string())
+pub fn date_minute(time: impl Into<TimestampMs>) -> String {
+    format_timestamp(time, |shown| shown.strftime("%Y-%m-%d %H:%M").to_string())
 }
 
 /// Date, time and the zone they are in: `2026-11-21 22:17:05.413 CET`.
-pub fn date_time_with_zone(ms: i64) -> String {
-    format_timestamp(ms, |_| format!("{} {}", date_time(ms), zone_name(ms)))
+pub fn date_time_with_zone(time: impl Into<TimestampMs>) -> String {
+    let time = time.into();
+    format_timestamp(time, |_| format!("{} {}", date_time(time), zone_name(time)))
 }
 
 /// The time alone if it is on the same day as `now`, else date and time.
-pub fn moment(now: Time, ms: i64) -> String {
-    if ms >= 0 && date(ms) == date(now.as_ms()) {
-        time_of_day(ms)
+pub fn moment(now: impl Into<TimestampMs>, time: impl Into<TimestampMs>) -> String {
+    let time = time.into();
+    if time.0 >= 0 && date(time) == date(now) {
+        time_of_day(time)
     } else {
-        date_time(ms)
+        date_time(time)
     }
 }
 
 /// Like [`moment`], for narrow columns: on another day, only the date, hour and minute.
-pub fn short_moment(now: Time, ms: i64) -> String {
-    if ms >= 0 && date(ms) == date(now.as_ms()) {
-        time_of_day(ms)
+pub fn short_moment(now: impl Into<TimestampMs>, time: impl Into<TimestampMs>) -> String {
+    let time = time.into();
+    if time.0 >= 0 && date(time) == date(now) {
+        time_of_day(time)
     } else {
-        date_minute(ms)
+        date_minute(time)
     }
 }
 
@@ -335,16 +364,21 @@ mod tests {
 
     #[test]
     fn times_are_absolute_with_milliseconds() {
-        assert_eq!(date_time(0), "1970-01-01 00:00:00.000");
-        assert_eq!(date_time(1_795_307_825_413), "2026-11-22 00:37:05.413");
-        assert_eq!(date_time(951_782_400_000), "2000-02-29 00:00:00.000");
-        assert_eq!(date_time(-1), "–");
-        let now = Time::from_ms(1_795_307_825_413);
-        assert_eq!(moment(now, 1_795_307_800_000), "00:36:40.000");
-        assert_eq!(moment(now, 1_795_000_000_000), "2026-11-18 11:06:40.000");
-        assert_eq!(short_moment(now, 1_795_307_800_000), "00:36:40.000");
-        assert_eq!(short_moment(now, 1_795_000_000_000), "2026-11-18 11:06");
-        assert_eq!(short_moment(now, -1), "–");
+        let at = TimestampMs;
+        assert_eq!(date_time(at(i64::MAX)), "9223372036854775807 ms");
+        assert_eq!(date_time(at(0)), "1970-01-01 00:00:00.000");
+        assert_eq!(date_time(at(1_795_307_825_413)), "2026-11-22 00:37:05.413");
+        assert_eq!(date_time(at(951_782_400_000)), "2000-02-29 00:00:00.000");
+        assert_eq!(date_time(at(-1)), "–");
+        let now = WallTime::from_ms(1_795_307_825_413);
+        assert_eq!(moment(now, at(1_795_307_800_000)), "00:36:40.000");
+        assert_eq!(
+            moment(now, at(1_795_000_000_000)),
+            "2026-11-18 11:06:40.000"
+        );
+        assert_eq!(short_moment(now, at(1_795_307_800_000)), "00:36:40.000");
+        assert_eq!(short_moment(now, at(1_795_000_000_000)), "2026-11-18 11:06");
+        assert_eq!(short_moment(now, at(-1)), "–");
         assert_eq!(ago(Time(5_000_000), Time(800_000)), "4.2 s ago");
         assert_eq!(ago(now, now.plus_ms(-3_600_000 * 47)), "1 d ago");
     }

@@ -20,6 +20,7 @@ use klar_source::SourceCapabilities;
 use klar_source::recording::SnapshotRecording;
 
 pub use self::confirmation_gate::ConfirmationGate;
+use super::format;
 use super::forms::sent_command::SentCommand;
 use super::history::request_animations::RequestAnimations;
 use super::history::{ClusterRates, MetricsHistory};
@@ -79,6 +80,21 @@ impl<'a> ViewContext<'a> {
     /// This frame's time by the clock that timestamps have. Unlike `now`, it does not fall behind in slow motion.
     pub fn wall_time(&self) -> WallTime {
         self.snapshot.pace.wall_offset().wall_time(self.now)
+    }
+
+    /// The date of a cluster time. The newest snapshot also knows the pauses after a replayed moment.
+    pub fn wall_time_at(&self, time: Time) -> WallTime {
+        self.newest().snapshot.wall_time_at(time)
+    }
+
+    /// Formats a cluster time with [`format::moment`].
+    pub fn moment(&self, time: Time) -> String {
+        format::moment(self.wall_time(), self.wall_time_at(time))
+    }
+
+    /// Formats a cluster time with [`format::short_moment`].
+    pub fn short_moment(&self, time: Time) -> String {
+        format::short_moment(self.wall_time(), self.wall_time_at(time))
     }
 
     /// What the source of the shown snapshot knows and can do.

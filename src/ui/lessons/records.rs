@@ -124,9 +124,10 @@ impl SnapshotPair<'_> {
             let own = all.find(|one| one.topic == topic && one.partition == index)?;
             own.offsets.clone()
         };
+        let began = self.before.wall_time();
         let newest_first = page.requests.iter().rev();
         let mut writes =
-            newest_first.filter(|one| one.api == "Produce" && one.time >= self.before.time);
+            newest_first.filter(|one| one.api == "Produce" && one.arrived_at() >= began);
         let last = writes.next().filter(|last| !last.has_failed())?;
         let end = self.now.partition(topic, index)?.high_watermark;
         let stored = offsets(last).filter(|stored| stored.end == end)?;
@@ -138,5 +139,67 @@ impl SnapshotPair<'_> {
 
     pub(super) fn last_write_copies(&self, subject: &str) -> Option<usize> {
         Some(BTreeSet::from_iter(self.last_write(subject)?).len())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use klar_base::ids::Time;
+    use klar_model::{
+        ClusterSnapshot, PartitionSnapshot, TopicSnapshot, TracedPartition, TrafficPage,
+        TrafficQuery, TrafficSnapshot,
+    };
+
+    use super::*;
+    use crate::processed::ProcessedOffsets;
+
+    fn with_a_write_at(wall_ms: i64) -> ClusterSnapshot {
+        let request = TracedRequest {
+            api: "Produce".into(),
+            time: Time::from_ms(wall_ms),
+            partitions: vec![TracedPartition {
+                topic: "cars".into(),
+                offsets: Some(Offset(0)..Offset(1)),
+                ..TracedPartition::default()
+            }],
+            ..TracedRequest::default()
+        };
+        let page = TrafficPage {
+            requests: vec![Arc::new(request)],
+            ..TrafficPage::default()
+        };
+        let partition = PartitionSnapshot {
+            high_watermark: Offset(1),
+            ..PartitionSnapshot::default()
+        };
+        ClusterSnapshot {
+            topics: vec![Arc::new(TopicSnapshot {
+                name: "cars".into(),
+                partitions: vec![partition],
+                ..TopicSnapshot::default()
+            })],
+            traffic: Some(Arc::new(TrafficSnapshot {
+                view: Some((TrafficQuery::default(), Arc::new(page))),
+                ..TrafficSnapshot::default()
+            })),
+            ..ClusterSnapshot::default()
+        }
+    }
+
+    #[test]
+    fn after_a_pause_a_write_from_before_the_step_is_no_attempt() {
+        let mut before = ClusterSnapshot::default();
+        (before.time, before.pace.behind_ms) = (Time::from_ms(10_000), 25_000);
+
+        for (wall_ms, attempts) in [(34_000, None), (36_000, Some(vec![Offset(0)]))] {
+            let snapshots = SnapshotPair {
+                before: &before,
+                now: &with_a_write_at(wall_ms),
+                processed_offsets: &ProcessedOffsets::default(),
+            };
+            assert_eq!(snapshots.last_write("cars-0"), attempts);
+        }
     }
 }

@@ -8,7 +8,8 @@ mod clients;
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use klar_base::ids::{BrokerId, Time};
+use klar_base::ids::BrokerId;
+use klar_base::wall_clock::WallTime;
 use klar_diagnosis::faults::TrackedFault;
 use klar_model::{
     BrokerSnapshot, BrokerState, ClusterSnapshot, Command, CommandId, Failure, OUTCOMES_KEPT,
@@ -124,8 +125,8 @@ impl LessonRun {
     }
 
     /// The time of the last snapshot before the lesson.
-    pub fn began_at(&self) -> Time {
-        self.first.time
+    pub fn began_at(&self) -> WallTime {
+        self.first.wall_time()
     }
 
     pub fn phase(&self) -> LessonPhase {

@@ -1,6 +1,9 @@
 //! Transactions as coordinators and partitions report them, and the transaction settings of klar's own clients.
 
+#![allow(clippy::disallowed_fields, reason = "defines their accessors")]
+
 use klar_base::ids::{BrokerId, Offset, PartitionIndex, ProducerEpoch, ProducerId, Time};
+use klar_base::wall_clock::WallTime;
 use serde::{Deserialize, Serialize};
 
 use crate::{Command, ConsumerPlan, ProduceOne, ProducerPlan};
@@ -105,6 +108,13 @@ pub struct OpenTransaction {
     pub first: Offset,
     /// When its producer last wrote here, on the wall clock.
     pub last_written: Time,
+}
+
+impl OpenTransaction {
+    #[doc(hidden)]
+    pub fn last_written_at(&self) -> WallTime {
+        WallTime(self.last_written.0)
+    }
 }
 
 /// What one transaction wrote to a partition, as a lane draws it.

@@ -1,6 +1,8 @@
 //! Formats events as lines of text or JSON for export.
 
-use crate::ClusterEvent;
+use klar_base::wall_clock::WallTime;
+
+use crate::{ClusterEvent, ClusterSnapshot};
 
 /// The format of exported events.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -22,12 +24,24 @@ impl EventFormat {
     }
 }
 
+impl ClusterSnapshot {
+    /// Like [`ClusterEvent::line`], but text is dated by the wall clock.
+    #[doc(hidden)]
+    pub fn event_line(&self, event: &ClusterEvent, form: EventFormat) -> String {
+        event.dated_line(self.wall_time_at(event.time), form)
+    }
+}
+
 impl ClusterEvent {
-    /// Formats the event as one line, without a line ending.
+    /// Formats the event as one line, without a line ending. Its time is cluster time.
     pub fn line(&self, form: EventFormat) -> String {
+        self.dated_line(WallTime(self.time.0), form)
+    }
+
+    fn dated_line(&self, date: WallTime, form: EventFormat) -> String {
         match form {
             EventFormat::Text => {
-                let (time, reporter) = (self.time.iso(), self.reporter());
+                let (time, reporter) = (date.to_iso(), self.reporter());
                 format!("{time}  {reporter}  {}", self.kind.sentence())
             }
             EventFormat::JsonLines => {
@@ -62,6 +76,17 @@ mod tests {
             deleted("requested by a\nb").line(EventFormat::Text),
             "2024-02-29T12:34:56.789Z  broker 2  Topic orders deleted: requested by a\\nb."
         );
+    }
+
+    #[test]
+    fn after_a_pause_text_has_the_wall_clock_and_json_keeps_cluster_time() {
+        let (mut snapshot, event) = (ClusterSnapshot::default(), deleted("requested"));
+        snapshot.pace.behind_ms = 60_000;
+
+        let text = snapshot.event_line(&event, EventFormat::Text);
+        assert!(text.starts_with("2024-02-29T12:35:56.789Z"), "{text}");
+        let json = snapshot.event_line(&event, EventFormat::JsonLines);
+        assert_eq!(json, event.line(EventFormat::JsonLines));
     }
 
     #[test]

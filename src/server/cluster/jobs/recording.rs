@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
 
 use klar_base::ids::Time;
+use klar_base::wall_clock::WallTime;
 use klar_client::{Consumer, ConsumerConfig};
 use klar_model::{
     BrokerState, ClusterSnapshot, Command, CommandSuccess, Failure, MAX_TRAFFIC_ROWS,
@@ -105,7 +106,7 @@ impl ClusterLink {
 
     /// The last requests that arrived at `since` or later, for a recording.
     #[doc(hidden)]
-    pub fn requests_for_recording(&self, since: Time) -> RecordingAppendix {
+    pub fn requests_for_recording(&self, since: WallTime) -> RecordingAppendix {
         let requests = self.requests();
         blocking::wait(read_requests(&JobContext { requests }, since))
     }
@@ -132,7 +133,7 @@ fn recording_failure(cause: impl std::fmt::Display) -> Failure {
 }
 
 async fn collect(context: &JobContext) -> Result<(Vec<u8>, CommandSuccess), Failure> {
-    let mut appendix = read_requests(context, Time(0)).await;
+    let mut appendix = read_requests(context, WallTime(0)).await;
     // This brings the state of every broker up to date.
     call(&context.requests, ClusterRequest::Snapshot).await;
     let so_far = call(&context.requests, ClusterRequest::Recording).await;
@@ -173,7 +174,7 @@ async fn collect(context: &JobContext) -> Result<(Vec<u8>, CommandSuccess), Fail
 }
 
 /// The appendix is empty if tracing is off.
-async fn read_requests(context: &JobContext, since: Time) -> RecordingAppendix {
+async fn read_requests(context: &JobContext, since: WallTime) -> RecordingAppendix {
     let read = |limit, selected| {
         Command::Traffic(TrafficCommand::Read {
             filter: TrafficFilter::default(),
@@ -187,7 +188,7 @@ async fn read_requests(context: &JobContext, since: Time) -> RecordingAppendix {
         return RecordingAppendix::default();
     };
     let rows = &mut Arc::make_mut(&mut page).requests;
-    rows.retain(|row| row.time >= since);
+    rows.retain(|row| row.arrived_at() >= since);
     let mut detailed: Vec<_> = rows.iter().collect();
     detailed.sort_by_key(|row| Reverse((row.has_failed() || row.injection.is_some(), row.id)));
     let detailed = detailed.into_iter().take(MAX_SAVED_REQUEST_DETAILS);

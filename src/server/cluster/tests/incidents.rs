@@ -341,7 +341,10 @@ fn the_open_transaction_is_replaced_before_it_times_out() {
             .unwrap();
         let open = &mut Arc::make_mut(topic).partitions[0].open_transactions;
         for one in open.iter_mut().filter(|one| one.first == old) {
-            one.last_written = one.last_written.plus_ms(-660_000);
+            *one = klar_model::OpenTransaction {
+                last_written: one.last_written_at().plus_ms(-660_000).as_time(),
+                ..*one
+            };
         }
         let is_replaced = open.iter().any(|one| one.first > old);
         run.advance(&Arc::new(now), &mut |command| source.send(command));

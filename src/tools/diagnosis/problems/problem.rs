@@ -1,6 +1,7 @@
 //! A problem as plain data: what it says, whom it is about, and where its evidence is.
 
-use klar_base::ids::{BrokerId, ConnectionId, Offset, PartitionIndex, Time};
+use klar_base::ids::{BrokerId, ConnectionId, Offset, PartitionIndex};
+use klar_base::wall_clock::WallTime;
 use klar_model::{TraceId, TrafficFilter, one_line};
 use serde::Serialize;
 
@@ -43,9 +44,8 @@ pub struct Problem {
     pub subject: ProblemSubject,
     /// The main one is first.
     pub links: Vec<ProblemLink>,
-    /// This and `last_seen` are on the wall clock.
-    pub first_seen: Time,
-    pub last_seen: Time,
+    pub first_seen: WallTime,
+    pub last_seen: WallTime,
 }
 
 /// Whom a problem is about, from the most exact field to the least.

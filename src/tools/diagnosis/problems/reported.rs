@@ -245,8 +245,8 @@ fn from_finding(search: &ProblemSearch<'_>, finding: &TrafficFinding) -> Problem
             .into_iter()
             .chain(examples)
             .collect(),
-        first_seen: finding.first_seen,
-        last_seen: finding.last_seen,
+        first_seen: finding.first_seen_at(),
+        last_seen: finding.last_seen_at(),
         ..search.problem(&finding.kind, &key, search.now)
     }
 }

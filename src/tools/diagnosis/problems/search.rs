@@ -258,8 +258,8 @@ impl<'a> ProblemSearch<'a> {
             fix: String::new(),
             subject: ProblemSubject::default(),
             links: Vec::new(),
-            first_seen: wall_offset.wall_time(since).as_time(),
-            last_seen: wall_offset.wall_time(self.now).as_time(),
+            first_seen: self.snapshot.wall_time_at(since),
+            last_seen: wall_offset.wall_time(self.now),
         }
     }
 

@@ -172,10 +172,7 @@ fn blocking_transaction<'a>(
     let mut transactions = search.snapshot.transactions.iter().map(|one| &**one);
     let coordinated =
         transactions.find(|one| one.producer_id == open.producer_id && one.began.is_some());
-    // The time of the last write is on the wall clock.
-    let last_written = open
-        .last_written
-        .plus_ms(-search.snapshot.pace.wall_offset().as_ms());
+    let last_written = search.snapshot.cluster_time_at(open.last_written_at());
     let since = coordinated
         .and_then(|one| one.began)
         .unwrap_or(last_written);

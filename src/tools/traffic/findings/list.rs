@@ -70,7 +70,10 @@ impl FindingList {
         if let Some(old) =
             listed.find(|old| old.subject == report.subject && old.finding.kind == report.kind.name)
         {
-            entry.finding.first_seen = old.finding.first_seen;
+            entry.finding = TrafficFinding {
+                first_seen: old.finding.first_seen_at().as_time(),
+                ..entry.finding
+            };
             *old = entry;
             return;
         }

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use klar_base::ids::{Offset, PartitionIndex, Time};
+use klar_base::ids::{Offset, PartitionIndex};
 use klar_model::{
     InjectedFault, RequestDetail, RequestOrigin, RequestSelection, TraceId, TrafficFilter,
     TrafficPage,
@@ -148,7 +148,7 @@ fn idle_requests_fold_until_something_happens_on_their_api_and_connection() {
         assert_eq!(push(log, &client.fetch(0, Ok(vec![]))).0, 2);
     }
     let folded = everything(log).requests[0].folded.unwrap();
-    assert_eq!((folded.count, folded.last_time), (3, Time(2_000_000)));
+    assert_eq!((folded.count, folded.last_arrived_at().0), (3, 2_000_000));
     assert!(
         read(log, &TrafficFilter::default(), Some(2), 9)
             .requests

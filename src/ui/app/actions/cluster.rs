@@ -100,7 +100,8 @@ fn shows_fault(view: &ViewContext<'_>) -> bool {
 
 /// Copies the text of the visible fault card.
 pub fn copy_fault(view: &mut ViewContext<'_>) {
-    if let Some(text) = view.state.fault_cards.fault().map(fault_text::text) {
+    if let Some(fault) = view.state.fault_cards.fault() {
+        let text = fault_text::text(view.snapshot, fault);
         view.copy(text, "Copied the fault report");
     }
 }

@@ -10,6 +10,7 @@ use klar_model::{
 };
 
 use super::records::{INVALID_OFFSET_HINT, parse_offset};
+use crate::format::TimestampMs;
 use crate::query::time::parse_time;
 
 /// An export file format with its file extension.
@@ -124,7 +125,7 @@ impl ExportForm {
             },
             BrowseFrom::TimeMs(ms) => RangeBoundInput {
                 kind: RangeBoundKind::Time,
-                time: crate::format::date_time(ms),
+                time: crate::format::date_time(TimestampMs(ms)),
                 ..RangeBoundInput::default()
             },
         };

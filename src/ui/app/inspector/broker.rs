@@ -89,7 +89,7 @@ fn draw_local_facts(ui: &mut Ui, view: &ViewContext<'_>, broker: &BrokerSnapshot
     widgets::heading(ui, "Process and storage");
     widgets::property_list(ui, |facts| {
         facts.mono("Listens on", &format!("{}:{}", broker.host, broker.port));
-        facts.mono("Started", &format::moment(view.now, broker.started.as_ms()));
+        facts.mono("Started", &view.moment(broker.started));
         facts.text("Last start", &broker.recovery);
         facts.mono("Connections", &format::count(u64::from(broker.connections)));
         facts.mono("Log size", &format::bytes(broker.log_bytes));

@@ -45,10 +45,7 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, broker: BrokerId, id: Conne
         }
         facts.mono("Broker", &connection.broker.to_string());
         facts.text("Software", &connection.software);
-        facts.mono(
-            "Connected",
-            &format::moment(view.now, connection.since.as_ms()),
-        );
+        facts.mono("Connected", &view.moment(connection.since));
         facts.mono("Requests", &format::count(connection.requests));
         facts.mono("Errors", &format::count(connection.errors));
         facts.text("Last request", &connection.last_api);

@@ -19,7 +19,7 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, id: u64) {
         return;
     };
     header(ui, &consumer.client_id, "consumer");
-    let since = format::moment(view.now, consumer.since.as_ms());
+    let since = view.moment(consumer.since);
     let rate = view.consumer_rate(consumer);
     widgets::property_list(ui, |facts| {
         facts.text("State", state_label(consumer.state));

@@ -27,7 +27,7 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, number: u64) {
     };
     header(ui, &format!("Event {}", format::count(number)), "event");
     widgets::property_list(ui, |facts| {
-        let when = format::moment(view.now, event.time.as_ms());
+        let when = view.moment(event.time);
         if !view.profile().knows_events {
             facts.mono("When", &format!("≈ {when}"));
             return facts.text("Source", "inferred by comparing two responses");

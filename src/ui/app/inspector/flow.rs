@@ -4,7 +4,7 @@ use egui::{Align, Label, Layout, RichText, Role, Sense, Ui, WidgetInfo, vec2};
 use klar_diagnosis::flow::{FlowDirection, FlowEdge, FlowGraph};
 
 use crate::actions::flow::{selected_node, toggle_focus};
-use crate::format;
+use crate::format::{self, TimestampMs};
 use crate::panels::problems;
 use crate::query::flow::diagram::GraphIndex;
 use crate::query::flow::edge_text::edge_text;
@@ -96,7 +96,7 @@ fn draw_path(ui: &mut Ui, view: &mut ViewContext<'_>, path: &KeyPath) {
             color: theme.text,
             details: &step_details(step),
         };
-        let time = format::date_time(step.timestamp_ms);
+        let time = format::date_time(TimestampMs(step.timestamp_ms));
         if row.draw(ui).on_hover_text(time).clicked() {
             let record = SelectedItem::Record(step.topic.clone(), step.partition, step.offset);
             view.state.select(record);

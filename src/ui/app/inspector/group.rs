@@ -32,7 +32,7 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, name: &str) {
         facts.text("Type", group_type_label(group.kind));
         facts.text("State", &state_label(&group.state));
         if let Some(since) = group.changed() {
-            facts.mono("Since", &format::moment(view.now, since.as_ms()));
+            facts.mono("Since", &view.moment(since));
         }
         facts.mono("Generation", &group.generation.to_string());
         if !group.assignor.is_empty() {

@@ -224,7 +224,7 @@ pub fn draw_recent_events(
                 &format!(
                     "{}{} · {} · {}",
                     reported::approx_prefix(&snapshot),
-                    format::moment(view.now, event.time.as_ms()),
+                    view.moment(event.time),
                     format::ago(view.now, event.time),
                     event.reporter()
                 ),

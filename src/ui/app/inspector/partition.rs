@@ -7,6 +7,7 @@ use klar_model::{EventKind, PartitionSnapshot, ReplicaSnapshot};
 use super::{draw_recent_events, header, missing_item_panel};
 use crate::actions::faults::perform;
 use crate::actions::reassignment::{open_move_leader, open_reassign};
+use crate::format::TimestampMs;
 use crate::query::compaction::{dirty_ratio, percent};
 use crate::query::reassignment;
 use crate::query::replicas::{
@@ -184,7 +185,7 @@ fn draw_log_facts(ui: &mut Ui, view: &ViewContext<'_>, partition: &PartitionSnap
         facts.mono("Segments", &format::count(partition.segments.len() as u64));
         facts.mono(
             "Newest record",
-            &format::moment(view.wall_time().as_time(), partition.max_timestamp_ms),
+            &format::moment(view.wall_time(), TimestampMs(partition.max_timestamp_ms)),
         );
         facts.mono(
             "Idempotent",

@@ -142,10 +142,10 @@ fn draw_summary(ui: &mut Ui, view: &mut ViewContext<'_>, request: &TracedRequest
     widgets::property_list(ui, |facts| {
         facts.mono(
             "When",
-            &format::moment(view.wall_time().as_time(), request.time.as_ms()),
+            &format::moment(view.wall_time(), request.arrived_at()),
         );
         if let Some(folded) = request.folded.filter(|folded| folded.count > 1) {
-            let last = format::moment(view.wall_time().as_time(), folded.last_time.as_ms());
+            let last = format::moment(view.wall_time(), folded.last_arrived_at());
             facts.text(
                 "Repeated",
                 &format!("{} times, until {last}", format::count(folded.count)),

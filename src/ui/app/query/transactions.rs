@@ -5,7 +5,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use klar_base::ids::{Offset, PartitionIndex, ProducerEpoch, ProducerId, Time};
-use klar_base::wall_clock::WallTime;
 use klar_model::{
     ClusterSnapshot, FactKind, Isolation, OpenTransaction, PartitionSnapshot, RecordLane,
     TopicSnapshot, TransactionOutcome, TransactionSnapshot, TransactionSpan, TransactionState,
@@ -70,7 +69,7 @@ impl<'a> TransactionsByProducer<'a> {
 
 /// The cluster time of a transaction's last write to a partition.
 fn last_write_time(snapshot: &ClusterSnapshot, open: &OpenTransaction) -> Time {
-    snapshot.cluster_time_at(WallTime(open.last_written.0))
+    snapshot.cluster_time_at(open.last_written_at())
 }
 
 /// A partition that belongs to a transaction.
@@ -78,8 +77,10 @@ fn last_write_time(snapshot: &ClusterSnapshot, open: &OpenTransaction) -> Time {
 pub struct TransactionPartitionRef<'a> {
     pub topic: &'a str,
     pub partition: PartitionIndex,
-    /// The partition's own view of the transaction, once something was written. Its time is cluster time.
+    /// The partition's own view of the transaction, once something was written.
     pub open: Option<OpenTransaction>,
+    /// The cluster time of its last write here.
+    last_written: Option<Time>,
 }
 
 /// Whether the snapshot shows any transactional writes to the topic.
@@ -186,7 +187,7 @@ impl<'a> OpenTransactionInfo<'a> {
         let written = || {
             self.partitions
                 .iter()
-                .filter_map(|place| Some(place.open?.last_written))
+                .filter_map(|place| place.last_written)
         };
         match self.coordinator_state {
             Some(known) if !self.is_orphaned() => known.began.unwrap_or(known.since),
@@ -268,10 +269,8 @@ pub fn open_transactions_in<'a>(
                 let place = TransactionPartitionRef {
                     topic: &topic.name,
                     partition: partition.index,
-                    open: Some(OpenTransaction {
-                        last_written: last_write_time(snapshot, open),
-                        ..*open
-                    }),
+                    open: Some(*open),
+                    last_written: Some(last_write_time(snapshot, open)),
                 };
                 written.entry(open.producer_id).or_default().push(place);
             }
@@ -317,6 +316,7 @@ fn with_added_partitions<'a>(
                 topic,
                 partition: *partition,
                 open: None,
+                last_written: None,
             });
         }
     }
@@ -332,15 +332,15 @@ fn orphaned_transaction<'a>(
     mut partitions: Vec<TransactionPartitionRef<'a>>,
 ) -> Option<OpenTransactionInfo<'a>> {
     let silent = |place: &TransactionPartitionRef<'_>| {
-        let written = place.open.map(|open| open.last_written);
+        let written = place.last_written;
         written.is_some_and(|written| now.since_us(written) >= HANGING_THRESHOLD_US)
     };
     partitions.retain(silent);
     let first = partitions.first()?.open?;
     let is_recent = |place: &TransactionPartitionRef<'_>| {
         place
-            .open
-            .is_some_and(|open| now.since_us(open.last_written) < REMOTE_HANGING_THRESHOLD_US)
+            .last_written
+            .is_some_and(|written| now.since_us(written) < REMOTE_HANGING_THRESHOLD_US)
     };
     let is_unsure = SourceProfile::of(snapshot).is_polled
         && (partitions.iter().any(is_recent)

@@ -56,7 +56,7 @@ pub fn draw(
     if !axis.has_labels {
         return;
     }
-    let text = format::time_of_day(looking.at.as_ms());
+    let text = format::time_of_day(view.wall_time_at(looking.at));
     let text = painter.layout_no_wrap(text, theme::mono_small(), theme.on_past);
     let room = text.size() + vec2(2.0 * space::XS, 2.0);
     // Keep the whole label visible at the edges.
@@ -83,7 +83,7 @@ pub fn show_hover_hint(view: &ViewContext<'_>, axis: &TimelineAxis, response: Re
     response
         .on_hover_cursor(CursorIcon::ResizeHorizontal)
         .on_hover_ui_at_pointer(|ui| {
-            widgets::small(ui, &format::date_time(time.as_ms()));
+            widgets::small(ui, &format::date_time(view.wall_time_at(time)));
             ui.label("Drag to replay this moment.");
         });
 }

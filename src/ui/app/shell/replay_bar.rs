@@ -64,14 +64,14 @@ pub fn draw(
 /// Draws which moment is shown, and any gap in the recording next to it.
 fn draw_moment_text(ui: &mut Ui, view: &ViewContext<'_>, present: LatestState<'_>) {
     let theme = ColorTheme::of(ui);
-    let moment = format::time_of_day(view.now.as_ms());
+    let moment = format::time_of_day(view.wall_time_at(view.now));
     let ago = present.now.since_us(view.now) / 1_000;
     let caption = if view.state.presenter.is_on {
         "Replay".to_owned()
     } else if present.is_live {
         format!("Replay at {moment}, {} ago", format::duration_ms(ago))
     } else {
-        let date = format::date(view.now.as_ms());
+        let date = format::date(view.wall_time_at(view.now));
         let left = format::duration_ms(ago);
         format!("Recording at {date} {moment}, {left} before its end")
     };
@@ -95,7 +95,7 @@ fn describe_gap(view: &ViewContext<'_>) -> Option<[String; 2]> {
         None if shown.unseen_before => (kept.frame(nth.checked_sub(1)?)?.at, shown.at),
         None => return None,
     };
-    let time = |time: Time| format::time_of_day(time.as_ms());
+    let time = |time: Time| format::time_of_day(view.wall_time_at(time));
     let span = format!("{} – {}", time(from), time(to));
     Some([
         format!("Nothing recorded for {span}: the window was hidden, or its memory was full"),

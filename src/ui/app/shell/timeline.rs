@@ -21,7 +21,7 @@ use crate::history::{MetricsHistory, ThroughputPoint};
 use crate::query::internal_topics;
 use crate::query::reported;
 use crate::theme::{self, ColorTheme, size, space};
-use crate::view_context::ViewContext;
+use crate::view_context::{LatestState, ViewContext};
 use crate::{format, widgets};
 
 /// The selectable time spans in seconds, with their labels.
@@ -94,7 +94,7 @@ pub fn draw_strip(ui: &mut Ui, view: &mut ViewContext<'_>) {
     let axis = TimelineAxis::new(rect, newest.now, view.state.preferences.timeline_span_s);
     let theme = ColorTheme::of(ui);
     let painter = ui.painter_at(rect);
-    axis.draw_grid(&painter, theme, if newest.is_live { "now" } else { "end" });
+    axis.draw_grid(&painter, theme, newest);
     draw_throughput(&painter, theme, &axis, newest.history);
     let internal = view.state.preferences.internal_topics;
     let ticks = visible_ticks(&axis, newest.snapshot, internal);
@@ -138,7 +138,7 @@ pub fn draw_strip(ui: &mut Ui, view: &mut ViewContext<'_>) {
             }
         }
         response.on_hover_ui_at_pointer(|ui| {
-            let time = format::date_time(event.time.as_ms());
+            let time = format::date_time(view.wall_time_at(event.time));
             widgets::small(
                 ui,
                 &format!("{}{time}", reported::approx_prefix(newest.snapshot)),
@@ -240,8 +240,7 @@ impl TimelineAxis {
         Time(self.now.0 - self.span_us)
     }
 
-    /// `last` is the label of the line at the right end.
-    fn draw_grid(&self, painter: &Painter, theme: &ColorTheme, last: &str) {
+    fn draw_grid(&self, painter: &Painter, theme: &ColorTheme, newest: LatestState<'_>) {
         let right = if self.has_labels {
             self.rect.right()
         } else {
@@ -258,7 +257,7 @@ impl TimelineAxis {
                     self.baseline..=self.baseline + space::XS,
                     theme.hairline(),
                 );
-                let text = format::time_of_day(Time(mark).as_ms());
+                let text = format::time_of_day(newest.snapshot.wall_time_at(Time(mark)));
                 painter.text(
                     pos2(x, self.rect.bottom()),
                     Align2::CENTER_BOTTOM,
@@ -274,9 +273,10 @@ impl TimelineAxis {
             self.rect.y_range(),
             Stroke::new(size::LINE_STRONG, theme.watermark),
         );
+        let last = if newest.is_live { "now" } else { "end" };
         let x = self.now_x + space::S;
         if self.has_labels {
-            let text = format!("{last}, {}", format::zone_name(self.now.as_ms()));
+            let text = format!("{last}, {}", format::zone_name(newest.snapshot.wall_time()));
             let at = pos2(x, self.rect.top());
             painter.text(at, Align2::LEFT_TOP, text, theme::small(), theme.text);
         } else {

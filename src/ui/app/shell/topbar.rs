@@ -191,7 +191,7 @@ fn health_reasons(view: &ViewContext<'_>) -> String {
             }
             BrokerState::Running => format!(
                 "running since {}",
-                format::date_time(broker.started.as_ms())
+                format::date_time(view.wall_time_at(broker.started))
             ),
             BrokerState::Crashed { message } => format!("crashed: {message}"),
             state => broker_state_label(state).to_owned(),

@@ -9,7 +9,7 @@ use klar_model::{Isolation, PartitionSnapshot, TransactionOutcome};
 use super::canvas::{PanelEdge, StageCanvas, draw_phrases, draw_text, take_top};
 use super::record_row::{OffsetColumns, draw_bracket, draw_note, draw_offset};
 use super::{assignment, consumers, flags, produce_requests, producers};
-use crate::format;
+use crate::format::{self, TimestampMs};
 use crate::query::isolation::IsolationFilter;
 use crate::theme::{self, radius, size, space, stage};
 use crate::widgets::lane_paint::key_color;
@@ -455,7 +455,10 @@ fn draw_record_fields(ui: &Ui, canvas: &StageCanvas<'_>, mut place: Rect) {
     let fields = [
         ("key", record.card.key.clone()),
         ("value", record.card.value.clone()),
-        ("timestamp", format::time_of_day(record.timestamp_ms)),
+        (
+            "timestamp",
+            format::time_of_day(TimestampMs(record.timestamp_ms)),
+        ),
         ("offset", offset.to_string()),
     ];
     let width = inside.width() / fields.len() as f32;

@@ -163,7 +163,8 @@ fn a_fault_card_is_copied_and_dismissed_by_key_button_and_palette() {
     window.run();
     let notices = window.state_mut().notices_mut().shown();
     assert_eq!(notices[0].title, "Copied the fault report");
-    let copied = window.state_mut().state_mut().fault_cards.fault().map(text);
+    let fault = window.state_mut().state_mut().fault_cards.fault();
+    let copied = fault.map(|fault| text(&klar_model::ClusterSnapshot::default(), fault));
     let copied = copied.unwrap();
     for said in [
         HEADLINE,

@@ -6,6 +6,7 @@ use egui::{Key, Modifiers};
 use egui_kittest::kittest::{NodeT as _, Queryable};
 use klar_app::state::{DialogKind, SelectedItem, ViewKey};
 use klar_base::ids::{BrokerId, PartitionIndex};
+use klar_base::wall_clock::WallTime;
 use klar_diagnosis::EventSubject;
 use klar_model::{ClusterEvent, ClusterSnapshot, EventCategory, EventKind};
 use klar_source::SnapshotSource as _;
@@ -43,6 +44,19 @@ fn a_narrowed_timeline_across_themes_and_sizes() {
         .into();
         state.timeline.about = Some(EventSubject::Broker(DEAD));
     });
+}
+
+#[test]
+fn events_after_a_pause_are_dated_by_the_wall_clock() {
+    let fixture = Fixture::shop();
+    fixture.edit(|snapshot| snapshot.pace.behind_ms = 61_234);
+    let mut window = timeline(&fixture);
+    window.run();
+
+    let cluster_ms = fixture.latest().events.last().unwrap().time.as_ms();
+    let shown = |ms| klar_app::format::time_of_day(WallTime::from_ms(ms));
+    assert_ne!(rows_containing(&window, &shown(cluster_ms + 61_234)), 0);
+    assert_eq!(rows_containing(&window, &shown(cluster_ms)), 0);
 }
 
 #[test]

@@ -54,7 +54,7 @@ fn conversation() -> Vec<TracedRequest> {
     let mut idle = request(7, 4_500, "Heartbeat", 1);
     idle.folded = Some(FoldedRequests {
         count: 12,
-        last_time: idle.time.plus_ms(36_000),
+        last_time: idle.arrived_at().plus_ms(36_000).as_time(),
     });
     let mut foreign = request(8, 4_600, "ListGroups", 1);
     foreign.client_id = "kcat".into();

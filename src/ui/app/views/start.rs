@@ -110,7 +110,7 @@ fn draw_recording_intro(ui: &mut Ui, view: &mut ViewContext<'_>) {
     widgets::title(ui, "This is a recording");
     ui.add_space(space::S);
     if let Some((first, last)) = view.recording.span() {
-        let time = |time: Time| format::date_time(time.as_ms());
+        let time = |time: Time| format::date_time(view.wall_time_at(time));
         let cluster = &view.newest().snapshot.cluster_id;
         let (first, last) = (time(first), time(last));
         let description = format!("It shows the cluster {cluster} from {first} to {last}.");

@@ -4,7 +4,7 @@ use klar_base::ids::Offset;
 use klar_model::{CellKind, PartitionSnapshot, TopicSnapshot};
 
 use super::{ExampleContext, GlossaryEntry};
-use crate::format;
+use crate::format::{self, TimestampMs};
 use crate::query::groups::transactional_id_label;
 use crate::query::record_text::preview;
 use crate::query::transactions::blocking_transaction;
@@ -79,7 +79,7 @@ pub const ENTRIES: &[GlossaryEntry] = &[
         example: |context| {
             let (name, partition) = context.named_partition()?;
             let newest = partition.max_timestamp_ms;
-            let at = format::moment(context.now, newest);
+            let at = format::moment(context.snapshot.wall_time(), TimestampMs(newest));
             (newest >= 0).then(|| format!("the latest timestamp in {name} is {at}"))
         },
     },

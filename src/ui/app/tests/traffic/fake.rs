@@ -64,7 +64,7 @@ fn of_group(id: u64, api: &str, version: i16, wait_us: u64) -> TracedRequest {
     };
     TracedRequest {
         id: TraceId(id),
-        time: produce(id).time,
+        time: produce(id).arrived_at().as_time(),
         broker: BrokerId(1),
         client_id: "billing-1".into(),
         api: api.into(),

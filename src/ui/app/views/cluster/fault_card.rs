@@ -175,7 +175,8 @@ fn draw_buttons(
     is_wide: bool,
 ) {
     if let Some(fault) = fault {
-        if button(ui, "×", &format!("Dismiss: {}", fault_text::name(fault))) {
+        let name = format!("Dismiss: {}", fault_text::name(view.snapshot, fault));
+        if button(ui, "×", &name) {
             view.state.fault_cards.dismiss();
         }
         let is_expanded = &mut view.state.fault_cards.is_expanded;
@@ -205,7 +206,7 @@ fn draw_buttons(
 }
 
 fn replay_button(ui: &mut Ui, view: &mut ViewContext<'_>, fault: &TrackedFault) {
-    let name = format!("Watch again: {}", fault_text::name(fault));
+    let name = format!("Watch again: {}", fault_text::name(view.snapshot, fault));
     if can_replay_from(view, fault.began) && button(ui, "Watch again", &name) {
         replay_from(view, fault.began);
     }
@@ -222,11 +223,12 @@ fn draw_details(ui: &mut Ui, view: &mut ViewContext<'_>, fault: &TrackedFault, c
     let height = text.size().y + space::S + size::CONTROL + 2.0 * space::M;
     let bottom = card.top() - space::XS;
     let rect = Rect::from_x_y_ranges(card.x_range(), bottom - height..=bottom);
+    let full_text = || fault_text::text(view.snapshot, fault);
     // The details block clicks on what lies beneath them.
     let response = ui.interact(rect, ui.scope_id().with("fault details"), Sense::click());
-    response.widget_info(|| WidgetInfo::labeled(Role::Label, true, fault_text::text(fault)));
+    response.widget_info(|| WidgetInfo::labeled(Role::Label, true, full_text()));
     if text.elided {
-        response.on_hover_text_at_pointer(fault_text::text(fault));
+        response.on_hover_text_at_pointer(full_text());
     }
     draw_background(ui, rect, Some(fault));
     let inner = rect.shrink(space::M);
@@ -237,7 +239,8 @@ fn draw_details(ui: &mut Ui, view: &mut ViewContext<'_>, fault: &TrackedFault, c
     if !is_wide(card) || offers_replication(view) {
         replay_button(ui, view, fault);
     }
-    if button(ui, "Copy", &format!("Copy: {}", fault_text::name(fault))) {
+    let name = format!("Copy: {}", fault_text::name(view.snapshot, fault));
+    if button(ui, "Copy", &name) {
         copy_fault(view);
     }
     let cards = &mut view.state.fault_cards;

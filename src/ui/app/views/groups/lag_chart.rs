@@ -64,7 +64,7 @@ pub fn draw(
                 curves.iter().map(|one| (one.points.clone(), one)).collect();
             plot(
                 ui,
-                now,
+                view,
                 span,
                 max_lag,
                 height - 2.0 * space::S,
@@ -85,16 +85,16 @@ pub fn draw(
 
 fn plot(
     ui: &mut Ui,
-    now: Time,
+    view: &ViewContext<'_>,
     span: f64,
     max_lag: f64,
     height: f32,
     lines: Vec<(Vec<[f64; 2]>, &LagCurve)>,
     marks: &[&RebalanceRecord],
 ) -> egui_plot::PlotTransform {
-    let theme = ColorTheme::of(ui);
+    let (theme, now) = (ColorTheme::of(ui), view.now);
     let clock = move |x: f64| {
-        let text = format::time_of_day(now.as_ms() + (x * 1_000.0) as i64);
+        let text = format::time_of_day(view.wall_time_at(now.plus_ms((x * 1_000.0) as i64)));
         text.split('.').next().unwrap_or_default().to_owned()
     };
     let margin =

@@ -178,7 +178,7 @@ fn fill_row(
     match group.offset(lag.topic, lag.partition) {
         Some(offset) => {
             if view.profile().knows_coordinator_state {
-                let at = format::short_moment(view.now, offset.at.as_ms());
+                let at = view.short_moment(offset.at);
                 cells.push(TableCell::mono(at).color(theme.muted));
             }
             cells.push(TableCell::text(&offset.metadata).color(theme.muted));

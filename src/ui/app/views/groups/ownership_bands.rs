@@ -8,7 +8,7 @@ use egui::{
     WidgetInfo, pos2, vec2,
 };
 use klar_base::ids::{PartitionIndex, Time};
-use klar_model::GroupSnapshot;
+use klar_model::{ClusterSnapshot, GroupSnapshot};
 
 use crate::format;
 use crate::history::{OwnershipSpan, RebalanceRecord};
@@ -22,7 +22,8 @@ const NAME_MIN_WIDTH: f32 = 132.0;
 const NAME_MAX_SHARE: f32 = 0.4;
 
 /// Maps the time range that is shown to x coordinates.
-struct BandTimeAxis {
+struct BandTimeAxis<'a> {
+    snapshot: &'a ClusterSnapshot,
     now: Time,
     span_us: i64,
     name_width: f32,
@@ -30,7 +31,7 @@ struct BandTimeAxis {
     width: f32,
 }
 
-impl BandTimeAxis {
+impl BandTimeAxis<'_> {
     fn x(&self, time: Time) -> f32 {
         let share = (time.0 - self.now.0 + self.span_us) as f32 / self.span_us as f32;
         self.left + self.width * share.clamp(0.0, 1.0)
@@ -100,6 +101,7 @@ pub fn draw(
         .min(ui.available_width() * NAME_MAX_SHARE)
         .max(NAME_MIN_WIDTH);
     let axis = BandTimeAxis {
+        snapshot: view.snapshot,
         now: view.now,
         span_us: i64::from(view.state.preferences.timeline_span_s) * 1_000_000,
         name_width,
@@ -134,7 +136,7 @@ pub fn draw(
 fn draw_partition_row(
     ui: &mut Ui,
     theme: &ColorTheme,
-    axis: &BandTimeAxis,
+    axis: &BandTimeAxis<'_>,
     members: &MemberStyles,
     (topic, partition, owned): (&str, PartitionIndex, &VecDeque<OwnershipSpan>),
     y: f32,
@@ -160,7 +162,7 @@ fn draw_partition_row(
         }
         let rect = Rect::from_x_y_ranges(axis.x(one.since)..=axis.x(until), whole.y_range());
         let caption = draw_owner_span(ui, theme, members, one, rect);
-        let since = format::time_of_day(one.since.as_ms());
+        let since = format::time_of_day(axis.snapshot.wall_time_at(one.since));
         let caption = format!("{caption} since {since}");
         if response.hover_pos().is_some_and(|at| rect.contains(at)) {
             tooltip = Some(format!("{name}: {caption}"));
@@ -223,7 +225,7 @@ fn hatch(painter: &Painter, rect: Rect, color: Color32) {
 fn draw_rebalance_marks(
     ui: &Ui,
     theme: &ColorTheme,
-    axis: &BandTimeAxis,
+    axis: &BandTimeAxis<'_>,
     rebalances: &[&RebalanceRecord],
     top: f32,
     bottom: f32,
@@ -240,7 +242,7 @@ fn draw_rebalance_marks(
     }
 }
 
-fn draw_time_labels(ui: &mut Ui, theme: &ColorTheme, axis: &BandTimeAxis) {
+fn draw_time_labels(ui: &mut Ui, theme: &ColorTheme, axis: &BandTimeAxis<'_>) {
     const PARTS: i64 = 4;
     let (rect, _) = ui.allocate_exact_size(
         vec2(ui.available_width(), measure::BAND_PITCH),
@@ -248,7 +250,7 @@ fn draw_time_labels(ui: &mut Ui, theme: &ColorTheme, axis: &BandTimeAxis) {
     );
     for part in 0..=PARTS {
         let time = Time(axis.start().0 + axis.span_us * part / PARTS);
-        let caption = format::time_of_day(time.as_ms());
+        let caption = format::time_of_day(axis.snapshot.wall_time_at(time));
         let caption = caption.split('.').next().unwrap_or_default();
         let align = match part {
             0 => Align2::LEFT_TOP,

@@ -58,7 +58,7 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, group: &Arc<GroupSnapshot>)
             return fill_remote_row(view, one, theme);
         }
         vec![
-            TableCell::mono(format::short_moment(view.now, one.started_at.as_ms())),
+            TableCell::mono(view.short_moment(one.started_at)),
             match one.ended_at {
                 Some(ended) => {
                     TableCell::mono(format::milliseconds(ended.since_us(one.started_at)))
@@ -78,7 +78,7 @@ fn fill_remote_row(
     one: &RebalanceRecord,
     theme: &ColorTheme,
 ) -> Vec<TableCell> {
-    let began = format::short_moment(view.now, one.started_at.as_ms());
+    let began = view.short_moment(one.started_at);
     let members = (one.members > 0).then(|| format::count(one.members.into()));
     vec![
         TableCell::mono(format!("≈ {began}")),

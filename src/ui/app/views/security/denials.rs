@@ -136,7 +136,7 @@ fn draw_denial(
         let details = format!(
             "{} · last at {} · {} from {} · {}",
             format::pluralize(denial.count, "time"),
-            format::short_moment(view.now, denial.time.as_ms()),
+            view.short_moment(denial.time),
             denial.api,
             denial.client_id,
             denial.host

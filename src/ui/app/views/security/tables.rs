@@ -311,7 +311,7 @@ fn draw_throttled(ui: &mut Ui, view: &ViewContext<'_>, clients: &[ThrottledClien
                 format::duration_ms(client.total_ms)
             );
             draw_line(ui, &who, theme::heading(), color);
-            let when = format::short_moment(view.now, client.time.as_ms());
+            let when = view.short_moment(client.time);
             let why = format!("{} · last at {when}", quota_text(&client.quota));
             draw_line(ui, &why, theme::small(), theme.muted);
             ui.add_space(space::XS);

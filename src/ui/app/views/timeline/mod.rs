@@ -205,10 +205,10 @@ fn draw_rows(ui: &mut Ui, view: &mut ViewContext<'_>, shown: &[Arc<ClusterEvent>
         SelectedItem::Event(number) => shown.iter().position(|event| event.number == number),
         _ => None,
     };
-    let date = |time: Time| format::date(time.as_ms());
+    let date = |time: Time| format::date(view.wall_time_at(time));
     let today = shown
         .last()
-        .is_some_and(|oldest| date(oldest.time) == date(view.now));
+        .is_some_and(|oldest| date(oldest.time) == format::date(view.wall_time()));
     let height = if ui.available_width() < ONE_LINE_MIN_WIDTH {
         TWO_LINE_ROW
     } else {
@@ -243,11 +243,11 @@ struct EventRowText {
 
 impl EventRowText {
     fn new(view: &ViewContext<'_>, event: &ClusterEvent, today: bool) -> EventRowText {
-        let ms = event.time.as_ms();
+        let at = view.wall_time_at(event.time);
         let (time, time_width) = if today {
-            (format::time_of_day(ms), TIME_WIDTH[1])
+            (format::time_of_day(at), TIME_WIDTH[1])
         } else {
-            (format::date_time(ms), TIME_WIDTH[0])
+            (format::date_time(at), TIME_WIDTH[0])
         };
         // klar polls a remote cluster, so milliseconds would claim too much.
         let time = match time

@@ -11,7 +11,7 @@ use klar_base::ids::TopicId;
 use klar_model::TopicSnapshot;
 
 use crate::actions::transfers::can_import;
-use crate::format;
+use crate::format::{self, TimestampMs};
 use crate::query::empty_state as reasons;
 use crate::query::record_count::record_count_text;
 use crate::query::replicas::{PartitionProblems, health_summary};
@@ -438,8 +438,8 @@ fn number(
         number(bytes > 0.0, format::byte_rate(bytes)),
         TableCell::mono(format::bytes(totals.bytes)),
         TableCell::mono(format::short_moment(
-            view.wall_time().as_time(),
-            totals.newest_ms,
+            view.wall_time(),
+            TimestampMs(totals.newest_ms),
         ))
         .color(theme.muted),
     ]

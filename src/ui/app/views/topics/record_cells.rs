@@ -3,7 +3,7 @@
 use klar_decode::{FilterKind, RecordFilter};
 use klar_model::{BrowseRow, FieldPath, FieldValue, RecordAttribute, RecordPart};
 
-use crate::format;
+use crate::format::{self, TimestampMs};
 use crate::query::key_colours::{KeyPalette, KeyShade, TopicColouring, value_shade};
 use crate::query::record_columns::{PlacedColumn, RecordColumn, offset_text, schema_text};
 use crate::query::record_fields::{cell_text, is_container, short_text};
@@ -28,7 +28,7 @@ pub struct RowFormatter<'a> {
     pub searches_values: bool,
     pub keys: &'a KeyPalette,
     pub theme: &'static ColorTheme,
-    pub format_time: fn(i64) -> String,
+    pub format_time: fn(TimestampMs) -> String,
 }
 
 impl RowFormatter<'_> {
@@ -38,7 +38,7 @@ impl RowFormatter<'_> {
         let mut cells = Vec::with_capacity(self.columns.len());
         for placed in self.columns {
             cells.push(match &placed.column {
-                RecordColumn::Time => muted((self.format_time)(row.timestamp_ms)),
+                RecordColumn::Time => muted((self.format_time)(TimestampMs(row.timestamp_ms))),
                 RecordColumn::Topic => TableCell::text(row.topic.as_deref().unwrap_or(self.topic)),
                 RecordColumn::Offset => muted(offset_text(row)),
                 RecordColumn::Field(path) => {

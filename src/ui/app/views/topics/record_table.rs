@@ -15,7 +15,7 @@ use klar_model::{
 use super::page::step_index;
 use super::record_cells::RowFormatter;
 use super::record_controls::outline_checkboxes;
-use crate::format;
+use crate::format::{self, TimestampMs};
 use crate::inspector::field_menu::{self, FieldMenuTarget};
 use crate::query::record_columns::{
     FieldCatalog, MAX_CHOSEN_COLUMNS, PlacedColumn, RecordColumn, TableSpace,
@@ -340,18 +340,18 @@ fn time_format(
     ui: &Ui,
     view: &ViewContext<'_>,
     results: &BrowseSnapshot,
-) -> (fn(i64) -> String, usize) {
-    let today = format::date(view.wall_time().as_ms());
+) -> (fn(TimestampMs) -> String, usize) {
+    let today = format::date(view.wall_time());
     let mut ends = results.rows.first().into_iter().chain(results.rows.last());
-    let format_time: fn(i64) -> String = if ends.all(|row| format::date(row.timestamp_ms) == today)
-    {
+    let is_today = ends.all(|row| format::date(TimestampMs(row.timestamp_ms)) == today);
+    let format_time: fn(TimestampMs) -> String = if is_today {
         format::time_of_day
     } else if ui.available_width() >= WIDE_TABLE {
         format::date_time
     } else {
         format::date_minute
     };
-    (format_time, format_time(view.wall_time().as_ms()).len())
+    (format_time, format_time(view.wall_time().into()).len())
 }
 
 fn time_heading() -> String {

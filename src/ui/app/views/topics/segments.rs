@@ -4,7 +4,8 @@
 use std::sync::Arc;
 
 use egui::{Rect, Role, Sense, Ui, WidgetInfo, pos2, vec2};
-use klar_base::ids::{Offset, PartitionIndex, Time};
+use klar_base::ids::{Offset, PartitionIndex};
+use klar_base::wall_clock::WallTime;
 use klar_model::{
     BatchDetail, PartitionSnapshot, SEGMENT_BATCHES, SegmentDetail, SegmentFocus, SegmentSnapshot,
     TopicSnapshot,
@@ -12,7 +13,7 @@ use klar_model::{
 
 use super::page::step_index;
 use super::{cleaning, segment_records};
-use crate::format;
+use crate::format::{self, TimestampMs};
 use crate::state::{SelectedItem, TopicTab};
 use crate::theme::{self, ColorTheme, size, space};
 use crate::view_context::ViewContext;
@@ -287,13 +288,7 @@ fn draw_files(
     let is_narrow = ui.available_width() < FULL_NAME_MIN_WIDTH;
     let clicked = table.scrolling_rows(ui, ("segments", &topic.name), &rows, |index| {
         let (partition, segment) = segments[index];
-        fill_file_row(
-            partition,
-            segment,
-            view.wall_time().as_time(),
-            is_narrow,
-            theme,
-        )
+        fill_file_row(partition, segment, view.wall_time(), is_narrow, theme)
     });
     let chosen = clicked.or(at.filter(|_| step != 0));
     if let Some((partition, segment)) = chosen.and_then(|index| segments.get(index)) {
@@ -306,7 +301,7 @@ fn draw_files(
 fn fill_file_row(
     partition: &PartitionSnapshot,
     segment: &SegmentSnapshot,
-    now: Time,
+    now: WallTime,
     is_narrow: bool,
     theme: &ColorTheme,
 ) -> Vec<TableCell> {
@@ -325,7 +320,11 @@ fn fill_file_row(
         TableCell::mono(format::bytes(segment.bytes)),
         TableCell::mono(format::count(u64::from(segment.index_entries))).color(theme.muted),
         TableCell::mono(format::count(u64::from(segment.time_index_entries))).color(theme.muted),
-        TableCell::mono(format::short_moment(now, segment.max_timestamp_ms)).color(theme.muted),
+        TableCell::mono(format::short_moment(
+            now,
+            TimestampMs(segment.max_timestamp_ms),
+        ))
+        .color(theme.muted),
     ]
 }
 
@@ -487,7 +486,12 @@ fn draw_time_index(ui: &mut Ui, detail: &SegmentDetail) {
         "time index",
         &TIME_INDEX_COLUMNS,
         &detail.time_index,
-        |(timestamp, offset)| [format::date_time(*timestamp), format::signed(offset.0)],
+        |(timestamp, offset)| {
+            [
+                format::date_time(TimestampMs(*timestamp)),
+                format::signed(offset.0),
+            ]
+        },
     );
 }
 

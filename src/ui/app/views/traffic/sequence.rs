@@ -38,7 +38,7 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
         .map(AsRef::as_ref)
         .filter(|one| one.client_id == client)
         .collect();
-    requests.sort_by_key(|request| (request.time, request.id));
+    requests.sort_by_key(|request| (request.arrived_at(), request.id));
     if widgets::small_link(ui, "← Choose another client").clicked() {
         set_client(view, None);
     }
@@ -205,9 +205,9 @@ fn draw_rows(
 fn gap_us(previous: &TracedRequest, request: &TracedRequest) -> Option<u64> {
     let last_arrival = previous
         .folded
-        .map_or(previous.time, |folded| folded.last_time);
+        .map_or(previous.arrived_at(), |folded| folded.last_arrived_at());
     let gap_us = request
-        .time
+        .arrived_at()
         .since_us(last_arrival.plus_us(previous.stages.total_us()));
     (gap_us >= MIN_MARKED_GAP_US).then_some(gap_us)
 }

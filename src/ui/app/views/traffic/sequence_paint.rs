@@ -91,7 +91,7 @@ impl SequenceLifelines {
         let column = Rangef::new(row.left(), self.client - space::S);
         let line = |top: f32| Rect::from_x_y_ranges(column, top..=top + measure::LABEL);
         let top = row.top() + measure::REQUEST_Y - measure::LABEL / 2.0;
-        let time = format::time_of_day(request.time.as_ms());
+        let time = format::time_of_day(request.arrived_at());
         paint_cell_text(
             ui,
             line(top),

@@ -68,7 +68,7 @@ fn draw_cluster_facts(ui: &mut Ui, view: &ViewContext<'_>, broker: &BrokerSnapsh
         let (text, color) = state_label(&broker.state, theme);
         facts.coloured("State", text, color);
         if let Some(since) = state_since(view.snapshot, broker) {
-            facts.mono("Since", &format::short_moment(view.now, since.as_ms()));
+            facts.mono("Since", &view.short_moment(since));
         }
         if view.snapshot.brokers.len() > 1 {
             add_cluster_facts(facts, view.snapshot, broker, theme);

@@ -276,7 +276,8 @@ pub fn draw_archived(ui: &mut Ui, view: &mut ViewContext<'_>, group: &ShareGroup
         }),
         _ => None,
     };
-    let (now, theme, rows) = (view.now, ColorTheme::of(ui), (records.len(), selected));
+    let (snapshot, now) = (view.snapshot, view.wall_time());
+    let (theme, rows) = (ColorTheme::of(ui), (records.len(), selected));
     let chosen = draw_table(ui, view, &columns, rows, |index| {
         let (state, record) = records[index];
         let mut members = group.members.iter();
@@ -287,7 +288,8 @@ pub fn draw_archived(ui: &mut Ui, view: &mut ViewContext<'_>, group: &ShareGroup
             TableCell::mono(record.delivery_count.to_string()),
             dead_letter_cell(theme, &record.dead_letter),
             TableCell::text(member.map_or(reported::DASH, |member| &member.client_id)),
-            TableCell::mono(format::short_moment(now, record.at.as_ms())).color(theme.muted),
+            TableCell::mono(format::short_moment(now, snapshot.wall_time_at(record.at)))
+                .color(theme.muted),
         ]
     });
     if let Some(choice) = chosen {
