@@ -291,6 +291,12 @@ impl Consumer {
         self.links.forget_topic(topic);
     }
 
+    /// Asks for the leaders of the watched topics again.
+    #[doc(hidden)]
+    pub fn refresh_metadata(&mut self, now: Time) {
+        self.links.refresh_soon(now);
+    }
+
     /// What is known of the cluster.
     pub fn cluster(&self) -> &ClusterView {
         &self.links.cluster

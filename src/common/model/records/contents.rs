@@ -288,6 +288,10 @@ pub struct BrowseSnapshot {
     /// Why the expression failed on a record, if the cause was not a missing field. It is the first such error.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub filter_error: Option<String>,
+    /// The partitions that have no leader, or whose leader does not respond. They are read when they return, and the
+    /// search is not complete before that.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub missing_partitions: Vec<(String, PartitionIndex)>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]

@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use klar_base::ids::{Offset, PartitionIndex, Time};
+use klar_base::ids::{BrokerId, Offset, PartitionIndex, Time};
 use klar_client::{ClientError, Consumer, ConsumerEvent, FetchedRecords, OffsetQuery, OffsetSpec};
 use klar_model::NamedPartition;
 
@@ -18,6 +18,9 @@ pub struct RangeReader {
     /// The offsets that are still to be fetched. A partition is removed at the end of its range.
     remaining: BTreeMap<NamedPartition, Range<Offset>>,
     lookups: BTreeMap<NamedPartition, RangeLookup>,
+    /// The pending probes, each with the leader that it was meant for.
+    probes: BTreeMap<NamedPartition, (OffsetQuery, Option<BrokerId>)>,
+    responsive: Vec<NamedPartition>,
 }
 
 /// The two ListOffsets queries for one partition.
@@ -51,6 +54,8 @@ impl RangeReader {
             consumer,
             remaining: BTreeMap::new(),
             lookups: BTreeMap::new(),
+            probes: BTreeMap::new(),
+            responsive: Vec::new(),
         }
     }
 
@@ -93,6 +98,38 @@ impl RangeReader {
         }
     }
 
+    /// Stops the lookup and the range of one partition.
+    pub fn stop_partition(&mut self, topic_partition: &NamedPartition) {
+        self.lookups.remove(topic_partition);
+        self.remaining.remove(topic_partition);
+        self.consumer
+            .unassign(&topic_partition.0, topic_partition.1);
+    }
+
+    /// Whether the partition is known to exist and to have no leader.
+    pub fn is_leaderless(&self, topic: &str, partition: PartitionIndex) -> bool {
+        let known = self.consumer.cluster().partition(topic, partition);
+        known.is_some_and(|known| known.leader.is_none())
+    }
+
+    /// Tests whether the partition's leader responds, unless that is being tested. [`RangeReader::stop`] does not end it.
+    pub fn probe(&mut self, now: Time, topic_partition: &NamedPartition) {
+        let (topic, partition) = (&topic_partition.0, topic_partition.1);
+        let leader = self.consumer.cluster().leader(topic, partition);
+        let pending = self.probes.get(topic_partition);
+        if pending.is_none_or(|(_, probed)| *probed != leader) {
+            let query = self
+                .consumer
+                .lookup_offset(now, topic, partition, OffsetSpec::Latest);
+            self.probes.insert(topic_partition.clone(), (query, leader));
+        }
+    }
+
+    /// The probed partitions for which [`RangeReader::poll`] has seen an offset or a final error.
+    pub fn take_responsive(&mut self) -> Vec<NamedPartition> {
+        std::mem::take(&mut self.responsive)
+    }
+
     /// Whether every lookup and every range has come to its end.
     pub fn is_idle(&self) -> bool {
         self.lookups.is_empty() && self.remaining.is_empty()
@@ -107,10 +144,7 @@ impl RangeReader {
                     topic,
                     partition,
                     answer,
-                } => match answer {
-                    Ok(offset) => self.on_offset((topic, partition), query, offset),
-                    Err(error) => self.on_failure((topic, partition), error),
-                },
+                } => self.on_offset((topic, partition), query, answer),
                 ConsumerEvent::Records(fetched) => {
                     let topic_partition = (fetched.topic.clone(), fetched.partition);
                     self.advance(topic_partition, fetched.next, Some(fetched))
@@ -143,14 +177,13 @@ impl RangeReader {
         }
     }
 
-    /// Ignores the failure of a lookup or range that was stopped.
+    /// Ignores the failure of a range that was stopped.
     fn on_failure(
         &self,
         topic_partition: NamedPartition,
         error: ClientError,
     ) -> Option<RangeEvent> {
-        let is_wanted = self.lookups.contains_key(&topic_partition)
-            || self.remaining.contains_key(&topic_partition);
+        let is_wanted = self.remaining.contains_key(&topic_partition);
         is_wanted.then_some(RangeEvent::Failed(topic_partition.1, error))
     }
 
@@ -158,14 +191,26 @@ impl RangeReader {
         &mut self,
         topic_partition: NamedPartition,
         query: OffsetQuery,
-        offset: Offset,
+        result: Result<Offset, ClientError>,
     ) -> Option<RangeEvent> {
-        let lookup = self.lookups.get_mut(&topic_partition)?;
-        if query == lookup.start_query {
-            lookup.start = Some(offset);
-        } else if query == lookup.end_query {
-            lookup.end = Some(offset);
+        let probe = self.probes.get(&topic_partition);
+        if probe.is_some_and(|(probe_query, _)| *probe_query == query) {
+            self.probes.remove(&topic_partition);
+            if !matches!(result, Err(ClientError::TimedOut { .. })) {
+                self.responsive.push(topic_partition);
+            }
+            return None;
         }
+
+        // The queries of a stopped lookup may end after the next lookup has begun.
+        let lookup = self.lookups.get_mut(&topic_partition)?;
+        match result {
+            _ if query != lookup.start_query && query != lookup.end_query => return None,
+            Ok(offset) if query == lookup.start_query => lookup.start = Some(offset),
+            Ok(offset) => lookup.end = Some(offset),
+            Err(error) => return Some(RangeEvent::Failed(topic_partition.1, error)),
+        }
+
         let offsets = lookup.start?..lookup.end?;
         self.lookups.remove(&topic_partition);
         Some(RangeEvent::Found(topic_partition.1, offsets))

@@ -7,7 +7,10 @@ use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
 
 use klar_base::ids::{Offset, PartitionIndex, ProducerId};
-use klar_client::{ClientError, Consumer, ConsumerConfig, FetchedRecords, OffsetSpec, RecordView};
+use klar_base::word_lists::join_at_most;
+use klar_client::{
+    ClientError, Consumer, ConsumerConfig, FetchedRecords, OffsetSpec, RecordView, TopicView,
+};
 use klar_decode::RecordInput;
 use klar_files::FileRecord;
 use klar_model::{ExportEnd, ExportPlan, Failure, Isolation};
@@ -27,6 +30,8 @@ const CHUNK_BYTES: (usize, usize) = (64 * 1024, 1024 * 1024);
 const STEP_EXPANSION: u64 = 8;
 /// A partition that sends nothing for this long counts as unreadable.
 const READ_TIMEOUT_MS: i64 = 60_000;
+/// The most partitions that an error names.
+const MAX_NAMED_PARTITIONS: usize = 20;
 
 /// Reads offset ranges of a topic's partitions as one merged stream of records.
 pub struct TopicRangeReader {
@@ -349,7 +354,8 @@ pub async fn find_spans(
         let (partition, mut offsets) = match reader.next_event(driver).await {
             RangeEvent::Found(partition, offsets) => (partition, offsets),
             RangeEvent::Failed(partition, error) => {
-                return Err(offset_lookup_failure(plan, partition, &error));
+                let known = reader.consumer.cluster().topics.get(&plan.topic);
+                return Err(offset_lookup_failure(plan, known, partition, &error));
             }
             RangeEvent::Chunk(_) => continue,
         };
@@ -373,10 +379,30 @@ pub async fn find_spans(
 
 fn offset_lookup_failure(
     plan: &ExportPlan,
+    known: Option<&TopicView>,
     partition: PartitionIndex,
     error: &ClientError,
 ) -> Failure {
     let failure = error.to_failure();
+    if let (ClientError::TimedOut { .. }, Some(known), None) = (error, known, plan.partition) {
+        let missing: Vec<String> = (0..)
+            .zip(&known.partitions)
+            .filter(|(index, view)| *index == partition.0 || view.leader.is_none())
+            .map(|(index, _)| format!("{}-{index}", plan.topic))
+            .collect();
+        if !missing.is_empty() {
+            let missing = join_at_most(&missing, MAX_NAMED_PARTITIONS);
+            return Failure {
+                what: format!("cannot read {missing}: {}", failure.what),
+                what_to_do: format!(
+                    "{} Other partitions can be read one at a time.",
+                    failure.what_to_do
+                ),
+                ..failure
+            };
+        }
+    }
+
     let place = match plan.partition {
         Some(_) => format!("{}-{partition}", plan.topic),
         None => format!("topic {}", plan.topic),
@@ -400,5 +426,28 @@ pub fn file_record(partition: PartitionIndex, record: &RecordView<'_>) -> FileRe
         partition: Some(partition),
         timestamp_ms: Some(owned.timestamp_ms),
         line: 0,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use klar_base::ids::BrokerId;
+
+    use super::*;
+
+    #[test]
+    fn a_timeout_names_every_partition_without_a_leader() {
+        let plan = serde_json::from_str(r#"{"topic": "a", "file": "a.jsonl"}"#).unwrap();
+        let mut known = TopicView::default();
+        known.partitions.resize_with(3, Default::default);
+        known.partitions[1].leader = Some(BrokerId(1));
+        let error = ClientError::TimedOut {
+            waited_ms: 30_000,
+            last: "a-0 has no leader".into(),
+        };
+
+        let failure = offset_lookup_failure(&plan, Some(&known), PartitionIndex(0), &error);
+        assert!(failure.what.starts_with("cannot read a-0 and a-2: "));
+        assert_eq!(failure.name, error.name());
     }
 }

@@ -2,39 +2,38 @@
 //!
 //! The search tracks its progress, keeps a bounded number of rows, and can be paused, resumed or dropped at any record.
 //! Each step processes a limited part of one fetched chunk, so that the cluster's event loop stays responsive. At a
-//! record whose schema is not known yet, the search waits until its owner has looked the schema up.
+//! record whose schema is not known yet, the search waits until its owner has looked the schema up. It does not wait
+//! for a partition that is unavailable, but reads that when it returns.
 
+mod bounds;
 mod matcher;
+mod missing;
 mod plan;
+mod rows;
 mod scan;
 mod topic_queue;
 
-use std::collections::{BTreeMap, VecDeque};
-use std::ops::Range;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, UNIX_EPOCH};
 
 use klar_base::ids::{Offset, PartitionIndex, Time};
 use klar_client::{
-    ClientConfig, ClientError, ClientMachine as _, Consumer, ConsumerConfig, FetchedRecords,
-    OffsetSpec,
+    ClientConfig, ClientMachine as _, Consumer, ConsumerConfig, FetchedRecords, OffsetSpec,
 };
 use klar_decode::{SchemaLookup, SchemaNeeded};
-use klar_model::{
-    BrowseFrom, BrowseQuery, BrowseRow, BrowseSnapshot, BrowseState, Failure, MAX_BROWSE_ROWS,
-    TopicFormats,
-};
+use klar_model::{BrowseFrom, BrowseQuery, BrowseSnapshot, BrowseState, Failure, TopicFormats};
 use klar_protocol::records::BatchError;
 use matcher::RecordMatcher;
+use missing::MissingPartitions;
 pub use plan::SearchPlan;
+use rows::MatchedRows;
 use scan::PartitionScan;
 pub use topic_queue::TopicQueue;
 
 use crate::clients::range_reader::{RangeChunk, RangeEvent, RangeReader};
 use crate::clients::registry_client::SchemaResult;
 
-/// How long to wait for a topic that does not exist yet.
-const TOPIC_TIMEOUT_MS: i64 = 3_000;
 /// A step ends with the batch in which it has scanned this many bytes of records.
 const STEP_BYTES: u64 = 256 * 1024;
 /// A step also ends after checking records for this long, because a filter may be slow on each of them.
@@ -49,9 +48,14 @@ pub struct RecordBrowser {
     matcher: RecordMatcher,
     formats: Arc<BTreeMap<String, TopicFormats>>,
     all_topics: Option<TopicQueue>,
-    /// The topic that is being read, and since when.
+    /// The topic that is being read.
     topic: String,
-    started_at: Time,
+    /// When the search last made progress.
+    waiting_since: Time,
+    /// Milliseconds since the Unix epoch.
+    created_at_ms: i64,
+    /// Where a live tail begins in a partition that has no scan yet.
+    tail_start: OffsetSpec,
     /// The rest of a chunk, for the next step.
     unscanned: Option<FetchedRecords>,
     needed_schema: Option<SchemaLookup>,
@@ -60,10 +64,10 @@ pub struct RecordBrowser {
     reading_since: Option<Instant>,
     phase: BrowsePhase,
     scans: BTreeMap<PartitionIndex, PartitionScan>,
-    rows: VecDeque<Arc<BrowseRow>>,
-    /// Matches that are not shown yet, in order.
-    held: VecDeque<Arc<BrowseRow>>,
-    limit: usize,
+    /// The partitions whose offsets are being looked up.
+    unbounded: BTreeSet<PartitionIndex>,
+    missing: MissingPartitions,
+    rows: MatchedRows,
     scanned: u64,
     bytes_scanned: u64,
     /// When to step again, because the consumer may have more events.
@@ -75,6 +79,8 @@ enum BrowsePhase {
     FindPartitions,
     FindBounds,
     Reading,
+    /// Everything but the missing partitions has been read.
+    AwaitingPartitions,
     Paused,
     LimitReached,
     Complete,
@@ -89,23 +95,27 @@ impl RecordBrowser {
         if plan.query.from != BrowseFrom::LiveTail || plan.all_topics.is_some() {
             config.max_wait_ms = BOUNDED_FETCH_WAIT_MS;
         }
+
+        let since_epoch = UNIX_EPOCH.elapsed().unwrap_or_default();
         let mut browser = RecordBrowser {
             reader: RangeReader::new(Consumer::new(config)),
             matcher: RecordMatcher::new(&plan.query, plan.mode)?,
-            limit: plan.query.limit.clamp(1, MAX_BROWSE_ROWS),
+            rows: MatchedRows::new(plan.query.limit),
             topic: plan.query.topic.clone(),
             query: plan.query,
             formats: plan.formats,
             all_topics: plan.all_topics.map(|queue| *queue),
-            started_at: now,
+            waiting_since: now,
+            created_at_ms: i64::try_from(since_epoch.as_millis()).unwrap_or(i64::MAX),
+            tail_start: OffsetSpec::Latest,
             unscanned: None,
             needed_schema: None,
             elapsed: Duration::ZERO,
             reading_since: Some(Instant::now()),
             phase: BrowsePhase::FindPartitions,
             scans: BTreeMap::new(),
-            rows: VecDeque::new(),
-            held: VecDeque::new(),
+            unbounded: BTreeSet::new(),
+            missing: MissingPartitions::default(),
             scanned: 0,
             bytes_scanned: 0,
             next_step_at: None,
@@ -164,7 +174,7 @@ impl RecordBrowser {
         self.reader.consumer.watch_topic(now, &self.topic);
         self.reset_decoder();
         self.scans.clear();
-        self.started_at = now;
+        self.waiting_since = now;
         self.phase = BrowsePhase::FindPartitions;
         self.next_step_at = Some(now);
     }
@@ -177,11 +187,21 @@ impl RecordBrowser {
             .as_mut()
             .and_then(|queue| queue.advance(offsets))
         else {
+            if !self.missing.is_empty() {
+                self.next_step_at = Some(now);
+                return self.halt(BrowsePhase::AwaitingPartitions);
+            }
             let failure = self.all_topics.as_ref().and_then(TopicQueue::failure);
             return self.halt(failure.map_or(BrowsePhase::Complete, BrowsePhase::Failed));
         };
+        self.switch_topic(now, next);
+    }
+
+    fn switch_topic(&mut self, now: Time, next: String) {
         self.stop_reading();
-        self.reader.consumer.unwatch_topic(&self.topic);
+        if !self.missing.has_topic(&self.topic) {
+            self.reader.consumer.unwatch_topic(&self.topic);
+        }
         self.topic = next;
         self.begin_topic(now);
     }
@@ -194,21 +214,20 @@ impl RecordBrowser {
     /// Continues after a pause or after the row limit was reached.
     pub fn resume(&mut self, now: Time) {
         match self.phase {
-            BrowsePhase::LimitReached => {
-                let step = self.query.limit.clamp(1, MAX_BROWSE_ROWS);
-                if self.limit + step > MAX_BROWSE_ROWS {
-                    self.rows.clear();
-                    self.limit = 0;
-                }
-                self.limit += step;
-            }
+            BrowsePhase::LimitReached => self.rows.add_page(),
             BrowsePhase::Paused => {}
             _ => return,
         }
         self.reading_since = Some(Instant::now());
-        if self.scans.is_empty() {
+        self.waiting_since = now;
+
+        if !self.unbounded.is_empty() {
+            return self.find_bounds(now);
+        }
+        if self.scans.is_empty() && !self.missing.has_topic(&self.topic) {
             return self.begin_topic(now);
         }
+
         self.phase = BrowsePhase::Reading;
         self.show_held();
         if self.phase == BrowsePhase::Reading {
@@ -219,33 +238,43 @@ impl RecordBrowser {
 
     /// Stops reading until [`RecordBrowser::resume`].
     pub fn pause(&mut self) {
-        match self.phase {
-            BrowsePhase::FindPartitions | BrowsePhase::FindBounds => self.scans.clear(),
-            BrowsePhase::Reading => {}
-            _ => return,
+        if self.state() == BrowseState::Running {
+            self.halt(BrowsePhase::Paused);
         }
-        self.halt(BrowsePhase::Paused);
     }
 
     /// Processes the consumer's events. Returns whether the snapshot has changed. Call it around each poll of the
     /// consumer.
     pub fn step(&mut self, now: Time) -> bool {
         self.next_step_at = None;
-        match self.phase {
+        let has_progressed = match self.phase {
             BrowsePhase::FindPartitions => self.find_partitions(now),
-            BrowsePhase::FindBounds | BrowsePhase::Reading => self.process_events(now),
-            _ => false,
+            BrowsePhase::FindBounds | BrowsePhase::Reading => {
+                self.process_events(now) || self.skip_unavailable(now)
+            }
+            // Only probes are left.
+            _ => self.process_events(now),
+        };
+
+        let has_returned = self.missing.probe(now, &mut self.reader);
+        let has_progressed = self.add_returned(now) || has_progressed;
+        if has_progressed {
+            self.waiting_since = now;
         }
+        has_progressed || has_returned
     }
 
     pub fn next_wakeup(&self) -> Option<Time> {
-        let timeout = (self.phase == BrowsePhase::FindPartitions)
-            .then(|| self.started_at.plus_ms(TOPIC_TIMEOUT_MS));
         let machine = self.reader.consumer.next_wakeup();
-        [timeout, machine, self.next_step_at]
-            .into_iter()
-            .flatten()
-            .min()
+        [
+            self.deadline(),
+            self.missing.next_wakeup(),
+            machine,
+            self.next_step_at,
+        ]
+        .into_iter()
+        .flatten()
+        .min()
     }
 
     pub fn snapshot(&self) -> Arc<BrowseSnapshot> {
@@ -259,66 +288,32 @@ impl RecordBrowser {
                 .map_or(Duration::ZERO, |since| since.elapsed());
         Arc::new(BrowseSnapshot {
             query: self.query.clone(),
-            rows: self.rows.iter().cloned().collect(),
+            rows: self.rows.shown.iter().cloned().collect(),
             scanned: self.scanned,
             of: self
                 .topic_offsets()
                 .saturating_add(other_offsets)
                 .max(self.scanned),
             bytes_scanned: self.bytes_scanned,
-            state: match &self.phase {
-                BrowsePhase::FindPartitions | BrowsePhase::FindBounds | BrowsePhase::Reading => {
-                    BrowseState::Running
-                }
-                BrowsePhase::Paused => BrowseState::Paused,
-                BrowsePhase::LimitReached => BrowseState::LimitReached,
-                BrowsePhase::Complete => BrowseState::Complete,
-                BrowsePhase::Failed(failure) => BrowseState::Failed(failure.clone()),
-            },
+            state: self.state(),
+            missing_partitions: self.missing.names(),
             elapsed_ms: u64::try_from(elapsed.as_millis()).unwrap_or(u64::MAX),
             undecodable: self.matcher.undecodable,
             filter_error: self.matcher.filter_error.clone(),
         })
     }
 
-    fn find_partitions(&mut self, now: Time) -> bool {
-        let Some(topic) = self.reader.consumer.cluster().topics.get(&self.topic) else {
-            return self.fail_if_timed_out(now, None);
-        };
-        if topic.error != 0 || topic.partitions.is_empty() {
-            let error = ClientError::broker(topic.error, None);
-            return self.fail_if_timed_out(now, Some(error));
+    fn state(&self) -> BrowseState {
+        match &self.phase {
+            BrowsePhase::FindPartitions
+            | BrowsePhase::FindBounds
+            | BrowsePhase::Reading
+            | BrowsePhase::AwaitingPartitions => BrowseState::Running,
+            BrowsePhase::Paused => BrowseState::Paused,
+            BrowsePhase::LimitReached => BrowseState::LimitReached,
+            BrowsePhase::Complete => BrowseState::Complete,
+            BrowsePhase::Failed(failure) => BrowseState::Failed(failure.clone()),
         }
-        let count = i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX);
-        let partitions: Vec<PartitionIndex> = match self.query.partition {
-            Some(one) => vec![one],
-            None => (0..count).map(PartitionIndex).collect(),
-        };
-        self.phase = BrowsePhase::FindBounds;
-        let start = match self.start() {
-            BrowseFrom::Newest | BrowseFrom::Earliest | BrowseFrom::Offset(_) => {
-                OffsetSpec::Earliest
-            }
-            BrowseFrom::TimeMs(ms) => OffsetSpec::TimeMs(ms),
-            BrowseFrom::LiveTail => OffsetSpec::Latest,
-        };
-        for partition in partitions {
-            let place = (self.topic.clone(), partition);
-            self.reader.look_up(now, place, start..OffsetSpec::Latest);
-        }
-        true
-    }
-
-    fn fail_if_timed_out(&mut self, now: Time, error: Option<ClientError>) -> bool {
-        if now < self.started_at.plus_ms(TOPIC_TIMEOUT_MS) {
-            return false;
-        }
-        let error = error.unwrap_or_else(|| ClientError::TimedOut {
-            waited_ms: TOPIC_TIMEOUT_MS,
-            last: "the broker did not describe the topic".into(),
-        });
-        self.fail(now, error.to_failure());
-        true
     }
 
     /// Processes events up to and including the next chunk of records.
@@ -357,28 +352,6 @@ impl RecordBrowser {
         changed
     }
 
-    /// Reading begins once every partition has its scan.
-    fn add_scan(
-        &mut self,
-        now: Time,
-        partition: PartitionIndex,
-        Range { start, end }: Range<Offset>,
-    ) {
-        let scan = match self.start() {
-            BrowseFrom::Newest => PartitionScan::backward(start, end),
-            BrowseFrom::Offset(offset) => PartitionScan::forward(offset.max(start), end),
-            BrowseFrom::LiveTail => PartitionScan::tail(start),
-            BrowseFrom::Earliest | BrowseFrom::TimeMs(_) => PartitionScan::forward(start, end),
-        };
-        self.scans.insert(partition, scan);
-        if self.reader.is_idle() && self.phase == BrowsePhase::FindBounds {
-            self.phase = BrowsePhase::Reading;
-            self.next_windows();
-            self.assign(now);
-            self.complete_if_done(now);
-        }
-    }
-
     /// Assigns every unfinished partition at the position of its scan.
     fn assign(&mut self, now: Time) {
         for (partition, scan) in &self.scans {
@@ -398,7 +371,7 @@ impl RecordBrowser {
             return;
         };
         scan.on_high_watermark(fetched.high_watermark);
-        let free_rows = self.limit.saturating_sub(self.rows.len());
+        let free_rows = self.rows.free_rows();
         let (mut found, mut stopped_at) = (Vec::new(), None);
         let (begun, mut deadline, mut is_full) = (Instant::now(), None, false);
         let visited = fetched.visit_next(STEP_BYTES, |record| {
@@ -427,7 +400,8 @@ impl RecordBrowser {
         });
         fetched.from = stopped_at.unwrap_or(fetched.from);
         scan.advance(fetched.from);
-        self.add_rows(found);
+        self.rows
+            .add(found, self.start(), self.all_topics.is_some());
         if let (Err(error), None) = (visited, stopped_at) {
             return self.fail(now, unreadable_batch_failure(partition, from, error));
         }
@@ -458,9 +432,7 @@ impl RecordBrowser {
         let bound = self.newest_unread_ms();
         let mut started = false;
         for (partition, scan) in &mut self.scans {
-            let in_partition = |row: &&Arc<BrowseRow>| row.partition == *partition;
-            let enough = self.held.iter().filter(in_partition).count() >= self.query.limit;
-            if !enough || scan.oldest_ms() >= bound {
+            if !self.rows.holds_page_of(*partition) || scan.oldest_ms() >= bound {
                 started |= scan.next_window();
             }
         }
@@ -486,45 +458,18 @@ impl RecordBrowser {
         }
     }
 
-    fn add_rows(&mut self, found: Vec<Arc<BrowseRow>>) {
-        match self.start() {
-            // These rows are shown once no partition can have newer ones.
-            BrowseFrom::Newest => self.held.extend(found),
-            BrowseFrom::LiveTail => {
-                for row in found {
-                    self.rows.push_front(row);
-                }
-                self.rows.truncate(MAX_BROWSE_ROWS);
-            }
-            _ if self.all_topics.is_some() && !found.is_empty() => {
-                self.rows.extend(found);
-                self.rows
-                    .make_contiguous()
-                    .sort_by_key(|row| row.timestamp_ms);
-            }
-            _ => self.rows.extend(found),
-        }
-    }
-
     /// Shows held rows, newest first, as far as the limit allows and no partition may have newer ones.
     fn show_held(&mut self) {
-        let bound = self.newest_unread_ms();
-        let newest_first = |row: &Arc<BrowseRow>| {
-            let (time, offset) = (row.timestamp_ms, row.offset);
-            (std::cmp::Reverse((time, offset)), row.partition)
-        };
-        self.held.make_contiguous().sort_by_key(newest_first);
-        while let Some(row) = self.held.pop_front_if(|row| row.timestamp_ms >= bound) {
-            if self.rows.len() == self.limit {
-                self.held.push_front(row);
-                return self.halt(BrowsePhase::LimitReached);
-            }
-            self.rows.push_back(row);
+        if !self.rows.show_held(self.newest_unread_ms()) {
+            self.halt(BrowsePhase::LimitReached);
         }
     }
 
     /// A search of all topics goes on with the next one.
     fn fail(&mut self, now: Time, failure: Failure) {
+        self.unbounded.clear();
+        self.missing.forget_topic(&self.topic);
+
         if let Some(queue) = &mut self.all_topics {
             queue.record_failure(&self.topic, failure);
             return self.finish_topic(now);

@@ -39,6 +39,11 @@ impl TopicQueue {
         Some(topic)
     }
 
+    /// Moves on from a topic that had `offsets` offsets, to one that was read in part before.
+    pub fn revisit(&mut self, offsets: u64) {
+        self.finished_offsets += offsets;
+    }
+
     /// The offsets of all topics except the current one.
     pub fn other_offsets(&self) -> u64 {
         let queued = self.queued.iter().map(|(_, records)| *records);

@@ -1,0 +1,105 @@
+//! The matches of a search, in the order in which they are shown.
+
+use std::cmp::Reverse;
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+use klar_base::ids::{Offset, PartitionIndex};
+use klar_model::{BrowseFrom, BrowseRow, MAX_BROWSE_ROWS};
+
+#[derive(Default)]
+pub struct MatchedRows {
+    pub shown: VecDeque<Arc<BrowseRow>>,
+    /// Matches of a backward search that are not shown yet.
+    held: VecDeque<Arc<BrowseRow>>,
+    page_size: usize,
+    limit: usize,
+    /// Whether a partition has joined late, so that its rows belong between those that are shown.
+    is_merging: bool,
+}
+
+fn newest_first(row: &Arc<BrowseRow>) -> (Reverse<(i64, Offset)>, PartitionIndex) {
+    (Reverse((row.timestamp_ms, row.offset)), row.partition)
+}
+
+fn sorted_position(rows: &VecDeque<Arc<BrowseRow>>, row: &Arc<BrowseRow>) -> usize {
+    rows.partition_point(|other| newest_first(other) <= newest_first(row))
+}
+
+impl MatchedRows {
+    pub fn new(page_size: usize) -> MatchedRows {
+        let page_size = page_size.clamp(1, MAX_BROWSE_ROWS);
+        MatchedRows {
+            page_size,
+            limit: page_size,
+            ..MatchedRows::default()
+        }
+    }
+
+    /// Makes room for another page, by dropping the shown rows if there would be too many.
+    pub fn add_page(&mut self) {
+        if self.limit + self.page_size > MAX_BROWSE_ROWS {
+            self.shown.clear();
+            self.limit = 0;
+        }
+        self.limit += self.page_size;
+    }
+
+    pub fn free_rows(&self) -> usize {
+        self.limit.saturating_sub(self.shown.len())
+    }
+
+    pub fn holds_page_of(&self, partition: PartitionIndex) -> bool {
+        let held = self.held.iter().filter(|row| row.partition == partition);
+        held.count() >= self.page_size
+    }
+
+    pub fn add(&mut self, found: Vec<Arc<BrowseRow>>, start: BrowseFrom, is_all_topics: bool) {
+        match start {
+            // These rows are shown once no partition can have newer ones.
+            BrowseFrom::Newest => self.held.extend(found),
+            BrowseFrom::LiveTail => {
+                for row in found {
+                    self.shown.push_front(row);
+                }
+                self.shown.truncate(MAX_BROWSE_ROWS);
+            }
+            _ if is_all_topics && !found.is_empty() => {
+                self.shown.extend(found);
+                self.shown
+                    .make_contiguous()
+                    .sort_by_key(|row| row.timestamp_ms);
+            }
+            _ => self.shown.extend(found),
+        }
+    }
+
+    /// Prepares a backward search for rows that are newer than the shown ones.
+    pub fn begin_merging(&mut self) {
+        self.is_merging = true;
+        self.shown.make_contiguous().sort_by_key(newest_first);
+    }
+
+    /// Shows the held rows from `oldest_ms` on, newest first. Returns false if the limit keeps some of them back.
+    pub fn show_held(&mut self, oldest_ms: i64) -> bool {
+        self.held.make_contiguous().sort_by_key(newest_first);
+        while let Some(row) = self.held.pop_front_if(|row| row.timestamp_ms >= oldest_ms) {
+            let position = if self.is_merging {
+                sorted_position(&self.shown, &row)
+            } else {
+                self.shown.len()
+            };
+            if position == self.limit {
+                self.held.push_front(row);
+                return false;
+            }
+
+            self.shown.insert(position, row);
+            if let Some(displaced) = self.shown.remove(self.limit) {
+                self.held
+                    .insert(sorted_position(&self.held, &displaced), displaced);
+            }
+        }
+        true
+    }
+}
