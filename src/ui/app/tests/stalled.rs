@@ -58,11 +58,12 @@ fn a_window_that_stalls_is_shown_everything_at_once() {
     }));
     watched.run(topic(TOPIC, 3, 3));
     watched.run(topic("payments", 2, 3));
-    watched.check_until("the topics", all_in_sync);
+    watched.draw_until("the topics", all_in_sync);
     watched.send(producer("orders-gen", TOPIC, 600.0));
-    watched.check_until("a producer", |p| !p.producers.is_empty());
+    watched.draw_until("a producer", |p| !p.producers.is_empty());
     let writers: Vec<u64> = watched
-        .check_frame()
+        .source
+        .latest()
         .producers
         .iter()
         .map(|one| one.id)
@@ -95,7 +96,7 @@ fn a_window_that_stalls_is_shown_everything_at_once() {
     assert_up_to_date(&first, &json);
     stays_within_limits(&first);
     // The window shows the same numbers.
-    let drawn = watched.check_frame();
+    let drawn = watched.check_frame_at_rest();
     assert_eq!(json.number("event_number") as u64, first.event_number);
     assert_eq!(drawn.event_number, first.event_number);
     watched.close();

@@ -68,6 +68,9 @@ pub fn partition_facts(
     for (what, label, json) in facts {
         report.expect_drawn(what, frame.fact(label, INSPECTOR), json);
     }
+    let eligible = Some(list("elr")).filter(|brokers| !brokers.is_empty());
+    report.expect_eq("ELR", frame.fact("Eligible", INSPECTOR), eligible);
+
     log_facts(report, frame, p);
     for r in array(&p["replicas"]) {
         let (lag, end) = printed_snapshot::lag(p, r);

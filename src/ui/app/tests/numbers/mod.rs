@@ -7,14 +7,18 @@
 //!
 //! A frame is read as a user would read it: what is painted, where it is, and its accessibility text. It is compared
 //! with the printed JSON of the snapshot it was drawn from, under every kind of fault.
+//!
+//! Faults come from a recording or from fake snapshots. A running cluster is compared only at rest, because timing decides
+//! which states it passes through.
 
 pub mod frame;
 mod inspector;
 pub mod printed_snapshot;
+mod recorded;
 mod rules;
 mod tables;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::net::Ipv4Addr;
 use std::os::unix::net::UnixStream;
@@ -32,16 +36,13 @@ use klar_diagnosis::problems::find_problems;
 use klar_model::*;
 use klar_source::SnapshotSource;
 use printed_snapshot::PrintedSnapshot;
+use rules::{ComparisonReport, compare_frame, legend};
 pub use rules::{TOPIC, TestScreen};
-use rules::{compare_frame, legend};
 
 use crate::failover_story::FixedSnapshotSource;
 use crate::fixture::fake_topic;
 use crate::harness::{SIZES, Window, step_until, window_on};
 use crate::pinned_source::PinnedSource;
-
-/// The number of frames drawn at each stage of the faulty run after its condition holds.
-const EXTRA_FRAMES: usize = SCREENS.len();
 
 /// Makes the window show a screen.
 fn show(state: &mut UiState, screen: TestScreen) {
@@ -96,16 +97,39 @@ const SCREENS: [TestScreen; 12] = [
     TestScreen::Cluster(2),
 ];
 
-/// A window on a running cluster, whose every frame is checked.
+fn draw_screen(window: &mut Window, screen: TestScreen) -> FrameContent {
+    show(window.state_mut().state_mut(), screen);
+    // A view knows its available space only from its second frame on.
+    window.step();
+    window.step();
+    FrameContent::read(window)
+}
+
+/// Compares a frame with the JSON of the snapshot that it was drawn from.
+fn assert_frame_matches(
+    frame: &FrameContent,
+    snapshot: &ClusterSnapshot,
+    screen: TestScreen,
+) -> ComparisonReport {
+    let json = PrintedSnapshot::from_snapshot(snapshot);
+    let mut report = compare_frame(frame, &json, screen);
+    legend(&mut report, frame, &json);
+    assert!(
+        report.mismatches.is_empty(),
+        "{screen:?} at event {}:\n{}",
+        snapshot.event_number,
+        report.mismatches.join("\n")
+    );
+    report
+}
+
+/// A window on a running cluster, which shows the screens in turn.
 pub struct CheckedWindow {
     cluster: Cluster,
     pub source: LiveSource,
     pub window: Window,
     pinned: PinnedSource,
     frames: usize,
-    /// The event numbers and times of the snapshots that were checked.
-    moments: BTreeSet<(u64, i64)>,
-    compared: BTreeMap<&'static str, usize>,
 }
 
 impl CheckedWindow {
@@ -134,8 +158,6 @@ impl CheckedWindow {
             window: pinned.open_window(app, SIZES[0]),
             pinned,
             frames: 0,
-            moments: BTreeSet::new(),
-            compared: BTreeMap::new(),
         }
     }
 
@@ -147,40 +169,23 @@ impl CheckedWindow {
     pub fn draw(&mut self) -> (TestScreen, FrameContent) {
         let screen = SCREENS[self.frames % SCREENS.len()];
         self.frames += 1;
-        show(self.window.state_mut().state_mut(), screen);
-        // A view knows its available space only from its second frame on.
-        self.window.step();
-        self.window.step();
-        (screen, FrameContent::read(&self.window))
+        (screen, draw_screen(&mut self.window, screen))
     }
 
-    /// Draws a frame and compares it with the JSON of its snapshot.
-    pub fn check_frame(&mut self) -> Arc<ClusterSnapshot> {
-        let (screen, frame) = self.draw();
+    /// Draws the first screen and compares it with the JSON of its snapshot. The cluster must be at rest.
+    pub fn check_frame_at_rest(&mut self) -> Arc<ClusterSnapshot> {
+        let frame = draw_screen(&mut self.window, SCREENS[0]);
         let snapshot = self.pinned.drawn();
-        let json = PrintedSnapshot::from_snapshot(&snapshot);
-        let mut verdict = compare_frame(&frame, &json, screen);
-        legend(&mut verdict, &frame, &json);
-        assert!(
-            verdict.mismatches.is_empty(),
-            "{screen:?} at event {}:\n{}",
-            snapshot.event_number,
-            verdict.mismatches.join("\n")
-        );
-        self.moments
-            .insert((snapshot.event_number, snapshot.time.0));
-        for (what, times) in verdict.compared {
-            *self.compared.entry(what).or_default() += times;
-        }
+        assert_frame_matches(&frame, &snapshot, SCREENS[0]);
         snapshot
     }
 
-    /// Checks frame after frame until a snapshot passes the test, and then some more.
-    pub fn check_until(&mut self, what: &str, test: impl Fn(&ClusterSnapshot) -> bool) {
-        klar_testing::wait_until(what, || test(&self.check_frame()));
-        for _ in 0..EXTRA_FRAMES {
-            self.check_frame();
-        }
+    /// Draws frame after frame until a snapshot passes the test.
+    pub fn draw_until(&mut self, what: &str, test: impl Fn(&ClusterSnapshot) -> bool) {
+        klar_testing::wait_until(what, || {
+            self.draw();
+            test(&self.pinned.drawn())
+        });
     }
 
     /// Compares frames with what the `klar ctl` socket returns until one matches. On an idle cluster, the next one
@@ -276,96 +281,24 @@ pub fn all_in_sync(snapshot: &ClusterSnapshot) -> bool {
     snapshot.topics.len() == 2 && partitions(snapshot).all(whole)
 }
 
-fn end(snapshot: &ClusterSnapshot) -> i64 {
-    partitions(snapshot).map(|p| p.high_watermark.0).sum()
-}
-
+/// The cluster comes to rest, so timing decides only how soon the frames match.
 #[test]
-fn every_number_in_a_frame_matches_the_snapshot() {
+fn an_idle_cluster_is_drawn_as_klar_ctl_prints_it() {
     let dir = tempfile::tempdir().unwrap();
-    let mut checked = CheckedWindow::open(dir.path());
-    checked.send(topic(TOPIC, 3, 3));
-    checked.send(topic("payments", 2, 2));
-    checked.check_until("the topics", all_in_sync);
-    checked.send(producer("orders-gen", TOPIC, 900.0));
-    checked.send(producer("payments-gen", "payments", 150.0));
-    checked.check_until("records", |p| end(p) > 1_000);
+    let mut checked = CheckedWindow::with_settings(dir.path(), klar_testing::steady_settings());
+    checked.run(topic(TOPIC, 3, 3));
+    checked.run(topic("payments", 2, 2));
+    checked.draw_until("the topics", all_in_sync);
 
-    let [one, two, three] = [1, 2, 3].map(BrokerId);
-    let (a, b) = (one, three);
-    checked.send(Command::SlowLink { a, b, delay_ms: 40 });
-    checked.check_until("a slow link", |p| p.links.len() == 2);
-    checked.send(Command::KillBroker { broker: two });
-    let leads = |p: &ClusterSnapshot, id| partitions(p).any(|one| one.leader == Some(id));
-    checked.check_until("a failover", |p| !leads(p, two));
-    let buried = |p: &ClusterSnapshot| {
-        let mut replicas = partitions(p).flat_map(|one| &one.replicas);
-        replicas.any(|replica| replica.from_files)
-    };
-    checked.check_until("what its files hold", buried);
-    checked.send(Command::HealLinks);
-    checked.send(Command::RestartBroker { broker: two });
-    checked.check_until("it to be back", all_in_sync);
-
-    checked.send(Command::CutLink {
-        from: three,
-        to: one,
-        both_ways: true,
+    checked.run(producer("orders-gen", TOPIC, 900.0));
+    checked.draw_until("records", |now| {
+        now.producers.iter().any(|producer| producer.acked > 100)
     });
-    checked.check_until("a cut link", |p| p.links.iter().any(|link| link.cut));
-    checked.send(Command::KillBroker { broker: one });
-    checked.check_until("another one's end", |p| !leads(p, one));
-    checked.send(Command::HealLinks);
-    checked.send(Command::RestartBroker { broker: one });
-    checked.check_until("all to be well", all_in_sync);
+    let id = checked.pinned.drawn().producers[0].id;
+    checked.run(Command::StopProducer { id });
 
-    for producer in checked.source.latest().producers.clone() {
-        checked.send(Command::StopProducer { id: producer.id });
-    }
-    checked.check_until("rest", |p| p.producers.iter().all(|one| !one.running));
     checked.check_against_ctl();
-    assert_full_coverage(&checked);
     checked.close();
-}
-
-/// Checks that the run covered many snapshots and events, and every kind of number.
-fn assert_full_coverage(checked: &CheckedWindow) {
-    let events: BTreeSet<u64> = checked.moments.iter().map(|(event, _)| *event).collect();
-    println!(
-        "{} frames of {} pictures at {} event numbers: {:?}",
-        checked.frames,
-        checked.moments.len(),
-        events.len(),
-        checked.compared
-    );
-    assert!(checked.moments.len() > 5 * SCREENS.len() && events.len() > 10);
-    for kind in [
-        "health",
-        "event number",
-        "leader",
-        "leader epoch",
-        "ISR",
-        "log end",
-        "high watermark",
-        "behind",
-        "lag",
-        "painted offset",
-        "controller",
-        "broker epoch",
-        "broker head",
-        "link",
-        "gauge",
-        "lanes",
-        "records",
-        "size",
-        "segments",
-        "log start",
-        "key",
-        "other keys",
-    ] {
-        let times = checked.compared.get(kind).copied().unwrap_or(0);
-        assert!(times > 0, "no frame said anything of {kind}");
-    }
 }
 
 /// The first mismatches found when the window draws one snapshot and another one is printed.
@@ -375,10 +308,7 @@ fn first_mismatches(drawn: &ClusterSnapshot, printed: &ClusterSnapshot) -> Vec<S
     let mut window = window_on(app, SIZES[0], true);
     let json = PrintedSnapshot::from_snapshot(printed);
     for screen in SCREENS {
-        show(window.state_mut().state_mut(), screen);
-        window.step();
-        window.step();
-        let faults = compare_frame(&FrameContent::read(&window), &json, screen).mismatches;
+        let faults = compare_frame(&draw_screen(&mut window, screen), &json, screen).mismatches;
         if !faults.is_empty() {
             return faults;
         }
@@ -455,6 +385,31 @@ fn the_count_of_problems_is_compared() {
     assert_eq!(first_mismatches(&offline, &offline), [""; 0]);
     let mismatches = first_mismatches(&offline, &healthy);
     assert!(mismatches.iter().any(|one| one.starts_with("problems:")));
+}
+
+/// A partition has eligible leader replicas only while its ISR is below the minimum, which the recording may lack.
+#[test]
+fn eligible_leader_replicas_are_compared() {
+    let topics = vec![fake_topic(TOPIC, 3, 4_711, 10.0)];
+    let healthy = crate::cluster::healthy(topics, 3, 3).latest();
+    let mut drawn = healthy.as_ref().clone();
+    let partition = first(&mut drawn);
+    partition.isr = vec![partition.replicas[0].broker];
+    partition.elr = vec![partition.replicas[1].broker];
+    for follower in &mut partition.replicas[1..] {
+        follower.in_sync = false;
+    }
+    assert_eq!(first_mismatches(&drawn, &drawn), [""; 0]);
+
+    let mut printed = drawn.clone();
+    let partition = first(&mut printed);
+    partition.elr = vec![partition.replicas[2].broker];
+    let mismatches = first_mismatches(&drawn, &printed);
+    assert!(
+        mismatches
+            .iter()
+            .any(|mismatch| mismatch.starts_with("ELR:"))
+    );
 }
 
 #[test]
