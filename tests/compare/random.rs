@@ -65,6 +65,7 @@ pub fn sequence(seed: u64) -> RequestSequence {
         fence_no_coordinator(&mut request.body);
         leave_kafka_usable(&mut request.body);
         avoid_known_differences(&mut request, &steps);
+        avoid_sizes_of_emptied_logs(&mut request, &steps);
         let client = ["a", "b"].choose(&mut rng).expect("two");
         share_groups::continue_session(&mut request, client, &steps);
         steps.push(SequenceStep {
@@ -149,6 +150,17 @@ fn avoid_known_differences(request: &mut SequenceRequest, before: &[SequenceStep
             }
         }
         _ => {}
+    }
+}
+
+/// klar frees the active segment of a log that DeleteRecords has emptied, which shows in its size.
+fn avoid_sizes_of_emptied_logs(request: &mut SequenceRequest, before: &[SequenceStep]) {
+    let deletes_records = |step: &SequenceStep| match &step.action {
+        StepAction::Call(earlier) => earlier.api.name == "DeleteRecords",
+        _ => false,
+    };
+    if request.api.name == "DescribeLogDirs" && before.iter().any(deletes_records) {
+        request.body["topics"] = json!([]);
     }
 }
 

@@ -4,6 +4,10 @@ use klar_model::{Failure, FailureKind};
 use klar_protocol::ErrorCode;
 use thiserror::Error;
 
+/// What POLICY_VIOLATION means in a DeleteRecords response, which carries no message.
+const COMPACTED_TOPIC_MESSAGE: &str =
+    "Kafka deletes no records from a topic with cleanup.policy=compact.";
+
 /// Why a request finally failed, after any retries.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum ClientError {
@@ -47,6 +51,15 @@ impl ClientError {
     /// An error from a broker's response.
     pub fn broker(code: i16, message: Option<String>) -> ClientError {
         ClientError::Broker { code, message }
+    }
+
+    /// An error from a DeleteRecords response.
+    pub(super) fn records_not_deleted(code: i16) -> ClientError {
+        let is_compacted = code == ErrorCode::PolicyViolation.code();
+        ClientError::broker(
+            code,
+            is_compacted.then(|| COMPACTED_TOPIC_MESSAGE.to_owned()),
+        )
     }
 
     /// A timeout. `last` is the last error seen, or empty if no broker responded at all.
@@ -98,6 +111,10 @@ impl ClientError {
     pub fn what_to_do(&self) -> String {
         use ErrorCode as E;
         let code = match self {
+            ClientError::Broker { .. } if self.to_string() == COMPACTED_TOPIC_MESSAGE => {
+                return "Set cleanup.policy to compact,delete, empty the topic, and set it back."
+                    .to_owned();
+            }
             ClientError::Broker { code, .. } => ErrorCode::from_code(*code),
             ClientError::TimedOut { last, .. } if last == E::OutOfOrderSequenceNumber.name() => {
                 return "The leader has lost earlier records from this producer, as can happen in a power cut. These records may or may not be stored; later ones use a new producer id."
@@ -183,6 +200,18 @@ mod tests {
                 assert_eq!(format!("{:?}", error.code().unwrap()), format!("{kind:?}"));
             }
         }
+    }
+
+    #[test]
+    fn a_refused_deletion_names_the_cleanup_policy() {
+        let failure = ClientError::records_not_deleted(44).to_failure();
+        assert_eq!(failure.name, "POLICY_VIOLATION (44)");
+        assert!(failure.what.contains("cleanup.policy=compact"));
+        assert!(failure.what_to_do.contains("compact,delete"));
+        assert_eq!(
+            ClientError::records_not_deleted(29),
+            ClientError::broker(29, None)
+        );
     }
 
     #[test]

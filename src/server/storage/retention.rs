@@ -94,7 +94,7 @@ impl Log {
 
     /// Advances the log start, as DeleteRecords does, but never beyond the log end. The checkpoint is written first and
     /// becomes durable with the log's next sync. The next [`Log::apply_retention`] deletes the segments wholly below
-    /// it.
+    /// it, including the active one.
     pub fn set_log_start(
         &mut self,
         disk: &mut dyn Disk,
@@ -112,8 +112,10 @@ impl Log {
         }
         if let Err(error) = self.sync.checkpoint_log_start(disk, &self.dir, start) {
             // On a full disk, deleting the segments wholly below frees the space.
-            let sealed = &self.segments[..self.segments.len() - 1];
-            let below = sealed.iter().take_while(|s| s.summary.end <= start).count();
+            let summaries = self.segments.iter().map(|segment| &segment.summary);
+            let below = summaries
+                .take_while(|summary| summary.base < start && summary.end <= start)
+                .count();
             if below == 0 {
                 return Err(error);
             }
@@ -200,9 +202,8 @@ impl SegmentList {
             if summary.end > high_watermark || summary.bytes == 0 {
                 break;
             }
-            let last = count + 1 == self.len();
             size -= summary.bytes;
-            let reason = if summary.end <= log_start && !last {
+            let reason = if summary.end <= log_start {
                 "below the log start".to_owned()
             } else if by_age && segment.is_older_than(cutoff_ms) {
                 EventCause::RetentionTime(config.retention_ms).to_string()

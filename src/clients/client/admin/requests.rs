@@ -116,7 +116,7 @@ impl AdminClient {
         let all = || (0..count).map(|p| (PartitionIndex(p), Offset::NONE));
         let before = operation.before.get_or_insert_with(|| all().collect());
         let mut by_leader: BTreeMap<BrokerId, Vec<DeleteRecordsPartition>> = BTreeMap::new();
-        let mut leaderless = false;
+        let mut leaderless = None;
         for (partition, offset) in before {
             match self.links.cluster.leader(name, *partition) {
                 Some(leader) => by_leader
@@ -126,11 +126,11 @@ impl AdminClient {
                         partition_index: partition.0,
                         offset: offset.0,
                     }),
-                None => leaderless = true,
+                None => leaderless = leaderless.or(Some(*partition)),
             }
         }
-        if leaderless {
-            self.schedule_retry(now, id, "a partition has no leader");
+        if let Some(partition) = leaderless {
+            self.schedule_retry(now, id, &format!("{name}-{partition} has no leader"));
         }
         for (leader, partitions) in by_leader {
             let Some(link) = self.links.link_to(now, leader) else {
@@ -204,7 +204,7 @@ impl AdminClient {
                 }
                 Some(error) if should_retry(error) => self.schedule_retry(now, id, error.name()),
                 _ => {
-                    self.finish(id, Err(ClientError::broker(answer.error_code, None)));
+                    self.finish(id, Err(ClientError::records_not_deleted(answer.error_code)));
                     return;
                 }
             }

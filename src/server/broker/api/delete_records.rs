@@ -3,9 +3,9 @@
 //! The records become unreadable at once, and whole segments below the offset are deleted; the log start is persisted
 //! by the next sync. The response is sent when every live replica has advanced its log start as far, or after
 //! `timeout_ms`; until then another leader could serve the records again. If a partition appears more than once, the
-//! last entry counts.
+//! last entry counts. Only klar's own clients may delete from a topic whose cleanup.policy is just `compact`.
 //!
-//! Differs from Apache Kafka: nothing known.
+//! Differs from Apache Kafka: deleting all records also frees the active segment.
 
 use std::collections::BTreeMap;
 
@@ -100,7 +100,8 @@ fn delete_partition_records(
         .partition_mut(index)
         .ok_or(ErrorCode::UnknownTopicOrPartition)?;
     super::check_is_leader(partition)?;
-    if !deletes {
+    let client = broker.connections.get(context.connection);
+    if !deletes && !client.is_some_and(|client| client.is_own_client()) {
         return Err(ErrorCode::PolicyViolation);
     }
     let target = match offset {
@@ -111,35 +112,28 @@ fn delete_partition_records(
         return Err(ErrorCode::OffsetOutOfRange);
     }
     let log = partition.log.as_mut().ok_or(ErrorCode::KafkaStorageError)?;
-    let (before, bytes) = (log.log_start(), log.bytes());
+    let before = log.log_start();
     let moved = log.set_log_start(&mut *broker.node.disk, target);
     let start = log.log_start();
     // Whole segments are deleted at once, or by the next retention check if that fails.
-    let segments_deleted = moved.is_ok()
-        && log
-            .apply_retention(
-                &mut *broker.node.disk,
-                broker.node.wall_offset.wall_time(context.now),
-                target,
-            )
-            .is_ok();
-    let freed = if segments_deleted {
-        bytes.saturating_sub(log.bytes())
-    } else {
-        0
-    };
+    if moved.is_ok() {
+        let wall_time = broker.node.wall_offset.wall_time(context.now);
+        let _ = log.apply_retention(&mut *broker.node.disk, wall_time, target);
+    }
     broker.replicas.snapshot_changes.mark_topic_changed(key.0);
     broker
         .replicas
         .report_log_events(&mut broker.node, context.now, key);
     broker.replicas.flushes.mark_dirty(context.now, key);
     moved.map_err(|_| ErrorCode::KafkaStorageError)?;
-    if start > before && freed == 0 {
+
+    // The log has reported the freed bytes, but does not know who asked.
+    if start > before {
         broker.node.emit_event(EventKind::SegmentsDeleted {
             topic: name.to_owned(),
             partition: PartitionIndex(index),
             log_start: start,
-            bytes: freed,
+            bytes: 0,
             cause: format!(
                 "DeleteRecords {}",
                 broker.connections.describe_requester(context)

@@ -8,7 +8,9 @@ use klar_base::ids::{BrokerId, LeaderEpoch, Offset, PartitionIndex, Time};
 use klar_base::wall_clock::WallTime;
 use klar_model::EventKind;
 use klar_protocol::messages::fetch::FetchResponse;
-use klar_replica::{FetchedPartition, LogTruncation, ReplicaLogView, ReplicationStep};
+use klar_replica::{
+    FetchedPartition, LogTruncation, PartitionFollower, ReplicaLogView, ReplicationStep,
+};
 use klar_storage::{Disk, Log, StorageError};
 
 use super::ReplicaManager;
@@ -97,7 +99,7 @@ impl ReplicaManager {
             return;
         }
         let bytes = partition_data.records.len() as u64;
-        let log_end = log.log_end();
+        let (log_end, log_bytes) = (log.log_end(), log.bytes());
         let step = follower.on_response(
             now,
             &partition_data.position,
@@ -127,12 +129,8 @@ impl ReplicaManager {
         let wall_time = node.wall_time(now);
         let (disk, epoch) = (&mut *node.disk, follower.leader_epoch());
         let done = lowered.map_err(|error| error.to_string());
-        let done = done.and_then(|()| execute_follower_step(step, log, disk, wall_time, epoch));
-        let done = done.and_then(|()| {
-            let start = follower.on_step_done(ReplicaLogView::from(&*log));
-            let follow = |start| follow_leader_log_start(log, disk, wall_time, start);
-            start.map_or(Ok(()), follow)
-        });
+        let done = done.and_then(|()| execute_and_follow(step, follower, log, disk, wall_time));
+        let changed = changed || log.bytes() < log_bytes;
         let truncation = truncation.filter(|_| done.is_ok());
         if let Err(why) = done {
             follower.on_step_failed(now, why, ReplicaLogView::from(&*log));
@@ -181,6 +179,28 @@ impl ReplicaManager {
             cause,
         });
     }
+}
+
+/// Executes a follower's step, and then adopts the leader's log start.
+fn execute_and_follow(
+    step: ReplicationStep,
+    follower: &mut PartitionFollower,
+    log: &mut Log,
+    disk: &mut dyn Disk,
+    now: WallTime,
+) -> Result<(), String> {
+    // After a failed append the log still agrees with the leader's, and on a full disk only deleting makes room.
+    let is_append = matches!(step, ReplicationStep::Append(_));
+    let executed = execute_follower_step(step, log, disk, now, follower.leader_epoch());
+    if executed.is_err() && !is_append {
+        return executed;
+    }
+
+    let start = follower.on_step_done(ReplicaLogView::from(&*log));
+    let followed = start.map_or(Ok(()), |start| {
+        follow_leader_log_start(log, disk, now, start)
+    });
+    executed.and(followed)
 }
 
 /// Executes a follower's step on its log.

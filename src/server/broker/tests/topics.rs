@@ -226,6 +226,33 @@ fn records_are_deleted_up_to_an_offset() {
 }
 
 #[test]
+fn other_clients_may_not_delete_records_of_a_compacted_topic() {
+    let mut rig = TestBroker::new();
+    rig.create("t", 1, &[("cleanup.policy", "compact")]);
+    let connection = rig.connect();
+    let request = DeleteRecordsRequest {
+        topics: vec![DeleteRecordsTopic {
+            name: "t".to_owned(),
+            partitions: vec![DeleteRecordsPartition {
+                partition_index: 0,
+                offset: -1,
+            }],
+        }],
+        ..DeleteRecordsRequest::default()
+    };
+
+    let response = ask!(
+        rig,
+        connection,
+        DeleteRecords,
+        2,
+        request,
+        DeleteRecordsResponse
+    );
+    assert_eq!(response.topics[0].partitions[0].error_code, 44);
+}
+
+#[test]
 fn topics_of_one_request_are_independent_and_a_duplicate_is_an_error() {
     let mut rig = TestBroker::new();
     let connection = rig.connect();

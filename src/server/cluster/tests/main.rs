@@ -14,6 +14,7 @@ mod lesson_tasks;
 mod lessons;
 mod lessons_abandoned;
 mod record_labels;
+mod record_search;
 mod recorded_traffic;
 mod registry;
 mod secured_registry;

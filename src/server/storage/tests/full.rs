@@ -91,6 +91,30 @@ fn deleting_records_makes_room_on_a_full_disk() {
 }
 
 #[test]
+fn emptying_frees_the_active_segment_on_a_full_disk() {
+    for (batches, refused_checkpoints) in [(1, 0), (1, 1), (30, 0), (30, 1)] {
+        let (memory, mut log, _) = filled(cold(), batches);
+        let (mut disk, plan) = on(&memory);
+        for _ in 0..refused_checkpoints {
+            refuse(
+                &plan,
+                DiskOperation::Write,
+                "log-start-offset-checkpoint.tmp",
+                Some(1),
+            );
+        }
+
+        let end = log.log_end();
+        log.set_log_start(&mut disk, end).unwrap();
+        log.apply_retention(&mut disk, NOW, end).unwrap();
+        assert_eq!((log.bytes(), count(&memory, ".log")), (0, 1));
+
+        let (log, _) = open(&mut disk, cold(), unclean(0));
+        assert_eq!((log.log_start(), log.log_end(), log.bytes()), (end, end, 0));
+    }
+}
+
+#[test]
 fn deleting_never_syncs_on_its_own() {
     let (memory, mut log, _) = filled(expiring(), 10);
     let (mut disk, plan) = on(&memory);

@@ -1,0 +1,127 @@
+//! Searches while a partition is unavailable, and emptying a compacted topic.
+
+use klar_base::ids::{BrokerId, PartitionIndex};
+use klar_cluster::Cluster;
+use klar_model::{
+    Acks, BrowseFrom, BrowseQuery, BrowseState, Command, PartitionBy, ProduceOne, ProducerSettings,
+};
+
+use crate::steady::steady_cluster;
+
+/// Starts three brokers, of which the returned one has the only replica of a-1. Partition `p` has records with the
+/// timestamps `p` and `p + 3`.
+fn unreplicated_cluster() -> (Cluster, BrokerId) {
+    let cluster = steady_cluster(3);
+    let create = Command::CreateTopic {
+        name: "a".into(),
+        partitions: 3,
+        replication_factor: 1,
+        configs: vec![("retention.ms".into(), "-1".into())],
+    };
+    cluster.run(create).unwrap();
+
+    for timestamp_ms in 0..6 {
+        produce(&cluster, "a", timestamp_ms % 3, timestamp_ms.into());
+    }
+    let leader = cluster.leader("a", 1).unwrap();
+    (cluster, leader)
+}
+
+fn produce(cluster: &Cluster, topic: &str, partition: i32, timestamp_ms: i64) {
+    let record = ProduceOne {
+        topic: topic.into(),
+        value: Some("v".into()),
+        timestamp_ms: Some(timestamp_ms),
+        settings: ProducerSettings {
+            acks: Acks::All,
+            idempotence: true,
+            partition: PartitionBy::Fixed(PartitionIndex(partition)),
+            ..ProducerSettings::default()
+        },
+        ..ProduceOne::default()
+    };
+    cluster.run(Command::Produce(record)).unwrap();
+}
+
+fn search(cluster: &Cluster, topic: &str, limit: usize) {
+    let query = BrowseQuery {
+        topic: topic.into(),
+        from: BrowseFrom::Newest,
+        filter: "v".into(),
+        in_value: true,
+        limit,
+        ..BrowseQuery::default()
+    };
+    cluster.run(Command::SearchRecords(query)).unwrap();
+}
+
+/// Waits for rows with these timestamps, while these partitions of `a` are missing.
+#[track_caller]
+fn expect(cluster: &Cluster, state: &BrowseState, timestamps: &[i64], missing: &[i32]) {
+    let missing: Vec<_> = missing
+        .iter()
+        .map(|index| ("a".to_owned(), PartitionIndex(*index)))
+        .collect();
+    let reached = cluster.wait_until("the search has these rows", |snapshot| {
+        snapshot.browse.as_ref().is_some_and(|browse| {
+            let found: Vec<i64> = browse.rows.iter().map(|row| row.timestamp_ms).collect();
+            browse.state == *state && found == timestamps && browse.missing_partitions == missing
+        })
+    });
+    assert!(reached.is_ok(), "{:?}", cluster.snapshot().unwrap().browse);
+}
+
+#[test]
+fn a_returning_partition_is_merged_into_a_full_page() {
+    let (cluster, leader) = unreplicated_cluster();
+    cluster.stop(leader).unwrap();
+    search(&cluster, "a", 3);
+    expect(&cluster, &BrowseState::LimitReached, &[5, 3, 2], &[1]);
+
+    cluster.restart(leader).unwrap();
+    expect(&cluster, &BrowseState::LimitReached, &[5, 4, 3], &[]);
+    cluster.run(Command::BrowseMore).unwrap();
+    expect(&cluster, &BrowseState::Complete, &[5, 4, 3, 2, 1, 0], &[]);
+}
+
+#[test]
+fn a_search_of_all_topics_is_not_complete_without_an_offline_partition() {
+    let (cluster, leader) = unreplicated_cluster();
+    // An empty topic is searched last, so the search has to go back to `a`.
+    cluster.create_topic("b", 1).unwrap();
+    cluster.wait_until_in_sync().unwrap();
+    cluster.stop(leader).unwrap();
+    search(&cluster, "", 100);
+    expect(&cluster, &BrowseState::Running, &[0, 2, 3, 5], &[1]);
+
+    cluster.run(Command::PauseBrowse).unwrap();
+    cluster.restart(leader).unwrap();
+    expect(&cluster, &BrowseState::Paused, &[0, 2, 3, 5], &[]);
+    cluster.run(Command::BrowseMore).unwrap();
+    expect(&cluster, &BrowseState::Complete, &[0, 1, 2, 3, 4, 5], &[]);
+}
+
+#[test]
+fn emptying_a_compacted_topic_frees_its_segments() {
+    let cluster = steady_cluster(3);
+    let create = Command::CreateTopic {
+        name: "a".into(),
+        partitions: 1,
+        replication_factor: 3,
+        configs: vec![("cleanup.policy".into(), "compact".into())],
+    };
+    cluster.run(create).unwrap();
+    cluster.produce("a", "old", "v").unwrap();
+
+    cluster
+        .run(Command::EmptyTopic { name: "a".into() })
+        .unwrap();
+    let freed = cluster.wait_until("the log has no bytes", |snapshot| {
+        let partition = snapshot.partition("a", PartitionIndex(0));
+        partition.is_some_and(|partition| partition.log_start.0 > 0 && partition.bytes == 0)
+    });
+    freed.unwrap();
+
+    cluster.produce("a", "new", "v").unwrap();
+    assert_eq!(cluster.records("a").unwrap()[0].key_text(), "new");
+}
