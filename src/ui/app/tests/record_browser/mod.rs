@@ -1,6 +1,7 @@
 //! Tests of the record browser: the Records tab's columns and filter, the record inspector, and the search of all
 //! topics.
 
+mod changes;
 mod fields;
 mod filter;
 mod live;

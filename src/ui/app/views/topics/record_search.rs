@@ -9,7 +9,8 @@ use std::time::Duration;
 use egui::{Align, Label, Layout, RichText, Ui};
 use klar_base::ids::Time;
 use klar_model::{
-    BrowseFrom, BrowseQuery, BrowseSnapshot, BrowseState, Command, FieldPath, TopicFormats,
+    BrowseFrom, BrowseQuery, BrowseRow, BrowseSnapshot, BrowseState, Command, FieldPath,
+    TopicFormats, TopicSnapshot,
 };
 
 use crate::actions::replay::back_to_now;
@@ -38,6 +39,8 @@ pub struct RecordSearch {
     was_query_seen: bool,
     /// The results of the previous query stay until the new one has any.
     results: Option<Arc<BrowseSnapshot>>,
+    /// The source's results, and the same without the records that have been deleted since.
+    pruned: Option<(Arc<BrowseSnapshot>, Arc<BrowseSnapshot>)>,
     is_paused_while_hidden: bool,
 }
 
@@ -143,6 +146,35 @@ impl RecordSearch {
             self.results = browse;
         }
         false
+    }
+
+    /// Drops the rows below their partition's log start. Call after [`RecordSearch::update`]. Returns whether there
+    /// were rows and none is left.
+    pub fn drop_deleted_rows(&mut self, topic: &TopicSnapshot) -> bool {
+        let Some(results) = &mut self.results else {
+            return false;
+        };
+        let exists = |row: &Arc<BrowseRow>| {
+            let partition = topic.partition(row.partition);
+            partition.is_none_or(|partition| row.offset >= partition.log_start)
+        };
+        let remaining = results.rows.iter().filter(|row| exists(row)).count();
+        let cached = self.pruned.take();
+        if remaining == results.rows.len() {
+            return false;
+        }
+
+        let cached = cached.filter(|(source, pruned)| {
+            Arc::ptr_eq(source, results) && pruned.rows.len() == remaining
+        });
+        let (source, pruned) = cached.unwrap_or_else(|| {
+            let mut pruned = BrowseSnapshot::clone(results);
+            pruned.rows.retain(exists);
+            (Arc::clone(results), Arc::new(pruned))
+        });
+        *results = Arc::clone(&pruned);
+        self.pruned = Some((source, pruned));
+        remaining == 0
     }
 
     /// The snapshot's search, if it is this one and is running.

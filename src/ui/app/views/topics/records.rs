@@ -7,8 +7,8 @@ use egui::{Align, Layout, Ui};
 use klar_base::ids::TopicId;
 use klar_decode::FilterKind;
 use klar_model::{
-    BrowseFrom, BrowseSnapshot, BrowseState, FormatChoice, RecordPart, TopicFormats, TopicSnapshot,
-    one_line,
+    BrowseFrom, BrowseSnapshot, BrowseState, CommandId, FormatChoice, RecordPart, TopicFormats,
+    TopicSnapshot, one_line,
 };
 
 use super::record_controls;
@@ -27,6 +27,9 @@ use crate::theme::space;
 use crate::view_context::ViewContext;
 use crate::widgets::{empty_state, placeholder, small_link};
 
+/// A filtered search that took longer than this is not repeated because of a send.
+const MAX_REPEATED_SEARCH_MS: u64 = 5_000;
+
 #[derive(Default)]
 pub struct RecordsTab {
     topic: Option<(String, TopicId)>,
@@ -34,6 +37,29 @@ pub struct RecordsTab {
     table: RecordTable,
     /// The sum of the high watermarks when the search began.
     searched_up_to: Option<i64>,
+    /// The last result of [`finished_send`].
+    followed_send: Option<(CommandId, bool)>,
+    were_all_rows_deleted: bool,
+}
+
+/// The Produce panel's last send, if it has finished and may have written to this topic, and whether it is known to be
+/// readable. With acks=1 that comes later.
+fn finished_send(view: &ViewContext<'_>, topic: &TopicSnapshot) -> Option<(CommandId, bool)> {
+    let sent = view.state.produce_sent.as_ref()?;
+    let success = sent.result.as_ref()?.as_ref().ok()?;
+
+    match (&success.produced, success.producer) {
+        (Some((name, partition, offset)), _) => {
+            let is_readable = topic.partition(*partition)?.high_watermark > *offset;
+            (*name == topic.name).then_some((sent.id, is_readable))
+        }
+        (None, Some(id)) => {
+            let producer = view.snapshot.producer(id)?;
+            (producer.plan.topic == topic.name && !producer.running).then_some((sent.id, false))
+        }
+        // With acks=0 the result names no record.
+        (None, None) => Some((sent.id, false)),
+    }
 }
 
 /// The sum of the high watermarks of the searched partitions, once all are known.
@@ -106,6 +132,7 @@ impl RecordsTab {
             self.table.on_new_search();
             self.searched_up_to = None;
         }
+        self.follow_changes(view, topic);
         record_controls::draw_range(ui, &mut chosen, problem);
         let results = self.search.results();
         if let Some(results) = &results {
@@ -132,6 +159,34 @@ impl RecordsTab {
     /// Call in every frame that does not show the tab.
     pub fn on_hidden(&mut self, view: &mut ViewContext<'_>) {
         self.search.on_hidden(view);
+    }
+
+    /// Drops deleted records, and searches again after the topic was emptied or the user has sent to it.
+    fn follow_changes(&mut self, view: &ViewContext<'_>, topic: &TopicSnapshot) {
+        let are_all_deleted = self.search.drop_deleted_rows(topic);
+        let was_emptied = are_all_deleted && !self.were_all_rows_deleted;
+        let send = finished_send(view, topic);
+        let has_sent = send.is_some() && send != self.followed_send;
+        self.followed_send = send.or(self.followed_send);
+
+        let Some(results) = self.search.results() else {
+            return;
+        };
+        // The old rows come back in snapshots until the new search has begun.
+        self.were_all_rows_deleted =
+            are_all_deleted || self.were_all_rows_deleted && results.rows.is_empty();
+
+        let reaches_end = match results.query.from {
+            BrowseFrom::LiveTail => return,
+            BrowseFrom::Newest => true,
+            _ => results.state != BrowseState::LimitReached,
+        };
+        let is_cheap =
+            results.query.filter.is_empty() || results.elapsed_ms <= MAX_REPEATED_SEARCH_MS;
+        if was_emptied || has_sent && reaches_end && is_cheap {
+            self.search.restart();
+            view.ctx.request_repaint();
+        }
     }
 
     fn handle_request(
