@@ -76,8 +76,9 @@ fn the_manual_has_every_key() {
 
 fn key_row(action: &UiAction, place: &str) -> String {
     let key = match action.shortcut {
-        Some(keys) if keys.effect == KeyEffect::Destructive => {
-            format!("{} •", code(&keys.label(false)))
+        Some(keys) if keys.effect > KeyEffect::ViewOnly => {
+            let key = code(&keys.label(false));
+            return row(&[&key, action.name, "Cluster diagram"]);
         }
         Some(keys) => code(&keys.label(false)),
         None => "palette".to_owned(),

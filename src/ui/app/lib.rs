@@ -20,7 +20,7 @@
 //! - `clusters`: the whole window, with one [`App`] per open cluster.
 //!
 //! Every view follows these rules. Nothing moves or changes its meaning under the pointer within a second of a click.
-//! Destructive shortcuts work only after a click or an arrow key in the view, and never while a form or dialog is open.
+//! Plain keys change the cluster only in the focused Cluster diagram and in presenter mode, never beside a form.
 //! A replica is moved only after the window has shown what will be copied. A record is drawn on a follower only where
 //! leader epochs prove that the follower has it. Internal topics are counted separately. A label that is a Kafka term
 //! explains itself, an empty list says why it is empty, and every widget that shows a topic accepts dropped files.

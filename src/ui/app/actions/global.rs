@@ -5,10 +5,13 @@ use klar_model::Command;
 
 use super::consumers::{can_perform, perform_on_selected};
 use super::replay::can_go_back;
-use super::{KeyShortcut, UiAction, without_shortcut};
+use super::{KeyEffect, KeyShortcut, UiAction, without_shortcut};
 use crate::query::consumers::ConsumerAction;
 use crate::state::{DialogKind, ThemeChoice, TopicTab, ViewKey};
 use crate::view_context::ViewContext;
+
+/// Focuses the view's filter. The shell opens the palette instead if no filter takes the focus.
+pub const FIND_KEYS: KeyShortcut = KeyShortcut::command(Key::F);
 
 pub const ACTIONS: &[UiAction] = &[
     UiAction {
@@ -31,6 +34,13 @@ pub const ACTIONS: &[UiAction] = &[
         |view| view.state.shows_problems() && !view.state.presenter.is_on,
         |view| view.open_problems(),
     ),
+    UiAction {
+        name: "Find",
+        group: "Window",
+        shortcut: Some(FIND_KEYS),
+        is_enabled: always,
+        run: |view| view.state.focus_filter = true,
+    },
     UiAction {
         name: "Filter this list",
         group: "Window",
@@ -144,7 +154,7 @@ pub const ACTIONS: &[UiAction] = &[
     UiAction {
         name: "Create a topic",
         group: "Topics",
-        shortcut: Some(KeyShortcut::plain(Key::N)),
+        shortcut: Some(KeyShortcut::command(Key::N)),
         is_enabled: |view| view.abilities.change_topics,
         run: |view| view.state.dialog = Some(DialogKind::CreateTopic),
     },
@@ -162,14 +172,14 @@ pub const ACTIONS: &[UiAction] = &[
     UiAction {
         name: "Add partitions to this topic",
         group: "Topics",
-        shortcut: Some(KeyShortcut::shift(Key::P)),
+        shortcut: Some(KeyShortcut::shift(Key::P).with_effect(KeyEffect::Reversible)),
         is_enabled: has_topic,
         run: |view| open_topic_dialog(view, DialogKind::AddPartitions),
     },
     UiAction {
         name: "Empty this topic",
         group: "Topics",
-        shortcut: Some(KeyShortcut::shift(Key::E)),
+        shortcut: Some(KeyShortcut::shift(Key::E).destructive()),
         is_enabled: has_topic,
         run: |view| open_topic_dialog(view, DialogKind::EmptyTopic),
     },

@@ -64,7 +64,7 @@ pub const ACTIONS: &[UiAction] = &[
     UiAction {
         name: "Delete this group",
         group: GROUP,
-        shortcut: Some(KeyShortcut::shift(Key::Delete).destructive()),
+        shortcut: None,
         is_enabled: can_change,
         run: |view| view.state.dialog = current_group(view).map(DialogKind::DeleteGroup),
     },

@@ -1,9 +1,9 @@
 //! One table of everything that can be done with the keyboard or the command palette.
 //!
 //! The palette, the shortcut sheet, the manual and the keyboard handler all read [`ACTION_TABLE`], so they cannot
-//! disagree. No shortcut fires while a text field has focus or a dialog is open. Letter keys do nothing if the last
-//! interaction was with a form ([`ShortcutScope`]), and open panels limit what a key may do to the cluster
-//! ([`KeyEffect`]).
+//! disagree. Only `Ctrl K` and `Ctrl F` fire in a text field, and only `Ctrl K` in a dialog. Letter keys do nothing if
+//! the last interaction was with a form ([`ShortcutScope`]). A plain or shifted key changes the cluster only while the
+//! Cluster diagram has the focus, and in presenter mode ([`KeyEffect`]).
 
 pub mod cluster;
 pub mod clusters;
@@ -38,9 +38,10 @@ pub mod transfers;
 
 use egui::Key;
 
-pub use self::shortcut::{KeyEffect, KeyShortcut, VIEW_KEYS};
+pub use self::shortcut::{KeyEffect, KeyShortcut, VIEW_KEYS, has_cluster_keys};
 use super::input::key_press::KeyPress;
 use super::input::shortcut_scope::ShortcutScope;
+use super::input::type_ahead;
 use super::state::{DialogKind, ViewKey};
 use super::view_context::ViewContext;
 
@@ -188,6 +189,9 @@ pub fn run_pressed_shortcuts(
     view: &mut ViewContext<'_>,
 ) {
     let views: Vec<ViewKey> = views.collect();
+    view.state.palette_only_finds &= view.state.dialog == Some(DialogKind::Palette);
+    type_ahead::deliver(ctx);
+
     // A click in this frame has not taken effect yet; it may select something else or lead into a field.
     let is_clicking = ctx.input(|input| input.pointer.any_pressed());
     if view.state.dialog.is_some()
@@ -195,21 +199,28 @@ pub fn run_pressed_shortcuts(
     {
         view.state.shortcut_scope = ShortcutScope::Elsewhere;
     }
+
     let mut next_event = 0;
     while let Some(press) = KeyPress::first_from(ctx, next_event) {
         next_event = press.events.end;
-        // One letter of a typed word may close the form; the following letters must still not trigger a destructive
-        // shortcut.
+        let allowed = KeyEffect::max_allowed(view.state);
+        if run_shortcut(&press, &views, view) {
+            next_event = press.events.start;
+            let replaces_text = global::FIND_KEYS.matches(&press);
+            press.consume(ctx);
+            if view.state.focus_filter {
+                type_ahead::hold(ctx, next_event, replaces_text);
+            }
+        }
+
+        // One letter of a typed word may hide a form or a lesson; the following letters must not gain by that.
         if view.state.shortcut_scope == ShortcutScope::View
-            && KeyEffect::max_allowed(view.state) < KeyEffect::Destructive
+            && (allowed == KeyEffect::ViewOnly || allowed < KeyEffect::max_allowed(view.state))
         {
             view.state.shortcut_scope = ShortcutScope::Elsewhere;
         }
-        if run_shortcut(&press, &views, view) {
-            next_event = press.events.start;
-            press.consume(ctx);
-        }
     }
+
     // Navigating the view with an arrow key counts like a click in it.
     if view.state.row_step != 0 || view.state.lane_move.is_some() {
         view.state.shortcut_scope = ShortcutScope::View;
@@ -219,7 +230,7 @@ pub fn run_pressed_shortcuts(
 /// Returns false if the key press is not a shortcut right now and is left to the widgets.
 fn run_shortcut(press: &KeyPress, views: &[ViewKey], context: &mut ViewContext<'_>) -> bool {
     let (ctx, palette) = (context.ctx, KeyShortcut::command(Key::K));
-    // Only the palette's shortcut works inside a text field.
+    // Only the two searches work inside a text field.
     if palette.matches(press) {
         show_key_press(context, palette, "search");
         context.state.dialog = match context.state.dialog {
@@ -228,6 +239,13 @@ fn run_shortcut(press: &KeyPress, views: &[ViewKey], context: &mut ViewContext<'
         };
         return true;
     }
+    if global::FIND_KEYS.matches(press) && context.state.dialog.is_none() {
+        show_key_press(context, global::FIND_KEYS, "find");
+        egui::Popup::close_all(ctx);
+        context.state.focus_filter = true;
+        return true;
+    }
+
     let state = &*context.state;
     let is_typing = ctx.text_edit_focused() || state.focus_filter;
     if is_typing || state.dialog.is_some() || egui::Popup::is_any_open(ctx) {
@@ -338,6 +356,7 @@ mod tests {
         }
         let after = |shortcut_scope| UiState {
             shortcut_scope,
+            view: ViewKey::Cluster,
             ..UiState::default()
         };
         let kill = KeyShortcut::plain(Key::K).destructive();

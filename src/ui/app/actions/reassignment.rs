@@ -6,7 +6,7 @@ use klar_diagnosis::ReplicationPlan;
 use klar_model::{ClusterSnapshot, Command, PartitionSnapshot};
 
 use super::faults::perform;
-use super::{KeyShortcut, UiAction};
+use super::{KeyEffect, KeyShortcut, UiAction};
 use crate::query::reassignment::{
     TrackedReassignment, cancel, is_reassigning, target_replicas, track,
 };
@@ -111,14 +111,14 @@ pub const ACTIONS: &[UiAction] = &[
     UiAction {
         name: "Reassign this partition's replicas",
         group: "Replicas",
-        shortcut: Some(KeyShortcut::plain(Key::M)),
+        shortcut: Some(KeyShortcut::plain(Key::M).with_effect(KeyEffect::Reversible)),
         is_enabled: |view| selected(view).is_some(),
         run: open_reassign,
     },
     UiAction {
         name: "Move this partition's leader",
         group: "Replicas",
-        shortcut: Some(KeyShortcut::shift(Key::M)),
+        shortcut: Some(KeyShortcut::shift(Key::M).with_effect(KeyEffect::Reversible)),
         is_enabled: |view| selected(view).is_some_and(|(_, p)| p.replicas.len() > 1),
         run: open_move_leader,
     },

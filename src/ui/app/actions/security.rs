@@ -1,9 +1,8 @@
 //! Actions on ACLs, users, quotas and the authorizer. Whatever is deleted without a question can be undone.
 
-use egui::Key;
 use klar_model::{AuthorizerSettings, Command, SecurityCommand};
 
-use super::{KeyShortcut, UiAction, with_shortcut, without_shortcut};
+use super::{UiAction, without_shortcut};
 use crate::query::security::DenialRemedy;
 use crate::query::undo::{SECURITY_MS, UndoOffer};
 use crate::state::{DialogKind, SecurityItem, SecurityTab};
@@ -60,10 +59,9 @@ pub const ACTIONS: &[UiAction] = &[
     ),
 ];
 
-pub const VIEW_ACTIONS: &[UiAction] = &[with_shortcut(
+pub const VIEW_ACTIONS: &[UiAction] = &[without_shortcut(
     GROUP,
     "Delete this ACL, user or quota",
-    KeyShortcut::shift(Key::Delete).destructive(),
     |view| why_not_deletable(view).is_none(),
     delete_selected,
 )];

@@ -4,7 +4,7 @@ use egui::{Key, Modifiers};
 
 use crate::input::key_press::KeyPress;
 use crate::input::shortcut_scope::ShortcutScope;
-use crate::state::UiState;
+use crate::state::{ClusterTab, UiState, ViewKey};
 
 /// A key with its modifiers. A symbol or digit matches by character, whichever physical keys type it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -15,26 +15,39 @@ pub struct KeyShortcut {
 }
 
 /// What a shortcut does to the cluster, ordered by the harm it does if pressed by accident.
+///
+/// A plain or shifted key that opens a dialog has that dialog's effect, because a typed word may end with `Enter`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum KeyEffect {
     /// It changes only what the window shows.
     ViewOnly,
     /// It pauses, steps or changes the speed of time.
     TimeControl,
-    /// It changes the cluster in another way that is easily undone.
+    /// It changes the cluster in another way, without breaking anything.
     Reversible,
     /// It breaks or deletes something.
     Destructive,
 }
 
+/// Whether the window shows a place where plain keys can change the cluster: the Cluster diagram, or presenter mode.
+pub fn has_cluster_keys(state: &UiState) -> bool {
+    let shows_diagram = state.view == ViewKey::Cluster
+        && state.open_broker.is_none()
+        && state.cluster_tab.is_none_or(|tab| tab == ClusterTab::Map);
+    shows_diagram || state.presenter.is_on
+}
+
 impl KeyEffect {
     /// The strongest effect that a shortcut may have now.
     pub fn max_allowed(state: &UiState) -> KeyEffect {
-        if state.shows_form_panel() || state.has_inline_form {
+        let has_focus = has_cluster_keys(state) && state.shortcut_scope == ShortcutScope::View;
+        let has_form = state.shows_form_panel() || state.has_inline_form;
+
+        if has_form || !(has_focus || state.presenter.is_on) {
             KeyEffect::ViewOnly
         } else if state.shows_lesson() {
             KeyEffect::TimeControl
-        } else if state.shortcut_scope == ShortcutScope::View {
+        } else if has_focus {
             KeyEffect::Destructive
         } else {
             KeyEffect::Reversible
@@ -73,9 +86,14 @@ impl KeyShortcut {
         self
     }
 
-    /// Marks the shortcut as destructive: it fires only if the last interaction was with the view and no panel is open.
+    /// Marks the shortcut as destructive: even in presenter mode, it fires only after a click or an arrow key in the view.
     pub const fn destructive(self) -> KeyShortcut {
         self.with_effect(KeyEffect::Destructive)
+    }
+
+    /// Whether the shortcut belongs to the visible view, so that the palette and the shortcut sheet name it.
+    pub fn is_offered(self, state: &UiState) -> bool {
+        self.effect == KeyEffect::ViewOnly || has_cluster_keys(state)
     }
 
     /// Whether the shortcut may fire, given what is open and what the user did last.

@@ -41,7 +41,7 @@ const fn action(
     with_shortcut("Time", name, keys, is_enabled, run)
 }
 
-/// The time controls, available in every view.
+/// The time controls. The palette offers them in every view.
 pub const ACTIONS: &[UiAction] = &[
     action(
         "Pause time",

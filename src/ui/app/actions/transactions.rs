@@ -3,7 +3,7 @@
 use egui::Key;
 use klar_base::ids::{Offset, PartitionIndex};
 
-use super::{KeyShortcut, UiAction, with_shortcut};
+use super::{KeyShortcut, UiAction, with_shortcut, without_shortcut};
 use crate::query::transactions::OpenTransactionInfo;
 use crate::state::{BrowseStart, DialogKind, SelectedItem, TopicTab};
 use crate::view_context::ViewContext;
@@ -25,13 +25,7 @@ pub const ACTIONS: &[UiAction] = &[
         |view| first_record_position(view).is_some(),
         open_records,
     ),
-    with_shortcut(
-        GROUP,
-        "Abort this transaction",
-        KeyShortcut::shift(Key::G).destructive(),
-        can_abort,
-        confirm_abort,
-    ),
+    without_shortcut(GROUP, "Abort this transaction", can_abort, confirm_abort),
 ];
 
 /// Applies `take` to the selected transaction, if it is open.

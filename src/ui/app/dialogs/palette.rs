@@ -1,5 +1,5 @@
 //! The command palette. Typing finds views, topics, groups, transactions, brokers, the currently available actions and
-//! Kafka's terms.
+//! Kafka's terms. Opened by `Ctrl F`, it leaves out the actions, so that a search word and `Enter` change nothing.
 
 use egui::{Key, Modifiers, ScrollArea, TextEdit, Ui, vec2};
 use klar_base::ids::BrokerId;
@@ -10,7 +10,7 @@ use crate::query::faults::ClusterOperation;
 use crate::query::glossary::{self, GlossaryEntry};
 use crate::query::key_colours::RecordKey;
 use crate::state::lessons::ALL_LESSONS;
-use crate::state::{DialogKind, SelectedItem, ViewKey};
+use crate::state::{DialogKind, SelectedItem, UiState, ViewKey};
 use crate::theme::{size, space};
 use crate::view_context::ViewContext;
 use crate::views::MainView;
@@ -123,10 +123,18 @@ impl PaletteEntry {
         }
     }
 
-    fn note(&self, mac: bool) -> String {
+    fn may_change_cluster(&self) -> bool {
+        matches!(
+            self,
+            PaletteEntry::RunAction(_) | PaletteEntry::Fault(_) | PaletteEntry::Lesson(_)
+        )
+    }
+
+    fn note(&self, state: &UiState, mac: bool) -> String {
         match self {
             PaletteEntry::RunAction(action) => action
                 .shortcut
+                .filter(|keys| keys.is_offered(state))
                 .map_or(String::new(), |keys| keys.label(mac)),
             PaletteEntry::View(_, _, key) => key.symbol_or_name().to_owned(),
             PaletteEntry::Topic(_) => "topic".to_owned(),
@@ -179,16 +187,21 @@ impl CommandPalette {
     /// Draws the field and the entries that match.
     pub fn draw(&mut self, ui: &mut Ui, views: &[Box<dyn MainView>], view: &mut ViewContext<'_>) {
         let moved = self.handle_arrow_keys(ui);
+        let hint = if view.state.palette_only_finds {
+            "Find topics, groups, brokers and records"
+        } else {
+            "Search topics, groups, brokers and actions"
+        };
         let field = ui
             .add(
                 TextEdit::singleline(&mut self.query)
                     .char_limit(MAX_QUERY_CHARS)
-                    .hint_text("Search topics, groups, brokers and actions")
+                    .hint_text(hint)
                     .desired_width(f32::INFINITY)
                     .min_size(vec2(0.0, size::CONTROL + space::S))
                     .align(egui::Align2::LEFT_CENTER),
             )
-            .accessible_name("Search topics, groups, brokers and actions");
+            .accessible_name(hint);
         field.request_focus();
         if field.changed() {
             self.selected = 0;
@@ -200,7 +213,7 @@ impl CommandPalette {
         }
         self.selected = self.selected.min(entries.len().saturating_sub(1));
         ui.add_space(space::XS);
-        let clicked = self.draw_list(ui, &entries, moved);
+        let clicked = self.draw_list(ui, view.state, &entries, moved);
         if entries.is_empty() {
             widgets::muted(ui, "Nothing matches.");
         } else if more > 0 {
@@ -274,6 +287,10 @@ impl CommandPalette {
             }
         }
         scored.extend(learning_matches(&self.query, context));
+        if context.state.palette_only_finds {
+            scored.retain(|(_, found)| !matches!(found, PaletteMatch::Entry(entry) if entry.may_change_cluster()));
+        }
+
         scored.sort_by_key(|(score, _)| -score);
         let more = scored.len().saturating_sub(MAX_LISTED_ENTRIES);
         scored.truncate(MAX_LISTED_ENTRIES);
@@ -283,7 +300,13 @@ impl CommandPalette {
     }
 
     /// Draws the entries, and returns the index of the clicked one.
-    fn draw_list(&mut self, ui: &mut Ui, entries: &[PaletteEntry], moved: bool) -> Option<usize> {
+    fn draw_list(
+        &mut self,
+        ui: &mut Ui,
+        state: &UiState,
+        entries: &[PaletteEntry],
+        moved: bool,
+    ) -> Option<usize> {
         let mac = ui.ctx().os().is_mac();
         let mut clicked = None;
         ScrollArea::vertical()
@@ -295,7 +318,7 @@ impl CommandPalette {
                 for (index, entry) in entries.iter().enumerate() {
                     let row = widgets::ListRow {
                         name: &entry.name(),
-                        number: &entry.note(mac),
+                        number: &entry.note(state, mac),
                         selected: index == self.selected,
                         height: size::NAV_ROW,
                         dimmed: false,

@@ -12,7 +12,7 @@ pub fn draw(ui: &mut Ui, views: &[Box<dyn MainView>], view: &mut ViewContext<'_>
     widgets::title(ui, "Shortcuts");
     widgets::muted(
         ui,
-        "Shortcuts are off while you type. Destructive ones work only after you click or use an arrow key in the view, with no panel open.",
+        "Shortcuts are off while you type. Keys that change the cluster work only after a click or an arrow key in the Cluster diagram, and in presenter mode. Elsewhere, use the palette.",
     );
     ui.add_space(space::S);
     let groups = shortcut_groups(ui.ctx(), views, view);
@@ -53,7 +53,10 @@ fn shortcut_groups(
     };
     let available = actions::available(context);
     for action in &available {
-        if let Some(keys) = action.shortcut {
+        if let Some(keys) = action
+            .shortcut
+            .filter(|keys| keys.is_offered(context.state))
+        {
             add(action.group, keys.label(mac), action.name.to_owned());
         }
     }

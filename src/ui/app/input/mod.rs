@@ -6,3 +6,4 @@ pub mod file_drop;
 pub mod focus;
 pub mod key_press;
 pub mod shortcut_scope;
+pub mod type_ahead;

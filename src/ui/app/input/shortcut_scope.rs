@@ -1,25 +1,26 @@
 //! Tracks which part of the window the user last interacted with, which decides which shortcuts may fire.
 //!
 //! When a text field loses focus, the letters still being typed must not become commands. So letters do nothing after a
-//! form was used, and destructive shortcuts fire only after a click or an arrow key in the view.
+//! form was used, and only a click or an arrow key gives the Cluster diagram the focus: no typed character does.
 
 use egui::{Context, Order, Pos2, Rect};
 
 /// The part of the window that the user last interacted with.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum ShortcutScope {
-    /// The central view, by a click or an arrow key: all shortcuts fire, unless a panel is open.
+    /// The Cluster diagram or a presented view, by a click or an arrow key: all shortcuts fire, unless a panel is open.
     View,
     /// A form, such as the produce panel: only `Esc` and keys with Ctrl fire.
     Form,
-    /// Anything else: destructive shortcuts do not fire.
+    /// Anything else: no plain key changes the cluster, except for the harmless ones in presenter mode.
     #[default]
     Elsewhere,
 }
 
 /// Where the view and the form were drawn in this frame.
 pub struct ScopeRegions {
-    pub view: Rect,
+    /// `None` if the view has no keys that change the cluster.
+    pub view: Option<Rect>,
     pub form: Option<Rect>,
 }
 
@@ -35,6 +36,9 @@ impl ScopeRegions {
             Some(at) => self.scope_at(at),
             // The form was closed.
             None if before == ShortcutScope::Form && self.form.is_none() => {
+                ShortcutScope::Elsewhere
+            }
+            None if before == ShortcutScope::View && self.view.is_none() => {
                 ShortcutScope::Elsewhere
             }
             None => before,
@@ -53,7 +57,7 @@ impl ScopeRegions {
     fn scope_at(&self, at: Pos2) -> ShortcutScope {
         if self.form.is_some_and(|form| form.contains(at)) {
             ShortcutScope::Form
-        } else if self.view.contains(at) {
+        } else if self.view.is_some_and(|view| view.contains(at)) {
             ShortcutScope::View
         } else {
             ShortcutScope::Elsewhere
@@ -76,7 +80,7 @@ mod tests {
     #[test]
     fn a_form_and_a_view_are_told_apart_by_where_they_lie() {
         let mut places = ScopeRegions {
-            view: Rect::from_min_max(pos2(100.0, 50.0), pos2(700.0, 600.0)),
+            view: Some(Rect::from_min_max(pos2(100.0, 50.0), pos2(700.0, 600.0))),
             form: Some(Rect::from_min_max(pos2(700.0, 50.0), pos2(1000.0, 600.0))),
         };
         assert_eq!(places.scope_at(pos2(300.0, 300.0)), ShortcutScope::View);

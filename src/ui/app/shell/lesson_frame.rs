@@ -4,7 +4,7 @@
 use egui::{Align, CentralPanel, Frame, Label, Layout, Margin, Panel, RichText, Ui};
 use klar_lessons::StageLayout;
 
-use super::draw_side_panel;
+use super::{draw_side_panel, finish_key_requests};
 use crate::query::time_control;
 use crate::state::lessons::{self, LessonInput};
 use crate::theme::injections::CHIP_SHARE;
@@ -62,7 +62,7 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
             _ => crate::stage::draw(ui, view),
         });
     view.state.has_inline_form = false;
-    view.state.clear_key_requests();
+    finish_key_requests(view.state);
 }
 
 fn draw_bar(ui: &mut Ui, view: &mut ViewContext<'_>) {

@@ -22,7 +22,7 @@ mod timeline;
 mod topbar;
 mod transfers;
 
-use egui::{CentralPanel, Frame, Margin, Panel, Rect, Ui, Vec2, vec2};
+use egui::{CentralPanel, Frame, Margin, Panel, Rect, Stroke, StrokeKind, Ui, Vec2, vec2};
 pub use file_drop::handle_file_drop;
 pub use glossary_popup::draw_glossary_popup;
 pub use notices::draw_notices;
@@ -31,11 +31,12 @@ pub use transfers::progress_bar;
 
 use super::input::click_guard;
 use super::input::shortcut_scope::ScopeRegions;
-use super::state::FormPanel;
+use super::state::{DialogKind, FormPanel, UiState};
 use super::theme::{ColorTheme, size, space};
 use super::view_context::ViewContext;
 use super::views::MainView;
 use super::{inspector, panels};
+use crate::actions::{KeyEffect, has_cluster_keys};
 use crate::query::reported;
 use crate::views::connection;
 
@@ -120,6 +121,8 @@ fn draw_central_area(
         .fill(ColorTheme::of(ui).window)
         .inner_margin(Margin::symmetric(room.x as i8, room.y as i8));
     context.state.has_inline_form = false;
+    // Read before drawing: a click that leads to the diagram from another page does not focus it.
+    let takes_focus = has_cluster_keys(context.state);
     let drawn = CentralPanel::no_frame().frame(frame).show(ui, |ui| {
         above(ui, context);
         if reported::has_never_connected(context.snapshot) {
@@ -134,13 +137,32 @@ fn draw_central_area(
             }
         }
     });
-    let view = drawn.response.rect;
+
+    let view = takes_focus.then_some(drawn.response.rect);
     // A panel that a click opened in this frame is not drawn yet, and keeps keyboard focus.
     if form.is_some() || !context.state.shows_form_panel() {
         context.state.shortcut_scope =
             ScopeRegions { view, form }.next_scope(context.ctx, context.state.shortcut_scope);
     }
-    context.state.clear_key_requests();
+    if let Some(diagram) = view
+        && !context.state.presenter.is_on
+        && KeyEffect::max_allowed(context.state) > KeyEffect::ViewOnly
+    {
+        let stroke = Stroke::new(size::LINE, ColorTheme::of(ui).accent);
+        ui.painter()
+            .rect_stroke(diagram.shrink(size::LINE), 0.0, stroke, StrokeKind::Inside);
+    }
+
+    finish_key_requests(context.state);
+}
+
+/// Opens the palette for a search that no filter has taken, and discards the other unhandled requests.
+fn finish_key_requests(state: &mut UiState) {
+    if state.focus_filter && state.dialog.is_none() {
+        state.dialog = Some(DialogKind::Palette);
+        state.palette_only_finds = true;
+    }
+    state.clear_key_requests();
 }
 
 /// Draws the panel beside the view: an open form, else the lesson, else the inspector.

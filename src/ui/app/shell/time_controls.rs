@@ -85,7 +85,7 @@ fn draw_controls(ui: &mut Ui, view: &mut ViewContext<'_>, room: f32) {
 }
 
 fn speed_tooltip(behind_ms: u64) -> String {
-    let keys = "Speed of the brokers and of klar's own clients. [ is slower, ] is faster.";
+    let keys = "Speed of the brokers and of klar's own clients. After a click in the Cluster diagram, [ is slower and ] is faster.";
     match behind_ms {
         0..50 => keys.to_owned(),
         _ => format!(
@@ -153,7 +153,9 @@ fn icon_button(ui: &mut Ui, icon: PlaybackIcon, enabled: bool, name: &str, key: 
         Rect::from_center_size(rect.center(), vec2(10.0, 10.0)),
         ink,
     );
-    response.on_hover_text(format!("{name} ({key})"))
+    response.on_hover_text(format!(
+        "{name} ({key} after a click in the Cluster diagram)"
+    ))
 }
 
 pub(super) fn paint_icon(ui: &Ui, icon: PlaybackIcon, at: Rect, ink: Color32) {

@@ -257,6 +257,8 @@ pub struct UiState {
     pub record_browser: RecordBrowserState,
     /// Set by `/`: the view's filter field gets the keyboard focus in this frame.
     pub focus_filter: bool,
+    /// The open palette stands in for a view's filter, so it offers nothing that changes the cluster.
+    pub palette_only_finds: bool,
     /// The produce panel was just opened; its first field gets the keyboard focus when it is drawn.
     pub focus_produce: bool,
     /// Set by the keys that move the log lanes, or the selection in Flow sideways, for this frame.

@@ -333,6 +333,7 @@ fn a_lesson_shows_armed_rules_in_its_bar() {
 fn healing_also_removes_the_rules_and_says_so() {
     let fixture = with_rules();
     let mut window = open(&fixture, SIZES[0], true, |_| {});
+    crate::cluster::show(&mut window);
     press_on_view(&mut window, Modifiers::SHIFT, Key::H);
     assert_eq!(fixture.commands(), [Command::HealLinks]);
 

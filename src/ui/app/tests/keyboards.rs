@@ -105,7 +105,11 @@ fn symbols_and_digits_reach_the_window_on_every_layout() {
             snapshot.pace.slowdown = 10;
             snapshot.pace.paused = true;
         });
-        let mut window = open(&fixture, SIZES[1], true, |_| {});
+        let mut window = open(&fixture, SIZES[1], true, |state| {
+            state.go_to(ViewKey::Cluster)
+        });
+        window.key_press(Key::ArrowDown);
+        window.run();
         for shortcut in ["[", "]", "}", ".", "4"] {
             let stroke = on_layout(layout, shortcut).remove(0);
             window.input_mut().events.extend(stroke.events);
@@ -130,6 +134,7 @@ fn symbols_and_digits_reach_the_window_on_every_layout() {
 fn shift_delete_acts_on_windows_where_it_arrives_as_cut() {
     let fixture = three_brokers::shop();
     let mut window = open(&fixture, SIZES[1], true, |state| state.open_topic("orders"));
+    crate::cluster::show(&mut window);
     window.ctx.set_os(egui::os::OperatingSystem::Windows);
     window.state_mut().state_mut().shortcut_scope =
         klar_app::input::shortcut_scope::ShortcutScope::View;

@@ -183,8 +183,7 @@ fn a_replica_and_a_leader_are_moved_without_a_pointer() {
     let mut window = open_cluster(&fixture);
     window.state_mut().state_mut().select(orders_0());
     window.run();
-    window.key_press(Key::M);
-    window.run();
+    press_on_view(&mut window, egui::Modifiers::NONE, Key::M);
     for label in [
         "Replica on broker 4",
         "Replica on broker 2",

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use egui::{Key, Modifiers};
+use egui::Key;
 use egui_kittest::kittest::Queryable as _;
 use klar_app::forms::security::{AclForm, QuotaForm};
 use klar_app::query::security::{DenialRemedy, plaintext_bootstrap};
@@ -13,7 +13,7 @@ use klar_model::*;
 
 use crate::fixture::{Fixture, NOW_MS};
 use crate::harness::{
-    SIZES, Window, a_second_later, open, press_on_view, save_and_check, themes_and_sizes, type_over,
+    SIZES, Window, a_second_later, open, save_and_check, themes_and_sizes, type_over,
 };
 use crate::remote::fake::make_remote;
 
@@ -485,7 +485,9 @@ fn only_a_listed_row_can_be_deleted_and_a_user_only_after_a_question() {
     let select = |window: &mut Window, item| {
         window.state_mut().state_mut().security.selected = Some(item);
         window.run();
-        press_on_view(window, Modifiers::SHIFT, Key::Delete);
+        a_second_later(window);
+        window.get_by_label("Delete").click();
+        window.run();
     };
     select(
         &mut window,

@@ -7,7 +7,7 @@ use klar_source::SnapshotSource as _;
 
 use crate::cluster::{healthy, orders, palette, show};
 use crate::fixture::Fixture;
-use crate::harness::{SIZES, a_second_later, check_themes_and_sizes, open};
+use crate::harness::{SIZES, a_second_later, check_themes_and_sizes, open, press_on_view};
 
 fn held() -> Vec<HeldMessage> {
     let fetch = |from, to, answer| HeldMessage {
@@ -124,8 +124,7 @@ fn time_is_paused_slowed_and_replication_frozen_by_mouse_key_and_palette() {
         egui::Key::Period,
         egui::Key::CloseBracket,
     ] {
-        window.key_press(key);
-        window.run();
+        press_on_view(&mut window, egui::Modifiers::NONE, key);
     }
     palette(&mut window, "freeze replication");
     let expected = [
@@ -161,8 +160,7 @@ fn every_view_shows_what_is_held_and_offers_to_release_it() {
         window.get_by_label(way).click();
         window.run();
     }
-    window.key_press(egui::Key::Space);
-    window.run();
+    palette(&mut window, "resume time");
     let expected = [
         Command::Step,
         Command::ResumeTime,

@@ -16,9 +16,7 @@ use klar_model::*;
 use crate::cluster::healthy_with;
 use crate::fixture::{Fixture, NOW_MS, fake_topic};
 use crate::groups::{commit, group, member};
-use crate::harness::{
-    SIZES, Window, a_second_later, open, press_on_view, save_screenshot, themes_and_sizes,
-};
+use crate::harness::{SIZES, Window, a_second_later, open, save_screenshot, themes_and_sizes};
 use crate::legibility::problems;
 
 /// The batches and the marker of one transaction, as distances from the log's end.
@@ -521,7 +519,7 @@ fn aborting_asks_first() {
     let fixture = store();
     let mut window = log(&fixture, LogPerspective::Everyone);
     select(shop_3())(&mut window);
-    press_on_view(&mut window, Modifiers::SHIFT, Key::G);
+    crate::cluster::palette(&mut window, "abort this transaction");
     let abort = Command::AbortTransaction {
         transactional_id: "shop-3".into(),
     };

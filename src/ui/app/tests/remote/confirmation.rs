@@ -3,7 +3,7 @@
 use egui::{Key, Modifiers};
 use egui_kittest::kittest::{NodeT, Queryable};
 use klar_app::query::destructive;
-use klar_app::state::{DialogKind, UndoOffer};
+use klar_app::state::{DialogKind, UndoOffer, ViewKey};
 use klar_base::ids::{BrokerId, Offset, PartitionIndex, Time};
 use klar_model::{Command, DetailLevel};
 use klar_source::SnapshotSource;
@@ -39,7 +39,10 @@ fn a_locked_cluster_disables_writing_and_says_why() {
         state.dialog = Some(DialogKind::Unlock)
     });
     let mut window = open(&fixture, "log");
+    window.state_mut().state_mut().go_to(ViewKey::Cluster);
     press_on_view(&mut window, Modifiers::SHIFT, Key::Delete);
+    window.state_mut().state_mut().go_to(ViewKey::Topics);
+    window.run();
     assert!(
         window
             .get_by_label("Produce")
@@ -197,12 +200,13 @@ fn the_confirmation_shows_before_and_after_and_forgets_a_cancelled_name() {
         state.dialog = Some(DialogKind::EmptyTopic("clicks".into()))
     });
     let mut window = open(&fixture, "log");
-    press_on_view(&mut window, Modifiers::SHIFT, Key::Delete);
+    crate::cluster::palette(&mut window, "delete this topic");
     window.get_by_label("Partitions: before 3, after none");
     assert_shows(&window, "Production cluster shop-eu");
     type_over(&mut window, "Name to confirm", "orders");
     click(&mut window, "Cancel");
-    press_on_view(&mut window, Modifiers::SHIFT, Key::E);
+    a_second_later(&mut window);
+    crate::cluster::palette(&mut window, "empty this topic");
     assert!(
         window
             .get_by_label("Empty topic")

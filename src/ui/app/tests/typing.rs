@@ -1,0 +1,312 @@
+//! Typing never changes the cluster, except in the focused Cluster diagram and in presenter mode. `Ctrl F` finds.
+
+use egui::{Event, Key, Modifiers, Role, Shape};
+use egui_kittest::kittest::Queryable as _;
+use klar_app::input::shortcut_scope::ShortcutScope;
+use klar_app::state::{
+    BrokerTab, ClientsTab, DialogKind, GroupTab, SecurityTab, SelectedItem, TopicTab, TrafficTab,
+    UiState, ViewKey,
+};
+use klar_app::theme::ColorTheme;
+use klar_base::ids::{BrokerId, PartitionIndex};
+use klar_model::{Command, LinkSnapshot};
+
+use crate::fixture::Fixture;
+use crate::harness::{SIZES, Window, a_second_later, open, save_screenshot};
+use crate::{groups, three_brokers};
+
+const BROKER: BrokerId = BrokerId(3);
+
+/// Three paused and slowed brokers with a cut link and a group, so that most keys have something to do.
+fn open_shop() -> (Fixture, Window) {
+    let fixture = three_brokers::shop_with(|snapshot| {
+        snapshot.pace.slowdown = 10;
+        snapshot.pace.paused = true;
+        snapshot.groups = vec![groups::group("billing", Vec::new()).into()];
+        snapshot.links = vec![LinkSnapshot {
+            from: BrokerId(1),
+            to: BrokerId(2),
+            cut: true,
+            delay_ms: 0,
+        }];
+    });
+    let window = open(&fixture, SIZES[1], true, |_| {});
+    (fixture, window)
+}
+
+fn state(window: &mut Window) -> &mut UiState {
+    window.state_mut().state_mut()
+}
+
+/// The commands that do more than read.
+fn changes(fixture: &Fixture) -> Vec<Command> {
+    let mut commands = fixture.commands();
+    commands.retain(|command| {
+        !matches!(
+            command,
+            Command::SearchRecords(_)
+                | Command::BrowseMore
+                | Command::PauseBrowse
+                | Command::StopBrowse
+        )
+    });
+    commands
+}
+
+fn press(modifiers: Modifiers, key: Key) -> Vec<Event> {
+    let event = |pressed| Event::Key {
+        key,
+        physical_key: None,
+        pressed,
+        repeat: false,
+        modifiers,
+    };
+    vec![event(true), event(false)]
+}
+
+fn typed(character: char) -> Vec<Event> {
+    let text = character.to_string();
+    let modifiers = Modifiers {
+        shift: character.is_uppercase(),
+        ..Modifiers::NONE
+    };
+    let mut events = Key::from_name(&text).map_or(Vec::new(), |key| press(modifiers, key));
+    events.insert(events.len() / 2, Event::Text(text));
+    events
+}
+
+/// Delivers the events in one frame.
+fn send(window: &mut Window, events: impl IntoIterator<Item = Event>) {
+    window.input_mut().events.extend(events);
+    window.step();
+}
+
+fn type_slowly(window: &mut Window, text: &str) {
+    text.chars()
+        .for_each(|character| send(window, typed(character)));
+}
+
+/// Presses `Ctrl F` and types, all within one slow frame.
+fn find(window: &mut Window, text: &str) {
+    let keys = press(Modifiers::COMMAND, Key::F).into_iter();
+    send(window, keys.chain(text.chars().flat_map(typed)));
+    window.run_steps(2);
+}
+
+fn focused_text(window: &Window) -> Option<String> {
+    let mut fields = window.query_all_by_role(Role::TextInput);
+    fields.find(|field| field.is_focused())?.value()
+}
+
+/// Every view and its tabs, by name, with something selected that keys could act on.
+fn pages(window: &mut Window) -> Vec<(String, UiState)> {
+    let mut pages = Vec::new();
+    let mut add = |name: String, show: &dyn Fn(&mut UiState)| {
+        let mut page = state(window).clone();
+        page.select(SelectedItem::Partition("orders".into(), PartitionIndex(0)));
+        show(&mut page);
+        pages.push((name, page));
+    };
+
+    for view in klar_app::views::all() {
+        add(view.name().into(), &|page| page.go_to(view.key()));
+    }
+    for tab in [
+        TopicTab::Log,
+        TopicTab::Records,
+        TopicTab::Transactions,
+        TopicTab::Segments,
+        TopicTab::Schema,
+        TopicTab::Config,
+    ] {
+        add(format!("topic {tab:?}"), &|page| {
+            page.open_tab("orders", tab)
+        });
+    }
+    for tab in [
+        BrokerTab::Replicas,
+        BrokerTab::Config,
+        BrokerTab::Connections,
+        BrokerTab::Files,
+    ] {
+        add(format!("broker {tab:?}"), &|page| {
+            page.open_broker(BROKER);
+            page.broker_tab = tab;
+        });
+    }
+    for tab in [
+        GroupTab::Assignment,
+        GroupTab::Offsets,
+        GroupTab::Rebalances,
+    ] {
+        add(format!("group {tab:?}"), &|page| {
+            page.open_group("billing");
+            page.group_tab = tab;
+        });
+    }
+    for tab in [
+        ClientsTab::Connections,
+        ClientsTab::Transactions,
+        ClientsTab::Doctor,
+    ] {
+        add(format!("clients {tab:?}"), &|page| {
+            page.go_to(ViewKey::Clients);
+            page.clients_tab = tab;
+        });
+    }
+    add("listeners".into(), &|page| {
+        page.open_security(SecurityTab::Listeners)
+    });
+    add("injections".into(), &|page| {
+        page.go_to(ViewKey::Traffic);
+        page.traffic.tab = TrafficTab::Injections;
+    });
+    pages
+}
+
+fn show_page(window: &mut Window, page: &UiState) {
+    state(window).clone_from(page);
+    window.ctx.memory_mut(egui::Memory::stop_text_input);
+}
+
+fn has_outline(window: &Window) -> bool {
+    let accent = ColorTheme::for_mode(true).accent;
+    window.output().shapes.iter().any(|clipped| {
+        matches!(&clipped.shape, Shape::Rect(shape) if shape.stroke.color == accent && shape.rect.width() > SIZES[1].x / 2.0)
+    })
+}
+
+#[test]
+fn no_character_changes_the_cluster_outside_the_focused_diagram() {
+    let (fixture, mut window) = open_shop();
+    let deletes = [Modifiers::NONE, Modifiers::SHIFT].map(|held| press(held, Key::Delete));
+    let strokes: Vec<_> = (' '..='~').map(typed).chain(deletes).collect();
+
+    for (name, mut page) in pages(&mut window) {
+        // The worst case: the diagram had the focus until this frame.
+        if name != "Cluster" {
+            page.shortcut_scope = ShortcutScope::View;
+        }
+        for stroke in &strokes {
+            show_page(&mut window, &page);
+            send(&mut window, stroke.clone());
+
+            assert_eq!(changes(&fixture), [], "{name}: {stroke:?}");
+            let dialog = &state(&mut window).dialog.clone();
+            let is_harmless = match dialog {
+                None
+                | Some(DialogKind::Shortcuts | DialogKind::Connect | DialogKind::SaveRecording) => {
+                    true
+                }
+                Some(DialogKind::Palette) => state(&mut window).palette_only_finds,
+                Some(_) => false,
+            };
+            assert!(is_harmless, "{name}: {stroke:?} opens {dialog:?}");
+        }
+    }
+}
+
+#[test]
+fn no_word_changes_the_cluster_with_a_digit_before_it_or_enter_after_it() {
+    for word in [
+        "FAILED",
+        "1 FAKE.[e]",
+        "invoice",
+        "new",
+        "P",
+        "paid",
+        "card",
+        "M",
+        "3r",
+        "9/kill",
+    ] {
+        let (fixture, mut window) = open_shop();
+        state(&mut window).open_group("billing");
+        state(&mut window).open_topic("orders");
+        send(&mut window, press(Modifiers::NONE, Key::ArrowDown));
+
+        type_slowly(&mut window, word);
+        for _ in 0..3 {
+            send(&mut window, press(Modifiers::NONE, Key::Enter));
+        }
+        assert_eq!(changes(&fixture), [], "{word}");
+    }
+}
+
+#[test]
+fn ctrl_f_finds_on_every_page_and_runs_no_action() {
+    let (fixture, mut window) = open_shop();
+    for (name, page) in pages(&mut window) {
+        show_page(&mut window, &page);
+        window.run_steps(2);
+
+        find(&mut window, "Add a broker");
+        assert_eq!(
+            focused_text(&window).as_deref(),
+            Some("Add a broker"),
+            "{name}"
+        );
+
+        send(&mut window, press(Modifiers::NONE, Key::Enter));
+        assert_eq!(changes(&fixture), [], "{name}");
+    }
+
+    crate::cluster::palette(&mut window, "Add a broker");
+    assert_eq!(changes(&fixture), [Command::AddBroker]);
+}
+
+#[test]
+fn ctrl_f_leaves_another_field_and_replaces_the_last_search() {
+    let (_, mut window) = open_shop();
+    state(&mut window).open_tab("orders", TopicTab::Records);
+    type_slowly(&mut window, "pkey");
+
+    for word in ["FAILED", "PAID"] {
+        find(&mut window, word);
+        let filter = window.get_by_label("Filter records");
+        assert_eq!(filter.value().as_deref(), Some(word));
+    }
+    assert_eq!(state(&mut window).produce.key.text, "key");
+}
+
+#[test]
+fn the_diagram_has_an_outline_exactly_while_its_keys_work() {
+    let (fixture, mut window) = open_shop();
+    state(&mut window).open_broker(BROKER);
+    window.run();
+    window.get_by_label_contains("Connections ").click();
+    window.run();
+    send(&mut window, press(Modifiers::NONE, Key::Escape));
+    type_slowly(&mut window, "k ");
+    assert!(!has_outline(&window), "the click was on another page");
+    assert_eq!(changes(&fixture), []);
+
+    a_second_later(&mut window);
+    window
+        .get_by_label_contains("Broker 3 in the cluster: ")
+        .click();
+    window.run();
+    assert!(has_outline(&window));
+    save_screenshot(&mut window, "diagram-focus", true, SIZES[1]);
+    type_slowly(&mut window, " 21A");
+    assert!(!has_outline(&window));
+    assert_eq!(changes(&fixture), [Command::ResumeTime]);
+}
+
+#[test]
+fn presenter_mode_has_the_keys_in_every_view() {
+    let (fixture, mut window) = open_shop();
+    send(&mut window, press(Modifiers::NONE, Key::F5));
+    type_slowly(&mut window, ". ");
+    assert_eq!(changes(&fixture), [Command::Step, Command::ResumeTime]);
+}
+
+#[test]
+fn the_sheet_lists_the_cluster_keys_only_over_the_diagram() {
+    for (keys, is_listed) in [("1?", true), ("2?", false)] {
+        let (_, mut window) = open_shop();
+        type_slowly(&mut window, keys);
+        window.run();
+        assert_eq!(window.query_by_label("Slower").is_some(), is_listed);
+    }
+}
