@@ -56,6 +56,7 @@ pub use clusters::{ClusterConnectionConfig, MainWindow, SavedClusters};
 pub use desktop::run::{WindowOpenError, WindowOptions, run, run_with_quit_handler};
 use jiff::tz::TimeZone;
 use klar_base::ids::Time;
+use klar_base::wall_clock::WallTime;
 use klar_model::{ClusterSnapshot, Command, Failure, RegistryCommand, SnapshotFocus, VisibleRows};
 use klar_source::SnapshotSource;
 use klar_source::attached::AttachStatus;
@@ -204,8 +205,10 @@ impl App {
                 self.state.fault_cards.observe(&snapshot);
             }
         }
-        if let (Some(damage), Some((_, last))) = (recording.damage(), recording.span()) {
-            let last = format::date_time(last.as_ms());
+        if let Some(damage) = recording.damage()
+            && let Some(last) = recording.snapshot(recording.len().saturating_sub(1))
+        {
+            let last = format::date_time(last.wall_time());
             let failure = Failure {
                 name: "The rest of the file is damaged".into(),
                 what: format!("Showing it up to {last}, because {damage}"),
@@ -609,8 +612,8 @@ impl App {
 /// How long ago the snapshot was published.
 fn snapshot_age_us(snapshot: &ClusterSnapshot) -> u64 {
     let now = SystemTime::now().duration_since(UNIX_EPOCH);
-    let now = Time(0).plus_us(now.map_or(0, micros));
-    now.since_us(snapshot.wall_time().as_time())
+    let now = WallTime(0).plus_us(now.map_or(0, micros));
+    now.since_us(snapshot.wall_time())
 }
 
 fn micros(duration: Duration) -> u64 {
