@@ -31,15 +31,6 @@ pub fn subject(context: &mut RouteContext<'_>) -> RouteResult {
         if is_permanent { &all } else { &live },
         is_permanent,
     )?;
-    let scope = Some(subject.to_owned());
-    if state.configs.contains_key(&scope) {
-        context
-            .records
-            .push(RegistryRecord::Config(scope.clone(), None));
-    }
-    if state.modes.contains_key(&scope) {
-        context.records.push(RegistryRecord::Mode(scope, None));
-    }
     if is_permanent {
         remove_versions(context, &all);
     }
@@ -126,8 +117,21 @@ fn check_unreferenced(
     Ok(())
 }
 
+/// A subject's config and mode go with its last version, as in Confluent's registry 8.3.
 fn remove_versions(context: &mut RouteContext<'_>, numbers: &[i32]) {
-    let subject = context.subject();
+    let (state, subject) = (context.state, context.subject());
+    if state.versions(subject, true).count() == numbers.len() {
+        let scope = Some(subject.to_owned());
+        if state.configs.contains_key(&scope) {
+            context
+                .records
+                .push(RegistryRecord::Config(scope.clone(), None));
+        }
+        if state.modes.contains_key(&scope) {
+            context.records.push(RegistryRecord::Mode(scope, None));
+        }
+    }
+
     // Compaction will drop these versions' records, and with them perhaps the only mention of the highest id.
     context
         .records

@@ -241,7 +241,7 @@ fn deletion_is_soft_first_and_never_frees_an_id() {
         ("DELETE /subjects/a?permanent=true", json!(40405)),
         ("DELETE /subjects/a", json!([1, 4])),
         ("DELETE /subjects/a", json!(40404)),
-        ("GET /config/a", json!(40408)),
+        ("GET /config/a", json!({"compatibilityLevel": "FULL"})),
         ("GET /subjects", json!([])),
         ("GET /subjects?deleted=true", json!(["a"])),
         ("GET /subjects/a/versions/latest", json!(40401)),
@@ -251,6 +251,35 @@ fn deletion_is_soft_first_and_never_frees_an_id() {
     ]);
     registry.check_replay();
     assert_eq!(registry.register("a", &order(0)), 4);
+}
+
+#[test]
+fn config_and_mode_stay_until_the_last_version_is_deleted_permanently() {
+    for last in ["a", "a/versions/2"] {
+        let mut registry = LoggedRegistry::default();
+        registry.register("a", &order(0));
+        registry.register("a", &order(1));
+        registry.call("PUT /config/a", &json!({"compatibility": "FULL"}));
+        registry.call("PUT /mode/a", &json!({"mode": "READWRITE"}));
+
+        registry.expect(&[
+            ("DELETE /subjects/a", json!([1, 2])),
+            ("DELETE /subjects/a/versions/1?permanent=true", json!(1)),
+            ("GET /config/a", json!({"compatibilityLevel": "FULL"})),
+            ("GET /mode/a", json!({"mode": "READWRITE"})),
+        ]);
+        registry.check_replay();
+
+        registry.call(
+            &format!("DELETE /subjects/{last}?permanent=true"),
+            &Value::Null,
+        );
+        registry.expect(&[
+            ("GET /config/a", json!(40408)),
+            ("GET /mode/a", json!(40409)),
+        ]);
+        registry.check_replay();
+    }
 }
 
 #[test]
