@@ -5,7 +5,7 @@ mod piped;
 
 use std::fs::File;
 use std::hash::{BuildHasher as _, Hasher as _, RandomState};
-use std::io;
+use std::io::{self, IsTerminal as _};
 use std::path::{Path, PathBuf};
 
 use clap::builder::NonEmptyStringValueParser;
@@ -17,9 +17,9 @@ use klar_files::{
     parse_separator, parse_subject,
 };
 use klar_model::{
-    Acks, Command, Compression, DateOrder, EndTransaction, FileReadSettings, ImportPlan,
-    OneTransaction, PartitionBy, ProduceOne, ProducerSettings, RecordPart, RecordSubjects,
-    SubjectChoice, TRANSACTION_TIMEOUT_MS, one_line,
+    Acks, ColumnUse, Command, Compression, DateOrder, EndTransaction, FileFormat, FileReadSettings,
+    ImportPlan, OneTransaction, PartitionBy, ProduceOne, ProducerSettings, RecordPart,
+    RecordSubjects, SubjectChoice, TRANSACTION_TIMEOUT_MS, one_line, shell_word,
 };
 use klar_os::make_private_dir;
 use serde::de::DeserializeOwned;
@@ -34,9 +34,9 @@ use super::transfer;
 
 #[derive(Debug, Args)]
 pub struct ProduceArguments {
-    /// The topic. Without --key, --value and --file, each line of piped input is a record
+    /// The topic. Without --key, --value and --file, each piped or typed line is a record
     topic: String,
-    /// The record's key; without it the key is null
+    /// The record's key; without it the key is null. With --file -, the key of each line
     #[arg(long, allow_hyphen_values = true)]
     key: Option<String>,
     /// The record's value; without it the record is a tombstone
@@ -202,13 +202,17 @@ fn produce(
     subjects: RecordSubjects,
 ) -> Result<(), CtlError> {
     // This is checked by hand: with a conflict declared, clap would accept file options next to --key without a file.
-    let has_record = arguments.key.is_some()
-        || arguments.value.is_some()
-        || arguments.timestamp.is_some()
-        || !arguments.headers.is_empty();
+    let has_record = arguments.has_record_part();
     match &arguments.file {
+        Some(file) if has_record && file.as_os_str() == "-" && arguments.value.is_none() => {
+            if arguments.has_file_option() {
+                let why = "with --key, --timestamp or --header, each line of standard input is a value, so options for files such as --format, --skip and --dry-run do not apply";
+                return Err(CtlError::Usage(why.into()));
+            }
+            piped::run(dir, &arguments, &subjects)
+        }
         Some(_) if has_record => {
-            let why = "--key, --value, --timestamp and --header are for one record, not for a file";
+            let why = "--key, --value, --timestamp and --header are for one record, not for a file; to give each line the same key, use `--file - --key KEY < FILE`";
             Err(CtlError::Usage(why.into()))
         }
         Some(_) if arguments.end != RecordTransactionEnd::Commit => {
@@ -218,13 +222,16 @@ fn produce(
         Some(_) if arguments.as_user.is_some() => Err(CtlError::Usage(
             "--as-user is for one record, not for a file".into(),
         )),
+        None if arguments.reads_typed_lines() && io::stdin().is_terminal() => {
+            piped::run(dir, &arguments, &subjects)
+        }
         None if arguments.key.is_none() && arguments.value.is_none() && piped::has_input() => {
             piped::run(dir, &arguments, &subjects)
         }
         None => {
             if arguments.value.is_none() && piped::is_redirected() {
                 eprintln!(
-                    "klar: warning: --key without --value writes a tombstone and ignores standard input"
+                    "klar: warning: --key without --value writes a tombstone and ignores standard input; to send its lines with this key, use `--file - --key KEY`"
                 );
             }
             let value = arguments.value.clone().map(String::into_bytes);
@@ -247,6 +254,31 @@ fn buffer_error(error: io::Error) -> CtlError {
 }
 
 impl ProduceArguments {
+    fn has_record_part(&self) -> bool {
+        self.key.is_some()
+            || self.value.is_some()
+            || self.timestamp.is_some()
+            || !self.headers.is_empty()
+    }
+
+    /// Options that describe one record still write it at once, so that a script on a terminal does not wait for input.
+    fn reads_typed_lines(&self) -> bool {
+        !self.has_record_part() && self.end == RecordTransactionEnd::Commit
+    }
+
+    /// Whether there is an option that plain lines would ignore.
+    fn has_file_option(&self) -> bool {
+        let options = self.reading.options();
+        options
+            .form
+            .is_some_and(|form| form.format != FileFormat::Lines)
+            || options.reading != FileReadSettings::default()
+            || !options.columns.is_empty()
+            || self.skip > 0
+            || self.skip_wrong
+            || self.dry_run
+    }
+
     fn settings(&self) -> ProducerSettings {
         ProducerSettings {
             compression: self.compression,
@@ -350,6 +382,25 @@ impl FileParsingArguments {
             .sample(&shown, &file.beginning, file.is_whole);
         let mut sample = sample.map_err(|wrong| failed(wrong.to_string()))?;
         sample.name_header_option("--header-row no");
+
+        if self.value_column.is_none()
+            && let Some(note) = sample.unwrapping_note()
+        {
+            let remedy = match (
+                sample.reading.format,
+                sample.column_used_as(ColumnUse::Value),
+            ) {
+                (Some(FileFormat::JsonLines), _) => {
+                    " To send each line as it is, use --format lines.".to_owned()
+                }
+                (_, Some(name)) => format!(
+                    " To keep an object, use --text-column {}.",
+                    shell_word(name)
+                ),
+                (_, None) => String::new(),
+            };
+            sample.notes.push(note + &remedy);
+        }
         Ok(sample)
     }
 
@@ -439,6 +490,27 @@ fn parse_yes_or_no(text: &str) -> Result<bool, String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn typed_lines_are_read_unless_options_describe_one_record() {
+        for (line, expected) in [
+            ("t", true),
+            ("t --value-subject", true),
+            ("t --transactional-id=x", true),
+            ("t --key=k", false),
+            ("t --value=v", false),
+            ("t --header=a=b", false),
+            ("t --transactional-id=x --end=open", false),
+        ] {
+            let command = ProduceArguments::augment_args(clap::Command::new("produce"));
+            let matches = command
+                .no_binary_name(true)
+                .try_get_matches_from(line.split(' '));
+            let arguments: ProduceArguments =
+                clap::FromArgMatches::from_arg_matches(&matches.unwrap()).unwrap();
+            assert_eq!(arguments.reads_typed_lines(), expected, "{line}");
+        }
+    }
 
     #[test]
     fn enum_values_are_parsed_as_help_spells_them() {

@@ -144,7 +144,8 @@ fn wait_ignores_markers_and_names_the_state_at_its_timeout() {
     run(&klar, "wait assignment g --members=1");
     let rule = &run(&klar, "inject --api=DeleteRecords --disconnect")[0]["injection"];
     for (condition, state) in [
-        ("records t 3", "t has 2 of 3 records"),
+        ("records t 3", "2 of 3 records"),
+        ("records t 9", "t has at most "),
         ("lag late", "has a lag of"),
         ("assignment g --members=2", "with 1 member"),
         ("leaders other", "topic other does not exist"),
@@ -245,4 +246,48 @@ fn closed_pipes_do_not_change_the_exit_status() {
         ctl.stdout(writer.try_clone().unwrap()).stderr(writer);
         assert_eq!(ctl.status().unwrap().code(), Some(status), "{line}");
     }
+}
+
+#[test]
+fn lines_of_standard_input_can_share_a_key() {
+    let klar = serve("1");
+    let line = "produce t --file - --key=k";
+    assert!(pipe(&klar, line, b"v\n{\"value\": 1}\n").status.success());
+    for option in ["--dry-run", "--skip=1", "--format=csv", "--key-column=a"] {
+        assert_fails(
+            &pipe(&klar, &format!("{line} {option}"), b""),
+            "do not apply",
+        );
+    }
+
+    let warning = pipe(&klar, "produce t --key=k", b"").stderr;
+    assert!(String::from_utf8_lossy(&warning).contains("--file - --key"));
+
+    let records = run(&klar, "consume t");
+    let pairs = records
+        .iter()
+        .map(|record| json!([record["key"], record["value"]]));
+    assert_eq!(
+        Value::from_iter(pairs),
+        json!([["k", "v"], ["k", "{\"value\": 1}"], ["k", null]])
+    );
+}
+
+#[test]
+fn an_import_says_what_it_unwrapped() {
+    let klar = serve("1");
+    let event = "{\"id\":\"s1\",\"value\":21.5}\n";
+    let note = pipe(&klar, "produce t --file -", event.as_bytes()).stderr;
+    assert_eq!(
+        String::from_utf8_lossy(&note),
+        "Each object is unwrapped: only `value` is the value, and `id` is the key. To send each line as it is, use --format lines.\n"
+    );
+    assert_eq!(
+        pipe(&klar, "produce t --file - --format lines", event.as_bytes()).stderr,
+        b""
+    );
+
+    let records = run(&klar, "consume t");
+    assert_eq!(records[0]["value"], "21.5");
+    assert_eq!(records[1]["value"], event.trim_end());
 }

@@ -65,7 +65,7 @@ pub fn describe_topics(
             .and_then(|_| std::path::absolute(file))
             .map_err(unreadable)?;
         text += &format!(
-            "{}records = {{ file = {} }}\n",
+            "{}records = {{ file = {}, whole_objects = true }}\n",
             table(topic),
             Value::from(file.to_string_lossy())
         );
@@ -116,6 +116,27 @@ fn validate_topics(path: &Path, inputs: &[InputArgument]) -> Result<(), CheckErr
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn events_stay_whole_and_records_are_unwrapped() {
+        let directory = tempfile::tempdir().unwrap();
+        let file = directory.path().join("in.jsonl");
+        let event = r#"{"id": "s1", "value": 21.5}"#;
+
+        for line in [
+            event.to_owned(),
+            serde_json::json!({"key": "s1", "value": event}).to_string(),
+        ] {
+            std::fs::write(&file, line).unwrap();
+            let input = format!("t={}", file.display()).parse().unwrap();
+            let from = describe_topics(&[input], &[], &StartFile::default(), directory.path());
+
+            let start = StartFile::read(&from.unwrap().unwrap()).unwrap();
+            let record = &start.topics[0].records[0];
+            assert_eq!(record.key, Some("s1".into()));
+            assert_eq!(record.value, Some(event.into()));
+        }
+    }
 
     #[test]
     fn an_error_names_the_users_file_or_topic() {

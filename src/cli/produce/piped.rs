@@ -1,4 +1,4 @@
-//! `klar ctl produce` with piped input: each line that is not empty is a value, byte for byte.
+//! `klar ctl produce` with piped or typed input: each line that is not empty is a value, byte for byte.
 //!
 //! The lines that have arrived are sent as one import, while the next ones are read. Memory use is bounded.
 
@@ -44,17 +44,24 @@ pub fn run(
     subjects: &RecordSubjects,
 ) -> Result<(), CtlError> {
     // An import of lines has only values, and no user.
-    let is_one_by_one = arguments.timestamp.is_some()
-        || !arguments.headers.is_empty()
-        || arguments.as_user.is_some();
+    let is_one_by_one = arguments.has_record_part() || arguments.as_user.is_some();
     if arguments.transactional_id.is_some()
         && (is_one_by_one || arguments.end != RecordTransactionEnd::Commit)
     {
-        let why = "a transaction of piped lines takes no --end, --header, --timestamp or --as-user; use --value";
+        let why = "a transaction of piped lines takes no --end, --key, --header, --timestamp or --as-user; use --value";
         return Err(CtlError::Usage(why.into()));
     }
     // If no klar is running, this fails without waiting for the first line.
     fetch_snapshot(dir)?;
+    if io::stdin().is_terminal() {
+        let end = if cfg!(windows) {
+            "Ctrl-Z and Enter"
+        } else {
+            "Ctrl-D"
+        };
+        eprintln!("klar: type one record per line, and finish with {end}.");
+    }
+
     let mut sender = PipedLineSender {
         dir,
         arguments,

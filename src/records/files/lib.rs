@@ -32,6 +32,7 @@ mod schema_file;
 mod table_layout;
 mod times;
 mod typed_table;
+mod unwrapping;
 mod writer;
 
 #[cfg(test)]

@@ -91,6 +91,8 @@ pub struct ColumnMapping {
     is_export: bool,
     /// Whether objects are records with exactly klar's names, and can have no other members.
     is_exact: bool,
+    /// Whether the value is the text of the whole JSON object.
+    pub keeps_objects: bool,
     /// The tool that wrote the file.
     pub dump: Option<DumpFormat>,
 }
@@ -145,6 +147,7 @@ impl ColumnMapping {
                 .iter()
                 .any(|c| matches!(&*c.name, "key_base64" | "value_base64")),
             is_exact: false,
+            keeps_objects: false,
             dump: None,
         })
     }
@@ -178,6 +181,7 @@ impl ColumnMapping {
             },
             is_export: false,
             is_exact: true,
+            keeps_objects: false,
             dump: None,
         }
     }
@@ -279,7 +283,13 @@ impl FileRecordBuilder<'_> {
 
     /// Ends an object. One without members for the value is the value `{}`: only a missing value column makes a
     /// tombstone.
-    pub fn end_object(&mut self, is_empty: bool) {
+    pub fn end_object(&mut self, json: &str, is_empty: bool) {
+        if self.mapping.keeps_objects {
+            self.members.clear();
+            self.record.value = Some(json.into());
+            return;
+        }
+
         let mut parts = self.mapping.columns.iter();
         let has_members =
             parts.any(|part| matches!(part.role, ColumnUse::Member | ColumnUse::Number));

@@ -493,7 +493,7 @@ pub fn record_from_json(
             let member = builder.member(at, name, value);
             member.map_err(|error| error.at(line))?;
         }
-        builder.end_object(members.is_empty());
+        builder.end_object(text, members.is_empty());
     } else {
         builder.value(text)
     }

@@ -58,7 +58,7 @@ pub struct DetectedFormat {
     pub encoding: &'static Encoding,
     pub parser: RecordParser,
     examples: Vec<Vec<String>>,
-    notes: Vec<String>,
+    pub notes: Vec<String>,
 }
 
 /// Detects a file's format. `beginning` holds its first [`super::SAMPLE_BYTES`], or all of it if `is_whole`.

@@ -46,6 +46,9 @@ struct RecordsFileOptions {
     skip: u64,
     #[serde(default)]
     skip_wrong: bool,
+    /// Each object or row is a whole value, unless the file clearly holds Kafka records.
+    #[serde(default)]
+    whole_objects: bool,
 }
 
 impl RecordsFileOptions {
@@ -186,8 +189,8 @@ impl<'a> RecordsLoader<'a> {
         let file = SampledFile::open(&path).map_err(|error| format!("{shown}: {error}"))?;
         self.charge(0, file.bytes)
             .map_err(|why| format!("{shown}: {why}"))?;
-        let prepared =
-            prepare_reader(&path, &file, reading).map_err(|wrong| format!("{shown}, {wrong}"))?;
+        let prepared = prepare_reader(&path, &file, reading, options.whole_objects)
+            .map_err(|wrong| format!("{shown}, {wrong}"))?;
         let mut notes = prepared.notes;
         if prepared.looks_like_table {
             notes.push(format!(
@@ -272,13 +275,32 @@ fn prepare_reader(
     path: &Path,
     file: &SampledFile,
     options: Option<&FileReadOptions>,
+    whole_objects: bool,
 ) -> Result<PreparedReader, klar_files::RecordFormatError> {
     let name = path.file_name().unwrap_or_default().to_string_lossy();
     let Some(options) = options else {
         return reader_by_name(&name, &file.beginning, file.is_whole);
     };
+
+    if whole_objects && !options.columns.is_empty() {
+        let why = "whole_objects cannot be combined with options for columns";
+        return Err(klar_files::RecordFormatError::new(
+            "",
+            why,
+            "remove one of them",
+        ));
+    }
+    if whole_objects
+        && let Some(events) = options.event_reader(&name, &file.beginning, file.is_whole)?
+    {
+        return Ok(events);
+    }
+
     let mut sample = options.sample(&name, &file.beginning, file.is_whole)?;
     sample.name_header_option("header_row = false");
+    if whole_objects {
+        sample.notes.extend(sample.unwrapping_note());
+    }
     Ok(PreparedReader {
         reader: RecordReader::new(&sample.reading),
         notes: sample.notes,

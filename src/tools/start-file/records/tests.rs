@@ -244,3 +244,13 @@ fn every_record_gets_a_partition_and_keeps_the_one_it_names() {
     );
     assert!(assign_partitions(&mut records, 9, true).is_ok());
 }
+
+#[test]
+fn whole_objects_excludes_options_for_columns() {
+    let records = "{ file = 'r.jsonl', whole_objects = true, value_column = 'a' }";
+    let error = start(records, "r.jsonl", r#"{"a":1}"#).unwrap_err();
+    assert!(
+        error.contains("whole_objects cannot be combined"),
+        "{error}"
+    );
+}
