@@ -260,7 +260,8 @@ fn topic_summary(topic: &FlowTopic) -> String {
     let partitions = pluralize(topic.partitions as u64, "partition");
     match topic.records {
         _ if !topic.exists => "does not exist".to_owned(),
-        Some(records) => format!("{partitions} · {}", pluralize(records, "record")),
+        // These are offsets, of which compaction and transaction markers leave some without a record.
+        Some(records) => format!("{partitions} · ≈{}", pluralize(records, "record")),
         None => partitions,
     }
 }

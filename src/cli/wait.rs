@@ -176,13 +176,19 @@ impl ConditionChecker {
             .iter()
             .map(|one| offsets_from(one, one.log_start))
             .sum();
+        // Until the records are read, the count is one of offsets.
+        let bound = if (1..wanted).contains(&count) {
+            "at most "
+        } else {
+            ""
+        };
         if count >= wanted {
             let ends = partitions.iter().map(|one| one.high_watermark).collect();
             count = self.read_if_changed(ends, |dir| count_records(dir, name, None, wanted))?;
         }
         let records = pluralize(wanted, "record");
         if count < wanted {
-            return Err(Pending(format!("{name} has {count} of {records}")));
+            return Err(Pending(format!("{name} has {bound}{count} of {records}")));
         }
         Ok(format!("Topic {name} has at least {records}."))
     }

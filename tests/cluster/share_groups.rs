@@ -187,7 +187,10 @@ fn likely_mistakes_get_a_note() {
         (alter("dlq.none"), "it does not exist"),
         (alter("dlq.plain"), enable),
         ("start typo --topic job".into(), "topic job does not exist"),
-        ("start late --topic jobs".into(), "skips 3 existing records"),
+        (
+            "start late --topic jobs".into(),
+            "skips up to 3 existing records",
+        ),
     ] {
         let note = notes(&klar, &line);
         assert!(note.contains(expected), "{line}: {note}");

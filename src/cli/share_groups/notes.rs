@@ -62,7 +62,7 @@ pub fn start_note(snapshot: &ClusterSnapshot, name: &str, topic: &str) -> Option
         .sum();
     (skipped > 0).then(|| {
         format!(
-            "share group {name} begins at the end of {topic} and skips {}{condition}. To begin at the first, stop \
+            "share group {name} begins at the end of {topic} and skips up to {}{condition}. To begin at the first, stop \
              its members and run `klar ctl share-groups reset {} --topic {} --to-earliest --yes`.",
             pluralize(skipped, "existing record"),
             shell_word(name),

@@ -8,6 +8,7 @@ use klar_model::{
 };
 
 use super::groups::{partitions, state_label, transactional_id_label};
+use super::record_count::offsets_as_records;
 use super::reported::has_offsets;
 use super::transactions::blocking_transaction;
 use crate::format;
@@ -134,7 +135,7 @@ fn empty_log(
     if let Some(index) = query.partition
         && elsewhere > 0
     {
-        let elsewhere = format::pluralize(elsewhere.unsigned_abs(), "record");
+        let elsewhere = offsets_as_records(snapshot, [name.as_str()], elsewhere.unsigned_abs());
         let reason = format!("Partition {index} is empty; the others have {elsewhere}.");
         return empty_state(reason, EmptyStateRemedy::AllPartitions);
     }
@@ -230,7 +231,8 @@ pub fn no_records_consumed(
         return waits_for_transaction(snapshot, consumer, &own);
     }
     let all = record_count(own.iter().map(|(_, p)| *p));
-    let all = format::pluralize(all.unsigned_abs(), "record");
+    let topics = own.iter().map(|(consumed, _)| consumed.topic.as_str());
+    let all = offsets_as_records(snapshot, topics, all.unsigned_abs());
     let committed = own.iter().any(|(one, _)| one.committed.is_some());
     let reason = match &consumer.plan.reads {
         ConsumerMode::Group(plan) if committed => {
@@ -360,7 +362,8 @@ pub fn caught_up(snapshot: &ClusterSnapshot, group: &GroupSnapshot) -> Option<Em
         return None;
     }
     let records: i64 = all.iter().map(|lag| lag.end - lag.log_start).sum();
-    let records = format::pluralize(u64::try_from(records).ok().filter(|n| *n > 0)?, "record");
+    let offsets = u64::try_from(records).ok().filter(|n| *n > 0)?;
+    let records = offsets_as_records(snapshot, all.iter().map(|lag| lag.topic), offsets);
     let reason = format!("This group is caught up. Reading from the start would return {records}.");
     Some(empty_state(reason, EmptyStateRemedy::ReadFromStart))
 }

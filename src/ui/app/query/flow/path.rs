@@ -10,7 +10,7 @@ use klar_diagnosis::flow::{FlowDirection, FlowEdge, FlowGraph};
 use klar_model::{BrowseRow, BrowseSnapshot, ClusterSnapshot};
 
 use super::followed::FollowedId;
-use crate::format;
+use crate::query::record_count::offsets_as_records;
 use crate::query::share_groups::{RecordPhase, ShareGroupRecord};
 
 /// With more records than this, a path has only one record of each topic.
@@ -226,8 +226,11 @@ fn read_progress(snapshot: &ClusterSnapshot, edge: &FlowEdge, step: &PathStep) -
         None => format!("has no offset in partition {}", step.partition),
         Some(..0) => return ReadProgress::Done,
         Some(0) => "it is the next to be committed".to_owned(),
-        Some(1) => "1 record is ahead of it".to_owned(),
-        Some(ahead) => format!("{} records are ahead of it", format::signed(ahead)),
+        Some(ahead) => {
+            let records = offsets_as_records(snapshot, [step.topic.as_str()], ahead.unsigned_abs());
+            let verb = if ahead == 1 { "is" } else { "are" };
+            format!("{records} {verb} ahead of it")
+        }
     })
 }
 

@@ -343,7 +343,7 @@ pub const ENTRIES: &[GlossaryEntry] = &[
             let group = context.group()?;
             let records = total_to_receive(group, context.snapshot);
             let records = format::pluralize(records.unsigned_abs(), "record");
-            Some(format!("{} has {records} left to read", group.group))
+            Some(format!("{} has up to {records} left to read", group.group))
         },
     },
 ];

@@ -23,6 +23,7 @@ pub use self::settings::{
 };
 use super::empty_state::{EmptyState, EmptyStateRemedy};
 use super::groups::state_label;
+use super::record_count::offsets_as_records;
 use super::reported::{at_least, described_groups, has_offsets};
 use crate::format;
 
@@ -131,7 +132,7 @@ pub fn skipped_records(
         reason: format!(
             "This group will not get the {} before its start offset. A new share group starts at the end of the \
              log, because `{AUTO_OFFSET_RESET}` is latest.",
-            format::pluralize(skipped, "record")
+            offsets_as_records(snapshot, partitions.iter().map(|row| row.topic), skipped)
         ),
         remedy: EmptyStateRemedy::ReadFromStart,
     })
