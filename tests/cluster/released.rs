@@ -4,6 +4,7 @@
 //! left by a clean stop; the `*.json` beside each says what must be read back. `ctl.json` lists commands of that
 //! release with their exit status and the JSON fields they printed: fields may be added, but none removed. The window's
 //! files are checked in `src/ui/app/tests/released.rs`. Each `library.rs` is a program, and runs here as a test.
+//! The folders `python`, `java` and `node` are run by the checks of those packages in `dist`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -12,12 +13,15 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::Arc;
 
-use klar::inspect::EventKind;
+use klar::inspect::{BrokerState, EventKind};
 use klar_cluster::sources::LiveSource;
 use klar_connection::ClusterAccess;
 use klar_lessons::{Lesson, LessonPhase, LessonRun};
 use klar_protocol::ApiKey;
 use klar_protocol::messages::fetch::FetchRequest;
+use klar_protocol::messages::find_coordinator::FindCoordinatorRequest;
+use klar_protocol::messages::heartbeat::HeartbeatRequest;
+use klar_protocol::messages::offset_fetch::{OffsetFetchRequest, OffsetFetchRequestTopic};
 use klar_protocol::records::RecordView;
 use klar_source::SnapshotSource as _;
 use klar_source::recording::SnapshotRecording;
@@ -26,7 +30,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use crate::client::{Client, fetch_request, request};
+use crate::client::{Client, fetch_request, produce_request, request};
 use crate::http_call::fetch;
 use crate::program::{Klar, command, fresh_dir};
 use crate::steady::steady_cluster;
@@ -39,6 +43,9 @@ const KEEP_ALL: [&str; 4] = [
     "--set",
     "offsets.retention.minutes=2147483647",
 ];
+
+/// Accepts the records of a sample even if this machine's clock is behind them.
+const ANY_TIMESTAMP: &str = "message.timestamp.after.max.ms=9223372036854775807";
 
 macro_rules! library_program {
     ($module:ident, $path:literal) => {
@@ -56,6 +63,7 @@ macro_rules! library_program {
 library_program!(program_of_format_1, "../released/format-1/library.rs");
 library_program!(program_of_732e46f, "../released/732e46f/library.rs");
 library_program!(program_of_cfde7d26, "../released/cfde7d26/library.rs");
+library_program!(program_of_bbb17db3, "../released/bbb17db3/library.rs");
 
 #[test]
 fn format_1_of_one_broker_opens_whole() {
@@ -85,6 +93,16 @@ fn one_broker_of_cfde7d26_opens_whole() {
 #[test]
 fn three_brokers_of_cfde7d26_open_whole() {
     opens_whole("cfde7d26/three-brokers");
+}
+
+#[test]
+fn one_broker_of_bbb17db3_opens_whole() {
+    opens_whole("bbb17db3/one-broker");
+}
+
+#[test]
+fn three_brokers_of_bbb17db3_open_whole() {
+    opens_whole("bbb17db3/three-brokers");
 }
 
 /// The log has the registrations of four brokers and the removal of the last one, as records 0 and 1.
@@ -120,16 +138,25 @@ fn expect_transfers(klar: &Klar) {
     }
 }
 
-/// The directories hold what `later.toml` creates, and the share consumer has accepted all five jobs.
 #[test]
 fn schemas_security_and_share_groups_of_cfde7d26_are_kept() {
-    for name in ["cfde7d26/one-broker", "cfde7d26/three-brokers"] {
-        let dir = unpacked(name);
+    expect_schemas_security_and_share_groups("cfde7d26");
+}
+
+#[test]
+fn schemas_security_and_share_groups_of_bbb17db3_are_kept() {
+    expect_schemas_security_and_share_groups("bbb17db3");
+}
+
+/// The directories hold what `later.toml` creates, and the share consumer has accepted all five jobs.
+fn expect_schemas_security_and_share_groups(release: &str) {
+    for name in ["one-broker", "three-brokers"] {
+        let dir = unpacked(&format!("{release}/{name}"));
         let data = dir.path().join("data");
         // With `--secure` the registry would need HTTPS and a login.
         let mut klar = open_with(&data, &["--registry", "0"]);
         expect_transfers(&klar);
-        expect_schemas(&klar);
+        expect_schemas(&klar, release);
         assert!(klar.ctl(&["stop"]).status.success());
         assert!(klar.wait().success());
         let klar = open_with(&data, &["--secure"]);
@@ -152,12 +179,12 @@ fn schemas_security_and_share_groups_of_cfde7d26_are_kept() {
     }
 }
 
-fn expect_schemas(klar: &Klar) {
+fn expect_schemas(klar: &Klar, release: &str) {
     let decoded =
         [("Oslo", 1), ("Lima", 2)].map(|(city, n)| json!({ "value": { "city": city, "n": n } }));
     expect_lines(klar, "consume typed --decode", &decoded);
     let url = klar.ready.registry.as_ref().unwrap();
-    let start_file = fs::read_to_string(released("cfde7d26/later.toml")).unwrap();
+    let start_file = fs::read_to_string(released(release).join("later.toml")).unwrap();
     let texts: Vec<&str> = start_file.split('\'').skip(1).step_by(2).collect();
     for (subject, version, id, guid) in [
         ("typed-value", 1, 1, "e040c347-0d54-9c49-508a-ea081bd62d73"),
@@ -312,6 +339,98 @@ fn a_lesson_file_of_cfde7d26_runs_to_its_end() {
     let mut orders: Vec<_> = records.iter().map(|record| record.value_text()).collect();
     orders.sort_unstable();
     assert_eq!(orders, ["cake", "coffee", "juice", "tea"]);
+}
+
+#[test]
+fn an_incident_file_of_bbb17db3_refuses_the_wrong_repair_and_accepts_the_right_one() {
+    let text = fs::read_to_string(released("bbb17db3/incident.toml")).unwrap();
+    let lesson = Arc::new(Lesson::parse(&text).unwrap());
+    assert!(lesson.is_incident());
+
+    // A steady cluster would take too long to notice the dead broker.
+    let cluster = klar::Cluster::with_brokers(3).unwrap();
+    let cluster = cluster.with_time_limit(klar_testing::TIMEOUT);
+    let source = LiveSource::new(cluster.link.clone());
+    let mut run = LessonRun::begin(lesson, &source.latest());
+    let advance_until = |run: &mut LessonRun, what: &str, holds: fn(&LessonRun) -> bool| {
+        wait_until(what, || {
+            run.advance(&source.latest(), &mut |command| source.send(command));
+            assert!(run.failure().is_none(), "{:?}", run.failure());
+            holds(run)
+        });
+    };
+    advance_until(&mut run, "the complaint", |run| {
+        run.phase() == LessonPhase::Asking && run.can_press(0)
+    });
+
+    run.press(0, None);
+    advance_until(&mut run, "the refusal", |run| run.refusal().is_some());
+    assert!(
+        run.refusal()
+            .unwrap()
+            .starts_with("More consumers do not help")
+    );
+
+    let snapshot = source.latest();
+    let mut brokers = snapshot.brokers.iter();
+    let dead = brokers
+        .find(|broker| broker.state == BrokerState::Killed)
+        .unwrap()
+        .id;
+    cluster.restart(dead).unwrap();
+    advance_until(&mut run, "the repair", |run| {
+        run.phase() == LessonPhase::Answered
+    });
+    assert_eq!(
+        run.text(&run.step().answer),
+        format!("Broker {dead} was down.")
+    );
+}
+
+/// `FORMAT-bytes.jsonl` is the same topic, exported without `--decode`.
+#[test]
+fn decoded_exports_of_bbb17db3_import_as_the_original_bytes() {
+    let sample = |name: &str| released("bbb17db3/export").join(name).display().to_string();
+    let dir = fresh_dir();
+    let klar = open_with(dir.path(), &["--brokers", "1", "--registry", "0"]);
+    klar.ctl_ok(&["apply", &sample("schemas.toml")]);
+
+    for format in ["avro", "protobuf", "json"] {
+        let original = fs::read_to_string(sample(&format!("{format}-bytes.jsonl"))).unwrap();
+        let original: Vec<Value> = original
+            .lines()
+            .map(|line| serde_json::from_str(line).unwrap())
+            .collect();
+        assert_eq!(original.len(), 3);
+
+        for extension in ["jsonl", "csv"] {
+            let topic = format!("{format}.{extension}");
+            let (file, subject) = (sample(&topic), format!("{format}-value"));
+            let mut import = vec![
+                "produce",
+                &topic,
+                "--file",
+                &file,
+                "--value-subject",
+                &subject,
+            ];
+            if format == "avro" {
+                import.extend(["--key-subject", "avro-key"]);
+            }
+
+            klar.ctl_ok(&[
+                "topics",
+                "create",
+                &topic,
+                "--partitions",
+                "1",
+                "--config",
+                ANY_TIMESTAMP,
+            ]);
+            klar.ctl_ok(&import);
+            expect_lines(&klar, &format!("consume {topic}"), &original);
+        }
+    }
 }
 
 /// The copy was killed after 1,150 of 2,000 records, with its last batch stored and not yet confirmed in the journal.
@@ -498,6 +617,9 @@ fn text(record: &RecordView<'_>) -> String {
     format!("{} {timestamp_ms} {key:?} {value:?} {headers:?}", offset.0)
 }
 
+/// Whether klar finds the process behind a connection on this system.
+const FINDS_PROCESSES: bool = cfg!(target_os = "linux");
+
 /// A command of an earlier release.
 #[derive(Deserialize)]
 struct ReleasedCommand {
@@ -522,6 +644,11 @@ fn commands_of_cfde7d26_keep_their_output() {
     assert_output_is_compatible("cfde7d26", &["start.toml", "records.csv", "later.toml"]);
 }
 
+#[test]
+fn commands_of_bbb17db3_keep_their_output() {
+    assert_output_is_compatible("bbb17db3", &["start.toml", "records.csv", "later.toml"]);
+}
+
 /// Runs a release's commands in a data directory that has these of its files. `{other}` is another cluster's address.
 fn assert_output_is_compatible(release: &str, files: &[&str]) {
     let other = klar::Cluster::with_brokers(1).unwrap();
@@ -544,7 +671,8 @@ fn assert_output_is_compatible(release: &str, files: &[&str]) {
         eventually_ok(&written.command, || written.try_on(&klar));
         if written.command.starts_with("ctl topics create orders") {
             read_by_a_group(&klar);
-            // One client has disconnected and one stays; both are shown.
+            // Clients that have disconnected are shown as well as those that stay.
+            run_short_lived_application(&klar);
             drop(metadata_client(&klar));
             visitors.push(metadata_client(&klar));
             visitors.push(waiting_consumer(&klar));
@@ -577,6 +705,7 @@ impl ReleasedCommand {
         }
         let gone: Vec<&String> = fields
             .iter()
+            .filter(|field| FINDS_PROCESSES || !field.contains(".contact.process"))
             .filter(|field| !printed.contains(*field))
             .collect();
         if gone.is_empty() {
@@ -615,7 +744,7 @@ fn read_by_a_group(klar: &Klar) {
             .by_ref()
             .filter_map(|at| at["committed"].as_i64())
             .sum();
-        (total == 60).then(|| snapshot["consumers"][0]["id"].to_string())
+        (total == 120).then(|| snapshot["consumers"][0]["id"].to_string())
     });
     let stop = format!("{{\"command\":\"stop_consumer\",\"id\":{id}}}");
     klar.ctl_ok(&["run", &stop]);
@@ -629,9 +758,80 @@ fn metadata_client(klar: &Klar) -> Client {
     client
 }
 
-/// A client whose fetch stays in flight.
+/// Writes records and uses a new group, and disconnects once a snapshot shows that. Each request goes to every broker, so
+/// it reaches the leader or the coordinator.
+fn run_short_lived_application(klar: &Klar) {
+    klar.ctl_ok(&["topics", "create", "visits", "--partitions", "1"]);
+    let produce = produce_request("visits", b"hello");
+    let heartbeat = HeartbeatRequest {
+        group_id: "new".into(),
+        ..HeartbeatRequest::default()
+    };
+    let offsets = OffsetFetchRequest {
+        group_id: "new".into(),
+        topics: Some(vec![OffsetFetchRequestTopic {
+            name: "orders".into(),
+            partition_indexes: vec![0],
+        }]),
+        ..OffsetFetchRequest::default()
+    };
+    let mut expected = vec![
+        "/activity/produced/0",
+        "/activity/groups/0",
+        "/reads/fresh_starts/0",
+    ];
+    expected.extend(FINDS_PROCESSES.then_some("/process/id"));
+
+    let addresses = klar.ready.bootstrap.split(',');
+    let mut clients: Vec<_> = addresses
+        .map(|address| Client::connect(address).unwrap())
+        .collect();
+    wait_until("the application is in the snapshot", || {
+        for client in &mut clients {
+            client
+                .call(ApiKey::Produce, 9, |writer| {
+                    produce.encode(writer, 9).unwrap()
+                })
+                .unwrap();
+            client
+                .call(ApiKey::Heartbeat, 4, |writer| {
+                    heartbeat.encode(writer, 4).unwrap()
+                })
+                .unwrap();
+            client
+                .call(ApiKey::OffsetFetch, 7, |writer| {
+                    offsets.encode(writer, 7).unwrap()
+                })
+                .unwrap();
+        }
+
+        let snapshot = klar.snapshot();
+        let ours = || {
+            items(&snapshot["connections"])
+                .filter(|connection| connection["client_id"] == "cluster-test")
+        };
+        expected
+            .iter()
+            .all(|path| ours().any(|connection| connection["contact"].pointer(path).is_some()))
+    });
+}
+
+/// A client that has read records and looked up a group, and whose next fetch stays in flight.
 fn waiting_consumer(klar: &Klar) -> Client {
-    let mut client = Client::connect(&metadata_client(klar).leader("orders")).unwrap();
+    let mut client = eventually("the leader serves records", || {
+        let mut client = Client::connect(&metadata_client(klar).leader("orders")).unwrap();
+        client.try_read_all("orders").map(|_| client)
+    });
+    let find = FindCoordinatorRequest {
+        key: "billing".into(),
+        ..FindCoordinatorRequest::default()
+    };
+    client
+        .call(ApiKey::FindCoordinator, 2, |writer| {
+            find.encode(writer, 2).unwrap()
+        })
+        .unwrap();
+
     let fetch = FetchRequest {
         max_wait_ms: 120_000,
         min_bytes: 1 << 20,
@@ -643,7 +843,7 @@ fn waiting_consumer(klar: &Klar) -> Client {
 }
 
 const PRODUCER: &str = r#"{"command":"start_producer","name":"p","topic":"orders","key":"{n}","value":"{uuid}",
-    "headers":[],"rate":2000,"count":60,
+    "headers":[],"rate":2000,"count":120,
     "settings":{"compression":"none","acks":"all","idempotence":true,"partition":"automatic"}}"#;
 const CONSUMER: &str = r#"{"command":"start_consumer","members":1,"plan":{"rate":0,"reads":{"group":{
     "group":"billing","subscription":{"topics":["orders"]},"instance":null,"reset":"earliest","commit":"after",

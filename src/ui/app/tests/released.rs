@@ -7,6 +7,7 @@ use klar_app::SavedClusters;
 use klar_app::desktop::settings::SettingsFile;
 use klar_app::state::lessons::ALL_LESSONS;
 use klar_app::state::{ThemeChoice, UiPreferences};
+use klar_model::FormatChoice;
 use serde_json::Value;
 
 fn settings_of(release: &str) -> PathBuf {
@@ -42,6 +43,16 @@ fn progress_that_cfde7d26_saved_is_kept() {
     assert_eq!(numbers, [Some(17)]);
     assert_eq!(preferences.seen_and_passed(&ALL_LESSONS), (1, 0));
     assert!(preferences.has_leftovers("fsvWfribAo8gaCwTvDen6w"));
+}
+
+/// The file was saved at the last step of lesson 17, after a wrong answer to its question.
+#[test]
+fn answers_formats_and_colours_that_bbb17db3_saved_are_kept() {
+    let preferences = read_whole("bbb17db3");
+    assert_eq!(preferences.seen_and_passed(&ALL_LESSONS), (1, 0));
+    assert_eq!(preferences.lesson_answers.len(), 1);
+    assert_eq!(preferences.topic_formats[0].formats.key, FormatChoice::Long);
+    assert!(preferences.topics["orders"].colours.is_some());
 }
 
 #[test]
