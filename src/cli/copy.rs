@@ -14,8 +14,8 @@ use klar_connection::{ClientConfigError, ClusterAccess, RegistryAccess};
 use klar_copy::{CopyEndpoint, CopyHandle, CopyRequest, plan_copy};
 use klar_model::amounts::pluralize;
 use klar_model::{
-    Compression, CopyForecast, CopyGroups, CopyPlan, CopySlice, CopyState, CopyTopic, Failure,
-    FieldChange, FieldRule, MAX_LAST_RECORDS, RecordField, one_line,
+    Compression, CopyForecast, CopyGroups, CopyPartitioner, CopyPlan, CopySlice, CopyState,
+    CopyTopic, Failure, FieldChange, FieldRule, MAX_LAST_RECORDS, RecordField, one_line,
 };
 
 use super::consume::parse_timestamp;
@@ -91,6 +91,12 @@ pub struct CopyArguments {
     /// Leave out records whose fields cannot be read, instead of stopping
     #[arg(long)]
     skip_unreadable: bool,
+    /// Copy the records of a schema version in which a rule matches nothing, instead of stopping
+    #[arg(long)]
+    allow_unmatched: bool,
+    /// Place records by their keys: murmur2 as the Java client does, or crc32 as librdkafka does [default: each keeps its partition]
+    #[arg(long, value_name = "HASH", value_parser = parse_enum::<CopyPartitioner>)]
+    partition_by: Option<CopyPartitioner>,
     /// Append to topics that already have records on the target
     #[arg(long)]
     append: bool,
@@ -249,6 +255,12 @@ fn plan_lines(order: &CopyRequest, forecast: &CopyForecast) -> Vec<String> {
                 .iter()
                 .map(|line| format!("    example: {line}")),
         );
+        lines.extend(
+            topic
+                .rules
+                .iter()
+                .map(|rule| format!("    trial: {}", rule.sentence())),
+        );
         lines.extend(topic.warnings.iter().map(warning));
     }
     for group in &forecast.groups {
@@ -324,6 +336,8 @@ impl CopyArguments {
             },
             rules,
             skip_unreadable: self.skip_unreadable,
+            allow_unmatched: self.allow_unmatched,
+            partition_by: self.partition_by,
             groups: match (self.all_groups, self.groups.is_empty()) {
                 (true, _) => CopyGroups::All,
                 (false, true) => CopyGroups::None,

@@ -20,6 +20,7 @@ mod number;
 mod primitive;
 mod protobuf;
 mod recognize;
+mod renames;
 mod sink;
 mod time;
 mod tree;
@@ -38,6 +39,7 @@ pub use filter::{
     RecordFilter, SearchScope, complete_filter, equality_filter, filter_tokens, literal_filter,
 };
 pub use marker::{SchemaMarker, schema_id_header, schema_marker};
+pub use renames::{FollowedField, SchemaOutline};
 pub use tree::node_json;
 
 /// A record to decode or filter.

@@ -24,32 +24,71 @@ struct PreparedFieldRule {
     field: RecordField,
     change: FieldChange,
     secret: hmac::Key,
-    has_matched: bool,
+    /// The paths that rules name in the same part. Such a field is left to its own rule, so that it changes only once.
+    named_paths: Vec<String>,
+    outcome: RuleOutcome,
+}
+
+/// What a rule found in one record. Where its path branches, the greatest counts.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum RuleOutcome {
+    /// Nothing could hold the field, as in a tombstone or below a null.
+    Empty,
+    /// There is other content, which may be the field under another name.
+    Missing,
+    Matched,
+}
+
+/// The schema of JSON in Kafka Connect's envelope, which has the data under `payload`.
+pub fn connect_schema(bytes: &[u8]) -> Option<&str> {
+    let text = str::from_utf8(bytes).ok()?.trim();
+    if !text.contains("\"payload\"") || json::check(text, 1).is_err() {
+        return None;
+    }
+
+    json::member(text, "payload")?;
+    json::member(text, "schema").filter(|schema| schema.starts_with('{') || *schema == "null")
 }
 
 impl FieldRules {
     /// Pseudonyms depend on `secret`; without it, guessing an original does not help.
     pub fn new(rules: &[FieldRule], secret: &[u8]) -> FieldRules {
+        let path_beside = |rule: &FieldRule, other: &FieldRule| match (&rule.field, &other.field) {
+            (RecordField::Key(_), RecordField::Key(path))
+            | (RecordField::Value(_), RecordField::Value(path)) => Some(path.to_ascii_lowercase()),
+            _ => None,
+        };
         let prepare = |rule: &FieldRule| PreparedFieldRule {
             field: rule.field.clone(),
             change: rule.change.clone(),
             secret: hmac::Key::new(hmac::HMAC_SHA256, secret),
-            has_matched: false,
+            named_paths: rules
+                .iter()
+                .filter_map(|other| path_beside(rule, other))
+                .collect(),
+            outcome: RuleOutcome::Empty,
         };
         FieldRules {
             rules: rules.iter().map(prepare).collect(),
         }
     }
 
-    /// The record after all rules.
+    /// The record after all rules. `renamed` has, for each rule, the other paths of its field in this record.
     ///
     /// # Errors
     /// Which rule cannot be applied, and why.
-    pub fn apply(&mut self, mut record: FileRecord) -> Result<FileRecord, String> {
-        for rule in &mut self.rules {
+    pub fn apply(
+        &mut self,
+        mut record: FileRecord,
+        renamed: &[&[String]],
+    ) -> Result<FileRecord, String> {
+        for (index, rule) in self.rules.iter_mut().enumerate() {
+            let renamed = renamed.get(index).copied().unwrap_or_default();
+            rule.outcome = RuleOutcome::Empty;
+
             let applied = match rule.field.clone() {
-                RecordField::Key(path) => rule.on_payload(&mut record.key, &path),
-                RecordField::Value(path) => rule.on_payload(&mut record.value, &path),
+                RecordField::Key(path) => rule.on_payload(&mut record.key, &path, renamed),
+                RecordField::Value(path) => rule.on_payload(&mut record.value, &path, renamed),
                 RecordField::Header(name) => {
                     rule.on_headers(&mut record, &name);
                     Ok(())
@@ -60,10 +99,9 @@ impl FieldRules {
         Ok(record)
     }
 
-    /// Fields that no record has had so far; they may be misspelt.
-    pub fn unmatched(&self) -> impl Iterator<Item = &RecordField> {
-        let unmatched = self.rules.iter().filter(|rule| !rule.has_matched);
-        unmatched.map(|rule| &rule.field)
+    /// What each rule found in the last record.
+    pub fn outcomes(&self) -> Vec<RuleOutcome> {
+        self.rules.iter().map(|rule| rule.outcome).collect()
     }
 }
 
@@ -80,7 +118,7 @@ impl PreparedFieldRule {
 
     /// Null stays null, so tombstones stay tombstones.
     fn on_bytes(&mut self, bytes: &mut Option<Vec<u8>>) {
-        self.has_matched = true;
+        self.outcome = RuleOutcome::Matched;
         *bytes = bytes.take().and_then(|bytes| match &self.change {
             FieldChange::Drop => None,
             FieldChange::Replace(text) => Some(text.clone().into_bytes()),
@@ -92,6 +130,7 @@ impl PreparedFieldRule {
         &mut self,
         payload: &mut Option<Vec<u8>>,
         path: &str,
+        renamed: &[String],
     ) -> Result<(), &'static str> {
         if path.is_empty() {
             self.on_bytes(payload);
@@ -99,10 +138,44 @@ impl PreparedFieldRule {
             let text = str::from_utf8(bytes).ok();
             let text = text.filter(|text| json::check(text, 1).is_ok());
             let text = text.ok_or("needs JSON, and this is not JSON")?;
-            let changed = self.on_json(text.trim(), &PathRemainders::from([(path, true)]), 0)?;
+            let changed = self.on_document(text.trim(), path, renamed)?;
             *bytes = changed.unwrap_or_default().into_bytes();
         }
         Ok(())
+    }
+
+    fn on_document(
+        &mut self,
+        text: &str,
+        path: &str,
+        renamed: &[String],
+    ) -> Result<Option<String>, &'static str> {
+        let is_wrapped = below(path, "payload").is_none() || path.starts_with('*');
+        let in_envelope = (is_wrapped && connect_schema(text.as_bytes()).is_some())
+            .then(|| format!("payload.{path}"));
+        let others = renamed.iter().chain(&in_envelope);
+        let (taken, others): (Vec<_>, Vec<_>) =
+            others.partition(|other| self.named_paths.contains(&other.to_ascii_lowercase()));
+
+        // A leading `*` may stand for `payload` itself, so its second reading is not strict.
+        let mut paths = PathRemainders::from([(path, true)]);
+        paths.extend(
+            others
+                .iter()
+                .map(|other| (other.as_str(), !path.starts_with('*'))),
+        );
+        let changed = self.on_json(text, &paths, 0)?;
+
+        if !taken.is_empty() && self.outcome == RuleOutcome::Missing {
+            self.outcome = RuleOutcome::Empty;
+        }
+        Ok(changed)
+    }
+
+    fn note_missing(&mut self, is_missing: bool) {
+        if is_missing {
+            self.outcome = self.outcome.max(RuleOutcome::Missing);
+        }
     }
 
     /// The JSON with the fields at `paths` changed, each once; `None` if it is dropped itself.
@@ -124,10 +197,14 @@ impl PreparedFieldRule {
         let mut kept = Vec::new();
         match text.as_bytes().first() {
             Some(b'{') => {
+                let mut leads_on = false;
                 for (name, value) in json::members(text) {
-                    let value = self.on_json(value, &in_member(paths, &name), depth + 1)?;
+                    let rests = in_member(paths, &name);
+                    leads_on |= !rests.is_empty();
+                    let value = self.on_json(value, &rests, depth + 1)?;
                     kept.extend(value.map(|value| format!("{}:{value}", json::quoted(&name))));
                 }
+                self.note_missing(!leads_on && !kept.is_empty());
                 Ok(Some(format!("{{{}}}", kept.join(","))))
             }
             Some(b'[') => {
@@ -141,13 +218,16 @@ impl PreparedFieldRule {
             Some(b'"') if paths.iter().any(|path| path.1) || json::unquote(text).contains('{') => {
                 Err("found a string where its path expects an object")
             }
-            _ => Ok(Some(text.to_owned())),
+            _ => {
+                self.note_missing(text != "null");
+                Ok(Some(text.to_owned()))
+            }
         }
     }
 
     /// Numbers stay numbers where they can, so that readers with a schema still work.
     fn on_field(&mut self, text: &str) -> Option<String> {
-        self.has_matched = true;
+        self.outcome = RuleOutcome::Matched;
         let is_number = text.starts_with(|c: char| c == '-' || c.is_ascii_digit());
         Some(match (&self.change, json::payload(text)) {
             (FieldChange::Drop, _) => return None,
@@ -222,7 +302,7 @@ mod tests {
             value: Some(value.into()),
             ..FileRecord::default()
         };
-        let record = FieldRules::new(&[FieldRule { field, change }], b"k").apply(record)?;
+        let record = FieldRules::new(&[FieldRule { field, change }], b"k").apply(record, &[])?;
         Ok(String::from_utf8(record.value.unwrap()).unwrap())
     }
 

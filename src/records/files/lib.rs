@@ -44,7 +44,7 @@ pub use by_name::{PreparedReader, exact_record, reader_by_name};
 pub use encoders::{
     FileEncoder, RecordEncoders, SCHEMA_MISMATCH, SubjectEncoder, parse_subject, with_encoding,
 };
-pub use fields::FieldRules;
+pub use fields::{FieldRules, RuleOutcome, connect_schema};
 use klar_base::ids::PartitionIndex;
 pub use mapping::SINGLE_COLUMN_USES;
 pub use names::BASE64_SUFFIX;

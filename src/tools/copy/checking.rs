@@ -27,7 +27,7 @@ pub async fn check(job: &mut CopyJob<'_>, journal: &CopyJournal) -> Result<CopyR
     for topic in &journal.topics {
         let found = read_back(job, topic, journal.producer.0, &mut progress).await?;
         let mut compacted = 0;
-        for (partition, entry) in &topic.lanes {
+        for (partition, entry) in topic.targets() {
             let (records, digest) = found.get(partition).copied().unwrap_or_default();
             let verified = (records, digest) == (entry.done.records, entry.done.digest);
             if !verified {
@@ -59,7 +59,7 @@ async fn read_back(
     progress: &mut CopyProgress,
 ) -> Result<PartitionDigests, Failure> {
     let logs = job.target.log_ranges(topic.target_name()).await?;
-    let entries = topic.lanes.iter().zip(logs.values());
+    let entries = topic.targets().iter().zip(logs.values());
     let spans = entries.map(|((partition, entry), log)| (*partition, (entry.written.0, log.1)));
     // Another producer's open transaction must not hide the copied records.
     let records = job.target.read(
@@ -90,7 +90,7 @@ async fn count_compacted(
     partition: PartitionIndex,
     found: u64,
 ) -> Result<u64, Failure> {
-    let entry = &topic.lanes[&partition];
+    let entry = &topic.targets()[&partition];
     let logs = job.target.log_ranges(topic.target_name()).await?;
     let (start, end) = logs.get(&partition).copied().unwrap_or_default();
     let sent = entry.done.records;

@@ -4,15 +4,17 @@
 //! a batch whole or not at all, so after a crash a partition is either at `done` or at `pending`. The journal has no
 //! record content and no credentials. It is deleted when the copy is complete.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File, TryLockError};
 use std::io::{self, ErrorKind, Read as _, Write as _};
 use std::path::{Path, PathBuf};
 
 use klar_base::ids::{Offset, PartitionIndex, ProducerEpoch, ProducerId, TopicId};
 use klar_cluster::clients::{PartitionSpans, span_length};
+use klar_files::RuleOutcome;
 use klar_model::{
-    CopyPlan, CopyProgress, Failure, RecordPart, SchemaQuery, TopicForecast, UnfinishedCopy,
+    CopyPlan, CopyProgress, Failure, FieldRule, FieldRuleReport, RecordField, RecordPart,
+    SchemaQuery, TopicForecast, UnfinishedCopy,
 };
 use klar_os::{make_private_dir, open_regular, retry_if_busy, sync_path};
 use serde::{Deserialize, Serialize};
@@ -63,6 +65,39 @@ pub struct JournalTopic {
     pub lanes: BTreeMap<PartitionIndex, JournalPartition>,
     #[serde(default)]
     pub schemas: Vec<JournalSchema>,
+    #[serde(default)]
+    pub renamed: RenamedPaths,
+    /// The target's partitions, if records are placed by key. `lanes` then tracks only the reading of the source.
+    #[serde(default)]
+    pub by_key: Option<BTreeMap<PartitionIndex, JournalPartition>>,
+}
+
+/// For each schema version that the plan has seen and each rule, the other paths of the rule's field.
+pub type RenamedPaths = BTreeMap<String, Vec<Vec<String>>>;
+
+/// The outcomes of the rules in some records.
+#[derive(Clone, Default, Serialize, Deserialize)]
+pub struct RuleCounts {
+    records: u64,
+    /// For each rule, in how many records its field was matched and missing.
+    rules: Vec<(u64, u64)>,
+}
+
+impl RuleCounts {
+    pub fn add(&mut self, outcomes: &[RuleOutcome]) {
+        self.records += 1;
+        self.rules.resize(outcomes.len(), (0, 0));
+        for ((matched, missing), outcome) in self.rules.iter_mut().zip(outcomes) {
+            *matched += u64::from(*outcome == RuleOutcome::Matched);
+            *missing += u64::from(*outcome == RuleOutcome::Missing);
+        }
+    }
+
+    pub fn has_matched(&self, rule: usize) -> bool {
+        self.rules
+            .get(rule)
+            .is_some_and(|(matched, _)| *matched > 0)
+    }
 }
 
 /// A schema that the keys or the values of a topic use.
@@ -92,7 +127,7 @@ pub struct JournalPartition {
 }
 
 /// How far a partition is copied.
-#[derive(Clone, Copy, Default, Serialize, Deserialize)]
+#[derive(Clone, Default, Serialize, Deserialize)]
 pub struct CopyPosition {
     /// The next source offset.
     pub next: Offset,
@@ -100,6 +135,12 @@ pub struct CopyPosition {
     /// Records left out because a rule could not be applied.
     pub skipped: u64,
     pub digest: RecordDigest,
+    #[serde(default)]
+    pub counts: RuleCounts,
+    /// In a partition that is filled by key: the offset after its last record from each source partition, while the
+    /// round is incomplete. A resumed copy reads the whole round again, and leaves out what has arrived.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub received: BTreeMap<PartitionIndex, Offset>,
 }
 
 /// A group's offset. On the target it is that of the first copied record that the group has not read.
@@ -144,6 +185,65 @@ impl JournalTopic {
         &self.forecast.topic.to
     }
 
+    /// The partitions that are written.
+    pub fn targets(&self) -> &BTreeMap<PartitionIndex, JournalPartition> {
+        self.by_key.as_ref().unwrap_or(&self.lanes)
+    }
+
+    pub fn targets_mut(&mut self) -> &mut BTreeMap<PartitionIndex, JournalPartition> {
+        self.by_key.as_mut().unwrap_or(&mut self.lanes)
+    }
+
+    pub fn copied_records(&self) -> u64 {
+        self.targets()
+            .values()
+            .map(|entry| entry.done.records)
+            .sum()
+    }
+
+    /// Advances the source partitions of a copy by key, once all batches of a round are stored.
+    pub fn complete_round(&mut self, sources: BTreeMap<PartitionIndex, CopyPosition>) {
+        for (partition, after) in sources {
+            let entry = self.lanes.entry(partition).or_default();
+            (entry.done, entry.pending) = (after, None);
+        }
+
+        for entry in self.by_key.iter_mut().flat_map(BTreeMap::values_mut) {
+            entry
+                .done
+                .received
+                .retain(|source, next| *next > self.lanes[source].done.next);
+        }
+    }
+
+    /// Sums the counts for each rule.
+    pub fn rule_reports(
+        &self,
+        rules: &[FieldRule],
+        counts: &[&RuleCounts],
+    ) -> Vec<FieldRuleReport> {
+        let report = |(index, rule): (usize, &FieldRule)| {
+            let paths = self.renamed.values().filter_map(|rules| rules.get(index));
+            let names = paths.flatten().map(|path| match rule.field {
+                RecordField::Key(_) => format!("key.{path}"),
+                _ => format!("value.{path}"),
+            });
+
+            let mut report = FieldRuleReport::default();
+            report.topic = self.source_name().into();
+            report.field = rule.field.to_string();
+            report.other_names.extend(BTreeSet::from_iter(names));
+            for counts in counts {
+                let (matched, missing) = counts.rules.get(index).unwrap_or(&(0, 0));
+                report.records += counts.records;
+                report.matched += matched;
+                report.missing += missing;
+            }
+            report
+        };
+        rules.iter().enumerate().map(report).collect()
+    }
+
     /// Collects the offset range that `select` returns for each partition, without the empty ones.
     pub fn spans(
         &self,
@@ -166,9 +266,11 @@ impl CopyJournal {
     }
 
     pub fn progress(&self) -> CopyProgress {
-        let mut progress = CopyProgress::default();
+        let mut progress = CopyProgress {
+            records: self.topics.iter().map(JournalTopic::copied_records).sum(),
+            ..CopyProgress::default()
+        };
         for entry in self.partitions() {
-            progress.records += entry.done.records;
             progress.done += span_length(entry.span.0, entry.done.next);
             progress.of += span_length(entry.span.0, entry.span.1);
         }
@@ -205,10 +307,10 @@ impl JournalFile {
         clusters: [&str; 2],
         plan: &CopyPlan,
     ) -> Result<JournalFile, Failure> {
-        // `skip_unreadable` is not part of the identity, so that a copy that stopped at an unreadable record can resume
-        // with it set.
+        // These options are not part of the identity, so that a copy that stopped at a record can resume with them.
         let plan = CopyPlan {
             skip_unreadable: false,
+            allow_unmatched: false,
             ..plan.clone()
         };
         let identity = serde_json::to_vec(&(clusters, plan)).expect("a plan is plain data");

@@ -6,7 +6,7 @@
 //!
 //! It reaches both clusters through `klar_cluster::clients`, as any external client would.
 //!
-//! Reading order: `journal`, `planning`, `running`, `writing`, `checking`; then `masking` and `schemas`.
+//! Reading order: `journal`, `planning`, `running`, `writing`, `checking`; then `masking`, `versions` and `schemas`.
 
 mod checking;
 mod digest;
@@ -21,6 +21,7 @@ mod session;
 mod settings;
 mod slicing;
 mod trial;
+mod versions;
 mod writing;
 
 use std::panic::{AssertUnwindSafe, catch_unwind};

@@ -3,12 +3,19 @@
 
 use klar_base::ids::Offset;
 use klar_cluster::clients::{TopicDecoder, record_input};
-use klar_decode::{RecordDecoder, SchemaNeeded, schema_id_header, schema_marker};
-use klar_files::{FieldRules, FileRecord};
+use klar_decode::{schema_id_header, schema_marker};
+use klar_files::{FieldRules, FileRecord, RuleOutcome};
 use klar_model::{Failure, FieldRule, RecordField, RecordFormat, RecordPart};
 
+use super::CopyJob;
+use super::journal::JournalTopic;
+use super::versions::{TopicVersions, path_in};
+
+/// Masks the records of one topic.
 pub struct RecordMasker {
-    pub rules: FieldRules,
+    rules: Vec<FieldRule>,
+    prepared: FieldRules,
+    pub versions: TopicVersions,
     /// The parts in which rules change single fields, and which no rule changes as a whole.
     parts: Vec<RecordPart>,
     /// The parts whose schema id header no rule names. A wildcard spares it, since the part is unreadable without it.
@@ -19,16 +26,16 @@ pub struct MaskedRecord {
     pub record: FileRecord,
     /// The record after the rules and before it was encoded again, if it was decoded.
     pub decoded: Option<FileRecord>,
+    pub outcomes: Vec<RuleOutcome>,
+    /// Set if the plan has not seen the record's schema version, and a rule has matched nothing in it so far.
+    pub refusal: Option<Failure>,
 }
 
 impl RecordMasker {
-    pub fn new(rules: &[FieldRule], secret: &[u8]) -> RecordMasker {
+    pub fn new(job: &CopyJob<'_>, topic: &JournalTopic, secret: &[u8]) -> RecordMasker {
+        let rules = &job.request.plan.rules;
         let has_only_paths = |part: &RecordPart| {
-            let mut paths = rules.iter().filter_map(|rule| match (&rule.field, part) {
-                (RecordField::Key(path), RecordPart::Key)
-                | (RecordField::Value(path), RecordPart::Value) => Some(path),
-                _ => None,
-            });
+            let mut paths = rules.iter().filter_map(|rule| path_in(rule, *part));
             paths.clone().next().is_some() && paths.all(|path| !path.is_empty())
         };
         let parts = [RecordPart::Key, RecordPart::Value].into_iter();
@@ -36,7 +43,9 @@ impl RecordMasker {
             !rules.iter().any(|rule| matches!(&rule.field, RecordField::Header(name) if name.eq_ignore_ascii_case(schema_id_header(*part))))
         };
         RecordMasker {
-            rules: FieldRules::new(rules, secret),
+            rules: rules.clone(),
+            prepared: FieldRules::new(rules, secret),
+            versions: TopicVersions::new(job, topic),
             keeps_id_header: parts.clone().filter(is_unnamed).collect(),
             parts: parts.filter(has_only_paths).collect(),
         }
@@ -70,54 +79,52 @@ impl RecordMasker {
         &mut self,
         decoder: &mut TopicDecoder,
         offset: Offset,
-        record: FileRecord,
+        original: FileRecord,
     ) -> Result<Result<MaskedRecord, String>, Failure> {
-        let has_marker =
-            |part: &RecordPart| schema_marker(&record_input(offset, &record), *part).is_some();
-        let marked: Vec<RecordPart> = self.parts.iter().copied().filter(has_marker).collect();
-        if marked.is_empty() {
-            let masked = self.rules.apply(record);
-            return Ok(masked.map(|record| MaskedRecord {
-                record,
-                decoded: None,
-            }));
+        if self.parts.is_empty() {
+            return Ok(self.apply_in_versions(original, &[]));
         }
-        decoder
-            .call(|decoder| self.apply_decoded(decoder, offset, &record, &marked))
-            .await
-    }
 
-    fn apply_decoded(
-        &mut self,
-        decoder: &mut RecordDecoder,
-        offset: Offset,
-        original: &FileRecord,
-        marked: &[RecordPart],
-    ) -> Result<Result<MaskedRecord, String>, SchemaNeeded> {
-        let (input, mut decoded) = (record_input(offset, original), original.clone());
-        let (mut parts, mut undecodable) = (Vec::new(), String::new());
-        for part in marked {
-            let mut json = Vec::new();
-            match decoder.write_json_for_rules(&input, *part, &mut json)? {
-                Ok(Some(RecordFormat::Registry(_))) => {
-                    *payload(&mut decoded, *part) = Some(json);
-                    parts.push(*part);
+        let (input, mut decoded) = (record_input(offset, &original), original.clone());
+        let (mut decoded_parts, mut versions, mut undecodable) =
+            (Vec::new(), Vec::new(), String::new());
+        for &part in &self.parts {
+            if schema_marker(&input, part).is_some() {
+                let mut json = Vec::new();
+                let written = decoder
+                    .call(|decoder| decoder.write_json_for_rules(&input, part, &mut json))
+                    .await?;
+                match written {
+                    Ok(Some(RecordFormat::Registry(_))) => {
+                        *payload(&mut decoded, part) = Some(json);
+                        decoded_parts.push(part);
+                    }
+                    // The rules get the bytes, and refuse them unless they are JSON, as they can be with the id in a header.
+                    Ok(_) => {}
+                    Err(why) => {
+                        undecodable = format!("; the {} cannot be decoded: {why}", part.name())
+                    }
                 }
-                // The rules get the bytes, and refuse them unless they are JSON, as they can be with the id in a header.
-                Ok(_) => {}
-                Err(why) => undecodable = format!("; the {} cannot be decoded: {why}", part.name()),
             }
+            let is_decoded = decoded_parts.contains(&part);
+            versions.push((
+                part,
+                self.versions.identify(&input, part, is_decoded).await?,
+            ));
         }
-        let decoded = match self.rules.apply(decoded) {
-            Ok(decoded) => decoded,
+
+        let mut masked = match self.apply_in_versions(decoded, &versions) {
+            Ok(masked) => masked,
             Err(why) => return Ok(Err(why + &undecodable)),
         };
-        let mut record = decoded.clone();
-        for part in parts {
-            let Some(json) = payload(&mut record, part) else {
+        masked.decoded = (!decoded_parts.is_empty()).then(|| masked.record.clone());
+
+        for part in decoded_parts {
+            let Some(json) = payload(&mut masked.record, part) else {
                 continue;
             };
-            match decoder.encode_like(&input, part, json)? {
+            let encoded = decoder.call(|decoder| decoder.encode_like(&input, part, json));
+            match encoded.await? {
                 Ok(encoded) => *json = encoded,
                 Err(error) => {
                     let part = part.name();
@@ -127,8 +134,43 @@ impl RecordMasker {
                 }
             }
         }
-        let decoded = Some(decoded);
-        Ok(Ok(MaskedRecord { record, decoded }))
+        Ok(Ok(masked))
+    }
+
+    /// Applies the rules to a decoded record whose parts have these versions, and notes the outcomes there.
+    fn apply_in_versions(
+        &mut self,
+        record: FileRecord,
+        versions: &[(RecordPart, String)],
+    ) -> Result<MaskedRecord, String> {
+        let version_of = |rule: &FieldRule| {
+            versions
+                .iter()
+                .find_map(|(part, name)| path_in(rule, *part).and(Some(name)))
+        };
+        let seen = &mut self.versions.seen;
+        let renamed = self.rules.iter().enumerate().map(|(index, rule)| {
+            version_of(rule).map_or(&[][..], |name| &seen[name].renamed[index][..])
+        });
+        let record = self.prepared.apply(record, &Vec::from_iter(renamed))?;
+
+        let (outcomes, mut refusal) = (self.prepared.outcomes(), None);
+        for (index, rule) in self.rules.iter().enumerate() {
+            let Some(version) = version_of(rule).and_then(|name| seen.get_mut(name)) else {
+                continue;
+            };
+            let best = version.outcomes[index].max(outcomes[index]);
+            version.outcomes[index] = best;
+            if best == RuleOutcome::Missing && version.has_schema && !version.is_planned {
+                refusal.get_or_insert_with(|| version.refusal(rule));
+            }
+        }
+        Ok(MaskedRecord {
+            record,
+            decoded: None,
+            outcomes,
+            refusal,
+        })
     }
 }
 

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use klar_base::ids::{ProducerEpoch, ProducerId};
 use klar_cluster::clients::span_length;
 use klar_model::amounts::{count, pluralize};
-use klar_model::{CopyForecast, CopyTopic, Failure, SCHEMAS_TOPIC, TopicForecast};
+use klar_model::{CopyForecast, CopyGroups, CopyTopic, Failure, SCHEMAS_TOPIC, TopicForecast};
 use klar_state::metadata::decide::is_internal;
 use ring::rand::{SecureRandom as _, SystemRandom};
 
@@ -31,6 +31,7 @@ pub async fn plan(
         None => plan_new(job, &mut forecast).await?,
     };
     journal.plan.skip_unreadable = job.request.plan.skip_unreadable;
+    journal.plan.allow_unmatched = job.request.plan.allow_unmatched;
     forecast.schemas = journal.schema_forecast.clone();
     forecast.groups = groups::forecast(job, &journal, &mut forecast.obstacles).await?;
     Ok((forecast, journal, file))
@@ -65,13 +66,24 @@ async fn plan_new(
         journal
             .topics
             .extend(plan_topic(job, names, obstacles).await?);
-        if journal.partitions().count() > MAX_PARTITIONS {
+        let widths = journal
+            .topics
+            .iter()
+            .map(|topic| topic.lanes.len().max(topic.forecast.partitions as usize));
+        if widths.sum::<usize>() > MAX_PARTITIONS {
             let limit = count(MAX_PARTITIONS as u64);
             let what = format!("a copy is limited to {limit} partitions");
             return Err(failure("CANNOT_COPY", what, "Copy fewer topics at a time"));
         }
     }
-    groups::read_commits(job, &mut journal, obstacles).await?;
+
+    if journal.plan.partition_by.is_some() && journal.plan.groups != CopyGroups::None {
+        let obstacle = "Placing records by key mixes read and unread ones, so group offsets cannot be translated. Leave the groups out.";
+        obstacles.push(obstacle.into());
+    } else {
+        groups::read_commits(job, &mut journal, obstacles).await?;
+    }
+
     trial::try_copy(job, &mut journal, obstacles).await?;
     let topics = journal.topics.iter();
     forecast.topics = topics.map(|topic| topic.forecast.clone()).collect();
@@ -191,6 +203,8 @@ async fn plan_topic(
         lost_records: false,
         lanes: Default::default(),
         schemas: Vec::new(),
+        renamed: Default::default(),
+        by_key: None,
     };
     for (partition, span) in spans {
         let entry: &mut JournalPartition = topic.lanes.entry(partition).or_default();
@@ -248,6 +262,15 @@ async fn plan_resumed(
             shown
                 .warnings
                 .extend(expired_records_warning(job, topic).await?);
+        }
+        if let Some(targets) = &topic.by_key
+            && let Some(now) = job.target.topic(topic.target_name()).await?
+            && now.partitions.len() != targets.len()
+        {
+            let before = pluralize(targets.len() as u64, "partition");
+            shown.warnings.push(format!(
+                "It has new partitions on the target, but this copy still places keys in {before}."
+            ));
         }
         forecast.topics.push(shown);
     }

@@ -105,7 +105,7 @@ async fn first_without_key(
 ) -> Result<Option<(PartitionIndex, Offset)>, Failure> {
     let plan = &job.request.plan;
     let (mut masker, mut decoder) = (
-        RecordMasker::new(&plan.rules, &[]),
+        RecordMasker::new(job, topic, &[]),
         job.source.decoder(topic.source_name()),
     );
     let show = |looked_at| (job.report_state)(CopyState::Planning { looked_at });

@@ -4,7 +4,7 @@ use klar_base::ids::{ProducerEpoch, ProducerId};
 use klar_client::{AdminRequest, ClientError, RawRequest};
 use klar_cluster::clients::span_length;
 use klar_model::amounts::pluralize;
-use klar_model::{CopyReport, CopyState, Failure};
+use klar_model::{CopyReport, CopyState, Failure, FieldRule, FieldRuleReport};
 use klar_protocol::messages::init_producer_id::{InitProducerIdRequest, InitProducerIdResponse};
 use klar_protocol::{ApiKey, ErrorCode};
 
@@ -45,11 +45,30 @@ pub async fn run(
     report.schemas = journal.registered_schemas;
     for topic in &journal.topics {
         apply_deferred(&mut job.target, topic).await?;
+        report_rules(topic, &journal.plan.rules, &mut report);
         report.warnings.extend(uncopied_warnings(job, topic).await);
     }
     groups::commit(&mut job.target, &journal, &mut report).await?;
     file.delete()?;
     Ok(report)
+}
+
+fn report_rules(topic: &JournalTopic, rules: &[FieldRule], report: &mut CopyReport) {
+    let counts = Vec::from_iter(topic.lanes.values().map(|entry| &entry.done.counts));
+    let rules = topic.rule_reports(rules, &counts);
+    report
+        .warnings
+        .extend(rules.iter().filter_map(FieldRuleReport::warning));
+
+    let copied = topic.copied_records();
+    if let Some(rule) = rules
+        .first()
+        .filter(|rule| rule.records < copied && topic.by_key.is_none())
+    {
+        let (records, name) = (pluralize(copied - rule.records, "record"), &rule.topic);
+        report.warnings.push(format!("An earlier klar copied {records} of {name} without counting matches or following renamed fields."));
+    }
+    report.rules.extend(rules);
 }
 
 async fn init_producer_id(
@@ -100,7 +119,14 @@ async fn prepare(job: &mut CopyJob<'_>, topic: &mut JournalTopic) -> Result<(), 
         return Err(failure("CANNOT_COPY", obstacles.join(" "), ""));
     }
     let logs = job.target.log_ranges(topic.target_name()).await?;
-    for (entry, (_, end)) in topic.lanes.values_mut().zip(logs.into_values()) {
+    if job.request.plan.partition_by.is_some() {
+        topic.by_key = Some(
+            logs.keys()
+                .map(|partition| (*partition, Default::default()))
+                .collect(),
+        );
+    }
+    for (entry, (_, end)) in topic.targets_mut().values_mut().zip(logs.into_values()) {
         entry.written = (end, end);
     }
     topic.target_id = Some(found.topic_id);

@@ -1,6 +1,8 @@
 //! The connection to one cluster of a copy, with the requests that all stages use. Every failure names the cluster.
 
+use std::cell::RefCell;
 use std::collections::BTreeMap;
+use std::rc::Rc;
 use std::time::Duration;
 
 use klar_base::ids::BrokerId;
@@ -25,12 +27,16 @@ const RETRY_BACKOFF: Duration = Duration::from_millis(100);
 /// A topic's settings by name.
 pub type TopicSettingsMap = BTreeMap<String, String>;
 
+/// The schema ids of the subjects that were listed so far. Topics may share a subject.
+pub type SubjectIds = Rc<RefCell<BTreeMap<String, Vec<i32>>>>;
+
 pub struct CopySession {
     pub endpoint: CopyEndpoint,
     pub cluster_id: String,
     pub brokers: Vec<BrokerId>,
     pub connection: AdminConnection,
     pub registry: Option<RegistryClient>,
+    pub subject_ids: SubjectIds,
     finder: SchemaFinder,
 }
 
@@ -47,6 +53,7 @@ impl CopySession {
             endpoint: endpoint.clone(),
             cluster_id: String::new(),
             brokers: Vec::new(),
+            subject_ids: SubjectIds::default(),
             finder: SchemaFinder::for_registry(registry.clone()),
             registry,
             connection: AdminConnection::new(&endpoint.access, CLIENT_ID, timeout),

@@ -83,13 +83,16 @@ pub async fn check_existing_topic(
         (_, false) => obstacles.push(not_empty_obstacle(&location)),
     }
     let (has, needs) = (target.partitions.len() as u64, forecast.partitions);
-    if has < needs {
+    let hint = "--partition-by murmur2 or crc32 places the records by key";
+    if plan.partition_by.is_some() {
+        forecast.partitions = has;
+    } else if has < needs {
         obstacles.push(format!(
-            "{location} has {has} of {needs} partitions. Add partitions, or choose another name."
+            "{location} has {has} of {needs} partitions. Add partitions, or choose another name ({hint})."
         ));
     } else if has > needs {
         warnings.push(format!(
-            "It has {has} partitions on the target, so producers will place keys differently."
+            "It has {has} partitions on the target, so producers will place keys differently ({hint})."
         ));
     }
     if effective

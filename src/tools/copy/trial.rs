@@ -4,14 +4,15 @@
 //! version of a schema may behave differently.
 
 use klar_base::ids::{Offset, PartitionIndex};
-use klar_files::FileRecord;
+use klar_files::{FileRecord, RuleOutcome};
 use klar_model::amounts::{count, pluralize};
-use klar_model::{CopyState, Failure, TopicForecast, one_line};
+use klar_model::{CopyPlan, CopyState, Failure, FieldRuleReport, TopicForecast, one_line};
 
-use super::journal::{CopyJournal, JournalTopic};
+use super::journal::{CopyJournal, JournalTopic, RuleCounts};
 use super::masking::RecordMasker;
 use super::schemas::{self, SchemaSearch};
 use super::slicing::split_off_ends;
+use super::versions::{MaskedVersion, TopicVersions};
 use super::{CopyJob, failure};
 
 /// The minimum number of records per topic that the rules are tried on.
@@ -20,6 +21,14 @@ const MIN_SAMPLE_RECORDS: u64 = 1_000;
 const SCHEMA_SAMPLE_OFFSETS: u64 = 10;
 /// The maximum length of each of the example's key, value and headers.
 const EXAMPLE_CHARS: usize = 240;
+/// How many unmatched schema versions a plan names.
+const MAX_LISTED_VERSIONS: usize = 8;
+
+/// What the rules found in one topic.
+struct TopicTrial {
+    counts: RuleCounts,
+    versions: Vec<MaskedVersion>,
+}
 
 /// Reads at least until every rule has matched a field. A misspelt field name would otherwise let the real field be
 /// copied unchanged.
@@ -28,18 +37,36 @@ pub async fn try_copy(
     journal: &mut CopyJournal,
     obstacles: &mut Vec<String>,
 ) -> Result<(), Failure> {
-    let mut masker = RecordMasker::new(&job.request.plan.rules, &journal.secret);
-    let mut untranslated = 0;
+    let plan = &job.request.plan;
+    let (mut untranslated, mut trials) = (0, Vec::new());
     for topic in &mut journal.topics {
-        let search = try_topic(job, topic, &mut masker, obstacles).await?;
+        let (mut masker, mut counts) = (
+            RecordMasker::new(job, topic, &journal.secret),
+            RuleCounts::default(),
+        );
+        let search = try_topic(job, topic, (&mut masker, &mut counts), obstacles).await?;
         untranslated += search.untranslated;
         topic.schemas = search.into_schemas();
+
+        forecast_rules(plan, topic, &masker.versions, &counts);
+        let versions = masker.versions.seen.into_values().collect();
+        trials.push(TopicTrial { counts, versions });
     }
+
     if obstacles.is_empty() {
-        let missing =
-            |field| format!("No selected record has {field}. Correct the rule or remove it.");
-        obstacles.extend(masker.rules.unmatched().map(missing));
+        for (index, rule) in plan.rules.iter().enumerate() {
+            if !trials.iter().any(|trial| trial.counts.has_matched(index)) {
+                obstacles.push(format!(
+                    "No selected record has {}. Correct the rule or remove it.",
+                    rule.field
+                ));
+            }
+        }
     }
+    if obstacles.is_empty() && !plan.allow_unmatched {
+        obstacles.extend(unmatched_versions(plan, &trials));
+    }
+
     // The example might reveal the very field that a rule failed to match.
     if !obstacles.is_empty() {
         for topic in &mut journal.topics {
@@ -51,10 +78,60 @@ pub async fn try_copy(
     Ok(())
 }
 
+fn forecast_rules(
+    plan: &CopyPlan,
+    topic: &mut JournalTopic,
+    versions: &TopicVersions,
+    counts: &RuleCounts,
+) {
+    for (name, version) in &versions.seen {
+        topic.renamed.insert(name.clone(), version.renamed.clone());
+    }
+
+    let rules = topic.rule_reports(&plan.rules, &[counts]);
+    let warnings = rules.iter().filter_map(FieldRuleReport::warning);
+    topic.forecast.warnings.extend(warnings);
+    topic.forecast.rules = rules;
+}
+
+/// The obstacles for schema versions in which a rule matches nothing.
+///
+/// Rules do not name their topic. So a topic with a field rule of its own is not held to those of other topics.
+fn unmatched_versions(plan: &CopyPlan, trials: &[TopicTrial]) -> Vec<String> {
+    let fits = |trial: &TopicTrial, rule: usize| {
+        trial
+            .versions
+            .iter()
+            .any(|version| version.outcomes[rule] == RuleOutcome::Matched)
+    };
+    let is_exclusive = |rule: &usize| trials.iter().filter(|trial| fits(trial, *rule)).count() == 1;
+    let exclusive: Vec<usize> = (0..plan.rules.len()).filter(is_exclusive).collect();
+
+    let mut obstacles = Vec::new();
+    for trial in trials {
+        if !trial.versions.iter().any(|version| version.has_schema) {
+            continue;
+        }
+        let has_own_rule = exclusive.iter().any(|rule| fits(trial, *rule));
+        for version in &trial.versions {
+            let rules = version
+                .unmatched()
+                .filter(|rule| !has_own_rule || fits(trial, *rule));
+            obstacles.extend(rules.map(|rule| version.refusal(&plan.rules[rule]).sentence()));
+        }
+    }
+
+    if obstacles.len() > MAX_LISTED_VERSIONS {
+        let more = obstacles.split_off(MAX_LISTED_VERSIONS).len();
+        obstacles.push(format!("This list leaves out {more} more."));
+    }
+    obstacles
+}
+
 async fn try_topic(
     job: &CopyJob<'_>,
     topic: &mut JournalTopic,
-    masker: &mut RecordMasker,
+    (masker, counts): (&mut RecordMasker, &mut RuleCounts),
     obstacles: &mut Vec<String>,
 ) -> Result<SchemaSearch, Failure> {
     let (plan, name) = (&job.request.plan, topic.source_name().to_owned());
@@ -76,15 +153,14 @@ async fn try_topic(
             let partition = record.partition.unwrap_or_default();
             match masker.apply(&mut decoder, offset, record).await? {
                 Ok(masked) => {
+                    counts.add(&masked.outcomes);
                     search
                         .add(job, (&name, &mut decoder), offset, &masked.record)
                         .await?;
                     if !plan.rules.is_empty() {
                         let shown = masked.decoded.as_ref().unwrap_or(&masked.record);
-                        topic
-                            .forecast
-                            .example
-                            .get_or_insert_with(|| format_example(shown));
+                        let example = &mut topic.forecast.example;
+                        example.get_or_insert_with(|| format_example(shown));
                     }
                 }
                 Err(why) if plan.skip_unreadable => {
@@ -98,8 +174,9 @@ async fn try_topic(
                 }
             }
             tried += 1;
-            if !is_whole && tried >= MIN_SAMPLE_RECORDS && masker.rules.unmatched().next().is_none()
-            {
+            let is_sampled =
+                !is_whole && tried >= MIN_SAMPLE_RECORDS && !masker.versions.has_schemas();
+            if is_sampled && (0..plan.rules.len()).all(|rule| counts.has_matched(rule)) {
                 break 'reading;
             }
         }

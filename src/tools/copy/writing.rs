@@ -3,6 +3,8 @@
 //! A resumed copy looks for each pending batch on the target by its producer id. A batch that is not there may still be
 //! in flight, so it is sent again with the same records and sequence number, and the broker keeps only one of the two
 //! (KIP-98).
+//!
+//! If records are placed by key, a batch mixes source partitions. Those advance only when the whole round is stored.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -22,7 +24,7 @@ use klar_protocol::records::{BatchBuilder, BatchHeader};
 use tokio::time::{Instant, sleep_until};
 
 use super::journal::{CopyJournal, CopyPosition, JournalFile, JournalPartition, JournalTopic};
-use super::masking::{MaskedRecord, RecordMasker};
+use super::masking::RecordMasker;
 use super::schemas::IdTranslation;
 use super::session::{CLIENT_ID, CopySession};
 use super::settings::{MAX_MESSAGE_BYTES, numeric_setting};
@@ -48,7 +50,7 @@ pub async fn write_topic(
         MAX_MESSAGE_BYTES,
     );
     let limit = limit.and_then(|bytes| usize::try_from(bytes).ok());
-    let pending = topic.spans(|entry| Some((entry.done.next, entry.pending?.next)));
+    let pending = topic.spans(|entry| Some((entry.done.next, entry.pending.as_ref()?.next)));
     let driver = job.target.driver();
     let settings = ProducerSettings {
         compression: job.request.compression.unwrap_or(Compression::Lz4),
@@ -62,7 +64,7 @@ pub async fn write_topic(
         job,
         decoder: job.source.decoder(topic.source_name()),
         ids: IdTranslation::new(topic),
-        masker: RecordMasker::new(&journal.plan.rules, &journal.secret),
+        masker: RecordMasker::new(job, topic, &journal.secret),
         journal,
         file,
         index,
@@ -91,13 +93,17 @@ async fn find_pending(
     topic: &mut JournalTopic,
     producer: ProducerId,
 ) -> Result<(), Failure> {
-    if topic.lanes.values().all(|entry| entry.pending.is_none()) {
+    if topic
+        .targets()
+        .values()
+        .all(|entry| entry.pending.is_none())
+    {
         return Ok(());
     }
     let mut tails = PartitionSpans::new();
     for (partition, (_, end)) in target.log_ranges(topic.target_name()).await? {
         let entry = topic
-            .lanes
+            .targets()
             .get(&partition)
             .filter(|entry| entry.pending.is_some());
         tails.extend(entry.map(|entry| (partition, (entry.written.1, end))));
@@ -107,9 +113,11 @@ async fn find_pending(
     while target.wait_for_records(&mut tails, |_| {}).await? {
         while tails.next().is_some() {}
     }
-    let name = &topic.forecast.topic.to;
-    for (partition, entry) in &mut topic.lanes {
-        let Some((after, (base, end))) = entry.pending.zip(tails.producer_span(*partition)) else {
+    let name = topic.target_name().to_owned();
+    for (partition, entry) in topic.targets_mut() {
+        let Some((after, (base, end))) =
+            entry.pending.as_ref().zip(tails.producer_span(*partition))
+        else {
             continue;
         };
         if span_length(base, end) != after.records - entry.done.records {
@@ -149,6 +157,8 @@ struct TopicCopyWriter<'a> {
 #[derive(Default)]
 struct WriteRound {
     batches: BTreeMap<PartitionIndex, CopyBatch>,
+    /// The positions of the source partitions after this round, if records are placed by key.
+    sources: BTreeMap<PartitionIndex, CopyPosition>,
     bytes: usize,
     records: u32,
 }
@@ -168,8 +178,8 @@ impl TopicCopyWriter<'_> {
     }
 
     fn journal_partition(&mut self, partition: PartitionIndex) -> &mut JournalPartition {
-        let entry = self.topic().lanes.get_mut(&partition);
-        entry.expect("only the journal's partitions are read")
+        let entry = self.topic().targets_mut().get_mut(&partition);
+        entry.expect("only the journal's partitions are written")
     }
 
     async fn write(&mut self, spans: PartitionSpans) -> Result<(), Failure> {
@@ -202,7 +212,7 @@ impl TopicCopyWriter<'_> {
         }
         self.send_round().await?;
         for (partition, (_, end)) in spans {
-            let entry = self.journal_partition(partition);
+            let entry = self.topic().lanes.entry(partition).or_default();
             (entry.done.next, entry.pending) = (end, None);
         }
         Ok(())
@@ -210,21 +220,26 @@ impl TopicCopyWriter<'_> {
 
     async fn process_record(&mut self, offset: Offset, record: FileRecord) -> Result<(), Failure> {
         let partition = record.partition.unwrap_or_default();
-        let mut after = match self.round.batches.get(&partition) {
-            Some(batch) => batch.after,
-            None => self.journal_partition(partition).done,
-        };
-        after.next = offset + 1;
         match self.masker.apply(&mut self.decoder, offset, record).await? {
-            Ok(MaskedRecord { mut record, .. }) => {
+            Ok(masked) => {
+                if let Some(refusal) = masked.refusal
+                    && !self.journal.plan.allow_unmatched
+                {
+                    return Err(refusal);
+                }
+
+                let mut record = masked.record;
                 self.ids
                     .apply(&mut self.decoder, offset, &mut record)
                     .await?;
-                after.records += 1;
-                after.digest.add(&record);
-                self.add(partition, offset, record).await?;
+                if let Some(target) = self.target_of(offset, &record) {
+                    self.add(target, offset, record).await?;
+                }
+                self.source_position(partition).counts.add(&masked.outcomes);
             }
-            Err(_) if self.journal.plan.skip_unreadable => after.skipped += 1,
+            Err(_) if self.journal.plan.skip_unreadable => {
+                self.source_position(partition).skipped += 1
+            }
             Err(why) => {
                 return Err(rule_failure(
                     self.topic().source_name(),
@@ -234,8 +249,55 @@ impl TopicCopyWriter<'_> {
                 ));
             }
         }
-        self.round.batches.entry(partition).or_default().after = after;
+
+        self.source_position(partition).next = offset + 1;
         Ok(())
+    }
+
+    /// The partition for a record as it is sent; `None` if an earlier run has stored it there.
+    fn target_of(&self, offset: Offset, record: &FileRecord) -> Option<PartitionIndex> {
+        let source = record.partition.unwrap_or_default();
+        let Some(partitioner) = self.journal.plan.partition_by else {
+            return Some(source);
+        };
+
+        let targets = self.journal.topics[self.index].targets();
+        let count = targets.len() as i32;
+        let hashed = record
+            .key
+            .as_ref()
+            .and_then(|key| partitioner.partition(key, count));
+        // Clients choose at random here, but every run must choose the same. This also keeps the records in order.
+        let target = hashed.unwrap_or(PartitionIndex(source.0 % count));
+
+        let received = targets[&target].done.received.get(&source);
+        received
+            .is_none_or(|next| offset >= *next)
+            .then_some(target)
+    }
+
+    /// This round's batch for a partition of the target.
+    fn batch(&mut self, partition: PartitionIndex) -> &mut CopyBatch {
+        let targets = self.journal.topics[self.index].targets();
+        let empty = || CopyBatch {
+            after: targets[&partition].done.clone(),
+            ..CopyBatch::default()
+        };
+        self.round.batches.entry(partition).or_insert_with(empty)
+    }
+
+    /// The position of a source partition after this round.
+    fn source_position(&mut self, partition: PartitionIndex) -> &mut CopyPosition {
+        if self.journal.plan.partition_by.is_none() {
+            return &mut self.batch(partition).after;
+        }
+
+        let done = || {
+            self.journal.topics[self.index].lanes[&partition]
+                .done
+                .clone()
+        };
+        self.round.sources.entry(partition).or_insert_with(done)
     }
 
     /// Adds a record to this round, or sends the round and begins the next one with it.
@@ -245,6 +307,10 @@ impl TopicCopyWriter<'_> {
         offset: Offset,
         record: FileRecord,
     ) -> Result<(), Failure> {
+        let source = self.journal.plan.partition_by.and(record.partition);
+        let mut digest = self.batch(partition).after.digest;
+        digest.add(&record);
+
         let record = ProducerRecord {
             key: record.key,
             value: record.value,
@@ -264,9 +330,13 @@ impl TopicCopyWriter<'_> {
         if is_full {
             self.send_round().await?;
         }
+
         self.round.bytes += bytes;
         self.round.records += 1;
-        let batch = self.round.batches.entry(partition).or_default();
+        let batch = self.batch(partition);
+        batch.after.records += 1;
+        batch.after.digest = digest;
+        batch.after.received.extend(source.zip(Some(offset + 1)));
         batch.bytes += bytes;
         batch.records.push(record);
         batch.offsets.push(offset);
@@ -311,22 +381,28 @@ impl TopicCopyWriter<'_> {
         let mut round = std::mem::take(&mut self.round);
         for (partition, batch) in &round.batches {
             if batch.records.is_empty() {
-                self.journal_partition(*partition).done = batch.after
+                self.journal_partition(*partition).done = batch.after.clone()
             } else {
                 self.journal_partition(*partition)
-                    .set_pending(batch.after, &batch.offsets)
+                    .set_pending(batch.after.clone(), &batch.offsets)
             }
         }
         round.batches.retain(|_, batch| !batch.records.is_empty());
         if round.batches.is_empty() {
+            self.topic().complete_round(round.sources);
             return Ok(());
         }
+        for (partition, after) in &round.sources {
+            self.topic().lanes.entry(*partition).or_default().pending = Some(after.clone());
+        }
+
         if let Some(rate) = self.records_per_s {
             sleep_until(self.not_before).await;
             self.not_before = Instant::now() + Duration::from_secs(round.records.into()) / rate;
         }
         self.file.save(self.journal)?;
         self.deliver(&round).await?;
+        self.topic().complete_round(round.sources);
         (self.job.report_state)(CopyState::Copying(self.journal.progress()));
         Ok(())
     }

@@ -2,6 +2,7 @@
 
 mod compression;
 mod interrupted;
+mod partitioning;
 mod preflight;
 mod slices;
 

@@ -84,3 +84,42 @@ fn a_record_that_a_rule_cannot_read_never_arrives() {
     assert_contains(&complete(&order).sentence(), "Skipped 1 record of orders");
     assert_eq!(values(&pair.target, "orders"), ["{}"; 1_002]);
 }
+
+#[test]
+fn an_envelope_is_masked_and_one_without_the_field_stops_a_running_copy() {
+    let pair = ClusterPair::new(1, &[]);
+    let record = |value: Value| (0, "k".to_owned(), value.to_string());
+    let envelope =
+        |name: &str| json!({"schema": {"fields": [{"field": name}]}, "payload": {name: "ada"}});
+    // More records than planning samples.
+    pair.write(0, vec![record(json!({"email": "ada"})); 1_000]);
+    pair.write(
+        0,
+        [
+            envelope("email"),
+            json!({"id": 1}),
+            envelope("city"),
+            json!(null),
+        ]
+        .map(record),
+    );
+
+    let mut request = pair.request(|plan| {
+        plan.rules = vec![rule("value.email", FieldChange::Replace("x".into()))];
+        plan.skip_unreadable = true;
+    });
+    assert_fails(
+        &request,
+        "Kafka Connect, first used in orders-0 at offset 1002",
+    );
+
+    request.plan.allow_unmatched = true;
+    assert_contains(
+        &complete(&request).sentence(),
+        "matched in 1,001 of 1,004 records of orders. No value.email was found in 2 records",
+    );
+    assert_contains(
+        &values(&pair.target, "orders")[1_000],
+        r#""payload":{"email":"x"}"#,
+    );
+}

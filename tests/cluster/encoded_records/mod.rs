@@ -4,6 +4,7 @@ mod contexts;
 mod copies;
 mod exports;
 mod imports;
+mod masked_versions;
 
 use std::process::Output;
 

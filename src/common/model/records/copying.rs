@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::str::FromStr;
 
+use klar_base::ids::{PartitionIndex, partition_by_librdkafka, partition_for_key};
 use serde::{Deserialize, Serialize};
 
 use crate::Failure;
@@ -28,6 +29,33 @@ pub struct CopyPlan {
     /// For created topics; they override the source's settings.
     pub settings: BTreeMap<String, String>,
     pub replication_factor: Option<i16>,
+    /// Copy the records of a schema version in which a rule matches nothing, instead of stopping.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub allow_unmatched: bool,
+    /// `None` keeps each record's partition.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub partition_by: Option<CopyPartitioner>,
+}
+
+/// The hash of a key that chooses its partition on the target.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum CopyPartitioner {
+    /// The default of the Java client.
+    Murmur2,
+    /// The default of librdkafka.
+    Crc32,
+}
+
+impl CopyPartitioner {
+    /// `None` for a key that the client does not hash.
+    pub fn partition(self, key: &[u8], partitions: i32) -> Option<PartitionIndex> {
+        match self {
+            CopyPartitioner::Murmur2 => Some(partition_for_key(key, partitions)),
+            CopyPartitioner::Crc32 => partition_by_librdkafka(key, partitions),
+        }
+    }
 }
 
 impl CopyPlan {
@@ -147,6 +175,41 @@ pub enum FieldChange {
     Pseudonym,
 }
 
+/// In how many records of one topic a rule found its field.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct FieldRuleReport {
+    /// Its name on the source.
+    pub topic: String,
+    pub field: String,
+    /// The field's paths in the schema versions that name it differently.
+    pub other_names: Vec<String>,
+    pub records: u64,
+    pub matched: u64,
+    /// Records that have other content where the field should be. A tombstone is neither matched nor missing.
+    pub missing: u64,
+}
+
+impl FieldRuleReport {
+    pub fn sentence(&self) -> String {
+        let mut field = self.field.clone();
+        if !self.other_names.is_empty() {
+            field += &format!(" (also named {})", self.other_names.join(", "));
+        }
+
+        let (matched, records) = (count(self.matched), pluralize(self.records, "record"));
+        format!(
+            "The rule for {field} matched in {matched} of {records} of {}.",
+            self.topic
+        )
+    }
+
+    pub fn warning(&self) -> Option<String> {
+        let (field, topic, records) = (&self.field, &self.topic, pluralize(self.missing, "record"));
+        (self.missing > 0).then(|| format!("No {field} was found in {records} of {topic}. The same data under another name is not masked."))
+    }
+}
+
 /// A preview of a copy, computed before anything is written.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct CopyForecast {
@@ -189,6 +252,9 @@ pub struct TopicForecast {
     pub warnings: Vec<String>,
     /// The start of one record after the rules.
     pub example: Option<String>,
+    /// The matches in the records that the plan has read.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub rules: Vec<FieldRuleReport>,
 }
 
 impl TopicForecast {
@@ -285,6 +351,8 @@ pub struct CopyReport {
     /// Schemas that were registered or found on the target for the copied records.
     #[serde(default)]
     pub schemas: u64,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub rules: Vec<FieldRuleReport>,
     pub warnings: Vec<String>,
 }
 
@@ -320,6 +388,7 @@ impl CopyReport {
             count(verified as u64),
             pluralize(self.partitions.len() as u64, "partition")
         )];
+        sentences.extend(self.rules.iter().map(FieldRuleReport::sentence));
         sentences.extend(self.warnings.iter().cloned());
         sentences.join(" ")
     }

@@ -81,6 +81,7 @@ pub struct SliceForm {
     pub last: String,
     pub rules: Vec<FieldRuleRow>,
     pub skip_unreadable: bool,
+    pub allow_unmatched: bool,
     pub target_options: TargetTopicOptions,
 }
 
@@ -158,6 +159,7 @@ impl SliceForm {
             },
             rules: rules.collect::<Result<_, _>>()?,
             skip_unreadable: self.skip_unreadable,
+            allow_unmatched: self.allow_unmatched,
             ..self.target_options.plan(vec![topic])
         })
     }

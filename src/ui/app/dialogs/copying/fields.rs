@@ -186,10 +186,13 @@ fn draw_rules(ui: &mut Ui, form: &mut SliceForm) {
             ui.horizontal(|ui| draw_rule(ui, row, nth)).inner
         });
     });
-    ui.checkbox(
-        &mut form.skip_unreadable,
-        "Skip records that a rule cannot read, instead of stopping",
-    );
+    ui.horizontal_wrapped(|ui| {
+        ui.checkbox(&mut form.skip_unreadable, "Skip unreadable records");
+        ui.checkbox(
+            &mut form.allow_unmatched,
+            "Allow versions without the field",
+        );
+    });
 }
 
 /// Draws one masking rule. Returns false if the user removed it.

@@ -141,6 +141,9 @@ fn draw_forecast(ui: &mut Ui, forecast: &CopyForecast) {
         if let Some(settings) = topic.settings_line() {
             widgets::small_wrapped(ui, &format!("Created with {}", one_line(&settings)));
         }
+        for rule in &topic.rules {
+            widgets::small_wrapped(ui, &format!("Trial: {}", one_line(&rule.sentence())));
+        }
         if let Some(example) = &topic.example {
             widgets::small(ui, "Sample record with the rules applied:");
             ui.add(Label::new(RichText::new(example).font(theme::mono())).wrap());

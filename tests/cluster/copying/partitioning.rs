@@ -1,0 +1,90 @@
+//! Tests copies that place records by their keys.
+
+use klar::ids::{partition_by_librdkafka, partition_for_key};
+use klar_model::{CopyPartitioner, FieldChange, FieldRule};
+
+use super::*;
+
+#[test]
+fn records_go_where_a_client_would_put_their_masked_keys() {
+    let pair = ClusterPair::new(2, &[]);
+    create(&pair.target, 6, &[]);
+    pair.write(0, numbered(0..12));
+    let mut keyless = BatchBuilder::new();
+    keyless.push(OLD_MS, None, Some(b"v"), &[]);
+    pair.write_batch(1, keyless);
+
+    let mut request = pair.request(|plan| plan.groups = CopyGroups::All);
+    assert_contains(
+        &forecast(&request).topics[0].warnings.join(" "),
+        "--partition-by",
+    );
+    request.plan.partition_by = Some(CopyPartitioner::Crc32);
+    assert_fails(&request, "group offsets cannot be translated");
+
+    request.plan.groups = CopyGroups::None;
+    request.plan.rules = vec![FieldRule {
+        field: "key".parse().unwrap(),
+        change: FieldChange::Pseudonym,
+    }];
+    assert_contains(
+        &complete(&request).sentence(),
+        "13 records. Count and digest match in 6 of 6",
+    );
+    for record in pair.target.records("orders").unwrap() {
+        let hashed = record.key.and_then(|key| partition_by_librdkafka(&key, 6));
+        assert_eq!(record.partition, hashed.unwrap_or(PartitionIndex(1)));
+    }
+}
+
+#[test]
+fn a_round_that_one_partition_refused_is_resumed_without_duplicates() {
+    let pair = ClusterPair::new(3, &[]);
+    create(&pair.target, 2, &[("max.message.bytes", "1000")]);
+    let noise = (0..3_000_u64).map(|n| (n.pow(5) % 9_973).to_string());
+    let mut records: Vec<_> = numbered(0..200).collect();
+    records[100].2 = noise.collect();
+    // The records after the large one go to the other partition, in the same round.
+    let refusing = partition_for_key(b"k100", 2);
+    records.retain(|(ms, key, _)| {
+        !(101..120).contains(ms) || partition_for_key(key.as_bytes(), 2) != refusing
+    });
+    for partition in 0..3 {
+        pair.write(
+            partition,
+            records.iter().skip(partition as usize).step_by(3).cloned(),
+        );
+    }
+
+    let request = pair.request(|plan| {
+        plan.partition_by = Some(CopyPartitioner::Murmur2);
+        plan.rules = vec![FieldRule {
+            field: "header.user".parse().unwrap(),
+            change: FieldChange::Drop,
+        }];
+    });
+    for _ in 0..2 {
+        assert_fails(&request, "MESSAGE_TOO_LARGE");
+    }
+    let (name, configs) = ("orders".into(), vec![("max.message.bytes".into(), None)]);
+    pair.target
+        .run(Command::AlterTopic { name, configs })
+        .unwrap();
+    assert_eq!(complete(&request).rules[0].matched, records.len() as u64);
+
+    let mut expected = Vec::from_iter(
+        records
+            .into_iter()
+            .map(|(_, key, _)| (partition_for_key(key.as_bytes(), 2), key)),
+    );
+    expected.sort_by_key(|(partition, _)| *partition);
+    let arrived = pair.target.records("orders").unwrap();
+    assert_eq!(
+        Vec::from_iter(
+            arrived
+                .iter()
+                .map(|record| (record.partition, record.key_text()))
+        ),
+        expected
+    );
+}
