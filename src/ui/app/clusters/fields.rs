@@ -146,7 +146,10 @@ impl ConnectionFields {
             return Some("Enter the registry's user and password in their own fields");
         }
         let is_http = url.is_empty() || url.starts_with("http://") || url.starts_with("https://");
-        (!is_http).then_some("Begin the registry's address with http:// or https://")
+        let is_invalid = !url.is_empty() && self.registry_url().is_none();
+        (!is_http)
+            .then_some("Begin the registry's address with http:// or https://")
+            .or(is_invalid.then_some("The registry's address is not valid"))
     }
 
     fn has_registry_user(&self) -> bool {

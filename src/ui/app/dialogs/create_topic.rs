@@ -1,8 +1,8 @@
 //! The dialog that creates a topic.
 
-use egui::{ComboBox, DragValue, Label, RichText, Ui};
+use egui::{ComboBox, Label, RichText, Ui};
 
-use super::{MAX_PARTITIONS, draw_command_failure, is_command_pending};
+use super::{draw_command_failure, is_command_pending};
 use crate::forms::config_value::{unit_examples, value_to_send};
 use crate::forms::create_topic::{CreateTopicForm, broker_count, fault_tolerance_text};
 use crate::theme::{self, ColorTheme, size, space};
@@ -53,26 +53,22 @@ impl CreateTopicDialog {
                 }
             });
             facts.field("Partitions", |ui| {
-                ui.add(DragValue::new(&mut self.form.partitions).range(1..=MAX_PARTITIONS))
-                    .accessible_name("Number of partitions");
+                widgets::number_input(ui, &mut self.form.partitions, "Number of partitions");
             });
             let brokers = broker_count(view.snapshot);
             if brokers == 1 {
                 facts.text("Replication", "1: this cluster has one broker");
                 return;
             }
-            let mut replication = self.form.replication_factor(brokers);
+            let mut replication = self.form.replication_text(brokers);
             facts.field("Replication", |ui| {
                 ui.horizontal(|ui| {
-                    let field = DragValue::new(&mut replication).range(1..=brokers);
-                    if ui
-                        .add(field)
-                        .accessible_name("Replication factor")
-                        .changed()
-                    {
+                    if widgets::number_input(ui, &mut replication, "Replication factor").changed() {
                         self.form.replication = Some(replication);
                     }
-                    widgets::small(ui, &fault_tolerance_text(replication, brokers));
+                    if let Ok(factor) = self.form.replication_factor(brokers) {
+                        widgets::small(ui, &fault_tolerance_text(factor, brokers));
+                    }
                 });
             });
         });
@@ -85,8 +81,9 @@ impl CreateTopicDialog {
         ui.add_space(space::S);
         ui.horizontal(|ui| {
             let can = error.is_none() && !is_command_pending(view);
-            if widgets::primary_button_if(ui, can, "Create topic").clicked() {
-                let command = self.form.command(view.snapshot);
+            if widgets::primary_button_if(ui, can, "Create topic").clicked()
+                && let Ok(command) = self.form.command(view.snapshot)
+            {
                 view.send_from_dialog(command);
             }
             if widgets::button(ui, "Cancel").clicked() {

@@ -106,6 +106,7 @@ impl ExportRecordsDialog {
         });
         self.file.draw_hint(ui);
         if before != (self.form.clone(), self.file.path.clone()) {
+            self.pending_exists_check = None;
             self.awaiting_overwrite = None;
         }
         let (file, replace) = (self.file.absolute(), self.file.is_chosen());

@@ -44,9 +44,6 @@ use super::view_context::ViewContext;
 use super::views::MainView;
 use super::widgets;
 
-/// The most partitions that a topic can be given from the window.
-const MAX_PARTITIONS: i32 = 10_000;
-
 /// What the dialogs remember while they are open.
 #[derive(Default)]
 pub struct DialogHost {
@@ -294,9 +291,21 @@ fn draw_confirm_buttons(
     is_destructive: bool,
     run: impl FnOnce(&mut ViewContext<'_>),
 ) {
+    draw_confirm_buttons_if(ui, view, true, text, is_destructive, run);
+}
+
+/// Like [`draw_confirm_buttons`], for a dialog whose fields may be invalid.
+fn draw_confirm_buttons_if(
+    ui: &mut Ui,
+    view: &mut ViewContext<'_>,
+    is_valid: bool,
+    text: &str,
+    is_destructive: bool,
+    run: impl FnOnce(&mut ViewContext<'_>),
+) {
     ui.add_space(space::S);
     ui.horizontal(|ui| {
-        let can = !is_command_pending(view);
+        let can = is_valid && !is_command_pending(view);
         let clicked = if is_destructive {
             enter_key::focus_on_enter(widgets::danger_button(ui, text)).clicked()
         } else {

@@ -1,9 +1,11 @@
 //! The dialogs that change a topic: more partitions, emptying it, retention and compaction.
 
-use egui::{DragValue, Label, RichText, Ui};
+use egui::{Label, RichText, Ui};
 use klar_model::{Command, TopicSnapshot};
 
-use super::{MAX_PARTITIONS, draw_confirm_buttons};
+use super::{draw_confirm_buttons, draw_confirm_buttons_if};
+use crate::forms::create_topic::MAX_PARTITIONS;
+use crate::forms::number::parse_within;
 use crate::query::compaction::{min_dirty_ratio, percent};
 use crate::theme::ColorTheme;
 use crate::view_context::ViewContext;
@@ -13,7 +15,7 @@ use crate::{format, widgets};
 #[derive(Default)]
 pub struct TopicDialogs {
     /// The new total number of partitions; `None` until the dialog opens.
-    new_partition_count: Option<i32>,
+    new_partition_count: Option<String>,
 }
 
 impl TopicDialogs {
@@ -22,29 +24,36 @@ impl TopicDialogs {
             return;
         };
         let now = topic.partitions.len() as i32;
-        let mut total = self.new_partition_count.unwrap_or(now + 1);
+        let typed = self
+            .new_partition_count
+            .get_or_insert_with(|| (now + 1).to_string());
         widgets::title(ui, &format!("Add partitions to {name}"));
         widgets::property_list(ui, |facts| {
             facts.mono("Current", &now.to_string());
             facts.field("New total", |ui| {
-                ui.add(DragValue::new(&mut total).range(now + 1..=MAX_PARTITIONS.max(now + 1)))
-                    .accessible_name("New partition count");
+                widgets::number_input(ui, typed, "New partition count");
             });
         });
-        self.new_partition_count = Some(total);
+
+        let total = parse_within("New total", typed, now + 1..=MAX_PARTITIONS.max(now + 1));
+        let divisor = total.as_ref().map_or("N".to_owned(), i32::to_string);
         widgets::paragraph(
             ui,
             &format!(
-                "Most keys will move to another partition, because murmur2(key) mod {now} differs from mod {total}. \
+                "Most keys will move to another partition, because murmur2(key) mod {now} differs from mod {divisor}. \
                  A key's old and new records are then no longer in order. Partitions cannot be removed later."
             ),
         );
-        draw_confirm_buttons(ui, view, "Add partitions", false, |view| {
-            view.send_from_dialog(Command::AddPartitions {
-                name: name.to_owned(),
-                total,
-            });
+
+        draw_confirm_buttons_if(ui, view, total.is_ok(), "Add partitions", false, |view| {
+            if let Ok(total) = total {
+                let name = name.to_owned();
+                view.send_from_dialog(Command::AddPartitions { name, total });
+            }
         });
+        if let Err(error) = total {
+            ui.add(Label::new(RichText::new(error).color(ColorTheme::of(ui).warning)).wrap());
+        }
     }
 }
 

@@ -9,7 +9,7 @@ use klar_model::{
     TopicSubscription,
 };
 
-use super::number::parse_number;
+use super::number::{parse_number, parse_within};
 use super::sent_command::SentCommand;
 use crate::query::any_group::AnyGroup;
 use crate::query::consumers::{share_command, start_command};
@@ -60,6 +60,8 @@ pub struct ConsumeForm {
     pub group: String,
     /// Comma-separated topic names.
     pub topics: String,
+    /// A topic is suggested only once, so that a field which the user empties stays empty.
+    pub has_suggested_topic: bool,
     pub by_pattern: bool,
     pub pattern: String,
     /// Use the KIP-848 consumer protocol instead of the classic one.
@@ -82,10 +84,10 @@ pub struct ConsumeForm {
     pub offset: String,
     pub time: String,
     /// Records per second; 0 means as fast as possible.
-    pub rate: f64,
+    pub rate: String,
     /// `isolation.level`.
     pub isolation: Isolation,
-    pub members: u32,
+    pub members: String,
     /// What a share consumer does with each record, and after how many milliseconds.
     pub behaviour: ShareBehaviour,
     pub processing_time: String,
@@ -101,6 +103,7 @@ impl Default for ConsumeForm {
             kind: ConsumerKind::Group,
             group: String::new(),
             topics: String::new(),
+            has_suggested_topic: false,
             by_pattern: false,
             pattern: String::new(),
             uses_consumer_protocol: false,
@@ -119,9 +122,9 @@ impl Default for ConsumeForm {
             from: ConsumeFrom::Earliest,
             offset: "0".to_owned(),
             time: "00:00".to_owned(),
-            rate: 10.0,
+            rate: "10".to_owned(),
             isolation: Isolation::ReadUncommitted,
-            members: 1,
+            members: "1".to_owned(),
             behaviour: ShareBehaviour::Accept,
             // Long enough to see the lock, and to click before the consumer acknowledges.
             processing_time: "3000".to_owned(),
@@ -193,6 +196,10 @@ impl ConsumeForm {
         let Some(first) = first.map(|topic| &topic.name) else {
             return;
         };
+        if std::mem::replace(&mut self.has_suggested_topic, true) {
+            return;
+        }
+
         if self.topics.is_empty() && self.pattern.is_empty() {
             self.topics.clone_from(first);
         }
@@ -216,34 +223,33 @@ impl ConsumeForm {
         self.topics = names.join(", ");
     }
 
+    pub fn member_count(&self) -> Result<u32, String> {
+        parse_within("Members", &self.members, 1..=MAX_RUNNING_CONSUMERS as u32)
+    }
+
+    pub fn records_per_s(&self) -> Result<f64, String> {
+        parse_within("Rate", &self.rate, 0.0..=MAX_CONSUMER_RATE)
+    }
+
     /// The command that the panel's main button sends.
     pub fn command(&self, now: Time, snapshot: &ClusterSnapshot) -> Result<Command, String> {
-        if !(1..=MAX_RUNNING_CONSUMERS as u32).contains(&self.members) {
-            return Err(format!("Members: choose 1 to {MAX_RUNNING_CONSUMERS}"));
-        }
         let (reads, members) = match self.kind {
             ConsumerKind::Group => (
                 ConsumerMode::Group(self.member_plan(snapshot)?),
-                self.members,
+                self.member_count()?,
             ),
             ConsumerKind::Standalone => (self.standalone(now)?, 1),
             ConsumerKind::Share => {
-                let (plan, members) = (self.share_plan(snapshot)?, self.members);
+                let (plan, members) = (self.share_plan(snapshot)?, self.member_count()?);
                 return Ok(share_command(ShareCommand::StartConsumers {
                     plan,
                     members,
                 }));
             }
         };
-        if !(0.0..=MAX_CONSUMER_RATE).contains(&self.rate) {
-            return Err(format!(
-                "Rate: {} is not between 0 and {MAX_CONSUMER_RATE} records per second",
-                self.rate
-            ));
-        }
         let plan = ConsumerPlan {
             reads,
-            rate: self.rate,
+            rate: self.records_per_s()?,
         };
         Ok(start_command(plan, self.isolation, members))
     }
@@ -415,7 +421,7 @@ mod tests {
     #[test]
     fn fields_become_a_plan() {
         let mut form = form();
-        form.members = 3;
+        form.members = "3".into();
         let command = form.command(Time(0), &snapshot()).unwrap();
         assert!(matches!(command, Command::StartConsumer { members: 3, .. }));
         let ConsumerMode::Group(member) = plan(&form).reads else {
@@ -443,7 +449,7 @@ mod tests {
     fn only_read_committed_consumers_are_started_with_an_isolation_level() {
         let mut form = form();
         form.isolation = Isolation::ReadCommitted;
-        form.members = 2;
+        form.members = "2".into();
         let command = form.command(Time(0), &snapshot()).unwrap();
         let Command::StartIsolated { plan, members: 2 } = command else {
             panic!("{command:?}");
@@ -471,8 +477,8 @@ mod tests {
             "Session: \"5999\" is not a number between 6000 and 1800000"
         );
         assert!(refusal(&|f| f.max_poll_records = "0".into()).starts_with("Poll:"));
-        assert!(refusal(&|f| f.rate = f64::NAN).starts_with("Rate:"));
-        assert!(refusal(&|f| f.members = 0).starts_with("Members:"));
+        assert!(refusal(&|f| f.rate = "NaN".into()).starts_with("Rate:"));
+        assert!(refusal(&|f| f.members = "0".into()).starts_with("Members:"));
         let standalone = |change: &dyn Fn(&mut ConsumeForm)| {
             refusal(&|f| {
                 f.kind = ConsumerKind::Standalone;

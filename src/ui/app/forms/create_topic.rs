@@ -3,7 +3,10 @@
 use klar_model::{ClusterSnapshot, Command};
 
 use super::config_value::value_to_send;
+use super::number::parse_within;
 
+/// The most partitions that a topic can be given from the window.
+pub const MAX_PARTITIONS: i32 = 10_000;
 /// The replication factor of a new topic, if there are enough brokers.
 const DEFAULT_REPLICATION_FACTOR: i16 = 3;
 const MAX_TOPIC_NAME_LEN: usize = 249;
@@ -26,9 +29,9 @@ const SUGGESTED_CONFIGS: &[(&str, &str)] = &[
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CreateTopicForm {
     pub name: String,
-    pub partitions: i32,
+    pub partitions: String,
     /// `None` until chosen: as many as there are brokers, three at most.
-    pub replication: Option<i16>,
+    pub replication: Option<String>,
     pub configs: Vec<(String, String)>,
 }
 
@@ -36,7 +39,7 @@ impl Default for CreateTopicForm {
     fn default() -> Self {
         CreateTopicForm {
             name: String::new(),
-            partitions: 3,
+            partitions: "3".to_owned(),
             replication: None,
             configs: Vec::new(),
         }
@@ -48,11 +51,18 @@ impl CreateTopicForm {
         !self.name.is_empty() || !self.configs.is_empty()
     }
 
-    /// The replication factor, limited to `brokers`.
-    pub fn replication_factor(&self, brokers: i16) -> i16 {
-        self.replication
-            .unwrap_or(DEFAULT_REPLICATION_FACTOR)
-            .clamp(1, brokers)
+    pub fn partition_count(&self) -> Result<i32, String> {
+        parse_within("Partitions", &self.partitions, 1..=MAX_PARTITIONS)
+    }
+
+    /// The replication factor as the form shows it. With one broker there is no field for it.
+    pub fn replication_text(&self, brokers: i16) -> String {
+        let typed = self.replication.clone().filter(|_| brokers > 1);
+        typed.unwrap_or_else(|| DEFAULT_REPLICATION_FACTOR.min(brokers).to_string())
+    }
+
+    pub fn replication_factor(&self, brokers: i16) -> Result<i16, String> {
+        parse_within("Replication", &self.replication_text(brokers), 1..=brokers)
     }
 
     /// The suggested configs that are not set yet, with their initial values.
@@ -64,38 +74,49 @@ impl CreateTopicForm {
 
     /// Why the topic cannot be created as entered. The broker still validates it.
     pub fn validation_error(&self, snapshot: &ClusterSnapshot) -> Option<String> {
-        let allowed = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '_' | '-');
-        let name = self.name.as_str();
-        if name.is_empty() {
-            Some("Enter a topic name.".to_owned())
-        } else if let Some(c) = name.chars().find(|c| !allowed(*c)) {
-            Some(format!(
-                "{c:?} is not allowed in a topic name. Use letters, digits, '.', '_' and '-'."
-            ))
-        } else if name.len() > MAX_TOPIC_NAME_LEN || name == "." || name == ".." {
-            Some(format!(
-                "A topic name must have 1 to {MAX_TOPIC_NAME_LEN} characters and cannot be '.' or '..'."
-            ))
-        } else {
-            let there = snapshot.topic(name);
-            let there = there.map(|_| format!("Topic {name} already exists."));
-            let mut configs = self.configs.iter();
-            there.or_else(|| configs.find_map(|(name, typed)| value_to_send(name, typed).err()))
-        }
+        self.command(snapshot).err()
     }
 
     /// Creates the topic as typed.
-    pub fn command(&self, snapshot: &ClusterSnapshot) -> Command {
-        let converted = |(name, typed): &(String, String)| {
-            let value = value_to_send(name, typed).unwrap_or_else(|_| typed.clone());
-            (name.clone(), value)
-        };
-        Command::CreateTopic {
-            name: self.name.clone(),
-            partitions: self.partitions,
-            replication_factor: self.replication_factor(broker_count(snapshot)),
-            configs: self.configs.iter().map(converted).collect(),
+    pub fn command(&self, snapshot: &ClusterSnapshot) -> Result<Command, String> {
+        if let Some(error) = topic_name_error(&self.name) {
+            return Err(error);
         }
+        if snapshot.topic(&self.name).is_some() {
+            return Err(format!("Topic {} already exists.", self.name));
+        }
+
+        let converted = |(name, typed): &(String, String)| {
+            value_to_send(name, typed).map(|value| (name.clone(), value))
+        };
+        Ok(Command::CreateTopic {
+            name: self.name.clone(),
+            partitions: self.partition_count()?,
+            replication_factor: self.replication_factor(broker_count(snapshot))?,
+            configs: self
+                .configs
+                .iter()
+                .map(converted)
+                .collect::<Result<_, _>>()?,
+        })
+    }
+}
+
+/// Why no topic can have this name.
+pub fn topic_name_error(name: &str) -> Option<String> {
+    let allowed = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '_' | '-');
+    if name.is_empty() {
+        Some("Enter a topic name.".to_owned())
+    } else if let Some(c) = name.chars().find(|c| !allowed(*c)) {
+        Some(format!(
+            "{c:?} is not allowed in a topic name. Use letters, digits, '.', '_' and '-'."
+        ))
+    } else if name.len() > MAX_TOPIC_NAME_LEN || name == "." || name == ".." {
+        Some(format!(
+            "A topic name must have 1 to {MAX_TOPIC_NAME_LEN} characters and cannot be '.' or '..'."
+        ))
+    } else {
+        None
     }
 }
 
@@ -160,15 +181,23 @@ mod tests {
 
     #[test]
     fn a_topic_has_no_more_replicas_than_there_are_brokers() {
-        let mut form = CreateTopicForm::default();
+        let mut form = CreateTopicForm {
+            name: "returns".into(),
+            ..CreateTopicForm::default()
+        };
         let replicas = |form: &CreateTopicForm, brokers| match form.command(&snapshot(brokers)) {
-            Command::CreateTopic {
+            Ok(Command::CreateTopic {
                 replication_factor, ..
-            } => replication_factor,
+            }) => replication_factor,
             other => panic!("{other:?}"),
         };
         assert_eq!([1, 2, 5].map(|brokers| replicas(&form, brokers)), [1, 2, 3]);
-        form.replication = Some(5);
-        assert_eq!([4, 6].map(|brokers| replicas(&form, brokers)), [4, 5]);
+        form.replication = Some("5".into());
+        assert_eq!(replicas(&form, 6), 5);
+        assert!(
+            form.command(&snapshot(4))
+                .unwrap_err()
+                .starts_with("Replication:")
+        );
     }
 }

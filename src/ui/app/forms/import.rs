@@ -9,6 +9,7 @@ use klar_model::{
 };
 
 use super::create_topic::CreateTopicForm;
+use super::number::parse_number;
 use super::subjects::SubjectInputs;
 
 /// The user's choices. Whatever is not chosen is detected from the file.
@@ -24,7 +25,7 @@ pub struct ImportForm {
     /// Skip entries that cannot be converted to a record.
     pub skip_invalid: bool,
     /// The number of records to skip at the beginning of the file.
-    pub skip: u64,
+    pub skip: String,
     pub subjects: SubjectInputs,
 }
 
@@ -35,7 +36,10 @@ const DEFAULT_RETENTION_MS: i64 = 7 * 24 * 3_600_000;
 impl ImportForm {
     /// A form for this topic, or for none yet.
     pub fn for_topic(topic: Option<&str>) -> ImportForm {
-        let mut form = ImportForm::default();
+        let mut form = ImportForm {
+            skip: "0".to_owned(),
+            ..ImportForm::default()
+        };
         topic.unwrap_or_default().clone_into(&mut form.topic.name);
         form
     }
@@ -115,12 +119,17 @@ impl ImportForm {
         snapshot.topic(&self.topic.name).is_none()
     }
 
-    /// Partitions of the topic, as it is or will be.
-    pub fn partitions(&self, snapshot: &ClusterSnapshot) -> i32 {
-        let topic = snapshot.topic(&self.topic.name);
-        topic.map_or(self.topic.partitions, |topic| {
-            i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX)
-        })
+    /// Partitions of the topic, as it is or will be; `None` while their field is invalid.
+    pub fn partitions(&self, snapshot: &ClusterSnapshot) -> Option<i32> {
+        match snapshot.topic(&self.topic.name) {
+            Some(topic) => i32::try_from(topic.partitions.len()).ok(),
+            None => self.topic.partition_count().ok(),
+        }
+    }
+
+    pub fn skip_count(&self) -> Result<u64, String> {
+        parse_number("Skip", &self.skip, 0..=u64::MAX)
+            .map_err(|_| "Enter the number of records to skip, or 0.".to_owned())
     }
 
     /// The topic's retention in milliseconds, if it would soon delete a record with this timestamp.
@@ -152,7 +161,7 @@ impl ImportForm {
         if self.is_new_topic(snapshot) {
             let mut topic = self.topic.clone();
             topic.configs.extend(keeps.then_some((name, for_ever)));
-            return Some(topic.command(snapshot));
+            return topic.command(snapshot).ok();
         }
         keeps.then(|| Command::AlterTopic {
             name: self.topic.name.clone(),
@@ -177,15 +186,15 @@ impl ImportForm {
     }
 
     /// The import plan for a file with the given parsing options.
-    pub fn plan(&self, file: PathBuf, reading: FileReadSettings) -> ImportPlan {
-        ImportPlan {
+    pub fn plan(&self, file: PathBuf, reading: FileReadSettings) -> Result<ImportPlan, String> {
+        Ok(ImportPlan {
             file,
             topic: self.topic.name.clone(),
             reading,
             settings: ProducerSettings::default(),
-            skip: self.skip,
+            skip: self.skip_count()?,
             skip_wrong: self.skip_invalid,
-        }
+        })
     }
 }
 

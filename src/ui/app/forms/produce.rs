@@ -8,6 +8,9 @@ use klar_model::{
     ProducerPlan, ProducerSettings, RecordSubjects,
 };
 
+use super::create_topic::topic_name_error;
+use super::number::parse_within;
+use super::resend::{OriginalRecord, has_placeholders};
 use super::subjects::{SubjectInput, SubjectInputs};
 use super::transactions::TransactionsForm;
 
@@ -59,6 +62,8 @@ pub enum ProduceMode {
 #[derive(Debug, Clone, PartialEq)]
 pub struct ProduceForm {
     pub topic: String,
+    /// Once the topic has been edited, an empty field is not filled with a suggestion.
+    pub is_topic_edited: bool,
     pub mode: ProduceMode,
     pub key: BytesField,
     pub value: BytesField,
@@ -68,16 +73,15 @@ pub struct ProduceForm {
     /// Milliseconds since the Unix epoch; empty is the moment of sending.
     pub timestamp: String,
     pub settings: ProducerSettings,
-    pub fixed_partition: i32,
+    pub fixed_partition: String,
     /// Records per second.
-    pub rate: f64,
+    pub rate: String,
     /// The number of records after which to stop; empty never stops.
     pub count: String,
     pub name: String,
     /// Applies only when producing at a rate.
     pub transactions: TransactionsForm,
-    /// The command that sent the last single record, for "Send again".
-    pub last_sent: Option<Arc<Command>>,
+    pub original: Option<OriginalRecord>,
     /// Send a single record's placeholders literally instead of expanding them.
     pub literal_placeholders: bool,
     /// The number of single records sent so far, which `{n}` expands to.
@@ -88,6 +92,7 @@ impl Default for ProduceForm {
     fn default() -> Self {
         ProduceForm {
             topic: String::new(),
+            is_topic_edited: false,
             mode: ProduceMode::Once,
             key: BytesField::default(),
             value: BytesField::default(),
@@ -98,12 +103,12 @@ impl Default for ProduceForm {
                 idempotence: true,
                 ..ProducerSettings::default()
             },
-            fixed_partition: 0,
-            rate: 10.0,
+            fixed_partition: "0".to_owned(),
+            rate: "10".to_owned(),
             count: String::new(),
             name: String::new(),
             transactions: TransactionsForm::default(),
-            last_sent: None,
+            original: None,
             literal_placeholders: false,
             sent_count: 0,
         }
@@ -176,7 +181,7 @@ impl BytesField {
     }
 
     /// As a key: null unless something was typed, or an empty text was asked for.
-    fn as_key(&self) -> BytesField {
+    pub(super) fn as_key(&self) -> BytesField {
         let is_null = self.is_blank() && !self.blank_is_empty_string;
         BytesField {
             encoding: if is_null {
@@ -285,10 +290,12 @@ fn from_hex(text: &str) -> Result<Vec<u8>, String> {
 }
 
 impl ProduceForm {
-    /// Loads a record into the form, to be edited or sent again.
+    /// Loads a record into the form, to be edited or sent again. Its fixed partition is the one it was read from.
     pub fn load_record(&mut self, record: ProduceOne) {
+        self.set_topic(&record.topic);
         self.mode = ProduceMode::Once;
-        self.topic = record.topic;
+        self.settings.partition = PartitionBy::Automatic;
+
         // Its bytes must not be encoded a second time.
         self.subjects = SubjectInputs::chosen(RecordSubjects::default());
         self.key = BytesField::from_bytes(record.key.as_deref());
@@ -304,14 +311,88 @@ impl ProduceForm {
         self.timestamp = record
             .timestamp_ms
             .map_or_else(String::new, |ms| ms.to_string());
+
+        // Braces in a stored record are data.
+        self.literal_placeholders = false;
+        self.literal_placeholders = self.templates().into_iter().flatten().any(has_placeholders);
+
+        self.original = Some(OriginalRecord {
+            topic: record.topic,
+            partition: match record.settings.partition {
+                PartitionBy::Fixed(partition) => Some(partition),
+                PartitionBy::Automatic => None,
+            },
+            key: self.key.clone(),
+            subjects: RecordSubjects::default(),
+        });
     }
 
-    /// Switches to another topic and to that topic's subjects.
-    pub fn set_topic(&mut self, topic: &str) {
-        if self.topic != topic {
-            topic.clone_into(&mut self.topic);
-            self.subjects = SubjectInputs::default();
+    /// Sets the subjects that the loaded record was encoded with.
+    pub fn load_subjects(&mut self, subjects: RecordSubjects) {
+        if let Some(original) = &mut self.original {
+            original.subjects = subjects.clone();
         }
+        self.subjects = SubjectInputs::chosen(subjects);
+    }
+
+    /// Opens the form on a topic. Of another topic's form, only a typed value and the way of sending remain.
+    pub fn set_topic(&mut self, topic: &str) {
+        if self.topic == topic {
+            return;
+        }
+
+        let before = std::mem::take(self);
+        topic.clone_into(&mut self.topic);
+        (self.mode, self.rate, self.count) = (before.mode, before.rate, before.count);
+        self.sent_count = before.sent_count;
+        self.settings = ProducerSettings {
+            partition: PartitionBy::Automatic,
+            ..before.settings
+        };
+        // The same id would fence the other topic's producer.
+        self.transactions = TransactionsForm {
+            id: String::new(),
+            ..before.transactions
+        };
+
+        if before.original.is_none() && before.value.encoding != FieldEncoding::Null {
+            self.value = before.value;
+            self.literal_placeholders = before.literal_placeholders;
+        }
+    }
+
+    /// Redirects the record in the form to another topic, with that topic's subjects and partitions.
+    pub fn edit_topic(&mut self, topic: &str) {
+        if self.topic == topic {
+            return;
+        }
+
+        topic.clone_into(&mut self.topic);
+        self.is_topic_edited = true;
+        self.settings.partition = PartitionBy::Automatic;
+        self.subjects = match &self.original {
+            Some(original) if original.topic == topic => {
+                SubjectInputs::chosen(original.subjects.clone())
+            }
+            _ => SubjectInputs::default(),
+        };
+    }
+
+    /// The partition that a resent record stays in, unless a fixed one is chosen.
+    pub fn kept_partition(&self) -> Option<PartitionIndex> {
+        self.original.as_ref()?.partition_for(self)
+    }
+
+    /// Where the records go in a topic with `count` partitions.
+    pub fn partition(&self, count: i32) -> Result<PartitionBy, String> {
+        if self.settings.partition == PartitionBy::Automatic {
+            return Ok(self
+                .kept_partition()
+                .map_or(PartitionBy::Automatic, PartitionBy::Fixed));
+        }
+
+        let index = parse_within("Partition", &self.fixed_partition, 0..=count.max(1) - 1)?;
+        Ok(PartitionBy::Fixed(PartitionIndex(index)))
     }
 
     /// The subjects that apply to what is typed: none for a null or for hex.
@@ -331,16 +412,14 @@ impl ProduceForm {
 
     /// The effective settings: the fixed partition is filled in, transactions imply idempotence, and idempotence
     /// implies `acks=all`.
-    fn settings(&self) -> ProducerSettings {
+    fn settings(&self) -> Result<ProducerSettings, String> {
         let mut settings = self.settings.clone();
         settings.idempotence |= self.is_transactional();
         if settings.idempotence {
             settings.acks = Acks::All;
         }
-        if let PartitionBy::Fixed(_) = settings.partition {
-            settings.partition = PartitionBy::Fixed(PartitionIndex(self.fixed_partition));
-        }
-        settings
+        settings.partition = self.partition(i32::MAX)?;
+        Ok(settings)
     }
 
     /// The one record as typed.
@@ -360,7 +439,7 @@ impl ProduceForm {
             value: self.value.bytes("Value")?,
             headers,
             timestamp_ms: self.timestamp_ms()?,
-            settings: self.settings(),
+            settings: self.settings()?,
         })
     }
 
@@ -368,7 +447,7 @@ impl ProduceForm {
         if self.topic.is_empty() {
             return Err("Topic: choose one".to_owned());
         }
-        Ok(())
+        topic_name_error(&self.topic).map_or(Ok(()), Err)
     }
 
     fn timestamp_ms(&self) -> Result<Option<i64>, String> {
@@ -387,12 +466,7 @@ impl ProduceForm {
     /// The stream of records as typed.
     pub fn plan(&self) -> Result<ProducerPlan, String> {
         self.check_topic()?;
-        if !(0.1..=MAX_PRODUCER_RATE).contains(&self.rate) {
-            return Err(format!(
-                "Rate: {} is not between 0.1 and {MAX_PRODUCER_RATE} records per second",
-                self.rate
-            ));
-        }
+        let rate = parse_within("Rate", &self.rate, 0.1..=MAX_PRODUCER_RATE)?;
         let count = match self.count.trim() {
             "" => None,
             text => Some(
@@ -412,8 +486,8 @@ impl ProduceForm {
             key: self.key.as_key().template("Key")?,
             value: self.value.template("Value")?,
             headers: self.header_templates()?,
-            settings: self.settings(),
-            rate: self.rate,
+            settings: self.settings()?,
+            rate,
             count,
         })
     }
@@ -562,7 +636,7 @@ mod tests {
         assert!(
             refusal(&|form| {
                 form.mode = ProduceMode::AtRate;
-                form.rate = f64::NAN;
+                form.rate = "NaN".into();
             })
             .starts_with("Rate:")
         );

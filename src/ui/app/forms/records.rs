@@ -1,6 +1,7 @@
 //! The search of the Records tab: what is typed and chosen, the query it becomes, and the query's progress.
 
 use klar_base::ids::{Offset, PartitionIndex};
+use klar_base::word_lists::join_at_most;
 use klar_decode::{FilterKind, RecordFilter, SearchScope, equality_filter, literal_filter};
 use klar_model::{BrowseFrom, BrowseQuery, BrowseSnapshot, BrowseState, FieldPath, FieldValue};
 use serde::{Deserialize, Serialize};
@@ -11,6 +12,8 @@ use crate::query::time::parse_time;
 
 /// The number of matches after which a search stops and offers to continue.
 pub const SEARCH_PAGE_SIZE: usize = 500;
+/// The most missing partitions that a search names.
+const MAX_NAMED_PARTITIONS: usize = 6;
 
 /// The search options of one topic's Records tab.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -90,12 +93,7 @@ pub fn query(
 
 /// An offset, with or without separators.
 pub fn parse_offset(text: &str) -> Option<Offset> {
-    let digits: String = text
-        .trim()
-        .chars()
-        .filter(|c| !matches!(c, ',' | '_' | ' ' | '\''))
-        .collect();
-    let offset: i64 = digits.parse().ok()?;
+    let offset: i64 = super::number::without_separators(text)?.parse().ok()?;
     (offset >= 0).then_some(Offset(offset))
 }
 
@@ -107,6 +105,14 @@ pub fn progress_text(browse: &BrowseSnapshot) -> String {
     } else {
         format::pluralize(browse.rows.len() as u64, "record")
     };
+    let found = match browse.missing_partitions.len() as u64 {
+        0 => found,
+        missing => format!(
+            "{found} · {} missing",
+            format::pluralize(missing, "partition")
+        ),
+    };
+
     if browse.query.from == BrowseFrom::LiveTail {
         let summary = format!("{} · {} scanned", found, format::count(browse.scanned));
         return match browse.state {
@@ -137,6 +143,17 @@ pub fn progress_text(browse: &BrowseSnapshot) -> String {
 
 /// Describes the records that a search could not check against its filter.
 pub fn unchecked_text(browse: &BrowseSnapshot) -> Option<String> {
+    let missing = (!browse.missing_partitions.is_empty()).then(|| {
+        let partitions = browse.missing_partitions.iter();
+        let names: Vec<String> = partitions
+            .map(|(topic, partition)| format!("{topic}-{partition}"))
+            .collect();
+        let listed = join_at_most(&names, MAX_NAMED_PARTITIONS);
+        match names.len() {
+            1 => format!("{listed} is unavailable. Its records are added when it returns."),
+            _ => format!("{listed} are unavailable. Their records are added when they return."),
+        }
+    });
     let undecodable = (browse.undecodable > 0).then(|| {
         let records = format::pluralize(browse.undecodable, "record");
         format!("Skipped {records} that cannot be decoded.")
@@ -145,8 +162,12 @@ pub fn unchecked_text(browse: &BrowseSnapshot) -> Option<String> {
         let error = error.trim_end_matches('.');
         format!("The filter fails on some records: {error}.")
     });
-    let both: Vec<String> = undecodable.into_iter().chain(failed).collect();
-    (!both.is_empty()).then(|| both.join(" "))
+
+    let sentences: Vec<String> = [missing, undecodable, failed]
+        .into_iter()
+        .flatten()
+        .collect();
+    (!sentences.is_empty()).then(|| sentences.join(" "))
 }
 
 /// Whether a valid filter looks like the start of an expression or a regex. Searching for it would empty the table

@@ -67,12 +67,14 @@ impl OffsetResetForm {
     }
 
     /// The reset target, or an error that says what is missing.
-    pub fn target(&self, snapshot: &ClusterSnapshot) -> Result<ResetTo, &'static str> {
+    pub fn target(&self, now: Time, snapshot: &ClusterSnapshot) -> Result<ResetTo, &'static str> {
         Ok(match self.strategy {
             ResetStrategy::Earliest => ResetTo::Earliest,
             ResetStrategy::Latest => ResetTo::Latest,
-            ResetStrategy::Time => ResetTo::Time(self.looked_up_offsets()),
-            ResetStrategy::Shift => match self.shift.trim().trim_start_matches('+').parse() {
+            ResetStrategy::Time => {
+                ResetTo::Time(self.looked_up_offsets(parse_time(&self.time, now.as_ms())?))
+            }
+            ResetStrategy::Shift => match self.shift.trim().parse() {
                 Ok(by) => ResetTo::Shift(by),
                 Err(_) => return Err("Enter a number of offsets, such as -100."),
             },
@@ -87,11 +89,12 @@ impl OffsetResetForm {
         })
     }
 
-    /// The offsets that the timestamp lookup returned.
-    fn looked_up_offsets(&self) -> BTreeMap<NamedPartition, Offset> {
+    /// The offsets that the timestamp lookup returned, if it was for this time.
+    fn looked_up_offsets(&self, time_ms: i64) -> BTreeMap<NamedPartition, Offset> {
         let answer = self
             .time_lookup
             .as_ref()
+            .filter(|(asked_ms, ..)| *asked_ms == time_ms)
             .and_then(|(.., sent)| sent.result.as_ref());
         let done = answer.and_then(|result| result.as_ref().ok());
         let found = done.map_or(&[][..], |done| &done.offsets);
@@ -102,8 +105,13 @@ impl OffsetResetForm {
     }
 
     /// One row for each selectable partition, with its new offset unless it is excluded.
-    pub fn rows(&self, group: &GroupSnapshot, snapshot: &ClusterSnapshot) -> Vec<ResetRow> {
-        let to = self.target(snapshot).ok();
+    pub fn rows(
+        &self,
+        now: Time,
+        group: &GroupSnapshot,
+        snapshot: &ClusterSnapshot,
+    ) -> Vec<ResetRow> {
+        let to = self.target(now, snapshot).ok();
         let of_topic = |topic: &str| self.topic.as_deref().is_none_or(|only| only == topic);
         let all = current_rows(group, snapshot).into_iter();
         all.filter(|row| of_topic(&row.topic))

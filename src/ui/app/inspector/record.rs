@@ -3,8 +3,9 @@
 use egui::{Id, RichText, Ui};
 use klar_base::ids::{Offset, PartitionIndex};
 use klar_model::{
-    CellKind, DecodedPart, FocusedRecordFields, ProduceOne, RecordDetail, RecordFocus,
-    RecordFormat, RecordLookup, RecordPart, RecordSubjects, SchemaType, SubjectChoice,
+    CellKind, DecodedPart, FocusedRecordFields, PartitionBy, ProduceOne, ProducerSettings,
+    RecordDetail, RecordFocus, RecordFormat, RecordLookup, RecordPart, RecordSubjects, SchemaType,
+    SubjectChoice,
 };
 
 use super::record_fields::{self, InspectedRecord};
@@ -269,7 +270,7 @@ fn matching_lookup<'a>(
     (about == (partition, offset)).then_some(lookup)
 }
 
-/// The initial values of the produce panel: the same key, value and headers, but no fixed partition. A key or value with
+/// The initial values of the produce panel: the same key, value, headers and partition. A key or value with
 /// a schema becomes JSON that is encoded with the same schema again.
 fn editable_copy(
     record: &RecordDetail,
@@ -293,6 +294,10 @@ fn editable_copy(
         key,
         value,
         headers,
+        settings: ProducerSettings {
+            partition: PartitionBy::Fixed(record.partition),
+            ..ProducerSettings::default()
+        },
         ..ProduceOne::default()
     };
     let subjects = RecordSubjects {

@@ -1,12 +1,10 @@
 //! The consume panel: starts group members or standalone consumers that klar runs itself.
 
 use egui::{
-    Color32, ComboBox, DragValue, Frame, Label, Panel, Response, RichText, Role, ScrollArea, Ui,
-    WidgetInfo, vec2,
+    Color32, ComboBox, Frame, Label, Panel, Response, RichText, Role, ScrollArea, Ui, WidgetInfo,
+    vec2,
 };
-use klar_model::{
-    AutoOffsetReset, ClassicAssignor, Isolation, MAX_CONSUMER_RATE, MAX_RUNNING_CONSUMERS,
-};
+use klar_model::{AutoOffsetReset, ClassicAssignor, Isolation};
 
 use super::{consume_running, consume_share};
 use crate::forms::consume::{
@@ -307,8 +305,7 @@ pub(super) fn combo<T: PartialEq + Copy>(
 
 /// A field for a number, and its unit.
 pub(super) fn number_field(ui: &mut Ui, text: &mut String, label: &str, unit: &str) -> Response {
-    let width = size::COLUMN_MIN - 2.0 * space::S;
-    let field = widgets::text_field(ui, text, label, width);
+    let field = widgets::number_input(ui, text, label);
     widgets::muted(ui, unit);
     field
 }
@@ -383,25 +380,17 @@ fn max_poll_field(ui: &mut Ui, form: &mut ConsumeForm) {
 }
 
 fn rate_field(ui: &mut Ui, form: &mut ConsumeForm) {
-    let speed = (form.rate * 0.02).max(0.1);
-    ui.add(
-        DragValue::new(&mut form.rate)
-            .range(0.0..=MAX_CONSUMER_RATE)
-            .speed(speed)
-            .max_decimals(1),
-    )
-    .accessible_name("Records processed per second")
-    .on_hover_text("0 means no limit");
-    let unit = match form.rate {
-        0.0 => "no limit",
+    widgets::number_input(ui, &mut form.rate, "Records processed per second")
+        .on_hover_text("0 means no limit");
+    let unit = match form.records_per_s() {
+        Ok(0.0) => "no limit",
         _ => "records/s",
     };
     widgets::muted(ui, unit);
 }
 
 fn members_field(ui: &mut Ui, form: &mut ConsumeForm) {
-    ui.add(DragValue::new(&mut form.members).range(1..=MAX_RUNNING_CONSUMERS as u32))
-        .accessible_name("Members to start");
+    widgets::number_input(ui, &mut form.members, "Members to start");
 }
 
 fn instance_id_field(ui: &mut Ui, form: &mut ConsumeForm) {
@@ -448,10 +437,10 @@ fn draw_buttons(ui: &mut Ui, view: &mut ViewContext<'_>, form: &mut ConsumeForm)
     }
     ui.horizontal_wrapped(|ui| {
         if form.page == ConsumePanelPage::New {
-            let text = match (form.kind, form.members) {
+            let text = match (form.kind, form.member_count()) {
                 (ConsumerKind::Standalone, _) => "Start consuming".to_owned(),
-                (_, 1) => "Start a member".to_owned(),
-                (_, several) => format!("Start {several} members"),
+                (_, Ok(1) | Err(_)) => "Start a member".to_owned(),
+                (_, Ok(several)) => format!("Start {several} members"),
             };
             if widgets::primary_button_if(ui, command.is_ok(), &text).clicked()
                 && let Ok(command) = command

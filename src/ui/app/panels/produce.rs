@@ -1,8 +1,8 @@
 //! The produce panel: one record or a stream of them, sent by klar's own producer.
 
-use egui::{ComboBox, DragValue, Frame, Label, Panel, RichText, ScrollArea, Ui};
+use egui::{ComboBox, Frame, Label, Panel, RichText, ScrollArea, Ui};
 use klar_base::ids::{PartitionIndex, partition_by_librdkafka, partition_for_key};
-use klar_model::{Acks, MAX_PRODUCER_RATE, PartitionBy, RecordPart, TopicSnapshot};
+use klar_model::{Acks, PartitionBy, RecordPart, TopicSnapshot};
 
 use super::{produce_field, produce_footer, produce_schema, produce_transactions};
 use crate::forms::produce::{
@@ -87,7 +87,7 @@ fn draw_form(ui: &mut Ui, view: &mut ViewContext<'_>, form: &mut ProduceForm) {
 fn topic_field(ui: &mut Ui, view: &ViewContext<'_>, form: &mut ProduceForm) {
     let names = || view.snapshot.topics.iter().filter(|topic| !topic.internal);
     // On a remote cluster, the first topic by name is no safe default.
-    if form.topic.is_empty() && !view.profile().guards_writes {
+    if form.topic.is_empty() && !form.is_topic_edited && !view.profile().guards_writes {
         form.topic = names()
             .next()
             .map_or_else(String::new, |topic| topic.name.clone());
@@ -110,7 +110,7 @@ fn topic_field(ui: &mut Ui, view: &ViewContext<'_>, form: &mut ProduceForm) {
                 egui::WidgetInfo::labeled(egui::Role::ComboBox, true, "Choose a topic")
             });
     });
-    form.set_topic(&name);
+    form.edit_topic(&name);
     if !form.topic.is_empty() && view.topic(&form.topic).is_none() {
         widgets::small(
             ui,
@@ -266,16 +266,15 @@ fn partition_field(ui: &mut Ui, view: &ViewContext<'_>, form: &mut ProduceForm) 
         form.settings.partition = if automatic {
             PartitionBy::Automatic
         } else {
-            PartitionBy::Fixed(PartitionIndex(form.fixed_partition))
+            // The number comes from the field.
+            PartitionBy::Fixed(PartitionIndex(0))
         };
     }
     let count = view
         .topic(&form.topic)
         .map_or(0, |topic| topic.partitions.len() as i32);
     if !automatic {
-        let range = 0..=count.max(1) - 1;
-        ui.add(DragValue::new(&mut form.fixed_partition).range(range))
-            .accessible_name("Fixed partition");
+        widgets::number_input(ui, &mut form.fixed_partition, "Fixed partition");
         return;
     }
     widgets::small_wrapped(ui, &describe_target_partition(form, count));
@@ -285,6 +284,10 @@ const NO_KEY: &str = "No key: spread over the partitions.";
 
 /// Where the default partitioner puts what is typed, as far as that is known beforehand.
 fn describe_target_partition(form: &ProduceForm, partitions: i32) -> String {
+    if let Some(kept) = form.kept_partition() {
+        return format!("Stays in partition {kept} unless the key or topic changes.");
+    }
+
     match form.key.encoding {
         _ if form.key.is_blank() && !form.key.blank_is_empty_string => NO_KEY.to_owned(),
         FieldEncoding::Null => NO_KEY.to_owned(),
@@ -330,15 +333,8 @@ fn rate_fields(ui: &mut Ui, form: &mut ProduceForm) {
     widgets::property_list(ui, |facts| {
         facts.field("Rate", |ui| {
             ui.horizontal(|ui| {
-                let speed = (form.rate * 0.02).max(0.1);
-                ui.add(
-                    DragValue::new(&mut form.rate)
-                        .range(0.1..=MAX_PRODUCER_RATE)
-                        .speed(speed)
-                        .max_decimals(1),
-                )
-                .accessible_name("Records per second");
-                widgets::muted(ui, "records/s");
+                widgets::number_input(ui, &mut form.rate, "Records per second");
+                widgets::muted(ui, "per s");
             });
         });
         facts.field("Stop after", |ui| {

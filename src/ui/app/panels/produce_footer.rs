@@ -1,7 +1,5 @@
 //! The footer of the produce panel: its buttons, their outcomes, and the running producers.
 
-use std::sync::Arc;
-
 use egui::{Color32, Label, RichText, Ui};
 use klar_files::with_encoding;
 use klar_model::{Command, CommandSuccess, Failure, ProducerSnapshot, one_line};
@@ -27,10 +25,14 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, form: &mut ProduceForm) {
 
 fn draw_buttons(ui: &mut Ui, view: &mut ViewContext<'_>, form: &mut ProduceForm) {
     let filled = expand_placeholders(view, form);
+    let partitions = view
+        .topic(&form.topic)
+        .map_or(0, |topic| topic.partitions.len() as i32);
     let blocker = view
         .read_only_reason()
         .map(str::to_owned)
         .or(form.check().err())
+        .or(form.partition(partitions).err())
         .or(filled.clone().err())
         .or_else(|| produce_schema::check(view, form).err());
     if let Some(blocker) = &blocker {
@@ -38,11 +40,7 @@ fn draw_buttons(ui: &mut Ui, view: &mut ViewContext<'_>, form: &mut ProduceForm)
         ui.add(Label::new(RichText::new(one_line(blocker)).color(color)).wrap());
     }
     ui.horizontal_wrapped(|ui| {
-        let text = match form.mode {
-            ProduceMode::Once => "Send record",
-            ProduceMode::AtRate => "Start producing",
-        };
-        if widgets::primary_button_if(ui, blocker.is_none(), text).clicked()
+        if widgets::primary_name_button_if(ui, blocker.is_none(), &send_label(form)).clicked()
             && let Ok(mut command) = form.command()
         {
             if let Command::Produce(record) = &mut command {
@@ -50,29 +48,25 @@ fn draw_buttons(ui: &mut Ui, view: &mut ViewContext<'_>, form: &mut ProduceForm)
             }
             let command = with_encoding(form.record_subjects(), command);
             if form.mode == ProduceMode::Once {
-                form.last_sent = Some(Arc::new(command.clone()));
                 form.sent_count += 1;
             }
             send(view, command);
-        }
-        let again = widgets::button_if(
-            ui,
-            form.last_sent.is_some() && view.read_only_reason().is_none(),
-            "Send again",
-            view.read_only_reason()
-                .unwrap_or("Nothing has been sent yet"),
-        );
-        if again
-            .on_hover_text("Sends the last record again, unchanged")
-            .clicked()
-            && let Some(last) = form.last_sent.clone()
-        {
-            send(view, last.as_ref().clone());
         }
         if widgets::button(ui, "Close").clicked() {
             view.state.form_panel = None;
         }
     });
+}
+
+fn send_label(form: &ProduceForm) -> String {
+    let verb = match form.mode {
+        ProduceMode::Once => "Send",
+        ProduceMode::AtRate => "Start sending",
+    };
+    match form.topic.as_str() {
+        "" => verb.to_owned(),
+        topic => format!("{verb} to {}", one_line(topic)),
+    }
 }
 
 /// The texts of one record with their placeholders filled in, where they have some.

@@ -4,10 +4,9 @@
 use std::sync::Arc;
 
 use egui::{ComboBox, Frame, Label, Panel, RichText, Role, ScrollArea, Ui, WidgetInfo, vec2};
-use klar_base::ids::Offset;
-use klar_base::typed_time::INVALID_TIME;
+use klar_base::ids::{Offset, Time};
 use klar_base::word_lists::join_at_most;
-use klar_diagnosis::{ResetRow, reset_effect};
+use klar_diagnosis::{ResetRow, ResetTo, reset_effect};
 use klar_model::{
     ClusterSnapshot, Command, ConsumerState, Failure, GroupSnapshot, NamedPartition, shell_word,
 };
@@ -52,7 +51,8 @@ fn draw_form(
         view.mark_group_visible(&form.source_group);
     }
     let before = form.clone();
-    let rows = form.rows(group, view.snapshot);
+    let now = view.wall_time().as_time();
+    let rows = form.rows(now, group, view.snapshot);
     Panel::bottom("reset buttons")
         .frame(Frame::new())
         .show_separator_line(false)
@@ -66,6 +66,9 @@ fn draw_form(
         });
     widgets::header(ui, "Reset offsets", &group.group);
     draw_target_fields(ui, view, form);
+    if let Some(note) = target_note(form.target(now, view.snapshot), &rows) {
+        widgets::small_wrapped(ui, note);
+    }
     draw_topic_choice(ui, form, group);
     if form.strategy == ResetStrategy::Time {
         request_offsets_for_time(view, form, &rows);
@@ -136,13 +139,22 @@ fn draw_target_fields(ui: &mut Ui, view: &ViewContext<'_>, form: &mut OffsetRese
             response.widget_info(|| WidgetInfo::labeled(Role::ComboBox, true, "Copy from group"));
         }
     }
-    let missing = match (form.strategy, form.time_ms(view.wall_time().as_time())) {
-        (ResetStrategy::Time, None) => Some(INVALID_TIME),
-        _ => form.target(view.snapshot).err(),
+}
+
+/// Why there is no target, or that some partition cannot reach it.
+fn target_note(target: Result<ResetTo, &'static str>, rows: &[ResetRow]) -> Option<&'static str> {
+    let is_outside = |row: &ResetRow| {
+        let wanted = match target {
+            Ok(ResetTo::Exact(offset)) => Some(offset),
+            Ok(ResetTo::Shift(by)) => row.now.map(|now| Offset(now.0.saturating_add(by))),
+            _ => None,
+        };
+        row.becomes.is_some()
+            && wanted.is_some_and(|offset| offset < row.log_start || offset > row.end)
     };
-    if let Some(missing) = missing {
-        widgets::small_wrapped(ui, missing);
-    }
+
+    let note = "An offset outside a partition's log becomes its start or end.";
+    rows.iter().any(is_outside).then_some(note).or(target.err())
 }
 
 /// Draws the choice between all of the group's topics and a single one.
@@ -176,13 +188,12 @@ fn request_offsets_for_time(
     let Some(time_ms) = form.time_ms(view.wall_time().as_time()) else {
         return;
     };
-    let all = form.excluded.is_empty();
     let wanted: Vec<NamedPartition> = rows
         .iter()
         .map(|row| (row.topic.clone(), row.partition))
         .collect();
     let same = |(lookup, places, _): &(i64, Vec<NamedPartition>, SentCommand)| {
-        *lookup == time_ms && (!all || *places == wanted)
+        *lookup == time_ms && *places == wanted
     };
     let waits = form
         .time_lookup
@@ -405,6 +416,15 @@ fn draw_buttons(
         .as_ref()
         .is_some_and(|(sent, _)| sent.is_pending());
     let is_share = view.snapshot.share_group(&group.group).is_some();
+    let now = view.wall_time().as_time();
+    // A command that lists no partition would reset all of them.
+    let is_excluded = |row: &ResetRow| form.excluded.contains(&(row.topic.clone(), row.partition));
+    let none_chosen = rows
+        .iter()
+        .all(is_excluded)
+        .then_some("Choose a partition.");
+    let problem = form.target(now, view.snapshot).err().or(none_chosen);
+
     ui.horizontal_wrapped(|ui| {
         let labels = format!("Apply to {}", format::pluralize(moved as u64, "partition"));
         let can =
@@ -417,9 +437,15 @@ fn draw_buttons(
             form.sent = id.map(|id| (SentCommand::new(id), moved));
         }
         // `klar ctl` would reset the group of that name on klar's own cluster.
-        if view.profile().is_reached_by_ctl && widgets::button(ui, "Copy as command").clicked() {
+        if view.profile().is_reached_by_ctl
+            && widgets::button_unless(ui, problem, widgets::button, "Copy as command").clicked()
+        {
             let kind = if is_share { "share-" } else { "" };
-            let command = format!("{} {kind}{}", view.ctl_command(), ctl_arguments(form, rows));
+            let command = format!(
+                "{} {kind}{}",
+                view.ctl_command(),
+                ctl_arguments(now, form, rows)
+            );
             view.copy(command, "Command copied");
         }
         if widgets::button(ui, "Close").clicked() {
@@ -429,14 +455,11 @@ fn draw_buttons(
 }
 
 /// The `klar ctl` arguments for the same reset. Partitions are listed only if some are excluded.
-fn ctl_arguments(form: &OffsetResetForm, rows: &[ResetRow]) -> String {
+fn ctl_arguments(now: Time, form: &OffsetResetForm, rows: &[ResetRow]) -> String {
     let (option, value) = match form.strategy {
         ResetStrategy::Earliest => ("--to-earliest", None),
         ResetStrategy::Latest => ("--to-latest", None),
-        ResetStrategy::Time => {
-            let lookup = form.time_lookup.as_ref().map_or(0, |(ms, ..)| *ms);
-            ("--to-time-ms", Some(lookup.to_string()))
-        }
+        ResetStrategy::Time => ("--to-time-ms", form.time_ms(now).map(|ms| ms.to_string())),
         ResetStrategy::Shift => ("--shift-by", Some(form.shift.trim().to_owned())),
         ResetStrategy::Exact => ("--to-offset", Some(form.exact.trim().to_owned())),
         ResetStrategy::Copy => ("--from-group", Some(form.source_group.clone())),
@@ -474,8 +497,9 @@ mod tests {
     fn the_copied_command_matches_the_panel_and_quotes_names() {
         let place = |index| ("orders".to_owned(), PartitionIndex(index));
         let rows = [0, 1].map(|index| ResetRow::new(place(index), None, Offset(0), Offset(9)));
-        let check =
-            |form: &OffsetResetForm, command: &str| assert_eq!(ctl_arguments(form, &rows), command);
+        let check = |form: &OffsetResetForm, command: &str| {
+            assert_eq!(ctl_arguments(Time(0), form, &rows), command)
+        };
         let mut form = OffsetResetForm {
             group: "billing".into(),
             strategy: ResetStrategy::Latest,

@@ -11,7 +11,6 @@ use klar_model::{
 use super::{UiState, ViewKey};
 use crate::forms::schema_draft::SchemaDraft;
 use crate::forms::sent_command::SentCommand;
-use crate::forms::subjects::SubjectInputs;
 
 /// The most subjects whose topics are remembered, and the most topics of each.
 const MAX_SEEN_SUBJECTS: usize = 1_000;
@@ -145,6 +144,6 @@ impl UiState {
     /// Opens the produce panel filled with a record whose key or value is JSON, to be encoded with these subjects.
     pub fn open_produce_encoded(&mut self, record: ProduceOne, subjects: RecordSubjects) {
         self.open_produce(record);
-        self.produce.subjects = SubjectInputs::chosen(subjects);
+        self.produce.load_subjects(subjects);
     }
 }

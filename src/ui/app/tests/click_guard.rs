@@ -203,7 +203,7 @@ fn send_record_clicked_three_times_sends_three() {
         state.open_produce_panel();
         state.produce.value.text = "hello".into();
     });
-    let at = window.get_by_label("Send record").rect().center();
+    let at = window.get_by_label("Send to orders").rect().center();
     for _ in 0..3 {
         click_once(&mut window, at);
         apply_sent_commands(&fixture);
@@ -213,7 +213,7 @@ fn send_record_clicked_three_times_sends_three() {
     }
     assert_eq!(fixture.commands().len(), 3);
     window.run();
-    assert_eq!(window.get_by_label("Send record").rect().center(), at);
+    assert_eq!(window.get_by_label("Send to orders").rect().center(), at);
 }
 
 #[test]
@@ -281,7 +281,7 @@ fn letters_typed_beside_a_field_do_nothing() {
         state.select(SelectedItem::Broker(BrokerId(3)));
         state.open_produce_panel();
     });
-    let panel = window.get_by_label("Send record").rect();
+    let panel = window.get_by_label_contains("Send to ").rect();
     click_once(&mut window, panel.left_top() - Vec2::new(0.0, 60.0));
     let type_kiosk = |window: &mut Window| {
         use egui::Key::{I, K, O, S};

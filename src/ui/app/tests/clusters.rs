@@ -412,3 +412,28 @@ fn a_typed_registry_is_confirmed_and_its_password_is_not_saved_in_the_list() {
     assert_eq!(cluster.confirmed_registry, Some(url));
     live.close();
 }
+
+#[test]
+fn the_connection_form_refuses_invalid_fields() {
+    use crate::invalid_fields::Step::{Click, Spoil, Type};
+
+    let (home, address) = (tempfile::tempdir().unwrap(), guarded());
+    let mut user = WindowDriver::at(home.path(), ABSENT);
+    let steps = [
+        Click("Open a cluster…"),
+        Type("Broker address", &address),
+        Click("SASL_SSL"),
+        Type("User name", "alice"),
+        Click("Present a client certificate"),
+        Type("Certificate or keystore file", "client.pem"),
+        Spoil("Open"),
+        Click("OAUTHBEARER"),
+        Type("Token file", "token"),
+        Spoil("Save only"),
+        Click("From a file"),
+        Type("Configuration file", "client.properties"),
+        Spoil("Open"),
+    ];
+    crate::invalid_fields::walk_through(&mut user.0, |_| {}, &steps);
+    assert!(user.sees("Configuration file"), "the dialog is still open");
+}

@@ -423,7 +423,7 @@ fn members_share_crash_and_make_way_for_a_reset() {
     state.open_topic("orders");
     state.consume_from("orders");
     state.consume.group = "billing".into();
-    state.consume.members = 2;
+    state.consume.members = "2".into();
     // This is the shortest timeout that a coordinator accepts.
     state.consume.session_timeout = "6000".into();
     stage.click("Start 2 members");

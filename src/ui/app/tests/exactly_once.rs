@@ -127,7 +127,7 @@ fn a_ticked_box_starts_a_producer_that_writes_in_transactions() {
     scroll_to(&mut window, "manual");
     window.get_by_label("manual").click();
     window.run();
-    window.get_by_label("Start producing").click();
+    window.get_by_label("Start sending to orders").click();
     window.run();
     let [Command::StartTransactions(plan)] = &fixture.commands()[..] else {
         panic!("{:?}", fixture.commands());

@@ -440,7 +440,7 @@ fn flags_on_the_cluster_across_themes_and_sizes() {
 }
 
 /// The shop with an empty billing group.
-fn stopped() -> Fixture {
+pub fn stopped() -> Fixture {
     let topics = vec![
         fake_topic("orders", 3, 41_042, 50.0),
         fake_topic("payments", 2, 9_311, 12.0),
@@ -571,6 +571,19 @@ fn a_time_is_looked_up_before_anything_is_moved() {
         3
     );
     assert_eq!(fixture.commands().len(), 1, "asked once");
+
+    // The offsets belong neither to an invalid time nor to one whose lookup is still running.
+    for time in ["10 min ago", "22:16"] {
+        window.state_mut().state_mut().reset.time = time.into();
+        window.run();
+        window.get_by_label("Apply to 0 partitions").click();
+        window.run();
+    }
+    let sent = fixture.commands();
+    assert!(
+        matches!(sent[..], [_, Command::FindOffsets { .. }]),
+        "{sent:?}"
+    );
 }
 
 #[test]

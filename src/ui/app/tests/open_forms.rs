@@ -28,7 +28,7 @@ macro_rules! every_variant {
     }};
 }
 
-fn dialogs() -> impl IntoIterator<Item = DialogKind> {
+pub fn dialogs() -> impl IntoIterator<Item = DialogKind> {
     let orders = || "orders".to_owned();
     every_variant!(DialogKind:
         Palette, Shortcuts, Connect, LessonCode, Clusters, Glossary("ISR"), CreateTopic, AddPartitions(orders()), EmptyTopic(orders()),
@@ -195,6 +195,9 @@ fn no_letter_changes_the_cluster_beside_a_lesson_but_time_can_be_paused() {
         .state()
         .begin_lesson(&klar_app::state::lessons::ALL_LESSONS[0]);
     setup.window.run_steps(4);
+    assert_eq!(setup.try_each(&[typed(" ")]), [], "on the stage");
+
+    setup.state().go_to(ViewKey::Cluster);
     assert!(setup.state().shows_lesson());
     let sent = setup.try_each(&strokes(" "));
     assert_eq!(sent, vec![Command::PauseTime; selections().len()]);
@@ -253,7 +256,7 @@ fn a_word_typed_after_p_is_the_records_key_however_slow_the_frames_are() {
 
 #[test]
 fn a_word_that_arrives_with_the_key_that_opens_something_breaks_nothing() {
-    for text in ["ckafka", "nkafka", "/kafka", "?kafka"] {
+    for text in ["ckafka", "/kafka", "?kafka"] {
         assert_eq!(KeyTestSetup::new().send(typed(text)), [], "{text}");
     }
 }

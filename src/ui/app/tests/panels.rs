@@ -100,7 +100,7 @@ fn a_topic_is_created_by_typing_its_name_and_pressing_enter() {
 }
 
 fn type_a_new_topic(window: &mut Window) {
-    window.key_press(Key::N);
+    window.key_press_modifiers(egui::Modifiers::COMMAND, Key::N);
     window.run();
     window.get_by_label("Topic name").type_text("returns");
     window.run();
@@ -157,7 +157,7 @@ fn a_topic_that_cannot_be_created_keeps_what_was_typed() {
 fn the_create_dialog_gets_focus_every_time() {
     let mut window = open(&Fixture::shop(), SIZES[0], true, |_| {});
     for _ in 0..2 {
-        window.key_press(Key::N);
+        window.key_press_modifiers(egui::Modifiers::COMMAND, Key::N);
         window.run();
         assert!(window.get_by_label("Topic name").is_focused());
         window.key_press(Key::Escape);
@@ -170,7 +170,7 @@ fn the_create_dialog_gets_focus_every_time() {
 fn a_name_the_broker_would_refuse_is_explained_and_not_sent() {
     let fixture = Fixture::shop();
     let mut window = open(&fixture, SIZES[0], true, |_| {});
-    window.key_press(Key::N);
+    window.key_press_modifiers(egui::Modifiers::COMMAND, Key::N);
     window.run();
     window.get_by_label("Topic name").type_text("two words");
     window.run();
@@ -193,7 +193,7 @@ fn a_tombstone_is_sent_from_the_panel() {
     window.get_by_label("Record key").type_text("bike-17");
     window.get_by_label("Value as Tombstone").click();
     window.run();
-    window.get_by_label("Send record").click();
+    window.get_by_label("Send to orders").click();
     window.run();
     match &fixture.commands()[..] {
         [Command::Produce(record)] => {
@@ -207,9 +207,9 @@ fn a_tombstone_is_sent_from_the_panel() {
     assert_eq!(state.produce.value.encoding, FieldEncoding::Null);
 }
 
-/// Clicks *Send record*, and returns the record that was sent.
+/// Clicks *Send to orders*, and returns the record that was sent.
 fn send(window: &mut Window, fixture: &Fixture) -> ProduceOne {
-    window.get_by_label("Send record").click();
+    window.get_by_label("Send to orders").click();
     window.run();
     match fixture.commands().pop() {
         Some(Command::Produce(record)) => record,
@@ -337,7 +337,7 @@ fn the_produce_button_keeps_what_is_typed_and_takes_the_topic() {
         .get_by_role_and_label(Role::Button, "Produce")
         .click();
     window.run();
-    window.get_by_label("Send record").click();
+    window.get_by_label("Send to orders").click();
     window.run();
     match &fixture.commands()[..] {
         [Command::Produce(record)] => {
@@ -383,7 +383,7 @@ fn a_long_value_is_sent_unchanged_and_is_not_laid_out() {
     window.event(egui::Event::Paste(long.clone()));
     window.run();
     window.get_by_label("860 KiB, sent unchanged");
-    window.get_by_label("Send record").click();
+    window.get_by_label("Send to orders").click();
     window.run();
     match &fixture.commands()[..] {
         [Command::Produce(record)] => assert_eq!(record.value, Some(long.into_bytes())),
@@ -398,14 +398,14 @@ fn selecting_something_shows_it_in_place_of_the_produce_panel() {
         state.open_produce_panel();
         state.produce.value = BytesField::from_text("typed");
     });
-    window.get_by_label("Send record");
+    window.get_by_label("Send to orders");
     let canvas = window.get_by_label_contains("Log lanes of orders").rect();
     click_at(&mut window, canvas.min + egui::vec2(400.0, 90.0));
     let state = window.state_mut().state_mut();
     assert!(matches!(state.selection, SelectedItem::Record(..)));
     assert_eq!(state.form_panel, None);
     assert_eq!(state.produce.value.text, "typed");
-    assert!(window.query_by_label("Send record").is_none());
+    assert!(window.query_by_label("Send to orders").is_none());
 }
 
 #[test]
@@ -415,7 +415,7 @@ fn a_result_stays_in_the_panel_after_snapshots_drop_it() {
         state.open_topic("orders");
         state.open_produce_panel();
     });
-    window.get_by_label("Send record").click();
+    window.get_by_label("Send to orders").click();
     window.run();
     window.get_by_label("Sending…");
     let written = "Written to orders-1 at offset 1042.";
@@ -491,7 +491,7 @@ fn a_producer_that_has_ended_does_not_send_any_more() {
         state.open_produce_panel();
         state.produce.mode = ProduceMode::AtRate;
     });
-    window.get_by_label("Start producing").click();
+    window.get_by_label("Start sending to orders").click();
     window.run();
     let started = |running: bool| {
         move |snapshot: &mut ClusterSnapshot| {

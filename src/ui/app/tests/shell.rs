@@ -9,7 +9,7 @@ use klar_base::ids::{BrokerId, ConnectionId, PartitionIndex, Time};
 use klar_model::{Command, Failure, ListenerPort, ListenerSnapshot};
 
 use crate::fixture::{Fixture, NOW_MS};
-use crate::harness::{SIZES, Window, check_themes_and_sizes, open, press_on_view};
+use crate::harness::{SIZES, Window, check_themes_and_sizes, open};
 
 #[test]
 fn topics_across_themes_and_sizes() {
@@ -361,7 +361,7 @@ fn notices_leave_the_inspectors_buttons_free() {
             window.state_mut().notices_mut().confirm(now, "Copied");
         }
         window.run();
-        let send = window.get_by_label("Send record").rect();
+        let send = window.get_by_label("Send to orders").rect();
         let fit = window.get_by_label("Fit").rect();
         for close in window.get_all_by_label("Close this notice") {
             assert!(close.rect().right() < send.left(), "{size:?}");
@@ -376,7 +376,7 @@ fn a_deletion_that_can_be_undone_is_reported_once() {
     let mut window = open(&fixture, SIZES[0], true, |state| {
         state.open_topic("payments");
     });
-    press_on_view(&mut window, Modifiers::SHIFT, Key::Delete);
+    crate::cluster::palette(&mut window, "delete this topic");
     fixture.edit(|snapshot| {
         snapshot.deleting = vec![("payments".into(), snapshot.time.plus_ms(7_400))];
         snapshot.outcomes = vec![klar_model::CommandOutcome {

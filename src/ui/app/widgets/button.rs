@@ -1,6 +1,6 @@
 //! Buttons, tabs, chips, the search field, and copying.
 
-use egui::text::{LayoutJob, TextFormat};
+use egui::text::{CCursorRange, LayoutJob, TextFormat};
 use egui::{
     Button, Color32, CornerRadius, FontId, Frame, Margin, Response, RichText, Role, Sense, Stroke,
     TextEdit, Ui, WidgetInfo, vec2,
@@ -26,18 +26,32 @@ pub fn button_if(ui: &mut Ui, enabled: bool, text: &str, why_not: &str) -> Respo
 
 /// The main button of a panel or dialog. In a dialog, `Enter` presses it.
 pub fn primary_button(ui: &mut Ui, text: &str) -> Response {
-    filled_button(ui, text, true)
+    primary_button_if(ui, true, text)
 }
 
 /// The main button of a panel or dialog, disabled unless `enabled`.
 pub fn primary_button_if(ui: &mut Ui, enabled: bool, text: &str) -> Response {
-    filled_button(ui, text, enabled)
+    let text = RichText::new(text).color(ColorTheme::of(ui).on_primary);
+    filled_button(ui, Button::new(text), enabled)
 }
 
-fn filled_button(ui: &mut Ui, text: &str, enabled: bool) -> Response {
-    let theme = ColorTheme::of(ui);
-    let button = Button::new(RichText::new(text).color(theme.on_primary))
-        .fill(theme.primary)
+/// A [`primary_button_if`] whose text contains a name, shortened to the available width.
+pub fn primary_name_button_if(ui: &mut Ui, enabled: bool, text: &str) -> Response {
+    let width = ui.available_width() - 2.0 * ui.spacing().button_padding.x;
+    let galley = super::elided(
+        ui,
+        text,
+        theme::body(),
+        ColorTheme::of(ui).on_primary,
+        width,
+    );
+    let response = filled_button(ui, Button::new(galley.clone()), enabled);
+    super::full_text_on_hover(response, &galley)
+}
+
+fn filled_button(ui: &mut Ui, button: Button<'_>, enabled: bool) -> Response {
+    let button = button
+        .fill(ColorTheme::of(ui).primary)
         .stroke(Stroke::NONE)
         .min_size(vec2(0.0, size::CONTROL));
     enter_key::press_on_enter(ui.add_enabled(enabled, button))
@@ -205,6 +219,21 @@ pub fn search_field(ui: &mut Ui, text: &mut String, name: &str, width: f32) -> R
 /// A field for one line of text with an accessible name.
 pub fn text_field(ui: &mut Ui, text: &mut String, name: &str, width: f32) -> Response {
     ui.add(line_edit(text, width)).accessible_name(name)
+}
+
+/// A narrow field for a number. After `Tab`, typing replaces the number.
+///
+/// Forms do not use egui's `DragValue`, which clamps what is typed and keeps its old value if that is no number.
+pub fn number_input(ui: &mut Ui, text: &mut String, name: &str) -> Response {
+    let field = text_field(ui, text, name, size::COLUMN_MIN - 2.0 * space::S);
+
+    if field.gained_focus() && !field.is_pointer_button_down_on() && !field.changed() {
+        let mut state = TextEdit::load_state(ui.ctx(), field.id).unwrap_or_default();
+        let everything = CCursorRange::select_all_str(text);
+        state.cursor.set_char_range(Some(everything));
+        state.store(ui.ctx(), field.id);
+    }
+    field
 }
 
 /// A full-width text field with a hint while it is empty.

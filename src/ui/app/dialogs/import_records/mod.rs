@@ -7,17 +7,16 @@ mod record_preview;
 
 use std::path::{Path, PathBuf};
 
-use egui::{
-    Align, ComboBox, DragValue, Event, Label, Layout, RichText, Role, ScrollArea, Ui, WidgetInfo,
-};
+use egui::{Align, ComboBox, Event, Label, Layout, RichText, Role, ScrollArea, Ui, WidgetInfo};
 use klar_files::with_encoding;
 use klar_files::{FileRecord, FormatSample, RecordFormatError};
 use klar_model::{Command, FileReadSettings};
 
 use super::file_field::{FileField, FilePurpose};
-use super::{MAX_PARTITIONS, draw_command_failure, is_command_pending};
+use super::{draw_command_failure, is_command_pending};
 use crate::desktop::background_task::BackgroundTask;
 use crate::desktop::file_sample::{self, FileSample};
+use crate::forms::create_topic::MAX_PARTITIONS;
 use crate::forms::import::ImportForm;
 use crate::state::DialogKind;
 use crate::theme::{self, ColorTheme, size, space};
@@ -125,8 +124,10 @@ impl ImportRecordsDialog {
         }) = &result
         {
             // A new topic needs the partitions that the file names.
-            let partitions = &mut self.form.topic.partitions;
-            *partitions = sample.partitions.min(MAX_PARTITIONS).max(*partitions);
+            let (topic, needed) = (&mut self.form.topic, sample.partitions.min(MAX_PARTITIONS));
+            if topic.partition_count().is_ok_and(|count| count < needed) {
+                topic.partitions = needed.to_string();
+            }
             encoding::keep_encoded_bytes(&mut self.form.subjects, sample);
             self.last_good_sample = Some(sample.clone());
         }
@@ -230,8 +231,7 @@ impl ImportRecordsDialog {
                 }
                 None => {
                     widgets::muted(ui, "new, with");
-                    let field = DragValue::new(&mut topic.partitions).range(1..=MAX_PARTITIONS);
-                    ui.add(field).accessible_name("Number of partitions");
+                    widgets::number_input(ui, &mut topic.partitions, "Number of partitions");
                     widgets::muted(ui, "partitions");
                 }
             }
@@ -326,15 +326,25 @@ impl ImportRecordsDialog {
         let has_problem = is_invalid && !self.form.skip_invalid;
         let problem = has_problem.then(|| "Fix the file, or skip the invalid records.".to_owned());
         let problem = encoding::schema_problem(&self.form.subjects).or(problem);
-        problem.or_else(|| self.form.validation_error(view.snapshot))
+        problem
+            .or_else(|| self.form.validation_error(view.snapshot))
+            .or_else(|| self.form.skip_count().err())
     }
 
     /// Starts the import, once the topic is ready. The line above the view shows its progress.
     pub fn start_import(&mut self, view: &mut ViewContext<'_>) {
+        // A field may have been edited while the topic was being created.
+        if self.blocking_reason(view).is_some() {
+            return;
+        }
+
         let Some(reading) = self.sample().map(|sample| sample.reading.clone()) else {
             return;
         };
-        let plan = self.form.plan(self.file.absolute(), reading);
+        let Ok(plan) = self.form.plan(self.file.absolute(), reading) else {
+            return;
+        };
+
         let subjects = encoding::subjects(&self.form.subjects);
         if view
             .send(with_encoding(subjects, Command::ImportRecords(plan)))
@@ -392,8 +402,7 @@ fn draw_skip_options(ui: &mut Ui, form: &mut ImportForm) {
         ui.checkbox(&mut form.skip_invalid, "invalid records");
         ui.add_space(space::M);
         widgets::muted(ui, "the first");
-        ui.add(DragValue::new(&mut form.skip))
-            .accessible_name("Records to skip at the start");
+        widgets::number_input(ui, &mut form.skip, "Records to skip at the start");
         widgets::muted(ui, "records");
     });
 }

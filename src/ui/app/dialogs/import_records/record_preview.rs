@@ -22,7 +22,7 @@ const COLUMNS: [TableColumn; 5] = [
 ];
 
 /// Draws the first records as they would arrive in a topic with this many partitions.
-pub fn draw(ui: &mut Ui, sample: &FormatSample, partitions: i32) {
+pub fn draw(ui: &mut Ui, sample: &FormatSample, partitions: Option<i32>) {
     let has_headers = sample
         .records
         .iter()
@@ -41,7 +41,7 @@ pub fn draw(ui: &mut Ui, sample: &FormatSample, partitions: i32) {
     });
 }
 
-fn draw_row(ui: &mut Ui, columns: &[TableColumn], record: &FileRecord, partitions: i32) {
+fn draw_row(ui: &mut Ui, columns: &[TableColumn], record: &FileRecord, partitions: Option<i32>) {
     let muted = ColorTheme::of(ui).muted;
     let text = |bytes: &[u8]| preview(bytes, bytes.len() as u64, MAX_CELL_CHARS);
     let or_else = |bytes: &Option<Vec<u8>>, none: &str| match bytes {
@@ -50,7 +50,9 @@ fn draw_row(ui: &mut Ui, columns: &[TableColumn], record: &FileRecord, partition
     };
     // Without a key, any partition may get it.
     let by_key = record.key.as_ref();
-    let by_key = by_key.map(|key| partition_for_key(key, partitions));
+    let by_key = by_key
+        .zip(partitions)
+        .map(|(key, count)| partition_for_key(key, count));
     let partition = match (record.partition, by_key) {
         (Some(given), _) => TableCell::mono(given.to_string()),
         (None, Some(chosen)) => TableCell::mono(chosen.to_string()).color(muted),

@@ -137,7 +137,7 @@ fn a_record_leads_to_its_subject_and_is_edited_as_json() {
     let fixture = avro_shop();
     let mut window = open_records(&fixture);
     select_order(&mut window, 2);
-    for label in ["Edit and send again", "Send record"] {
+    for label in ["Edit and send again", "Send to orders"] {
         click(&mut window, label);
     }
     let Some(Command::Encode { subjects, records }) = fixture.commands().pop() else {

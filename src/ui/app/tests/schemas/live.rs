@@ -38,7 +38,7 @@ fn a_user_turns_the_registry_on_evolves_a_schema_and_produces_with_it() {
     state(window).produce_into("orders");
     settle_on_text(window, "Insert example value");
     click(window, "Insert example value");
-    click(window, "Send record");
+    click(window, "Send to orders");
     settle_on_text(window, "Show orders-");
     window
         .get_by_label_contains("Show orders-")

@@ -82,7 +82,7 @@ fn shop_with(registry: RegistrySnapshot) -> Fixture {
     fixture
 }
 
-fn shop() -> Fixture {
+pub fn shop() -> Fixture {
     shop_with(registry())
 }
 

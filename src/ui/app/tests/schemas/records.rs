@@ -31,13 +31,13 @@ fn the_topics_subject_is_preselected_and_a_mismatch_is_named() {
     assert!(shows(&window, "Value: enter JSON"));
     type_over(&mut window, "Record value", r#"{"id": 7}"#);
     assert!(shows(&window, "Value: field id: "));
-    assert!(is_disabled(&window, "Send record"));
+    assert!(is_disabled(&window, "Send to orders"));
     click(&mut window, "Insert example value");
-    click(&mut window, "Send record");
+    click(&mut window, "Send to orders");
     let (subjects, records) = last_encoded(&fixture);
     assert_eq!(subjects, value_subject(latest_of("orders-value".into())));
     assert!(matches!(records, Command::Produce(one) if one.key.is_none()));
-    click(&mut window, "Send again");
+    click(&mut window, "Send to orders");
     assert_eq!(fixture.commands()[0], fixture.commands()[1]);
 
     click(&mut window, "Insert example key");
@@ -50,7 +50,7 @@ fn the_topics_subject_is_preselected_and_a_mismatch_is_named() {
     let form = &mut state(&mut window).produce;
     (form.mode, form.transactions.enabled) = (ProduceMode::AtRate, true);
     window.run();
-    click(&mut window, "Start producing");
+    click(&mut window, "Start sending to orders");
     let (subjects, records) = last_encoded(&fixture);
     assert_eq!(subjects.key, Some(latest_of("orders-key".into())));
     assert_eq!(subjects.value.unwrap().version, Some(1));
@@ -66,11 +66,11 @@ fn a_protobuf_message_or_no_schema_can_be_chosen() {
     choose(&mut window, "Value message", "Refund");
     click(&mut window, "Insert example value");
     assert!(state(&mut window).produce.value.text.contains("reason"));
-    click(&mut window, "Send record");
+    click(&mut window, "Send to payments");
     let message = last_encoded(&fixture).0.value.unwrap().message;
     assert_eq!(message.as_deref(), Some("Refund"));
     choose(&mut window, "Value subject", "No schema");
-    click(&mut window, "Send record");
+    click(&mut window, "Send to payments");
     assert!(matches!(
         fixture.commands().pop(),
         Some(Command::Produce(_))
@@ -88,18 +88,18 @@ fn a_loaded_record_is_encoded_only_if_it_is_json_for_a_subject() {
     let mut window = open(&fixture, SIZES[0], true, |state| {
         state.open_produce(record.clone())
     });
-    click(&mut window, "Send record");
+    click(&mut window, "Send to orders");
     let subjects = value_subject(SubjectChoice {
         version: Some(1),
         ..latest_of("orders-value".into())
     });
     state(&mut window).open_produce_encoded(record, subjects.clone());
     window.run();
-    click(&mut window, "Send record");
+    click(&mut window, "Send to orders");
     assert_eq!(last_encoded(&fixture).0, subjects);
     state(&mut window).produce.value.encoding = FieldEncoding::Null;
     window.run();
-    click(&mut window, "Send record");
+    click(&mut window, "Send to orders");
     let sent = fixture.commands();
     assert!(matches!(
         &sent[..],

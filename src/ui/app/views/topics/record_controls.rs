@@ -69,6 +69,7 @@ pub fn draw_range(ui: &mut Ui, chosen: &mut RecordSearchOptions, problem: Option
     if let Some(problem) = problem {
         let color = ColorTheme::of(ui).warning;
         ui.colored_label(color, problem);
+        widgets::small(ui, "Any records below are from the previous search.");
     }
 }
 

@@ -1,0 +1,365 @@
+//! No form acts while one of its fields is invalid.
+//!
+//! Fields are found in the accessibility tree, and the list of dialogs is exhaustive. A new field or dialog therefore
+//! fails here until its invalid texts and its button are listed. `clusters.rs` walks through the connection form.
+
+use std::collections::BTreeMap;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+
+use egui::{Event, Key, Modifiers, Role};
+use egui_kittest::kittest::{NodeT as _, Queryable as _};
+use egui_kittest::{Harness, Node};
+use klar_app::forms::schema_draft::SchemaDraft;
+use klar_app::state::{CopyDialogMode, DialogKind, FormPanel, OpenCluster, TopicTab, UiState};
+use klar_base::ids::{Offset, PartitionIndex};
+use klar_connection::{ClusterAccess, parse_addresses};
+use klar_model::{Command, CommandId, CommandOutcome, CommandSuccess};
+
+use self::Step::{Choose, Click, Spoil, Type};
+use crate::fixture::Fixture;
+use crate::harness::{SIZES, open, screen_text};
+use crate::{groups, open_forms, schemas, three_brokers};
+
+#[derive(Clone, Copy)]
+pub enum Step<'a> {
+    Click(&'a str),
+    /// A drop-down list and its entry.
+    Choose(&'a str, &'a str),
+    Type(&'a str, &'a str),
+    /// Spoils each field that has appeared since the last such step. Holds the first words of the form's button.
+    Spoil(&'a str),
+}
+
+/// Fields that take any text, or pass it on unchanged for the cluster to judge.
+#[rustfmt::skip]
+const FREE_TEXT: &[&str] = &[
+    "Search topics, groups, brokers and actions", "Filter topics", "Header 1 key", "Header 1 value", "Producer name", "Transactional id",
+    "Static name", "Only client", "Only topic", "Only group", "Only transactional id", "Host of the ACL",
+    "Client id of the quota", "Key message", "Replacement 1", "Cluster name", "Password", "CA file", "Key file",
+];
+
+#[rustfmt::skip]
+fn invalid_texts(field: &str) -> &'static [&'static str] {
+    match field {
+        "Number of partitions" | "Members to start" | "Records per poll" | "Records per second"
+        | "Records processed per second" | "Probability in percent" => &["", "2x", "1,5", "999999"],
+        "Replication factor" | "Fixed partition" => &["", "1.5", "4"],
+        "New partition count" => &["", "12x", "2", "10001"],
+        "Offset" | "Start offset" | "From offset" | "Until offset" | "Partition number" | "Only partition"
+        | "Stop after this many records" | "Records to skip at the start" | "Number of records" | "Number of times"
+        | "Number of the request" | "Duration in seconds" | "Limit of the quota" | "Reference 1 version" => &["-1", "1,2"],
+        _ if field.ends_with(" in milliseconds") => &["-1", "9000x"],
+        "By" | "retention.ms" => &["", "5x"],
+        "To" | "Start time" | "From time" | "Until time" => &["10 min ago", "14"],
+        "Time zone" => &["Europe/Nowhere"],
+        "Record key" | "Record value" => &["not hex"],
+        "Topic name" | "Topic to write to" => &["", "two words"],
+        "Export filter" | "Copy filter" => &["/(/"],
+        "Schema text" | "Field 1" => &["", "{"],
+        "Schema registry address" => &["registry", "http://"],
+        "Topic" | "Topics" | "Topic name pattern" | "Group id" | "Local topic" | "Subject name" | "Reference 1 name"
+        | "Reference 1 subject" | "Principal of the ACL" | "Resource name" | "User name" | "User's password"
+        | "User of the quota" | "Broker address" | "File to import" | "File to write" | "Start file to open"
+        | "Start file to write" => &[""],
+        _ if field.ends_with(" file") => &[""],
+        _ => panic!("list the invalid texts of the field {field:?}"),
+    }
+}
+
+#[rustfmt::skip]
+fn dialog_steps<'a>(dialog: &DialogKind, csv_file: &'a str) -> Vec<Step<'a>> {
+    match dialog {
+        DialogKind::CreateTopic => vec![
+            Type("Topic name", "returns"), Choose("Add a setting", "retention.ms"), Spoil("Create topic"),
+        ],
+        DialogKind::AddPartitions(_) => vec![Spoil("Add partitions")],
+        DialogKind::TopicFormats(_) => vec![
+            Choose("Key format", "Protobuf from a .proto file"), Type("Key .proto file", "a.proto"), Spoil("Apply"),
+        ],
+        DialogKind::ImportRecords(..) => vec![
+            Type("File to import", csv_file), Type("Topic to write to", "returns"), Type("Time zone", "UTC"),
+            Spoil("Import"),
+        ],
+        DialogKind::ExportRecords(..) => vec![
+            Click("From: Offset"), Type("From offset", "1"), Click("Until: Offset"), Type("Until offset", "99"),
+            Spoil("Export"),
+            Click("From: Time"), Type("From time", "10:00"), Click("Until: Time"), Type("Until time", "11:00"),
+            Spoil("Export"),
+        ],
+        DialogKind::Copy(CopyDialogMode::Slice(_)) => vec![
+            Click("Add a rule"), Type("Field 1", "key"), Click("Rule 1: Replace"), Spoil("Show the plan"),
+        ],
+        DialogKind::ExportEvents => vec![Spoil("Export")],
+        DialogKind::OpenStartFile => vec![Spoil("Open")],
+        DialogKind::SaveCapture | DialogKind::SaveRecording | DialogKind::SaveImage(_)
+        | DialogKind::SaveStartFile => vec![Spoil("Save")],
+        DialogKind::Inject => vec![
+            Click("Custom"), Click("Delay"), Click("Also by partition"), Type("Only topic", "orders"),
+            Choose("Frequency", "Several times"), Spoil("Arm rule"),
+            Choose("Frequency", "Only the nth request"), Spoil("Arm rule"),
+            Choose("Frequency", "At random"), Spoil("Arm rule"),
+            Choose("Frequency", "For a time"), Spoil("Copy as command"),
+        ],
+        DialogKind::AddAcl => vec![
+            Type("Principal of the ACL", "alice"), Type("Resource name", "orders"), Spoil("Create ACL"),
+        ],
+        DialogKind::AddUser => vec![Type("User name", "alice"), Type("User's password", "secret"), Spoil("Save user")],
+        DialogKind::AddQuota => vec![
+            Type("User of the quota", "alice"), Type("Limit of the quota", "1 MiB"), Spoil("Save quota"),
+        ],
+        // The walk fails if one of these has a field.
+        _ => Vec::new(),
+    }
+}
+
+#[rustfmt::skip]
+fn panel_steps(panel: FormPanel) -> &'static [Step<'static>] {
+    match panel {
+        FormPanel::Produce => &[
+            Type("Topic", "orders"), Click("Key as Hex"), Click("Value as Hex"), Click("Add header"), Spoil("Send"),
+            Click("fixed"), Spoil("Send"),
+            Click("Key as Text"), Click("Value as Text"), Click("Continuous"), Click("all or nothing"),
+            Spoil("Start sending"),
+        ],
+        FormPanel::Consume => &[
+            Type("Group id", "new"), Choose("Commit", "at an interval"), Spoil("Start a member"),
+            Click("By pattern"), Type("Topic name pattern", "o.*"), Spoil("Start a member"),
+            Click("Standalone"), Choose("Start", "an offset"), Spoil("Start consuming"),
+            Choose("Start", "a time"), Spoil("Start consuming"),
+            Click("Share group"), Spoil("Start a member"),
+        ],
+        FormPanel::Reset => &[
+            Click("Time"), Spoil("Apply to"), Click("Shift"), Spoil("Apply to"), Click("Exact"), Spoil("Apply to"),
+            Click("Time"), Spoil("Copy as command"),
+        ],
+    }
+}
+
+fn is_field(role: Role) -> bool {
+    matches!(
+        role,
+        Role::TextInput | Role::MultilineTextInput | Role::PasswordInput | Role::SpinButton
+    )
+}
+
+/// The names and texts of the fields that can be invalid.
+fn fields<State>(window: &Harness<'_, State>) -> BTreeMap<String, String> {
+    window
+        .query_all_by(|node| is_field(node.role()))
+        .map(|node| {
+            (
+                node.accesskit_node().label().unwrap(),
+                node.value().unwrap_or_default(),
+            )
+        })
+        .filter(|(name, _)| !FREE_TEXT.contains(&name.as_str()))
+        .collect()
+}
+
+/// The topmost control with this name, or else one whose name begins with it.
+fn control<'w, State>(
+    window: &'w Harness<'_, State>,
+    name: &str,
+    has_role: fn(Role) -> bool,
+) -> Result<Node<'w>, String> {
+    let label = |node: &Node<'_>| node.accesskit_node().label().unwrap_or_default();
+    window
+        .query_all_by(move |node| has_role(node.role()))
+        .filter(|node| label(node).starts_with(name))
+        .max_by_key(|node| label(node) == name)
+        .ok_or_else(|| format!("no {name:?} in:\n{}", screen_text(window)))
+}
+
+fn click<State>(window: &mut Harness<'_, State>, name: &str, has_role: fn(Role) -> bool) {
+    control(window, name, has_role).unwrap().click_accesskit();
+    window.run_steps(3);
+}
+
+fn replace_text<State>(window: &mut Harness<'_, State>, field: &str, text: &str) {
+    klar_testing::eventually_ok(field, || {
+        let focused = control(window, field, is_field).map(|node| node.focus());
+        window.step();
+        focused
+    });
+
+    let press = |key, modifiers| Event::Key {
+        key,
+        physical_key: None,
+        pressed: true,
+        repeat: false,
+        modifiers,
+    };
+    window.input_mut().events.extend([
+        press(Key::A, Modifiers::COMMAND),
+        press(Key::Backspace, Modifiers::NONE),
+        Event::Paste(text.to_owned()),
+    ]);
+    window.run_steps(2);
+}
+
+fn is_enabled<State>(window: &Harness<'_, State>, button: &str) -> bool {
+    let button = control(window, button, |role| role == Role::Button).unwrap();
+    !button.accesskit_node().is_disabled()
+}
+
+/// Files and schemas are checked in the background.
+fn wait_until_enabled<State>(window: &mut Harness<'_, State>, button: &str) {
+    klar_testing::eventually_ok(button, || {
+        window.step();
+        is_enabled(window, button)
+            .then_some(())
+            .ok_or_else(|| screen_text(window))
+    });
+}
+
+fn spoil<State>(window: &mut Harness<'_, State>, button: &str, field: &str, valid: &str) {
+    for text in invalid_texts(field) {
+        wait_until_enabled(window, button);
+        replace_text(window, field, text);
+        assert!(
+            !is_enabled(window, button),
+            "{button} takes {text:?} as {field}"
+        );
+
+        window.key_press(Key::Enter);
+        window.run_steps(2);
+        assert!(
+            !is_enabled(window, button),
+            "{button} takes {text:?} as {field} after Enter"
+        );
+        assert_eq!(fields(window)[field].trim(), *text, "{field}");
+
+        replace_text(window, field, valid);
+    }
+}
+
+/// Opens a form and follows the steps. Fails if the form ends with a field that was not spoiled.
+pub fn walk_through<State>(
+    window: &mut Harness<'_, State>,
+    open_form: impl FnOnce(&mut State),
+    steps: &[Step<'_>],
+) {
+    let mut known = fields(window);
+    open_form(window.state_mut());
+    window.run_steps(4);
+
+    for step in steps {
+        match *step {
+            Click(name) => click(window, name, |role| role != Role::Label && !is_field(role)),
+            Choose(list, entry) => {
+                click(window, list, |role| role == Role::ComboBox);
+                click(window, entry, |role| role != Role::Label);
+                egui::Popup::close_all(&window.ctx);
+            }
+            Type(field, text) => replace_text(window, field, text),
+            Spoil(button) => {
+                let mut new = fields(window);
+                new.retain(|field, _| !known.contains_key(field));
+                assert!(!new.is_empty(), "no field has appeared for {button}");
+                for (field, valid) in new {
+                    spoil(window, button, &field, &valid);
+                }
+                wait_until_enabled(window, button);
+                known = fields(window);
+            }
+        }
+    }
+
+    for field in fields(window).keys() {
+        assert!(known.contains_key(field), "no step spoils {field:?}");
+    }
+}
+
+/// A failure is printed and does not end the test, so that one run names all faulty forms.
+fn passes(fixture: &Fixture, steps: &[Step<'_>], open_form: impl FnOnce(&mut UiState)) -> bool {
+    let walk = || {
+        let mut window = open(fixture, SIZES[0], true, |_| {});
+        walk_through(&mut window, |app| open_form(app.state_mut()), steps);
+
+        let mut sent = fixture.commands();
+        sent.retain(|command| !matches!(command, Command::FindOffsets { .. }));
+        assert_eq!(sent, []);
+    };
+    catch_unwind(AssertUnwindSafe(walk)).is_ok()
+}
+
+#[test]
+fn no_dialog_acts_on_an_invalid_field() {
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join("returns.csv");
+    std::fs::write(&file, "key,value,timestamp\na,b,2026-11-21 10:00:00\n").unwrap();
+    // A window without a copy backend never connects to it.
+    let local = OpenCluster {
+        name: "local".into(),
+        access: ClusterAccess::plain(parse_addresses("127.0.0.1:1").unwrap()),
+        is_production: false,
+        locked: false,
+        is_local: true,
+        shown: true,
+    };
+
+    let mut failed = Vec::from_iter(open_forms::dialogs());
+    failed.push(DialogKind::Copy(CopyDialogMode::Slice("orders".into())));
+    failed.retain(|dialog| {
+        let steps = dialog_steps(dialog, file.to_str().unwrap());
+        !passes(&three_brokers::shop(), &steps, |state| {
+            state.clusters = vec![local.clone()];
+            state.copies.data_dir = Some(dir.path().into());
+            state.dialog = Some(dialog.clone());
+        })
+    });
+    assert_eq!(failed, []);
+}
+
+#[test]
+fn no_panel_acts_on_an_invalid_field() {
+    let mut failed = vec![FormPanel::Produce, FormPanel::Consume, FormPanel::Reset];
+    failed.retain(|panel| {
+        // The answer to the reset panel's lookup of midnight.
+        let fixture = groups::stopped();
+        fixture.edit(|snapshot| {
+            let result = Ok(CommandSuccess {
+                offsets: vec![("orders".into(), PartitionIndex(0), Offset(20_000))],
+                ..CommandSuccess::default()
+            });
+            snapshot.outcomes = vec![CommandOutcome {
+                id: CommandId(1),
+                result,
+            }];
+        });
+
+        !passes(&fixture, panel_steps(*panel), |state| {
+            state.open_reset("billing");
+            state.form_panel = Some(*panel);
+        })
+    });
+    assert_eq!(failed, []);
+}
+
+#[test]
+fn the_config_editor_does_not_act_on_an_invalid_field() {
+    let fixture = Fixture::shop();
+    let mut window = open(&fixture, SIZES[0], true, |state| {
+        state.open_tab("orders", TopicTab::Config)
+    });
+    walk_through(
+        &mut window,
+        |_| {},
+        &[Click("Change retention.ms"), Spoil("Save")],
+    );
+    assert_eq!(fixture.commands(), []);
+}
+
+#[test]
+fn the_schema_editor_does_not_act_on_an_invalid_field() {
+    let steps = [
+        Type("Schema text", r#"{"type":"array","items":"Order"}"#),
+        Click("Add a reference"),
+        Type("Reference 1 name", "Order"),
+        Type("Reference 1 subject", "orders-value"),
+        Type("Reference 1 version", "1"),
+        Spoil("Register"),
+    ];
+    let draft = SchemaDraft::new_subject("clicks-value");
+    assert!(passes(&schemas::shop(), &steps, |state| state.edit_schema(draft)));
+}

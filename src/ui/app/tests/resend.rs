@@ -1,0 +1,106 @@
+//! *Edit and send again* writes the record that the form shows, to the topic and partition that it shows.
+
+use egui_kittest::kittest::Queryable as _;
+use klar_app::state::SelectedItem;
+use klar_base::ids::{Offset, PartitionIndex};
+use klar_model::{Command, PartitionBy, ProduceOne};
+
+use crate::fixture::Fixture;
+use crate::harness::{SIZES, Window, open, settle_on_text, type_over};
+
+const PARTITION: PartitionIndex = PartitionIndex(1);
+
+fn click(window: &mut Window, label: &str) {
+    settle_on_text(window, label);
+    window.get_by_label(label).click_accesskit();
+    window.run();
+}
+
+fn edit_record_of(window: &mut Window, topic: &str) {
+    let state = window.state_mut().state_mut();
+    state.open_topic(topic);
+    state.select(SelectedItem::Record(topic.into(), PARTITION, Offset(200)));
+    click(window, "Edit and send again");
+}
+
+fn send_to(window: &mut Window, fixture: &Fixture, topic: &str) -> ProduceOne {
+    let before = fixture.commands().len();
+    click(window, &format!("Send to {topic}"));
+    match &fixture.commands()[before..] {
+        [Command::Produce(record)] if record.topic == topic => record.clone(),
+        sent => panic!("{sent:?}"),
+    }
+}
+
+/// A window whose form holds a record with placeholders in its text.
+fn with_loaded_record(fixture: &Fixture) -> (Window, ProduceOne) {
+    let mut record = ProduceOne {
+        topic: "orders".into(),
+        key: Some(b"{n}".to_vec()),
+        value: Some(b"at {now_ms}".to_vec()),
+        headers: vec![(b"trace".to_vec(), Some(b"9f2c".to_vec()))],
+        timestamp_ms: Some(1_795_303_025_413),
+        ..ProduceOne::default()
+    };
+    record.settings.partition = PartitionBy::Fixed(PARTITION);
+    record.settings.idempotence = true;
+
+    let window = open(fixture, SIZES[0], true, |state| {
+        state.open_produce(record.clone())
+    });
+    (window, record)
+}
+
+#[test]
+fn the_only_send_button_writes_to_the_records_topic_and_partition() {
+    let fixture = Fixture::shop();
+    let mut window = open(&fixture, SIZES[0], true, |_| {});
+
+    for topic in ["payments", "orders"] {
+        edit_record_of(&mut window, topic);
+        assert_eq!(window.query_all_by_label_contains("Send ").count(), 1);
+        window.get_by_label_contains("Stays in partition 1");
+        let sent = send_to(&mut window, &fixture, topic);
+        assert_eq!(sent.settings.partition, PartitionBy::Fixed(PARTITION));
+
+        // This choice must not apply to the next record.
+        click(&mut window, "fixed");
+    }
+}
+
+#[test]
+fn a_record_leaves_its_partition_only_with_another_key_or_topic() {
+    let fixture = Fixture::shop();
+    let (mut window, record) = with_loaded_record(&fixture);
+    assert_eq!(send_to(&mut window, &fixture, "orders"), record);
+
+    for (key, topic, partition) in [
+        ("other", "orders", PartitionBy::Automatic),
+        ("{n}", "payments", PartitionBy::Automatic),
+        ("{n}", "orders", PartitionBy::Fixed(PARTITION)),
+    ] {
+        type_over(&mut window, "Record key", key);
+        type_over(&mut window, "Record value", "edited");
+        window.state_mut().state_mut().produce.edit_topic(topic);
+
+        let sent = send_to(&mut window, &fixture, topic);
+        assert_eq!(sent.settings.partition, partition, "{key} in {topic}");
+        assert_eq!(sent.headers, record.headers);
+        let note = window.query_by_label_contains("Stays in partition");
+        assert_eq!(note.is_none(), partition == PartitionBy::Automatic);
+    }
+}
+
+#[test]
+fn another_topics_form_inherits_nothing_of_the_record() {
+    let fixture = Fixture::shop();
+    let (mut window, _) = with_loaded_record(&fixture);
+    click(&mut window, "fixed");
+
+    window.state_mut().state_mut().produce_into("payments");
+    let sent = send_to(&mut window, &fixture, "payments");
+
+    assert_eq!((sent.key, sent.value), (None, Some(Vec::new())));
+    assert_eq!((sent.headers, sent.timestamp_ms), (Vec::new(), None));
+    assert_eq!(sent.settings.partition, PartitionBy::Automatic);
+}
