@@ -3,6 +3,7 @@
 use std::sync::OnceLock;
 
 use klar_model::{PathStep, ResolvedSchema, SchemaBundle, SchemaType};
+use klar_protocol::records::murmur2;
 use klar_schema::{JsonSchema, ParsedSchema, SchemaModel};
 use prost_reflect::{FileDescriptor, MessageDescriptor};
 
@@ -94,6 +95,26 @@ impl PayloadCodec<'_> {
         }
     }
 
+    pub fn message(&self) -> Option<&MessageDescriptor> {
+        match self {
+            PayloadCodec::Protobuf(message) => Some(message),
+            PayloadCodec::Avro(_) | PayloadCodec::Json(_) => None,
+        }
+    }
+
+    /// The magic byte, the id and the message indexes. A schema without an id, such as a file, has none.
+    pub fn prefix(&self, id: Option<i32>) -> Vec<u8> {
+        let mut prefix = Vec::new();
+        if let Some(id) = id {
+            prefix.push(0);
+            prefix.extend(id.to_be_bytes());
+            if let Some(message) = self.message() {
+                write_message_indexes(message, &mut prefix);
+            }
+        }
+        prefix
+    }
+
     /// Returns `prefix` followed by the encoded JSON. `original` is the encoded value that the JSON comes from.
     pub fn encode(
         &self,
@@ -113,6 +134,33 @@ impl PayloadCodec<'_> {
         }
         Ok(out)
     }
+}
+
+/// What the JSON of a key or value does not say about its encoding with a registered schema.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct SchemaOrigin {
+    pub id: Option<i32>,
+    /// Unlike the id, it is the same in every registry.
+    pub fingerprint: u32,
+    /// The full name of a Protobuf message.
+    pub message: Option<String>,
+    /// Whether an encoder chooses that message if it is given none.
+    pub is_default_message: bool,
+    /// The bytes of framing before the encoded value.
+    pub start: usize,
+    /// Whether a [`RecordEncoder`] for the schema and message turns the JSON into the same bytes.
+    pub is_reproducible: bool,
+}
+
+/// A hash of a schema and those that it references, without white space. Exported files contain it.
+pub fn fingerprint(schema: &ResolvedSchema) -> u32 {
+    let referenced = schema.bundle.dependencies.iter().map(|(_, source)| source);
+    let hashes = referenced.chain([&schema.bundle.root]).map(|source| {
+        let text: String = source.text.split_whitespace().collect();
+        murmur2(text.as_bytes())
+    });
+    hashes.fold(0, u32::wrapping_add)
 }
 
 /// Why JSON does not fit a schema. It is displayed as `field customer.city: expected a string, found 7`.
@@ -138,8 +186,8 @@ impl EncodeError {
 pub struct RecordEncoder {
     codec: SchemaCodec,
     message: Option<MessageDescriptor>,
-    /// The magic byte, the id and the message indexes. A schema without an id, such as a file, has none.
-    prefix: Vec<u8>,
+    id: Option<i32>,
+    fingerprint: u32,
 }
 
 impl RecordEncoder {
@@ -161,19 +209,46 @@ impl RecordEncoder {
             }
             (_, None) => None,
         };
-        let mut prefix = Vec::new();
-        if let Some(id) = schema.id {
-            prefix.push(0);
-            prefix.extend(id.to_be_bytes());
-            if let Some(message) = &message {
-                write_message_indexes(message, &mut prefix);
-            }
-        }
         Ok(RecordEncoder {
             codec,
             message,
-            prefix,
+            id: schema.id,
+            fingerprint: fingerprint(schema),
         })
+    }
+
+    pub fn schema_id(&self) -> Option<i32> {
+        self.id
+    }
+
+    /// As in [`SchemaOrigin`].
+    pub fn fingerprint(&self) -> u32 {
+        self.fingerprint
+    }
+
+    /// The full name of the selected Protobuf message.
+    pub fn message(&self) -> Option<&str> {
+        self.message.as_ref().map(MessageDescriptor::full_name)
+    }
+
+    /// An encoder for another message of a Protobuf schema; `None` for other types.
+    ///
+    /// # Errors
+    /// The schema has no such message.
+    pub fn for_message(&self, name: &str) -> Result<Option<RecordEncoder>, String> {
+        let SchemaCodec::Protobuf(file) = &self.codec else {
+            return Ok(None);
+        };
+        Ok(Some(RecordEncoder {
+            codec: SchemaCodec::Protobuf(file.clone()),
+            message: Some(find_message(file, Some(name))?),
+            ..*self
+        }))
+    }
+
+    /// The framing before each encoded value.
+    pub fn prefix(&self) -> Vec<u8> {
+        self.payload_codec().prefix(self.id)
     }
 
     fn payload_codec(&self) -> PayloadCodec<'_> {
@@ -184,7 +259,7 @@ impl RecordEncoder {
     /// # Errors
     /// The text is not JSON, or does not fit the schema.
     pub fn encode(&self, json: &[u8]) -> Result<Vec<u8>, EncodeError> {
-        let encoded = self.payload_codec().encode(&self.prefix, json, None);
+        let encoded = self.payload_codec().encode(&self.prefix(), json, None);
         encoded.map_err(EncodeError::from_field)
     }
 

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use crate::arena::{ArenaNode, FieldArena};
 use crate::input::{INT_RANGE, missing_field, unknown_field};
-use crate::json::read_json;
+use crate::json::read_stored_json;
 use crate::number::{report_decimal, unscaled_bytes};
 use crate::sink::{ContainerKind, FieldOutput, FieldResult, FieldScalar, FieldSink, ValueNote};
 
@@ -40,9 +40,10 @@ pub fn is_envelope_with_decimals(json: &[u8]) -> bool {
 /// Reads JSON that has no schema in a registry.
 pub fn read_plain_json(payload: &[u8], sink: &mut dyn FieldSink) -> FieldResult {
     if !is_envelope_with_decimals(payload) {
-        return read_json(payload, 0, sink);
+        return read_stored_json(payload, 0, sink);
     }
-    let arena = FieldArena::from_json(payload)?;
+    let mut arena = FieldArena::default();
+    read_stored_json(payload, 0, &mut arena.refill_with_everything())?;
     let inner = arena
         .root()
         .field("schema")
@@ -64,7 +65,7 @@ impl DecimalLayout {
     /// Reads the JSON text that begins at `start` and ends with the payload.
     pub fn read(&self, payload: &[u8], start: usize, sink: &mut dyn FieldSink) -> FieldResult {
         let mut arena = FieldArena::default();
-        read_json(payload, start, &mut arena.refill_with_everything())?;
+        read_stored_json(payload, start, &mut arena.refill_with_everything())?;
         report(
             arena.root(),
             Some(self),
@@ -187,7 +188,7 @@ pub fn variable_scale_parts<'a>(
     Ok((scale?.integer("a scale", INT_RANGE)? as i64, bytes(value?)?))
 }
 
-/// Reports parsed JSON as [`read_json`] would, with a note before each decimal.
+/// Reports parsed JSON as [`read_stored_json`] would, with a note before each decimal.
 fn report(
     node: ArenaNode<'_>,
     layout: Option<&DecimalLayout>,

@@ -7,9 +7,10 @@ use klar_model::{
     TopicFormats,
 };
 
-use crate::codec::EncodeError;
+use crate::codec::{EncodeError, SchemaOrigin};
 use crate::filter::{FilterBuffers, FilterVerdict, RecordExpression, RecordFilter};
 use crate::json::JsonWriter;
+use crate::key_sample::KeySample;
 use crate::recognize::FormatRecognizer;
 use crate::sink::{FieldError, FieldSink};
 use crate::tree::TreeBuilder;
@@ -35,6 +36,22 @@ impl RecordDecoder {
     /// Supplies a schema, or the reason why there is none. Either is remembered, so the lookup is not repeated.
     pub fn provide(&mut self, lookup: SchemaLookup, schema: Result<Arc<ResolvedSchema>, String>) {
         self.recognizer.provide(lookup, schema);
+    }
+
+    /// Whether [`RecordDecoder::sample_key`] can still change how keys are read.
+    pub fn wants_keys(&self) -> bool {
+        !self.recognizer.keys.is_full()
+    }
+
+    /// Adds a record's key to those from which the format of the topic's keys is guessed. Call it for the first
+    /// records before decoding any. Without a sample, each key is guessed by itself.
+    pub fn sample_key(&mut self, key: Option<&[u8]>) {
+        self.recognizer.keys.add(key);
+    }
+
+    /// Replaces the sample with the guess of another decoder of this topic.
+    pub fn assume_key_format(&mut self, format: Option<RecordFormat>) {
+        self.recognizer.keys = KeySample::decided(format);
     }
 
     /// # Errors
@@ -73,7 +90,16 @@ impl RecordDecoder {
             schema_id: recognized.schema_id,
             subject,
             fields: match result {
-                Ok(()) => Ok(builder.finish()),
+                Ok(()) => {
+                    let mut tree = builder.finish();
+                    // Sending a record again selects its message by this name.
+                    if let Some((root, name)) =
+                        tree.nodes.first_mut().zip(recognized.nested_message())
+                    {
+                        root.type_name = name.into();
+                    }
+                    Ok(tree)
+                }
                 Err(error) => Err(error.to_string()),
             },
         }))
@@ -148,6 +174,20 @@ impl RecordDecoder {
             writer.reset();
             error.to_string()
         }))
+    }
+
+    /// The registered schema of a key or value for which [`RecordDecoder::write_json`] wrote `json`.
+    ///
+    /// # Errors
+    /// A schema must be provided first.
+    pub fn schema_origin(
+        &self,
+        record: &RecordInput<'_>,
+        part: RecordPart,
+        json: &[u8],
+    ) -> Result<Option<SchemaOrigin>, SchemaNeeded> {
+        let recognized = self.recognizer.recognize(record, part)?;
+        Ok(recognized.and_then(|recognized| recognized.schema_origin(json)))
     }
 
     /// Encodes JSON with the schema, message type, framing and Avro union branches that this record's key or value has.

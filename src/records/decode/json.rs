@@ -13,11 +13,42 @@ use crate::time;
 
 /// Reads the JSON text that begins at `start` and ends with the payload.
 pub fn read_json(payload: &[u8], start: usize, sink: &mut dyn FieldSink) -> FieldResult {
+    read_text(payload, start, false, sink)
+}
+
+/// Like [`read_json`], but accepts what producers write although JSON forbids it: a byte-order mark (.NET), and `NaN`
+/// and `Infinity` (Python).
+pub fn read_stored_json(payload: &[u8], start: usize, sink: &mut dyn FieldSink) -> FieldResult {
+    let (rest, unit): (_, fn([u8; 2]) -> u16) = match &payload[start..] {
+        [0xff, 0xfe, rest @ ..] => (rest, u16::from_le_bytes),
+        [0xfe, 0xff, rest @ ..] => (rest, u16::from_be_bytes),
+        [0xef, 0xbb, 0xbf, ..] => return read_text(payload, start + 3, true, sink),
+        _ => return read_text(payload, start, true, sink),
+    };
+
+    let (pairs, odd) = rest.as_chunks();
+    let units: Vec<u16> = pairs.iter().copied().map(unit).collect();
+    let text = String::from_utf16(&units).ok().filter(|_| odd.is_empty());
+    let text = text.ok_or_else(|| FieldError::new("invalid JSON: not UTF-16"))?;
+    read_text(text.as_bytes(), 0, true, sink)
+}
+
+fn read_text(
+    payload: &[u8],
+    start: usize,
+    allows_non_finite: bool,
+    sink: &mut dyn FieldSink,
+) -> FieldResult {
     let text = str::from_utf8(&payload[start..]).map_err(|error| {
         let at = start + error.valid_up_to();
         FieldError::new(format!("invalid JSON: not UTF-8 at byte {at}"))
     })?;
-    let mut reader = JsonReader { text, at: 0, start };
+    let mut reader = JsonReader {
+        text,
+        at: 0,
+        start,
+        allows_non_finite,
+    };
     reader.value(&mut FieldOutput::new(sink, payload.len()))?;
     match reader.peek() {
         None => Ok(()),
@@ -30,6 +61,7 @@ struct JsonReader<'a> {
     at: usize,
     /// The position of `text` in the payload.
     start: usize,
+    allows_non_finite: bool,
 }
 
 impl<'a> JsonReader<'a> {
@@ -74,7 +106,13 @@ impl<'a> JsonReader<'a> {
                     None if rest.starts_with("true") => (4, "boolean", FieldScalar::Bool(true)),
                     None if rest.starts_with("false") => (5, "boolean", FieldScalar::Bool(false)),
                     None if rest.starts_with("null") => (4, "null", FieldScalar::Null),
-                    None => return Err(self.expected("a value")),
+                    None => {
+                        let mut words = ["NaN", "Infinity", "-Infinity"].into_iter();
+                        let word =
+                            words.find(|word| self.allows_non_finite && rest.starts_with(word));
+                        let word = word.ok_or_else(|| self.expected("a value"))?;
+                        (word.len(), "number", FieldScalar::Text(word))
+                    }
                 };
                 self.at += len;
                 out.scalar(type_name, value)

@@ -15,6 +15,7 @@ mod input;
 mod internal_topics;
 mod json;
 mod json_schema;
+mod key_sample;
 mod marker;
 mod number;
 mod primitive;
@@ -32,13 +33,14 @@ use klar_model::{RecordDetail, RecordPart, SchemaQuery};
 use klar_protocol::records::{RecordHeaders, RecordView};
 
 pub use avro::read_with_schema;
-pub use codec::{EncodeError, RecordEncoder};
+pub use codec::{EncodeError, RecordEncoder, SchemaOrigin};
 pub use decoder::RecordDecoder;
 pub use filter::{
     FilterCompletion, FilterError, FilterKind, FilterTokenKind, FilterVerdict, RecordExpression,
     RecordFilter, SearchScope, complete_filter, equality_filter, filter_tokens, literal_filter,
 };
 pub use marker::{SchemaMarker, schema_id_header, schema_marker};
+pub use primitive::encode_fixed_width;
 pub use renames::{FollowedField, SchemaOutline};
 pub use tree::node_json;
 

@@ -4,6 +4,7 @@ use klar_model::RecordFormat;
 use klar_schema::format_uuid;
 
 use crate::arena::{ArenaNode, FieldArena};
+use crate::codec::EncodeError;
 use crate::connect::read_plain_json;
 use crate::cursor::ByteCursor;
 use crate::input::{INT_RANGE, LONG_RANGE, parse_uuid};
@@ -24,7 +25,13 @@ pub fn is_plausible_double(double: f64) -> bool {
 }
 
 pub fn looks_like_json(bytes: &[u8]) -> bool {
-    matches!(bytes.trim_ascii_start(), [b'{' | b'[', ..])
+    let unmarked = match bytes {
+        [0xef, 0xbb, 0xbf, rest @ ..] | [0xff, 0xfe, rest @ ..] | [0xfe, 0xff, 0, rest @ ..] => {
+            rest
+        }
+        _ => bytes,
+    };
+    matches!(unmarked.trim_ascii_start(), [b'{' | b'[', ..])
 }
 
 /// The format of a payload that has no schema and is not JSON.
@@ -82,6 +89,14 @@ pub fn read_primitive(format: RecordFormat, bytes: &[u8], sink: &mut dyn FieldSi
         RecordFormat::Protobuf => read_schemaless(ByteCursor::new(bytes, 0), 0, out),
         _ => out.scalar(label, FieldScalar::Bytes(bytes)),
     }
+}
+
+/// Encodes JSON as a binary number, or as a UUID of 16 bytes.
+///
+/// # Errors
+/// The JSON does not fit the format.
+pub fn encode_fixed_width(format: RecordFormat, json: &[u8]) -> Result<Vec<u8>, EncodeError> {
+    write_primitive(format, &[0; 16], json).map_err(EncodeError::from_field)
 }
 
 /// Encodes JSON in the format of the payload `original`.

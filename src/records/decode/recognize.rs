@@ -7,11 +7,12 @@ use klar_model::{
     FormatChoice, RecordFormat, RecordPart, ResolvedSchema, SchemaQuery, SchemaType, TopicFormats,
 };
 
-use crate::codec::{PayloadCodec, SchemaCodec};
+use crate::codec::{PayloadCodec, SchemaCodec, SchemaOrigin, fingerprint};
 use crate::connect::read_plain_json;
 use crate::cursor::ByteCursor;
 use crate::internal_topics::{internal_format, read_internal};
-use crate::json::read_json;
+use crate::json::read_stored_json;
+use crate::key_sample::KeySample;
 use crate::marker::{SchemaMarker, find_marker};
 use crate::primitive::{guess_format, looks_like_json, read_primitive, write_primitive};
 use crate::protobuf::{find_message, read_message, read_message_indexes};
@@ -30,6 +31,7 @@ pub struct KnownSchema {
     pub id: Option<i32>,
     pub versions: Vec<(Arc<str>, i32)>,
     schema_type: SchemaType,
+    fingerprint: u32,
     codec: Result<SchemaCodec, String>,
 }
 
@@ -41,6 +43,7 @@ pub struct FormatRecognizer {
     subjects: [Arc<str>; 2],
     known: BTreeMap<SchemaLookup, KnownSchema>,
     missing: BTreeMap<SchemaLookup, String>,
+    pub keys: KeySample,
 }
 
 pub enum ReadMethod<'a> {
@@ -68,9 +71,14 @@ pub struct RecognizedPart<'a> {
 
 impl FormatRecognizer {
     pub fn new(topic: &str, formats: TopicFormats) -> FormatRecognizer {
+        let keys = match formats.key {
+            FormatChoice::Auto => KeySample::default(),
+            _ => KeySample::decided(None),
+        };
         FormatRecognizer {
             formats,
             internal: internal_format(topic),
+            keys,
             subjects: [RecordPart::Key, RecordPart::Value]
                 .map(|part| part.subject_of(topic).into()),
             known: BTreeMap::new(),
@@ -93,6 +101,7 @@ impl FormatRecognizer {
             id: schema.id,
             versions: schema.versions.clone(),
             schema_type: schema.bundle.root.schema_type,
+            fingerprint: fingerprint(&schema),
             codec: SchemaCodec::new(&schema),
         };
         self.known.insert(lookup, known);
@@ -176,7 +185,11 @@ impl FormatRecognizer {
             part.method = ReadMethod::Internal(format);
             return Ok(part);
         }
-        if let Some(found) = find_marker(part.record, part.part) {
+
+        let keys = (part.part == RecordPart::Key).then_some(&self.keys);
+        let is_number = keys.is_some_and(|keys| keys.rules_out_schema(part.payload));
+        let marker = find_marker(part.record, part.part);
+        if let Some(found) = marker.filter(|(marker, _)| marker.header.is_some() || !is_number) {
             if !found.0.is_doubtful(part.payload) {
                 return self.with_marker(part, found, MAX_MISSING_SCHEMAS);
             }
@@ -188,7 +201,10 @@ impl FormatRecognizer {
             }
             (part.schema, part.schema_id) = (None, None);
         }
-        part.method = if looks_like_json(part.payload) {
+
+        part.method = if let Some(format) = keys.and_then(|keys| keys.format_of(part.payload)) {
+            ReadMethod::Primitive(format)
+        } else if looks_like_json(part.payload) {
             ReadMethod::ProbablyJson
         } else {
             ReadMethod::Primitive(guess_format(part.payload))
@@ -291,7 +307,7 @@ impl RecognizedPart<'_> {
                     }
                     PayloadCodec::Json(json) => match &json.decimals {
                         Some(decimals) => decimals.read(payload, *start, sink),
-                        None => read_json(payload, *start, sink),
+                        None => read_stored_json(payload, *start, sink),
                     },
                 };
                 let registered = self.schema.map(|_| Some(codec.schema_type()));
@@ -300,6 +316,37 @@ impl RecognizedPart<'_> {
             }
             ReadMethod::Undecodable(format, reason) => (*format, Err(FieldError::new(reason))),
         }
+    }
+
+    /// The full name of a Protobuf message that is declared inside another. Its own name may not be unique.
+    pub fn nested_message(&self) -> Option<&str> {
+        let ReadMethod::Schema { codec, .. } = &self.method else {
+            return None;
+        };
+        let message = codec.message()?;
+        message.parent_message().map(|_| message.full_name())
+    }
+
+    /// `json` is what the payload decodes to. `None` unless it has a registered schema.
+    pub fn schema_origin(&self, json: &[u8]) -> Option<SchemaOrigin> {
+        let (ReadMethod::Schema { codec, start }, Some(schema)) = (&self.method, self.schema)
+        else {
+            return None;
+        };
+        let encoded = codec.encode(&codec.prefix(self.schema_id), json, None);
+
+        Some(SchemaOrigin {
+            id: self.schema_id,
+            fingerprint: schema.fingerprint,
+            message: codec
+                .message()
+                .map(|message| message.full_name().to_owned()),
+            is_default_message: codec
+                .message()
+                .is_none_or(|message| matches!(message.path(), [_, 0])),
+            start: *start,
+            is_reproducible: *start > 0 && encoded.is_ok_and(|bytes| bytes == self.payload),
+        })
     }
 
     /// Encodes JSON in the same format and with the same framing.

@@ -11,8 +11,9 @@ use klar_model::{
 use klar_schema::{ParsedSchema, SchemaColumn};
 
 use super::mapping::RawHeader;
+use super::stored_as::{MESSAGE_MEMBER, StoredAs};
 use super::typed_table::TypedTable;
-use super::{FileRecord, RecordFormatError};
+use super::{FileRecord, RecordFormatError, names};
 
 /// The encoders for keys and values. The default leaves both as they are.
 #[derive(Debug, Clone, Default)]
@@ -28,6 +29,7 @@ pub struct SubjectEncoder {
     part: RecordPart,
     /// Such as `orders-value version 2`.
     label: String,
+    choice: SubjectChoice,
     schema_type: SchemaType,
     columns: Vec<SchemaColumn>,
     pub encoder: RecordEncoder,
@@ -99,24 +101,17 @@ impl RecordEncoders {
         headers: &mut Vec<RawHeader>,
     ) -> Result<(), Failure> {
         for encoder in &self.encoders {
-            let header = schema_id_header(encoder.part);
             let bytes = match encoder.part {
                 RecordPart::Key => &mut *key,
                 RecordPart::Value => &mut *value,
             };
-            if let Some(bytes) = bytes {
-                *bytes = encoder.encode(bytes).map_err(|error| Failure {
+            encoder
+                .encode_part(bytes, headers, StoredAs(""))
+                .map_err(|what| Failure {
                     name: SCHEMA_MISMATCH.into(),
-                    what: format!(
-                        "the {} does not fit {}: {error}",
-                        encoder.part.name(),
-                        encoder.label
-                    ),
+                    what,
                     what_to_do: "Correct it, or choose another subject or version".into(),
                 })?;
-                // An exported record may have this header, which deserializers would prefer to the id in the payload.
-                headers.retain(|(name, _)| name != header.as_bytes());
-            }
         }
         Ok(())
     }
@@ -130,7 +125,7 @@ impl RecordEncoders {
 /// The name of the failure for a record that does not fit its schema.
 pub const SCHEMA_MISMATCH: &str = "SCHEMA_MISMATCH";
 
-/// Encodes the records of one file. The default leaves them as they are.
+/// Encodes the records of one file. The default only restores the bytes of a decoded export.
 #[derive(Clone, Default)]
 pub struct FileEncoder {
     encoders: RecordEncoders,
@@ -163,14 +158,51 @@ impl FileEncoder {
         if let Some(table) = &self.table {
             table.convert(record)?;
         }
-        let (key, value, headers) = (&mut record.key, &mut record.value, &mut record.headers);
-        let encoded = self.encoders.encode(key, value, headers);
+
         let remedy = match self.table {
             Some(_) => "correct it, or ignore a column that the schema lacks",
             None => "correct it",
         };
-        encoded.map_err(|failure| RecordFormatError::new("", failure.what, remedy).at(record.line))
+        for (part, bytes) in [
+            (RecordPart::Key, &mut record.key),
+            (RecordPart::Value, &mut record.value),
+        ] {
+            let stored_as = record.stored_as[part as usize].take();
+            let stored_as = StoredAs(stored_as.as_deref().unwrap_or_default());
+            let mut encoders = self.encoders.encoders.iter();
+            if let Some(encoder) = encoders.find(|encoder| encoder.part == part) {
+                encoder
+                    .check_schema(stored_as)
+                    .map_err(|error| error.at(record.line))?;
+                let encoded = encoder.encode_part(bytes, &mut record.headers, stored_as);
+                encoded.map_err(|why| RecordFormatError::new("", why, remedy).at(record.line))?;
+            } else if !stored_as.0.is_empty() {
+                let restored = stored_as.restore(bytes.as_deref());
+                *bytes = restored.map_err(|why| restore_error(part, &why).at(record.line))?;
+            }
+        }
+        Ok(())
     }
+}
+
+fn restore_error(part: RecordPart, why: &str) -> RecordFormatError {
+    let (name, column) = (part.name(), names::STORED_AS[part as usize]);
+    let remedy = format!(
+        "choose a subject (--{name}-subject), or import it as text (--ignore-column {column})"
+    );
+    RecordFormatError::new("", format!("cannot restore the {name}: {why}"), remedy)
+}
+
+/// The message that an object names in its first member, and the object without that member.
+fn split_message(text: &[u8]) -> Option<(String, Vec<u8>)> {
+    let members = str::from_utf8(text).ok()?.strip_prefix("{\"")?;
+    let (name, rest) = members
+        .strip_prefix(MESSAGE_MEMBER)?
+        .strip_prefix("\":\"")?
+        .split_once('"')?;
+    let object = format!("{{{}", rest.strip_prefix(',').unwrap_or(rest));
+    // The type of an `Any` is a URL, and belongs to its content.
+    (!name.contains('/')).then(|| (name.to_owned(), object.into_bytes()))
 }
 
 impl SubjectEncoder {
@@ -193,9 +225,108 @@ impl SubjectEncoder {
             part,
             label: format!("{}{}", choice.subject, version.unwrap_or_default()),
             schema_type: schema.bundle.root.schema_type,
+            choice: choice.clone(),
             columns: parsed.columns(message),
             encoder: RecordEncoder::new(schema, message)?,
         })
+    }
+
+    fn has_schema_of(&self, stored_as: StoredAs<'_>) -> bool {
+        let fingerprint = stored_as
+            .get("schema")
+            .and_then(|hex| u32::from_str_radix(hex, 16).ok());
+        fingerprint == Some(self.encoder.fingerprint())
+    }
+
+    /// An exported record is converted to another schema only if the user has named the version.
+    fn check_schema(&self, stored_as: StoredAs<'_>) -> Result<(), RecordFormatError> {
+        if stored_as.get("schema").is_none()
+            || self.has_schema_of(stored_as)
+            || self.choice.version.is_some()
+        {
+            return Ok(());
+        }
+
+        let (part, subject) = (self.part.name(), &self.choice.subject);
+        let why = format!(
+            "the {part} was stored with another schema than {}",
+            self.label
+        );
+        let remedy = format!(
+            "name the version to convert it to ({subject}:N), or export without decoding to keep its bytes"
+        );
+        Err(RecordFormatError::new("", why, remedy))
+    }
+
+    /// The encoder for the message that a record names; `None` if this one applies.
+    fn for_message(
+        &self,
+        name: Option<&str>,
+        stored_as: StoredAs<'_>,
+    ) -> Result<Option<RecordEncoder>, String> {
+        let is_converted = stored_as.get("schema").is_some() && !self.has_schema_of(stored_as);
+        match (name, &self.choice.message) {
+            (None, _) => Ok(None),
+            _ if name == self.encoder.message() => Ok(None),
+            (Some(name), None) => self.encoder.for_message(name),
+            (Some(_), Some(_)) if is_converted => Ok(None),
+            (Some(name), Some(chosen)) => Err(format!("it is the message {name}, not {chosen}")),
+        }
+    }
+
+    /// Replaces the text of a key or value with its encoding.
+    fn encode_part(
+        &self,
+        bytes: &mut Option<Vec<u8>>,
+        headers: &mut Vec<RawHeader>,
+        stored_as: StoredAs<'_>,
+    ) -> Result<(), String> {
+        let mismatch = |why: String| {
+            format!(
+                "the {} does not fit {}: {why}",
+                self.part.name(),
+                self.label
+            )
+        };
+        let is_protobuf = self.schema_type == SchemaType::Protobuf;
+        let named = bytes
+            .as_deref()
+            .filter(|_| is_protobuf)
+            .and_then(split_message);
+        let (message, text) = match &named {
+            Some((name, object)) => (Some(name.as_str()), Some(object.as_slice())),
+            None => (stored_as.get("message"), bytes.as_deref()),
+        };
+        let other = self.for_message(message, stored_as).map_err(mismatch)?;
+        let encoder = other.as_ref().unwrap_or(&self.encoder);
+
+        let original = stored_as.original(text).map_err(mismatch)?;
+        let id = stored_as.get("id").and_then(|id| id.parse().ok());
+        let encoded = match (original.filter(|_| self.has_schema_of(stored_as)), text) {
+            // Without an id the record has a GUID, which is the same in every registry.
+            (Some(original), _) if id.is_none() || id == encoder.schema_id() => {
+                *bytes = Some(original);
+                return Ok(());
+            }
+            (Some(original), _) => {
+                let start = stored_as
+                    .get("start")
+                    .and_then(|start| start.parse::<usize>().ok());
+                let body = start.and_then(|start| original.get(start..));
+                let body =
+                    body.ok_or_else(|| mismatch("its stored bytes have no valid start".into()))?;
+                [&encoder.prefix(), body].concat()
+            }
+            (None, Some(text)) => self
+                .encode_with(encoder, text)
+                .map_err(|error| mismatch(error.message))?,
+            (None, None) => return Ok(()),
+        };
+
+        *bytes = Some(encoded);
+        // An exported record may have this header, which deserializers would prefer to the id in the payload.
+        headers.retain(|(name, _)| name != schema_id_header(self.part).as_bytes());
+        Ok(())
     }
 
     /// Users and files give a string without its quotes, so text that does not fit as JSON is tried as a string.
@@ -203,7 +334,17 @@ impl SubjectEncoder {
     /// # Errors
     /// The text fits in neither way.
     pub fn encode(&self, text: &[u8]) -> Result<Vec<u8>, EncodeError> {
-        self.encoder.encode(text).or_else(|error| {
+        self.encode_with(&self.encoder, text)
+    }
+
+    fn encode_with(&self, encoder: &RecordEncoder, text: &[u8]) -> Result<Vec<u8>, EncodeError> {
+        encoder.encode(text).or_else(|error| {
+            // As a string it would be encoded twice.
+            if matches!(text, [0, 0, _, _, _, _, ..]) {
+                let message = "it already begins with a schema id, so it needs no subject".into();
+                return Err(EncodeError { message, ..error });
+            }
+
             // A JSON Schema without a `type` accepts every string, and so would accept a wrong object in quotes.
             let is_object = matches!(text.trim_ascii_start().first(), Some(b'{' | b'['));
             let may_be_string =
@@ -211,7 +352,7 @@ impl SubjectEncoder {
             let text = str::from_utf8(text).ok().filter(|_| may_be_string);
             let quoted = text.and_then(|text| serde_json::to_vec(text).ok());
             quoted
-                .and_then(|quoted| self.encoder.encode(&quoted).ok())
+                .and_then(|quoted| encoder.encode(&quoted).ok())
                 .ok_or(error)
         })
     }

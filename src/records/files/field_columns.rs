@@ -68,6 +68,19 @@ impl FieldColumns {
         Some(cells)
     }
 
+    /// The JSON that an import builds from these cells. Its fields are in the order of the columns.
+    pub fn read_back(&self, cells: &[String]) -> Option<String> {
+        let filled = self
+            .names
+            .iter()
+            .zip(cells)
+            .filter(|(_, cell)| !cell.is_empty());
+        let (paths, values): (Vec<_>, Vec<_>) = filled
+            .map(|(name, cell)| (field_path(name), from_cell(cell)))
+            .unzip();
+        nest(paths.iter().map(Vec::as_slice).zip(values).collect()).ok()
+    }
+
     fn place<'a>(&self, name: &str, json: &'a str, depth: usize) -> Option<Vec<(usize, &'a str)>> {
         let by_member = split_object(json, depth).and_then(|members| {
             let mut placed = Vec::new();

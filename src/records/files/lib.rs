@@ -29,6 +29,7 @@ mod options;
 mod reader;
 mod sample;
 mod schema_file;
+mod stored_as;
 mod table_layout;
 mod times;
 mod typed_table;
@@ -76,6 +77,8 @@ pub struct FileRecord {
     pub timestamp_ms: Option<i64>,
     /// The line on which it begins, from 1.
     pub line: u64,
+    /// How the key and the value of a decoded export were stored. [`FileEncoder`] turns them back into those bytes.
+    pub stored_as: [Option<Box<str>>; 2],
 }
 
 impl FileRecord {

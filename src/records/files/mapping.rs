@@ -112,15 +112,16 @@ impl ColumnMapping {
             }
             _ => Vec::new(),
         };
+        let is_whole = |column: &ImportColumn| {
+            field_path(column).is_empty() && names::stored_as_role(&column.name).is_none()
+        };
         for (at, column) in columns.iter().enumerate() {
             let is_base64 = |column: &ImportColumn| column.name.ends_with(names::BASE64_SUFFIX);
             let is_same = |other: &&ImportColumn| {
-                other.is == column.is
-                    && is_base64(other) == is_base64(column)
-                    && field_path(other).is_empty()
+                other.is == column.is && is_base64(other) == is_base64(column) && is_whole(other)
             };
             if SINGLE_COLUMN_USES.contains(&column.is)
-                && field_path(column).is_empty()
+                && is_whole(column)
                 && let Some(other) = columns[..at].iter().find(is_same)
             {
                 let why = format!("is mapped to the same field as column {}", other.name);
@@ -211,6 +212,9 @@ impl ColumnMapping {
     ) -> Result<MappedColumn, RecordFormatError> {
         if self.has_value && names::DECODING_ERRORS.contains(&name) {
             return Ok(MappedColumn::new(name, ColumnUse::Ignored, true));
+        }
+        if let Some(role) = names::stored_as_role(name).filter(|_| self.has_value) {
+            return Ok(MappedColumn::new(name, role, true));
         }
         if self.is_exact {
             let why = format!("unknown key `{}`", super::excerpt(name));
@@ -315,6 +319,11 @@ impl FileRecordBuilder<'_> {
                 Ok(())
             }
             ColumnUse::Number => self.number(part, cell),
+            role if names::stored_as_role(&part.name) == Some(role) => {
+                let text = Some(cell.text()).filter(|text| !text.is_empty());
+                self.record.stored_as[usize::from(role == ColumnUse::Value)] = text.map(Box::from);
+                Ok(())
+            }
             ColumnUse::Key | ColumnUse::Value => self.payload(part, cell),
             ColumnUse::Timestamp => {
                 let text = cell.text();

@@ -10,6 +10,15 @@ pub const BASE64_SUFFIX: &str = "_base64";
 /// The columns in which a decoded export says why a key or value is given as bytes.
 pub const DECODING_ERRORS: [&str; 2] = ["key_error", "value_error"];
 
+/// The columns in which a decoded export says how a key or value was stored.
+pub const STORED_AS: [&str; 2] = ["key_stored_as", "value_stored_as"];
+
+/// The part of a record that one of the columns [`STORED_AS`] belongs to.
+pub fn stored_as_role(name: &str) -> Option<ColumnUse> {
+    let index = STORED_AS.iter().position(|column| *column == name)?;
+    Some([ColumnUse::Key, ColumnUse::Value][index])
+}
+
 /// Names that people and other tools give to the parts of a record, the most specific first.
 const KEYS: &[&str] = &["key", "recordkey", "messagekey", "kafkakey", "id", "uuid"];
 const VALUES: &[&str] = &[
@@ -126,6 +135,8 @@ pub fn infer_roles(names: &[String], times: impl Fn(usize) -> TimeFields) -> Vec
         let has_bytes = names.contains(&name.replace("_error", BASE64_SUFFIX));
         if DECODING_ERRORS.contains(&name.as_str()) && has_bytes && is_dump(names) {
             *role = ColumnUse::Ignored;
+        } else if let Some(part) = stored_as_role(name) {
+            *role = part;
         } else if has_fields && !field_path(name).is_empty() {
             *role = if name.starts_with("key.") {
                 ColumnUse::Key
@@ -197,7 +208,10 @@ pub fn is_native_member(name: &str) -> bool {
         "offset",
         "topic",
     ];
-    is_payload(name) || others.contains(&name) || DECODING_ERRORS.contains(&name)
+    is_payload(name)
+        || others.contains(&name)
+        || DECODING_ERRORS.contains(&name)
+        || STORED_AS.contains(&name)
 }
 
 /// A file's extension in lower case. Windows hides extensions and may add another, so `orders.csv.txt` gives `csv`.

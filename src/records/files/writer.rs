@@ -3,9 +3,11 @@
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use klar_base::ids::{Offset, Time};
-use klar_model::FileFormat;
+use klar_decode::{RecordDecoder, RecordInput, SchemaNeeded};
+use klar_model::{FileFormat, RecordFormat, RecordPart};
 
 use super::field_columns::{FieldColumns, needs_apostrophe};
+use super::stored_as::DecodedJson;
 use super::table_layout::SEPARATORS;
 use super::{FileRecord, json, lines, names};
 
@@ -24,9 +26,38 @@ pub enum DecodedPayload {
     /// The stored bytes as base64.
     Bytes,
     /// Compact JSON in place of the stored bytes.
-    Json(String),
+    Json(DecodedJson),
     /// The stored bytes as base64, and why they cannot be decoded.
     Undecodable(String),
+}
+
+impl DecodedPayload {
+    /// # Errors
+    /// A schema must be provided first.
+    pub fn new(
+        decoder: &mut RecordDecoder,
+        record: &RecordInput<'_>,
+        part: RecordPart,
+    ) -> Result<DecodedPayload, SchemaNeeded> {
+        let mut json = Vec::new();
+        let format = match decoder.write_json(record, part, &mut json)? {
+            Ok(None | Some(RecordFormat::Text)) => return Ok(DecodedPayload::Stored),
+            Ok(Some(RecordFormat::Bytes)) => return Ok(DecodedPayload::Bytes),
+            Ok(Some(format)) => format,
+            Err(why) => return Ok(DecodedPayload::Undecodable(why)),
+        };
+
+        let schema = decoder.schema_origin(record, part, &json)?;
+
+        Ok(match String::from_utf8(json) {
+            Ok(json) => DecodedPayload::Json(DecodedJson {
+                json,
+                format,
+                schema,
+            }),
+            Err(error) => DecodedPayload::Undecodable(error.to_string()),
+        })
+    }
 }
 
 /// Writes records in a format that [`super::RecordReader`] reads back as the same records, with JSON in place of a
@@ -40,6 +71,7 @@ pub struct RecordWriter {
     /// The first records of a decoded table, until its columns are known.
     held: Vec<(FileRecord, Offset, [DecodedPayload; 2])>,
     held_bytes: usize,
+    inexact_lines: u64,
 }
 
 impl RecordWriter {
@@ -51,6 +83,7 @@ impl RecordWriter {
             fields: None,
             held: Vec::new(),
             held_bytes: 0,
+            inexact_lines: 0,
         }
     }
 
@@ -85,12 +118,18 @@ impl RecordWriter {
         parts: [DecodedPayload; 2],
         to: &mut Vec<u8>,
     ) {
+        if let (FileFormat::Lines, DecodedPayload::Json(decoded), Some(bytes)) =
+            (self.format, &parts[1], &record.value)
+        {
+            self.inexact_lines += u64::from(!decoded.survives_as_line(bytes));
+        }
+
         let Some(fields) = self.fields.as_mut().filter(|_| !self.has_begun) else {
             return self.put(&record, offset, &parts, to);
         };
         self.held_bytes += record.bytes();
         for (columns, part) in fields.iter_mut().zip(&parts) {
-            if let DecodedPayload::Json(json) = part {
+            if let DecodedPayload::Json(DecodedJson { json, .. }) = part {
                 columns.extend(json);
                 self.held_bytes += json.len();
             }
@@ -99,6 +138,11 @@ impl RecordWriter {
         if self.held.len() >= MAX_HELD_RECORDS || self.held_bytes >= MAX_HELD_BYTES {
             self.write_held(to);
         }
+    }
+
+    /// How many decoded values were written as plain lines from which no import can restore their bytes.
+    pub fn inexact_lines(&self) -> u64 {
+        self.inexact_lines
     }
 
     fn write_held(&mut self, to: &mut Vec<u8>) {
@@ -152,6 +196,7 @@ impl RecordWriter {
         }
         columns.extend(["headers", "key_base64", "value_base64", "headers_base64"]);
         columns.extend(self.fields.iter().flat_map(|_| names::DECODING_ERRORS));
+        columns.extend(self.fields.iter().flat_map(|_| names::STORED_AS));
         let header = self.joined(columns.into_iter().map(str::to_owned).collect());
         to.extend_from_slice(format!("{BYTE_ORDER_MARK}{header}\n").as_bytes());
     }
@@ -165,8 +210,10 @@ impl RecordWriter {
                 .map(format_timestamp)
                 .unwrap_or_default(),
         ];
-        let key_base64 = self.add_cells(&mut cells, 0, record.key.as_deref(), &parts[0]);
-        let value_base64 = self.add_cells(&mut cells, 1, record.value.as_deref(), &parts[1]);
+        let (key_base64, key_stored_as) =
+            self.add_cells(&mut cells, 0, record.key.as_deref(), &parts[0]);
+        let (value_base64, value_stored_as) =
+            self.add_cells(&mut cells, 1, record.value.as_deref(), &parts[1]);
         let (headers, headers_base64) = match headers(record) {
             None => (String::new(), String::new()),
             Some(("headers", written)) => (written, String::new()),
@@ -178,36 +225,50 @@ impl RecordWriter {
                 DecodedPayload::Undecodable(why) => cell(Some(why.as_bytes())).0,
                 _ => String::new(),
             }));
+            cells.extend([key_stored_as, value_stored_as]);
         }
         self.joined(cells)
     }
 
-    /// Adds the cell of the key (0) or the value (1) and those of its fields. Returns its cell for base64.
+    /// Adds the cell of the key (0) or the value (1) and those of its fields. Returns its cells for base64 and for how
+    /// it was stored.
     fn add_cells(
         &self,
         cells: &mut Vec<String>,
         index: usize,
         bytes: Option<&[u8]>,
         part: &DecodedPayload,
-    ) -> String {
+    ) -> (String, String) {
+        let mut stored_as = None;
         let columns = self.fields.as_ref().map(|fields| &fields[index]);
         let mut fields = vec![String::new(); columns.map_or(0, |one| one.names().len())];
         let (whole, base64) = match part {
             DecodedPayload::Stored => cell(bytes),
-            DecodedPayload::Json(json) => match columns.and_then(|one| one.cells(json)) {
-                Some(filled) => {
-                    fields = filled;
-                    cell(None)
+            DecodedPayload::Json(decoded) => {
+                let filled = columns.and_then(|columns| columns.cells(&decoded.json));
+                let joined = columns
+                    .zip(filled.as_ref())
+                    .and_then(|(columns, cells)| columns.read_back(cells));
+                let filled = filled.filter(|_| joined.is_some());
+                let text = joined
+                    .map(String::into_bytes)
+                    .or_else(|| json::payload(&decoded.json));
+                stored_as = decoded.stored_as(text.as_deref(), bytes.unwrap_or_default());
+                match filled {
+                    Some(filled) => {
+                        fields = filled;
+                        cell(None)
+                    }
+                    None => cell(text.as_deref()),
                 }
-                None => cell(json::payload(json).as_deref()),
-            },
+            }
             // An empty cell would read back as null.
             _ if bytes.is_none_or(<[u8]>::is_empty) => cell(bytes),
             _ => (String::new(), STANDARD.encode(bytes.unwrap_or_default())),
         };
         cells.push(whole);
         cells.append(&mut fields);
-        base64
+        (base64, stored_as.unwrap_or_default())
     }
 
     fn joined(&self, cells: Vec<String>) -> String {
@@ -243,7 +304,7 @@ fn cell(bytes: Option<&[u8]>) -> (String, String) {
 
 fn line(value: Option<&[u8]>, part: &DecodedPayload) -> String {
     match (part, value) {
-        (DecodedPayload::Json(json), _) => json.clone(),
+        (DecodedPayload::Json(decoded), _) => decoded.line(),
         (DecodedPayload::Bytes, Some(bytes)) => lines::encode_bytes(bytes, None),
         (DecodedPayload::Undecodable(why), Some(bytes)) => lines::encode_bytes(bytes, Some(why)),
         _ => lines::encode_value(value),
@@ -286,7 +347,13 @@ fn payload(name: &str, bytes: Option<&[u8]>, part: &DecodedPayload) -> String {
     };
     let base64 = || format!("\"{name}_base64\":\"{}\"", STANDARD.encode(bytes));
     match part {
-        DecodedPayload::Json(json) => format!("\"{name}\":{json}"),
+        DecodedPayload::Json(decoded) => {
+            let json = &decoded.json;
+            match decoded.stored_as(json::payload(json).as_deref(), bytes) {
+                Some(how) => format!("\"{name}\":{json},\"{name}_stored_as\":\"{how}\""),
+                None => format!("\"{name}\":{json}"),
+            }
+        }
         DecodedPayload::Stored if let Ok(text) = std::str::from_utf8(bytes) => {
             format!("\"{name}\":{}", json::quoted(text))
         }

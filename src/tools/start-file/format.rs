@@ -8,7 +8,7 @@ use std::ops::Range;
 use std::path::Path;
 
 use klar_base::MAX_BROKERS;
-use klar_files::{FileRecord, parse_subject};
+use klar_files::{FileEncoder, FileRecord, parse_subject};
 use klar_model::{
     Compression, ConsumerPlan, FileReadSettings, InjectionRule, Isolation, MAX_INJECTIONS,
     MAX_RUNNING_CONSUMERS, RecordSubjects,
@@ -215,6 +215,18 @@ pub(super) fn toml_error(error: &toml::de::Error, at: Range<usize>) -> StartFile
     }
 }
 
+/// Gives the records of a decoded export the bytes that they were stored as.
+fn restore_exported(records: &mut [FileRecord], origin: &RecordsOrigin) -> Result<(), String> {
+    let (encoder, location) = (
+        FileEncoder::default(),
+        origin.file.as_deref().unwrap_or("the start file"),
+    );
+    let restored = records
+        .iter_mut()
+        .try_for_each(|record| encoder.encode(record));
+    restored.map_err(|error| format!("{location}, {error}"))
+}
+
 /// Parses the subjects and messages of a key and a value.
 pub(super) fn parse_subjects(
     [key, value]: [Option<String>; 2],
@@ -390,7 +402,10 @@ impl RawTopic {
                 let (mut records, origin) = loader.read(written)?;
                 // The partitioner hashes the encoded key.
                 if subjects == RecordSubjects::default() {
-                    records::assign_partitions(&mut records, partitions, origin.skip_wrong)
+                    restore_exported(&mut records, &origin)
+                        .and_then(|()| {
+                            records::assign_partitions(&mut records, partitions, origin.skip_wrong)
+                        })
                         .map_err(|message| StartFileError { span, message })?;
                 }
                 (records, RecordsOrigin { subjects, ..origin })

@@ -256,6 +256,24 @@ fn a_table_keeps_values_whose_fields_have_no_columns() {
     }
 }
 
+#[test]
+fn a_key_has_the_format_of_its_topic_in_any_range_and_comes_back() {
+    let one = RegistryKlar::start();
+    for key in [*b"abcd", [0, 0, 0, 1], [0, 0, 0, 2]] {
+        one.produce_bytes("ids", &key, b"v", &[]);
+    }
+
+    for selection in [["--until-offset", "1"], ["--where", "key == 1633837924"]] {
+        let found = one.consume("ids", &[&["--decode"], &selection[..]].concat());
+        assert_eq!(found[0]["key"], 1_633_837_924);
+    }
+
+    let file = one.path("ids.csv");
+    one.ok(&["consume", "ids", "--decode", "--file", &file]);
+    one.ok(&["produce", "back", "--file", &file]);
+    assert_eq!(one.stored("back", "key"), one.stored("ids", "key"));
+}
+
 /// Releases ignore unknown fields of a request, but refuse an unknown command.
 #[cfg(unix)]
 #[test]

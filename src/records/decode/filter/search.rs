@@ -150,10 +150,10 @@ impl TextPattern {
                 ..
             } => is_in_values()
                 .or_else(|error| self.is_in(part.payload).then_some(true).ok_or(error)),
-            // JSON without escapes contains its values as they are.
+            // JSON without escapes contains its values as they are, unless it is UTF-16, which has zero bytes.
             ReadMethod::ProbablyJson
                 if kind == FilterKind::Text
-                    && memchr::memchr(b'\\', part.payload).is_none()
+                    && memchr::memchr2(b'\\', 0, part.payload).is_none()
                     && !is_envelope_with_decimals(part.payload) =>
             {
                 Ok(self.is_in(part.payload))

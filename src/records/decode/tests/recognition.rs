@@ -1,7 +1,7 @@
 //! Which format a payload is read in, the formats without a schema, and the limits of a tree.
 
-use klar_decode::{InputHeaders, RecordInput, node_json, schema_marker};
-use klar_model::{FieldTreeLimit, FieldValue, FormatChoice, RecordFormat, RecordPart};
+use klar_decode::{FilterVerdict, InputHeaders, RecordInput, node_json, schema_marker};
+use klar_model::{FieldTreeLimit, FieldValue, FormatChoice, RecordFormat, RecordPart, SchemaType};
 use klar_protocol::encode_versioned;
 use klar_protocol::messages::group_metadata_value::{GroupMetadataValue, MemberMetadata};
 use klar_protocol::messages::offset_commit_value::OffsetCommitValue;
@@ -249,4 +249,97 @@ fn the_state_of_share_groups_is_decoded_with_the_names_of_its_states() {
     );
     let batch = r#""last_offset":7,"delivery_state":"Archived","delivery_count":2"#;
     assert!(value.contains(batch), "{value}");
+}
+
+#[test]
+fn random_keys_of_one_topic_have_one_format() {
+    use RecordFormat::{Bytes, Integer, Long};
+    for (len, format) in [(2, Bytes), (4, Integer), (8, Long), (16, Bytes)] {
+        let spread = |index: u128| {
+            index
+                .wrapping_mul(0x9e37_79b9_7f4a_7c15_f39c_c060_5ced_c835)
+                .to_be_bytes()
+        };
+        let mut keys: Vec<_> = (1..1_000).map(spread).collect();
+        if format == Long {
+            // It is also a valid record of a registered schema.
+            keys[0][..8].copy_from_slice(b"\0\0\0\0\x04123");
+        }
+        let mut decoder = TestDecoder::automatic();
+        for key in &keys {
+            decoder.decoder.sample_key(Some(&key[..len]));
+        }
+
+        let mut format_of = |key: &[u8]| {
+            let input = RecordInput {
+                key: Some(key),
+                ..record(b"")
+            };
+            decoder
+                .run(|decoder| decoder.decode(&input, FieldTreeLimit::ROW))
+                .key
+                .unwrap()
+                .format
+        };
+        for key in &keys {
+            assert_eq!(format_of(&key[..len]), format, "{key:?}");
+        }
+        assert_eq!(format_of(b"another key"), RecordFormat::Text);
+    }
+}
+
+#[test]
+fn json_with_a_byte_order_mark_or_nan_has_fields() {
+    let marked = "\u{feff}{\"total\":5}";
+    let non_finite = br#"{"a":[NaN,Infinity,-Infinity],"total":5}"#;
+    let mut decoder = TestDecoder::automatic();
+    for payload in [
+        marked.as_bytes().to_vec(),
+        marked.encode_utf16().flat_map(u16::to_le_bytes).collect(),
+        marked.encode_utf16().flat_map(u16::to_be_bytes).collect(),
+        [b"\0\0\0\0\x04", marked.as_bytes()].concat(),
+        non_finite.to_vec(),
+    ] {
+        assert_eq!(
+            decoder.verdict("value.total == 5", &record(&payload)),
+            FilterVerdict::Match,
+            "{payload:?}"
+        );
+    }
+
+    assert_eq!(
+        decoder.value_json(non_finite).unwrap(),
+        r#"{"a":["NaN","Infinity","-Infinity"],"total":5}"#
+    );
+    assert!(
+        encoder(JSON_ORDER)
+            .encode(non_finite)
+            .unwrap_err()
+            .message
+            .contains("invalid JSON")
+    );
+}
+
+#[test]
+fn the_type_of_a_tree_selects_its_message_among_those_of_the_same_name() {
+    let text = "syntax='proto3'; message A { message Event {} } message B { message Event {} } message Event {}";
+    let schema = schema(9, SchemaType::Protobuf, text);
+    let encode = |name: &str| {
+        klar_decode::RecordEncoder::new(&schema, Some(name))
+            .unwrap()
+            .encode(b"{}")
+            .unwrap()
+    };
+    let mut decoder = TestDecoder::automatic();
+    decoder
+        .decoder
+        .provide(value_lookup(9), Ok(schema.clone().into()));
+
+    for payload in ["A.Event", "B.Event", "Event"].map(encode) {
+        let tree = decoder
+            .decode(&record(&payload), FieldTreeLimit::DETAIL)
+            .fields
+            .unwrap();
+        assert_eq!(encode(&tree.nodes[0].type_name), payload);
+    }
 }

@@ -82,8 +82,8 @@ pub struct RecordSelection {
     pub partition: Option<PartitionIndex>,
     /// A record that exceeds these limits is invalid.
     pub limits: Option<TopicLimits>,
-    /// So is a record that this cannot encode.
-    pub encoder: FileEncoder,
+    /// So is a record that this cannot encode. `None` leaves encoding to the caller.
+    pub encoder: Option<FileEncoder>,
 }
 
 impl RecordSelection {
@@ -109,7 +109,7 @@ impl RecordSelection {
                 PartitionBy::Automatic => None,
             },
             limits: Some(limits),
-            encoder,
+            encoder: Some(encoder),
         }
     }
 
@@ -117,7 +117,10 @@ impl RecordSelection {
         record.partition = self.partition.or(record.partition);
         // `skip` resumes an earlier import, which did not count the invalid records that it skipped.
         if self.skip == 0 || self.skip_wrong {
-            let encoded = self.encoder.encode(&mut record);
+            let encoded = self
+                .encoder
+                .iter()
+                .try_for_each(|encoder| encoder.encode(&mut record));
             encoded.map_err(|error| RejectedRecord {
                 name: SCHEMA_MISMATCH.into(),
                 error,

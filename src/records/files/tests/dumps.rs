@@ -18,7 +18,7 @@ fn record(
         headers: headers.iter().map(header).collect(),
         partition: Some(PartitionIndex(2)),
         timestamp_ms: Some(timestamp_ms),
-        line: 0,
+        ..FileRecord::default()
     }
 }
 

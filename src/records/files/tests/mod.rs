@@ -1,6 +1,7 @@
 //! Tests of reading real-world files and of round trips.
 
 mod chunks;
+mod decoded;
 mod dumps;
 mod guesses;
 mod mistakes;

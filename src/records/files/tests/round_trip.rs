@@ -70,7 +70,7 @@ fn record() -> impl Strategy<Value = FileRecord> {
             headers,
             partition: Some(PartitionIndex(partition)),
             timestamp_ms,
-            line: 0,
+            ..FileRecord::default()
         },
     )
 }

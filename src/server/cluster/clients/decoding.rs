@@ -9,6 +9,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use klar_base::ids::Offset;
+use klar_client::FetchedRecords;
 use klar_decode::{
     FilterError, FilterKind, FilterVerdict, InputHeaders, RecordDecoder, RecordFilter, RecordInput,
     SchemaLookup, SchemaNeeded,
@@ -26,6 +27,8 @@ use crate::link::{ClusterRequest, SchemaUpdate, call, stopping_failure};
 const MAX_WANTED_SCHEMAS: usize = 64;
 /// When a job has looked up this many schemas, it forgets them. A copy may use 2,000.
 const MAX_REMEMBERED_SCHEMAS: usize = 2_048;
+/// A sample of keys ends with the batch in which it has passed this many bytes of records.
+const KEY_SAMPLE_BYTES: u64 = 256 * 1024;
 
 /// Looks up the schemas of one job. Its clones share the results, so that each schema is fetched once.
 #[derive(Clone, Default)]
@@ -122,6 +125,15 @@ impl TopicDecoder {
         }
     }
 
+    pub fn wants_keys(&self) -> bool {
+        self.decoder.wants_keys()
+    }
+
+    /// See [`RecordDecoder::sample_key`].
+    pub fn sample_key(&mut self, key: Option<&[u8]>) {
+        self.decoder.sample_key(key);
+    }
+
     /// Repeats a call of the decoder until it has the schemas for it.
     pub async fn call<T>(
         &mut self,
@@ -139,6 +151,16 @@ impl TopicDecoder {
         let found = self.finder.find(&lookup).await?;
         self.decoder.provide(lookup, found);
         Ok(())
+    }
+}
+
+/// Shows a decoder the keys of the records that it is about to decode, until it has guessed their format.
+pub fn sample_fetched_keys(decoder: &mut RecordDecoder, fetched: &FetchedRecords) {
+    if decoder.wants_keys() {
+        // Reading the records reports a damaged batch.
+        let _ = fetched
+            .clone()
+            .visit_next(KEY_SAMPLE_BYTES, |record| decoder.sample_key(record.key));
     }
 }
 
@@ -202,6 +224,12 @@ impl RangeFilter {
             }
         }
         Some(false)
+    }
+
+    pub fn sample_keys(&mut self, fetched: &FetchedRecords) {
+        if !self.filters.is_empty() {
+            sample_fetched_keys(&mut self.decoder.decoder, fetched);
+        }
     }
 
     pub fn is_waiting(&self) -> bool {

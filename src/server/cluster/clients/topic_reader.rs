@@ -268,6 +268,10 @@ impl TopicRangeReader {
 
     /// Passes the matching records of the next batches to the merge, and returns the offset at which to continue.
     fn decode_step(&mut self, fetched: &mut FetchedRecords) -> Result<Offset, Failure> {
+        if let Some(matcher) = &mut self.matcher {
+            matcher.sample_keys(fetched);
+        }
+
         let partition = fetched.partition;
         let (mut found, mut unread) = (Vec::new(), fetched.from);
         let mut first_undecided = None;
@@ -425,7 +429,7 @@ pub fn file_record(partition: PartitionIndex, record: &RecordView<'_>) -> FileRe
         headers: owned.headers,
         partition: Some(partition),
         timestamp_ms: Some(owned.timestamp_ms),
-        line: 0,
+        ..FileRecord::default()
     }
 }
 

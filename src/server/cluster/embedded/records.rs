@@ -176,6 +176,10 @@ impl Cluster {
             let formats = context.snapshot().await?.topic_formats.get(topic).cloned();
             let finder = SchemaFinder::for_cluster(context.requests.clone());
             let mut decoder = TopicDecoder::new(topic, formats.unwrap_or_default(), finder);
+            for record in records {
+                decoder.sample_key(record.as_input().key);
+            }
+
             let mut values = Vec::with_capacity(records.len());
             for record in records.iter().map(TopicRecord::as_input) {
                 values.push(

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use klar_base::ids::PartitionIndex;
+use klar_client::FetchedRecords;
 use klar_decode::{
     FilterVerdict, RecordDecoder, RecordFilter, RecordInput, SchemaLookup, SchemaNeeded,
     SearchScope,
@@ -13,6 +14,7 @@ use klar_model::{
 };
 use klar_protocol::records::{RecordView, murmur2};
 
+use crate::clients::decoding::sample_fetched_keys;
 use crate::clients::registry_client::SchemaResult;
 
 /// A decoder remembers a failed lookup, so a long search replaces it in case the registry has come back.
@@ -98,6 +100,12 @@ impl RecordMatcher {
             self.first_failed_lookup.get_or_insert_with(Instant::now);
         }
         self.decoder.provide(lookup, schema);
+    }
+
+    pub fn sample_keys(&mut self, fetched: &FetchedRecords) {
+        if self.is_decoding() {
+            sample_fetched_keys(&mut self.decoder, fetched);
+        }
     }
 
     /// Returns the record's row if it matches.

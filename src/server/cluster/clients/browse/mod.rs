@@ -365,6 +365,7 @@ impl RecordBrowser {
         if self.matcher.is_due_to_retry_lookups() {
             self.reset_decoder();
         }
+        self.matcher.sample_keys(&fetched);
         let (partition, from) = (fetched.partition, fetched.from);
         let is_forward = !matches!(self.start(), BrowseFrom::Newest | BrowseFrom::LiveTail);
         let Some(scan) = self.scans.get_mut(&partition) else {

@@ -13,6 +13,7 @@ use klar_model::{
 };
 use klar_protocol::records::{BatchHeader, batches};
 
+use crate::clients::decoding::sample_fetched_keys;
 use crate::clients::registry_client::SchemaResult;
 
 /// A step ends with the batch in which it has labelled this many bytes of records.
@@ -153,6 +154,10 @@ impl TopicLabeller {
     /// # Errors
     /// The next record needs a schema.
     pub fn label_next(&mut self, fetched: &mut FetchedRecords) -> Result<(), SchemaNeeded> {
+        if let Some(decoder) = &mut self.decoder {
+            sample_fetched_keys(decoder, fetched);
+        }
+
         let headers = batches(&fetched.batches).map_while(Result::ok);
         let headers: Vec<BatchHeader> = headers.map(|batch| *batch.header()).collect();
         let (partition, mut waiting) = (fetched.partition, None);

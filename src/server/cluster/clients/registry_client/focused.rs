@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use klar_decode::{RecordDecoder, RecordInput, SchemaLookup, SchemaNeeded};
 use klar_model::{
-    CellKind, DETAIL_BYTES, DecodedPart, DecodedRecord, FieldTreeLimit, FocusedRecordFields,
-    RecordDetail, RecordFormat, RecordLookup, TopicFormats,
+    BrowseSnapshot, CellKind, DETAIL_BYTES, DecodedPart, DecodedRecord, FieldTreeLimit,
+    FocusedRecordFields, RecordDetail, RecordFormat, RecordLookup, TopicFormats,
 };
 
 use super::SchemaResult;
@@ -32,6 +32,7 @@ impl FocusedRecordDecoder {
         &mut self,
         lookup: Option<&Arc<RecordLookup>>,
         formats: &BTreeMap<String, TopicFormats>,
+        browse: Option<&BrowseSnapshot>,
         look_up: impl FnMut(&SchemaLookup) -> Option<SchemaResult>,
     ) -> Option<Arc<FocusedRecordFields>> {
         self.decoded.take_if(|(known, _)| Some(&*known) != lookup);
@@ -43,7 +44,7 @@ impl FocusedRecordDecoder {
         }
         // Outdated fields stay visible until their replacement is ready, so the inspector does not flicker.
         if (self.decoded.is_none() || self.is_stale)
-            && let Some(decoded) = self.decode_record(record, formats, look_up)
+            && let Some(decoded) = self.decode_record(record, formats, browse, look_up)
         {
             let fields = FocusedRecordFields {
                 topic: record.topic.clone(),
@@ -61,6 +62,7 @@ impl FocusedRecordDecoder {
         &mut self,
         record: &RecordDetail,
         formats: &BTreeMap<String, TopicFormats>,
+        browse: Option<&BrowseSnapshot>,
         mut look_up: impl FnMut(&SchemaLookup) -> Option<SchemaResult>,
     ) -> Option<DecodedRecord> {
         let known = self
@@ -74,6 +76,8 @@ impl FocusedRecordDecoder {
                 RecordDecoder::new(&record.topic, formats),
             )
         });
+        decoder.assume_key_format(browse.and_then(|browse| listed_key_format(browse, record)));
+
         let mut has_every_schema = true;
         let mut decoded = loop {
             match decoder.decode(&RecordInput::from_detail(record), FieldTreeLimit::DETAIL) {
@@ -97,6 +101,19 @@ impl FocusedRecordDecoder {
         }
         Some(decoded)
     }
+}
+
+/// The format that a search has guessed for this key, or else for the topic's other keys of its length.
+fn listed_key_format(browse: &BrowseSnapshot, record: &RecordDetail) -> Option<RecordFormat> {
+    let mut alike = browse.rows.iter().filter(|row| {
+        row.topic.as_deref().unwrap_or(&browse.query.topic) == record.topic
+            && row.key_len == record.key_len
+    });
+    let row = alike
+        .clone()
+        .find(|row| row.key == record.key)
+        .or_else(|| alike.next())?;
+    Some(row.decoded.as_ref()?.key.as_ref()?.format)
 }
 
 /// A snapshot has only the beginning of a very large key or value.

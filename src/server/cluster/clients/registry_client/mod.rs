@@ -234,9 +234,12 @@ impl SchemaService {
             lookups.get(lookup, || source.client(&describe_query(&lookup.query)))
         };
         ClusterSnapshot {
-            record_fields: self
-                .focused
-                .decode(snapshot.record.as_ref(), &self.formats, look_up),
+            record_fields: self.focused.decode(
+                snapshot.record.as_ref(),
+                &self.formats,
+                snapshot.browse.as_deref(),
+                look_up,
+            ),
             registry: match source {
                 RegistrySource::Own(own) => own.clone(),
                 RegistrySource::Remote(remote) => remote.as_ref().map(RemoteRegistry::snapshot),

@@ -9,8 +9,8 @@ use klar_decode::{FilterKind, RecordEncoder, RecordFilter, SchemaLookup, SearchS
 use klar_files::{DecodedPayload, FileRecord, RecordWriter};
 use klar_model::amounts::pluralize;
 use klar_model::{
-    CommandSuccess, ExportPlan, Failure, FileFormat, FormatChoice, RecordFormat, RecordPart,
-    SchemaQuery,
+    CommandSuccess, ExportEnd, ExportPlan, Failure, FileFormat, FormatChoice, Isolation,
+    RecordPart, SchemaQuery,
 };
 use klar_os::AtomicFile;
 use tokio::sync::mpsc;
@@ -27,6 +27,8 @@ use crate::link::{ExportRequest, TransferProgress, TransferResult};
 const CLIENT_ID: &str = "klar-export";
 /// Bytes written at a time.
 const WRITE_BYTES: usize = 512 * 1024;
+/// The format of keys is guessed from the first records of this many partitions.
+const MAX_SAMPLED_PARTITIONS: usize = 8;
 
 /// The destination of an export.
 pub enum ExportSink {
@@ -161,6 +163,13 @@ impl RunningExport {
             check_proto_file(&finder, format).await?;
         }
         let decoder = || TopicDecoder::new(&plan.topic, decoding.formats.clone(), finder.clone());
+        let mut decoders = [decoder(), decoder()];
+        if decoders[0].wants_keys() && (decoding.decode || filter.kind() != FilterKind::Everything)
+        {
+            sample_keys(context, plan, &mut decoders).await?;
+        }
+        let [for_filter, for_output] = decoders;
+
         let mut driver = context.driver().await?.in_cluster_time();
         let spans = find_spans(&mut driver, CLIENT_ID, plan, *isolation).await?;
         let followed = if *follow {
@@ -177,13 +186,13 @@ impl RunningExport {
             RecordWriter::new
         };
         Ok(RunningExport {
-            source: source.matching(RangeFilter::new(decoder(), &filters)),
+            source: source.matching(RangeFilter::new(for_filter, &filters)),
             followed,
             writer: new_writer(
                 plan.format.unwrap_or(format),
                 plan.separator.unwrap_or(separator),
             ),
-            decoder: decoding.decode.then(decoder),
+            decoder: decoding.decode.then_some(for_output),
             filter_kind,
             records: 0,
             undecodable: 0,
@@ -220,6 +229,10 @@ impl RunningExport {
                 self.writer.write(&record, offset, text);
                 continue;
             };
+            // A followed topic may have had too few keys at the start.
+            if request.follow {
+                decoder.sample_key(record.key.as_deref());
+            }
             let parts = [
                 decode(decoder, offset, &record, RecordPart::Key).await?,
                 decode(decoder, offset, &record, RecordPart::Value).await?,
@@ -239,6 +252,10 @@ impl RunningExport {
             sentences.push(format!(
                 "{undecodable} could not be decoded; the output has the reason and the bytes."
             ));
+        }
+        if self.writer.inexact_lines() > 0 {
+            let values = pluralize(self.writer.inexact_lines(), "value");
+            sentences.push(format!("An import of these lines would change the bytes of {values}; JSON and tables keep them."));
         }
         sentences.extend(self.source.undecided().sentences());
         if self.records == 0 && self.filter_kind == FilterKind::Text {
@@ -265,17 +282,39 @@ async fn decode(
     record: &FileRecord,
     part: RecordPart,
 ) -> Result<DecodedPayload, Failure> {
-    let (input, mut json) = (record_input(offset, record), Vec::new());
-    let written = decoder.call(|decoder| decoder.write_json(&input, part, &mut json));
-    Ok(match written.await? {
-        Ok(None | Some(RecordFormat::Text)) => DecodedPayload::Stored,
-        Ok(Some(RecordFormat::Bytes)) => DecodedPayload::Bytes,
-        Ok(Some(_)) => match String::from_utf8(json) {
-            Ok(json) => DecodedPayload::Json(json),
-            Err(error) => DecodedPayload::Undecodable(error.to_string()),
-        },
-        Err(why) => DecodedPayload::Undecodable(why),
-    })
+    let input = record_input(offset, record);
+    decoder
+        .call(|decoder| DecodedPayload::new(decoder, &input, part))
+        .await
+}
+
+/// Shows the decoders the first keys of the topic, so that the format of a key depends on neither range nor filter.
+async fn sample_keys(
+    context: &JobContext,
+    plan: &ExportPlan,
+    decoders: &mut [TopicDecoder; 2],
+) -> Result<(), Failure> {
+    let whole = ExportPlan {
+        from: ExportEnd::Log,
+        until: ExportEnd::Log,
+        ..plan.clone()
+    };
+    let isolation = Isolation::ReadUncommitted;
+    let mut driver = context.driver().await?.in_cluster_time();
+    let spans = find_spans(&mut driver, CLIENT_ID, &whole, isolation).await?;
+    let filled = spans.into_iter().filter(|(_, (start, end))| start < end);
+    let spans = filled.take(MAX_SAMPLED_PARTITIONS).collect();
+
+    let mut source = TopicRangeReader::new(driver, CLIENT_ID, (&plan.topic, spans), isolation);
+    // A damaged batch only ends the sample: it may be outside the range to export.
+    while decoders[0].wants_keys() && source.wait(|_| {}).await.unwrap_or(false) {
+        while let Some((_, record)) = source.next() {
+            for decoder in &mut *decoders {
+                decoder.sample_key(record.key.as_deref());
+            }
+        }
+    }
+    Ok(())
 }
 
 /// A wrong file or message fails the export, because it would make every record undecodable.

@@ -1,0 +1,185 @@
+//! The columns `key_stored_as` and `value_stored_as`, with which an import turns decoded text back into its bytes.
+//!
+//! An export encodes each text again. Where that gives other bytes, the column has the stored ones, with a checksum of
+//! the text so that an edit is never ignored. `docs/reference/files.md` has the syntax.
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use klar_decode::{SchemaOrigin, encode_fixed_width};
+use klar_model::RecordFormat;
+use ring::digest::{SHA256, digest};
+
+use super::{excerpt, json};
+
+/// The member in which a plain line names its Protobuf message.
+pub const MESSAGE_MEMBER: &str = "@type";
+
+const FIXED_WIDTH_FORMATS: [(&str, RecordFormat); 6] = [
+    ("short", RecordFormat::Short),
+    ("integer", RecordFormat::Integer),
+    ("long", RecordFormat::Long),
+    ("float", RecordFormat::Float),
+    ("double", RecordFormat::Double),
+    ("uuid", RecordFormat::Uuid),
+];
+
+/// A key or value as compact JSON, and what it was decoded from.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct DecodedJson {
+    pub json: String,
+    pub format: RecordFormat,
+    pub schema: Option<SchemaOrigin>,
+}
+
+impl DecodedJson {
+    /// The column's content. `text` is what an import reads in place of `bytes`. `None` if they are equal.
+    pub fn stored_as(&self, text: Option<&[u8]>, bytes: &[u8]) -> Option<String> {
+        let original = || format!("check={} bytes={}", checksum(text), STANDARD.encode(bytes));
+        if let Some(schema) = &self.schema {
+            let mut words = vec![format!("registry schema={:08x}", schema.fingerprint)];
+            words.extend(schema.id.map(|id| format!("id={id}")));
+            words.extend(schema.message.iter().map(|name| format!("message={name}")));
+            if !(schema.is_reproducible && text.is_some_and(|text| self.is_meant_by(text))) {
+                words.push(format!("start={} {}", schema.start, original()));
+            }
+            return Some(words.join(" "));
+        }
+        if text == Some(bytes) {
+            return None;
+        }
+
+        let gives_bytes = |name| {
+            text.is_some_and(|text| {
+                StoredAs(name)
+                    .encode(text)
+                    .is_ok_and(|encoded| encoded == bytes)
+            })
+        };
+        let fixed = FIXED_WIDTH_FORMATS
+            .iter()
+            .find(|(_, format)| *format == self.format);
+        let name = match (fixed, self.format) {
+            (Some((name, _)), _) => *name,
+            (_, RecordFormat::Json) if gives_bytes("spaced-json") => {
+                return Some("spaced-json".into());
+            }
+            (_, RecordFormat::Json) => "json",
+            _ => "binary",
+        };
+        Some(if gives_bytes(name) {
+            name.to_owned()
+        } else {
+            format!("{name} {}", original())
+        })
+    }
+
+    /// Whether an encoder takes the text for this JSON. A table may reorder fields, and a string loses its quotes.
+    fn is_meant_by(&self, text: &[u8]) -> bool {
+        if !self.json.starts_with('"') {
+            return text == self.json.as_bytes();
+        }
+        let text = String::from_utf8_lossy(text);
+        !text.trim_start().starts_with(['{', '[', '"', '\0']) && json::check(&text, 0).is_err()
+    }
+
+    /// The JSON for a plain line, which has no column to name a Protobuf message in.
+    pub fn line(&self) -> String {
+        let schema = self
+            .schema
+            .as_ref()
+            .filter(|schema| !schema.is_default_message);
+        match schema
+            .and_then(|schema| schema.message.as_ref())
+            .zip(self.json.strip_prefix('{'))
+        {
+            Some((name, "}")) => format!("{{\"{MESSAGE_MEMBER}\":\"{name}\"}}"),
+            Some((name, rest)) => format!("{{\"{MESSAGE_MEMBER}\":\"{name}\",{rest}"),
+            None => self.json.clone(),
+        }
+    }
+
+    /// Whether an import of [`DecodedJson::line`] gives these bytes, with their schema if they have one.
+    pub fn survives_as_line(&self, bytes: &[u8]) -> bool {
+        self.schema
+            .as_ref()
+            .map_or(self.json.as_bytes() == bytes, |schema| {
+                schema.is_reproducible
+            })
+    }
+}
+
+/// The content of such a column: a format, and then `name=value` pairs.
+#[derive(Clone, Copy)]
+pub struct StoredAs<'a>(pub &'a str);
+
+impl<'a> StoredAs<'a> {
+    pub fn get(self, name: &str) -> Option<&'a str> {
+        self.0
+            .split(' ')
+            .find_map(|pair| pair.strip_prefix(name)?.strip_prefix('='))
+    }
+
+    /// The stored bytes, if the column has them and the text is as it was exported.
+    pub fn original(self, text: Option<&[u8]>) -> Result<Option<Vec<u8>>, String> {
+        let base64 = self
+            .get("bytes")
+            .filter(|_| self.get("check") == Some(&checksum(text)));
+        let bytes = base64.map(|base64| STANDARD.decode(base64)).transpose();
+        bytes.map_err(|_| "its stored bytes are not base64".to_owned())
+    }
+
+    /// The bytes for a key or value that is imported without a subject.
+    pub fn restore(self, text: Option<&[u8]>) -> Result<Option<Vec<u8>>, String> {
+        match self.original(text)? {
+            None => text.map(|text| self.encode(text)).transpose(),
+            original => Ok(original),
+        }
+    }
+
+    fn encode(self, text: &[u8]) -> Result<Vec<u8>, String> {
+        let name = self.0.split(' ').next().unwrap_or_default();
+        let string = String::from_utf8_lossy(text);
+        let is_json = || json::check(&string, 0).is_ok();
+        if let Some((_, format)) = FIXED_WIDTH_FORMATS.iter().find(|(known, _)| *known == name) {
+            let json = if is_json() {
+                string.to_string()
+            } else {
+                json::quoted(&string)
+            };
+            return encode_fixed_width(*format, json.as_bytes()).map_err(|error| error.message);
+        }
+
+        match name {
+            "spaced-json" if is_json() => Ok(with_spaces(&json::compact(&string))),
+            "json" | "spaced-json" => Ok(text.to_vec()),
+            "registry" => Err("it was stored with a schema".into()),
+            "binary" => Err("it was edited, and cannot be encoded without a schema".into()),
+            _ => Err(format!("`{}` is not a format", excerpt(name))),
+        }
+    }
+}
+
+fn checksum(text: Option<&[u8]>) -> String {
+    let Some(text) = text else {
+        return "null".into();
+    };
+    let hash = digest(&SHA256, text);
+    let first = hash.as_ref().first_chunk().expect("SHA-256 has 32 bytes");
+    format!("{:016x}", u64::from_be_bytes(*first))
+}
+
+/// Puts a space after each comma and colon, as Python's `json.dumps` does.
+fn with_spaces(compact: &str) -> Vec<u8> {
+    let (mut spaced, mut in_string, mut is_escaped) = (Vec::new(), false, false);
+    for byte in compact.bytes() {
+        spaced.push(byte);
+        match byte {
+            _ if is_escaped => is_escaped = false,
+            b'\\' => is_escaped = true,
+            b'"' => in_string = !in_string,
+            b',' | b':' if !in_string => spaced.push(b' '),
+            _ => {}
+        }
+    }
+    spaced
+}
