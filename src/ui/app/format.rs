@@ -87,19 +87,6 @@ impl From<WallTime> for TimestampMs {
     }
 }
 
-// For the callers that do not name their clock yet.
-impl From<i64> for TimestampMs {
-    fn from(ms: i64) -> TimestampMs {
-        TimestampMs(ms)
-    }
-}
-
-impl From<Time> for TimestampMs {
-    fn from(time: Time) -> TimestampMs {
-        TimestampMs(time.as_ms())
-    }
-}
-
 static ZONE: OnceLock<TimeZone> = OnceLock::new();
 
 thread_local! {
@@ -221,7 +208,7 @@ pub fn date_time_with_zone(time: impl Into<TimestampMs>) -> String {
 }
 
 /// The time alone if it is on the same day as `now`, else date and time.
-pub fn moment(now: impl Into<TimestampMs>, time: impl Into<TimestampMs>) -> String {
+pub fn moment(now: WallTime, time: impl Into<TimestampMs>) -> String {
     let time = time.into();
     if time.0 >= 0 && date(time) == date(now) {
         time_of_day(time)
@@ -231,7 +218,7 @@ pub fn moment(now: impl Into<TimestampMs>, time: impl Into<TimestampMs>) -> Stri
 }
 
 /// Like [`moment`], for narrow columns: on another day, only the date, hour and minute.
-pub fn short_moment(now: impl Into<TimestampMs>, time: impl Into<TimestampMs>) -> String {
+pub fn short_moment(now: WallTime, time: impl Into<TimestampMs>) -> String {
     let time = time.into();
     if time.0 >= 0 && date(time) == date(now) {
         time_of_day(time)

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, Sender, TryRecvError, channel};
 
-use klar_model::{ClusterEvent, EventFormat, Failure};
+use klar_model::{ClusterEvent, ClusterSnapshot, EventFormat, Failure};
 use klar_os::AtomicFile;
 
 use crate::format;
@@ -64,10 +64,14 @@ impl FileExportTask {
 }
 
 /// Writes events, one per line.
-pub fn event_lines(events: Vec<Arc<ClusterEvent>>, form: EventFormat) -> ContentWriter {
+pub fn event_lines(
+    snapshot: Arc<ClusterSnapshot>,
+    events: Vec<Arc<ClusterEvent>>,
+    form: EventFormat,
+) -> ContentWriter {
     Box::new(move |file| {
         for event in &events {
-            writeln!(file, "{}", event.line(form))?;
+            writeln!(file, "{}", snapshot.event_line(event, form))?;
         }
         Ok(format::pluralize(events.len() as u64, "event"))
     })
@@ -133,7 +137,7 @@ mod tests {
             path: path.to_owned(),
             replace,
         };
-        let contents = event_lines(events(), form);
+        let contents = event_lines(Arc::default(), events(), form);
         let export = FileExportTask::spawn(&egui::Context::default(), target, contents);
         export.receiver.recv().unwrap()
     }

@@ -4,7 +4,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use egui::Ui;
-use klar_base::ids::Time;
+use klar_base::wall_clock::WallTime;
 use klar_model::{ClusterEvent, EventFormat};
 
 use super::file_field::{FileField, FilePurpose, timestamped_path};
@@ -25,7 +25,7 @@ pub struct ExportEventsDialog {
 
 impl ExportEventsDialog {
     /// Proposes a file. Call when the dialog opens.
-    pub fn on_open(&mut self, now: Time) {
+    pub fn on_open(&mut self, now: WallTime) {
         if !self.write.is_in_progress() {
             *self = ExportEventsDialog {
                 file: FileField::new(&timestamped_path(now, "events", self.format.extension())),
@@ -95,7 +95,7 @@ impl ExportEventsDialog {
             path: self.file.file(),
             replace: self.file.is_chosen(),
         };
-        let contents = event_lines(events, self.format);
+        let contents = event_lines(Arc::clone(view.snapshot), events, self.format);
         self.write
             .start(FileExportTask::spawn(view.ctx, target, contents));
     }

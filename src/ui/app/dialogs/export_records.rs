@@ -1,7 +1,7 @@
 //! The dialog that writes records of a topic to a file: all of them, a range, one partition, or what a search finds.
 
 use egui::{ComboBox, Label, RichText, Role, Ui, WidgetInfo};
-use klar_base::ids::Time;
+use klar_base::wall_clock::WallTime;
 use klar_model::{BrowseQuery, ExportPlan, TopicSnapshot, one_line};
 
 use super::file_field::{FileField, FilePurpose, timestamped_path};
@@ -47,7 +47,11 @@ impl ExportRecordsDialog {
             .subjects_of(view.snapshot, topic)
             .is_empty();
         *self = ExportRecordsDialog {
-            file: FileField::new(&timestamped_path(view.now, topic, FILE_TYPES[0].extension)),
+            file: FileField::new(&timestamped_path(
+                view.wall_time(),
+                topic,
+                FILE_TYPES[0].extension,
+            )),
             form,
             ..ExportRecordsDialog::default()
         };
@@ -95,7 +99,7 @@ impl ExportRecordsDialog {
             });
             facts.field("Filter", |ui| draw_filter(ui, &mut self.form));
             facts.field("Format", |ui| {
-                self.draw_format_choice(ui, view.now);
+                self.draw_format_choice(ui, view.wall_time());
                 ui.checkbox(&mut self.form.decode, "Decode keys and values")
                     .on_hover_text("Writes them as JSON, as the Records tab shows them, instead of their exact bytes");
             });
@@ -129,7 +133,7 @@ impl ExportRecordsDialog {
     }
 
     /// Draws the choice of file format, which is determined by the file's extension.
-    fn draw_format_choice(&mut self, ui: &mut Ui, now: Time) {
+    fn draw_format_choice(&mut self, ui: &mut Ui, now: WallTime) {
         let current = ExportFileType::from_path(&self.file.file());
         ui.horizontal(|ui| {
             for kind in FILE_TYPES {

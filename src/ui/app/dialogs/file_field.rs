@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::task::Poll;
 
 use egui::Ui;
-use klar_base::ids::Time;
+use klar_base::wall_clock::WallTime;
 use klar_model::file_name_part;
 
 use crate::desktop::file_picker::NativeFilePicker;
@@ -117,8 +117,8 @@ impl FileField {
 }
 
 /// A path in the user's home directory, named after its content and the time: `klar-events-2026-11-21-221705.txt`.
-pub fn timestamped_path(now: Time, what: &str, extension: &str) -> PathBuf {
-    let moment: String = format::date_time(now.as_ms())
+pub fn timestamped_path(now: WallTime, what: &str, extension: &str) -> PathBuf {
+    let moment: String = format::date_time(now)
         .chars()
         .map(|c| if c == ' ' { '-' } else { c })
         .filter(|c| *c != ':')

@@ -221,15 +221,15 @@ impl DialogHost {
         self.start_file.on_open();
         self.copying.on_close();
         match &view.state.dialog.clone() {
-            Some(DialogKind::ExportEvents) => self.export_events.on_open(view.now),
+            Some(DialogKind::ExportEvents) => self.export_events.on_open(view.wall_time()),
             Some(DialogKind::Copy(start)) => self.copying.on_open(view, start),
-            Some(DialogKind::SaveImage(kind)) => self.image.on_open(view.now, *kind),
+            Some(DialogKind::SaveImage(kind)) => self.image.on_open(view.wall_time(), *kind),
             Some(DialogKind::TopicFormats(name)) => self.topic_formats.on_open(view, name),
             Some(DialogKind::Inject) => {
                 self.anchor = DialogAnchor::at(theme::injections::DIALOG_TOP)
             }
             Some(DialogKind::SaveCapture) => self.capture.on_open(view),
-            Some(DialogKind::SaveRecording) => self.recording.on_open(view.now),
+            Some(DialogKind::SaveRecording) => self.recording.on_open(view.wall_time()),
             Some(DialogKind::ImportRecords(file, topic)) => {
                 let was_open = matches!(before, Some(DialogKind::ImportRecords(..)));
                 let import = &mut self.import_records;

@@ -27,7 +27,7 @@ impl SaveCaptureDialog {
     pub fn on_open(&mut self, view: &ViewContext<'_>) {
         let page = view.traffic_page();
         self.requests = page.map(|page| page.requests.clone()).unwrap_or_default();
-        self.file = FileField::new(&timestamped_path(view.now, "traffic", "jsonl"));
+        self.file = FileField::new(&timestamped_path(view.wall_time(), "traffic", "jsonl"));
         self.write.clear_failure();
     }
 

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use egui::Ui;
-use klar_base::ids::Time;
+use klar_base::wall_clock::WallTime;
 
 use super::file_field::{FileField, FilePurpose, timestamped_path};
 use super::file_write::DialogFileWrite;
@@ -28,7 +28,7 @@ pub struct SaveImageDialog {
 
 impl SaveImageDialog {
     /// Proposes a file. Call when the dialog opens.
-    pub fn on_open(&mut self, now: Time, kind: ImageKind) {
+    pub fn on_open(&mut self, now: WallTime, kind: ImageKind) {
         self.file = FileField::new(&match kind {
             ImageKind::Diagram => timestamped_path(now, "cluster", "png"),
             ImageKind::Failover => timestamped_path(now, "failover", "gif"),
@@ -122,7 +122,7 @@ fn describe(view: &ViewContext<'_>, kind: ImageKind) -> Option<String> {
                 "The failover of broker {} at {}, in slow motion with a pause at each stage. The animation has \
                  {width} × {height} pixels and repeats.",
                 failover.broker,
-                format::time_of_day(failover.began().as_ms())
+                format::time_of_day(view.wall_time_at(failover.began()))
             )
         }
     })

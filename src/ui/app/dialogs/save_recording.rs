@@ -1,7 +1,7 @@
 //! The dialog that writes the last minutes to a file that another klar opens.
 
 use egui::Ui;
-use klar_base::ids::Time;
+use klar_base::wall_clock::WallTime;
 use klar_source::recording::RecordingAppendix;
 
 use super::file_field::{FileField, FilePurpose, timestamped_path};
@@ -21,7 +21,7 @@ pub struct SaveRecordingDialog {
 
 impl SaveRecordingDialog {
     /// Proposes a file. Call when the dialog opens.
-    pub fn on_open(&mut self, now: Time) {
+    pub fn on_open(&mut self, now: WallTime) {
         if !self.write.is_in_progress() {
             *self = SaveRecordingDialog {
                 file: FileField::new(&timestamped_path(now, "recording", "klar")),
@@ -99,7 +99,7 @@ fn describe_recording(view: &ViewContext<'_>) -> String {
     let Some((first, last)) = view.recording.span() else {
         return "Nothing has been recorded yet.".to_owned();
     };
-    let time = |time: Time| format::time_of_day(time.as_ms());
+    let time = |time| format::time_of_day(view.wall_time_at(time));
     format!(
         "{} from {} to {}.",
         format::pluralize(view.recording.len() as u64, "snapshot"),

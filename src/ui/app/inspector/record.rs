@@ -11,6 +11,7 @@ use klar_model::{
 use super::record_fields::{self, InspectedRecord};
 use super::{header, record_writer};
 use crate::actions::follow_key::follow_record;
+use crate::format::TimestampMs;
 use crate::query::key_colours::key_of;
 use crate::query::record_fields::{clipboard_text, is_stored_as_text};
 use crate::query::share_groups::ShareGroupRecord;
@@ -99,7 +100,9 @@ fn draw_found(ui: &mut Ui, view: &mut ViewContext<'_>, detail: &RecordDetail) {
             "Create time"
         };
         widgets::heading(ui, kind);
-        let time = RichText::new(format::date_time_with_zone(detail.timestamp_ms));
+        let time = RichText::new(format::date_time_with_zone(TimestampMs(
+            detail.timestamp_ms,
+        )));
         ui.add(egui::Label::new(time.font(theme::mono())).selectable(true));
     });
     if record_writer::can_be_traced(view, detail) {
@@ -442,7 +445,7 @@ fn draw_batch_facts(ui: &mut Ui, view: &ViewContext<'_>, record: &RecordDetail) 
         facts.mono("Compression", &compression_text(record));
         facts.mono(
             "Newest",
-            &format::moment(view.wall_time().as_time(), batch.max_timestamp_ms),
+            &format::moment(view.wall_time(), TimestampMs(batch.max_timestamp_ms)),
         );
         if batch.transactional || batch.control {
             let kind = match (batch.transactional, batch.control) {

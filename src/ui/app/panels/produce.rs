@@ -5,6 +5,7 @@ use klar_base::ids::{PartitionIndex, partition_by_librdkafka, partition_for_key}
 use klar_model::{Acks, PartitionBy, RecordPart, TopicSnapshot};
 
 use super::{produce_field, produce_footer, produce_schema, produce_transactions};
+use crate::format::TimestampMs;
 use crate::forms::produce::{
     BytesField, COMPRESSIONS, FieldEncoding, HeaderInput, MAX_HEADER_ROWS, ProduceForm, ProduceMode,
 };
@@ -325,7 +326,7 @@ fn timestamp_field(ui: &mut Ui, form: &mut ProduceForm) {
         });
     });
     if let Ok(ms) = form.timestamp.trim().parse::<i64>() {
-        widgets::small(ui, &format::date_time_with_zone(ms));
+        widgets::small(ui, &format::date_time_with_zone(TimestampMs(ms)));
     }
 }
 

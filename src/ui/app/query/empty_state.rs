@@ -11,7 +11,7 @@ use super::groups::{partitions, state_label, transactional_id_label};
 use super::record_count::offsets_as_records;
 use super::reported::has_offsets;
 use super::transactions::blocking_transaction;
-use crate::format;
+use crate::format::{self, TimestampMs};
 
 /// Why something is empty, and the suggested remedy.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -177,7 +177,7 @@ fn start_is_past_the_end(
         }
         BrowseFrom::TimeMs(from) => {
             let newest = searched.iter().map(|p| p.max_timestamp_ms).max()?;
-            let newest = (newest < from).then(|| format::date_time(newest))?;
+            let newest = (newest < from).then(|| format::date_time(TimestampMs(newest)))?;
             Some(format!(
                 "The newest record is from {newest}, before the time you chose."
             ))

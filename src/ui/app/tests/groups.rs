@@ -7,6 +7,7 @@ use egui_kittest::kittest::{NodeT as _, Queryable};
 use klar_app::forms::reset::ResetStrategy;
 use klar_app::state::{ClientsTab, GroupTab, SelectedItem, ViewKey};
 use klar_base::ids::*;
+use klar_base::wall_clock::WallTime;
 use klar_diagnosis::{ResetRow, ResetTo};
 use klar_model::*;
 use klar_source::SnapshotSource as _;
@@ -399,7 +400,7 @@ fn bands_show_who_owned_a_partition_when() {
     window.run();
     let band = window.get_by_label_contains("orders-2: c2 since");
     let label = band.accesskit_node().label().unwrap();
-    let left = klar_app::format::time_of_day(NOW_MS - LEFT_MS);
+    let left = klar_app::format::time_of_day(WallTime::from_ms(NOW_MS - LEFT_MS));
     let left = left.rsplit_once('.').unwrap().0.to_owned();
     assert!(label.contains(&format!("then c1 since {left}")), "{label}");
     assert!(label.matches("c2 since").count() == 2, "{label}");

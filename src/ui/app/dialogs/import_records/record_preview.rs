@@ -4,7 +4,7 @@ use egui::Ui;
 use klar_base::ids::partition_for_key;
 use klar_files::{FileRecord, FormatSample};
 
-use crate::format;
+use crate::format::{self, TimestampMs};
 use crate::query::record_text::preview;
 use crate::theme::ColorTheme;
 use crate::widgets::{DataTable, TableCell, TableColumn};
@@ -59,7 +59,7 @@ fn draw_row(ui: &mut Ui, columns: &[TableColumn], record: &FileRecord, partition
         (None, None) => TableCell::mono("–").color(muted),
     };
     let time = match record.timestamp_ms {
-        Some(ms) => TableCell::mono(format::date_time(ms)),
+        Some(ms) => TableCell::mono(format::date_time(TimestampMs(ms))),
         None => TableCell::text("time of import").color(muted),
     };
     let headers = record.headers.iter().map(|(name, value)| {
