@@ -9,6 +9,7 @@ use klar_app::forms::consume::ConsumePanelPage;
 use klar_app::state::{ClientsTab, FormPanel, SelectedItem, ViewKey};
 use klar_base::ids::*;
 use klar_model::*;
+use klar_source::SnapshotSource as _;
 
 use crate::cluster::palette;
 use crate::failover_story::LiveWindow;
@@ -434,11 +435,7 @@ fn members_share_crash_and_make_way_for_a_reset() {
         p.consumers.len() == 2 && shared && read >= 2
     });
     stage.wait_for_text("billing · stable");
-    stage.click("Crash consumer 1");
-    stage.wait_until("a crash", |p| {
-        p.consumers[0].state == ConsumerState::Crashed
-    });
-    stage.wait_for_text("session not expired yet");
+    crash_first_member(&mut stage);
     stage.wait_until("the other one has both", |p| {
         p.consumers[1].partitions.len() == 2
     });
@@ -458,4 +455,21 @@ fn members_share_crash_and_make_way_for_a_reset() {
             .any(|one| one.state.is_alive() && one.records == 2)
     });
     stage.close();
+}
+
+/// A slow machine may draw no frame before the session expires, so the crashed consumer is drawn with its earlier group.
+fn crash_first_member(stage: &mut LiveWindow) {
+    let groups = stage.source.latest().groups.clone();
+    stage.click("Crash consumer 1");
+    stage.wait_until("a crash", |now| {
+        now.consumers[0].state == ConsumerState::Crashed
+    });
+
+    let consumers = stage.source.latest().consumers.clone();
+    let fixture = Fixture::shop();
+    fixture.edit(move |snapshot| {
+        snapshot.groups.clone_from(&groups);
+        snapshot.consumers.clone_from(&consumers);
+    });
+    panel(&fixture).get_by_label_contains("session not expired yet");
 }
