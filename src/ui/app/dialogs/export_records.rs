@@ -10,6 +10,7 @@ use crate::forms::export::{
     ExportFileType, ExportForm, FILE_TYPES, RangeBoundInput, RangeBoundKind, max_record_count,
 };
 use crate::forms::filter_check::{FILTER_HINT, FilterSyntaxCheck};
+use crate::query::record_count::offsets_as_records;
 use crate::query::reported;
 use crate::state::{DialogKind, TopicTab, ViewKey};
 use crate::theme::{ColorTheme, size, space};
@@ -202,16 +203,16 @@ fn draw_estimate(ui: &mut Ui, view: &ViewContext<'_>, plan: &Result<ExportPlan, 
         }
     };
     let topic = view.snapshot.topic(&plan.topic);
+    let records_text = |offsets| match reported::approx_prefix(view.snapshot) {
+        "" => offsets_as_records(view.snapshot, [plan.topic.as_str()], offsets),
+        prefix => format!("{prefix}{}", format::pluralize(offsets, "record")),
+    };
     let text = match topic.and_then(|topic| max_record_count(topic, plan)) {
         _ if topic.is_some_and(|topic| !topic.partitions.iter().all(reported::has_offsets)) => {
             "The number of records is not known".to_owned()
         }
-        Some(records) if plan.filter.is_empty() => format!(
-            "{}{}",
-            reported::approx_prefix(view.snapshot),
-            format::pluralize(records, "record")
-        ),
-        Some(records) => format!("Searches {}", format::pluralize(records, "record")),
+        Some(records) if plan.filter.is_empty() => records_text(records),
+        Some(records) => format!("Searches {}", records_text(records)),
         None => "Searches the records in that time range".to_owned(),
     };
     widgets::small(ui, &text);

@@ -348,12 +348,12 @@ impl ReplicaCatchUp {
         }
     }
 
-    /// `420 of 1,042 records (40 %)`.
+    /// `420 of 1,042 offsets (40 %)`.
     pub fn label(&self) -> String {
         if self.in_sync {
             return "in sync".to_owned();
         }
-        let of = format::pluralize(self.total, "record");
+        let of = format::pluralize(self.total, "offset");
         format!(
             "{} of {of} ({} %)",
             format::count(self.copied),

@@ -218,7 +218,7 @@ fn an_ongoing_move_shows_its_progress_and_can_be_cancelled() {
     window.get_by_label_contains("orders-0 on broker 4: adding");
     window.get_by_label("Moving orders-0");
     let far = format!(
-        "from broker 1 to broker 4 · broker 4: 345 of {} records (39 %)",
+        "from broker 1 to broker 4 · broker 4: 345 of {} offsets (39 %)",
         fixture_end(&fixture)
     );
     let said = window.query_all_by_label_contains(&far).count();

@@ -195,17 +195,17 @@ fn progress_counts_retained_offsets_and_is_100_only_when_caught_up() {
     (moving.adding, moving.removing) = (ids(&[4]), ids(&[2]));
     moving.log_start = Offset(100);
     for (end, percent, words) in [
-        (-1, 0, "0 of 1,000 records (0 %)"),
-        (519, 41, "419 of 1,000 records (41 %)"),
-        (1_099, 99, "999 of 1,000 records (99 %)"),
-        (1_100, 100, "1,000 of 1,000 records (100 %)"),
+        (-1, 0, "0 of 1,000 offsets (0 %)"),
+        (519, 41, "419 of 1,000 offsets (41 %)"),
+        (1_099, 99, "999 of 1,000 offsets (99 %)"),
+        (1_100, 100, "1,000 of 1,000 offsets (100 %)"),
     ] {
         moving.replicas[1].log_end = Offset(end);
         let progress = ReplicaCatchUp::for_replica(&moving, id(4)).expect("it is added");
         assert_eq!(progress.percent(), percent);
         assert_eq!(progress.label(), words);
     }
-    let sentence = "from broker 2 to broker 4 · broker 4: 1,000 of 1,000 records (100 %)";
+    let sentence = "from broker 2 to broker 4 · broker 4: 1,000 of 1,000 offsets (100 %)";
     assert_eq!(super::description(&moving), sentence);
     assert_eq!(ReplicaCatchUp::for_replica(&moving, id(2)), None);
 }

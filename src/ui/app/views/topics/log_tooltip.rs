@@ -76,7 +76,7 @@ pub fn draw(
                 "batch {} – {} ({})",
                 format::signed(first.0),
                 format::signed(end.0 - 1),
-                format::pluralize((*end - *first).unsigned_abs(), "record")
+                format::pluralize((*end - *first).unsigned_abs(), "offset")
             ),
         );
     }
