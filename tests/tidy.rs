@@ -48,14 +48,14 @@ const WITHOUT_EGUI: &[&str] = &["app/format", "app/query", "app/forms", "app/his
 /// The files of the window that may see whether a cluster is remote: the two that turn this into what the source
 /// knows, and those about the connection, its lock and its budget.
 const REMOTE_CONNECTION_FILES: &[&str] = &[
-    "app/query/source_profile.rs",
-    "app/query/reported.rs",
-    "app/actions/remote.rs",
-    "app/dialogs/unlock.rs",
-    "app/shell/remote.rs",
-    "app/state/copies.rs",
-    "app/view_context/remote.rs",
-    "app/views/connection.rs",
+    "query/source_profile.rs",
+    "query/reported.rs",
+    "app/features/remote/actions.rs",
+    "app/features/remote/unlock_dialog.rs",
+    "app/features/remote/status.rs",
+    "app/features/copying/state.rs",
+    "app/context/remote.rs",
+    "app/features/remote/connection_page.rs",
 ];
 
 /// Interfaces of a single operating system. Only the crate `os` may use them.
@@ -274,7 +274,7 @@ fn fail_on(broken: Vec<String>, rule: &str) {
     assert!(broken.is_empty(), "{rule}\n  {}\n", broken.join("\n  "));
 }
 
-/// The module path of a source file within its crate: `app/query/mod.rs` is `query`.
+/// The module path of a source file within its crate: `query/lib.rs` is `query`.
 fn module_path(path: &str) -> Vec<&str> {
     let path = path.trim_end_matches(".rs").trim_end_matches("/mod");
     path.trim_end_matches("/lib").split('/').skip(1).collect()
@@ -563,7 +563,7 @@ fn threads_share_no_locks() {
 fn colours_are_defined_only_in_the_theme() {
     let mut broken = Vec::new();
     for source in sources().iter().filter(|source| source.folder == "app") {
-        if source.path == "app/theme.rs" || source.path.starts_with("app/theme/") {
+        if source.path == "widgets/theme.rs" || source.path.starts_with("app/theme/") {
             continue;
         }
         for (number, line) in source.code.lines().enumerate() {
@@ -579,7 +579,7 @@ fn colours_are_defined_only_in_the_theme() {
             }
         }
     }
-    fail_on(broken, "a colour outside src/ui/app/theme.rs:");
+    fail_on(broken, "a colour outside src/ui/widgets/theme.rs:");
 }
 
 #[test]
@@ -795,7 +795,7 @@ fn the_scanner_sees_code_and_nothing_else() {
     assert_eq!(found, ["ids", "storage", "wire"]);
     let code = "use super::super::context::{A, B};\nuse crate::{format, query::{x, y}};\n\
                 pub(crate) fn draw() { super::card::draw(); }\n";
-    let module = module_path("app/views/cluster/mod.rs");
+    let module = module_path("app/features/cluster/view/mod.rs");
     let found: Vec<_> = imported_names(&module, code).into_iter().collect();
     assert_eq!(found, ["context", "format", "query"]);
     let graph = [("a", "b"), ("b", "c"), ("c", "b"), ("d", "e")];

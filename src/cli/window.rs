@@ -72,7 +72,7 @@ pub fn replay(file: &Path, reporter: StartupErrorReporter) -> ExitCode {
 /// The built-in lesson with this name or number, or else the lesson in this file.
 fn find_lesson(wanted: &str) -> Result<Arc<Lesson>, String> {
     let path = Path::new(wanted);
-    match klar_app::state::lessons::find(wanted) {
+    match klar_app::features::lessons::state::find(wanted) {
         Err(_) if path.exists() || wanted.ends_with(".toml") => {}
         built_in => return built_in,
     }

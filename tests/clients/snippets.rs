@@ -7,8 +7,8 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::OnceLock;
 
-use klar_app::query::snippets::SNIPPETS;
 use klar_model::{ClientLocation, ListenerRequirements, ListenerSnapshot, Route};
+use klar_query::snippets::SNIPPETS;
 
 use crate::broker::{self, ClusterUnderTest};
 use crate::install;

@@ -111,7 +111,7 @@ fn the_connected_cars_have_a_hot_and_a_cold_path() {
     let scene = dir.path().join("cars.toml");
     std::fs::write(
         &scene,
-        include_str!("../../src/ui/app/assets/scenes/connected-cars.toml"),
+        include_str!("../../src/ui/query/assets/scenes/connected-cars.toml"),
     )
     .unwrap();
     klar.ctl_ok(&["apply", scene.to_str().unwrap()]);

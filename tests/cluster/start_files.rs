@@ -275,7 +275,7 @@ fn scenes_and_examples_are_applied_as_they_stand() {
         )
         .unwrap();
     }
-    let mut files: Vec<_> = std::fs::read_dir(root.join("src/ui/app/assets/scenes"))
+    let mut files: Vec<_> = std::fs::read_dir(root.join("src/ui/query/assets/scenes"))
         .unwrap()
         .map(|entry| entry.unwrap().path())
         .collect();

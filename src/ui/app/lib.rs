@@ -27,57 +27,46 @@
 //!
 //! Reading order: `query`, `state`, `view_context`, `actions`, one of the `views`, `shell`.
 
-pub mod actions;
-mod clusters;
+pub mod components;
+pub mod context;
 pub mod desktop;
-pub mod dialogs;
-pub mod format;
-pub mod forms;
-pub mod history;
-pub mod image_export;
-pub mod input;
-pub mod inspector;
-pub mod panels;
-mod playback;
-pub mod query;
+pub mod features;
 pub mod shell;
-pub mod stage;
-pub mod state;
-pub mod theme;
-pub mod view_context;
-pub mod views;
-pub mod widgets;
 
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
-pub use clusters::{ClusterConnectionConfig, MainWindow, SavedClusters};
-pub use desktop::run::{WindowOpenError, WindowOptions, run, run_with_quit_handler};
 use jiff::tz::TimeZone;
 use klar_base::ids::Time;
 use klar_base::wall_clock::WallTime;
 use klar_model::{ClusterSnapshot, Command, Failure, RegistryCommand, SnapshotFocus, VisibleRows};
+use klar_query::history::MetricsHistory;
+use klar_query::history::request_animations::RequestAnimations;
+use klar_query::internal_topics::SchemasTopicMarker;
+use klar_query::replicas::has_session_countdown;
+use klar_query::source_profile::SourceProfile;
+use klar_query::{format, scenes};
 use klar_source::SnapshotSource;
 use klar_source::attached::AttachStatus;
 use klar_source::recording::{SnapshotRecorder, SnapshotRecording};
+use klar_widgets::input::click_guard;
+use klar_widgets::share_diagram;
 
+use self::context::state::notices::{NoticePolicy, NoticeQueue};
+use self::context::state::{DialogKind, PlaybackPosition, ThemeChoice, UiState, ViewKey};
+use self::context::{LatestState, ViewContext};
 use self::desktop::child_instance::ChildInstances;
+pub use self::desktop::run::{WindowOpenError, WindowOptions, run, run_with_quit_handler};
 use self::desktop::settings::SettingsFile;
-use self::history::MetricsHistory;
-use self::history::request_animations::RequestAnimations;
-use self::input::click_guard;
-use self::playback::SnapshotPlayer;
-use self::query::internal_topics::SchemasTopicMarker;
-use self::query::replicas::has_session_countdown;
-use self::query::scenes;
-use self::query::source_profile::SourceProfile;
-use self::state::lesson_clients::LessonClientFilter;
-use self::state::lessons::LessonInput;
-use self::state::notices::{NoticePolicy, NoticeQueue};
-use self::state::{DialogKind, PlaybackPosition, ThemeChoice, UiState, ViewKey};
-use self::view_context::{LatestState, ViewContext};
-use self::views::MainView;
+use self::features::lessons::client_filter::LessonClientFilter;
+use self::features::lessons::state::LessonInput;
+use self::features::transfers;
+pub use self::shell::clusters::MainWindow;
+pub use self::shell::clusters::saved::{ClusterConnectionConfig, SavedClusters};
+use self::shell::playback::SnapshotPlayer;
+use self::shell::views::{self, MainView};
+use self::shell::{actions, dialogs};
 
 /// Repaint interval while rates decay or a notice is shown.
 const SLOW_REPAINT_MS: u64 = 250;
@@ -320,7 +309,7 @@ impl App {
             abilities: past.map_or(self.source.abilities(), |past| past.source.abilities()),
             is_dark: ctx.theme() == egui::Theme::Dark,
             ctx: &ctx,
-            source: view_context::ConfirmationGate::new(
+            source: context::ConfirmationGate::new(
                 past.map_or(self.source.as_ref(), |past| &past.source),
             ),
         };
@@ -330,7 +319,7 @@ impl App {
         shell::draw(ui, &mut self.views, &mut context);
         self.dialogs.draw(&ctx, &self.views, &mut context);
         shell::draw_notices(&ctx, &mut context);
-        shell::handle_file_drop(&ctx, &mut context);
+        transfers::file_drop::handle_file_drop(&ctx, &mut context);
         shell::draw_glossary_popup(&ctx, &mut context);
         shell::draw_keys_and_clicks(&ctx, &mut context);
         // While the past is shown, focus and visible rows are not sent, so that what is being recorded does not change.
@@ -595,7 +584,7 @@ impl App {
 
     /// Requests another frame if this one showed a share group's lock running down. Playback has its own frames.
     fn schedule_lock_repaint(&self, ctx: &egui::Context, snapshot: &ClusterSnapshot) {
-        let is_shown = widgets::share_diagram::take_countdown(ctx);
+        let is_shown = share_diagram::take_countdown(ctx);
         let is_running = matches!(self.clock, WindowClock::Running { .. });
         if !is_shown || !is_running || self.state.playback.is_some() || snapshot.pace.paused {
             return;

@@ -7,8 +7,7 @@ use std::sync::mpsc::{Receiver, Sender, TryRecvError, channel};
 
 use klar_model::{ClusterEvent, ClusterSnapshot, EventFormat, Failure};
 use klar_os::AtomicFile;
-
-use crate::format;
+use klar_query::format;
 
 /// Where a file goes.
 #[derive(Debug, Clone, PartialEq, Eq)]

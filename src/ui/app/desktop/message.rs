@@ -8,10 +8,10 @@ use egui::{
     Align, CentralPanel, Frame, Key, Layout, RichText, ScrollArea, Ui, ViewportBuilder,
     ViewportCommand,
 };
+use klar_widgets::theme::{self, size, space};
+use klar_widgets::{button, primary_button};
 
 use super::run::run_native;
-use crate::theme::{self, size, space};
-use crate::widgets::{button, primary_button};
 
 const TITLE: &str = "klar did not start";
 const WINDOW_SIZE: [f32; 2] = [size::DIALOG, 220.0];

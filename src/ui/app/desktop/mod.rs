@@ -5,7 +5,6 @@ pub mod background_task;
 pub mod child_instance;
 pub mod export;
 pub mod file_picker;
-pub mod file_sample;
 pub mod message;
 mod placement;
 pub mod run;

@@ -4,10 +4,9 @@
 //! desktop's panels take, so a fixed margin stands for them.
 
 use egui::{Vec2, vec2};
+use klar_widgets::theme::size;
 use winit::dpi::{LogicalSize, PhysicalPosition};
 use winit::window::Window;
-
-use crate::theme::size;
 
 /// Room in points for a dock at the side, and for the title bar with a panel above and below it.
 const DESKTOP_MARGIN: Vec2 = vec2(80.0, 140.0);

@@ -10,11 +10,11 @@ use klar_os::{DesktopKeyring, ScreenPointer};
 use klar_source::SnapshotSource;
 use klar_source::recording::SnapshotRecording;
 use klar_source::remote::RemoteBackend;
+use klar_widgets::input::file_drop;
+use klar_widgets::theme::{self, size};
 
 use super::placement::fit_to_screen;
-use crate::input::file_drop;
-use crate::state::notices::NoticePolicy;
-use crate::theme::{self, size};
+use crate::context::state::notices::NoticePolicy;
 use crate::{App, ClusterConnectionConfig, MainWindow, SavedClusters};
 
 /// What a Debian-like system needs for the window, beyond a display.

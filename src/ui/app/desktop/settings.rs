@@ -7,7 +7,7 @@ use std::fs;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
-use crate::state::UiPreferences;
+use crate::context::state::UiPreferences;
 
 /// The time between a change and its write.
 const WRITE_DELAY: Duration = Duration::from_millis(250);
@@ -93,7 +93,7 @@ fn write(path: &PathBuf, choices: &UiPreferences) -> std::io::Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::state::{ThemeChoice, TopicTab, TopicViewOptions};
+    use crate::context::state::{ThemeChoice, TopicTab, TopicViewOptions};
 
     #[test]
     fn settings_round_trip_and_a_damaged_file_means_defaults() {

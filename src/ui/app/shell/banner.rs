@@ -6,23 +6,24 @@
 
 use egui::{Color32, CornerRadius, Frame, Label, Margin, RichText, Role, Stroke, Ui, WidgetInfo};
 use klar_model::{BrokerSnapshot, BrokerState, PartitionSnapshot};
+use klar_query::compaction::percent;
+use klar_query::faults::{self, ClusterOperation, OperationKind};
+use klar_query::replicas::{self, is_up};
+use klar_query::{format, injections, reassignment, time_control};
+use klar_widgets as widgets;
+use klar_widgets::theme::{self, ColorTheme, radius, size, space};
 
-use crate::actions::faults::perform;
-use crate::query::compaction::percent;
-use crate::query::faults::{self, ClusterOperation, OperationKind};
-use crate::query::replicas::{self, is_up};
-use crate::query::{injections, reassignment, time_control};
-use crate::state::{ClusterTab, SelectedItem, ViewKey};
-use crate::theme::{self, ColorTheme, radius, size, space};
-use crate::view_context::ViewContext;
-use crate::{format, widgets};
+use crate::context::ViewContext;
+use crate::context::state::{ClusterTab, SelectedItem, ViewKey};
+use crate::features::cluster::fault_actions::perform;
+use crate::features::remote;
 
 /// The most undo buttons in one banner; the broker cards offer the others.
 const MAX_UNDO_BUTTONS: usize = 3;
 const MAX_NAMED_REASSIGNMENTS: usize = 8;
 
 pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
-    super::remote::draw_banners(ui, view);
+    remote::status::draw_banners(ui, view);
     if !view.profile().controls_brokers {
         return reassignments_banner(ui, view);
     }
@@ -251,7 +252,7 @@ fn reassignments_banner(ui: &mut Ui, view: &mut ViewContext<'_>) {
         let first = SelectedItem::Partition((*topic).to_owned(), partition.index);
         view.state.select(first);
         if view.profile().may_be_large {
-            crate::actions::remote::show_tab(view, ClusterTab::Moves);
+            remote::actions::show_tab(view, ClusterTab::Moves);
         }
     }
     ui.add_space(space::S);
@@ -259,7 +260,7 @@ fn reassignments_banner(ui: &mut Ui, view: &mut ViewContext<'_>) {
 
 /// Draws one banner with the longest of `variants` that fits, and its undo buttons. Returns true if it has a "show"
 /// link and that was clicked.
-pub(super) fn draw_banner(
+pub fn draw_banner(
     ui: &mut Ui,
     view: &mut ViewContext<'_>,
     color: Color32,

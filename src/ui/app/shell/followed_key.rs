@@ -3,11 +3,12 @@
 use egui::{
     CornerRadius, Frame, Margin, Panel, Role, Sense, Stroke, StrokeKind, Ui, WidgetInfo, pos2, vec2,
 };
+use klar_widgets as widgets;
+use klar_widgets::lane::paint;
+use klar_widgets::theme::{self, ColorTheme, radius, size, space};
 
-use crate::state::ViewKey;
-use crate::theme::{self, ColorTheme, radius, size, space};
-use crate::view_context::ViewContext;
-use crate::widgets::{self, lane_paint};
+use crate::context::ViewContext;
+use crate::context::state::ViewKey;
 
 /// Draws the chip at the bottom of the navigation while a key is followed. A click on it stops following.
 pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
@@ -16,7 +17,7 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
     let Some(key) = keys.followed().cloned() else {
         return;
     };
-    let color = lane_paint::key_color(keys.shade(Some(key.hash)), ColorTheme::of(ui));
+    let color = paint::key_color(keys.shade(Some(key.hash)), ColorTheme::of(ui));
     let footer = Panel::bottom("followed key")
         .show_separator_line(false)
         .frame(Frame::new().inner_margin(Margin::symmetric(0, space::S as i8)));

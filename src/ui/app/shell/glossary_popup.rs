@@ -3,11 +3,11 @@
 use egui::{
     Context, Frame, Margin, Popup, PopupCloseBehavior, RectAlign, Response, SetOpenCommand, Tooltip,
 };
+use klar_widgets::glossary_card;
+use klar_widgets::glossary_label::{self, GlossaryCardRequest};
+use klar_widgets::theme::{size, space};
 
-use crate::theme::{size, space};
-use crate::view_context::ViewContext;
-use crate::widgets::glossary_card;
-use crate::widgets::glossary_label::{self, GlossaryCardRequest};
+use crate::context::ViewContext;
 
 /// Draws the card. Call after everything else is drawn.
 pub fn draw_glossary_popup(ctx: &Context, view: &mut ViewContext<'_>) {

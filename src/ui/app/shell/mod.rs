@@ -1,48 +1,42 @@
 //! The frame around the views: top bar, navigation, inspector, timeline, notices.
 
-pub(crate) mod attachment;
-mod banner;
+pub mod actions;
+pub mod attachment;
+pub mod banner;
 mod check_status;
-mod copies;
-mod event_labels;
-mod file_drop;
+pub mod clusters;
+pub mod dialogs;
 mod followed_key;
 mod glossary_popup;
-mod incident;
-mod lesson_frame;
+pub mod image_export;
+pub mod inspector;
 mod nav;
-mod notices;
-mod playhead;
+pub mod notices;
+pub mod playback;
 mod presenter;
-mod problem_count;
-mod remote;
-mod replay_bar;
-mod time_controls;
-mod timeline;
+pub mod time_controls;
 mod topbar;
-mod transfers;
+pub mod views;
 
 use egui::{CentralPanel, Frame, Margin, Panel, Rect, Stroke, StrokeKind, Ui, Vec2, vec2};
-pub use file_drop::handle_file_drop;
-pub use glossary_popup::draw_glossary_popup;
-pub use notices::draw_notices;
-pub use presenter::draw_keys_and_clicks;
-pub use transfers::progress_bar;
+use klar_query::reported;
+use klar_widgets as widgets;
+use klar_widgets::input::click_guard;
+use klar_widgets::theme::{ColorTheme, size, space};
 
-use super::input::click_guard;
-use super::input::shortcut_scope::ScopeRegions;
-use super::state::{DialogKind, FormPanel, UiState};
-use super::theme::{ColorTheme, size, space};
-use super::view_context::ViewContext;
-use super::views::MainView;
-use super::{inspector, panels};
-use crate::actions::{KeyEffect, has_cluster_keys};
-use crate::query::reported;
-use crate::views::connection;
+pub use self::glossary_popup::draw_glossary_popup;
+pub use self::notices::draw_notices;
+pub use self::presenter::draw_keys_and_clicks;
+use self::views::MainView;
+use crate::context::ViewContext;
+use crate::context::shortcut::{KeyEffect, has_cluster_keys};
+use crate::context::shortcut_scope::ScopeRegions;
+use crate::context::state::{DialogKind, FormPanel, UiState};
+use crate::features::{consume, copying, groups, lessons, produce, remote, timeline, transfers};
 
 /// Draws the whole window except for dialogs and notices.
 pub fn draw(ui: &mut Ui, views: &mut [Box<dyn MainView>], view: &mut ViewContext<'_>) {
-    crate::widgets::set_known_names(ui.ctx(), view.history.names());
+    widgets::set_known_names(ui.ctx(), view.history.names());
     view.mark_selection_visible();
     view.update_problems();
     if let Some(status) = &view.state.attachment
@@ -53,7 +47,7 @@ pub fn draw(ui: &mut Ui, views: &mut [Box<dyn MainView>], view: &mut ViewContext
     }
     if view.state.shows_stage() {
         presenter::sync_window_state(ui.ctx(), view.state.presenter.is_on);
-        return lesson_frame::draw(ui, view);
+        return lessons::frame::draw(ui, view);
     }
     if presenter::draw(ui, views, view) {
         return;
@@ -64,16 +58,16 @@ pub fn draw(ui: &mut Ui, views: &mut [Box<dyn MainView>], view: &mut ViewContext
             .fill(theme.panel)
             .inner_margin(Margin::symmetric(x as i8, y as i8))
     };
-    let band = replay_bar::height(view);
+    let band = timeline::replay_bar::height(view);
     Panel::top("top")
         .exact_size(size::TOP_BAR + band)
         .frame(panel(space::M, 0.0))
         .show(ui, |ui| {
-            replay_bar::draw_below(ui, view, size::TOP_BAR, topbar::draw)
+            timeline::replay_bar::draw_below(ui, view, size::TOP_BAR, topbar::draw)
         });
-    incident::draw(ui, view);
+    lessons::incident_panel::draw(ui, view);
     if view.state.preferences.timeline_open {
-        timeline::draw_panel(ui, view);
+        timeline::panel::draw_panel(ui, view);
     }
     let drawn = Panel::left("nav")
         .default_size(view.state.preferences.nav_width)
@@ -98,8 +92,8 @@ pub fn draw(ui: &mut Ui, views: &mut [Box<dyn MainView>], view: &mut ViewContext
         click_guard::with_stable_height(ui, "banner", |ui| {
             check_status::draw(ui, view);
             banner::draw(ui, view);
-            transfers::draw(ui, view);
-            copies::draw(ui, view);
+            transfers::status_lines::draw(ui, view);
+            copying::status_lines::draw(ui, view);
         });
     });
     // Last, so that the view's own rows take priority.
@@ -126,7 +120,7 @@ fn draw_central_area(
     let drawn = CentralPanel::no_frame().frame(frame).show(ui, |ui| {
         above(ui, context);
         if reported::has_never_connected(context.snapshot) {
-            return connection::draw(ui, context);
+            return remote::connection_page::draw(ui, context);
         }
         let shown = context.state.view;
         for view in views {
@@ -157,7 +151,7 @@ fn draw_central_area(
 }
 
 /// Opens the palette for a search that no filter has taken, and discards the other unhandled requests.
-fn finish_key_requests(state: &mut UiState) {
+pub fn finish_key_requests(state: &mut UiState) {
     if state.focus_filter && state.dialog.is_none() {
         state.dialog = Some(DialogKind::Palette);
         state.palette_only_finds = true;
@@ -166,14 +160,14 @@ fn finish_key_requests(state: &mut UiState) {
 }
 
 /// Draws the panel beside the view: an open form, else the lesson, else the inspector.
-fn draw_side_panel(ui: &mut Ui, view: &mut ViewContext<'_>) {
+pub fn draw_side_panel(ui: &mut Ui, view: &mut ViewContext<'_>) {
     match view.state.form_panel {
-        Some(FormPanel::Produce) => panels::produce::draw(ui, view),
-        Some(FormPanel::Consume) => panels::consume::draw(ui, view),
-        Some(FormPanel::Reset) => panels::reset::draw(ui, view),
-        None if view.state.shows_lesson() => panels::lesson::draw(ui, view),
+        Some(FormPanel::Produce) => produce::panel::draw(ui, view),
+        Some(FormPanel::Consume) => consume::panel::draw(ui, view),
+        Some(FormPanel::Reset) => groups::reset_panel::draw(ui, view),
+        None if view.state.shows_lesson() => lessons::panel::draw(ui, view),
         None if view.state.has_lesson_panel() => {
-            if crate::widgets::link(ui, "← Back to the experiment").clicked() {
+            if widgets::link(ui, "← Back to the experiment").clicked() {
                 view.state.close_record();
             }
             inspector::draw(ui, view);

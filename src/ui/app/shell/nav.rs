@@ -4,16 +4,16 @@ use std::sync::Arc;
 
 use egui::{Label, Rect, ScrollArea, Sense, Ui, pos2, vec2};
 use klar_model::TopicSnapshot;
+use klar_query::reported;
+use klar_query::short_names::ShortNames;
+use klar_widgets as widgets;
+use klar_widgets::input::file_drop::register_drop_target;
+use klar_widgets::theme::{self, ColorTheme, size, space};
 
 use super::followed_key;
-use crate::input::file_drop::register_drop_target;
-use crate::query::reported;
-use crate::query::short_names::ShortNames;
-use crate::state::{ClusterListRequest, SelectedItem, ViewKey};
-use crate::theme::{self, ColorTheme, size, space};
-use crate::view_context::ViewContext;
-use crate::views::MainView;
-use crate::widgets;
+use super::views::MainView;
+use crate::context::ViewContext;
+use crate::context::state::{ClusterListRequest, SelectedItem, ViewKey};
 
 /// The views under their headings. The number keys follow `views::all` instead.
 const SECTIONS: [(&str, &[ViewKey]); 3] = [

@@ -3,13 +3,15 @@
 
 use egui::{Align2, Area, Button, CornerRadius, Frame, Id, Margin, Order, RichText, Ui, vec2};
 use klar_model::{Command, EventSeverity};
+use klar_query::format;
+use klar_widgets as widgets;
+use klar_widgets::theme::{self, ColorTheme, radius, size, space};
 
 use super::presenter::TIMELINE_HEIGHT;
-use crate::state::ViewKey;
-use crate::state::notices::CornerNotice;
-use crate::theme::{self, ColorTheme, radius, size, space};
-use crate::view_context::ViewContext;
-use crate::{format, widgets};
+use crate::context::ViewContext;
+use crate::context::state::ViewKey;
+use crate::context::state::notices::CornerNotice;
+use crate::features::lessons;
 
 /// A notice's width in points, if the central area is wide enough.
 const WIDTH: f32 = 380.0;
@@ -44,7 +46,7 @@ pub fn draw_notices(ctx: &egui::Context, view: &mut ViewContext<'_>) {
     };
     let right = match remembered.inspector_open {
         _ if view.state.shows_stage() => {
-            crate::theme::stage::text_width(ctx.content_rect().width())
+            lessons::stage_measures::text_width(ctx.content_rect().width())
         }
         true if is_presenting && view.state.shows_lesson() => size::INSPECTOR,
         true if !is_presenting => remembered.inspector_width,

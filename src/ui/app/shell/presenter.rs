@@ -13,17 +13,19 @@ use egui::{
     Stroke, Ui, ViewportCommand, vec2,
 };
 use klar_model::Command;
+use klar_query::time_control::speed_label;
+use klar_widgets as widgets;
+use klar_widgets::theme::injections::CHIP_SHARE;
+use klar_widgets::theme::{self, ColorTheme, size, space};
 
-use super::{draw_central_area, draw_side_panel, replay_bar, timeline, topbar};
-use crate::actions::replay::{last_failover, replay_from};
-use crate::actions::time_control::toggle_pause;
-use crate::query::time_control::speed_label;
-use crate::state::{PLAYBACK_SLOWDOWNS, ViewKey};
-use crate::theme::injections::CHIP_SHARE;
-use crate::theme::{self, ColorTheme, size, space};
-use crate::view_context::ViewContext;
-use crate::views::{MainView, armed_rules};
-use crate::widgets;
+use super::actions::time_control::toggle_pause;
+use super::views::MainView;
+use super::{draw_central_area, draw_side_panel, topbar};
+use crate::components::armed_rules;
+use crate::context::ViewContext;
+use crate::context::state::{PLAYBACK_SLOWDOWNS, ViewKey};
+use crate::features::timeline::replay_actions::{last_failover, replay_from};
+use crate::features::{lessons, timeline};
 
 /// Height of the enlarged window, points.
 const ZOOMED_HEIGHT: f32 = 560.0;
@@ -96,17 +98,17 @@ pub fn draw(ui: &mut Ui, views: &mut [Box<dyn MainView>], view: &mut ViewContext
         .exact_size(STATUS_LINE_HEIGHT)
         .frame(panel(space::M, 0.0))
         .show(ui, |ui| match view.present {
-            Some(_) => replay_bar::draw(ui, view, ui.max_rect(), draw_pressed_key),
+            Some(_) => timeline::replay_bar::draw(ui, view, ui.max_rect(), draw_pressed_key),
             None => draw_status_line(ui, view),
         });
     if !view.state.presenter.is_exporting {
-        super::incident::draw(ui, view);
+        lessons::incident_panel::draw(ui, view);
     }
     if view.state.view != ViewKey::Cluster {
         Panel::bottom("presenter timeline")
             .exact_size(TIMELINE_HEIGHT)
             .frame(panel(space::M, space::XS))
-            .show(ui, |ui| timeline::draw_strip(ui, view));
+            .show(ui, |ui| timeline::panel::draw_strip(ui, view));
     }
     let (has_form, mut form) = (view.state.form_panel.is_some(), None);
     if has_form || view.state.has_lesson_panel() {

@@ -5,13 +5,13 @@ use egui::{
     WidgetInfo, pos2, vec2,
 };
 use klar_model::Command;
+use klar_query::time_control::{self, SLOWDOWNS};
+use klar_widgets as widgets;
+use klar_widgets::theme::{self, ColorTheme, size, space};
 
+use super::actions::time_control::toggle_pause;
 use super::topbar::chip;
-use crate::actions::time_control::toggle_pause;
-use crate::query::time_control::{self, SLOWDOWNS};
-use crate::theme::{self, ColorTheme, size, space};
-use crate::view_context::ViewContext;
-use crate::widgets;
+use crate::context::ViewContext;
 
 /// The width of the controls without the slider, in points.
 pub const NARROW_WIDTH: f32 = 124.0;
@@ -22,7 +22,7 @@ const SLIDER_WIDTH: f32 = 96.0;
 const ICON_SIZE: [f32; 2] = [22.0, 24.0];
 
 #[derive(Clone, Copy)]
-pub(super) enum PlaybackIcon {
+pub enum PlaybackIcon {
     Pause,
     Play,
     Step,
@@ -158,7 +158,7 @@ fn icon_button(ui: &mut Ui, icon: PlaybackIcon, enabled: bool, name: &str, key: 
     ))
 }
 
-pub(super) fn paint_icon(ui: &Ui, icon: PlaybackIcon, at: Rect, ink: Color32) {
+pub fn paint_icon(ui: &Ui, icon: PlaybackIcon, at: Rect, ink: Color32) {
     let painter = ui.painter();
     let bar = |left: f32| {
         let bar = Rect::from_min_size(pos2(left, at.top()), vec2(3.0, at.height()));

@@ -4,17 +4,17 @@ use egui::{
     Align, Button, Color32, Frame, Layout, Margin, RichText, Role, Sense, Ui, WidgetInfo, vec2,
 };
 use klar_model::BrokerState;
+use klar_query::replicas::{broker_state_label, is_up};
+use klar_query::{format, reported, security};
+use klar_widgets as widgets;
+use klar_widgets::theme::{self, ColorTheme, radius, size, space};
 
-use super::problem_count;
-use super::remote;
+use super::actions::global;
 use super::time_controls;
-use crate::actions::{KeyShortcut, global};
-use crate::query::replicas::{broker_state_label, is_up};
-use crate::query::reported;
-use crate::state::{DialogKind, ThemeChoice};
-use crate::theme::{self, ColorTheme, radius, size, space};
-use crate::view_context::ViewContext;
-use crate::{format, widgets};
+use crate::context::ViewContext;
+use crate::context::shortcut::KeyShortcut;
+use crate::context::state::{self, DialogKind, ThemeChoice};
+use crate::features::{problems, remote};
 
 /// The width of the buttons at the right, in points.
 const BUTTONS_WIDTH: f32 = 330.0;
@@ -45,15 +45,15 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
         }
         health_chip(ui, view);
         let room = ui.available_width() - BUTTONS_WIDTH - time_controls::FULL_WIDTH;
-        problem_count::draw(ui, view, room);
-        remote::draw_throttling(ui, view);
+        problems::count::draw(ui, view, room);
+        remote::status::draw_throttling(ui, view);
         if view.snapshot.listens_beyond_loopback && !is_recording {
             exposure_warning_chip(ui, view);
         }
         ui.with_layout(Layout::right_to_left(Align::Center), |ui| {
             theme_button(ui, view);
             search_button(ui, view);
-            remote::draw_lock(ui, view);
+            remote::status::draw_lock(ui, view);
             if view.has_snippets()
                 && widgets::button(ui, "Connect")
                     .on_hover_text("Bootstrap addresses and sample code for clients")
@@ -93,7 +93,7 @@ fn bootstrap_chip(ui: &mut Ui, view: &mut ViewContext<'_>) {
     let whole = view.snapshot.bootstrap.as_str();
     let others = BUTTONS_WIDTH + time_controls::FULL_WIDTH + HEALTH_WIDTH + BOOTSTRAP_CHROME_WIDTH;
     let width = whole.chars().count() as f32 * theme::font::MONO * theme::font::MONO_ADVANCE;
-    let fits = width + others + problem_count::width(view) <= ui.available_width()
+    let fits = width + others + problems::count::width(view) <= ui.available_width()
         && !view.snapshot.listens_beyond_loopback;
     let shown = match whole.split_once(',') {
         Some((first, _)) if !fits => first,
@@ -122,7 +122,7 @@ pub fn health(view: &ViewContext<'_>, theme: &ColorTheme) -> (Color32, String, S
         let reason = "The window shows the last state that it received.";
         return (theme.bad, "Detached".into(), reason.into());
     }
-    if let Some(message) = remote::connection_health(view, theme) {
+    if let Some(message) = remote::status::connection_health(view, theme) {
         return message;
     }
     let snapshot = view.snapshot;
@@ -222,7 +222,7 @@ fn health_chip(ui: &mut Ui, view: &mut ViewContext<'_>) {
     // The summary is shortened to make space for the speed slider; the tooltip has all of it.
     let free = ui.available_width() - BUTTONS_WIDTH;
     let room = if view.profile().guards_writes {
-        free - remote::LOCK_WIDTH / 2.0
+        free - remote::status::LOCK_WIDTH / 2.0
     } else if free - time_controls::FULL_WIDTH >= HEALTH_MIN_WIDTH {
         free - time_controls::FULL_WIDTH
     } else {
@@ -246,7 +246,7 @@ fn health_chip(ui: &mut Ui, view: &mut ViewContext<'_>) {
             &variants,
             theme::body(),
             text,
-            (room - problem_count::width(view)).max(HEALTH_MIN_WIDTH),
+            (room - problems::count::width(view)).max(HEALTH_MIN_WIDTH),
         );
         ui.add(egui::Label::new(line));
     });
@@ -264,8 +264,7 @@ fn health_chip(ui: &mut Ui, view: &mut ViewContext<'_>) {
     if response.clicked()
         && let Some(broker) = down.or(brokers.first())
     {
-        view.state
-            .select(crate::state::SelectedItem::Broker(broker.id));
+        view.state.select(state::SelectedItem::Broker(broker.id));
     }
 }
 
@@ -273,7 +272,7 @@ fn health_chip(ui: &mut Ui, view: &mut ViewContext<'_>) {
 fn exposure_warning_chip(ui: &mut Ui, view: &ViewContext<'_>) {
     let color = ColorTheme::of(ui).bad;
     let listeners = &view.snapshot.listeners;
-    let open = crate::query::security::open_without_login(view.snapshot);
+    let open = security::open_without_login(view.snapshot);
     if open.is_none() && listeners.iter().any(|one| one.beyond_loopback) {
         return;
     }

@@ -2,7 +2,7 @@
 
 use egui::Key;
 use egui_kittest::kittest::Queryable;
-use klar_app::state::{BrokerTab, SelectedItem, ViewKey};
+use klar_app::context::state::{BrokerTab, SelectedItem, ViewKey};
 use klar_base::ids::{BrokerId, Offset, PartitionIndex};
 use klar_model::{BrokerFile, BrokerFiles, Command, DirectoryFiles, FileKind};
 use klar_source::SnapshotSource as _;

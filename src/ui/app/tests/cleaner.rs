@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use egui_kittest::kittest::Queryable;
-use klar_app::state::{DialogKind, SelectedItem, TopicTab, UiState};
+use klar_app::context::state::{DialogKind, SelectedItem, TopicTab, UiState};
 use klar_base::ids::*;
 use klar_model::*;
 

@@ -4,8 +4,10 @@ use egui::accesskit::Role;
 use egui::{Pos2, Vec2};
 use egui_kittest::kittest::{NodeT, Queryable};
 use klar_app::App;
-use klar_app::input::shortcut_scope::ShortcutScope;
-use klar_app::state::{DialogKind, FormPanel, SelectedItem, ThemeChoice, UiState, ViewKey};
+use klar_app::context::shortcut_scope::ShortcutScope;
+use klar_app::context::state::{
+    DialogKind, FormPanel, SelectedItem, ThemeChoice, UiState, ViewKey,
+};
 use klar_base::ids::{BrokerId, Offset, PartitionIndex};
 use klar_model::*;
 

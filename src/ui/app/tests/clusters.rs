@@ -14,12 +14,13 @@ use std::{fs, io};
 use egui::{Key, Modifiers, Role, UiBuilder, Vec2};
 use egui_kittest::Harness;
 use egui_kittest::kittest::Queryable as _;
-use klar_app::state::{ThemeChoice, UiState, ViewKey};
-use klar_app::{App, ClusterConnectionConfig, MainWindow, SavedClusters, theme};
+use klar_app::context::state::{ThemeChoice, UiState, ViewKey};
+use klar_app::{App, ClusterConnectionConfig, MainWindow, SavedClusters};
 use klar_connection::ConnectionProfile;
 use klar_model::{Command, RegistryCommand, RegistryStatus, SchemaSource};
 use klar_os::DesktopKeyring;
 use klar_source::SnapshotSource as _;
+use klar_widgets::theme;
 
 use self::mock::{Mock, only};
 use crate::failover_story::LiveWindow;

@@ -7,17 +7,18 @@
 use egui::{Color32, Painter, Pos2, Rect, Shape, Ui, UiBuilder, Vec2, pos2, vec2};
 use egui_kittest::Harness;
 use image::{Rgba, RgbaImage};
-use klar_app::query::key_colours::{HUES, KeyShade};
-use klar_app::query::links::{BrokerPairLink, LinkDirectionState};
-use klar_app::query::replicas::ReplicaDisplayRole;
-use klar_app::state::SelectedItem;
-use klar_app::theme::{self, ColorTheme, DARK, LIGHT};
-use klar_app::views::cluster::curve::LinkCurve;
-use klar_app::views::cluster::{heatmap, lanes, link_lines, state_icon};
-use klar_app::widgets::lane::{ColorRole, LaneQuad, QuadStyle};
-use klar_app::widgets::lane_paint;
+use klar_app::context::state::SelectedItem;
+use klar_app::features::cluster;
+use klar_app::features::cluster::view::curve::LinkCurve;
 use klar_base::ids::BrokerId;
 use klar_model::BrokerState;
+use klar_query::key_colours::KeyShade;
+use klar_query::links::{BrokerPairLink, LinkDirectionState};
+use klar_query::replicas::ReplicaDisplayRole;
+use klar_query::value_colours::HUES;
+use klar_widgets::lane::paint;
+use klar_widgets::lane::shapes::{ColorRole, LaneQuad, QuadStyle};
+use klar_widgets::theme::{self, ColorTheme, DARK, LIGHT};
 
 use crate::cluster::show;
 use crate::fixture::Fixture;
@@ -125,17 +126,22 @@ struct MarkFamily {
 fn badges() -> MarkFamily {
     let marks = ReplicaDisplayRole::ALL.map(|role| {
         let draw = move |ui: &Ui, rect: Rect, theme: &ColorTheme| {
-            let metrics = lane_paint::metrics(1.0);
-            let mesh = lane_paint::mesh(&[lanes::badge(role, rect)], &metrics, theme);
+            let metrics = paint::metrics(1.0);
+            let mesh = paint::mesh(&[cluster::view::lanes::badge(role, rect)], &metrics, theme);
             ui.painter().add(Shape::mesh(mesh));
             let ink = match role {
                 ReplicaDisplayRole::Leader => theme.on_leader,
-                role => lane_paint::role_color(role, theme),
+                role => paint::role_color(role, theme),
             };
             let centred = egui::Align2::CENTER_CENTER;
             let font = theme::small_heading();
-            ui.painter()
-                .text(rect.center(), centred, lanes::badge_letter(role), font, ink);
+            ui.painter().text(
+                rect.center(),
+                centred,
+                cluster::view::lanes::badge_letter(role),
+                font,
+                ink,
+            );
         };
         (role.label().to_owned(), Box::new(draw) as Draw)
     });
@@ -150,10 +156,15 @@ fn tiles(side: f32, level: u8) -> MarkFamily {
     let marks = ReplicaDisplayRole::ALL.map(|role| {
         let draw = move |ui: &Ui, rect: Rect, theme: &ColorTheme| {
             let mut quads = Vec::new();
-            heatmap::push_tile(&mut quads, (role, ColorRole::Replica(role)), level, rect);
-            let metrics = lane_paint::metrics(1.0);
+            cluster::view::heatmap::push_tile(
+                &mut quads,
+                (role, ColorRole::Replica(role)),
+                level,
+                rect,
+            );
+            let metrics = paint::metrics(1.0);
             ui.painter()
-                .add(Shape::mesh(lane_paint::mesh(&quads, &metrics, theme)));
+                .add(Shape::mesh(paint::mesh(&quads, &metrics, theme)));
         };
         (role.label().to_owned(), Box::new(draw) as Draw)
     });
@@ -177,7 +188,7 @@ fn states() -> MarkFamily {
     let marks = states.map(|(name, state, fenced)| {
         let draw = move |ui: &Ui, rect: Rect, theme: &ColorTheme| {
             let painter: &Painter = ui.painter();
-            state_icon::paint(painter, rect, &state, fenced, theme);
+            cluster::view::state_icon::paint(painter, rect, &state, fenced, theme);
         };
         (name.to_owned(), Box::new(draw) as Draw)
     });
@@ -222,7 +233,7 @@ fn links() -> MarkFamily {
                 bottom - (bottom - top) / 3.0,
                 bottom,
             );
-            link_lines::draw_link(ui, &link, &curve, false, false);
+            cluster::view::link_lines::draw_link(ui, &link, &curve, false, false);
         };
         (name.to_owned(), Box::new(draw) as Draw)
     });
@@ -370,8 +381,8 @@ fn records() -> MarkFamily {
                 committed: true,
             };
             let style = QuadStyle::Round;
-            let metrics = lane_paint::metrics(1.0);
-            let mesh = lane_paint::mesh(
+            let metrics = paint::metrics(1.0);
+            let mesh = paint::mesh(
                 &[LaneQuad {
                     rect,
                     color_role,

@@ -2,7 +2,7 @@
 
 use egui::OutputCommand;
 use egui_kittest::kittest::Queryable as _;
-use klar_app::state::UiState;
+use klar_app::context::state::UiState;
 use klar_base::ids::Time;
 use klar_model::{Failure, shell_word};
 

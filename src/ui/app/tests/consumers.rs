@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use egui::Key;
 use egui_kittest::kittest::Queryable;
-use klar_app::forms::consume::ConsumePanelPage;
-use klar_app::state::{ClientsTab, FormPanel, SelectedItem, ViewKey};
+use klar_app::context::state::{ClientsTab, FormPanel, SelectedItem, ViewKey};
+use klar_app::features::consume::form::ConsumePanelPage;
 use klar_base::ids::*;
 use klar_model::*;
 use klar_source::SnapshotSource as _;

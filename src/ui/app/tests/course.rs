@@ -5,9 +5,9 @@ use std::sync::Arc;
 
 use egui::{Key, Modifiers, Vec2};
 use egui_kittest::kittest::Queryable;
-use klar_app::state::lesson_transcript::StepTranscript;
-use klar_app::state::lessons::{ALL_LESSONS, find};
-use klar_app::state::{UiPreferences, ViewKey};
+use klar_app::context::state::{UiPreferences, ViewKey};
+use klar_app::features::lessons::state::{ALL_LESSONS, find};
+use klar_app::features::lessons::transcript::StepTranscript;
 use klar_lessons::{Lesson, LessonFact, LessonFacts, LessonPhase};
 
 use crate::harness::{Window, a_second_later, open, save_screenshot, themes_and_sizes};

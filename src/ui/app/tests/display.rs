@@ -8,7 +8,8 @@ mod fixture;
 
 use std::time::Duration;
 
-use klar_app::desktop::run::{WindowOpenError, WindowOptions, has_display, run};
+use klar_app::desktop::run::has_display;
+use klar_app::{WindowOpenError, WindowOptions, run};
 use klar_copy::REMOTE_BACKEND;
 
 /// How long the window stays open, milliseconds.

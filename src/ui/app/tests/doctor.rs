@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use egui_kittest::kittest::Queryable as _;
-use klar_app::state::{ClientsTab, ViewKey};
+use klar_app::context::state::{ClientsTab, ViewKey};
 use klar_base::ids::*;
 use klar_model::*;
 

@@ -4,11 +4,12 @@ use std::sync::Arc;
 
 use egui::Key;
 use egui_kittest::kittest::Queryable;
-use klar_app::forms::consume::ConsumePanelPage;
-use klar_app::forms::reset::ResetStrategy;
-use klar_app::state::{BrowseStart, FormPanel, TopicTab, TopicViewOptions, ViewKey};
+use klar_app::context::state::{FormPanel, TopicTab, TopicViewOptions, ViewKey};
+use klar_app::features::consume::form::ConsumePanelPage;
+use klar_app::features::groups::reset_form::ResetStrategy;
 use klar_base::ids::*;
 use klar_model::*;
+use klar_query::record_search::BrowseStart;
 
 use crate::cluster::{healthy, orders, show};
 use crate::fixture::{Fixture, fake_topic};

@@ -2,7 +2,7 @@
 
 use egui::{Event, Key, Modifiers};
 use egui_kittest::kittest::Queryable;
-use klar_app::state::{DialogKind, SelectedItem};
+use klar_app::context::state::{DialogKind, SelectedItem};
 use klar_base::ids::{BrokerId, PartitionIndex};
 use klar_model::Command;
 

@@ -4,13 +4,13 @@
 use std::sync::Arc;
 
 use egui_kittest::kittest::Queryable;
-use klar_app::format::signed;
-use klar_app::forms::consume::ConsumerKind;
-use klar_app::forms::produce::{BytesField, ProduceMode};
-use klar_app::forms::transactions::TransactionEndMode;
-use klar_app::state::{GroupTab, SelectedItem, UiState, ViewKey};
+use klar_app::context::state::{GroupTab, SelectedItem, UiState, ViewKey};
+use klar_app::features::consume::form::ConsumerKind;
+use klar_app::features::produce::form::{BytesField, ProduceMode};
+use klar_app::features::produce::transaction_form::TransactionEndMode;
 use klar_base::ids::*;
 use klar_model::*;
+use klar_query::format::signed;
 use klar_source::SnapshotSource as _;
 
 use crate::cluster::palette;

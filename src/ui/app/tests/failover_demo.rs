@@ -10,11 +10,11 @@ use std::sync::Arc;
 use egui::{Key, Rect, Shape, Vec2};
 use egui_kittest::kittest::{NodeT as _, Queryable};
 use klar_app::App;
-use klar_app::query::scenes::SCENES;
-use klar_app::state::{PlaybackPosition, ThemeChoice, ViewKey};
+use klar_app::context::state::{PlaybackPosition, ThemeChoice, ViewKey};
 use klar_base::ids::{BrokerId, PartitionIndex, ProducerId, Time};
 use klar_diagnosis::failover::{Failover, FailoverStage};
 use klar_model::*;
+use klar_query::scenes::SCENES;
 use klar_source::{SnapshotSource, SourceCapabilities};
 
 use crate::cluster::{healthy_with, show};

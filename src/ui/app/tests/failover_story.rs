@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use egui_kittest::kittest::Queryable;
 use klar_app::App;
-use klar_app::state::{SelectedItem, ThemeChoice, ViewKey};
+use klar_app::context::state::{SelectedItem, ThemeChoice, ViewKey};
 use klar_base::ids::{BrokerId, PartitionIndex};
 use klar_cluster::sources::LiveSource;
 use klar_cluster::{Cluster, ClusterConfig, ClusterEnd};

@@ -2,11 +2,11 @@
 
 use egui::{Rect, Vec2, pos2};
 use egui_kittest::kittest::Queryable;
-use klar_app::query::fault_text::text;
-use klar_app::state::{SelectedItem, ViewKey};
-use klar_app::theme::{cluster, size as measure, space};
+use klar_app::context::state::{SelectedItem, ViewKey};
+use klar_app::features::cluster::fault_text::text;
 use klar_base::ids::{BrokerId, Offset, PartitionIndex, Time};
 use klar_model::*;
+use klar_widgets::theme::{cluster, size as measure, space};
 
 use crate::cluster::{palette, show};
 use crate::fixture::{Fixture, NOW_MS};
@@ -220,8 +220,8 @@ fn lost_records_are_gaps_in_their_lanes_until_the_card_is_dismissed() {
     let end = snapshot.topics[0].partitions[0].log_end.0;
     let words = format!(
         "Partition 0: {} to {} lost.",
-        klar_app::format::signed(end - 60),
-        klar_app::format::signed(end - 14)
+        klar_query::format::signed(end - 60),
+        klar_query::format::signed(end - 14)
     );
     log_of(&mut window, "orders", SelectedItem::Nothing);
     for (dark, size) in themes_and_sizes() {

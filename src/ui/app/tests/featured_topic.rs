@@ -5,7 +5,7 @@ use std::sync::Arc;
 use egui::Rect;
 use egui::accesskit::Role;
 use egui_kittest::kittest::Queryable;
-use klar_app::state::{SelectedItem, ViewKey};
+use klar_app::context::state::{SelectedItem, ViewKey};
 use klar_base::ids::{BrokerId, ConnectionId, Time};
 use klar_model::*;
 

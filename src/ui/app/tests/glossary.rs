@@ -6,9 +6,9 @@ use std::sync::Arc;
 use egui::accesskit::Role;
 use egui::{Key, Modifiers};
 use egui_kittest::kittest::Queryable;
-use klar_app::query::glossary;
-use klar_app::state::{DialogKind, SelectedItem, ViewKey};
+use klar_app::context::state::{DialogKind, SelectedItem, ViewKey};
 use klar_base::ids::{Offset, PartitionIndex};
+use klar_query::glossary;
 use regex::Regex;
 
 use crate::cluster::{healthy, show};

@@ -5,9 +5,10 @@ use std::path::{Path, PathBuf};
 use egui::{Theme, Ui, UiBuilder, Vec2};
 use egui_kittest::Harness;
 use egui_kittest::kittest::Queryable as _;
-use klar_app::state::{ThemeChoice, UiState, ViewKey};
-use klar_app::{App, theme};
+use klar_app::App;
+use klar_app::context::state::{ThemeChoice, UiState, ViewKey};
 use klar_base::ids::Time;
+use klar_widgets::theme;
 
 use crate::fixture::{Fixture, NOW_MS};
 use crate::legibility;
@@ -56,7 +57,7 @@ fn history_ages_ms(fixture: &Fixture) -> Vec<i64> {
 
 /// Opens a window on `fixture`, changed by `setup` before its first frame.
 pub fn open(fixture: &Fixture, size: Vec2, dark: bool, setup: impl FnOnce(&mut UiState)) -> Window {
-    klar_app::format::use_utc();
+    klar_query::format::use_utc();
     let mut app = App::new(Box::new(fixture.clone()), None).with_frozen_clock();
     for age_ms in history_ages_ms(fixture) {
         let ms = NOW_MS - age_ms;
@@ -90,7 +91,7 @@ pub fn window_drawn_by(
     dark: bool,
     draw: impl FnMut(&mut Ui, &mut App) + 'static,
 ) -> Window {
-    klar_app::format::use_utc();
+    klar_query::format::use_utc();
     Harness::builder()
         .with_size(size)
         .with_theme(if dark { Theme::Dark } else { Theme::Light })
@@ -164,7 +165,7 @@ pub fn a_second_later(window: &mut Window) {
 pub fn press_on_view(window: &mut Window, modifiers: egui::Modifiers, key: egui::Key) {
     a_second_later(window);
     window.state_mut().state_mut().shortcut_scope =
-        klar_app::input::shortcut_scope::ShortcutScope::View;
+        klar_app::context::shortcut_scope::ShortcutScope::View;
     window.key_press_modifiers(modifiers, key);
     window.run();
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use egui::{Key, Rect};
 use egui_kittest::kittest::Queryable;
-use klar_app::state::{SelectedItem, ViewKey};
+use klar_app::context::state::{SelectedItem, ViewKey};
 use klar_base::ids::{BrokerId, PartitionIndex};
 use klar_model::*;
 use klar_source::SnapshotSource as _;

@@ -10,13 +10,14 @@ use std::sync::mpsc::{Receiver, channel};
 use std::time::{Duration, Instant};
 
 use egui::{RawInput, Rect, ViewportId};
-use klar_app::{App, theme};
+use klar_app::App;
 use klar_base::ids::BrokerId;
 use klar_cluster::control::socket_path;
 use klar_cluster::sources::LiveSource;
 use klar_cluster::{Cluster, ClusterConfig, ClusterEnd};
 use klar_model::*;
 use klar_source::SnapshotSource as _;
+use klar_widgets::theme;
 
 use crate::harness::SIZES;
 

@@ -5,12 +5,12 @@ use std::path::Path;
 use std::time::Duration;
 
 use egui_kittest::kittest::Queryable;
-use klar_app::image_export::{ANIMATION_SIZE, DIAGRAM_SIZE};
-use klar_app::state::{DialogKind, ImageKind, ViewKey};
-use klar_app::theme::ColorTheme;
+use klar_app::context::state::{DialogKind, ImageKind, ViewKey};
+use klar_app::shell::image_export::{ANIMATION_SIZE, DIAGRAM_SIZE};
 use klar_diagnosis::failover::{Failover, FailoverStage};
 use klar_model::Command;
 use klar_source::SnapshotSource as _;
+use klar_widgets::theme::ColorTheme;
 
 use crate::cluster::{healthy, palette, show};
 use crate::failover_story::{LiveWindow, TOPIC, in_sync, orders_gen};

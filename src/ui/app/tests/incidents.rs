@@ -7,11 +7,11 @@ use std::time::Duration;
 
 use egui::accesskit::Role;
 use egui_kittest::kittest::{NodeT as _, Queryable};
-use klar_app::query::scenes::is_cluster_empty;
-use klar_app::state::lessons::ALL_LESSONS;
-use klar_app::state::{SelectedItem, ThemeChoice, UiState, ViewKey};
+use klar_app::context::state::{SelectedItem, ThemeChoice, UiState, ViewKey};
+use klar_app::features::lessons::state::ALL_LESSONS;
 use klar_lessons::Lesson;
 use klar_model::{BrokerState, Command, StartFrom};
+use klar_query::scenes::is_cluster_empty;
 use klar_source::SnapshotSource as _;
 
 use crate::failover_story::LiveWindow;

@@ -4,14 +4,17 @@ use std::time::Duration;
 
 use egui::{Key, Modifiers, OutputCommand};
 use egui_kittest::kittest::{NodeT as _, Queryable as _};
-use klar_app::forms::injection::{CheckedRule, FrequencyChoice, InjectionForm, ctl_arguments};
-use klar_app::query::injections::prediction;
-use klar_app::state::{DialogKind, TrafficTab, UiState, ViewKey};
+use klar_app::context::state::{DialogKind, UiState, ViewKey};
+use klar_app::features::traffic::injection_form::{
+    CheckedRule, FrequencyChoice, InjectionForm, ctl_arguments,
+};
+use klar_app::features::traffic::state::TrafficTab;
 use klar_base::ids::{BrokerId, Time};
 use klar_model::{
     ClusterSnapshot, Command, DetailLevel, InjectionRule, InjectionSnapshot, LinkSnapshot,
     ProducerPlan,
 };
+use klar_query::injections::prediction;
 use klar_source::SnapshotSource as _;
 
 use crate::failover_story::{LiveWindow, orders_gen};
@@ -81,7 +84,7 @@ fn the_dialog_fits_every_theme_and_size() {
 
 #[test]
 fn the_buttons_stay_in_the_smallest_window() {
-    let size = klar_app::theme::size::WINDOW_MIN.into();
+    let size = klar_widgets::theme::size::WINDOW_MIN.into();
     let window = open(&Fixture::shop(), size, true, |state| {
         state.open_inject_dialog(&InjectionRule::preset("disk-full").broker(1));
     });

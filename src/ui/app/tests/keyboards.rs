@@ -1,10 +1,11 @@
 //! Every shortcut on US, German and French keyboards, from the events in `keyboards.txt`.
 
 use egui::{Event, Key, Modifiers};
-use klar_app::actions::{ACTION_TABLE, KeyShortcut, VIEW_KEYS};
-use klar_app::input::key_press::KeyPress;
-use klar_app::state::ViewKey;
+use klar_app::context::shortcut::{KeyShortcut, VIEW_KEYS};
+use klar_app::context::state::ViewKey;
+use klar_app::shell::actions::ACTION_TABLE;
 use klar_model::Command;
+use klar_widgets::input::key_press::KeyPress;
 
 use crate::harness::{SIZES, a_second_later, open};
 use crate::three_brokers;
@@ -56,7 +57,9 @@ fn parse(row: &'static str) -> Keystroke {
 
 fn shortcuts() -> impl Iterator<Item = KeyShortcut> {
     let actions = ACTION_TABLE.iter().flat_map(|section| section.actions);
-    let views = VIEW_KEYS.into_iter().take(klar_app::views::all().len());
+    let views = VIEW_KEYS
+        .into_iter()
+        .take(klar_app::shell::views::all().len());
     actions
         .filter_map(|action| action.shortcut)
         .chain(views.map(KeyShortcut::plain))
@@ -137,7 +140,7 @@ fn shift_delete_acts_on_windows_where_it_arrives_as_cut() {
     crate::cluster::show(&mut window);
     window.ctx.set_os(egui::os::OperatingSystem::Windows);
     window.state_mut().state_mut().shortcut_scope =
-        klar_app::input::shortcut_scope::ShortcutScope::View;
+        klar_app::context::shortcut_scope::ShortcutScope::View;
     for (modifiers, commands) in [(Modifiers::COMMAND, 0), (Modifiers::SHIFT, 1)] {
         let events = [Event::ModifiersChanged(modifiers), Event::Cut];
         window.input_mut().events.extend(events);

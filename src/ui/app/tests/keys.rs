@@ -6,13 +6,13 @@ use std::sync::Arc;
 
 use egui::{Color32, Key, Modifiers, Rect, Shape, pos2};
 use egui_kittest::kittest::{NodeT as _, Queryable};
-use klar_app::forms::consume::ConsumePanelPage;
-use klar_app::query::key_colours::RecordKey;
-use klar_app::state::{FormPanel, SelectedItem, TopicTab, TopicViewOptions, ViewKey};
-use klar_app::theme::{ColorTheme, size};
+use klar_app::context::state::{FormPanel, SelectedItem, TopicTab, TopicViewOptions, ViewKey};
+use klar_app::features::consume::form::ConsumePanelPage;
 use klar_base::ids::*;
 use klar_model::*;
+use klar_query::key_colours::RecordKey;
 use klar_source::SnapshotSource as _;
+use klar_widgets::theme::{ColorTheme, size};
 
 use crate::cluster::{healthy, palette, show};
 use crate::fixture::{Fixture, NOW_MS, fake_topic};

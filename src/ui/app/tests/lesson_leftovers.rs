@@ -2,8 +2,9 @@
 
 use std::sync::Arc;
 
-use klar_app::state::lessons::{self, LessonInput};
-use klar_app::state::{ClientsTab, ViewKey};
+use klar_app::context::state::{ClientsTab, ViewKey};
+use klar_app::features::lessons;
+use klar_app::features::lessons::state::LessonInput;
 use klar_lessons::{Lesson, LessonPhase};
 use klar_model::{Command, ProducerPlan};
 use klar_source::SnapshotSource as _;
@@ -53,7 +54,7 @@ fn wait_for_phase(live: &mut LiveWindow, phase: Option<LessonPhase>) {
 fn a_topic_in_the_way_is_deleted_only_on_request() {
     let mut live = with_topic("cars");
     let id = live.source.latest().topic("cars").unwrap().id;
-    let lesson = lessons::find("Partitions").unwrap();
+    let lesson = lessons::state::find("Partitions").unwrap();
     live.window.state_mut().state_mut().begin_lesson(&lesson);
     live.wait_for_text("You would lose cars with its 2 records");
     assert_eq!(live.source.latest().topic("cars").unwrap().id, id);

@@ -8,8 +8,10 @@ use std::rc::Rc;
 use egui::accesskit::Role;
 use egui::{Key, Modifiers, Vec2};
 use egui_kittest::kittest::Queryable;
-use klar_app::state::lessons::{self, ActiveLesson};
-use klar_app::state::{LessonLeftovers, SelectedItem, UiState, ViewKey};
+use klar_app::context::state::{SelectedItem, UiState, ViewKey};
+use klar_app::features::lessons;
+use klar_app::features::lessons::leftovers::LessonLeftovers;
+use klar_app::features::lessons::state::ActiveLesson;
 use klar_base::ids::{BrokerId, Offset};
 use klar_cluster::ClusterConfig;
 use klar_lessons::LessonPhase;
@@ -77,7 +79,7 @@ impl ScriptedCluster {
             if now == FakeClusterStage::Stuck {
                 // There is something to clean up, and it is never removed.
                 snapshot.made = vec![CreatedResources {
-                    name: lessons::find(KEYS).unwrap().start_file_name(),
+                    name: lessons::state::find(KEYS).unwrap().start_file_name(),
                     ..CreatedResources::default()
                 }];
             } else {

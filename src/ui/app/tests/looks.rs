@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use egui::{Rect, Vec2, pos2, vec2};
 use egui_kittest::kittest::Queryable;
 use image::{DynamicImage, GenericImageView as _};
-use klar_app::state::SelectedItem;
+use klar_app::context::state::SelectedItem;
 
 use crate::harness::{SIZES, Window, open, screenshot_path};
 use crate::three_brokers::{log_of, shop};

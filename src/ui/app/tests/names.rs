@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 
 use egui::{Key, Rect, pos2};
 use egui_kittest::kittest::Queryable;
-use klar_app::state::{GroupTab, SelectedItem, TopicTab, UiState, ViewKey};
-use klar_app::theme::size;
+use klar_app::context::state::{GroupTab, SelectedItem, TopicTab, UiState, ViewKey};
 use klar_base::ids::{BrokerId, Offset, PartitionIndex};
+use klar_widgets::theme::size;
 
 use crate::harness::{SIZES, Window, a_second_later, open, save_and_check, themes_and_sizes};
 use crate::legibility::{shortened_texts, texts_within};
@@ -64,7 +64,7 @@ fn every_view_is_legible_and_never_draws_two_names_alike() {
             save_and_check(window, &format!("names-{page}"), dark, size);
             assert_names_differ(window, page);
         };
-        for view in klar_app::views::all() {
+        for view in klar_app::shell::views::all() {
             state(&mut window).switch_view(view.key());
             check(&mut window, &format!("{:?}", view.key()).to_lowercase());
         }
@@ -109,7 +109,7 @@ fn the_sidebar_groups_all_views_and_names_a_namespace_once() {
         "shipments.v1",
     ];
     assert!(order.map(place).is_sorted(), "{texts:?}");
-    for view in klar_app::views::all() {
+    for view in klar_app::shell::views::all() {
         place(view.name());
     }
     window.get_by_label(shop::DEAD_LETTERS).click_secondary();

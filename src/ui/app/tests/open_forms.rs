@@ -5,10 +5,9 @@
 use egui::{Event, Key, Modifiers};
 use egui_kittest::kittest::Queryable as _;
 use klar_app::App;
-use klar_app::input::shortcut_scope::ShortcutScope;
-use klar_app::state::{
-    CopyDialogMode, DialogKind, FormPanel, SelectedItem, TopicTab, UiState, ViewKey,
-};
+use klar_app::context::shortcut_scope::ShortcutScope;
+use klar_app::context::state::{DialogKind, FormPanel, SelectedItem, TopicTab, UiState, ViewKey};
+use klar_app::features::copying::state::CopyDialogMode;
 use klar_base::ids::{BrokerId, PartitionIndex, ProducerId};
 use klar_model::{Command, LinkSnapshot};
 
@@ -35,7 +34,7 @@ pub fn dialogs() -> impl IntoIterator<Item = DialogKind> {
         ApplyRetention(orders()), CompactNow(orders()), TopicFormats(orders()),
         Reassign(orders(), FIRST, vec![BrokerId(1)]), MoveLeader(orders(), FIRST), SpreadReplicas, ImportRecords(None, None),
         ExportRecords(orders(), None), Copy(CopyDialogMode::Move(None)), ExportEvents, SaveRecording,
-        SaveImage(klar_app::state::ImageKind::Diagram), OpenStartFile, SaveCapture,
+        SaveImage(klar_app::context::state::ImageKind::Diagram), OpenStartFile, SaveCapture,
         SaveStartFile, Inject, PowerLoss, RemoveBroker(BrokerId(3)), DeleteGroup("billing".into()), ConfirmDestructive(String::new()), Unlock,
         DeleteOffset("billing".into(), orders(), FIRST), AbortTransaction("shop".into()), AbortHanging(ProducerId(1)),
         DeleteSchema("orders-value".into(), None), AddAcl, AddUser, AddQuota, DeleteUser("alice".into()),
@@ -193,7 +192,7 @@ fn no_letter_changes_the_cluster_beside_a_lesson_but_time_can_be_paused() {
     let mut setup = KeyTestSetup::new();
     setup
         .state()
-        .begin_lesson(&klar_app::state::lessons::ALL_LESSONS[0]);
+        .begin_lesson(&klar_app::features::lessons::state::ALL_LESSONS[0]);
     setup.window.run_steps(4);
     assert_eq!(setup.try_each(&[typed(" ")]), [], "on the stage");
 

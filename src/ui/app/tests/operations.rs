@@ -2,7 +2,7 @@
 //! diagram agree with the fault's report.
 
 use egui_kittest::kittest::Queryable;
-use klar_app::state::{DialogKind, ViewKey};
+use klar_app::context::state::{DialogKind, ViewKey};
 use klar_base::ids::BrokerId;
 use klar_model::*;
 use klar_source::SnapshotSource as _;

@@ -2,8 +2,8 @@
 
 use egui::{Key, Role};
 use egui_kittest::kittest::Queryable;
-use klar_app::forms::produce::{BytesField, FieldEncoding, HeaderInput, ProduceMode};
-use klar_app::state::{DialogKind, SelectedItem};
+use klar_app::context::state::{DialogKind, SelectedItem};
+use klar_app::features::produce::form::{BytesField, FieldEncoding, HeaderInput, ProduceMode};
 use klar_base::ids::{Offset, PartitionIndex, ProducerId};
 use klar_model::*;
 use klar_source::SnapshotSource as _;

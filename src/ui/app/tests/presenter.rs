@@ -2,10 +2,10 @@
 
 use egui::{Key, Modifiers, Shape, Vec2, pos2};
 use egui_kittest::kittest::Queryable;
-use klar_app::state::{SelectedItem, ViewKey};
-use klar_app::theme;
+use klar_app::context::state::{SelectedItem, ViewKey};
 use klar_base::ids::BrokerId;
 use klar_model::Command;
+use klar_widgets::theme;
 
 use crate::fixture::Fixture;
 use crate::harness::{Window, open, press_on_view, save_and_check};

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use egui_kittest::kittest::Queryable as _;
-use klar_app::state::{SelectedItem, ViewKey};
+use klar_app::context::state::{SelectedItem, ViewKey};
 use klar_base::ids::*;
 use klar_model::*;
 use klar_source::SnapshotSource as _;

@@ -4,11 +4,11 @@ use std::sync::Arc;
 
 use egui::{Color32, Key, Modifiers, Rect, Shape, pos2};
 use egui_kittest::kittest::Queryable;
-use klar_app::state::{SelectedItem, ViewKey};
-use klar_app::theme::{DARK, size};
+use klar_app::context::state::{SelectedItem, ViewKey};
 use klar_base::ids::{BrokerEpoch, BrokerId, LeaderEpoch, PartitionIndex, Time};
 use klar_model::{ClusterEvent, Command, CommandId, CommandOutcome, CommandSuccess, EventKind};
 use klar_source::SnapshotSource as _;
+use klar_widgets::theme::{DARK, size};
 
 use crate::fixture::{Fixture, NOW_MS};
 use crate::harness::{SIZES, Window, a_second_later, check_themes_and_sizes, open, press_on_view};

@@ -2,7 +2,7 @@
 
 use egui_kittest::kittest::Queryable;
 use klar_app::App;
-use klar_app::state::{SelectedItem, ThemeChoice, ViewKey};
+use klar_app::context::state::{SelectedItem, ThemeChoice, ViewKey};
 use klar_cluster::Cluster;
 use klar_model::{Command, ProduceOne, ProducerSettings};
 

@@ -4,8 +4,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use egui_kittest::kittest::Queryable;
-use klar_app::state::notices::NoticePolicy;
-use klar_app::state::{DialogKind, TopicTab, TopicViewOptions, ViewKey};
+use klar_app::context::state::notices::NoticePolicy;
+use klar_app::context::state::{DialogKind, TopicTab, TopicViewOptions, ViewKey};
 use klar_base::ids::Time;
 use klar_model::*;
 

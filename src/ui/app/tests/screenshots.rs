@@ -11,15 +11,15 @@ use std::time::Duration;
 use egui_kittest::kittest::Queryable as _;
 use image::DynamicImage;
 use image::codecs::png::{CompressionType, FilterType, PngEncoder};
-use klar_app::query::scenes;
-use klar_app::state::lessons::ALL_LESSONS;
-use klar_app::state::{
+use klar_app::context::state::{
     ImageKind, SelectedItem, ThemeChoice, TopicTab, TopicViewOptions, UiState, ViewKey,
 };
+use klar_app::features::lessons::state::ALL_LESSONS;
 use klar_base::ids::PartitionIndex;
 use klar_cluster::ClusterConfig;
 use klar_diagnosis::failover::{self, Failover};
 use klar_model::*;
+use klar_query::scenes;
 use klar_source::SnapshotSource as _;
 
 use crate::failover_story::LiveWindow;

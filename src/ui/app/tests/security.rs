@@ -4,12 +4,13 @@ use std::sync::Arc;
 
 use egui::Key;
 use egui_kittest::kittest::Queryable as _;
-use klar_app::forms::security::{AclForm, QuotaForm};
-use klar_app::query::security::{DenialRemedy, plaintext_bootstrap};
-use klar_app::query::snippets::SNIPPETS;
-use klar_app::state::{ClientsTab, DialogKind, SecurityItem, SecurityTab, SelectedItem, ViewKey};
+use klar_app::context::state::{ClientsTab, DialogKind, SelectedItem, ViewKey};
+use klar_app::features::security::forms::{AclForm, QuotaForm};
+use klar_app::features::security::state::{SecurityItem, SecurityTab};
 use klar_base::ids::*;
 use klar_model::*;
+use klar_query::security::{DenialRemedy, plaintext_bootstrap};
+use klar_query::snippets::SNIPPETS;
 
 use crate::fixture::{Fixture, NOW_MS};
 use crate::harness::{
@@ -246,7 +247,7 @@ fn sent(fixture: &Fixture) -> Vec<SecurityCommand> {
 
 #[test]
 fn every_screen_is_legible() {
-    type Show = fn(&mut klar_app::state::UiState);
+    type Show = fn(&mut klar_app::context::state::UiState);
     let screens: [(&str, Show); 12] = [
         ("denials", |state| state.go_to(ViewKey::Security)),
         ("acls", |state| state.open_security(SecurityTab::Acls)),

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use egui::{Key, Modifiers};
 use egui_kittest::kittest::Queryable;
-use klar_app::state::{ClientsTab, DialogKind, SelectedItem, ThemeChoice, ViewKey};
+use klar_app::context::state::{ClientsTab, DialogKind, SelectedItem, ThemeChoice, ViewKey};
 use klar_base::ids::{BrokerId, ConnectionId, PartitionIndex, Time};
 use klar_model::{Command, Failure, ListenerPort, ListenerSnapshot};
 

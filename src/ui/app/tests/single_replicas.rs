@@ -1,7 +1,7 @@
 //! Tests of topics with one replica: the warning before a kill, the explanation after it, and the offer to replicate.
 
 use egui_kittest::kittest::Queryable;
-use klar_app::state::{DialogKind, SelectedItem, ViewKey};
+use klar_app::context::state::{DialogKind, SelectedItem, ViewKey};
 use klar_base::ids::BrokerId;
 use klar_model::*;
 

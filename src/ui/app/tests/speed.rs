@@ -7,15 +7,17 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use egui::{Event, MouseWheelUnit, Pos2, RawInput, Rect, Vec2};
-use klar_app::query::isolation::LogPerspective;
-use klar_app::state::{
-    GroupTab, RecordsRequest, SecurityTab, SelectedItem, ShareGroupTab, TopicTab, UiState,
-    ValueFormat, ViewKey,
+use klar_app::App;
+use klar_app::context::state::{
+    GroupTab, SelectedItem, ShareGroupTab, TopicTab, UiState, ValueFormat, ViewKey,
 };
-use klar_app::{App, theme};
+use klar_app::features::records::state::RecordsRequest;
+use klar_app::features::security::state::SecurityTab;
 use klar_base::ids::{Offset, PartitionIndex};
 use klar_model::{FocusedRecordFields, MAX_BROWSE_ROWS, RecordLookup};
+use klar_query::isolation::LogPerspective;
 use klar_source::SnapshotSource;
+use klar_widgets::theme;
 
 use crate::fixture::{Fixture, NOW_MS, fake_topic};
 use crate::record_browser::shop;

@@ -7,9 +7,9 @@ use std::time::Duration;
 use egui::accesskit::Role;
 use egui::{Key, Modifiers};
 use egui_kittest::kittest::{NodeT as _, Queryable};
-use klar_app::query::scenes::is_cluster_empty;
-use klar_app::state::lessons::{self, ALL_LESSONS, ActiveLesson};
-use klar_app::state::{ThemeChoice, UiState, ViewKey};
+use klar_app::context::state::{ThemeChoice, UiState, ViewKey};
+use klar_app::features::lessons;
+use klar_app::features::lessons::state::{ALL_LESSONS, ActiveLesson};
 use klar_base::ids::PartitionIndex;
 use klar_cluster::ClusterConfig;
 use klar_lessons::LessonPhase;
@@ -17,6 +17,7 @@ use klar_model::{
     Command, InjectionRule, PartitionBy, ProduceOne, SecurityCommand, ShareCommand,
     ShareConsumerPlan,
 };
+use klar_query::scenes::is_cluster_empty;
 use klar_source::SnapshotSource as _;
 use klar_testing::steady_settings;
 
@@ -92,7 +93,7 @@ impl LessonTaker {
         let mut learner = LessonTaker::new(settings);
         learner
             .state()
-            .begin_lesson(&lessons::find(lesson).unwrap());
+            .begin_lesson(&lessons::state::find(lesson).unwrap());
         learner
     }
 
@@ -519,7 +520,7 @@ fn the_share_group_of_an_interrupted_lesson_is_removed_with_its_settings() {
     let mut learner = LessonTaker::at("Share groups");
     learner.wait_for_phase(LessonPhase::Asking);
     // As after a crash, the window knows only its saved settings, and the consumers are gone.
-    learner.state().lessons = lessons::LessonController::default();
+    learner.state().lessons = lessons::state::LessonController::default();
     for consumer in &learner.live.source.latest().share_consumers {
         learner.live.send(Command::StopConsumer { id: consumer.id });
     }
@@ -620,7 +621,7 @@ fn the_acls_of_an_interrupted_lesson_are_removed_before_the_next_one() {
     learner.wait_for_phase(LessonPhase::Asking);
     learner.sees("to Write");
     // As after a crash, the window knows only its saved settings, and the authorizer is off again.
-    learner.state().lessons = lessons::LessonController::default();
+    learner.state().lessons = lessons::state::LessonController::default();
     let off = SecurityCommand::SetAuthorizer { settings: None };
     learner.live.send(Command::Security(Box::new(off)));
     learner.live.wait_until("a clean cluster", |now| {

@@ -4,10 +4,10 @@
 use egui::{Key, Rect, Vec2, pos2};
 use egui_kittest::kittest::Queryable;
 use klar_app::App;
-use klar_app::query::scenes::{SCENES, is_cluster_empty};
-use klar_app::state::{DialogKind, ViewKey};
-use klar_app::theme::size as measure;
+use klar_app::context::state::{DialogKind, ViewKey};
 use klar_model::*;
+use klar_query::scenes::{SCENES, is_cluster_empty};
+use klar_widgets::theme::size as measure;
 
 use crate::cluster::{healthy, orders};
 use crate::failover_story::LiveWindow;

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use egui_kittest::kittest::Queryable;
-use klar_app::state::{DialogKind, SelectedItem, TopicTab, TopicViewOptions, ViewKey};
+use klar_app::context::state::{DialogKind, SelectedItem, TopicTab, TopicViewOptions, ViewKey};
 use klar_base::ids::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, PartitionIndex, Time};
 use klar_model::*;
 use klar_source::SnapshotSource as _;

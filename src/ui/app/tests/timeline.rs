@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use egui::{Key, Modifiers};
 use egui_kittest::kittest::{NodeT as _, Queryable};
-use klar_app::state::{DialogKind, SelectedItem, ViewKey};
+use klar_app::context::state::{DialogKind, SelectedItem, ViewKey};
 use klar_base::ids::{BrokerId, PartitionIndex};
 use klar_base::wall_clock::WallTime;
 use klar_diagnosis::EventSubject;
@@ -54,7 +54,7 @@ fn events_after_a_pause_are_dated_by_the_wall_clock() {
     window.run();
 
     let cluster_ms = fixture.latest().events.last().unwrap().time.as_ms();
-    let shown = |ms| klar_app::format::time_of_day(WallTime::from_ms(ms));
+    let shown = |ms| klar_query::format::time_of_day(WallTime::from_ms(ms));
     assert_ne!(rows_containing(&window, &shown(cluster_ms + 61_234)), 0);
     assert_eq!(rows_containing(&window, &shown(cluster_ms)), 0);
 }

@@ -5,13 +5,14 @@ use std::sync::Arc;
 
 use egui::{Key, Modifiers, Vec2};
 use egui_kittest::kittest::{NodeT as _, Queryable};
-use klar_app::query::isolation::LogPerspective;
-use klar_app::state::{
-    BrowseStart, ClientsTab, DialogKind, FormPanel, PlaybackPosition, SelectedItem, TopicTab,
-    TopicViewOptions, UiState, ViewKey,
+use klar_app::context::state::{
+    ClientsTab, DialogKind, FormPanel, PlaybackPosition, SelectedItem, TopicTab, TopicViewOptions,
+    UiState, ViewKey,
 };
 use klar_base::ids::*;
 use klar_model::*;
+use klar_query::isolation::LogPerspective;
+use klar_query::record_search::BrowseStart;
 
 use crate::cluster::healthy_with;
 use crate::fixture::{Fixture, NOW_MS, fake_topic};

@@ -2,14 +2,15 @@
 
 use egui::{Event, Key, Modifiers, Role, Shape};
 use egui_kittest::kittest::Queryable as _;
-use klar_app::input::shortcut_scope::ShortcutScope;
-use klar_app::state::{
-    BrokerTab, ClientsTab, DialogKind, GroupTab, SecurityTab, SelectedItem, TopicTab, TrafficTab,
-    UiState, ViewKey,
+use klar_app::context::shortcut_scope::ShortcutScope;
+use klar_app::context::state::{
+    BrokerTab, ClientsTab, DialogKind, GroupTab, SelectedItem, TopicTab, UiState, ViewKey,
 };
-use klar_app::theme::ColorTheme;
+use klar_app::features::security::state::SecurityTab;
+use klar_app::features::traffic::state::TrafficTab;
 use klar_base::ids::{BrokerId, PartitionIndex};
 use klar_model::{Command, LinkSnapshot};
+use klar_widgets::theme::ColorTheme;
 
 use crate::fixture::Fixture;
 use crate::harness::{SIZES, Window, a_second_later, open, save_screenshot};
@@ -108,7 +109,7 @@ fn pages(window: &mut Window) -> Vec<(String, UiState)> {
         pages.push((name, page));
     };
 
-    for view in klar_app::views::all() {
+    for view in klar_app::shell::views::all() {
         add(view.name().into(), &|page| page.go_to(view.key()));
     }
     for tab in [

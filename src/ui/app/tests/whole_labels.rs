@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 use egui::{Rect, pos2};
 use egui_kittest::kittest::Queryable;
-use klar_app::state::{ClientsTab, DialogKind, TopicTab, ViewKey};
-use klar_app::theme::size;
+use klar_app::context::state::{ClientsTab, DialogKind, TopicTab, ViewKey};
 use klar_model::EventKind;
+use klar_widgets::theme::size;
 
 use crate::fixture::Fixture;
 use crate::harness::{Window, check_themes_and_sizes};

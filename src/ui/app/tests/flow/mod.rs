@@ -7,11 +7,11 @@ use std::rc::Rc;
 
 use egui::{Key, Rect, Shape, Vec2};
 use egui_kittest::kittest::{NodeT as _, Queryable};
-use klar_app::query::flow::diagram::MAX_NODES;
-use klar_app::query::scenes::SCENES;
-use klar_app::state::{DialogKind, SelectedItem, UiState, ViewKey};
-use klar_app::theme::size;
+use klar_app::context::state::{DialogKind, SelectedItem, UiState, ViewKey};
+use klar_app::features::flow::diagram::MAX_NODES;
 use klar_model::{BrowseQuery, Command, CreatedResources};
+use klar_query::scenes::SCENES;
+use klar_widgets::theme::size;
 
 use self::fake::{KEY, MISSPELT};
 use crate::fixture::{Fixture, NOW_MS};

@@ -1,7 +1,7 @@
 //! Checks the inspector's numbers for a partition and for a broker.
 
 use egui::Rangef;
-use klar_app::format::signed;
+use klar_query::format::signed;
 use serde_json::Value;
 
 use super::frame::FrameContent;

@@ -27,7 +27,7 @@ use std::sync::Arc;
 
 use frame::FrameContent;
 use klar_app::App;
-use klar_app::state::{SelectedItem, TopicTab, TopicViewOptions, UiState, ViewKey};
+use klar_app::context::state::{SelectedItem, TopicTab, TopicViewOptions, UiState, ViewKey};
 use klar_base::ids::{BrokerId, LeaderEpoch, Offset, PartitionIndex};
 use klar_cluster::control::{ControlRequest, socket_path};
 use klar_cluster::sources::LiveSource;

@@ -2,9 +2,9 @@
 //!
 //! Everything is read from the printed JSON: nothing here knows the types that the window draws from.
 
-use klar_app::format;
 use klar_base::ids::Time;
 use klar_model::ClusterSnapshot;
+use klar_query::format;
 use serde_json::Value;
 
 #[derive(Debug, Clone)]

@@ -3,9 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use egui::Rangef;
-use klar_app::format::{bytes, count, signed};
 use klar_diagnosis::problems::find_problems;
 use klar_model::ClusterSnapshot;
+use klar_query::format::{bytes, count, signed};
 use serde_json::Value;
 
 use super::frame::{FrameContent, PlacedText};

@@ -1,6 +1,6 @@
 //! Checks the numbers in the views' tables and in the lanes' accessibility text.
 
-use klar_app::format::{bytes, count, signed};
+use klar_query::format::{bytes, count, signed};
 use serde_json::Value;
 
 use super::frame::{CellsByColumn, FrameContent};

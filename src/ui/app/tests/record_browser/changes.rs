@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use klar_app::forms::sent_command::SentCommand;
+use klar_app::context::sent_command::SentCommand;
 use klar_base::ids::{Offset, PartitionIndex};
 use klar_model::{CommandId, CommandSuccess};
 

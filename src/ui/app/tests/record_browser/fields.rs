@@ -3,11 +3,11 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use klar_app::format;
-use klar_app::query::record_fields::{json_lines, tree_rows};
-use klar_app::state::PlaybackPosition;
+use klar_app::context::state::PlaybackPosition;
 use klar_base::ids::{Offset, PartitionIndex, Time};
 use klar_model::{FieldTree, RecordLookup};
+use klar_query::format;
+use klar_query::record_fields::{json_lines, tree_rows};
 
 use super::shop::{TRACE_ID, UNDECODABLE, avro_shop, decode_whole};
 use super::*;

@@ -33,7 +33,8 @@ fn a_user_filters_avro_records_and_follows_one_through_all_topics() {
 
     let source = PinnedSource::on_cluster(&cluster);
     let mut app = source.app().with_frozen_clock();
-    app.state_mut().go_to(klar_app::state::ViewKey::Topics);
+    app.state_mut()
+        .go_to(klar_app::context::state::ViewKey::Topics);
     let mut window = source.open_window(app, SIZES[0]);
     settle_on_text(&mut window, "payments, 2, 1,");
     state(&mut window).open_tab("orders", TopicTab::Records);

@@ -11,7 +11,7 @@ mod writer;
 
 use egui::{Key, Role, Vec2};
 use egui_kittest::kittest::{NodeT as _, Queryable};
-use klar_app::state::{SelectedItem, TopicTab, UiState};
+use klar_app::context::state::{SelectedItem, TopicTab, UiState};
 use klar_model::{BrowseQuery, Command};
 
 use crate::fixture::Fixture;

@@ -2,7 +2,7 @@
 
 use egui::{Key, Modifiers};
 use egui_kittest::kittest::Queryable;
-use klar_app::state::{DialogKind, SelectedItem, TopicTab, ViewKey};
+use klar_app::context::state::{DialogKind, SelectedItem, TopicTab, ViewKey};
 use klar_model::{Command, FormatChoice, TopicFormats};
 
 use super::shop::{self, avro_shop, order_id, rows_with, set_rows};

@@ -1,7 +1,7 @@
 //! Tests the link from a record to the request that wrote it, on a real broker.
 
 use egui_kittest::kittest::Queryable;
-use klar_app::state::{SelectedItem, TopicTab, ViewKey};
+use klar_app::context::state::{SelectedItem, TopicTab, ViewKey};
 use klar_base::ids::{Offset, PartitionIndex};
 use klar_model::{
     ClusterSnapshot, Command, PartitionBy, ProduceOne, ProducerSettings, TracedRequest,

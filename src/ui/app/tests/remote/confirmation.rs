@@ -2,10 +2,11 @@
 
 use egui::{Key, Modifiers};
 use egui_kittest::kittest::{NodeT, Queryable};
-use klar_app::query::destructive;
-use klar_app::state::{DialogKind, UndoOffer, ViewKey};
+use klar_app::context::state::{DialogKind, ViewKey};
 use klar_base::ids::{BrokerId, Offset, PartitionIndex, Time};
 use klar_model::{Command, DetailLevel};
+use klar_query::destructive;
+use klar_query::undo::UndoOffer;
 use klar_source::SnapshotSource;
 
 use super::fake::{FIRST, shop, unlocked};
@@ -70,7 +71,9 @@ fn an_unlocked_cluster_offers_nothing_that_needs_klars_own_brokers() {
         "Create a topic",
         "Kill broker",
         "Pause time",
-        klar_app::state::lessons::ALL_LESSONS[0].title.as_str(),
+        klar_app::features::lessons::state::ALL_LESSONS[0]
+            .title
+            .as_str(),
         "Load demo",
         "Open a start file",
         "Connect a client",

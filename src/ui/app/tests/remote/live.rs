@@ -1,7 +1,7 @@
 //! The window over Kafka's protocol, on a running cluster.
 
 use egui_kittest::kittest::Queryable;
-use klar_app::state::ViewKey;
+use klar_app::context::state::ViewKey;
 use klar_cluster::Cluster;
 use klar_cluster::sources::{RemoteClusterConfig, RemoteSource};
 use klar_connection::ClusterAccess;

@@ -1,7 +1,7 @@
 //! Producing, importing and exporting records with schemas.
 
-use klar_app::forms::produce::{FieldEncoding, ProduceMode};
-use klar_app::forms::subjects::latest_of;
+use klar_app::components::forms::subjects::latest_of;
+use klar_app::features::produce::form::{FieldEncoding, ProduceMode};
 
 use super::*;
 use crate::harness::step_until;

@@ -1,7 +1,7 @@
 //! A remote cluster's registry: confirming its address, loading subjects on demand, and the lock.
 
-use klar_app::query::destructive;
 use klar_base::ids::Time;
+use klar_query::destructive;
 
 use super::*;
 use crate::fixture::NOW_MS;

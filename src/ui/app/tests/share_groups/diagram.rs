@@ -6,12 +6,12 @@ use std::rc::Rc;
 use egui::{Vec2, vec2};
 use egui_kittest::kittest::Queryable;
 use klar_app::App;
-use klar_app::query::key_colours::KeyPalette;
-use klar_app::theme::ColorTheme;
-use klar_app::widgets::share_diagram::{ShareDiagram, ShareDiagramClick};
 use klar_base::ids::Offset;
 use klar_model::{ArchiveCause, ShareRecordState, ShareReturnCause, SnapshotFocus};
+use klar_query::key_colours::KeyPalette;
 use klar_source::SnapshotSource;
+use klar_widgets::share_diagram::{ShareDiagram, ShareDiagramClick};
+use klar_widgets::theme::ColorTheme;
 
 use super::fake::{self, DEAD_LETTERS, FIRST, GROUP, TOPIC};
 use crate::fixture::Fixture;

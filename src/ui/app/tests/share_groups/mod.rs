@@ -9,7 +9,7 @@ mod warnings;
 
 use egui_kittest::kittest::Queryable;
 use klar_app::App;
-use klar_app::state::{ShareGroupTab, ThemeChoice, UiState};
+use klar_app::context::state::{ShareGroupTab, ThemeChoice, UiState};
 use klar_model::{Command, ShareCommand};
 
 use crate::fixture::Fixture;

@@ -5,11 +5,12 @@ use std::time::Duration;
 
 use egui::{Key, Modifiers, RawInput, Rect, ViewportId};
 use egui_kittest::kittest::{NodeT, Queryable};
-use klar_app::state::{DialogKind, SelectedItem, ShareGroupTab, TopicTab, ViewKey};
-use klar_app::{App, theme};
+use klar_app::App;
+use klar_app::context::state::{DialogKind, SelectedItem, ShareGroupTab, TopicTab, ViewKey};
 use klar_base::ids::{Offset, PartitionIndex};
 use klar_model::*;
 use klar_source::SnapshotSource;
+use klar_widgets::theme;
 
 use super::fake::{self, DEAD_LETTERS, FIRST, GROUP, TOPIC};
 use super::{alter, check_screen, click, click_containing, on_tab, open, open_as, share, state};

@@ -3,11 +3,11 @@
 use std::sync::Arc;
 
 use egui_kittest::kittest::Queryable;
-use klar_app::query::destructive;
-use klar_app::state::{ShareGroupTab, ViewKey};
+use klar_app::context::state::{ShareGroupTab, ViewKey};
 use klar_base::ids::{Offset, Time};
 use klar_diagnosis::DeadLetterTopicFault;
 use klar_model::*;
+use klar_query::destructive;
 use klar_source::SnapshotSource;
 
 use super::fake::{self, FIRST, GROUP, TOPIC};

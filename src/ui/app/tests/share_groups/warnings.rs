@@ -3,11 +3,11 @@
 use std::sync::Arc;
 
 use egui_kittest::kittest::Queryable;
-use klar_app::query::share_groups::dead_letter_problem;
-use klar_app::state::{SelectedItem, ShareGroupTab, UiState};
+use klar_app::context::state::{SelectedItem, ShareGroupTab, UiState};
 use klar_base::ids::{Offset, PartitionIndex};
 use klar_diagnosis::{ResetRow, ResetTo, reset_effect};
 use klar_model::*;
+use klar_query::share_groups::dead_letter_problem;
 use klar_source::SnapshotSource;
 
 use super::fake::{self, DEAD_LETTERS, FIRST, GROUP, TOPIC};

@@ -1,7 +1,7 @@
 //! The Traffic view on a real cluster.
 
 use egui_kittest::kittest::Queryable;
-use klar_app::state::ViewKey;
+use klar_app::context::state::ViewKey;
 use klar_base::ids::{Offset, PartitionIndex};
 use klar_model::*;
 

@@ -7,10 +7,12 @@ mod writer;
 use egui::accesskit::Role;
 use egui::{Event, Key, Modifiers, Pos2, Rect, Shape, vec2};
 use egui_kittest::kittest::{NodeT as _, Queryable};
-use klar_app::state::{DialogKind, SelectedItem, TrafficTab, UiState, ViewKey};
-use klar_app::{format, theme};
+use klar_app::context::state::{DialogKind, SelectedItem, UiState, ViewKey};
+use klar_app::features::traffic::state::TrafficTab;
 use klar_base::ids::{BrokerId, ConnectionId, Offset, PartitionIndex};
 use klar_model::*;
+use klar_query::format;
+use klar_widgets::theme;
 
 use self::fake::{FAILED, FIRST_WRITTEN, RETRY, serve_ids, shop};
 use crate::fixture::Fixture;
@@ -100,7 +102,7 @@ fn the_cluster_is_watched_only_while_requests_are_drawn() {
         fixture.watched_traffic().unwrap().selected,
         Some(RequestSelection::Id(FAILED))
     );
-    state(&mut window).open_tab("orders", klar_app::state::TopicTab::Records);
+    state(&mut window).open_tab("orders", klar_app::context::state::TopicTab::Records);
     settle(&mut window);
     assert_eq!(state(&mut window).selection, SelectedItem::Nothing);
     assert_eq!(fixture.watched_traffic(), None);
@@ -405,7 +407,7 @@ fn look_back(fixture: &Fixture, window: &mut Window) {
     fixture.set_now_ms(crate::fixture::NOW_MS + 5_000);
     settle(window);
     let moment = klar_source::SnapshotSource::latest(fixture).time;
-    state(window).show_past(klar_app::state::PlaybackPosition::at(moment));
+    state(window).show_past(klar_app::context::state::PlaybackPosition::at(moment));
     settle(window);
 }
 

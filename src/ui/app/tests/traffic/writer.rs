@@ -5,7 +5,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use egui_kittest::kittest::Queryable;
-use klar_app::state::{SelectedItem, ViewKey};
+use klar_app::context::state::{SelectedItem, ViewKey};
 use klar_base::ids::{Offset, PartitionIndex};
 use klar_model::TracedRequest;
 

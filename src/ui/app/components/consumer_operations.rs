@@ -1,0 +1,51 @@
+//! Actions on one of klar's built-in consumers.
+
+use klar_model::Command;
+use klar_query::consumers::{AnyConsumer, ConsumerAction, available_actions};
+use klar_query::undo::{self, UndoOffer};
+
+use crate::context::ViewContext;
+use crate::context::state::SelectedItem;
+
+/// Executes the action. After a crash or a removal, undo starts another consumer with the same plan.
+pub fn perform(view: &mut ViewContext<'_>, consumer: AnyConsumer<'_>, act: ConsumerAction) {
+    let (id, again) = (consumer.id(), consumer.restart_command());
+    let (command, ends) = match act {
+        ConsumerAction::Pause => (Command::PauseConsumer { id }, None),
+        ConsumerAction::Resume => (Command::ResumeConsumer { id }, None),
+        ConsumerAction::Crash => (Command::CrashConsumer { id }, Some("crashed")),
+        ConsumerAction::Remove => (Command::StopConsumer { id }, Some("stopped")),
+        ConsumerAction::StartAgain => (again.clone(), None),
+    };
+    if view.send(command).is_some()
+        && let Some(ends) = ends
+    {
+        view.state.undo = Some(UndoOffer {
+            description: format!("Consumer {id} {ends}. Undo replaces it"),
+            command: again,
+            expires_at: view.wall.plus_ms(undo::CONSUMER_MS),
+            reset_rows: Vec::new(),
+        });
+    }
+}
+
+/// The selected consumer, whether selected directly or as a member of its group.
+pub fn selected<'a>(view: &ViewContext<'a>) -> Option<AnyConsumer<'a>> {
+    let snapshot = view.snapshot;
+    match &view.state.selection {
+        SelectedItem::Consumer(id) => AnyConsumer::all(snapshot).find(|own| own.id() == *id),
+        SelectedItem::Member(group, member) => AnyConsumer::of_member(snapshot, group, member),
+        _ => None,
+    }
+}
+
+pub fn can_perform(view: &ViewContext<'_>, act: ConsumerAction) -> bool {
+    let one = selected(view);
+    view.abilities.produce && one.is_some_and(|one| available_actions(one.state()).contains(&act))
+}
+
+pub fn perform_on_selected(view: &mut ViewContext<'_>, act: ConsumerAction) {
+    if let Some(consumer) = selected(view) {
+        perform(view, consumer, act);
+    }
+}

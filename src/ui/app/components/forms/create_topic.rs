@@ -1,0 +1,202 @@
+//! The form that creates a topic.
+
+use klar_model::{ClusterSnapshot, Command};
+use klar_query::config_value::value_to_send;
+use klar_query::typed_number::parse_within;
+
+/// The most partitions that a topic can be given from the window.
+pub const MAX_PARTITIONS: i32 = 10_000;
+/// The replication factor of a new topic, if there are enough brokers.
+const DEFAULT_REPLICATION_FACTOR: i16 = 3;
+const MAX_TOPIC_NAME_LEN: usize = 249;
+
+/// Configurations offered for a new topic, with a sensible first value. Any other can be set later.
+const SUGGESTED_CONFIGS: &[(&str, &str)] = &[
+    ("cleanup.policy", "compact"),
+    ("retention.ms", "7 days"),
+    ("retention.bytes", "unlimited"),
+    ("segment.bytes", "1 GiB"),
+    ("segment.ms", "7 days"),
+    ("max.message.bytes", "1048588"),
+    ("compression.type", "producer"),
+    ("message.timestamp.type", "CreateTime"),
+    ("index.interval.bytes", "4 KiB"),
+    ("min.insync.replicas", "2"),
+    ("unclean.leader.election.enable", "false"),
+];
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct CreateTopicForm {
+    pub name: String,
+    pub partitions: String,
+    /// `None` until chosen: as many as there are brokers, three at most.
+    pub replication: Option<String>,
+    pub configs: Vec<(String, String)>,
+}
+
+impl Default for CreateTopicForm {
+    fn default() -> Self {
+        CreateTopicForm {
+            name: String::new(),
+            partitions: "3".to_owned(),
+            replication: None,
+            configs: Vec::new(),
+        }
+    }
+}
+
+impl CreateTopicForm {
+    pub fn has_input(&self) -> bool {
+        !self.name.is_empty() || !self.configs.is_empty()
+    }
+
+    pub fn partition_count(&self) -> Result<i32, String> {
+        parse_within("Partitions", &self.partitions, 1..=MAX_PARTITIONS)
+    }
+
+    /// The replication factor as the form shows it. With one broker there is no field for it.
+    pub fn replication_text(&self, brokers: i16) -> String {
+        let typed = self.replication.clone().filter(|_| brokers > 1);
+        typed.unwrap_or_else(|| DEFAULT_REPLICATION_FACTOR.min(brokers).to_string())
+    }
+
+    pub fn replication_factor(&self, brokers: i16) -> Result<i16, String> {
+        parse_within("Replication", &self.replication_text(brokers), 1..=brokers)
+    }
+
+    /// The suggested configs that are not set yet, with their initial values.
+    pub fn unset_configs(&self) -> Vec<(&'static str, &'static str)> {
+        let is_free = |name: &str| !self.configs.iter().any(|(set, _)| set == name);
+        let free = SUGGESTED_CONFIGS.iter().filter(|(name, _)| is_free(name));
+        free.copied().collect()
+    }
+
+    /// Why the topic cannot be created as entered. The broker still validates it.
+    pub fn validation_error(&self, snapshot: &ClusterSnapshot) -> Option<String> {
+        self.command(snapshot).err()
+    }
+
+    /// Creates the topic as typed.
+    pub fn command(&self, snapshot: &ClusterSnapshot) -> Result<Command, String> {
+        if let Some(error) = topic_name_error(&self.name) {
+            return Err(error);
+        }
+        if snapshot.topic(&self.name).is_some() {
+            return Err(format!("Topic {} already exists.", self.name));
+        }
+
+        let converted = |(name, typed): &(String, String)| {
+            value_to_send(name, typed).map(|value| (name.clone(), value))
+        };
+        Ok(Command::CreateTopic {
+            name: self.name.clone(),
+            partitions: self.partition_count()?,
+            replication_factor: self.replication_factor(broker_count(snapshot))?,
+            configs: self
+                .configs
+                .iter()
+                .map(converted)
+                .collect::<Result<_, _>>()?,
+        })
+    }
+}
+
+/// Why no topic can have this name.
+pub fn topic_name_error(name: &str) -> Option<String> {
+    let allowed = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '_' | '-');
+    if name.is_empty() {
+        Some("Enter a topic name.".to_owned())
+    } else if let Some(c) = name.chars().find(|c| !allowed(*c)) {
+        Some(format!(
+            "{c:?} is not allowed in a topic name. Use letters, digits, '.', '_' and '-'."
+        ))
+    } else if name.len() > MAX_TOPIC_NAME_LEN || name == "." || name == ".." {
+        Some(format!(
+            "A topic name must have 1 to {MAX_TOPIC_NAME_LEN} characters and cannot be '.' or '..'."
+        ))
+    } else {
+        None
+    }
+}
+
+/// The number of brokers, at least one.
+pub fn broker_count(snapshot: &ClusterSnapshot) -> i16 {
+    i16::try_from(snapshot.brokers.len().max(1)).unwrap_or(i16::MAX)
+}
+
+/// Describes how many brokers may be lost at this replication factor.
+pub fn fault_tolerance_text(replication: i16, brokers: i16) -> String {
+    let of = format!("of {brokers} brokers");
+    match replication {
+        1 => format!("{of}: no redundancy"),
+        2 => format!("{of}: survives losing one"),
+        more => format!("{of}: survives losing {}", more - 1),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use klar_base::ids::BrokerId;
+    use klar_model::{BrokerSnapshot, TopicSnapshot};
+
+    use super::*;
+
+    fn snapshot(brokers: i32) -> ClusterSnapshot {
+        let orders = TopicSnapshot {
+            name: "orders".into(),
+            ..TopicSnapshot::default()
+        };
+        let brokers = (1..=brokers).map(BrokerId).map(BrokerSnapshot::running);
+        ClusterSnapshot {
+            brokers: brokers.collect(),
+            topics: vec![Arc::new(orders)],
+            ..ClusterSnapshot::default()
+        }
+    }
+
+    #[test]
+    fn a_name_is_refused_with_its_reason() {
+        let long = "a".repeat(MAX_TOPIC_NAME_LEN + 1);
+        for (name, reason) in [
+            ("", Some("Enter a topic name")),
+            ("my topic", Some("' ' is not allowed")),
+            ("..", Some("cannot be '.' or '..'")),
+            (&long, Some("1 to 249 characters")),
+            ("orders", Some("orders already exists")),
+            ("orders.eu_2-x", None),
+        ] {
+            let form = CreateTopicForm {
+                name: name.to_owned(),
+                ..CreateTopicForm::default()
+            };
+            match (form.validation_error(&snapshot(1)), reason) {
+                (Some(refusal), Some(reason)) => assert!(refusal.contains(reason), "{refusal}"),
+                (refusal, reason) => assert_eq!(refusal.as_deref(), reason, "{name}"),
+            }
+        }
+    }
+
+    #[test]
+    fn a_topic_has_no_more_replicas_than_there_are_brokers() {
+        let mut form = CreateTopicForm {
+            name: "returns".into(),
+            ..CreateTopicForm::default()
+        };
+        let replicas = |form: &CreateTopicForm, brokers| match form.command(&snapshot(brokers)) {
+            Ok(Command::CreateTopic {
+                replication_factor, ..
+            }) => replication_factor,
+            other => panic!("{other:?}"),
+        };
+        assert_eq!([1, 2, 5].map(|brokers| replicas(&form, brokers)), [1, 2, 3]);
+        form.replication = Some("5".into());
+        assert_eq!(replicas(&form, 6), 5);
+        assert!(
+            form.command(&snapshot(4))
+                .unwrap_err()
+                .starts_with("Replication:")
+        );
+    }
+}

@@ -1,0 +1,7 @@
+//! The models behind the forms in panels and dialogs: the input, its validation, and the command it becomes.
+//!
+//! These are plain values without egui. Every validation error names the field and what is wrong with it.
+
+pub mod create_topic;
+pub mod filter_check;
+pub mod subjects;

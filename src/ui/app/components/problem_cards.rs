@@ -1,0 +1,267 @@
+//! The Problems list: a card for each problem, with what was seen, what to do, and links to the evidence.
+
+use egui::{Color32, Label, Popup, RichText, Ui};
+use klar_base::ids::BrokerId;
+use klar_diagnosis::problems::{Problem, ProblemLink, ProblemSeverity};
+use klar_model::{RequestSelection, one_line};
+use klar_query::faults::{self, ClusterOperation, OperationKind};
+use klar_query::format;
+use klar_widgets as widgets;
+use klar_widgets::theme::{self, ColorTheme, size, space};
+
+use crate::context::ViewContext;
+use crate::context::state::{ClientsTab, SelectedItem, ViewKey};
+use crate::features::cluster::fault_actions::perform;
+use crate::features::security::state::SecurityTab;
+use crate::features::traffic::state::TrafficTab;
+
+/// Further cards appear as these are solved or dismissed.
+const MAX_CARDS: usize = 20;
+
+pub fn severity_color(theme: &ColorTheme, severity: ProblemSeverity) -> Color32 {
+    match severity {
+        ProblemSeverity::Error => theme.bad,
+        ProblemSeverity::Warning => theme.warning,
+        ProblemSeverity::Advice => theme.muted,
+    }
+}
+
+/// Draws the heading, the problems, and the advice behind a link. It has no scroll area of its own.
+pub fn draw_list(ui: &mut Ui, view: &mut ViewContext<'_>) {
+    if view.state.hides_diagnosis() {
+        let text = "Select an application or a topic to inspect it. Problems are hidden until the last hint.";
+        widgets::paragraph(ui, text);
+    }
+    if !view.state.shows_problems() {
+        return;
+    }
+    widgets::heading(ui, "Problems");
+    let problems = view.problems();
+    let counted = problems.iter().filter(|one| one.is_counted()).count();
+    let dismissed = view.state.problems.dismissed_count();
+    if !view.profile().knows_requests {
+        widgets::paragraph(
+            ui,
+            "klar finds problems in the requests that its own brokers receive.",
+        );
+    } else if counted == 0 && dismissed == 0 {
+        let text = if view.state.open_incident().is_some() {
+            "None found. klar does not recognise every cause by itself."
+        } else {
+            "None found in your applications."
+        };
+        widgets::paragraph(ui, text);
+    }
+    draw_cards(ui, view, Problem::is_counted);
+    let advice = problems.len() - counted;
+    if advice > 0 {
+        let shows_advice = &mut view.state.problems.shows_advice;
+        let verb = if *shows_advice { "Hide" } else { "Show" };
+        *shows_advice ^= widgets::link(ui, &format!("{verb} advice ({advice})")).clicked();
+        if *shows_advice {
+            draw_cards(ui, view, |problem| !problem.is_counted());
+        }
+    }
+    if dismissed > 0 && widgets::link(ui, &format!("Show dismissed ({dismissed})")).clicked() {
+        view.state.problems.restore_dismissed();
+    }
+}
+
+/// Draws the cards of the wanted problems, and nothing if there is none.
+pub fn draw_cards(ui: &mut Ui, view: &mut ViewContext<'_>, is_wanted: impl Fn(&Problem) -> bool) {
+    let problems = view.problems();
+    let mut wanted = problems.iter().filter(|problem| is_wanted(problem));
+    for problem in wanted.by_ref().take(MAX_CARDS) {
+        ui.push_id(&problem.id, |ui| {
+            widgets::card(ui, |ui| draw_problem(ui, view, problem))
+        });
+    }
+    let more = wanted.count() as u64;
+    if more > 0 {
+        widgets::small_wrapped(
+            ui,
+            &format!(
+                "{} more: `klar ctl findings` prints them.",
+                format::count(more)
+            ),
+        );
+    }
+}
+
+fn draw_problem(ui: &mut Ui, view: &mut ViewContext<'_>, problem: &Problem) {
+    let theme = ColorTheme::of(ui);
+    ui.set_width(ui.available_width());
+    ui.spacing_mut().item_spacing.y = space::XS;
+    let color = match problem.severity {
+        ProblemSeverity::Advice => theme.text,
+        severity => severity_color(theme, severity),
+    };
+    let short = |text: &str| with_short_topics(view, problem, text);
+    ui.add(
+        Label::new(
+            RichText::new(short(&problem.title))
+                .font(theme::heading())
+                .color(color),
+        )
+        .wrap(),
+    );
+    if let Some(subject) = subject_line(problem) {
+        widgets::small_wrapped(ui, &short(&subject));
+    }
+    let text = short(&problem.text);
+    let paragraph = widgets::colored_paragraph(ui, &text, theme.text);
+    if text != problem.text {
+        paragraph.on_hover_text(&problem.text);
+    }
+    // The fix keeps whole names, because the user may have to type them.
+    if !problem.fix.is_empty() {
+        widgets::paragraph(ui, &problem.fix);
+    }
+    ui.spacing_mut().interact_size.y = size::LINK_ROW;
+    ui.spacing_mut().button_padding = egui::Vec2::ZERO;
+    ui.horizontal_wrapped(|ui| {
+        ui.spacing_mut().item_spacing.x = space::M;
+        ui.style_mut().wrap_mode = Some(egui::TextWrapMode::Extend);
+        let named = |text: &str| format!("{text}: {}", problem.title);
+        for link in &problem.links {
+            if let Some(text) = link_text(view, problem, link)
+                && widgets::link(ui, &text)
+                    .accessible_name(named(&text))
+                    .clicked()
+            {
+                follow(view, link);
+            }
+        }
+        if widgets::link(ui, "Dismiss")
+            .accessible_name(named("Dismiss"))
+            .clicked()
+        {
+            view.state.problems.dismiss(&problem.id);
+        }
+    });
+}
+
+/// `text` with topics named as in the Flow view, without the main namespace. If one of the problem's topics is outside
+/// that namespace, all names stay whole, because the namespace may be the mistake.
+fn with_short_topics(view: &ViewContext<'_>, problem: &Problem, text: &str) -> String {
+    let names = view.topic_names();
+    let linked = problem.links.iter().filter_map(|link| match link {
+        ProblemLink::Topic(topic) => Some(topic.as_str()),
+        _ => None,
+    });
+    let topics: Vec<&str> = linked.chain(problem.subject.topic.as_deref()).collect();
+    if topics.iter().any(|topic| names.local(topic) == *topic) {
+        return text.to_owned();
+    }
+    let words = text.split_inclusive(' ').map(|word| {
+        let name = word.trim_end_matches([' ', ',', '.', ':', ';', '?']);
+        if topics.contains(&name) || view.snapshot.topic(name).is_some() {
+            &word[name.len() - names.local(name).len()..]
+        } else {
+            word
+        }
+    });
+    words.collect()
+}
+
+/// Whom the problem is about, unless its title says that.
+fn subject_line(problem: &Problem) -> Option<String> {
+    let subject = &problem.subject;
+    let client = subject.client_id.as_ref().filter(|id| !id.is_empty());
+    if subject
+        .group
+        .iter()
+        .chain(client)
+        .any(|name| problem.title.starts_with(name))
+    {
+        return None;
+    }
+    let parts = [
+        ("client", client),
+        ("group", subject.group.as_ref()),
+        ("topic", subject.topic.as_ref()),
+    ];
+    let parts = parts
+        .into_iter()
+        .filter_map(|(noun, name)| Some(format!("{noun} {}", one_line(name?))));
+    Some(parts.collect::<Vec<_>>().join(" · ")).filter(|line| !line.is_empty())
+}
+
+/// `None` for a link that is not offered.
+fn link_text(view: &ViewContext<'_>, problem: &Problem, link: &ProblemLink) -> Option<String> {
+    let is_alike =
+        |other: &&ProblemLink| std::mem::discriminant(*other) == std::mem::discriminant(link);
+    let alike: Vec<&ProblemLink> = problem.links.iter().filter(is_alike).collect();
+    let text = match link {
+        ProblemLink::Record {
+            partition, offset, ..
+        } if alike.len() > 1 => {
+            return Some(format!(
+                "Show partition {partition}, offset {}",
+                format::signed(offset.0)
+            ));
+        }
+        ProblemLink::Record { .. } => "Show the record",
+        ProblemLink::Topic(topic) if problem.subject.topic.as_ref() == Some(topic) => {
+            "Show the topic"
+        }
+        ProblemLink::Topic(_) => "Show the similar topic",
+        ProblemLink::Group(_) => "Show the group",
+        ProblemLink::Transaction(_) => "Show the transaction",
+        ProblemLink::Request(_) | ProblemLink::Requests(_) if !view.is_tracing() => return None,
+        // The newest example is the last to leave the buffer.
+        ProblemLink::Request(_) if alike.last() != Some(&link) => return None,
+        ProblemLink::Request(_) => "Show an example",
+        ProblemLink::Requests(_) => "Show the requests",
+        ProblemLink::Doctor(_) => "Show the connections",
+        ProblemLink::Denials => "Show the denials",
+        ProblemLink::FailedBroker(broker) => return Some(recovery(view, *broker)?.label),
+    };
+    Some(text.to_owned())
+}
+
+/// The operation that brings a broker back, if there is one and the user may run it.
+fn recovery(view: &ViewContext<'_>, broker: BrokerId) -> Option<ClusterOperation> {
+    use OperationKind::{Reconnect, Restart, Resume};
+    let first = faults::on_broker(view.snapshot, broker).into_iter().next();
+    first.filter(|one| {
+        view.abilities.break_things && matches!(one.kind, Restart | Resume | Reconnect)
+    })
+}
+
+fn follow(view: &mut ViewContext<'_>, link: &ProblemLink) {
+    Popup::close_id(view.ctx, view.problems_popup());
+    let state = &mut *view.state;
+    match link {
+        ProblemLink::Record {
+            topic,
+            partition,
+            offset,
+        } => {
+            state.open_topic(topic);
+            state.select(SelectedItem::Record(topic.clone(), *partition, *offset));
+            state.preferences.inspector_open = true;
+        }
+        ProblemLink::Topic(topic) => state.open_topic(topic),
+        ProblemLink::Group(group) => state.open_group(group),
+        ProblemLink::Transaction(id) => {
+            state.open_transactions();
+            state.select(SelectedItem::Transaction(id.clone()));
+            state.preferences.inspector_open = true;
+        }
+        ProblemLink::Request(id) => state.open_request(RequestSelection::Id(*id)),
+        ProblemLink::Requests(filter) => {
+            state.open_traffic((**filter).clone(), TrafficTab::Requests)
+        }
+        ProblemLink::Doctor(_) => {
+            state.go_to(ViewKey::Clients);
+            state.clients_tab = ClientsTab::Doctor;
+        }
+        ProblemLink::Denials => state.open_security(SecurityTab::Denials),
+        ProblemLink::FailedBroker(broker) => {
+            if let Some(operation) = recovery(view, *broker) {
+                perform(view, &operation);
+            }
+        }
+    }
+}

@@ -1,0 +1,308 @@
+//! A search through records, from the typed filter to its results and its status line.
+//!
+//! The search itself runs at the source, which has only one at a time. It goes on while it is not shown, except that a
+//! live tail is paused. A filter is sent only once it is valid and looks complete.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use egui::{Align, Label, Layout, RichText, Ui};
+use klar_base::ids::Time;
+use klar_model::{
+    BrowseFrom, BrowseQuery, BrowseRow, BrowseSnapshot, BrowseState, Command, FieldPath,
+    TopicFormats, TopicSnapshot,
+};
+use klar_query::format;
+use klar_query::record_fields::short_text;
+use klar_query::record_search::{looks_unfinished, progress_text, unchecked_text};
+use klar_widgets::filter_box::{FilterBox, FilterInput};
+use klar_widgets::theme::{self, ColorTheme, size, space};
+use klar_widgets::{elided, paragraph, placeholder, small_link};
+
+use crate::context::ViewContext;
+use crate::features::timeline::replay_actions::back_to_now;
+
+/// How long the filter must stay unchanged before the search starts.
+const FILTER_DEBOUNCE_US: u64 = 300_000;
+/// The most characters of a message about the filter, which may quote a record.
+const MAX_MESSAGE_CHARS: usize = 300;
+
+#[derive(Default)]
+pub struct RecordSearch {
+    input: FilterBox,
+    /// When the input last changed, until it is applied or found to be unfinished.
+    edited_at: Option<Time>,
+    /// The filter to search for. It lags behind the input while that is invalid.
+    filter: String,
+    sent: Option<(BrowseQuery, TopicFormats)>,
+    /// Whether a snapshot has contained the sent query. If it then disappears, another search has replaced it.
+    was_query_seen: bool,
+    /// The results of the previous query stay until the new one has any.
+    results: Option<Arc<BrowseSnapshot>>,
+    /// The source's results, and the same without the records that have been deleted since.
+    pruned: Option<(Arc<BrowseSnapshot>, Arc<BrowseSnapshot>)>,
+    is_paused_while_hidden: bool,
+}
+
+/// Explains that the past cannot be searched, and returns true, if the past is shown.
+pub fn draw_replay_notice(ui: &mut Ui, view: &mut ViewContext<'_>) -> bool {
+    let Some(present) = view.present else {
+        return false;
+    };
+    let sentence = "Searching needs running brokers. During a replay, the Log tab has the records that were on screen.";
+    if placeholder(ui, sentence, present.is_live.then_some("Back to live")) {
+        back_to_now(view);
+    }
+    true
+}
+
+impl RecordSearch {
+    pub fn filter(&self) -> &str {
+        &self.filter
+    }
+
+    pub fn set_filter(&mut self, filter: String) {
+        self.input.set_text(filter);
+        self.apply_input();
+    }
+
+    pub fn results(&self) -> Option<Arc<BrowseSnapshot>> {
+        self.results.clone()
+    }
+
+    /// Makes the next [`RecordSearch::update`] send its query, even if that is unchanged.
+    pub fn restart(&mut self) {
+        self.sent = None;
+    }
+
+    fn apply_input(&mut self) {
+        self.edited_at = None;
+        if self.input.error().is_none() {
+            self.input.text().trim().clone_into(&mut self.filter);
+        }
+    }
+
+    /// Draws the filter box across the available width. `Enter` always searches again.
+    pub fn draw_filter(
+        &mut self,
+        ui: &mut Ui,
+        view: &mut ViewContext<'_>,
+        hint: &str,
+        known: &[FieldPath],
+    ) {
+        let takes_focus = std::mem::take(&mut view.state.focus_filter);
+        match self.input.draw(ui, hint, known, takes_focus) {
+            Some(FilterInput::Edited) => self.edited_at = Some(view.wall),
+            Some(FilterInput::Submitted) if self.input.error().is_none() => {
+                self.apply_input();
+                self.restart();
+            }
+            _ => {}
+        }
+    }
+
+    /// Applies the typed filter once the user has stopped typing.
+    pub fn apply_when_idle(&mut self, view: &ViewContext<'_>, known: &[FieldPath]) {
+        let Some(edited_at) = self.edited_at else {
+            return;
+        };
+        let idle_us = view.wall.since_us(edited_at);
+        if idle_us < FILTER_DEBOUNCE_US {
+            let rest = Duration::from_micros(FILTER_DEBOUNCE_US - idle_us);
+            view.ctx.request_repaint_after(rest);
+        } else if self.input.is_completing() || looks_unfinished(self.input.text(), known) {
+            self.edited_at = None;
+        } else {
+            self.apply_input();
+        }
+    }
+
+    /// Sends the search if it differs from the one that runs, and takes its results from the snapshot. Returns true if
+    /// it was sent. `formats` are only compared: other formats need a new search.
+    pub fn update(
+        &mut self,
+        view: &mut ViewContext<'_>,
+        query: BrowseQuery,
+        formats: TopicFormats,
+    ) -> bool {
+        let was_paused = std::mem::take(&mut self.is_paused_while_hidden);
+        let wanted = (query, formats);
+        let is_last = view.state.record_browser.last_search.as_ref() == Some(&wanted.0);
+        if !is_last || self.sent.as_ref() != Some(&wanted) {
+            let id = view.send_quietly(Command::SearchRecords(wanted.0.clone()));
+            if id.is_some() {
+                view.state.record_browser.last_search = Some(wanted.0.clone());
+                (self.sent, self.was_query_seen) = (Some(wanted), false);
+            }
+            return id.is_some();
+        }
+        if was_paused {
+            view.send_quietly(Command::BrowseMore);
+        }
+        let browse = view.snapshot.browse.clone();
+        let browse = browse.filter(|browse| browse.query == wanted.0);
+        self.was_query_seen |= browse.is_some();
+        if self.was_query_seen {
+            self.results = browse;
+        }
+        false
+    }
+
+    /// Drops the rows below their partition's log start. Call after [`RecordSearch::update`]. Returns whether there
+    /// were rows and none is left.
+    pub fn drop_deleted_rows(&mut self, topic: &TopicSnapshot) -> bool {
+        let Some(results) = &mut self.results else {
+            return false;
+        };
+        let exists = |row: &Arc<BrowseRow>| {
+            let partition = topic.partition(row.partition);
+            partition.is_none_or(|partition| row.offset >= partition.log_start)
+        };
+        let remaining = results.rows.iter().filter(|row| exists(row)).count();
+        let cached = self.pruned.take();
+        if remaining == results.rows.len() {
+            return false;
+        }
+
+        let cached = cached.filter(|(source, pruned)| {
+            Arc::ptr_eq(source, results) && pruned.rows.len() == remaining
+        });
+        let (source, pruned) = cached.unwrap_or_else(|| {
+            let mut pruned = BrowseSnapshot::clone(results);
+            pruned.rows.retain(exists);
+            (Arc::clone(results), Arc::new(pruned))
+        });
+        *results = Arc::clone(&pruned);
+        self.pruned = Some((source, pruned));
+        remaining == 0
+    }
+
+    /// The snapshot's search, if it is this one and is running.
+    fn running<'a>(&self, view: &ViewContext<'a>) -> Option<&'a BrowseSnapshot> {
+        let (browse, (query, _)) = (view.snapshot.browse.as_deref()?, self.sent.as_ref()?);
+        let is_last = view.state.record_browser.last_search.as_ref() == Some(query);
+        let is_running = browse.query == *query && browse.state == BrowseState::Running;
+        // No commands can be sent while the past is shown.
+        (is_last && is_running && view.present.is_none()).then_some(browse)
+    }
+
+    /// Pauses a live tail until it is shown again. Call in every frame that does not show the search.
+    pub fn on_hidden(&mut self, view: &mut ViewContext<'_>) {
+        let is_tail = |browse: &BrowseSnapshot| browse.query.from == BrowseFrom::LiveTail;
+        if !self.is_paused_while_hidden && self.running(view).is_some_and(is_tail) {
+            self.is_paused_while_hidden = view.send_quietly(Command::PauseBrowse).is_some();
+        }
+    }
+
+    /// Ends the search if it is still running, and forgets it.
+    pub fn stop(&mut self, view: &mut ViewContext<'_>) {
+        if self.running(view).is_some() {
+            view.send_quietly(Command::StopBrowse);
+            (self.sent, self.results) = (None, None);
+        }
+    }
+
+    /// Draws the progress or what is wrong with the input, and on its right the search's links after those of `links`.
+    pub fn draw_status(
+        &mut self,
+        ui: &mut Ui,
+        view: &mut ViewContext<'_>,
+        has_newer_records: bool,
+        links: impl FnOnce(&mut Ui, &mut ViewContext<'_>),
+    ) {
+        let theme = ColorTheme::of(ui);
+        let results = self.results.clone().filter(|_| self.was_query_seen);
+        let is_pending = self.input.text().trim() != self.filter;
+        let error = self.input.error().filter(|_| !self.input.is_completing());
+        let (text, color) = match (error, &results) {
+            (Some(error), _) => (format::capitalized(&error.message), theme.bad),
+            _ if is_pending && (self.edited_at.is_none() || self.sent.is_none()) => {
+                ("Press Enter to search.".to_owned(), theme.muted)
+            }
+            (_, Some(browse)) => (progress_text(browse), theme.muted),
+            _ if self.sent.is_some() && !self.was_query_seen => {
+                ("Searching…".to_owned(), theme.muted)
+            }
+            _ => (String::new(), theme.muted),
+        };
+        let has_error = error.is_some();
+        let line = egui::vec2(ui.available_width(), size::LINK_ROW);
+        // The links are on the right, where the growing numbers cannot push them away from under the pointer.
+        ui.allocate_ui_with_layout(line, Layout::right_to_left(Align::Center), |ui| {
+            ui.set_min_size(line);
+            ui.spacing_mut().item_spacing.x = space::M;
+            if !has_error {
+                links(ui, view);
+            }
+            if let Some(browse) = results.as_ref().filter(|_| !has_error) {
+                self.draw_search_links(ui, view, browse, has_newer_records);
+            }
+            ui.with_layout(Layout::left_to_right(Align::Center), |ui| {
+                let text = short_text(&text, MAX_MESSAGE_CHARS);
+                ui.label(elided(
+                    ui,
+                    &text,
+                    theme::small(),
+                    color,
+                    ui.available_width(),
+                ));
+            });
+        });
+        if let Some(text) = results.as_deref().and_then(unchecked_text) {
+            let text = RichText::new(short_text(&text, MAX_MESSAGE_CHARS)).font(theme::small());
+            ui.add(Label::new(text.color(theme.warning)).wrap());
+        }
+        self.draw_failure(ui, view);
+    }
+
+    fn draw_search_links(
+        &mut self,
+        ui: &mut Ui,
+        view: &mut ViewContext<'_>,
+        browse: &BrowseSnapshot,
+        has_newer_records: bool,
+    ) {
+        let is_tail = browse.query.from == BrowseFrom::LiveTail;
+        let (text, command) = match (&browse.state, is_tail) {
+            (BrowseState::Running, true) => ("Pause", Some(Command::PauseBrowse)),
+            (BrowseState::Paused, true) => ("Resume", Some(Command::BrowseMore)),
+            (BrowseState::Running, false) => ("Cancel", Some(Command::PauseBrowse)),
+            (BrowseState::Paused | BrowseState::LimitReached, _) => {
+                ("Continue", Some(Command::BrowseMore))
+            }
+            (BrowseState::Failed(_), _) => ("Try again", None),
+            (BrowseState::Complete, _) if has_newer_records => ("Show newer", None),
+            (BrowseState::Complete, _) => ("Search again", None),
+        };
+        if small_link(ui, text).clicked() {
+            match command {
+                Some(command) => _ = view.send_quietly(command),
+                None => self.restart(),
+            }
+        }
+        let can_continue = matches!(
+            browse.state,
+            BrowseState::Paused | BrowseState::LimitReached
+        );
+        if has_newer_records && can_continue && small_link(ui, "Show newer").clicked() {
+            self.restart();
+        }
+    }
+
+    fn draw_failure(&mut self, ui: &mut Ui, view: &ViewContext<'_>) {
+        match self.results.as_ref().map(|browse| &browse.state) {
+            Some(BrowseState::Failed(failure)) => {
+                let color = ColorTheme::of(ui).bad;
+                ui.colored_label(color, &failure.name);
+                paragraph(ui, &view.with_data_dir(&failure.sentence()));
+            }
+            None if self.sent.is_some() && self.was_query_seen => {
+                let sentence = "This search was stopped from outside the window. klar runs one search at a time.";
+                if placeholder(ui, sentence, Some("Search again")) {
+                    self.restart();
+                }
+            }
+            _ => {}
+        }
+    }
+}

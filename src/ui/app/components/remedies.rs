@@ -1,0 +1,76 @@
+//! The remedies that an empty list offers below its explanation of why it is empty.
+
+use klar_model::{Command, ConsumerMode, ConsumerSnapshot, ReadFrom};
+use klar_query::any_group::AnyGroup;
+use klar_query::consumers::start_command;
+use klar_query::empty_state::EmptyStateRemedy;
+
+use crate::context::ViewContext;
+use crate::context::state::{DialogKind, GroupTab, TopicTab};
+
+/// Whether the shown cluster allows this remedy.
+pub fn is_available(view: &ViewContext<'_>, help: &EmptyStateRemedy) -> bool {
+    let abilities = &view.abilities;
+    match help {
+        EmptyStateRemedy::AddMember(name) => {
+            let group = AnyGroup::find(view.snapshot, name);
+            abilities.produce && group.is_some_and(AnyGroup::can_be_joined)
+        }
+        EmptyStateRemedy::WriteRecord(_)
+        | EmptyStateRemedy::WriteInTransactions(_)
+        | EmptyStateRemedy::ResumeConsumer(_) => abilities.produce,
+        EmptyStateRemedy::CreateTopic | EmptyStateRemedy::AddPartitions(_) => {
+            abilities.change_topics
+        }
+        EmptyStateRemedy::ResumeTime => abilities.turn_time,
+        _ => true,
+    }
+}
+
+/// Applies a remedy that works from any view. Returns `false` for those that only the empty view itself can apply.
+pub fn apply(view: &mut ViewContext<'_>, help: &EmptyStateRemedy) -> bool {
+    match help {
+        EmptyStateRemedy::WriteRecord(topic) => view.state.produce_into(topic),
+        EmptyStateRemedy::CreateTopic => view.state.dialog = Some(DialogKind::CreateTopic),
+        EmptyStateRemedy::AddPartitions(topic) => {
+            view.state.dialog = Some(DialogKind::AddPartitions(topic.clone()));
+        }
+        EmptyStateRemedy::AddMember(name) => view.state.add_member(view.snapshot, name),
+        EmptyStateRemedy::ShowGroup(group) => {
+            view.state.open_group(group);
+            view.state.group_tab = GroupTab::Assignment;
+        }
+        EmptyStateRemedy::ShowLog(topic) => {
+            let mut choices = view.state.topic_options(topic);
+            choices.tab = TopicTab::Log;
+            view.state.set_topic_options(topic, choices);
+            view.state.open_topic(topic);
+        }
+        EmptyStateRemedy::WriteInTransactions(topic) => {
+            view.state.write_in_transactions(topic.as_deref());
+        }
+        EmptyStateRemedy::AllTransactions => view.state.open_transactions(),
+        EmptyStateRemedy::ResumeTime => _ = view.send(Command::ResumeTime),
+        EmptyStateRemedy::ResumeConsumer(id) => _ = view.send(Command::ResumeConsumer { id: *id }),
+        EmptyStateRemedy::ClearFilter
+        | EmptyStateRemedy::ReadFromStart
+        | EmptyStateRemedy::AllPartitions
+        | EmptyStateRemedy::SearchAgain
+        | EmptyStateRemedy::SearchAll => return false,
+    }
+    true
+}
+
+/// Makes a consumer read from the first record. For a group member this opens the offset reset, for which the members
+/// must leave first. A standalone consumer is replaced by a new one.
+pub fn read_from_the_start(view: &mut ViewContext<'_>, consumer: &ConsumerSnapshot) {
+    let mut plan = consumer.plan.clone();
+    match &mut plan.reads {
+        ConsumerMode::Group(member) => view.state.open_reset_to_start(&member.group),
+        ConsumerMode::Standalone { from, .. } => {
+            *from = ReadFrom::Earliest;
+            view.send(Command::StopConsumer { id: consumer.id });
+            view.send(start_command(plan, consumer.isolation, 1));
+        }
+    }
+}

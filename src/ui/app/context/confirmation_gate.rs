@@ -1,0 +1,89 @@
+//! The only path from a view to its cluster. On a remote cluster, a destructive command passes only after the user has
+//! typed the name of what it affects.
+//!
+//! The source is private to this file, so no button, key, undo chip or dialog can bypass it.
+
+use klar_model::{Command, CommandId, one_line};
+use klar_query::destructive::{self, DestructivePreview};
+use klar_source::SnapshotSource;
+
+use super::ViewContext;
+use super::sent_command::SentCommand;
+use super::state::DialogKind;
+use super::state::notices::NoticePolicy;
+
+/// A source that only [`ViewContext`] can send to.
+pub struct ConfirmationGate<'a>(&'a dyn SnapshotSource);
+
+impl<'a> ConfirmationGate<'a> {
+    pub fn new(source: &'a dyn SnapshotSource) -> ConfirmationGate<'a> {
+        ConfirmationGate(source)
+    }
+}
+
+impl ViewContext<'_> {
+    /// Sends a command, or holds it back and opens the dialog that asks for the name.
+    pub(super) fn send_or_confirm(&mut self, command: Command) -> Option<CommandId> {
+        if self.present.is_some() || destructive::preview(self.snapshot, &command).is_none() {
+            return self.source.0.send(command);
+        }
+        // One hanging transaction takes one command for each of its partitions.
+        let is_marker = |command: &Command| matches!(command, Command::AbortHanging { .. });
+        if !(self.is_awaiting_confirmation()
+            && is_marker(&command)
+            && self.state.awaiting_confirmation.iter().all(is_marker))
+        {
+            self.state.awaiting_confirmation.clear();
+        }
+        self.state.awaiting_confirmation.push(command);
+        self.state.dialog = Some(DialogKind::ConfirmDestructive(
+            self.snapshot.bootstrap.clone(),
+        ));
+        self.ctx.request_repaint();
+        None
+    }
+
+    /// Whether commands to this cluster are waiting for confirmation.
+    pub fn is_awaiting_confirmation(&self) -> bool {
+        matches!(&self.state.dialog, Some(DialogKind::ConfirmDestructive(at)) if *at == self.snapshot.bootstrap)
+    }
+
+    /// What the waiting commands would destroy, according to the newest snapshot.
+    pub fn pending_preview(&self) -> Option<DestructivePreview> {
+        let held = self
+            .state
+            .awaiting_confirmation
+            .iter()
+            .filter(|_| self.is_awaiting_confirmation());
+        let previews = held.filter_map(|command| destructive::preview(self.snapshot, command));
+        previews.reduce(|mut all, one| {
+            all.rows.extend(one.rows);
+            all
+        })
+    }
+
+    /// Sends the waiting commands if `typed` is exactly the required name. The dialog shows the last one's outcome.
+    pub fn confirm_and_send(&mut self, typed: &str) {
+        if self.read_only_reason().is_some()
+            || self
+                .pending_preview()
+                .is_none_or(|preview| one_line(&preview.confirmation_name) != typed)
+        {
+            return;
+        }
+        self.state.dialog_sent = None;
+        for command in self.state.awaiting_confirmation.clone() {
+            let moved = destructive::overwritten_offsets(self.snapshot, &command);
+            let Some(id) = self.source.0.send(command) else {
+                return self.notices.notify_queue_full();
+            };
+            if moved.is_some() {
+                self.state.reset.sent = Some((SentCommand::new(id), moved));
+            }
+            if let Some(earlier) = self.state.dialog_sent.replace(SentCommand::new(id)) {
+                self.notices
+                    .await_outcome(earlier.id, NoticePolicy::FailuresOnly);
+            }
+        }
+    }
+}

@@ -1,0 +1,238 @@
+//! Everything a view needs to draw one frame: the snapshot, the shared state, and methods to send commands.
+
+mod colours;
+mod confirmation_gate;
+mod flow;
+mod problems;
+mod registry;
+mod remote;
+pub mod sent_command;
+pub mod shortcut;
+pub mod shortcut_scope;
+pub mod state;
+mod traffic;
+
+use std::sync::Arc;
+
+use klar_base::ids::Time;
+use klar_base::wall_clock::WallTime;
+use klar_model::{
+    ClusterSnapshot, Command, CommandId, CommandProperty, ConnectionSnapshot, ConsumerSnapshot,
+    ProducerSnapshot, SnapshotFocus, TopicSnapshot, VisibleRows, shell_word,
+};
+use klar_query::format;
+use klar_query::history::request_animations::RequestAnimations;
+use klar_query::history::{ClusterRates, MetricsHistory};
+use klar_query::short_names::ShortNames;
+use klar_query::source_profile::SourceProfile;
+use klar_source::SourceCapabilities;
+use klar_source::recording::SnapshotRecording;
+
+pub use self::confirmation_gate::ConfirmationGate;
+use self::sent_command::SentCommand;
+use self::state::UiState;
+use self::state::notices::{NoticePolicy, NoticeQueue};
+
+/// The context that views draw one frame with. Its data is read directly; commands and focus go through its methods.
+pub struct ViewContext<'a> {
+    pub snapshot: &'a Arc<ClusterSnapshot>,
+    pub state: &'a mut UiState,
+    pub history: &'a MetricsHistory,
+    pub request_animations: &'a RequestAnimations,
+    /// The snapshots of the last minutes.
+    pub recording: &'a SnapshotRecording,
+    /// The newest state while the past is shown; `None` while the present is shown.
+    pub present: Option<LatestState<'a>>,
+    pub notices: &'a mut NoticeQueue,
+    /// What the next snapshots must contain. Visible widgets fill it in every frame.
+    pub focus: &'a mut SnapshotFocus,
+    /// The rows that this frame draws.
+    pub visible_rows: &'a mut VisibleRows,
+    /// This frame's time on the cluster's clock.
+    pub now: Time,
+    /// This frame's wall-clock time, for the window's own timers. Slow motion does not affect it.
+    pub wall: Time,
+    /// The wall-clock time at which the shown snapshot was observed. Rates are measured against it.
+    pub rate_time: Time,
+    pub abilities: SourceCapabilities,
+    pub is_dark: bool,
+    pub ctx: &'a egui::Context,
+    pub source: ConfirmationGate<'a>,
+}
+
+/// The newest state of a cluster or a recording.
+#[derive(Clone, Copy)]
+pub struct LatestState<'a> {
+    pub snapshot: &'a Arc<ClusterSnapshot>,
+    pub history: &'a MetricsHistory,
+    pub now: Time,
+    /// True for a running cluster, false for a recording.
+    pub is_live: bool,
+}
+
+impl<'a> ViewContext<'a> {
+    /// The newest state, even while the past is shown. The timeline draws this.
+    pub fn newest(&self) -> LatestState<'a> {
+        self.present.unwrap_or(LatestState {
+            snapshot: self.snapshot,
+            history: self.history,
+            now: self.now,
+            is_live: true,
+        })
+    }
+
+    /// This frame's time by the clock that timestamps have. Unlike `now`, it does not fall behind in slow motion.
+    pub fn wall_time(&self) -> WallTime {
+        self.snapshot.pace.wall_offset().wall_time(self.now)
+    }
+
+    /// The date of a cluster time. The newest snapshot also knows the pauses after a replayed moment.
+    pub fn wall_time_at(&self, time: Time) -> WallTime {
+        self.newest().snapshot.wall_time_at(time)
+    }
+
+    /// Formats a cluster time with [`format::moment`].
+    pub fn moment(&self, time: Time) -> String {
+        format::moment(self.wall_time(), self.wall_time_at(time))
+    }
+
+    /// Formats a cluster time with [`format::short_moment`].
+    pub fn short_moment(&self, time: Time) -> String {
+        format::short_moment(self.wall_time(), self.wall_time_at(time))
+    }
+
+    /// What the source of the shown snapshot knows and can do.
+    pub fn profile(&self) -> SourceProfile {
+        SourceProfile::of(self.snapshot)
+    }
+
+    /// Whether a recording is shown, so that there is no cluster for clients to connect to.
+    pub fn is_recording(&self) -> bool {
+        !self.newest().is_live
+    }
+}
+
+impl ViewContext<'_> {
+    /// Queues a command. Its outcome is shown as a notice; `None` (with a notice) when the queue is full.
+    pub fn send(&mut self, command: Command) -> Option<CommandId> {
+        // A deletion that can be undone is confirmed by its undo chip.
+        let verbosity = match &command {
+            Command::DeleteTopic { now: false, .. } if self.abilities.undo_delete => {
+                NoticePolicy::FailuresOnly
+            }
+            quiet if quiet.is(CommandProperty::Quiet) => NoticePolicy::FailuresOnly,
+            _ => NoticePolicy::Always,
+        };
+        if let Some(id) = self.duplicate_of(&command) {
+            return Some(id);
+        }
+        let id = self.queue(command);
+        match id {
+            Some(id) => self.notices.await_outcome(id, verbosity),
+            None => self.notify_not_sent(),
+        }
+        id
+    }
+
+    /// Shows why a command was not accepted.
+    fn notify_not_sent(&mut self) {
+        match self.present {
+            Some(present) => self
+                .notices
+                .notify_past_is_read_only(self.wall, present.is_live),
+            None if self.is_awaiting_confirmation() => {}
+            None if self.state.is_detached() => self.notices.notify_detached(self.wall),
+            None => self.notices.notify_queue_full(),
+        }
+    }
+
+    /// The id of the same command, if the first click of a double click has sent it already.
+    fn duplicate_of(&self, command: &Command) -> Option<CommandId> {
+        let now = self.ctx.input(|input| input.time);
+        self.state
+            .duplicate_filter
+            .duplicate_of(command, now, self.snapshot)
+    }
+
+    fn queue(&mut self, command: Command) -> Option<CommandId> {
+        let now = self.ctx.input(|input| input.time);
+        let remembered = self.state.duplicate_filter.copy_to_remember(&command);
+        let id = self.send_or_confirm(command)?;
+        self.state.duplicate_filter.record_sent(remembered, id, now);
+        Some(id)
+    }
+
+    /// Queues a command whose outcome the caller shows itself.
+    pub fn send_quietly(&mut self, command: Command) -> Option<CommandId> {
+        self.duplicate_of(&command).or_else(|| self.queue(command))
+    }
+
+    /// Queues a command for the open dialog, which closes when it succeeds and shows why it did not.
+    pub fn send_from_dialog(&mut self, command: Command) {
+        self.state.dialog_sent = self.send_quietly(command).map(SentCommand::new);
+        if self.state.dialog_sent.is_none() {
+            self.notify_not_sent();
+        }
+    }
+
+    /// Copies text to the clipboard and shows a confirmation.
+    pub fn copy(&mut self, text: String, confirmation: &str) {
+        self.ctx.copy_text(text);
+        self.notices.confirm(self.wall, confirmation);
+    }
+
+    /// The prefix of a `klar ctl` command for this window's local cluster.
+    pub fn ctl_command(&self) -> String {
+        match &self.state.copies.data_dir {
+            Some(dir) => format!("klar ctl --data-dir {}", shell_word(&dir.to_string_lossy())),
+            None => "klar ctl".to_owned(),
+        }
+    }
+
+    /// A message of the cluster, with this window's data directory in the commands that it suggests.
+    pub fn with_data_dir(&self, message: &str) -> String {
+        if !self.profile().is_reached_by_ctl {
+            return message.to_owned();
+        }
+        message.replace("`klar ctl ", &format!("`{} ", self.ctl_command()))
+    }
+
+    pub fn topic(&self, name: &str) -> Option<Arc<TopicSnapshot>> {
+        self.snapshot.topic(name).cloned()
+    }
+
+    /// The names of the user's topics, with their namespaces.
+    pub fn topic_names(&self) -> Arc<ShortNames> {
+        Arc::clone(&self.history.names().topics)
+    }
+
+    /// Records and bytes per second written to a topic.
+    pub fn topic_rate(&self, topic: &Arc<TopicSnapshot>) -> (f64, f64) {
+        self.history.topic_rate(self.rate_time, topic)
+    }
+
+    /// Records per second processed by a built-in consumer.
+    pub fn consumer_rate(&self, consumer: &ConsumerSnapshot) -> f64 {
+        self.history.consumer_rate(self.rate_time, consumer)
+    }
+
+    /// Requests per second on a connection; `None` if it is not counted.
+    pub fn connection_rate(&self, connection: &ConnectionSnapshot) -> Option<f64> {
+        self.history.connection_rate(self.rate_time, connection)
+    }
+
+    /// Acknowledged records per second of a built-in producer.
+    pub fn producer_rate(&self, producer: &ProducerSnapshot) -> f64 {
+        self.history.producer_rate(self.rate_time, producer)
+    }
+
+    /// Cluster-wide rates.
+    pub fn rates(&self) -> ClusterRates {
+        self.history.rates(self.rate_time, self.snapshot)
+    }
+
+    /// True when a topic is waiting out its undo time.
+    pub fn is_deleting(&self, topic: &str) -> bool {
+        self.snapshot.deleting.iter().any(|(name, _)| name == topic)
+    }
+}

@@ -1,0 +1,179 @@
+//! The cards that report what each fault did, and which of them is visible.
+//!
+//! A fault's outcome is known only after a while, so its earlier states are kept and shown during playback.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+use klar_base::ids::{PartitionIndex, Time};
+use klar_diagnosis::faults::{FaultTracker, LostRange, TrackedFault};
+use klar_model::ClusterSnapshot;
+use klar_query::source_profile::SourceProfile;
+
+/// The minimum cluster time between two stored states, unless there was a new event.
+const MIN_HISTORY_INTERVAL_US: u64 = 250_000;
+/// The number of stored states; beyond it the oldest is dropped.
+const MAX_HISTORY_LEN: usize = 2_000;
+
+/// The reports of all faults that have not been dismissed, newest first.
+#[derive(Debug, Clone, Default)]
+pub struct FaultCards {
+    faults: FaultTracker,
+    /// Earlier states of the reports, oldest first.
+    history: VecDeque<FaultHistoryEntry>,
+    /// The moment of the past that is shown; `None` is the present.
+    moment: Option<Time>,
+    /// The number of the visible fault; `None` is the newest.
+    shown: Option<u64>,
+    newest: u64,
+    /// When the fault began that is being replayed. It has a card even if it was dismissed.
+    replayed: Option<Time>,
+    /// Whether the details are shown.
+    pub is_expanded: bool,
+    /// Faults are tracked, but have no cards. An incident sets this.
+    pub is_hidden: bool,
+}
+
+/// The state of all fault reports from some moment on.
+#[derive(Debug, Clone)]
+struct FaultHistoryEntry {
+    since: Time,
+    /// Number of the newest event then.
+    event: u64,
+    faults: Vec<Arc<TrackedFault>>,
+}
+
+impl FaultCards {
+    /// Processes the newest snapshot, once per frame. A new fault becomes the visible one.
+    pub fn observe(&mut self, snapshot: &Arc<ClusterSnapshot>) {
+        // A card needs the brokers' own events.
+        if !SourceProfile::of(snapshot).knows_events {
+            return;
+        }
+        if self.faults.observe(snapshot) {
+            self.record_state(snapshot);
+        }
+        let newest = self
+            .faults
+            .reportable()
+            .next()
+            .map_or(0, |fault| fault.number);
+        if newest > self.newest {
+            self.newest = newest;
+            self.shown = None;
+        }
+    }
+
+    /// Stores the current state, if it has changed.
+    fn record_state(&mut self, snapshot: &ClusterSnapshot) {
+        let last = self.history.back();
+        let since = last.map_or(snapshot.time, |last| last.since.max(snapshot.time));
+        let is_early = last.is_some_and(|last| {
+            snapshot.event_number == last.event
+                && since.since_us(last.since) < MIN_HISTORY_INTERVAL_US
+        });
+        if is_early {
+            return;
+        }
+        let before = last.map_or(&[][..], |last| &last.faults);
+        let same = |fault: &TrackedFault| before.iter().find(|one| ***one == *fault).cloned();
+        let faults = self.faults.reportable();
+        let faults = faults.map(|fault| same(fault).unwrap_or_else(|| Arc::new(fault.clone())));
+        let faults: Vec<Arc<TrackedFault>> = faults.collect();
+        if faults == before {
+            return;
+        }
+        if self.history.len() == MAX_HISTORY_LEN {
+            self.history.pop_front();
+        }
+        self.history.push_back(FaultHistoryEntry {
+            since,
+            event: snapshot.event_number,
+            faults,
+        });
+    }
+
+    /// Shows what was known at this moment of the past; `None` shows what is known now.
+    pub fn set_moment(&mut self, moment: Option<Time>) {
+        self.moment = moment;
+        self.replayed = self.replayed.filter(|_| moment.is_some());
+    }
+
+    /// Shows the card of the fault that began at this time, for as long as the past is shown.
+    pub fn replay(&mut self, began: Time) {
+        self.replayed = Some(began);
+        self.shown = None;
+        self.is_expanded = false;
+    }
+
+    /// What was known at a moment.
+    fn known_at(&self, moment: Time) -> &[Arc<TrackedFault>] {
+        let next = self.history.partition_point(|known| known.since <= moment);
+        let last = next.checked_sub(1).and_then(|nth| self.history.get(nth));
+        last.map_or(&[], |known| &known.faults)
+    }
+
+    /// The faults that have a card at the shown moment, newest first. A dismissed fault has none in the past either,
+    /// unless it is being replayed.
+    fn cards(&self) -> impl Iterator<Item = &TrackedFault> {
+        let then = self.moment.map(|moment| self.known_at(moment));
+        let now = self.faults.reportable().filter(move |_| then.is_none());
+        let is_left = |fault: &&TrackedFault| {
+            let mut left = self.faults.reportable();
+            self.replayed == Some(fault.began) || left.any(|one| one.number == fault.number)
+        };
+        let then = then.unwrap_or_default().iter().map(AsRef::as_ref);
+        then.filter(is_left).chain(now).filter(|_| !self.is_hidden)
+    }
+
+    /// The visible fault.
+    pub fn fault(&self) -> Option<&TrackedFault> {
+        self.cards().nth(self.visible_index())
+    }
+
+    /// The index of the visible fault; 0 is the newest.
+    pub fn visible_index(&self) -> usize {
+        let mut all = self.cards();
+        let shown = self.shown.and_then(|n| all.position(|one| one.number == n));
+        shown.unwrap_or(0)
+    }
+
+    pub fn count(&self) -> usize {
+        self.cards().count()
+    }
+
+    /// The records that a topic has lost, newest first.
+    pub fn lost_in_topic(&self, topic: &str) -> impl Iterator<Item = &LostRange> {
+        let lost = self.cards().flat_map(|fault| &fault.lost);
+        lost.filter(move |lost| lost.topic == topic)
+    }
+
+    /// The most recent loss of records in a partition.
+    pub fn lost(&self, topic: &str, partition: PartitionIndex) -> Option<&LostRange> {
+        self.lost_in_topic(topic)
+            .find(|lost| lost.partition == partition)
+    }
+
+    /// Shows the next older fault, wrapping around to the newest.
+    pub fn show_next(&mut self) {
+        let next = self.cards().nth(self.visible_index() + 1);
+        self.shown = next.map(|fault| fault.number);
+    }
+
+    /// Removes all faults that satisfy the predicate.
+    pub fn forget(&mut self, predicate: impl Fn(&TrackedFault) -> bool) {
+        self.faults.forget(predicate);
+        self.is_expanded &= self.count() > 0;
+    }
+
+    /// Removes the visible fault, and its marks on lost records.
+    pub fn dismiss(&mut self) {
+        let Some(number) = self.fault().map(|fault| fault.number) else {
+            return;
+        };
+        self.faults.dismiss(number);
+        self.replayed = None;
+        self.shown = None;
+        self.is_expanded &= self.count() > 0;
+    }
+}

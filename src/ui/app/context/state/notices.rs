@@ -1,0 +1,302 @@
+//! Notices in the corner of the window, mostly the outcomes of commands.
+//!
+//! Every command sent through `ViewContext` results in one notice. So does the first failure of each built-in producer
+//! and consumer, and a start on other ports than requested. A success disappears by itself, a failure stays until it is
+//! closed.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use klar_base::ids::Time;
+use klar_model::{
+    ClusterSnapshot, CommandId, ConsumerState, EventKind, EventSeverity, Failure, OUTCOMES_KEPT,
+};
+use klar_query::consumers::AnyConsumer;
+
+/// How long a success notice stays.
+const SUCCESS_DURATION_MS: i64 = 5_000;
+/// The maximum number of notices; the oldest is dropped first.
+const MAX_NOTICES: usize = 5;
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct CornerNotice {
+    pub severity: EventSeverity,
+    /// One line: what happened, or the error's name with its code.
+    pub title: String,
+    /// What happened here and what to do; empty for a success.
+    pub text: String,
+    pub since: Time,
+}
+
+/// Notices on screen and commands whose outcome is awaited.
+#[derive(Debug, Default)]
+pub struct NoticeQueue {
+    shown: Vec<CornerNotice>,
+    /// Commands whose outcome is awaited, and which outcomes to show.
+    awaited: BTreeMap<CommandId, NoticePolicy>,
+    /// Producers whose failure was already shown.
+    notified_producers: BTreeSet<u64>,
+    /// Consumers whose failure was already shown.
+    notified_consumers: BTreeSet<u64>,
+    /// The running lesson's topics and groups. Failures there are intended and raise no notice.
+    muted_names: BTreeSet<String>,
+    /// The notice about taken ports was already shown.
+    ports_notified: bool,
+    queue_full: bool,
+}
+
+/// Which outcomes of a command become a notice.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum NoticePolicy {
+    Always,
+    /// A success is visible elsewhere in the window.
+    FailuresOnly,
+}
+
+impl NoticeQueue {
+    /// Shows this command's outcome once a snapshot reports it.
+    pub fn await_outcome(&mut self, id: CommandId, policy: NoticePolicy) {
+        self.awaited.insert(id, policy);
+    }
+
+    /// Suppresses notices about producers and consumers that fail on these topics and groups.
+    pub fn mute(&mut self, names: Option<&BTreeSet<String>>) {
+        match names {
+            Some(names) if self.muted_names != *names => self.muted_names.clone_from(names),
+            Some(_) => {}
+            None => self.muted_names.clear(),
+        }
+    }
+
+    /// The source refused a command because its queue is full.
+    pub fn notify_queue_full(&mut self) {
+        self.queue_full = true;
+    }
+
+    pub fn notify_detached(&mut self, now: Time) {
+        let failure = Failure {
+            name: "Detached".into(),
+            what: "The window has lost its cluster.".into(),
+            what_to_do: "Close it and attach again.".into(),
+        };
+        self.show_failure(now, &failure);
+    }
+
+    /// Tells the user that a command cannot be sent while the past or a recording is shown.
+    pub fn notify_past_is_read_only(&mut self, now: Time, is_live: bool) {
+        let (what, what_to_do) = if is_live {
+            (
+                "The past cannot be changed.",
+                "Press Esc to return to live first.",
+            )
+        } else {
+            (
+                "A recording cannot be changed.",
+                "Start klar without --replay.",
+            )
+        };
+        let failure = Failure::new("Viewing the past", what, what_to_do);
+        // Show it only once, however often the user tries.
+        if !self.shown.iter().any(|one| one.title == failure.name) {
+            self.show_failure(now, &failure);
+        }
+    }
+
+    pub fn show(&mut self, notice: CornerNotice) {
+        self.shown.push(notice);
+        if self.shown.len() > MAX_NOTICES {
+            self.shown.remove(0);
+        }
+    }
+
+    /// Shows a short confirmation, such as "Copied".
+    pub fn confirm(&mut self, now: Time, title: impl Into<String>) {
+        self.show(CornerNotice {
+            severity: EventSeverity::Good,
+            title: title.into(),
+            text: String::new(),
+            since: now,
+        });
+    }
+
+    pub fn show_failure(&mut self, now: Time, failure: &Failure) {
+        self.show(CornerNotice {
+            severity: EventSeverity::Bad,
+            title: failure.name.clone(),
+            text: failure.sentence(),
+            since: now,
+        });
+    }
+
+    /// Picks up outcomes from the snapshot and drops expired notices. Call once per frame.
+    pub fn observe(&mut self, now: Time, snapshot: &ClusterSnapshot) {
+        for outcome in &snapshot.outcomes {
+            let Some(policy) = self.awaited.remove(&outcome.id) else {
+                continue;
+            };
+            match &outcome.result {
+                Ok(_) if policy == NoticePolicy::FailuresOnly => {}
+                Ok(done) => self.confirm(now, done.sentence.clone()),
+                Err(failure) if is_shown_by_transfer(failure, snapshot) => {}
+                Err(failure) => self.show_failure(now, failure),
+            }
+        }
+        self.check_missed_outcomes(now, snapshot);
+        self.check_producers(now, snapshot);
+        self.check_consumers(now, snapshot);
+        self.check_ports(now, snapshot);
+        if std::mem::take(&mut self.queue_full) {
+            self.show_failure(
+                now,
+                &Failure {
+                    name: "Busy".into(),
+                    what: "Too many commands are waiting.".into(),
+                    what_to_do: "Try again in a moment.".into(),
+                },
+            );
+        }
+        self.shown.retain(|notice| {
+            notice.severity == EventSeverity::Bad
+                || now.since_us(notice.since) < SUCCESS_DURATION_MS as u64 * 1_000
+        });
+    }
+
+    /// A window that was not drawn for a while may find only outcomes newer than one it awaits.
+    fn check_missed_outcomes(&mut self, now: Time, snapshot: &ClusterSnapshot) {
+        if snapshot.outcomes.len() < OUTCOMES_KEPT {
+            return;
+        }
+        let Some(oldest) = snapshot.outcomes.iter().map(|outcome| outcome.id).min() else {
+            return;
+        };
+        let before = self.awaited.len();
+        self.awaited.retain(|id, _| *id >= oldest);
+        if self.awaited.len() < before {
+            self.show(CornerNotice {
+                severity: EventSeverity::Warning,
+                title: "A result was missed".into(),
+                text: format!(
+                    "More than {OUTCOMES_KEPT} commands finished at once. The timeline shows what happened."
+                ),
+                since: now,
+            });
+        }
+    }
+
+    /// Reports once that a producer's records fail, because the producer may not be in view.
+    fn check_producers(&mut self, now: Time, snapshot: &ClusterSnapshot) {
+        for producer in &snapshot.producers {
+            let (true, Some(error)) = (producer.failed > 0, &producer.last_error) else {
+                continue;
+            };
+            let is_quiet = self.muted_names.contains(&producer.plan.topic);
+            if self.notified_producers.insert(producer.id) && !is_quiet {
+                self.show(CornerNotice {
+                    severity: EventSeverity::Bad,
+                    title: format!("{}: {}", producer.plan.name, error.name),
+                    text: error.sentence(),
+                    since: now,
+                });
+            }
+        }
+        let there = |id: &u64| snapshot.producers.iter().any(|p| p.id == *id);
+        self.notified_producers.retain(there);
+    }
+
+    /// Reports once that a consumer has failed.
+    fn check_consumers(&mut self, now: Time, snapshot: &ClusterSnapshot) {
+        for consumer in AnyConsumer::all(snapshot) {
+            let (ConsumerState::Failed, Some(error)) = (consumer.state(), consumer.last_error())
+            else {
+                continue;
+            };
+            let group = consumer.group();
+            let is_quiet = group.is_some_and(|group| self.muted_names.contains(group));
+            if self.notified_consumers.insert(consumer.id()) && !is_quiet {
+                self.show(CornerNotice {
+                    severity: EventSeverity::Bad,
+                    title: format!("Consumer {}: {}", consumer.id(), error.name),
+                    text: error.sentence(),
+                    since: now,
+                });
+            }
+        }
+        let there = |id: &u64| AnyConsumer::all(snapshot).any(|one| one.id() == *id);
+        self.notified_consumers.retain(there);
+    }
+
+    /// Reports once that the requested ports were taken. That happens before the window exists.
+    fn check_ports(&mut self, now: Time, snapshot: &ClusterSnapshot) {
+        let taken = |event: &&std::sync::Arc<klar_model::ClusterEvent>| {
+            matches!(event.kind, EventKind::PortsTaken { .. })
+        };
+        let (false, Some(event)) = (self.ports_notified, snapshot.events.iter().find(taken)) else {
+            return;
+        };
+        self.ports_notified = true;
+        self.show(CornerNotice {
+            severity: EventSeverity::Bad,
+            title: "Ports in use".into(),
+            text: event.kind.sentence(),
+            since: now,
+        });
+    }
+
+    /// The notices on screen, oldest first.
+    pub fn shown(&self) -> &[CornerNotice] {
+        &self.shown
+    }
+
+    pub fn close(&mut self, index: usize) {
+        if index < self.shown.len() {
+            self.shown.remove(index);
+        }
+    }
+
+    /// True while a notice is due to expire, so that the window must keep repainting.
+    pub fn has_expiring_notice(&self) -> bool {
+        self.shown
+            .iter()
+            .any(|notice| notice.severity != EventSeverity::Bad)
+    }
+}
+
+/// Whether a transfer's status line already shows this failure.
+fn is_shown_by_transfer(failure: &Failure, snapshot: &ClusterSnapshot) -> bool {
+    let message = failure.sentence();
+    snapshot.transfers.iter().any(|one| one.outcome == message)
+}
+
+#[cfg(test)]
+mod tests {
+    use klar_model::ClusterEvent;
+
+    use super::*;
+
+    #[test]
+    fn the_taken_ports_notice_is_shown_once_and_stays_until_closed() {
+        let mut snapshot = ClusterSnapshot::default();
+        let event = ClusterEvent {
+            number: 1,
+            time: Time(0),
+            broker: None,
+            kind: EventKind::PortsTaken {
+                ports: vec![9092],
+                bootstrap: "127.0.0.1:9093".into(),
+            },
+        };
+        snapshot.events.push(event.into());
+        let mut notices = NoticeQueue::default();
+        notices.observe(Time(0), &snapshot);
+        notices.observe(Time::from_ms(60_000), &snapshot);
+        let [notice] = notices.shown() else {
+            panic!("one notice: {:?}", notices.shown());
+        };
+        assert_eq!(
+            notice.text,
+            "Port 9092 is in use by another program, so clients connect to 127.0.0.1:9093."
+        );
+        notices.close(0);
+        notices.observe(Time::from_ms(60_000), &snapshot);
+        assert!(notices.shown().is_empty());
+    }
+}

@@ -1,0 +1,216 @@
+//! The user's preferences, which are stored in the settings file.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use klar_model::TopicFormats;
+use klar_query::isolation::LogPerspective;
+use klar_query::record_search::RecordSearchOptions;
+use klar_query::value_colours::ColourChoice;
+use klar_widgets::lane::viewport::LaneAlignment;
+use klar_widgets::theme::size;
+use serde::{Deserialize, Serialize};
+
+use crate::features::lessons::leftovers::{LessonLeftovers, MAX_CLUSTERS_WITH_LEFTOVERS};
+use crate::features::lessons::progress::SavedAnswer;
+
+/// Identifies a view.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum ViewKey {
+    /// Never saved: a window opens with it only while the cluster is empty.
+    Start,
+    #[default]
+    Cluster,
+    Topics,
+    Groups,
+    Clients,
+    Storage,
+    Timeline,
+    Schemas,
+    Traffic,
+    Security,
+    Flow,
+}
+
+/// Preferences that persist across restarts.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct UiPreferences {
+    pub theme: ThemeChoice,
+    pub view: ViewKey,
+    /// Show topics whose names begin with `__`.
+    pub internal_topics: bool,
+    /// Width and height of the window, points.
+    pub window: [f32; 2],
+    pub nav_width: f32,
+    pub inspector_width: f32,
+    pub inspector_open: bool,
+    /// The height of the expanded timeline, in points.
+    pub timeline_height: f32,
+    /// Whether the timeline is shown at all.
+    pub timeline_open: bool,
+    /// Whether the timeline has its labels and controls, or is a single line.
+    pub timeline_expanded: bool,
+    /// Seconds the timeline shows.
+    pub timeline_span_s: u32,
+    /// A connection's line lights up instead of animating its requests.
+    pub reduce_motion: bool,
+    /// Whether the window starts klar's schema registry when it opens.
+    pub schema_registry: bool,
+    /// Client language of the Connect card.
+    pub snippet: String,
+    pub body: ValueFormat,
+    pub times_in_utc: bool,
+    /// The tab that was last used, on which every topic opens.
+    pub topic_tab: TopicTab,
+    /// The formats that the user has chosen for keys and values, the oldest choice first.
+    pub topic_formats: Vec<SavedTopicFormats>,
+    pub topics: BTreeMap<String, TopicViewOptions>,
+    /// The titles of the lessons whose last step was reached.
+    pub lessons_seen: BTreeSet<String>,
+    pub lesson_answers: Vec<SavedAnswer>,
+    /// What lessons created and have not removed yet, by cluster.
+    pub traces: Vec<LessonLeftovers>,
+}
+
+/// The maximum number of topics whose view options are saved.
+pub const MAX_SAVED_TOPICS: usize = 1_000;
+
+impl Default for UiPreferences {
+    fn default() -> Self {
+        UiPreferences {
+            theme: ThemeChoice::default(),
+            view: ViewKey::default(),
+            internal_topics: false,
+            window: size::WINDOW,
+            nav_width: size::NAV,
+            inspector_width: size::INSPECTOR,
+            inspector_open: true,
+            timeline_height: size::TIMELINE,
+            timeline_open: true,
+            timeline_expanded: false,
+            timeline_span_s: 300,
+            reduce_motion: false,
+            schema_registry: false,
+            snippet: String::new(),
+            body: ValueFormat::default(),
+            times_in_utc: false,
+            topic_tab: TopicTab::default(),
+            topic_formats: Vec::new(),
+            topics: BTreeMap::new(),
+            lessons_seen: BTreeSet::new(),
+            lesson_answers: Vec::new(),
+            traces: Vec::new(),
+        }
+    }
+}
+
+impl UiPreferences {
+    /// The height that the timeline takes at the bottom of the window, in points.
+    pub fn shown_timeline_height(&self) -> f32 {
+        match (self.timeline_open, self.timeline_expanded) {
+            (false, _) => 0.0,
+            (true, false) => size::TIMELINE_LINE,
+            (true, true) => self.timeline_height,
+        }
+    }
+
+    /// Expands a timeline that is collapsed or hidden, and collapses an expanded one.
+    pub fn toggle_timeline(&mut self) {
+        self.timeline_expanded = !(self.timeline_open && self.timeline_expanded);
+        self.timeline_open = true;
+    }
+
+    /// Whether lessons left something in this cluster.
+    pub fn has_leftovers(&self, cluster_id: &str) -> bool {
+        let mut all = self.traces.iter();
+        all.any(|leftovers| leftovers.cluster_id == cluster_id)
+    }
+
+    /// Removes and returns the record of what lessons left in this cluster.
+    pub fn take_leftovers(&mut self, cluster_id: &str) -> LessonLeftovers {
+        let mut all = self.traces.iter();
+        match all.position(|leftovers| leftovers.cluster_id == cluster_id) {
+            Some(at) => self.traces.remove(at),
+            None => LessonLeftovers {
+                cluster_id: cluster_id.to_owned(),
+                ..LessonLeftovers::default()
+            },
+        }
+    }
+
+    /// Stores a non-empty record of leftovers, evicting another cluster's if there are too many.
+    pub fn put_leftovers(&mut self, leftovers: LessonLeftovers) {
+        if leftovers.is_empty() {
+            return;
+        }
+        if self.traces.len() == MAX_CLUSTERS_WITH_LEFTOVERS {
+            self.traces.remove(0);
+        }
+        self.traces.push(leftovers);
+    }
+}
+
+/// Which theme to draw in.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum ThemeChoice {
+    /// Follows the desktop; dark if it has no preference.
+    #[default]
+    System,
+    Dark,
+    Light,
+}
+
+/// The view options of one topic.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct TopicViewOptions {
+    /// All topics share this; it is saved as [`UiPreferences::topic_tab`].
+    #[serde(skip)]
+    pub tab: TopicTab,
+    /// How the log lanes are aligned; `None` until chosen.
+    pub align: Option<LaneAlignment>,
+    /// The isolation level that the log lanes are drawn for.
+    pub seen_by: LogPerspective,
+    pub records: RecordSearchOptions,
+    /// What colours the records; `None` is their key.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub colours: Option<ColourChoice>,
+}
+
+/// How a record's value is shown.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum ValueFormat {
+    /// A tree of fields; a value without fields is shown as text or bytes.
+    #[default]
+    Fields,
+    Json,
+    /// Like `Fields`, but bytes that cannot be decoded are shown as text.
+    Text,
+    Hex,
+}
+
+/// How one topic of one cluster is decoded.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct SavedTopicFormats {
+    /// The cluster's id, or its bootstrap servers if it reports none.
+    pub cluster: String,
+    pub topic: String,
+    pub formats: TopicFormats,
+}
+
+/// The tabs of a topic.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum TopicTab {
+    #[default]
+    Log,
+    Records,
+    Transactions,
+    Segments,
+    Schema,
+    Config,
+}

@@ -1,0 +1,296 @@
+//! The selection, which all views share.
+
+use klar_base::ids::{BrokerId, ConnectionId, Offset, PartitionIndex, ProducerId, Time};
+use klar_diagnosis::EventSubject;
+use klar_model::{ClusterEvent, ClusterSnapshot, EventCategory, RequestSelection};
+use klar_query::any_group::AnyGroup;
+use klar_query::consumers::AnyConsumer;
+use klar_query::glossary::ExampleContext;
+
+use super::{UiState, ViewKey};
+
+/// The one selected item.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub enum SelectedItem {
+    #[default]
+    Nothing,
+    Broker(BrokerId),
+    /// The link between two brokers, lower id first.
+    Link(BrokerId, BrokerId),
+    Topic(String),
+    Partition(String, PartitionIndex),
+    Segment(String, PartitionIndex, Offset),
+    Record(String, PartitionIndex, Offset),
+    /// Connection ids are unique only within a broker.
+    Connection(BrokerId, ConnectionId),
+    /// One of klar's own producers, by its id.
+    Producer(u64),
+    /// One of klar's own consumers, by its id.
+    Consumer(u64),
+    /// An application, by its id in the graph of the Flow view.
+    Application(String),
+    /// An event, by its number.
+    Event(u64),
+    Group(String),
+    /// A group's member, by its id.
+    Member(String, String),
+    /// A transactional id with its newest transaction.
+    Transaction(String),
+    /// A producer's open transaction that no coordinator knows.
+    OrphanedTransaction(ProducerId),
+    /// A traced request.
+    Request(RequestSelection),
+}
+
+impl SelectedItem {
+    /// One level up: a record's partition, a partition's topic, then nothing.
+    pub fn parent(&self) -> SelectedItem {
+        match self {
+            SelectedItem::Record(topic, partition, _)
+            | SelectedItem::Segment(topic, partition, _) => {
+                SelectedItem::Partition(topic.clone(), *partition)
+            }
+            SelectedItem::Partition(topic, _) => SelectedItem::Topic(topic.clone()),
+            SelectedItem::Member(group, _) => SelectedItem::Group(group.clone()),
+            _ => SelectedItem::Nothing,
+        }
+    }
+
+    /// Whether `view` shows this item, so that the inspector beside it may keep it.
+    fn is_shown_in(&self, view: ViewKey) -> bool {
+        use SelectedItem::*;
+        let is_client = matches!(self, Connection(..) | Producer(_) | Consumer(_));
+        match view {
+            ViewKey::Start | ViewKey::Schemas | ViewKey::Security => false,
+            ViewKey::Topics => self.topic().is_some(),
+            ViewKey::Groups => self.group().is_some(),
+            ViewKey::Clients => {
+                is_client || matches!(self, Application(_)) || self.is_transaction()
+            }
+            ViewKey::Storage => matches!(self, Topic(_) | Partition(..) | Segment(..)),
+            ViewKey::Flow => is_client || matches!(self, Application(_) | Topic(_) | Group(_)),
+            ViewKey::Timeline => matches!(self, Event(_)),
+            ViewKey::Traffic => matches!(self, Request(_)),
+            _ => {
+                let is_inside = matches!(self, Broker(_) | Link(..) | Partition(..));
+                is_client
+                    || matches!(self, Topic(_) | Group(_))
+                    || is_inside && view == ViewKey::Cluster
+            }
+        }
+    }
+
+    /// Whether the snapshot contains the item. A selected event or request always counts, although it may have been evicted.
+    pub fn exists_in(&self, snapshot: &ClusterSnapshot) -> bool {
+        let has_broker = |id: &BrokerId| snapshot.broker(*id).is_some();
+        match self {
+            SelectedItem::Nothing | SelectedItem::Event(_) | SelectedItem::Request(_) => true,
+            // Its inspector says when it is gone.
+            SelectedItem::Application(_) => true,
+            SelectedItem::Broker(id) => has_broker(id),
+            SelectedItem::Link(a, b) => has_broker(a) && has_broker(b),
+            SelectedItem::Topic(topic) => snapshot.topic(topic).is_some(),
+            SelectedItem::Partition(topic, index)
+            | SelectedItem::Segment(topic, index, _)
+            | SelectedItem::Record(topic, index, _) => snapshot.partition(topic, *index).is_some(),
+            SelectedItem::Connection(broker, id) => {
+                let mut connections = snapshot.connections.iter();
+                connections.any(|one| (one.broker, one.id) == (*broker, *id))
+            }
+            SelectedItem::Producer(id) => snapshot.producer(*id).is_some(),
+            SelectedItem::Consumer(id) => AnyConsumer::all(snapshot).any(|own| own.id() == *id),
+            SelectedItem::Group(group) => AnyGroup::find(snapshot, group).is_some(),
+            SelectedItem::Member(group, member) => {
+                let group = AnyGroup::find(snapshot, group);
+                group.is_some_and(|group| group.members().any(|(id, ..)| id == member))
+            }
+            SelectedItem::Transaction(id) => snapshot.transaction(id).is_some(),
+            SelectedItem::OrphanedTransaction(producer) => {
+                let mut open = snapshot.partitions().flat_map(|p| &p.open_transactions);
+                open.any(|one| one.producer_id == *producer)
+            }
+        }
+    }
+
+    /// The topic this is about, if it is about one.
+    pub fn topic(&self) -> Option<&str> {
+        match self {
+            SelectedItem::Topic(topic)
+            | SelectedItem::Partition(topic, _)
+            | SelectedItem::Segment(topic, _, _)
+            | SelectedItem::Record(topic, _, _) => Some(topic),
+            _ => None,
+        }
+    }
+
+    /// The group this is about, if it is about one.
+    pub fn group(&self) -> Option<&str> {
+        match self {
+            SelectedItem::Group(group) | SelectedItem::Member(group, _) => Some(group),
+            _ => None,
+        }
+    }
+
+    /// Whether its inspector takes the place of a lesson's text.
+    pub fn covers_lesson(&self) -> bool {
+        matches!(self, SelectedItem::Record(..) | SelectedItem::Request(_))
+    }
+
+    pub fn is_transaction(&self) -> bool {
+        matches!(
+            self,
+            SelectedItem::Transaction(_) | SelectedItem::OrphanedTransaction(_)
+        )
+    }
+
+    /// The subject by which the timeline can filter events about this item.
+    pub fn subject(&self) -> Option<EventSubject> {
+        match (self, self.topic(), self.partition()) {
+            (SelectedItem::Broker(id), ..) => Some(EventSubject::Broker(*id)),
+            (SelectedItem::Link(a, b), ..) => Some(EventSubject::Link(*a, *b)),
+            (SelectedItem::Group(group) | SelectedItem::Member(group, _), ..) => {
+                Some(EventSubject::Group(group.clone()))
+            }
+            (SelectedItem::Transaction(id), ..) => Some(EventSubject::Transaction(id.clone())),
+            (_, Some(topic), Some(index)) => Some(EventSubject::Partition(topic.to_owned(), index)),
+            (_, Some(topic), None) => Some(EventSubject::Topic(topic.to_owned())),
+            _ => None,
+        }
+    }
+
+    /// Substitutes the selection into an action's name: `Kill this broker` becomes `kill broker 2`.
+    pub fn substitute_into(&self, action_name: &str) -> String {
+        let own = match self {
+            SelectedItem::Broker(id) => Some(("this broker", format!("broker {id}"))),
+            SelectedItem::Link(a, b) => Some(("this link", format!("link {a}–{b}"))),
+            SelectedItem::Topic(topic) => Some(("this topic", topic.clone())),
+            SelectedItem::Partition(topic, index) => {
+                Some(("this partition", format!("{topic}-{index}")))
+            }
+            SelectedItem::Group(group) => Some(("this group", group.clone())),
+            SelectedItem::Transaction(id) => Some(("this transaction", id.clone())),
+            _ => None,
+        };
+        let text = own.map_or_else(
+            || action_name.to_owned(),
+            |(this, name)| action_name.replace(this, &name),
+        );
+        let mut letters = text.chars();
+        let first = letters.next().into_iter().flat_map(char::to_lowercase);
+        first.chain(letters).collect()
+    }
+
+    /// The context for glossary examples.
+    pub fn example_context<'a>(
+        &'a self,
+        snapshot: &'a ClusterSnapshot,
+        now: Time,
+    ) -> ExampleContext<'a> {
+        let broker = match self {
+            SelectedItem::Broker(id) | SelectedItem::Connection(id, _) => Some(*id),
+            _ => None,
+        };
+        let member = match self {
+            SelectedItem::Member(_, member) => Some(member.as_str()),
+            _ => None,
+        };
+        let consumer = match self {
+            SelectedItem::Consumer(id) => Some(*id),
+            _ => None,
+        };
+        ExampleContext {
+            broker,
+            topic: self.topic(),
+            partition: self.partition(),
+            group: self.group(),
+            member,
+            consumer,
+            ..ExampleContext::new(snapshot, now)
+        }
+    }
+
+    /// The partition this is about, if it is about one.
+    pub fn partition(&self) -> Option<PartitionIndex> {
+        match self {
+            SelectedItem::Partition(_, partition)
+            | SelectedItem::Segment(_, partition, _)
+            | SelectedItem::Record(_, partition, _) => Some(*partition),
+            _ => None,
+        }
+    }
+
+    /// What an event is about, as far as it still exists; else the event itself.
+    pub fn for_event(snapshot: &ClusterSnapshot, event: &ClusterEvent) -> SelectedItem {
+        if let Some(group) = event.kind.group_id()
+            && AnyGroup::find(snapshot, group).is_some()
+        {
+            return SelectedItem::Group(group.to_owned());
+        }
+        if let Some((name, partition)) = event.kind.topic()
+            && let Some(topic) = snapshot.topic(name)
+        {
+            return match partition {
+                Some(index) if topic.partition(index).is_some() => {
+                    SelectedItem::Partition(name.to_owned(), index)
+                }
+                _ => SelectedItem::Topic(name.to_owned()),
+            };
+        }
+        if let Some(id) = event.kind.transactional_id()
+            && snapshot.transaction(id).is_some()
+        {
+            return SelectedItem::Transaction(id.to_owned());
+        }
+        let is_known = |id: &BrokerId| snapshot.broker(*id).is_some();
+        let reporter = event.broker.filter(is_known);
+        if let Some(EventSubject::Link(a, b)) = EventSubject::link_of(event)
+            && is_known(&a)
+            && is_known(&b)
+        {
+            return SelectedItem::Link(a, b);
+        }
+        let of_broker = matches!(
+            event.kind.group(),
+            EventCategory::Brokers | EventCategory::Elections | EventCategory::Faults
+        );
+        let about = match event.kind.subject() {
+            Some(subject) => Some(subject).filter(is_known),
+            None => reporter.filter(|_| of_broker && event.kind.topic().is_none()),
+        };
+        about.map_or(SelectedItem::Event(event.number), SelectedItem::Broker)
+    }
+}
+
+impl UiState {
+    /// Shows the view that the user chose. The selection goes up to what that view shows, or else to its open page.
+    ///
+    /// Links use [`UiState::go_to`] instead, because they lead to something about the selection.
+    pub fn switch_view(&mut self, view: ViewKey) {
+        let is_other = view != self.view;
+        self.go_to(view);
+        if !is_other {
+            return;
+        }
+        while self.selection != SelectedItem::Nothing && !self.selection.is_shown_in(view) {
+            self.selection = self.selection.parent();
+        }
+        let (page, selected, item): (_, _, fn(String) -> SelectedItem) = match view {
+            ViewKey::Topics => (
+                &mut self.open_topic,
+                self.selection.topic(),
+                SelectedItem::Topic,
+            ),
+            ViewKey::Groups => (
+                &mut self.open_group,
+                self.selection.group(),
+                SelectedItem::Group,
+            ),
+            _ => return,
+        };
+        match (page, selected) {
+            (Some(open), Some(selected)) => selected.clone_into(open),
+            (Some(open), None) => self.selection = item(open.clone()),
+            (None, _) => {}
+        }
+    }
+}

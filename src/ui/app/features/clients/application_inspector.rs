@@ -1,0 +1,63 @@
+//! An application's facts: what it is, how it was recognised, its problems, and what it reads and writes.
+
+use egui::Ui;
+use klar_query::format;
+use klar_widgets::theme::{self, ColorTheme};
+use klar_widgets::{self as widgets, header, missing_item_panel};
+
+use crate::context::ViewContext;
+use crate::features::flow;
+use crate::features::flow::diagram::GraphIndex;
+
+/// The most ids or groups of one kind that are listed.
+const MAX_LISTED_IDS: usize = 5;
+
+pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, id: &str) {
+    let graph = view.flow();
+    let Some(index) = graph.application_index(id) else {
+        let name = id.split_once(':').map_or(id, |(_, name)| name);
+        let sentence = "This application is no longer connected.";
+        return missing_item_panel(ui, name, "application", sentence);
+    };
+    let application = &graph.applications[index];
+    header(ui, &application.name, "application");
+    widgets::paragraph(ui, &application.summary());
+    let process_ids: Vec<String> = application.process_ids.iter().map(u32::to_string).collect();
+    widgets::property_list(ui, |facts| {
+        if !application.software.is_empty() {
+            facts.text("Software", &klar_model::one_line(&application.software));
+        }
+        for (label, ids) in [
+            ("Process id", &process_ids),
+            ("Client id", &application.client_ids),
+            ("Transactional id", &application.transactional_ids),
+        ] {
+            if !ids.is_empty() {
+                facts.mono(label, &listed(ids));
+            }
+        }
+        for group in application.groups.iter().take(MAX_LISTED_IDS) {
+            view.mark_group_visible(group);
+            facts.field("Group", |ui| {
+                let (font, color) = (theme::body(), ColorTheme::of(ui).accent);
+                let name = widgets::elided(ui, group, font, color, ui.available_width());
+                if ui.add(egui::Button::new(name).frame(false)).clicked() {
+                    view.state.open_group(group);
+                }
+            });
+        }
+    });
+    if view.profile().knows_requests {
+        widgets::small_wrapped(ui, application.joined_by.explanation());
+    }
+    flow::inspector::draw_connections(ui, view, &graph, GraphIndex::Application(index));
+}
+
+fn listed(ids: &[String]) -> String {
+    let first = ids[..ids.len().min(MAX_LISTED_IDS)].join(", ");
+    let first = klar_model::one_line(&first);
+    match ids.len().saturating_sub(MAX_LISTED_IDS) {
+        0 => first.into_owned(),
+        more => format!("{first} and {} more", format::count(more as u64)),
+    }
+}

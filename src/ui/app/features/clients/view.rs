@@ -1,0 +1,499 @@
+//! The Clients view: applications, every connection as its broker sees it, klar's own producers and consumers, and all transactions.
+
+mod applications;
+mod doctor;
+mod share_consumers;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use egui::Ui;
+use klar_diagnosis::flow::FlowApplication;
+use klar_model::{
+    ClusterSnapshot, ConnectionSnapshot, ConsumerSnapshot, ConsumerState, ProducerSnapshot,
+};
+use klar_query::any_group::AnyGroup;
+use klar_query::empty_state::no_filter_match;
+use klar_query::replicas::is_inter_broker;
+use klar_query::{consumers, format, security};
+use klar_widgets::theme::{ColorTheme, size, space};
+use klar_widgets::{self as widgets, DataTable, ListNavigation, TableCell, TableColumn};
+
+use crate::context::ViewContext;
+use crate::context::state::{ClientsTab, DialogKind, SelectedItem, ViewKey};
+use crate::features::transactions;
+use crate::shell::views::MainView;
+
+/// Enough for the ids that clients give themselves, such as `consumer-billing-12`.
+const CLIENT_ID_WIDTH: f32 = 140.0;
+
+const CONNECTION_COLUMNS: &[TableColumn] = &[
+    TableColumn::text("client id").at_least(CLIENT_ID_WIDTH),
+    TableColumn::text("software").at_least(152.0).hide_order(3),
+    TableColumn::fixed("broker", 60.0),
+    TableColumn::fixed("from", 118.0).hide_order(1),
+    TableColumn::text("last request")
+        .at_least(132.0)
+        .hide_order(6),
+    TableColumn::number("requests", 56.0).hide_order(4),
+    TableColumn::number("errors", 40.0),
+    TableColumn::text("groups").hide_order(5),
+    TableColumn::number("connected", 76.0).hide_order(2),
+];
+
+/// The column that comes second once a client has logged in or is throttled.
+const PRINCIPAL_COLUMN: TableColumn = TableColumn::text("principal").at_least(152.0);
+
+const PRODUCER_COLUMNS: &[TableColumn] = &[
+    TableColumn::text("klar's producers").at_least(CLIENT_ID_WIDTH),
+    TableColumn::text("topic"),
+    TableColumn::number("rate", 64.0),
+    TableColumn::number("sent", 80.0).hide_order(1),
+    TableColumn::number("acked", 76.0),
+    TableColumn::number("failed", 48.0),
+];
+
+const CONSUMER_COLUMNS: &[TableColumn] = &[
+    TableColumn::text("klar's consumers").at_least(CLIENT_ID_WIDTH),
+    TableColumn::text("reads").at_least(132.0),
+    TableColumn::text("owns").at_least(112.0).hide_order(2),
+    TableColumn::number("rate", 64.0),
+    TableColumn::number("records", 80.0).hide_order(1),
+    TableColumn::number("lag", 64.0),
+];
+
+/// The Clients view. Its only state is the filter text, and what is unfolded.
+#[derive(Default)]
+pub struct ClientsView {
+    filter: String,
+    applications: applications::ApplicationTable,
+}
+
+impl MainView for ClientsView {
+    fn key(&self) -> ViewKey {
+        ViewKey::Clients
+    }
+
+    fn name(&self) -> &'static str {
+        "Clients"
+    }
+
+    fn nav_count(&self, view: &ViewContext<'_>) -> String {
+        if !view.profile().knows_requests {
+            return String::new();
+        }
+        let graph = view.recent_flow();
+        let running = graph.applications.iter().filter(|one| !one.is_stopped);
+        let (own, users): (Vec<&FlowApplication>, _) = running.partition(|one| one.is_own);
+        // The table lists klar's own clients first only while the user has none.
+        format::count(if users.is_empty() {
+            own.len()
+        } else {
+            users.len()
+        } as u64)
+    }
+
+    fn draw(&mut self, ui: &mut Ui, view: &mut ViewContext<'_>) {
+        ui.horizontal(|ui| {
+            widgets::title(ui, "Clients");
+            ui.add_space(space::S);
+            let field =
+                widgets::search_field(ui, &mut self.filter, "Filter by client or group", 240.0);
+            if std::mem::take(&mut view.state.focus_filter) {
+                field.request_focus();
+            }
+        });
+        ui.add_space(space::XS);
+        let wanted = self.filter.to_lowercase();
+        draw_tabs(ui, view);
+        ui.add_space(space::S);
+        if view.state.clients_tab == ClientsTab::Applications {
+            if !self.applications.draw(ui, view, wanted.trim())
+                && draw_no_applications(ui, view, &self.filter)
+            {
+                self.filter.clear();
+            }
+            return;
+        }
+        if view.state.clients_tab == ClientsTab::Doctor {
+            if doctor::draw(ui, view, wanted.trim()) {
+                self.filter.clear();
+            }
+            return;
+        }
+        if view.state.clients_tab == ClientsTab::Transactions {
+            if transactions::cluster_tab::draw(ui, view, wanted.trim()) {
+                self.filter.clear();
+            }
+            return;
+        }
+        draw_producers(ui, view);
+        draw_own_consumers(ui, view);
+        share_consumers::draw(ui, view);
+        if !view.profile().knows_requests {
+            let sentence = "Kafka's protocol does not list connections. Consumers appear as members of their groups.";
+            if widgets::placeholder(ui, sentence, Some("Show groups")) {
+                view.state.go_to(ViewKey::Groups);
+            }
+            return;
+        }
+        let snapshot = view.snapshot.clone();
+        let groups = groups_by_client_id(&snapshot);
+        let in_group = |connection: &ConnectionSnapshot| {
+            let names = groups.get(connection.client_id.as_str());
+            names.is_some_and(|names| {
+                names
+                    .iter()
+                    .any(|name| name.to_lowercase().contains(&wanted))
+            })
+        };
+        let mut shown: Vec<&ConnectionSnapshot> = snapshot
+            .connections
+            .iter()
+            .filter(|connection| !is_inter_broker(&snapshot, connection))
+            .filter(|connection| matches_filter(connection, &wanted) || in_group(connection))
+            .collect();
+        // Keep the connections of each client together.
+        shown.sort_by_key(|connection| (&connection.client_id, connection.broker, connection.id));
+        if shown.is_empty() {
+            if draw_empty_state(ui, view, &self.filter) {
+                self.filter.clear();
+            }
+            return;
+        }
+        draw_connections(ui, view, &shown);
+    }
+}
+
+fn draw_tabs(ui: &mut Ui, view: &mut ViewContext<'_>) {
+    let doctor = match doctor::problem_count(view) {
+        0 => "Connection doctor".to_owned(),
+        troubled => format!("Connection doctor {troubled}"),
+    };
+    let transactions = match transactions::cluster_tab::hanging_count(view) {
+        0 => "Transactions".to_owned(),
+        hanging => format!("Transactions {hanging}"),
+    };
+    let all = [
+        (ClientsTab::Applications, "Applications".to_owned()),
+        (ClientsTab::Connections, "Connections".to_owned()),
+        (ClientsTab::Transactions, transactions),
+        (ClientsTab::Doctor, doctor),
+    ];
+    // Applications and the connection doctor need data that only klar's own brokers record.
+    let all = if view.profile().knows_requests {
+        &all[..]
+    } else {
+        &all[1..3]
+    };
+    if !all.iter().any(|(tab, _)| *tab == view.state.clients_tab) {
+        view.state.clients_tab = ClientsTab::Connections;
+    }
+    widgets::tabs(ui, &mut view.state.clients_tab, all);
+}
+
+/// Draws the table of connections in the remaining space.
+pub fn draw_connections(ui: &mut Ui, view: &mut ViewContext<'_>, shown: &[&ConnectionSnapshot]) {
+    view.focus.counters = true;
+    let snapshot = view.snapshot.clone();
+    let groups = groups_by_client_id(&snapshot);
+    let mut columns = CONNECTION_COLUMNS.to_vec();
+    let has_logins = shown.iter().any(|one| one.contact.principal.is_some());
+    if has_logins || !snapshot.security.throttled.is_empty() {
+        columns.insert(1, PRINCIPAL_COLUMN);
+    }
+    DataTable::plain(&columns).header(ui);
+    let current = match view.state.selection {
+        SelectedItem::Connection(broker, id) => {
+            let is = |c: &&ConnectionSnapshot| (c.broker, c.id) == (broker, id);
+            shown.iter().position(is)
+        }
+        _ => None,
+    };
+    let ListNavigation { moved, .. } = widgets::rows(
+        ui,
+        "connections",
+        shown.len(),
+        size::ROW,
+        current,
+        |ui, index| {
+            let connection = shown[index];
+            let before = index.checked_sub(1).map(|before| shown[before]);
+            let same_client_as_previous =
+                before.is_some_and(|before| before.client_id == connection.client_id);
+            let row = ConnectionRow {
+                columns: &columns,
+                connection,
+                same_client_as_previous,
+                groups: groups.get(connection.client_id.as_str()),
+                selected: current == Some(index),
+            };
+            draw_connection_row(ui, view, &row);
+        },
+    );
+    if let Some(index) = moved {
+        let moved = shown[index];
+        let selection = SelectedItem::Connection(moved.broker, moved.id);
+        view.state.select(selection);
+    }
+}
+
+/// Whether the connection's principal, client id, software, address or last request contains the lower-case filter text.
+pub fn matches_filter(connection: &ConnectionSnapshot, wanted: &str) -> bool {
+    let texts = [
+        connection.contact.principal.as_deref().unwrap_or_default(),
+        &connection.client_id,
+        &connection.software,
+        &connection.peer,
+        &connection.last_api,
+    ];
+    wanted.is_empty()
+        || texts
+            .iter()
+            .any(|text| text.to_lowercase().contains(wanted))
+}
+
+/// Draws the empty state of the table. Returns true if the filter should be cleared.
+fn draw_empty_state(ui: &mut Ui, view: &mut ViewContext<'_>, filter: &str) -> bool {
+    let snapshot = view.snapshot;
+    if snapshot
+        .connections
+        .iter()
+        .all(|c| is_inter_broker(snapshot, c))
+    {
+        draw_no_clients(ui, view);
+        return false;
+    }
+    let searched_fields = "its name, software, address, last request or groups";
+    widgets::empty_state(
+        ui,
+        &no_filter_match("client", filter, searched_fields),
+        true,
+    )
+}
+
+/// Returns true if the filter should be cleared.
+fn draw_no_applications(ui: &mut Ui, view: &mut ViewContext<'_>, filter: &str) -> bool {
+    if filter.trim().is_empty() {
+        draw_no_clients(ui, view);
+        return false;
+    }
+    let searched_fields = "its name, software, client ids, groups or topics";
+    widgets::empty_state(
+        ui,
+        &no_filter_match("application", filter, searched_fields),
+        true,
+    )
+}
+
+fn draw_no_clients(ui: &mut Ui, view: &mut ViewContext<'_>) {
+    let snapshot = view.snapshot;
+    if view.is_recording() {
+        widgets::placeholder(ui, "No clients were connected.", None);
+        return;
+    }
+    let sentence = format!(
+        "No clients are connected. They can reach this cluster at {}",
+        snapshot.bootstrap
+    );
+    if widgets::placeholder(ui, &sentence, Some("Connect a client")) {
+        view.state.dialog = Some(DialogKind::Connect);
+    }
+}
+
+/// Maps each client id to the groups that have a member with that id. A connection does not record its groups.
+fn groups_by_client_id(snapshot: &ClusterSnapshot) -> BTreeMap<&str, BTreeSet<&str>> {
+    let mut groups: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
+    for group in AnyGroup::all(snapshot) {
+        for (_, client_id, _) in group.members() {
+            groups.entry(client_id).or_default().insert(group.name());
+        }
+    }
+    groups
+}
+
+/// The inputs for drawing one row of the connections table.
+struct ConnectionRow<'a> {
+    columns: &'a [TableColumn],
+    connection: &'a ConnectionSnapshot,
+    same_client_as_previous: bool,
+    groups: Option<&'a BTreeSet<&'a str>>,
+    selected: bool,
+}
+
+fn draw_connection_row(ui: &mut Ui, view: &mut ViewContext<'_>, row: &ConnectionRow<'_>) {
+    let theme = ColorTheme::of(ui);
+    let connection = row.connection;
+    let name = if row.same_client_as_previous {
+        TableCell::text(&connection.client_id).color(theme.muted)
+    } else if connection.client_id.is_empty() {
+        TableCell::text("no client id").color(theme.muted)
+    } else {
+        TableCell::text(&connection.client_id)
+    };
+    let software = if connection.own {
+        TableCell::text("klar").color(theme.muted)
+    } else if is_inter_broker(view.snapshot, connection) {
+        TableCell::text("another broker").color(theme.muted)
+    } else {
+        TableCell::text(&connection.software)
+    };
+    let errors = TableCell::mono(format::count(connection.errors));
+    let since = format::ago(view.now, connection.since);
+    let rate = view.connection_rate(connection);
+    let rate = rate.map_or("–".to_owned(), format::rate);
+    let names = row.groups.into_iter().flatten().copied();
+    let names: Vec<&str> = names.collect();
+    let mut cells = vec![
+        name,
+        software,
+        TableCell::mono(listener_label(view.snapshot, connection)),
+        TableCell::mono(&connection.peer),
+        TableCell::text(&connection.last_api),
+        TableCell::mono(rate),
+        if connection.errors > 0 {
+            errors.color(theme.bad)
+        } else {
+            errors
+        },
+        TableCell::text(names.join(", ")),
+        TableCell::text(since).color(theme.muted),
+    ];
+    let mut label = format!("{} from {}", connection.client_id, connection.peer);
+    if !names.is_empty() {
+        label.push_str(&format!(", in {}", names.join(", ")));
+    }
+    if row.columns.len() > cells.len() {
+        let (text, color) = principal_text(view, connection, theme);
+        label.push_str(&format!(", {text}"));
+        cells.insert(1, TableCell::text(text).color(color));
+    }
+    if DataTable::plain(row.columns)
+        .row(ui, &cells, row.selected, &label)
+        .clicked()
+    {
+        let selection = SelectedItem::Connection(connection.broker, connection.id);
+        view.state.select(selection);
+    }
+}
+
+/// The connection's principal, and whether a quota throttles its client.
+fn principal_text(
+    view: &ViewContext<'_>,
+    connection: &ConnectionSnapshot,
+    theme: &ColorTheme,
+) -> (String, egui::Color32) {
+    let principal =
+        security::principal_of(connection).filter(|_| !is_inter_broker(view.snapshot, connection));
+    let principal = principal.unwrap_or_default();
+    match security::throttling_of(&view.snapshot.security, connection, view.now) {
+        Some(_) => (format!("throttled: {principal}"), theme.warning),
+        None if connection.contact.principal.is_some() => (principal.to_owned(), theme.text),
+        None => (principal.to_owned(), theme.muted),
+    }
+}
+
+/// The broker and the port that the client reached.
+fn listener_label(snapshot: &ClusterSnapshot, connection: &ConnectionSnapshot) -> String {
+    if let Some((_, port)) = connection.contact.dialed.rsplit_once(':') {
+        return format!("{} :{port}", connection.broker);
+    }
+    let mut brokers = snapshot.brokers.iter();
+    let broker = brokers.find(|broker| broker.id == connection.broker);
+    match broker {
+        Some(broker) => format!("{} :{}", broker.id, broker.port),
+        None => connection.broker.to_string(),
+    }
+}
+
+fn draw_producers(ui: &mut Ui, view: &mut ViewContext<'_>) {
+    let snapshot = view.snapshot.clone();
+    if snapshot.producers.is_empty() {
+        return;
+    }
+    ui.scope(|ui| {
+        ui.spacing_mut().item_spacing.y = 0.0;
+        DataTable::plain(PRODUCER_COLUMNS).header(ui);
+        for producer in &snapshot.producers {
+            producer_row(ui, view, producer);
+        }
+    });
+    ui.add_space(space::L);
+}
+
+fn draw_own_consumers(ui: &mut Ui, view: &mut ViewContext<'_>) {
+    let snapshot = view.snapshot.clone();
+    if snapshot.consumers.is_empty() {
+        return;
+    }
+    ui.scope(|ui| {
+        ui.spacing_mut().item_spacing.y = 0.0;
+        DataTable::plain(CONSUMER_COLUMNS).header(ui);
+        for consumer in &snapshot.consumers {
+            consumer_row(ui, view, consumer);
+        }
+    });
+    ui.add_space(space::L);
+}
+
+fn consumer_row(ui: &mut Ui, view: &mut ViewContext<'_>, consumer: &ConsumerSnapshot) {
+    let selected = view.state.selection == SelectedItem::Consumer(consumer.id);
+    let rate = match consumer.state {
+        ConsumerState::Running => format::rate(view.consumer_rate(consumer)),
+        state => consumers::state_label(state).to_owned(),
+    };
+    let reads = match consumer.plan.group() {
+        Some(group) => format!("{} in {group}", consumer.plan.subject()),
+        None => consumer.plan.subject(),
+    };
+    let owns = if consumer.state.is_alive() {
+        consumers::assignment_text(consumer)
+    } else {
+        String::new()
+    };
+    let lag = consumers::lag(consumer, view.snapshot).filter(|_| consumer.state.is_alive());
+    let cells = [
+        TableCell::text(&consumer.client_id),
+        TableCell::text(&reads),
+        TableCell::text(&owns),
+        TableCell::mono(rate),
+        TableCell::mono(format::count(consumer.records)),
+        TableCell::mono(lag.map_or(String::new(), format::signed)),
+    ];
+    let label = format!("Consumer {}", consumer.id);
+    if DataTable::plain(CONSUMER_COLUMNS)
+        .row(ui, &cells, selected, &label)
+        .clicked()
+    {
+        view.state.select(SelectedItem::Consumer(consumer.id));
+    }
+}
+
+fn producer_row(ui: &mut Ui, view: &mut ViewContext<'_>, producer: &ProducerSnapshot) {
+    let theme = ColorTheme::of(ui);
+    let selected = view.state.selection == SelectedItem::Producer(producer.id);
+    let rate = if producer.running {
+        format::rate(producer.plan.rate)
+    } else {
+        "stopped".to_owned()
+    };
+    let failed = TableCell::mono(format::count(producer.failed));
+    let cells = [
+        TableCell::text(&producer.plan.name),
+        TableCell::text(&producer.plan.topic),
+        TableCell::mono(rate),
+        TableCell::mono(format::count(producer.sent)),
+        TableCell::mono(format::count(producer.acked)),
+        if producer.failed > 0 {
+            failed.color(theme.bad)
+        } else {
+            failed
+        },
+    ];
+    let label = format!("Producer {}", producer.plan.name);
+    if DataTable::plain(PRODUCER_COLUMNS)
+        .row(ui, &cells, selected, &label)
+        .clicked()
+    {
+        view.state.select(SelectedItem::Producer(producer.id));
+    }
+}

@@ -1,0 +1,186 @@
+//! Actions that inject faults into the selected broker, link or partition, and that heal them.
+
+use egui::Key;
+use klar_base::ids::BrokerId;
+use klar_model::Command;
+use klar_query::faults::{self, ClusterOperation, OperationKind};
+use klar_query::undo::UndoOffer;
+
+use crate::context::ViewContext;
+use crate::context::shortcut::{KeyEffect, KeyShortcut};
+use crate::context::state::{DialogKind, SelectedItem};
+use crate::shell::actions::UiAction;
+
+/// The fault operations available for the selection.
+pub fn on_selection(view: &ViewContext<'_>) -> Vec<ClusterOperation> {
+    if !view.abilities.break_things {
+        return Vec::new();
+    }
+    let snapshot = view.snapshot;
+    match &view.state.selection {
+        SelectedItem::Broker(id) => faults::on_broker(snapshot, *id),
+        SelectedItem::Link(a, b) => faults::on_link(snapshot, *a, *b),
+        SelectedItem::Partition(topic, index) => faults::on_partition(snapshot, topic, *index),
+        _ => Vec::new(),
+    }
+}
+
+/// The fault operations of every broker and link and of the selected partition. The palette lists them in addition to
+/// [`ACTIONS`].
+pub fn all_operations(view: &ViewContext<'_>) -> Vec<ClusterOperation> {
+    if !view.abilities.break_things {
+        return Vec::new();
+    }
+    let snapshot = view.snapshot;
+    let ids: Vec<BrokerId> = snapshot.brokers.iter().map(|broker| broker.id).collect();
+    let mut offers = Vec::new();
+    if let SelectedItem::Partition(..) = view.state.selection {
+        offers.extend(on_selection(view));
+    }
+    offers.extend(ids.iter().flat_map(|id| faults::on_broker(snapshot, *id)));
+    for (nth, a) in ids.iter().enumerate() {
+        for b in &ids[nth + 1..] {
+            let links = faults::on_link(snapshot, *a, *b).into_iter();
+            offers.extend(links.filter(|offer| offer.kind != OperationKind::HealAll));
+        }
+    }
+    offers
+}
+
+/// Sends the operation's command. A leader election can be undone for a while; removing a broker, which cannot be
+/// undone, asks for confirmation first.
+pub fn perform(view: &mut ViewContext<'_>, offer: &ClusterOperation) {
+    if let Command::RemoveBroker { broker } = offer.command {
+        view.state.dialog = Some(DialogKind::RemoveBroker(broker));
+        return;
+    }
+    let undo = UndoOffer::for_election(view.snapshot, &offer.command, view.wall);
+    if view.send(offer.command.clone()).is_some() {
+        view.state.undo = undo;
+    }
+}
+
+fn find_operation(view: &ViewContext<'_>, kind: OperationKind) -> Option<ClusterOperation> {
+    let mut offers = on_selection(view).into_iter();
+    offers.find(|offer| offer.kind == kind)
+}
+
+fn run_first(view: &mut ViewContext<'_>, kind: OperationKind) {
+    if let Some(offer) = find_operation(view, kind) {
+        perform(view, &offer);
+    }
+}
+
+/// An action that runs the selection's first fault operation of the given kind.
+macro_rules! on_selected {
+    ($name:literal, $keys:expr, $kind:expr) => {
+        UiAction {
+            name: $name,
+            group: "Faults",
+            shortcut: Some($keys),
+            is_enabled: |view| find_operation(view, $kind).is_some(),
+            run: |view| run_first(view, $kind),
+        }
+    };
+}
+
+/// Shortcuts for the selection.
+pub const ACTIONS: &[UiAction] = &[
+    on_selected!(
+        "Kill this broker",
+        KeyShortcut::plain(Key::K).destructive(),
+        OperationKind::Kill
+    ),
+    on_selected!(
+        "Stop this broker cleanly",
+        KeyShortcut::shift(Key::K).destructive(),
+        OperationKind::Stop
+    ),
+    on_selected!(
+        "Restart this broker",
+        KeyShortcut::plain(Key::R).destructive(),
+        OperationKind::Restart
+    ),
+    on_selected!(
+        "Remove this broker",
+        KeyShortcut::shift(Key::R).destructive(),
+        OperationKind::Remove
+    ),
+    on_selected!(
+        "Pause this broker",
+        KeyShortcut::plain(Key::Z).destructive(),
+        OperationKind::Pause
+    ),
+    on_selected!(
+        "Resume this broker",
+        KeyShortcut::plain(Key::Z).destructive(),
+        OperationKind::Resume
+    ),
+    on_selected!(
+        "Isolate this broker",
+        KeyShortcut::shift(Key::I).destructive(),
+        OperationKind::Isolate
+    ),
+    on_selected!(
+        "Reconnect this broker",
+        KeyShortcut::shift(Key::I).destructive(),
+        OperationKind::Reconnect
+    ),
+    on_selected!(
+        "Cut this link",
+        KeyShortcut::plain(Key::X).destructive(),
+        OperationKind::Cut
+    ),
+    on_selected!(
+        "Cut this link one way",
+        KeyShortcut::shift(Key::X).destructive(),
+        OperationKind::CutOneWay
+    ),
+    on_selected!(
+        "Slow down this link",
+        KeyShortcut::plain(Key::L).destructive(),
+        OperationKind::Slow
+    ),
+    on_selected!(
+        "Remove this link's delay",
+        KeyShortcut::shift(Key::L).destructive(),
+        OperationKind::RemoveDelay
+    ),
+    on_selected!(
+        "Heal this link",
+        KeyShortcut::plain(Key::H).with_effect(KeyEffect::Reversible),
+        OperationKind::HealLink
+    ),
+    on_selected!(
+        "Elect another leader",
+        KeyShortcut::plain(Key::E).destructive(),
+        OperationKind::Elect
+    ),
+    UiAction {
+        name: "Heal all links and remove all rules",
+        group: "Faults",
+        shortcut: Some(KeyShortcut::shift(Key::H).with_effect(KeyEffect::Reversible)),
+        is_enabled: |view| view.abilities.break_things && faults::heal_all(view.snapshot).is_some(),
+        run: |view| {
+            view.send(Command::HealLinks);
+        },
+    },
+    UiAction {
+        name: "Power cut",
+        group: "Faults",
+        shortcut: Some(KeyShortcut::shift(Key::U).destructive()),
+        is_enabled: |view| {
+            view.abilities.break_things && view.snapshot.brokers.iter().any(faults::can_lose_power)
+        },
+        run: |view| view.state.dialog = Some(DialogKind::PowerLoss),
+    },
+    UiAction {
+        name: "Add a broker",
+        group: "Faults",
+        shortcut: Some(KeyShortcut::shift(Key::A).destructive()),
+        is_enabled: |view| view.abilities.break_things,
+        run: |view| {
+            view.send(Command::AddBroker);
+        },
+    },
+];

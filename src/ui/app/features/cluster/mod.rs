@@ -1,0 +1,12 @@
+//! Brokers and their replicas: the diagram, faults and reassignments.
+
+pub mod actions;
+pub mod broker_inspector;
+pub mod dialogs;
+pub mod fault_actions;
+pub mod fault_text;
+pub mod featured_topic;
+pub mod link_inspector;
+pub mod reassignment_actions;
+mod tile_focus;
+pub mod view;

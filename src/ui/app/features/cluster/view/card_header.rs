@@ -1,0 +1,254 @@
+//! The header of a broker's card: its role in the cluster, its state, and its action button.
+
+use egui::{
+    Align, CornerRadius, Layout as Place, Rect, Role, Sense, Stroke, StrokeKind, Ui, UiBuilder,
+    WidgetInfo, vec2,
+};
+use klar_base::ids::Time;
+use klar_model::{BrokerSnapshot, BrokerState, ClusterSnapshot};
+use klar_query::replicas::{ReplicaDisplayRole, broker_state_label, down_since, is_up};
+use klar_query::source_profile::SourceProfile;
+use klar_query::{format, glossary, reported};
+use klar_widgets::theme::{self, ColorTheme, cluster as measure, radius, size, space};
+use klar_widgets::{self as widgets, glossary_label};
+
+use super::card::BrokerCard;
+use super::rows::ReplicaRow;
+use super::state_icon;
+use crate::components::remote_facts::state_color;
+use crate::context::ViewContext;
+use crate::context::state::SelectedItem;
+
+impl BrokerCard<'_> {
+    /// Draws the header and handles clicks on it.
+    pub(super) fn draw_header(&self, ui: &mut Ui, view: &mut ViewContext<'_>) {
+        let header = Rect::from_min_size(self.rect.min, vec2(self.rect.width(), measure::HEAD));
+        let id = ui.scope_id().with(("broker", self.broker.id.0));
+        let response = ui.interact(header, id, Sense::click());
+        let description = describe(
+            view.snapshot,
+            self.broker,
+            [self.rows, self.other_rows],
+            view.now,
+        );
+        let selected = view.state.selection == SelectedItem::Broker(self.broker.id);
+        response.widget_info(|| {
+            WidgetInfo::selected(Role::ListBoxOption, true, selected, &description)
+        });
+        if response.clicked() {
+            view.state.select(SelectedItem::Broker(self.broker.id));
+        }
+        let entered = response.clicked() && selected && response.has_focus();
+        if response.double_clicked() || entered {
+            view.state.open_broker(self.broker.id);
+        }
+        widgets::focus_ring(ui, &response, header.shrink(2.0));
+        if self.is_narrow() {
+            response.on_hover_text(&description);
+        }
+        let inner = header.shrink2(vec2(space::M, 0.0));
+        let left_to_right = Place::left_to_right(Align::Center);
+        ui.scope_builder(
+            UiBuilder::new().max_rect(inner).layout(left_to_right),
+            |ui| {
+                self.draw_header_content(ui, view);
+            },
+        );
+    }
+
+    /// Whether the header has space only for the name and the button.
+    pub(super) fn is_narrow(&self) -> bool {
+        self.rect.width() < measure::MIN_WIDTH_FOR_HEAD_DETAILS
+    }
+
+    fn draw_header_content(&self, ui: &mut Ui, view: &mut ViewContext<'_>) {
+        let theme = ColorTheme::of(ui);
+        let broker = self.broker;
+        draw_state_icon(ui, view, broker);
+        widgets::heading(ui, &format!("Broker {}", broker.id));
+        let port = egui::RichText::new(format!(":{}", broker.port)).font(theme::mono_small());
+        if !self.is_narrow() {
+            if view.profile().knows_broker_state && !self.is_presenting {
+                ui.add(egui::Label::new(port.color(theme.muted)));
+            }
+            draw_controller_role(
+                ui,
+                view,
+                broker,
+                self.rect.width() >= measure::MIN_WIDTH_FOR_NOTES && !self.is_presenting,
+            );
+        }
+        draw_state_text(ui, view, broker, |ui, view| {
+            self.draw_action_buttons(ui, view)
+        });
+    }
+}
+
+pub(super) fn draw_state_icon(ui: &mut Ui, view: &ViewContext<'_>, broker: &BrokerSnapshot) {
+    let is_unavailable = broker.registration.is_some_and(|one| one.fenced)
+        || reported::is_unreachable(view.snapshot, broker);
+    let (mark, _) = ui.allocate_exact_size(vec2(size::DOT * 2.5, size::DOT * 2.5), Sense::hover());
+    state_icon::paint(
+        ui.painter(),
+        mark,
+        &broker.state,
+        is_unavailable,
+        ColorTheme::of(ui),
+    );
+}
+
+/// Draws the controller badge if the broker is the controller.
+pub(super) fn draw_controller_role(
+    ui: &mut Ui,
+    view: &ViewContext<'_>,
+    broker: &BrokerSnapshot,
+    wide: bool,
+) {
+    if view.snapshot.controller != Some(broker.id) {
+        return;
+    }
+    let epoch = view.snapshot.quorum.as_ref().map(|quorum| quorum.epoch);
+    let long = epoch.map(|epoch| format!("Controller · epoch {epoch}"));
+    let text = long.filter(|_| wide);
+    draw_badge(ui, &text.unwrap_or_else(|| "Controller".to_owned()));
+}
+
+/// Draws what is wrong with a broker in the rest of the line, followed by `button`.
+pub(super) fn draw_state_text(
+    ui: &mut Ui,
+    view: &mut ViewContext<'_>,
+    broker: &BrokerSnapshot,
+    button: impl FnOnce(&mut Ui, &mut ViewContext<'_>),
+) {
+    let (variants, color) = state_text_variants(view, broker, ColorTheme::of(ui));
+    ui.with_layout(Place::right_to_left(Align::Center), |ui| {
+        button(ui, view);
+        ui.with_layout(Place::left_to_right(Align::Center), |ui| {
+            let room = ui.available_width() - space::S;
+            let galley = widgets::first_that_fits(ui, &variants, theme::small(), color, room);
+            let [description, ..] = variants;
+            ui.add(egui::Label::new(galley)).on_hover_text(description);
+        });
+    });
+}
+
+/// Draws the controller badge in a neutral colour, since it is neither good nor bad. A click explains the term.
+fn draw_badge(ui: &mut Ui, text: &str) {
+    let theme = ColorTheme::of(ui);
+    let font = theme::small_heading();
+    let galley = ui
+        .painter()
+        .layout_no_wrap(text.to_owned(), font, theme.text);
+    let room = galley.size() + vec2(2.0 * space::S, space::XS);
+    let (rect, response) = ui.allocate_exact_size(room, Sense::click());
+    if let Some(word) = glossary::by_term("controller") {
+        glossary_label::explain(&response, word, text);
+    }
+    let corner = CornerRadius::same(radius::CONTROL);
+    let edge = Stroke::new(size::LINE, theme.muted);
+    ui.painter()
+        .rect(rect, corner, theme.selected, edge, StrokeKind::Inside);
+    ui.painter()
+        .galley(rect.center() - galley.size() / 2.0, galley, theme.text);
+}
+
+/// The text beside a broker's name in three wordings, the longest first. They are empty for a healthy local broker.
+fn state_text_variants(
+    view: &ViewContext<'_>,
+    broker: &BrokerSnapshot,
+    theme: &ColorTheme,
+) -> ([String; 3], egui::Color32) {
+    if !view.profile().knows_broker_state {
+        let word = reported::broker_status_label(view.snapshot, broker).to_owned();
+        if !is_up(&broker.state) || reported::is_unreachable(view.snapshot, broker) {
+            return (
+                [word.clone(), word.clone(), word],
+                state_color(view.snapshot, broker, theme),
+            );
+        }
+        // The broker's page has the address on its own line.
+        let address = reported::address(broker)
+            .filter(|_| view.state.open_broker.is_none())
+            .unwrap_or_default();
+        return ([address.clone(), address.clone(), address], theme.muted);
+    }
+    let fenced = broker.registration.is_some_and(|one| one.fenced);
+    let stopping = broker
+        .registration
+        .is_some_and(|one| one.in_controlled_shutdown);
+    let (mut description, word) = match &broker.state {
+        BrokerState::Running if fenced => ("fenced by the controller".to_owned(), "fenced"),
+        BrokerState::Running if stopping => (
+            "handing over its partitions".to_owned(),
+            broker_state_label(&BrokerState::Stopping),
+        ),
+        BrokerState::Running => return ([const { String::new() }; 3], theme.muted),
+        BrokerState::Crashed { message } => (
+            format!("crashed: {message}"),
+            broker_state_label(&broker.state),
+        ),
+        state => (
+            broker_state_label(state).to_owned(),
+            broker_state_label(state),
+        ),
+    };
+    let mut shorter = word.to_owned();
+    if !is_up(&broker.state) {
+        if let Some(time) = down_since(view.snapshot, broker.id) {
+            description = format!("{description} {}", ago_text(view.now, time));
+        }
+        if fenced {
+            description.push_str(" · fenced");
+            shorter.push_str(" · fenced");
+        }
+    }
+    let color = match &broker.state {
+        BrokerState::Killed | BrokerState::Crashed { .. } => theme.bad,
+        BrokerState::Stopped => theme.muted,
+        _ => theme.warning,
+    };
+    ([description, shorter, word.to_owned()], color)
+}
+
+/// How long ago a broker went down. A failover takes less than a second, so that is given in milliseconds.
+fn ago_text(now: Time, then: Time) -> String {
+    match now.since_us(then) / 1_000 {
+        ms @ 0..1_000 => format!("{ms} ms ago"),
+        _ => format::ago(now, then),
+    }
+}
+
+/// Describes a broker in a sentence.
+fn describe(
+    snapshot: &ClusterSnapshot,
+    broker: &BrokerSnapshot,
+    rows: [&[ReplicaRow<'_>]; 2],
+    now: Time,
+) -> String {
+    let mut parts = vec![format!(
+        "Broker {} in the cluster: {}",
+        broker.id,
+        reported::broker_status_label(snapshot, broker)
+    )];
+    if !is_up(&broker.state)
+        && let Some(time) = down_since(snapshot, broker.id)
+    {
+        parts.push(format::ago(now, time));
+    }
+    if SourceProfile::of(snapshot).knows_broker_state
+        && broker.registration.is_some_and(|one| one.fenced)
+    {
+        parts.push("fenced".to_owned());
+    }
+    if snapshot.controller == Some(broker.id) {
+        parts.push("controller".to_owned());
+    }
+    let rows = rows.into_iter().flatten();
+    let leads = rows
+        .clone()
+        .filter(|row| row.role == ReplicaDisplayRole::Leader)
+        .count();
+    let replicas = format::pluralize(rows.count() as u64, "replica");
+    parts.push(format!("leads {leads} of its {replicas}"));
+    parts.join(", ")
+}

@@ -1,0 +1,355 @@
+//! The clients beside the broker cards: a box for each, with connector lines to the leaders it talks to.
+//!
+//! A connector ends at the rows of its partitions if there are only a few, and otherwise at the card's side. The
+//! requests of its connections are animated along it.
+
+use std::collections::BTreeMap;
+
+use egui::{
+    Align2, Color32, CornerRadius, Id, Pos2, Rect, Role, Sense, Shape, Stroke, StrokeKind, Ui,
+    WidgetInfo, pos2, vec2,
+};
+use klar_base::ids::{BrokerId, PartitionIndex};
+use klar_diagnosis::AvailabilityCheck;
+use klar_model::{ClusterSnapshot, ConnectionSnapshot, InFlightRequest, Requester, WaitReason};
+use klar_query::format;
+use klar_query::replicas::is_up;
+use klar_query::source_profile::SourceProfile;
+use klar_widgets::theme::{self, ColorTheme, cluster as measure, radius, size, space};
+use klar_widgets::{self as widgets, record_card};
+
+use super::curve::LinkCurve;
+use super::diagram::DiagramScope;
+use super::layout::{CardsLayout, DiagramColumns, ReplicaDetailLevel, card_body};
+use super::link_lines::{OccupiedAreas, draw_flight, draw_request_arrow};
+use super::rows::ReplicaRow;
+use super::{clients, groups};
+use crate::context::ViewContext;
+use crate::context::state::SelectedItem;
+
+/// The most rows of a card that a connector leads to individually.
+const MAX_CONNECTED_ROWS: usize = 6;
+/// The most pending requests that are drawn on a connector.
+const MAX_SHOWN_REQUESTS: usize = 3;
+
+/// The box of a producer, a consumer or a group.
+pub struct ClientBox<'a> {
+    /// Distinguishes the box from the others.
+    pub id: String,
+    pub name: String,
+    /// The lines of text below the name.
+    pub lines: Vec<ClientBoxLine>,
+    /// The whole box as a sentence, for the tooltip and accessibility.
+    pub description: String,
+    pub selection: SelectedItem,
+    pub connectors: Vec<BrokerConnector<'a>>,
+}
+
+/// A line of text in a client's box.
+pub struct ClientBoxLine {
+    /// Alternative wordings, the longest first.
+    pub variants: Vec<String>,
+    pub color: Color32,
+}
+
+/// The line between a client's box and one broker.
+pub struct BrokerConnector<'a> {
+    pub broker: BrokerId,
+    /// The client's partitions that this broker leads, sorted; `None` if the snapshot does not say.
+    pub partitions: Option<Vec<(&'a str, PartitionIndex)>>,
+    pub connections: Vec<&'a ConnectionSnapshot>,
+}
+
+/// The brokers' cards with the replicas they list.
+pub struct BrokerCards<'a, 'p> {
+    pub layout: &'a CardsLayout,
+    pub rows: &'a BTreeMap<BrokerId, Vec<ReplicaRow<'p>>>,
+    pub availability: &'a AvailabilityCheck,
+    pub occupied: &'a OccupiedAreas,
+    pub scope: DiagramScope<'p>,
+}
+
+/// Divides the diagram between the brokers, the producers and the consumers. On klar's own cluster both sides are always
+/// reserved, because clients and groups disappear for a moment when their broker dies.
+pub fn diagram_columns(snapshot: &ClusterSnapshot, area: Rect) -> DiagramColumns {
+    let knows_clients = SourceProfile::of(snapshot).knows_requests;
+    let left = knows_clients || clients::has_any(snapshot);
+    let right = knows_clients || groups::has_any(snapshot);
+    DiagramColumns::new(area, snapshot.brokers.len(), left, right)
+}
+
+impl BrokerCards<'_, '_> {
+    /// Draws all clients and groups that fit beside the cards.
+    pub fn draw_clients(&self, ui: &Ui, view: &mut ViewContext<'_>, sides: &DiagramColumns) {
+        if sides.has_groups() {
+            groups::draw(ui, view, sides.groups, self);
+        }
+        if sides.clients.width() > 0.0 {
+            clients::draw(ui, view, sides.clients, self);
+        }
+    }
+
+    /// Offers to start a client in a column that has none. Returns true if that was clicked.
+    pub fn offer_client(&self, ui: &Ui, view: &ViewContext<'_>, side: Rect, label: &str) -> bool {
+        let is_offered = view.abilities.produce && !self.scope.is_presenting;
+        let place = self.layout.side_boxes(side, 1).pop();
+        let Some(place) = place.filter(|_| is_offered && !self.rows.is_empty()) else {
+            return false;
+        };
+        let theme = ColorTheme::of(ui);
+        let rect = Rect::from_center_size(place.center(), vec2(place.width(), size::CONTROL));
+        let response = ui.interact(rect, box_id(ui, label), Sense::click());
+        response.widget_info(|| WidgetInfo::labeled(Role::Button, true, label));
+        let ink = if response.hovered() {
+            theme.accent
+        } else {
+            theme.muted
+        };
+        record_card::dashed_outline(ui, rect, theme.faint);
+        let centred = Align2::CENTER_CENTER;
+        ui.painter()
+            .text(rect.center(), centred, label, theme::small(), ink);
+        widgets::focus_ring(ui, &response, rect);
+        response.clicked()
+    }
+
+    /// Draws a box and its connectors into each of `places`, and a note on how many of `count` do not fit.
+    pub fn draw_boxes(
+        &self,
+        ui: &Ui,
+        view: &mut ViewContext<'_>,
+        boxes: &[ClientBox<'_>],
+        places: &[Rect],
+        count: usize,
+    ) {
+        self.occupied.reserve(places);
+        for (nth, (client_box, rect)) in boxes.iter().zip(places).enumerate() {
+            let share = (nth as f32 + 1.0) / (places.len() as f32 + 1.0);
+            for connector in &client_box.connectors {
+                self.draw_connector(ui, view, connector, *rect, share);
+            }
+        }
+        for (client_box, rect) in boxes.iter().zip(places) {
+            client_box.draw(ui, view, *rect);
+        }
+        let more = count.saturating_sub(boxes.len());
+        if let Some(last) = places.last().filter(|_| more > 0) {
+            let text = format!("and {} more", format::count(more as u64));
+            let at = last.left_bottom() + vec2(0.0, space::XS);
+            let muted = ColorTheme::of(ui).muted;
+            ui.painter()
+                .text(at, Align2::LEFT_TOP, text, theme::small(), muted);
+        }
+    }
+
+    /// The points where a connector meets its broker's card; none if the card shows none of its partitions.
+    fn connector_endpoints(
+        &self,
+        snapshot: &ClusterSnapshot,
+        connector: &BrokerConnector<'_>,
+        left: bool,
+        share: f32,
+    ) -> Vec<Pos2> {
+        let mut brokers = snapshot.brokers.iter();
+        let place = brokers.position(|broker| broker.id == connector.broker);
+        let Some(card) = place.and_then(|place| self.layout.cards.get(place)) else {
+            return Vec::new();
+        };
+        let x = if left { card.left() } else { card.right() };
+        let side = || vec![pos2(x, card.top() + card.height() * share)];
+        let Some(partitions) = &connector.partitions else {
+            return side();
+        };
+        let rows = self
+            .rows
+            .get(&connector.broker)
+            .map_or(&[][..], Vec::as_slice);
+        let is_met = |row: &ReplicaRow<'_>| {
+            let partition = (row.topic_name(), row.partition.index);
+            row.partition.leader == Some(connector.broker)
+                && partitions.binary_search(&partition).is_ok()
+        };
+        let met = rows.iter().enumerate().filter(|(_, row)| is_met(row));
+        let met: Vec<usize> = met
+            .map(|(nth, _)| nth)
+            .take(MAX_CONNECTED_ROWS + 1)
+            .collect();
+        let fit = &self.layout.fit;
+        let reach_the_side =
+            fit.columns == 1 && !matches!(fit.detail, ReplicaDetailLevel::Heatmap(_));
+        if !met.is_empty() && (!reach_the_side || met.len() > MAX_CONNECTED_ROWS) {
+            return side();
+        }
+        let body = card_body(*card);
+        let middle = |nth: usize| fit.row_rect(body, rows.len(), nth).center().y;
+        met.into_iter().map(|nth| pos2(x, middle(nth))).collect()
+    }
+
+    fn draw_connector(
+        &self,
+        ui: &Ui,
+        view: &ViewContext<'_>,
+        connector: &BrokerConnector<'_>,
+        from: Rect,
+        share: f32,
+    ) {
+        let left = self
+            .layout
+            .cards
+            .first()
+            .is_some_and(|card| from.left() < card.left());
+        let ports = self.connector_endpoints(view.snapshot, connector, left, share);
+        let start = if left {
+            from.right_center()
+        } else {
+            from.left_center()
+        };
+        let theme = ColorTheme::of(ui);
+        let broker = view.snapshot.broker(connector.broker);
+        let is_broken = !broker.is_some_and(|broker| is_up(&broker.state));
+        let color = match (is_broken, left) {
+            (true, _) => theme.bad,
+            (false, true) => theme.accent,
+            (false, false) => theme.faint,
+        };
+        let Some(trunk) = draw_bundle(ui, start, &ports, color, is_broken) else {
+            return;
+        };
+        if is_broken {
+            return;
+        }
+        // The arrowheads show which way the records go.
+        for tip in if left {
+            &ports[..]
+        } else {
+            std::slice::from_ref(&start)
+        } {
+            draw_arrowhead(ui, *tip, color);
+        }
+        for connection in &connector.connections {
+            let there = (connection.broker, connection.id);
+            let flying = view
+                .request_animations
+                .active()
+                .iter()
+                .filter(|f| f.connection == there);
+            for one in flying {
+                draw_flight(ui, view, &trunk, (one, one.is_reversed), self.occupied);
+            }
+        }
+        if self.scope.is_presenting {
+            return;
+        }
+        let pending = connector.connections.iter();
+        let pending = pending.flat_map(|connection| pending_requests(view.snapshot, connection));
+        for (nth, pending) in pending.take(MAX_SHOWN_REQUESTS).enumerate() {
+            let arrived = pending.waits_for != WaitReason::Answer;
+            let share = if arrived { 0.85 } else { 0.5 } - nth as f32 * 0.12;
+            draw_request_arrow(ui, &trunk, share, false, arrived);
+        }
+    }
+}
+
+/// Draws an arrowhead that points right.
+fn draw_arrowhead(ui: &Ui, tip: Pos2, color: Color32) {
+    let (back, side) = (measure::REQUEST * 1.2, measure::REQUEST * 0.7);
+    let corners = vec![tip, tip + vec2(-back, side), tip - vec2(back, side)];
+    ui.painter()
+        .add(Shape::convex_polygon(corners, color, Stroke::NONE));
+}
+
+/// Draws a connector, which forks shortly before its endpoints if it has several. Returns the trunk that all requests
+/// travel along.
+fn draw_bundle(
+    ui: &Ui,
+    start: Pos2,
+    ports: &[Pos2],
+    color: Color32,
+    is_dashed: bool,
+) -> Option<LinkCurve> {
+    let first = ports.first()?;
+    let stroke = Stroke::new(size::LINE, color);
+    let draw = |from: Pos2, to: Pos2| {
+        let half = vec2((to.x - from.x) * 0.5, 0.0);
+        let curve = LinkCurve::cubic_bezier(from, from + half, to - half, to);
+        if is_dashed {
+            let dash = theme::lane::DASH;
+            ui.painter()
+                .extend(Shape::dashed_line(&curve.points, stroke, dash, dash));
+        } else {
+            ui.painter().add(Shape::line(curve.points.clone(), stroke));
+        }
+        curve
+    };
+    if ports.len() == 1 {
+        return Some(draw(start, *first));
+    }
+    let middle = ports.iter().map(|port| port.y).sum::<f32>() / ports.len() as f32;
+    let before = measure::FORK_DISTANCE * (start.x - first.x).signum();
+    let knot = pos2(first.x + before, middle);
+    for port in ports {
+        draw(knot, *port);
+    }
+    Some(draw(start, knot))
+}
+
+/// The requests of a connection that have no response yet.
+pub fn pending_requests<'a>(
+    snapshot: &'a ClusterSnapshot,
+    connection: &'a ConnectionSnapshot,
+) -> impl Iterator<Item = &'a InFlightRequest> {
+    let by = Requester::Client(connection.id);
+    let all = snapshot.in_flight.iter();
+    all.filter(move |pending| pending.from == by && pending.to == connection.broker)
+}
+
+/// The widget id of a client's box.
+fn box_id(ui: &Ui, client_box: &str) -> Id {
+    ui.scope_id().with(("end", client_box))
+}
+
+impl ClientBox<'_> {
+    fn draw(&self, ui: &Ui, view: &mut ViewContext<'_>, rect: Rect) {
+        let theme = ColorTheme::of(ui);
+        let is_selected = view.state.selection == self.selection;
+        let response = ui.interact(rect, box_id(ui, &self.id), Sense::click());
+        response.widget_info(|| {
+            WidgetInfo::selected(Role::ListBoxOption, true, is_selected, &self.description)
+        });
+        if response.clicked() {
+            view.state.select(self.selection.clone());
+        }
+        if response.double_clicked()
+            && let SelectedItem::Group(group) = &self.selection
+        {
+            view.state.open_group(group);
+        }
+        let corner = CornerRadius::same(radius::CARD);
+        let edge = Stroke::new(
+            size::LINE,
+            if is_selected {
+                theme.accent
+            } else {
+                theme.line
+            },
+        );
+        ui.painter()
+            .rect(rect, corner, theme.card, edge, StrokeKind::Inside);
+        widgets::focus_ring(ui, &response, rect);
+        let width = rect.width() - space::M - space::XS;
+        let name = widgets::elided(ui, &self.name, theme::heading(), theme.text, width);
+        let mut all = vec![(name, theme.text)];
+        for line in &self.lines {
+            let text =
+                widgets::first_that_fits(ui, &line.variants, theme::small(), line.color, width);
+            all.push((text, line.color));
+        }
+        let pitch = rect.height() / (all.len() as f32 + 1.0);
+        for (nth, (text, color)) in all.into_iter().enumerate() {
+            let middle = rect.top() + pitch * (nth as f32 + 1.0);
+            let at = pos2(rect.left() + space::M, middle - text.size().y / 2.0);
+            ui.painter().galley(at, text, color);
+        }
+        response.on_hover_text_at_pointer(&self.description);
+    }
+}

@@ -1,0 +1,320 @@
+//! The fault's card: the strip below the cluster diagram that follows a failover in one sentence and a row of steps.
+//!
+//! Its space is always reserved, so a fault moves nothing. The details cover part of the diagram when the user asks
+//! for them. The card stays until the user dismisses it.
+
+use std::sync::Arc;
+
+use egui::text::{LayoutJob, TextFormat, TextWrapping};
+use egui::{
+    Align, Color32, CornerRadius, FontId, Galley, Layout, Rect, Role, Sense, Stroke, StrokeKind,
+    Ui, UiBuilder, WidgetInfo, pos2, vec2,
+};
+use klar_base::ids::BrokerId;
+use klar_diagnosis::faults::{FaultReport, SETTINGS, TrackedFault};
+use klar_model::one_line;
+use klar_query::replicas::{brokers_text, is_up};
+use klar_query::{faults, format, injections, single_replicas};
+use klar_widgets as widgets;
+use klar_widgets::theme::{self, ColorTheme, cluster as measure, radius, size, space};
+
+use super::fault_steps;
+use crate::context::ViewContext;
+use crate::context::state::SelectedItem;
+use crate::features::cluster::actions::copy_fault;
+use crate::features::cluster::fault_actions::perform;
+use crate::features::cluster::fault_text;
+use crate::features::cluster::reassignment_actions::{
+    can_replicate, open_replicate_topics, replicate_label,
+};
+use crate::features::timeline::replay_actions::{can_replay_from, replay_from};
+
+/// The most rows of a paragraph in the details.
+const MAX_PARAGRAPH_ROWS: usize = 8;
+/// The most partitions whose lost offsets are listed.
+const MAX_LISTED_LOSSES: usize = 3;
+
+/// Splits `area` into the diagram's space and the card's.
+pub fn split(area: Rect) -> (Rect, Rect) {
+    let card = area.with_min_y(area.bottom() - measure::FAULT);
+    (area.with_max_y(card.top() - space::S), card)
+}
+
+/// Draws the card. An audience is shown a larger sentence and no buttons.
+pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, rect: Rect, is_presenting: bool) {
+    let fault = view.state.fault_cards.fault().cloned();
+    let fault = fault.as_ref();
+    let progress = fault.map(|fault| fault.progress(view.snapshot, view.now));
+    draw_background(ui, rect, fault);
+    let inner = rect.shrink2(vec2(space::M, space::XS));
+    let (mut top, steps) = inner.split_top_bottom_at_y(inner.top() + measure::FAULT_SENTENCE);
+    if !is_presenting {
+        let layout = Layout::right_to_left(Align::Center);
+        let mut row = ui.new_child(UiBuilder::new().max_rect(top).layout(layout));
+        row.spacing_mut().item_spacing.x = space::XS;
+        draw_buttons(&mut row, view, fault, is_wide(rect));
+        top.max.x = row.cursor().right() - space::XS;
+    }
+    let sentence = match &progress {
+        Some(progress) => progress.sentence.clone(),
+        None => idle_sentence(view),
+    };
+    let broker = fault.and_then(|fault| fault.brokers.first().copied());
+    draw_sentence(ui, view, &sentence, broker, top, is_presenting);
+    let steps = steps.with_min_y(steps.top() + space::XS);
+    fault_steps::draw(ui, view, progress.as_ref().map(|one| &one.steps[..]), steps);
+    if let Some(fault) = fault.filter(|_| view.state.fault_cards.is_expanded) {
+        draw_details(ui, view, fault, rect);
+    }
+}
+
+/// Whether the card has space for all its buttons.
+fn is_wide(card: Rect) -> bool {
+    card.width() >= measure::MIN_WIDTH_FOR_FAULT_DETAILS
+}
+
+/// Whether the card offers more replicas: before any fault, and while a partition is offline for lack of them.
+fn offers_replication(view: &ViewContext<'_>) -> bool {
+    let is_idle = view.state.fault_cards.fault().is_none();
+    invites_faults(view)
+        && can_replicate(view)
+        && (is_idle || single_replicas::is_any_offline(view.partition_stats()))
+}
+
+/// Whether faults are up to the user, rather than to a lesson or a check.
+fn invites_faults(view: &ViewContext<'_>) -> bool {
+    let is_lesson = view.state.shows_stage() || view.state.open_incident().is_some();
+    view.abilities.break_things && !is_lesson && view.snapshot.check.is_none()
+}
+
+/// What the card says while it has no fault to report.
+fn idle_sentence(view: &ViewContext<'_>) -> String {
+    if view.state.hides_diagnosis() {
+        return "Fault reports are hidden until the last hint.".to_owned();
+    }
+    let brokers = &view.snapshot.brokers;
+    let down = brokers.iter().filter(|broker| !is_up(&broker.state));
+    let down: Vec<BrokerId> = down.map(|broker| broker.id).collect();
+    let links = faults::faulty_links(view.snapshot).into_iter();
+    let mut problems: Vec<String> = links.map(|link| link.description).collect();
+    if !down.is_empty() {
+        let be = if down.len() == 1 { "is" } else { "are" };
+        problems.insert(0, format!("{} {be} down", brokers_text(&down)));
+    }
+    let unwritable = brokers.iter().filter(|one| one.disk_problem.is_some());
+    let unwritable: Vec<BrokerId> = unwritable.map(|broker| broker.id).collect();
+    if !unwritable.is_empty() {
+        problems.push(format!(
+            "{} cannot write to disk",
+            brokers_text(&unwritable)
+        ));
+    }
+    if !problems.is_empty() {
+        return format!("{}.", format::capitalized(&problems.join(", ")));
+    }
+    let sentence = match brokers.len() {
+        0 | 1 => "With one broker there is no failover: while it is down, clients must wait.",
+        _ if invites_faults(view) => match single_replicas::risk_sentence(view.partition_stats()) {
+            Some(risk) => return risk,
+            None => "All brokers are up. Kill one to watch a failover.",
+        },
+        _ => "All brokers are up.",
+    };
+    sentence.to_owned()
+}
+
+fn draw_background(ui: &Ui, rect: Rect, fault: Option<&TrackedFault>) {
+    let theme = ColorTheme::of(ui);
+    let has_losses = fault.is_some_and(|fault| !fault.lost.is_empty());
+    let edge = Stroke::new(size::LINE, if has_losses { theme.bad } else { theme.line });
+    let corner = CornerRadius::same(radius::CARD);
+    ui.painter()
+        .rect(rect, corner, theme.panel, edge, StrokeKind::Inside);
+}
+
+/// Draws the sentence in the largest font that fits. A click on it selects the failed broker, if there is one.
+fn draw_sentence(
+    ui: &Ui,
+    view: &mut ViewContext<'_>,
+    sentence: &str,
+    broker: Option<BrokerId>,
+    available: Rect,
+    is_presenting: bool,
+) {
+    let theme = ColorTheme::of(ui);
+    let ink = broker.map_or(theme.muted, |_| theme.text);
+    let layout = |(font, rows)| layout_paragraph(ui, sentence, font, ink, available.width(), rows);
+    let fonts = [(theme::headline(), 1), (theme::heading(), 2)];
+    let mut galleys = fonts.into_iter().skip(usize::from(!is_presenting));
+    let galley = galleys.find_map(|font| Some(layout(font)).filter(|galley| !galley.elided));
+    let galley = galley.unwrap_or_else(|| layout((theme::small_heading(), 2)));
+    let corner = pos2(
+        available.left(),
+        available.center().y - galley.size().y / 2.0,
+    );
+    let rect = Rect::from_min_size(corner.round(), galley.size());
+    let (sense, role) = match broker {
+        Some(_) => (Sense::click(), Role::Button),
+        None => (Sense::hover(), Role::Label),
+    };
+    let response = ui.interact(rect, ui.scope_id().with("fault headline"), sense);
+    response.widget_info(|| WidgetInfo::labeled(role, true, sentence));
+    widgets::focus_ring(ui, &response, rect.expand(2.0));
+    if let Some(broker) = broker.filter(|_| response.clicked()) {
+        view.state.select(SelectedItem::Broker(broker));
+    }
+    if galley.elided {
+        response.on_hover_text(sentence);
+    }
+    ui.painter().galley(rect.min, galley, ink);
+}
+
+/// Draws the buttons beside the sentence, from right to left. Their accessible names include the fault's, so that a
+/// double click cannot dismiss two cards.
+fn draw_buttons(
+    ui: &mut Ui,
+    view: &mut ViewContext<'_>,
+    fault: Option<&TrackedFault>,
+    is_wide: bool,
+) {
+    if let Some(fault) = fault {
+        let name = format!("Dismiss: {}", fault_text::name(view.snapshot, fault));
+        if button(ui, "×", &name) {
+            view.state.fault_cards.dismiss();
+        }
+        let is_expanded = &mut view.state.fault_cards.is_expanded;
+        let action = if *is_expanded { "Hide" } else { "Show" };
+        *is_expanded ^= button(ui, "Details", &format!("{action} the fault's details"));
+        if is_wide && !offers_replication(view) {
+            replay_button(ui, view, fault);
+        }
+    }
+    if offers_replication(view) {
+        let name = replicate_label(view.snapshot);
+        let button = widgets::primary_button(ui, if is_wide { name } else { "Replicate" });
+        button.widget_info(|| WidgetInfo::labeled(Role::Button, true, name));
+        if button.clicked() {
+            open_replicate_topics(view);
+        }
+    }
+    // Rules alone are removed through their own chip.
+    let can_heal = view.abilities.break_things && !view.snapshot.links.is_empty();
+    let has_rules = injections::armed(view.snapshot).next().is_some();
+    let text = if has_rules { "Heal all" } else { "Heal links" };
+    if let Some(heal) = faults::heal_all(view.snapshot).filter(|_| can_heal)
+        && button(ui, text, &format!("Undo: {}", heal.label))
+    {
+        perform(view, &heal);
+    }
+}
+
+fn replay_button(ui: &mut Ui, view: &mut ViewContext<'_>, fault: &TrackedFault) {
+    let name = format!("Watch again: {}", fault_text::name(view.snapshot, fault));
+    if can_replay_from(view, fault.began) && button(ui, "Watch again", &name) {
+        replay_from(view, fault.began);
+    }
+}
+
+/// Draws the effect on clients and the reason for the duration over the diagram, directly above the `card`.
+fn draw_details(ui: &mut Ui, view: &mut ViewContext<'_>, fault: &TrackedFault, card: Rect) {
+    let muted = ColorTheme::of(ui).muted;
+    let report = fault.report();
+    let text = format!("{} {}", client_impact_text(&report), report.why);
+    let width = card.width() - 2.0 * space::M;
+    let font = theme::body();
+    let text = layout_paragraph(ui, text.trim(), font, muted, width, MAX_PARAGRAPH_ROWS);
+    let height = text.size().y + space::S + size::CONTROL + 2.0 * space::M;
+    let bottom = card.top() - space::XS;
+    let rect = Rect::from_x_y_ranges(card.x_range(), bottom - height..=bottom);
+    let full_text = || fault_text::text(view.snapshot, fault);
+    // The details block clicks on what lies beneath them.
+    let response = ui.interact(rect, ui.scope_id().with("fault details"), Sense::click());
+    response.widget_info(|| WidgetInfo::labeled(Role::Label, true, full_text()));
+    if text.elided {
+        response.on_hover_text_at_pointer(full_text());
+    }
+    draw_background(ui, rect, Some(fault));
+    let inner = rect.shrink(space::M);
+    ui.painter().galley(inner.min, text, muted);
+    let buttons = inner.with_min_y(inner.bottom() - size::CONTROL);
+    let layout = Layout::left_to_right(Align::Center);
+    let ui = &mut ui.new_child(UiBuilder::new().max_rect(buttons).layout(layout));
+    if !is_wide(card) || offers_replication(view) {
+        replay_button(ui, view, fault);
+    }
+    let name = format!("Copy: {}", fault_text::name(view.snapshot, fault));
+    if button(ui, "Copy", &name) {
+        copy_fault(view);
+    }
+    let cards = &mut view.state.fault_cards;
+    let (position, total) = (cards.visible_index() + 1, cards.count());
+    let label = format!("Fault {position} of {total} \u{203A}");
+    if total > 1 && button(ui, &label, "Show the next fault") {
+        cards.show_next();
+    }
+}
+
+fn button(ui: &mut Ui, word: &str, name: &str) -> bool {
+    let button = widgets::button(ui, word);
+    button.widget_info(|| WidgetInfo::labeled(Role::Button, true, name));
+    button.clicked()
+}
+
+/// The lost offsets, followed by the fault's impact on clients.
+fn client_impact_text(story: &FaultReport) -> String {
+    let mut lost = story
+        .lost
+        .iter()
+        .take(MAX_LISTED_LOSSES)
+        .cloned()
+        .collect::<Vec<_>>();
+    if let Some(more) = story
+        .lost
+        .len()
+        .checked_sub(MAX_LISTED_LOSSES)
+        .filter(|n| *n > 0)
+    {
+        let more = format::counted_as(more as u64, "more partition", "more partitions");
+        lost.push(format!("and records of {more}"));
+    }
+    if lost.is_empty() {
+        story.felt.clone()
+    } else {
+        format!("{}. {}", lost.join(", "), story.felt)
+    }
+}
+
+/// Lays out a text in at most `rows` rows, with the names of settings highlighted.
+fn layout_paragraph(
+    ui: &Ui,
+    text: &str,
+    font: FontId,
+    color: Color32,
+    width: f32,
+    rows: usize,
+) -> Arc<Galley> {
+    let text = one_line(text);
+    let mut job = LayoutJob::default();
+    let mut rest: &str = &text;
+    let next = |rest: &str| {
+        let found = SETTINGS
+            .iter()
+            .filter_map(|name| Some((rest.find(*name)?, name.len())));
+        found.min()
+    };
+    while let Some((at, length)) = next(rest) {
+        let (before, behind) = rest.split_at(at);
+        let (setting, after) = behind.split_at(length);
+        job.append(before, 0.0, TextFormat::simple(font.clone(), color));
+        let strong = TextFormat::simple(theme::mono(), ColorTheme::of(ui).text);
+        job.append(setting, 0.0, strong);
+        rest = after;
+    }
+    job.append(rest, 0.0, TextFormat::simple(font, color));
+    job.wrap = TextWrapping {
+        max_width: width.max(0.0),
+        max_rows: rows,
+        ..TextWrapping::default()
+    };
+    ui.painter().layout_job(job)
+}

@@ -1,0 +1,168 @@
+//! The steps of a failover, side by side: each has a bar that fills as it happens, a name and a time.
+
+use egui::{Color32, Rect, Role, Sense, Ui, WidgetInfo, pos2, vec2};
+use klar_diagnosis::faults::{
+    KILL_STEP_LABELS, ProgressState, ProgressStep, WRITES_RESUME, format_elapsed,
+};
+use klar_query::format;
+use klar_widgets as widgets;
+use klar_widgets::theme::{self, ColorTheme, cluster as measure, radius, space};
+
+use super::waiting_records;
+use crate::context::ViewContext;
+
+/// How one step is drawn.
+struct StepAppearance {
+    label: &'static str,
+    /// The text below the label: a time, a countdown or a word.
+    detail: String,
+    /// The filled share of the bar.
+    filled: f32,
+    /// The colour of the bar; `None` for a step that is not reached.
+    color: Option<Color32>,
+    is_current: bool,
+}
+
+impl StepAppearance {
+    fn pending(label: &'static str) -> StepAppearance {
+        StepAppearance {
+            label,
+            detail: String::new(),
+            filled: 0.0,
+            color: None,
+            is_current: false,
+        }
+    }
+
+    /// `waiting` is the number of records that klar's own producers have sent without a response.
+    fn new(step: &ProgressStep, waiting: u64, theme: &ColorTheme) -> StepAppearance {
+        let pending = StepAppearance::pending(step.label);
+        let unreached = |detail: &str| StepAppearance {
+            detail: detail.to_owned(),
+            ..StepAppearance::pending(step.label)
+        };
+        let current = |detail: String, filled, color| StepAppearance {
+            label: step.label,
+            detail,
+            filled,
+            color: Some(color),
+            is_current: true,
+        };
+        match step.state {
+            ProgressState::Done { after_us } => StepAppearance {
+                detail: match after_us {
+                    0 => "0 ms".to_owned(),
+                    us => format_elapsed(us),
+                },
+                filled: 1.0,
+                color: Some(theme.ok),
+                ..pending
+            },
+            ProgressState::CountingDown { left_us, elapsed } => {
+                let detail = match left_us {
+                    0 => "now".to_owned(),
+                    us => format!("in {}", format_elapsed(us)),
+                };
+                current(detail, elapsed, theme.warning)
+            }
+            ProgressState::Waiting if step.label == WRITES_RESUME => match waiting {
+                0 => unreached("none yet"),
+                _ => current(
+                    format!("{} waiting", format::count(waiting)),
+                    0.0,
+                    theme.warning,
+                ),
+            },
+            ProgressState::Waiting => current("waiting".to_owned(), 0.0, theme.warning),
+            ProgressState::Blocked => current("blocked".to_owned(), 1.0, theme.bad),
+            ProgressState::Skipped => unreached("skipped"),
+            _ => pending,
+        }
+    }
+
+    fn draw(&self, ui: &Ui, rect: Rect, is_large: bool, is_longest: bool) {
+        let theme = ColorTheme::of(ui);
+        let (painter, corner) = (ui.painter(), f32::from(radius::SMALL));
+        let bar = Rect::from_min_size(rect.min, vec2(rect.width(), measure::STEP_BAR));
+        let track = match self.color {
+            Some(color) if self.is_current => theme.not_committed(color),
+            _ => theme.line,
+        };
+        painter.rect_filled(bar, corner, track);
+        if let Some(color) = self.color.filter(|_| self.filled > 0.0) {
+            let filled = bar.with_max_x(bar.left() + bar.width() * self.filled);
+            painter.rect_filled(filled, corner, color);
+        }
+        let font = match (is_large, self.is_current) {
+            (true, true) => theme::heading(),
+            (true, false) => theme::body(),
+            (false, true) => theme::small_heading(),
+            (false, false) => theme::small(),
+        };
+        let ink = self.color.map_or(theme.muted, |_| theme.text);
+        // A name may reach into the gap before the next step.
+        let label = widgets::elided(ui, self.label, font, ink, rect.width() + space::XS);
+        let top = bar.bottom() + space::XS;
+        let below = pos2(rect.left(), top + label.size().y);
+        painter.galley(pos2(rect.left(), top), label, ink);
+        let ink = self.color.filter(|_| self.is_current);
+        let ink = ink.unwrap_or(theme.muted);
+        let detail = widgets::elided(ui, &self.detail, theme::mono(), ink, rect.width());
+        let beside = below + vec2(detail.size().x + space::S, 0.0);
+        painter.galley(below, detail, ink);
+        let note = widgets::elided(
+            ui,
+            "took longest",
+            theme::small_heading(),
+            theme.text,
+            rect.right() - beside.x,
+        );
+        if is_longest && !note.elided {
+            painter.galley(beside, note, theme.text);
+        }
+        let response = ui.interact(rect, ui.scope_id().with(self.label), Sense::hover());
+        response.widget_info(|| {
+            let detail = match self.detail.as_str() {
+                "" => "not yet",
+                detail => detail,
+            };
+            WidgetInfo::labeled(Role::Label, true, format!("{}: {detail}", self.label))
+        });
+    }
+}
+
+/// Draws the steps of a failover into `rect`. Without one, it draws the steps that a kill would start.
+pub fn draw(ui: &Ui, view: &ViewContext<'_>, steps: Option<&[ProgressStep]>, rect: Rect) {
+    let theme = ColorTheme::of(ui);
+    let producers = view.snapshot.producers.iter().filter(|one| one.running);
+    let waiting = producers.map(waiting_records).sum();
+    let longest = steps.and_then(longest_step);
+    let steps: Vec<StepAppearance> = match steps {
+        Some(steps) => steps
+            .iter()
+            .map(|step| StepAppearance::new(step, waiting, theme))
+            .collect(),
+        None if view.snapshot.brokers.len() < 2 => ["Killed", "Running again"]
+            .map(StepAppearance::pending)
+            .into(),
+        None => KILL_STEP_LABELS.map(StepAppearance::pending).into(),
+    };
+    let is_large = rect.width() >= measure::MIN_WIDTH_FOR_FAULT_DETAILS;
+    let gap = if is_large { space::S } else { space::XS };
+    let pitch = (rect.width() + gap) / steps.len().max(1) as f32;
+    for (nth, step) in steps.iter().enumerate() {
+        let corner = (rect.min + vec2(pitch * nth as f32, 0.0)).round();
+        let place = Rect::from_min_size(corner, vec2(pitch - gap, rect.height()));
+        step.draw(ui, place, is_large, longest == Some(nth));
+    }
+}
+
+/// The index of the step that took longest, once all steps are done.
+fn longest_step(steps: &[ProgressStep]) -> Option<usize> {
+    let time = |step: &ProgressStep| match step.state {
+        ProgressState::Done { after_us } => Some(after_us),
+        _ => None,
+    };
+    let times: Vec<_> = steps.iter().map(time).collect::<Option<_>>()?;
+    (1..times.len()).max_by_key(|nth| times[*nth].saturating_sub(times[nth - 1]))
+}

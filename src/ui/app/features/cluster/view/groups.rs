@@ -1,0 +1,328 @@
+//! The consumers, drawn right of the brokers: consumer groups, and consumers without a group. Connector lines join them
+//! to the leaders of the partitions they own.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use egui::{Rect, Ui};
+use klar_base::ids::{BrokerId, PartitionIndex};
+use klar_diagnosis::AvailabilityCheck;
+use klar_diagnosis::flow::{FlowDirection, FlowGraph};
+use klar_model::{ClusterSnapshot, ConnectionSnapshot, ConsumerSnapshot};
+use klar_query::any_group::AnyGroup;
+use klar_query::groups::state_label;
+use klar_query::replicas::brokers_text;
+use klar_query::share_groups::shared_topics;
+use klar_query::{consumers, format, reported};
+use klar_widgets::theme::ColorTheme;
+
+use super::client_boxes::{BrokerCards, BrokerConnector, ClientBox, ClientBoxLine};
+use super::clients::{connections_to_broker, describe_pending_requests, has_produced};
+use super::external_clients::{ExternalClient, application_of, live_rate, topic_activity};
+use crate::context::ViewContext;
+use crate::context::state::SelectedItem;
+use crate::features::groups::view::lag_color;
+
+/// The most partitions whose leaders are looked up. Further partitions are led by the same few brokers.
+const MAX_PARTITIONS_CHECKED: usize = 1_000;
+
+/// A group or a consumer drawn right of the brokers.
+enum RightSideClient<'a> {
+    Group(AnyGroup<'a>),
+    /// One of klar's own consumers that has no group.
+    Standalone(&'a ConsumerSnapshot),
+}
+
+impl<'a> RightSideClient<'a> {
+    fn is_active(&self) -> bool {
+        match self {
+            RightSideClient::Group(group) => group.member_count() > 0 || group.state() == "Stable",
+            RightSideClient::Standalone(_) => true,
+        }
+    }
+
+    fn consumes(&self, topic: &str) -> bool {
+        match self {
+            RightSideClient::Group(AnyGroup::Share(group)) => shared_topics(group).contains(topic),
+            RightSideClient::Group(AnyGroup::Consumer(group)) => {
+                let mut subscribed = group.members.iter().flat_map(|member| &member.subscribed);
+                subscribed.any(|name| name == topic)
+                    || group.offsets.iter().any(|offset| offset.topic == topic)
+            }
+            RightSideClient::Standalone(consumer) => {
+                consumer.partitions.iter().any(|one| one.topic == topic)
+            }
+        }
+    }
+
+    fn client_ids(&self) -> BTreeSet<&'a str> {
+        match self {
+            RightSideClient::Group(group) => {
+                group.members().map(|(_, client_id, _)| client_id).collect()
+            }
+            RightSideClient::Standalone(consumer) => BTreeSet::from([consumer.client_id.as_str()]),
+        }
+    }
+
+    fn owned_partitions(&self) -> Vec<(&'a str, PartitionIndex)> {
+        match self {
+            RightSideClient::Group(AnyGroup::Share(group)) => {
+                let assigned = group.members.iter().flat_map(|member| &member.assigned);
+                let each = assigned.flat_map(|one| {
+                    let partitions = one.partitions.iter();
+                    partitions.map(|partition| (one.topic.as_str(), *partition))
+                });
+                // Several members can have the same partition.
+                Vec::from_iter(BTreeSet::from_iter(each.take(MAX_PARTITIONS_CHECKED)))
+            }
+            RightSideClient::Group(AnyGroup::Consumer(group)) => {
+                let assigned = group.members.iter().flat_map(|member| member.owned());
+                let each = assigned.flat_map(|one| {
+                    let partitions = one.partitions.iter();
+                    partitions.map(|partition| (one.topic.as_str(), *partition))
+                });
+                each.take(MAX_PARTITIONS_CHECKED).collect()
+            }
+            RightSideClient::Standalone(consumer) => {
+                let partitions = consumer.partitions.iter();
+                let each = partitions.map(|one| (one.topic.as_str(), one.partition));
+                each.take(MAX_PARTITIONS_CHECKED).collect()
+            }
+        }
+    }
+}
+
+/// All groups and standalone consumers by name, the groups first.
+fn right_side_clients(snapshot: &ClusterSnapshot) -> Vec<RightSideClient<'_>> {
+    let groups = AnyGroup::all(snapshot).map(RightSideClient::Group);
+    let alone = snapshot.consumers.iter();
+    let alone = alone.filter(|one| one.plan.group().is_none() && one.state.is_alive());
+    groups
+        .chain(alone.map(RightSideClient::Standalone))
+        .collect()
+}
+
+/// Whether there is any group or consumer to show.
+pub fn has_any(snapshot: &ClusterSnapshot) -> bool {
+    !right_side_clients(snapshot).is_empty()
+}
+
+/// The client ids of all group members and standalone consumers.
+pub fn client_ids(snapshot: &ClusterSnapshot) -> BTreeSet<&str> {
+    let clients = right_side_clients(snapshot);
+    clients
+        .iter()
+        .flat_map(RightSideClient::client_ids)
+        .collect()
+}
+
+/// Draws the groups and consumers into `side`, right of the cards.
+pub fn draw(ui: &Ui, view: &mut ViewContext<'_>, side: Rect, cards: &BrokerCards<'_, '_>) {
+    let (snapshot, flow) = (view.snapshot.clone(), view.flow());
+    let external = external_consumers(&snapshot, &flow, cards.scope.topic);
+    let mut all = right_side_clients(&snapshot);
+    if let Some(topic) = cards.scope.topic {
+        all.retain(|client| client.consumes(topic));
+    }
+    let count = all.len() + external.len();
+    if count == 0 && cards.offer_client(ui, view, side, "Add a consumer") {
+        match cards.scope.topic {
+            Some(topic) => view.state.consume_from(topic),
+            None => view.state.open_consume_panel(&snapshot),
+        }
+    }
+    let places = cards.layout.side_boxes(side, count);
+    if places.len() < count {
+        // If not all fit, empty groups are dropped first.
+        all.sort_by_key(|client| !client.is_active());
+    }
+    let theme = ColorTheme::of(ui);
+    let shown = all.iter().take(places.len());
+    for client in shown.clone() {
+        if let RightSideClient::Group(group) = client {
+            view.mark_group_visible(group.name());
+        }
+    }
+    let boxes =
+        shown.map(|client| consumer_box(view, &snapshot, cards.availability, client, theme));
+    let external = external
+        .iter()
+        .map(|client| client.client_box(view, &snapshot, theme));
+    let boxes: Vec<ClientBox<'_>> = boxes.chain(external).take(places.len()).collect();
+    cards.draw_boxes(ui, view, &boxes, &places, count);
+}
+
+/// The applications that fetch without a group.
+fn external_consumers<'a>(
+    snapshot: &'a ClusterSnapshot,
+    flow: &'a FlowGraph,
+    topic: Option<&'a str>,
+) -> Vec<ExternalClient<'a>> {
+    let connections = snapshot.connections.iter().filter(|connection| {
+        let mut fetched = topic_activity(connection, FlowDirection::Read, topic);
+        !connection.own
+            && fetched.next().is_some()
+            && application_of(flow, connection).is_some_and(|one| one.groups.is_empty())
+    });
+    ExternalClient::all(flow, connections, FlowDirection::Read, topic)
+}
+
+/// The records per second that a group receives; `None` if it has received none, or brokers do not report it.
+fn group_rate(flow: &FlowGraph, group: &str) -> Option<f64> {
+    let edges = flow.edges_of_application(flow.application_of_group(group)?);
+    let used =
+        edges.filter(|edge| edge.group.as_deref() == Some(group) && edge.last_active.is_some());
+    used.filter_map(|edge| edge.rate)
+        .reduce(|sum, rate| sum + rate)
+}
+
+/// The connections that a consumer fetches on. Many share a client id, so a group has only its application's.
+fn fetching_connections<'a>(
+    snapshot: &'a ClusterSnapshot,
+    flow: &FlowGraph,
+    client: &RightSideClient<'a>,
+) -> Vec<&'a ConnectionSnapshot> {
+    let ids = client.client_ids();
+    let application = match client {
+        RightSideClient::Group(group) => flow.application_of_group(group.name()),
+        RightSideClient::Standalone(_) => None,
+    };
+    let connections = snapshot.connections.iter().filter(|one| {
+        ids.contains(one.client_id.as_str())
+            && !has_produced(one)
+            && application
+                .zip(flow.application_of_connection(one.broker, one.id))
+                .is_none_or(|(own, its)| one.own || own == its)
+    });
+    connections.collect()
+}
+
+fn consumer_box<'a>(
+    view: &ViewContext<'_>,
+    snapshot: &'a ClusterSnapshot,
+    availability: &AvailabilityCheck,
+    client: &RightSideClient<'a>,
+    theme: &ColorTheme,
+) -> ClientBox<'a> {
+    let flow = view.flow();
+    let connections = fetching_connections(snapshot, &flow, client);
+    let connectors = connectors_to_leaders(
+        snapshot,
+        availability,
+        client.owned_partitions(),
+        &connections,
+    );
+    let (name, selection, activity) = match client {
+        RightSideClient::Group(group) => (
+            group.name().to_owned(),
+            SelectedItem::Group(group.name().to_owned()),
+            describe_group_activity(snapshot, *group),
+        ),
+        RightSideClient::Standalone(consumer) => (
+            format!("Consumer {}", consumer.id),
+            SelectedItem::Consumer(consumer.id),
+            vec![format!("reads {}", consumer.plan.subject())],
+        ),
+    };
+    let (id, lag, trend) = match client {
+        RightSideClient::Group(group) => {
+            let trend = view.history.groups().trend(&name);
+            (format!("Group {name}"), whole_lag(snapshot, *group), trend)
+        }
+        RightSideClient::Standalone(consumer) => {
+            (name.clone(), consumers::lag(consumer, snapshot), None)
+        }
+    };
+    let color = lag_color(theme, lag.unwrap_or(0), trend);
+    let lag = lag.map_or("–".to_owned(), format::signed);
+    let lag = format!("lag {lag}");
+    let from: Vec<BrokerId> = connectors
+        .iter()
+        .map(|connector| connector.broker)
+        .collect();
+    let mut description = format!("{id}, {}, {lag}", activity[0]);
+    if !from.is_empty() {
+        description.push_str(&format!(", from {}", brokers_text(&from)));
+    }
+    let rate = group_rate(&flow, &name).map(|rate| live_rate(view, rate));
+    description.extend(rate.iter().map(|rate| format!(", receives {rate}")));
+    let with_rate = rate.map(|rate| format!("{rate} · {lag}"));
+    description.push_str(&describe_pending_requests(snapshot, &connections));
+    ClientBox {
+        id,
+        name,
+        lines: vec![
+            ClientBoxLine {
+                variants: activity,
+                color: theme.muted,
+            },
+            ClientBoxLine {
+                variants: with_rate.into_iter().chain([lag]).collect(),
+                color,
+            },
+        ],
+        description,
+        selection,
+        connectors,
+    }
+}
+
+/// One connector for each broker that leads some of these partitions.
+fn connectors_to_leaders<'a>(
+    snapshot: &ClusterSnapshot,
+    availability: &AvailabilityCheck,
+    owned: Vec<(&'a str, PartitionIndex)>,
+    connections: &[&'a ConnectionSnapshot],
+) -> Vec<BrokerConnector<'a>> {
+    let mut led: BTreeMap<BrokerId, Vec<(&str, PartitionIndex)>> = BTreeMap::new();
+    for (topic, index) in owned {
+        let partition = snapshot.partition(topic, index);
+        let served = partition.filter(|partition| !availability.is_offline(partition));
+        if let Some(leader) = served.and_then(|partition| partition.leader) {
+            led.entry(leader).or_default().push((topic, index));
+        }
+    }
+    let connector = |(broker, mut partitions): (BrokerId, Vec<_>)| {
+        partitions.sort_unstable();
+        BrokerConnector {
+            broker,
+            partitions: Some(partitions),
+            connections: connections_to_broker(connections, broker),
+        }
+    };
+    led.into_iter().map(connector).collect()
+}
+
+fn whole_lag(snapshot: &ClusterSnapshot, group: AnyGroup<'_>) -> Option<i64> {
+    match group {
+        AnyGroup::Consumer(one) => reported::has_lag(snapshot, one).then(|| group.lag(snapshot)),
+        AnyGroup::Share(one) => one.lag(snapshot),
+    }
+}
+
+/// Describes what a group is doing, in several wordings, the longest first.
+fn describe_group_activity(snapshot: &ClusterSnapshot, group: AnyGroup<'_>) -> Vec<String> {
+    if !group.is_described(snapshot) {
+        return vec![state_label(group.state())];
+    }
+    if group.is_orphaned() {
+        return vec!["no coordinator".to_owned()];
+    }
+    if group.member_count() == 0 {
+        return vec!["no members".to_owned()];
+    }
+    if group.state() != "Stable" {
+        return vec![state_label(group.state())];
+    }
+    let subscribed = group.members().flat_map(|(.., subscribed)| subscribed);
+    let topics: BTreeSet<&String> = subscribed.collect();
+    let topics = match topics.first() {
+        Some(only) if topics.len() == 1 => (*only).clone(),
+        _ => format::pluralize(topics.len() as u64, "topic"),
+    };
+    let members = format::pluralize(group.member_count() as u64, "member");
+    vec![
+        format!("reads {topics} · {members}"),
+        format!("{topics} · {members}"),
+        members,
+    ]
+}

@@ -1,0 +1,174 @@
+//! The Cluster view's header: the title, the filter, the legend of record keys and the buttons.
+//!
+//! [`header_buttons`] lists the buttons. Those that do not fit go into a *More* menu, so the header is always one row.
+
+use egui::{Align, Layout, Ui, UiBuilder, vec2};
+use klar_model::Command;
+use klar_query::format;
+use klar_widgets as widgets;
+use klar_widgets::theme::{self, ColorTheme, cluster as measure, size, space};
+
+use super::ClusterOverview;
+use crate::components::colour_legend;
+use crate::context::ViewContext;
+use crate::context::state::DialogKind;
+use crate::features::cluster::reassignment_actions;
+use crate::features::traffic;
+use crate::shell::actions::images;
+
+const MENU_LABEL: &str = "More";
+/// The most buttons beside the menu.
+const MAX_BESIDE_MENU: usize = 2;
+
+/// A button of the header, or an entry of its menu.
+struct HeaderButton {
+    label: &'static str,
+    tooltip: &'static str,
+    run: fn(&mut ViewContext<'_>),
+}
+
+/// The buttons that apply now, the most important first.
+fn header_buttons(view: &ViewContext<'_>) -> Vec<HeaderButton> {
+    let mut buttons = vec![HeaderButton {
+        label: "Present",
+        tooltip: "Show the diagram alone and large, for a projector (F5)",
+        run: |view| view.state.toggle_presenter_mode(),
+    }];
+    if view.abilities.break_things {
+        buttons.push(HeaderButton {
+            label: "Add a broker",
+            tooltip: "Start one more broker",
+            run: |view| {
+                view.send(Command::AddBroker);
+            },
+        });
+        buttons.push(HeaderButton {
+            label: "Power cut",
+            tooltip: "Simulate a power cut on all brokers",
+            run: |view| view.state.dialog = Some(DialogKind::PowerLoss),
+        });
+        buttons.push(HeaderButton {
+            label: traffic::injection_actions::MAKE_REQUESTS_FAIL,
+            tooltip: "Answer chosen requests with an error, late or not at all",
+            run: traffic::injection_actions::open_dialog,
+        });
+    }
+    if reassignment_actions::can_balance(view) {
+        buttons.push(HeaderButton {
+            label: reassignment_actions::REBALANCE_LEADERS,
+            tooltip: "Give every partition back to its preferred leader",
+            run: reassignment_actions::rebalance_leaders,
+        });
+        buttons.push(HeaderButton {
+            label: reassignment_actions::SPREAD_REPLICAS,
+            tooltip: "Give every broker about the same number of replicas",
+            run: reassignment_actions::open_spread_replicas,
+        });
+    }
+    if reassignment_actions::can_replicate(view) {
+        buttons.push(HeaderButton {
+            label: reassignment_actions::replicate_label(view.snapshot),
+            tooltip: "Copy the partitions that have only one replica to other brokers",
+            run: reassignment_actions::open_replicate_topics,
+        });
+    }
+    if images::can_save_images(view) {
+        buttons.push(HeaderButton {
+            label: images::SAVE_DIAGRAM,
+            tooltip: "Save the diagram as an image for a slide",
+            run: images::open_save_diagram,
+        });
+        buttons.push(HeaderButton {
+            label: images::SAVE_FAILOVER,
+            tooltip: "Save the last failover as an animation for a slide or a README",
+            run: images::open_save_failover,
+        });
+    }
+    buttons
+}
+
+impl ClusterOverview {
+    /// Draws the header. `hint` is the filter's placeholder.
+    pub(super) fn draw_header(&mut self, ui: &mut Ui, view: &mut ViewContext<'_>, hint: &str) {
+        let (_, rect) = ui.allocate_space(vec2(ui.available_width(), size::CONTROL));
+        let row = UiBuilder::new().max_rect(rect);
+        ui.new_child(row).horizontal_centered(|ui| {
+            widgets::title(ui, "Cluster");
+            ui.add_space(space::S);
+            let [least, most] = measure::FILTER;
+            let width = (ui.available_width() / 5.0).clamp(least, most);
+            let field = widgets::search_field(ui, &mut self.filter, hint, width);
+            if std::mem::take(&mut view.state.focus_filter) {
+                field.request_focus();
+            }
+            self.is_filtering = field.has_focus() || !self.filter.is_empty();
+            ui.with_layout(Layout::right_to_left(Align::Center), |ui| {
+                draw_buttons(ui, view);
+                draw_key_legend_and_summary(ui, view);
+            });
+        });
+    }
+}
+
+/// Draws the buttons from right to left, beginning with the menu.
+fn draw_buttons(ui: &mut Ui, view: &mut ViewContext<'_>) {
+    let buttons = header_buttons(view);
+    let (visible, in_menu) = buttons.split_at(count_visible(ui, &buttons));
+    let mut draw = |ui: &mut Ui, button: &HeaderButton| {
+        let response = widgets::button(ui, button.label).on_hover_text(button.tooltip);
+        if response.clicked() {
+            (button.run)(view);
+        }
+    };
+    if !in_menu.is_empty() {
+        ui.menu_button(MENU_LABEL, |ui| {
+            in_menu.iter().for_each(|button| draw(ui, button));
+        });
+    }
+    visible.iter().rev().for_each(|button| draw(ui, button));
+}
+
+/// How many buttons fit beside the key legend and the menu; always at least one.
+fn count_visible(ui: &Ui, buttons: &[HeaderButton]) -> usize {
+    let width = |label: &str| {
+        let color = ColorTheme::of(ui).text;
+        let painter = ui.painter();
+        let text = painter.layout_no_wrap(label.to_owned(), theme::body(), color);
+        text.size().x + 2.0 * ui.spacing().button_padding.x + ui.spacing().item_spacing.x
+    };
+    let mut available = ui.available_width() - measure::LEGEND;
+    if buttons.iter().map(|one| width(one.label)).sum::<f32>() <= available {
+        return buttons.len();
+    }
+    available -= width(MENU_LABEL);
+    let fitting = buttons.iter().take_while(|button| {
+        available -= width(button.label);
+        available >= 0.0
+    });
+    fitting.count().clamp(1, MAX_BESIDE_MENU)
+}
+
+/// Draws the legend of record keys, and the number of topics if that leaves enough space for the legend.
+fn draw_key_legend_and_summary(ui: &mut Ui, view: &mut ViewContext<'_>) {
+    let stats = view.partition_stats();
+    let summary = format!(
+        "{} · {}",
+        format::pluralize(stats.topics as u64, "topic"),
+        format::pluralize(stats.partitions as u64, "partition")
+    );
+    let muted = ColorTheme::of(ui).muted;
+    let summary = ui.painter().layout_no_wrap(summary, theme::small(), muted);
+    let (available, wanted) = (ui.available_width(), summary.size().x + space::M);
+    let mut lanes = view.snapshot.lanes.iter();
+    let has_keys = lanes.any(|lane| !lane.cells.is_empty());
+    let both = available >= wanted + if has_keys { measure::LEGEND } else { 0.0 };
+    if has_keys {
+        let available = available - if both { wanted } else { 0.0 };
+        colour_legend::draw_for_lanes(ui, view, available);
+    }
+    if both {
+        ui.with_layout(Layout::left_to_right(Align::Center), |ui| {
+            ui.add(egui::Label::new(summary));
+        });
+    }
+}

@@ -1,0 +1,446 @@
+//! One replica as shapes: its badge, its records as cells or a bar. Plain data for `lane_paint`.
+//!
+//! Guarantees: role and commit state are recognizable without colour. A cell is drawn only for a record the replica
+//! provably has; any further records are a band.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use egui::{FontId, Rect, Ui, Vec2, pos2, vec2};
+use klar_base::ids::{BrokerId, Offset};
+use klar_model::{GroupSnapshot, LaneFocus, PartitionSnapshot, RecordLane};
+use klar_query::format;
+use klar_query::key_colours::KeyPalette;
+use klar_query::replicas::ReplicaDisplayRole;
+use klar_widgets::lane::LaneMetrics;
+use klar_widgets::lane::cells::{cell_color_role, cell_style};
+use klar_widgets::lane::shapes::{ColorRole, LaneQuad, QuadStyle};
+use klar_widgets::record_card::{CardStyle, RecordCard};
+use klar_widgets::theme::{
+    self, ColorTheme, cluster as measure, lane as lane_measure, size, space,
+};
+
+use super::layout::{CardsLayout, ReplicaDetailLevel, card_body};
+use super::rows::ReplicaRow;
+use crate::context::ViewContext;
+
+/// The most groups whose committed offsets are marked with flags.
+const MAX_FLAGGED_GROUPS: usize = 12;
+/// The size of a flag, without its pole.
+const FLAG_SIZE: egui::Vec2 = vec2(5.0, 3.0);
+/// A gap takes at most this part of a lane: one third.
+const MAX_GAP_DIVISOR: i64 = 3;
+/// Records are requested only for replicas at most this many offsets behind the furthest one.
+const MAX_REQUESTED_LAG: i64 = 1_024;
+/// Requested ranges begin at multiples of this, so that a few new records ask for nothing new.
+const REQUEST_STEP: i64 = 32;
+/// Requested ranges reach this many offsets past the log end.
+const REQUEST_AHEAD: i64 = 64;
+/// A saved image is drawn from the snapshots that the window requested, and its lanes may be longer than the window's.
+const MIN_REQUESTED_RECORDS: i64 = 16;
+/// The share of a lane that a name may take on a remote cluster, whose map lists all topics at once.
+const REMOTE_NAME_SHARE: f32 = 0.5;
+/// Long keys are elided rather than leaving fewer labelled records than this in a lane.
+const MIN_LABELLED_RECORDS: f32 = 5.0;
+/// A labelled lane keeps this part of its records free right of the high watermark, and at most the next constant.
+const UNCOMMITTED_DIVISOR: i64 = 4;
+const MAX_UNCOMMITTED_SLOTS: i64 = 3;
+
+/// The widths of a lane's parts. They are the same on every card, so that the lanes line up.
+#[derive(Debug, Clone, Default)]
+pub struct LaneColumns {
+    /// Whether records are large and labelled with their key.
+    pub is_labelled: bool,
+    pub name_font: FontId,
+    /// The number of records that fit into a lane.
+    pub cell_count: i64,
+    badge: Vec2,
+    name: f32,
+    /// The distance from one record to the next, and a record's height.
+    cell: Vec2,
+    /// Zero if notes share the column of the log end offset.
+    note: f32,
+    /// Zero if the log end offset is left out.
+    number: f32,
+}
+
+impl LaneColumns {
+    pub fn new(
+        ui: &Ui,
+        view: &ViewContext<'_>,
+        rows: &BTreeMap<BrokerId, Vec<ReplicaRow<'_>>>,
+        layout: &CardsLayout,
+        is_presenting: bool,
+    ) -> LaneColumns {
+        let fit = &layout.fit;
+        let (Some(card), ReplicaDetailLevel::Cells) = (layout.cards.first(), fit.detail) else {
+            return LaneColumns::default();
+        };
+        let width = fit.row_rect(card_body(layout.content(*card)), 1, 0).width();
+        let is_labelled = fit.is_labelled();
+        let (badge, name_font) = if is_labelled && fit.pitch >= measure::LANE_LARGE {
+            (measure::BADGE_LARGE, theme::body())
+        } else {
+            (measure::BADGE, theme::small())
+        };
+        let text_width = |text: String, font: FontId| {
+            let color = ColorTheme::of(ui).text;
+            ui.painter()
+                .layout_no_wrap(text, font, color)
+                .size()
+                .x
+                .ceil()
+        };
+        let rows = || rows.values().flatten();
+        let topic_names = view.topic_names();
+        let names = rows().map(|row| text_width(row.local_name(&topic_names), name_font.clone()));
+        let share = if view.profile().knows_logs {
+            measure::NAME_SHARE
+        } else {
+            REMOTE_NAME_SHARE
+        };
+        let widest = (width * share).floor().max(measure::NAME);
+        let name = names.fold(0.0, f32::max).min(widest) + space::S;
+        let mut number = measure::NUMBER;
+        if !view.profile().knows_logs {
+            // A remote cluster's log ends have a `≈` and many digits.
+            let furthest = rows().map(ReplicaRow::max_log_end).max().unwrap_or(0);
+            let text = format!("≈ {}", format::signed(furthest));
+            number = number.max(text_width(text, theme::mono_small()));
+        }
+        let (note, number) = match is_labelled {
+            _ if is_presenting => (measure::NOTE, 0.0),
+            true if width >= measure::MIN_WIDTH_FOR_LABELS_AND_NOTES => (measure::NOTE, number),
+            false if width >= measure::MIN_WIDTH_FOR_NOTES => (measure::NOTE, number),
+            _ => (0.0, number.max(measure::NOTE - space::S)),
+        };
+        let available = width - badge[0] - name - note - number - 2.0 * space::S;
+        let cell = if is_labelled {
+            labelled_cell(fit.pitch, available, &view.state.key_palette)
+        } else {
+            let height = (fit.pitch - space::XS).min(lane_measure::CELL_HEIGHT - space::S);
+            vec2(lane_measure::CELL, height.floor())
+        };
+        LaneColumns {
+            is_labelled,
+            name_font,
+            cell_count: (available / cell.x).max(0.0) as i64,
+            badge: badge.into(),
+            name,
+            cell,
+            note,
+            number,
+        }
+    }
+
+    /// Places the parts of the lane in `row`.
+    pub fn parts(&self, row: Rect) -> ReplicaRowRects {
+        let middle = row.center().y;
+        let badge = pos2(row.left() + self.badge.x / 2.0, middle);
+        let badge = round(Rect::from_center_size(badge, self.badge));
+        let name_left = badge.right() + space::S;
+        let corner = pos2(name_left + self.name, middle - self.cell.y / 2.0).round();
+        let size = vec2(self.cell.x * self.cell_count as f32, self.cell.y);
+        let cells = Rect::from_min_size(corner, size);
+        let across = |from: f32, width| Rect::from_x_y_ranges(from..=from + width, row.y_range());
+        ReplicaRowRects {
+            badge,
+            name: across(name_left, self.name - space::XS),
+            cells,
+            note: across(cells.right() + space::S, self.note),
+            number: across(row.right() - self.number, self.number),
+            cell_width: self.cell.x,
+            is_labelled: self.is_labelled,
+        }
+    }
+}
+
+/// The pitch and the height of labelled records in a lane that has `available` for them.
+fn labelled_cell(lane_pitch: f32, available: f32, keys: &KeyPalette) -> Vec2 {
+    let gap = (lane_pitch / 7.0).floor().max(measure::RECORD_GAP);
+    let height = lane_pitch - gap;
+    let for_key = keys.longest_name_chars() as f32 * measure::RECORD_CHAR + space::XS;
+    let wanted = for_key.max(height * measure::RECORD_ASPECT) + measure::RECORD_GAP;
+    let least = theme::record::KEY_MIN[0] + measure::RECORD_GAP;
+    let pitch = wanted.min(available / MIN_LABELLED_RECORDS).max(least);
+    vec2(pitch, height.min(pitch - measure::RECORD_GAP)).floor()
+}
+
+/// The parts of one row that shows cells, left to right.
+#[derive(Debug, Clone, Copy)]
+pub struct ReplicaRowRects {
+    pub badge: Rect,
+    pub name: Rect,
+    pub cells: Rect,
+    /// Empty where the card is too narrow for notes.
+    pub note: Rect,
+    pub number: Rect,
+    /// The distance from one record to the next.
+    pub cell_width: f32,
+    is_labelled: bool,
+}
+
+impl ReplicaRowRects {
+    /// The number of records that fit.
+    fn cell_count(&self) -> i64 {
+        (self.cells.width() / self.cell_width).round() as i64
+    }
+}
+
+/// The shapes of some lanes.
+#[derive(Default)]
+pub struct LaneShapes {
+    pub quads: Vec<LaneQuad>,
+    pub records: Vec<(RecordCard, Rect)>,
+}
+
+fn round(rect: Rect) -> Rect {
+    Rect::from_min_max(rect.min.round(), rect.max.round())
+}
+
+/// The records the lanes of a topic need: the newest `count` of each replica and what comes next. Replicas far behind
+/// the furthest are shown without contents.
+pub fn lane_request<'a>(
+    topic: &str,
+    partitions: impl Iterator<Item = (&'a PartitionSnapshot, i64)>,
+    count: i64,
+) -> LaneFocus {
+    let ranges = partitions.map(|(p, furthest)| {
+        let ends = p.replicas.iter().map(|replica| replica.log_end.0);
+        let least = ends
+            .filter(|end| *end >= furthest - MAX_REQUESTED_LAG)
+            .min();
+        let from = least.unwrap_or(furthest).min(furthest) - count.max(MIN_REQUESTED_RECORDS);
+        let from = from.div_euclid(REQUEST_STEP) * REQUEST_STEP;
+        let from = from.max(p.log_start.0).max(0);
+        let upto = furthest + REQUEST_AHEAD;
+        (
+            p.index,
+            Offset(from),
+            u32::try_from(upto - from).unwrap_or(0),
+        )
+    });
+    LaneFocus {
+        topic: topic.to_owned(),
+        ranges: ranges.collect(),
+    }
+}
+
+/// The shape of a replica's badge; its letter is written upon it.
+pub fn badge(role: ReplicaDisplayRole, rect: Rect) -> LaneQuad {
+    LaneQuad {
+        rect,
+        color_role: ColorRole::Replica(role),
+        style: QuadStyle::for_replica(role),
+    }
+}
+
+/// The letter shown in a replica's badge.
+pub fn badge_letter(role: ReplicaDisplayRole) -> &'static str {
+    match role {
+        ReplicaDisplayRole::Leader => "L",
+        ReplicaDisplayRole::InSync | ReplicaDisplayRole::OutOfSync => "F",
+        ReplicaDisplayRole::Adding => "+",
+        ReplicaDisplayRole::Offline => "\u{2013}",
+        ReplicaDisplayRole::Failed => "!",
+        ReplicaDisplayRole::Unknown => "?",
+    }
+}
+
+/// Maps a replica's offsets to positions in its lane. The newest record of any replica ends at the right edge; a
+/// labelled lane keeps some space there, so that its high watermark stands still. What this replica lacks is a gap,
+/// limited to a part of the lane so that its own newest records stay visible.
+struct ReplicaLaneScale<'a> {
+    parts: &'a ReplicaRowRects,
+    first: i64,
+    end: i64,
+    /// The x coordinate of the replica's log end.
+    end_x: f32,
+    /// The width of the gap in points.
+    gap: f32,
+}
+
+impl<'a> ReplicaLaneScale<'a> {
+    fn new(row: &ReplicaRow<'_>, parts: &'a ReplicaRowRects) -> ReplicaLaneScale<'a> {
+        let (end, count) = (row.log_end().0.max(0), parts.cell_count());
+        let furthest = row.max_log_end();
+        let gap = (furthest - end).min(count / MAX_GAP_DIVISOR).max(0);
+        let mut free = 0;
+        if parts.is_labelled {
+            let slots = (count / UNCOMMITTED_DIVISOR).min(MAX_UNCOMMITTED_SLOTS);
+            let edge = row.partition.high_watermark.0.saturating_add(slots);
+            // A short log begins at the left edge.
+            let edge = edge.max(row.partition.log_start.0.saturating_add(count));
+            free = edge.saturating_sub(furthest).clamp(0, count - gap);
+        }
+        let records = count - gap - free;
+        ReplicaLaneScale {
+            parts,
+            first: (end - records).max(row.replica.log_start.0).max(0).min(end),
+            end,
+            end_x: parts.cells.right() - (gap + free) as f32 * parts.cell_width,
+            gap: gap as f32 * parts.cell_width,
+        }
+    }
+
+    fn x(&self, offset: i64) -> f32 {
+        let before_end = (self.end - offset.clamp(self.first, self.end)) as f32;
+        self.end_x - before_end * self.parts.cell_width
+    }
+
+    fn rect(&self, from: i64, to: i64) -> Rect {
+        let cells = self.parts.cells;
+        Rect::from_min_max(
+            pos2(self.x(from), cells.top()),
+            pos2(self.x(to), cells.bottom()),
+        )
+    }
+}
+
+/// Adds a replica's newest records, as far as they are known, and the gap to the furthest replica.
+pub fn push_cells(
+    shapes: &mut LaneShapes,
+    row: &ReplicaRow<'_>,
+    lane: Option<&RecordLane>,
+    keys: &KeyPalette,
+    parts: &ReplicaRowRects,
+    metrics: &LaneMetrics,
+) {
+    let LaneShapes { quads, records } = shapes;
+    let scale = ReplicaLaneScale::new(row, parts);
+    let known = lane.map_or((scale.first, scale.first), |lane| {
+        let upto = lane.to.0.min(row.common_log_end()).min(scale.end);
+        let from = lane.from.0.clamp(scale.first, upto.max(scale.first));
+        (from, upto.max(from))
+    });
+    for (from, to) in [(scale.first, known.0), (known.1, scale.end)] {
+        if from < to {
+            let rect = scale.rect(from, to).shrink2(vec2(0.0, space::XS));
+            quads.push(LaneQuad {
+                rect,
+                color_role: ColorRole::Band,
+                style: QuadStyle::Filled,
+            });
+        }
+    }
+    let hw = row.high_watermark();
+    let cells = lane
+        .iter()
+        .flat_map(|lane| lane.cells.iter().map(move |cell| (*lane, cell)));
+    for (lane, cell) in cells.filter(|(_, cell)| (known.0..known.1).contains(&cell.offset.0)) {
+        let mut rect = scale.rect(cell.offset.0, cell.offset.0 + 1);
+        if parts.is_labelled {
+            let mut card = RecordCard::of_cell(lane, cell, keys);
+            if cell.offset >= hw && card.style == CardStyle::Solid {
+                card.style = CardStyle::Faded;
+            }
+            records.push((card, rect.shrink2(vec2(measure::RECORD_GAP / 2.0, 0.0))));
+            continue;
+        }
+        rect.max.x -= size::LINE;
+        let style = cell_style(cell.kind, lane_measure::CELL, metrics);
+        quads.push(LaneQuad {
+            rect,
+            color_role: cell_color_role(keys, lane, cell, cell.offset < hw),
+            style,
+        });
+    }
+    if scale.gap > 0.0 && row.log_end() >= Offset::ZERO {
+        let missing = scale.end_x..=scale.end_x + scale.gap;
+        let gap = Rect::from_x_y_ranges(missing, parts.cells.y_range());
+        let rect = gap.shrink2(vec2(size::LINE, space::XS));
+        quads.push(LaneQuad {
+            rect,
+            color_role: ColorRole::Replica(row.role),
+            style: QuadStyle::Dashed,
+        });
+    }
+    push_high_watermark(quads, &scale, hw.0);
+}
+
+/// Adds a small flag on a pole for each committed offset among a leader's cells.
+pub fn push_flags(
+    quads: &mut Vec<LaneQuad>,
+    row: &ReplicaRow<'_>,
+    groups: &[Arc<GroupSnapshot>],
+    parts: &ReplicaRowRects,
+) {
+    if row.role != ReplicaDisplayRole::Leader {
+        return;
+    }
+    let scale = ReplicaLaneScale::new(row, parts);
+    let cells = parts.cells;
+    let committed = groups.iter().take(MAX_FLAGGED_GROUPS);
+    let committed =
+        committed.filter_map(|group| group.offset(row.topic_name(), row.partition.index));
+    for offset in committed.map(|offset| offset.committed) {
+        if offset.0 < scale.first || offset.0 > scale.end {
+            continue;
+        }
+        let x = scale.x(offset.0);
+        let color_role = ColorRole::Flag {
+            behind: offset < row.high_watermark(),
+        };
+        let top = cells.top() - FLAG_SIZE.y;
+        let pole = Rect::from_min_max(pos2(x, top), pos2(x + size::LINE, cells.bottom()));
+        let cloth = Rect::from_min_size(pos2(x, top), FLAG_SIZE);
+        quads.extend([pole, cloth].map(|rect| LaneQuad {
+            rect,
+            color_role,
+            style: QuadStyle::Filled,
+        }));
+    }
+}
+
+fn push_high_watermark(quads: &mut Vec<LaneQuad>, scale: &ReplicaLaneScale<'_>, hw: i64) {
+    if hw <= 0 || hw < scale.first {
+        return;
+    }
+    let (middle, cells) = (scale.x(hw), scale.parts.cells);
+    let tick = Rect::from_min_max(
+        pos2(middle - size::LINE, cells.top() - 1.0),
+        pos2(middle + size::LINE, cells.bottom() + 1.0),
+    );
+    quads.push(LaneQuad {
+        rect: tick,
+        color_role: ColorRole::Watermark,
+        style: QuadStyle::Filled,
+    });
+}
+
+/// Adds a replica's badge and bar. The bar is filled up to the high watermark and hatched up to the log end, on the
+/// scale of the furthest replica.
+pub fn push_bar(quads: &mut Vec<LaneQuad>, row: &ReplicaRow<'_>, mark: Rect, rect: Rect) {
+    quads.push(badge(row.role, mark));
+    let first = row.partition.log_start.0.max(0);
+    let scale = (row.max_log_end() - first).max(1) as f32;
+    let x = |offset: i64| {
+        let share = (offset - first).max(0) as f32 / scale;
+        (rect.left() + rect.width() * share.min(1.0)).round()
+    };
+    let (hw, end) = (row.high_watermark().0, row.log_end().0);
+    let committed = hw.clamp(first, end.max(first));
+    let stretch = |from: i64, to: i64| Rect::from_x_y_ranges(x(from)..=x(to), rect.y_range());
+    if committed > first {
+        quads.push(LaneQuad {
+            rect: stretch(first, committed),
+            color_role: ColorRole::Band,
+            style: QuadStyle::Filled,
+        });
+    }
+    if end > committed {
+        quads.push(LaneQuad {
+            rect: stretch(committed, end),
+            color_role: ColorRole::Waiting,
+            style: QuadStyle::Hatched,
+        });
+    }
+    if row.max_log_end() > end && row.role != ReplicaDisplayRole::Leader {
+        let rect = stretch(end.max(first), row.max_log_end());
+        quads.push(LaneQuad {
+            rect,
+            color_role: ColorRole::Replica(row.role),
+            style: QuadStyle::Dashed,
+        });
+    }
+}

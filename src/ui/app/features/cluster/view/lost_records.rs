@@ -1,0 +1,110 @@
+//! Lost records in the lanes of the cluster diagram: a red gap with their offsets, shown until the fault's card is
+//! dismissed.
+//!
+//! The gap is right of the records until new records take its offsets, and then left of them, because older is always
+//! on the left.
+
+use egui::{Align2, Rect, Role, Sense, Ui, WidgetInfo, pos2, vec2};
+use klar_diagnosis::faults::LostRange;
+use klar_query::replicas::ReplicaDisplayRole;
+use klar_widgets as widgets;
+use klar_widgets::lane::shapes::{ColorRole, LaneQuad, QuadStyle};
+use klar_widgets::theme::{self, ColorTheme, radius, space};
+
+use super::lanes::ReplicaRowRects;
+use super::rows::ReplicaRow;
+
+/// The size of the mark above a bar, in points.
+const MARK_SIZE: f32 = 2.0;
+
+/// A gap in one replica's lane.
+pub struct LostRecordsGap {
+    rect: Rect,
+    text: String,
+    name: String,
+}
+
+impl LostRecordsGap {
+    /// Takes the gap's space from a replica's cells. Returns `None` if the replica still has the records or need not
+    /// repeat the gap.
+    pub fn reserve(
+        ui: &Ui,
+        row: &ReplicaRow<'_>,
+        lost: &LostRange,
+        parts: &mut ReplicaRowRects,
+    ) -> Option<LostRecordsGap> {
+        let is_overwritten = row.partition.log_end > lost.from;
+        let shows = if is_overwritten {
+            row.role == ReplicaDisplayRole::Leader
+        } else {
+            row.log_end() <= lost.from
+        };
+        if !shows {
+            return None;
+        }
+        let caption = lost.describe();
+        let font = theme::small();
+        let text = ui
+            .painter()
+            .layout_no_wrap(caption.clone(), font, ColorTheme::of(ui).text);
+        let cells = parts.cells;
+        let wanted = text.size().x + 2.0 * space::S;
+        let width = wanted.min(cells.width() / 2.0) / parts.cell_width;
+        let width = width.ceil() * parts.cell_width;
+        let rect = if is_overwritten {
+            parts.cells.min.x = (cells.left() + width).min(cells.right());
+            cells.with_max_x(parts.cells.left() - space::XS)
+        } else {
+            parts.cells.max.x = (cells.right() - width).max(cells.left());
+            cells.with_min_x(parts.cells.right() + space::XS)
+        };
+        Some(LostRecordsGap {
+            rect,
+            text: caption,
+            name: format!("{} on broker {}", row.name(), row.replica.broker),
+        })
+    }
+
+    pub fn draw(&self, ui: &Ui) {
+        let theme = ColorTheme::of(ui);
+        let rect = self.rect;
+        let response = ui.interact(rect, ui.scope_id().with(&self.name), Sense::hover());
+        let label = format!("Gap in {}: {}", self.name, self.text);
+        response.widget_info(|| WidgetInfo::labeled(Role::Label, true, &label));
+        response.on_hover_text(label);
+        let corner = f32::from(radius::SMALL);
+        ui.painter()
+            .rect_filled(rect, corner, theme.span_background(theme.bad));
+        let variants = [self.text.clone(), "lost".to_owned()];
+        let room = rect.width() - space::S;
+        let caption = widgets::first_that_fits(ui, &variants, theme::small(), theme.text, room);
+        let at = Align2::CENTER_CENTER.anchor_size(rect.center(), caption.size());
+        ui.painter().galley(at.min, caption, theme.text);
+    }
+}
+
+/// Adds a mark for the lost records above a replica's bar.
+pub fn push_lost_mark(
+    quads: &mut Vec<LaneQuad>,
+    row: &ReplicaRow<'_>,
+    lost: &LostRange,
+    bar: Rect,
+) {
+    let first = row.partition.log_start.0.max(0);
+    let span = (row.max_log_end().max(lost.below.0) - first).max(1) as f32;
+    let x = |offset: i64| {
+        let share = (offset - first).max(0) as f32 / span;
+        bar.left() + bar.width() * share.min(1.0)
+    };
+    let least = vec2(MARK_SIZE, MARK_SIZE);
+    let from = pos2(
+        x(lost.from.0).min(bar.right() - MARK_SIZE),
+        bar.top() - MARK_SIZE,
+    );
+    let mark = Rect::from_min_max(from, pos2(x(lost.below.0), bar.top()));
+    quads.push(LaneQuad {
+        rect: mark.union(Rect::from_min_size(from, least)),
+        color_role: ColorRole::Lost,
+        style: QuadStyle::Filled,
+    });
+}

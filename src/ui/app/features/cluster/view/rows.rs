@@ -1,0 +1,396 @@
+//! Which replicas each broker's card lists, and the text for each.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use klar_base::ids::{BrokerId, Offset};
+use klar_model::{PartitionSnapshot, ReplicaSnapshot, TopicSnapshot};
+use klar_query::format::{duration_ms, signed};
+use klar_query::reassignment::ReplicaCatchUp;
+use klar_query::replicas::{
+    ReplicaDisplayRole, is_under_replicated, replica_lag, replication_factor,
+};
+use klar_query::reported;
+use klar_query::short_names::ShortNames;
+
+/// How long a follower must have been behind before it gets a warning. While records arrive, every follower is briefly
+/// behind.
+const LAG_WARNING_MS: u64 = 1_000;
+
+/// One replica of one partition, on the card of the broker that holds it. Every frame makes one for each replica,
+/// so values that only drawn rows need are methods, not fields.
+#[derive(Debug, Clone, Copy)]
+pub struct ReplicaRow<'a> {
+    pub topic: &'a TopicSnapshot,
+    pub partition: &'a PartitionSnapshot,
+    pub replica: &'a ReplicaSnapshot,
+    pub role: ReplicaDisplayRole,
+    /// The size of the log on disk: the replica's own if it has reported one, otherwise the leader's.
+    pub log_bytes: u64,
+}
+
+/// The topics that match `filter` (lower case); internal ones only if `internal` is set.
+pub fn matching_topics<'a>(
+    topics: impl IntoIterator<Item = &'a Arc<TopicSnapshot>>,
+    filter: &str,
+    internal: bool,
+) -> Vec<&'a TopicSnapshot> {
+    let shown = topics.into_iter().filter(|topic| {
+        (internal || !topic.internal)
+            && (filter.is_empty() || topic.name.to_lowercase().contains(filter))
+    });
+    shown.map(Arc::as_ref).collect()
+}
+
+/// The replicas of every broker, by topic and partition.
+pub fn rows_by_broker<'a>(
+    topics: impl IntoIterator<Item = &'a TopicSnapshot>,
+) -> BTreeMap<BrokerId, Vec<ReplicaRow<'a>>> {
+    let mut rows: BTreeMap<BrokerId, Vec<ReplicaRow<'a>>> = BTreeMap::new();
+    for topic in topics {
+        for partition in &topic.partitions {
+            for replica in &partition.replicas {
+                let row = ReplicaRow::new(topic, partition, replica);
+                rows.entry(replica.broker).or_default().push(row);
+            }
+        }
+    }
+    rows
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum NoteUrgency {
+    /// The note is true of a healthy replica for a moment, so an audience is not shown it.
+    Plain,
+    Info,
+    Hint,
+    Good,
+    Warning,
+    Bad,
+}
+
+impl<'a> ReplicaRow<'a> {
+    pub fn new(
+        topic: &'a TopicSnapshot,
+        partition: &'a PartitionSnapshot,
+        replica: &'a ReplicaSnapshot,
+    ) -> ReplicaRow<'a> {
+        ReplicaRow {
+            topic,
+            partition,
+            replica,
+            role: ReplicaDisplayRole::of(partition, replica),
+            log_bytes: replica.size.map_or(partition.bytes, |size| size.bytes),
+        }
+    }
+
+    pub fn topic_name(&self) -> &'a str {
+        &self.topic.name
+    }
+
+    /// Whether two rows of the same snapshot belong to the same topic.
+    pub fn has_same_topic(&self, other: &ReplicaRow<'a>) -> bool {
+        std::ptr::eq(self.topic, other.topic)
+    }
+
+    /// Whether the partition has fewer replicas in sync than acks=all needs.
+    pub fn is_under_min_isr(&self) -> bool {
+        self.partition.isr.len() < self.topic.min_insync_replicas()
+    }
+
+    /// The partition's name, such as `orders-1`.
+    pub fn name(&self) -> String {
+        format!("{}-{}", self.topic.name, self.partition.index)
+    }
+
+    /// The partition's name without the namespace that most topics share.
+    pub fn local_name(&self, names: &ShortNames) -> String {
+        format!("{}-{}", names.local(&self.topic.name), self.partition.index)
+    }
+
+    pub fn log_start(&self) -> Offset {
+        self.own_or_partition_offset(self.replica.log_start, self.partition.log_start)
+    }
+
+    /// The replica's log end offset. For a leader, the partition's offsets are those of its own log.
+    pub fn log_end(&self) -> Offset {
+        self.own_or_partition_offset(self.replica.log_end, self.partition.log_end)
+    }
+
+    /// The high watermark as this replica knows it.
+    pub fn high_watermark(&self) -> Offset {
+        self.own_or_partition_offset(self.replica.high_watermark, self.partition.high_watermark)
+    }
+
+    fn own_or_partition_offset(&self, own: Offset, of_partition: Offset) -> Offset {
+        match self.role {
+            ReplicaDisplayRole::Leader if own < Offset::ZERO => of_partition,
+            _ => own,
+        }
+    }
+
+    /// The log end offset as text, or a placeholder if the broker has not reported it.
+    pub fn log_end_text(&self) -> String {
+        if !self.partition.reported.is_everything() {
+            return reported::or_dash(reported::log_end(self.partition, self.log_end()));
+        }
+        if self.log_end() >= Offset::ZERO {
+            signed(self.log_end().0)
+        } else {
+            "?".to_owned()
+        }
+    }
+
+    /// The highest log end offset that any replica reported. The lanes of a partition are aligned to it.
+    pub fn max_log_end(&self) -> i64 {
+        let replicas = self.partition.replicas.iter();
+        let furthest = replicas.map(|replica| replica.log_end.0).max();
+        furthest.unwrap_or(0).max(self.partition.log_end.0)
+    }
+
+    /// Milliseconds until this follower leaves the ISR, `elapsed_ms` after the snapshot was taken.
+    pub fn leaves_isr_ms(&self, elapsed_ms: u64) -> Option<u64> {
+        let counts = self.role == ReplicaDisplayRole::InSync;
+        let left = self.replica.leaves_isr_ms.filter(|_| counts)?;
+        Some(left.saturating_sub(elapsed_ms))
+    }
+
+    /// The replica's catch-up progress, if a reassignment is adding it.
+    pub fn progress(&self) -> Option<ReplicaCatchUp> {
+        ReplicaCatchUp::for_replica(self.partition, self.replica.broker)
+    }
+
+    /// Whether a reassignment will remove this replica once the added ones are in sync.
+    pub fn is_being_removed(&self) -> bool {
+        self.partition.removing.contains(&self.replica.broker)
+    }
+
+    /// A very short note on what is wrong with the replica or what it is waiting for.
+    pub fn note(&self, elapsed_ms: u64) -> Option<(String, NoteUrgency)> {
+        let lags = self
+            .replica
+            .caught_up_ms
+            .is_none_or(|ms| ms >= LAG_WARNING_MS);
+        if let Some(ms) = self.leaves_isr_ms(elapsed_ms).filter(|_| lags) {
+            return Some((format!("ISR {}", duration_ms(ms)), NoteUrgency::Warning));
+        }
+        let lag = replica_lag(self.partition, self.replica).filter(|lag| *lag != 0);
+        let removal_note = self
+            .is_being_removed()
+            .then(|| ("removing".to_owned(), NoteUrgency::Info));
+        match self.role {
+            ReplicaDisplayRole::Failed => Some(("failed".to_owned(), NoteUrgency::Bad)),
+            _ if self.partition.leader.is_none() => {
+                Some(("no leader".to_owned(), NoteUrgency::Bad))
+            }
+            ReplicaDisplayRole::Leader if is_under_replicated(self.partition) => {
+                let urgency = if self.is_under_min_isr() {
+                    NoteUrgency::Bad
+                } else {
+                    NoteUrgency::Warning
+                };
+                let (in_sync, all) = (self.partition.isr.len(), replication_factor(self.partition));
+                Some((format!("ISR {in_sync}/{all}"), urgency))
+            }
+            ReplicaDisplayRole::Leader => {
+                let waiting = self.partition.log_end - self.partition.high_watermark;
+                let waits = (format!("{} waiting", signed(waiting)), NoteUrgency::Plain);
+                removal_note.or((waiting > 0).then_some(waits))
+            }
+            ReplicaDisplayRole::Adding => {
+                let percent = self.progress()?.percent();
+                Some((format!("{percent} %"), NoteUrgency::Info))
+            }
+            ReplicaDisplayRole::OutOfSync => {
+                let lag = lag.map_or("behind".to_owned(), format_offset_delta);
+                Some((lag, NoteUrgency::Warning))
+            }
+            ReplicaDisplayRole::Offline | ReplicaDisplayRole::InSync => {
+                removal_note.or(lag.map(|lag| (format_offset_delta(lag), NoteUrgency::Plain)))
+            }
+            ReplicaDisplayRole::Unknown => None,
+        }
+    }
+
+    /// Describes the replica in a sentence, for accessibility and the tooltip.
+    pub fn describe(&self, elapsed_ms: u64) -> String {
+        let p = self.partition;
+        let mut parts = vec![format!(
+            "{} on broker {}: {}",
+            self.name(),
+            self.replica.broker,
+            self.role.label()
+        )];
+        if self.log_end() >= Offset::ZERO {
+            parts.push(format!("log end {}", self.log_end_text()))
+        } else if p.reported.is_everything() {
+            parts.push("log not reported yet".to_owned())
+        }
+        if self.high_watermark() >= Offset::ZERO {
+            let hw = signed(self.high_watermark().0);
+            parts.push(format!("high watermark {hw}"));
+        }
+        if p.leader_epoch.0 >= 0 {
+            parts.push(format!("leader epoch {}", p.leader_epoch));
+        }
+        if self.role != ReplicaDisplayRole::Leader
+            && let Some(lag) = replica_lag(p, self.replica).filter(|lag| *lag != 0)
+        {
+            parts.push(if lag > 0 {
+                format!("{} behind its leader", signed(lag))
+            } else {
+                format!("{} ahead of its leader", signed(-lag))
+            });
+        }
+        if let Some(ms) = self.leaves_isr_ms(elapsed_ms) {
+            parts.push(format!("leaves the ISR in {}", duration_ms(ms)));
+        }
+        if let Some(progress) = self.progress() {
+            parts.push(progress.label());
+        }
+        if self.is_being_removed() {
+            parts.push("to be removed once the new replicas are in sync".to_owned());
+        }
+        if self.is_under_min_isr() && self.role == ReplicaDisplayRole::Leader {
+            let (in_sync, all) = (p.isr.len(), replication_factor(p));
+            parts.push(format!(
+                "acks=all is refused with {in_sync} of {all} in sync"
+            ));
+        }
+        if self.replica.from_files {
+            parts.push("read from its files".to_owned());
+        }
+        if p.leader.is_none() {
+            parts.push("the partition has no leader".to_owned());
+        }
+        parts.join(", ")
+    }
+
+    /// The offset up to which this replica provably has the same records as its leader, judging by their leader epochs.
+    /// Beyond it, a log that has not been truncated yet may hold other records.
+    pub fn common_log_end(&self) -> i64 {
+        let (own, leaders) = (&self.replica.epochs, &self.partition.epochs);
+        let end = self.log_end().min(self.partition.log_end).0;
+        if own.is_empty() || leaders.is_empty() || self.role == ReplicaDisplayRole::Leader {
+            return end;
+        }
+        let ends_at = |epochs: &[_], nth: usize, log_end: Offset| -> i64 {
+            let next: Option<&(_, Offset)> = epochs.get(nth + 1);
+            next.map_or(log_end.0, |(_, start)| start.0)
+        };
+        for (nth, (epoch, _)) in own.iter().enumerate().rev() {
+            if let Some(same) = leaders.iter().position(|(other, _)| other == epoch) {
+                let own_end = ends_at(own, nth, self.log_end());
+                return own_end.min(ends_at(leaders, same, self.partition.log_end));
+            }
+        }
+        // With no epoch in common, the logs diverged before the oldest epoch that either reports.
+        let oldest = |epochs: &[(_, Offset)]| epochs[0].1.0;
+        end.min(oldest(own)).min(oldest(leaders))
+    }
+}
+
+/// Formats a replica's distance from its leader: `−47`, or `+3` if it is ahead.
+fn format_offset_delta(lag: i64) -> String {
+    if lag > 0 {
+        format!("\u{2212}{}", signed(lag))
+    } else {
+        format!("+{}", signed(-lag))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::LazyLock;
+
+    use klar_base::ids::LeaderEpoch;
+    use klar_model::ReplicaState;
+
+    use super::*;
+
+    static ORDERS: LazyLock<TopicSnapshot> = LazyLock::new(|| TopicSnapshot {
+        name: "orders".into(),
+        ..TopicSnapshot::default()
+    });
+
+    fn partition(log_end: i64, epochs: &[(i32, i64)]) -> PartitionSnapshot {
+        PartitionSnapshot {
+            index: klar_base::ids::PartitionIndex(1),
+            leader: Some(BrokerId(1)),
+            leader_epoch: LeaderEpoch(5),
+            isr: vec![BrokerId(1), BrokerId(2)],
+            high_watermark: Offset(log_end),
+            log_end: Offset(log_end),
+            epochs: list(epochs),
+            ..PartitionSnapshot::default()
+        }
+    }
+
+    fn list(epochs: &[(i32, i64)]) -> Vec<(LeaderEpoch, Offset)> {
+        let epochs = epochs.iter();
+        epochs.map(|(e, o)| (LeaderEpoch(*e), Offset(*o))).collect()
+    }
+
+    fn replica(log_end: i64, epochs: &[(i32, i64)]) -> ReplicaSnapshot {
+        ReplicaSnapshot {
+            log_end: Offset(log_end),
+            epochs: list(epochs),
+            state: ReplicaState::Follower,
+            in_sync: true,
+            ..ReplicaSnapshot::unknown(BrokerId(2))
+        }
+    }
+
+    fn row<'a>(partition: &'a PartitionSnapshot, replica: &'a ReplicaSnapshot) -> ReplicaRow<'a> {
+        ReplicaRow::new(&ORDERS, partition, replica)
+    }
+
+    #[test]
+    fn a_replica_matches_its_leader_as_far_as_their_epochs_agree() {
+        let led = partition(120, &[(0, 0), (4, 50), (5, 100)]);
+        for (log_end, epochs, expected) in [
+            (90, &[(0, 0), (4, 50)][..], 90),
+            // The old leader kept writing in epoch 4 while its successor began epoch 5 at offset 100.
+            (110, &[(0, 0), (4, 50)], 100),
+            (120, &[(0, 0), (4, 50), (5, 100)], 120),
+            // Its records from offset 60 on belong to an epoch that the leader does not know.
+            (80, &[(0, 0), (3, 60)], 50),
+            (80, &[], 80),
+        ] {
+            let held = replica(log_end, epochs);
+            assert_eq!(row(&led, &held).common_log_end(), expected, "{log_end}");
+        }
+    }
+
+    #[test]
+    fn a_follower_that_is_behind_for_a_moment_is_no_warning() {
+        let led = partition(100, &[]);
+        let behind_for = |ms| ReplicaSnapshot {
+            leaves_isr_ms: Some(30_000 - ms),
+            caught_up_ms: Some(ms),
+            ..replica(97, &[])
+        };
+        let note = |ms| row(&led, &behind_for(ms)).note(0);
+        assert_eq!(note(40), Some(("\u{2212}3".to_owned(), NoteUrgency::Plain)));
+        let counts = Some(("ISR 28.0 s".to_owned(), NoteUrgency::Warning));
+        assert_eq!(note(2_000), counts);
+    }
+
+    #[test]
+    fn a_countdown_continues_between_snapshots() {
+        let led = partition(100, &[]);
+        let held = ReplicaSnapshot {
+            leaves_isr_ms: Some(6_100),
+            ..replica(97, &[])
+        };
+        let row = row(&led, &held);
+        assert_eq!(row.leaves_isr_ms(100), Some(6_000));
+        assert_eq!(row.leaves_isr_ms(9_000), Some(0));
+        assert!(
+            row.describe(0).contains("leaves the ISR in 6.1 s"),
+            "{}",
+            row.describe(0)
+        );
+        assert!(row.describe(0).contains("3 behind its leader"));
+    }
+}

@@ -1,0 +1,99 @@
+//! Actions on one of klar's own share consumers. `consumers` has those that pause, crash and remove it.
+
+use klar_model::{
+    AcknowledgeType, Command, ConsumerState, ShareBehaviour, ShareCommand, ShareConsumerSnapshot,
+};
+use klar_query::consumers::{share_command, share_consumer};
+
+use crate::context::ViewContext;
+use crate::context::state::SelectedItem;
+use crate::shell::actions::{UiAction, without_shortcut};
+
+pub const ACTIONS: &[UiAction] = &[
+    without_shortcut(
+        "Clients",
+        "Accept this consumer's record",
+        holds_record,
+        |view| acknowledge_selected(view, AcknowledgeType::Accept),
+    ),
+    without_shortcut(
+        "Clients",
+        "Release this consumer's record",
+        holds_record,
+        |view| acknowledge_selected(view, AcknowledgeType::Release),
+    ),
+    without_shortcut(
+        "Clients",
+        "Reject this consumer's record",
+        holds_record,
+        |view| acknowledge_selected(view, AcknowledgeType::Reject),
+    ),
+    without_shortcut(
+        "Clients",
+        "Make this consumer hang",
+        |view| controllable(view).is_some_and(|own| own.plan.behaviour != ShareBehaviour::Hang),
+        toggle_hang_of_selected,
+    ),
+    without_shortcut(
+        "Clients",
+        "Send this consumer back to work",
+        |view| controllable(view).is_some_and(|own| own.plan.behaviour == ShareBehaviour::Hang),
+        toggle_hang_of_selected,
+    ),
+];
+
+/// The selected share consumer, whether selected directly or as a member of its group.
+pub fn selected<'a>(view: &ViewContext<'a>) -> Option<&'a ShareConsumerSnapshot> {
+    match &view.state.selection {
+        SelectedItem::Consumer(id) => share_consumer(view.snapshot, *id),
+        SelectedItem::Member(group, member) => view.snapshot.own_share_member(group, member),
+        _ => None,
+    }
+}
+
+/// Whether the consumer can acknowledge records and change its behaviour.
+pub fn takes_commands(own: &ShareConsumerSnapshot) -> bool {
+    matches!(own.state, ConsumerState::Running | ConsumerState::Paused)
+}
+
+fn controllable<'a>(view: &ViewContext<'a>) -> Option<&'a ShareConsumerSnapshot> {
+    selected(view).filter(|own| view.abilities.produce && takes_commands(own))
+}
+
+fn holds_record(view: &ViewContext<'_>) -> bool {
+    controllable(view).is_some_and(|own| own.held_count > 0)
+}
+
+fn acknowledge_selected(view: &mut ViewContext<'_>, how: AcknowledgeType) {
+    if let Some(own) = selected(view) {
+        view.send(acknowledge_command(own.id, how));
+    }
+}
+
+pub fn acknowledge_command(id: u64, how: AcknowledgeType) -> Command {
+    share_command(ShareCommand::Acknowledge { id, how })
+}
+
+pub fn set_behaviour(view: &mut ViewContext<'_>, id: u64, behaviour: ShareBehaviour) {
+    view.send(share_command(ShareCommand::SetBehaviour { id, behaviour }));
+}
+
+fn toggle_hang_of_selected(view: &mut ViewContext<'_>) {
+    if let Some(own) = selected(view) {
+        toggle_hang(view, own);
+    }
+}
+
+/// Makes a consumer hang, or lets it continue with what it did before.
+pub fn toggle_hang(view: &mut ViewContext<'_>, own: &ShareConsumerSnapshot) {
+    let before = &mut view.state.share.behaviour_before_hang;
+    before.retain(|id, _| share_consumer(view.snapshot, *id).is_some());
+    let behaviour = match own.plan.behaviour {
+        ShareBehaviour::Hang => before.get(&own.id).copied().unwrap_or_default(),
+        working => {
+            before.insert(own.id, working);
+            ShareBehaviour::Hang
+        }
+    };
+    set_behaviour(view, own.id, behaviour);
+}

@@ -1,0 +1,8 @@
+//! klar's own consumers: the consume panel and its form.
+
+pub mod actions;
+pub mod form;
+pub mod inspector;
+pub mod panel;
+pub mod running;
+pub mod share_consumers;

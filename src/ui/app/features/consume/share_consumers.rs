@@ -1,0 +1,203 @@
+//! The parts of the consume panel for klar's own share consumers: the form's fields, and a consumer's card and buttons.
+
+use egui::{Align, Layout, Role, Ui, WidgetInfo};
+use klar_model::{
+    AcknowledgeType, HeldRecord, ShareBehaviour, ShareCommand, ShareConsumerSnapshot,
+};
+use klar_query::consumers::{AnyConsumer, share_command};
+use klar_query::format;
+use klar_query::share_groups::{
+    AUTO_OFFSET_RESET, BEHAVIOURS, behaviour_label, counts_text, has_lost_its_locks,
+};
+use klar_widgets as widgets;
+use klar_widgets::theme::{self, ColorTheme, space};
+
+use super::actions::{acknowledge_command, set_behaviour, takes_commands, toggle_hang};
+use super::form::ConsumeForm;
+use super::panel::{combo, hint, labeled_row, number_field};
+use super::running::{self, draw_records, state_badge};
+use crate::context::ViewContext;
+use crate::context::sent_command::SentCommand;
+use crate::context::state::SelectedItem;
+
+const ACKNOWLEDGEMENTS: [(AcknowledgeType, &str, &str); 3] = [
+    (
+        AcknowledgeType::Accept,
+        "Accept",
+        "The record is done, and is not delivered again.",
+    ),
+    (
+        AcknowledgeType::Release,
+        "Release",
+        "Gives the record back, so that any member can get it.",
+    ),
+    (
+        AcknowledgeType::Reject,
+        "Reject",
+        "The record is archived, and goes to the dead-letter topic if the group has one.",
+    ),
+];
+
+/// Draws the fields that only a share consumer has.
+pub fn draw_fields(ui: &mut Ui, form: &mut ConsumeForm) {
+    labeled_row(ui, "Each record", |ui| {
+        combo(ui, "Behaviour", &mut form.behaviour, &BEHAVIOURS);
+    });
+    if form.has_processing_time() {
+        labeled_row(ui, "After", |ui| {
+            let name = "Processing time in milliseconds";
+            number_field(ui, &mut form.processing_time, name, "ms");
+        });
+    }
+    labeled_row(ui, "Poll", |ui| {
+        let name = "Records per poll";
+        number_field(ui, &mut form.share_poll_records, name, "records")
+            .on_hover_text("max.poll.records");
+    });
+    let text = "The records of a poll are locked to one member until it acknowledges them.";
+    hint(ui, text);
+}
+
+/// Warns that a new group skips the records that its topics already have, and offers the setting that prevents it.
+pub fn draw_start_note(ui: &mut Ui, view: &mut ViewContext<'_>, form: &mut ConsumeForm) {
+    let name = form.group.trim().to_owned();
+    let group = view.snapshot.share_group(&name);
+    let settings = group.and_then(|group| group.settings.as_ref());
+    let is_unread = |topic: &String| {
+        let mut states = group.iter().flat_map(|group| &group.partitions);
+        !states.any(|state| state.topic == *topic && state.start_offset.is_some())
+    };
+    if settings.is_some_and(|settings| settings.auto_offset_reset != "latest")
+        || !form.topic_names().iter().any(is_unread)
+    {
+        return;
+    }
+    widgets::divider(ui);
+    form.earliest_sent.take_if(|(group, _)| *group != name);
+    if let Some((_, sent)) = &mut form.earliest_sent {
+        sent.observe(view.snapshot);
+        // Only a group that exists reports its settings, and those say `latest` here.
+        if settings.is_none() && matches!(sent.result, Some(Ok(_))) {
+            widgets::paragraph(ui, "The group will start at the first record.");
+            return;
+        }
+    }
+    let warning = "By default, a new share group starts at the end of the log, and skips the records that are \
+                   already there.";
+    widgets::colored_paragraph(ui, warning, ColorTheme::of(ui).text);
+    let unnamed = name.is_empty().then_some("Enter the group's name first.");
+    let why_not = view.read_only_reason().or(unnamed);
+    let link = widgets::button_unless(ui, why_not, widgets::link, "Start at the first record");
+    let tooltip = format!("Sets {AUTO_OFFSET_RESET}=earliest for this group");
+    if link.on_hover_text(tooltip).clicked() {
+        let sent = view.send(share_command(ShareCommand::AlterGroup {
+            group: name.clone(),
+            configs: vec![(AUTO_OFFSET_RESET.to_owned(), Some("earliest".to_owned()))],
+        }));
+        form.earliest_sent = sent.map(|id| (name, SentCommand::new(id)));
+    }
+}
+
+/// Draws a consumer for the list of running ones.
+pub fn draw_card(ui: &mut Ui, view: &mut ViewContext<'_>, own: &ShareConsumerSnapshot) {
+    ui.horizontal(|ui| {
+        if widgets::link(ui, &format!("Consumer {}", own.id)).clicked() {
+            view.state.select(SelectedItem::Consumer(own.id));
+        }
+        ui.with_layout(Layout::right_to_left(Align::Center), |ui| {
+            state_badge(ui, own.state);
+        });
+    });
+    let group = &own.plan.group;
+    let name = format!("Share group {}", klar_model::one_line(group));
+    if view.snapshot.share_group(group).is_none() {
+        widgets::small(ui, &name);
+    } else if widgets::small_link(ui, &name).clicked() {
+        view.state.open_group(group);
+    }
+    let counts = counts_text(&own.counts);
+    let behaviour = behaviour_label(own.plan.behaviour);
+    let line = format!("{behaviour} · {counts}");
+    widgets::small_wrapped(ui, line.trim_end_matches(" · "));
+    if own.state.is_alive() {
+        // It is always one line, so that the buttons below it stay in place.
+        let held = match (own.held.first(), own.held_count) {
+            (Some(HeldRecord { record, .. }), 1) => {
+                let offset = format::signed(record.offset.0);
+                format!("{}-{} @ {offset}", record.topic, record.partition)
+            }
+            (_, count) => format::pluralize(count.into(), "record"),
+        };
+        let verb = if has_lost_its_locks(view.snapshot, own) {
+            "lost its lock on"
+        } else {
+            "holds"
+        };
+        let (font, ink) = (theme::small(), ColorTheme::of(ui).text);
+        let width = ui.available_width();
+        ui.label(widgets::elided(
+            ui,
+            &format!("{verb} {held}"),
+            font,
+            ink,
+            width,
+        ));
+    }
+    if let Some(error) = &own.last_error {
+        widgets::small_wrapped(ui, &format!("{}: {}", error.name, error.sentence()));
+    }
+    draw_buttons(ui, view, own);
+}
+
+/// Draws the records that a consumer holds, in the order in which it processes them.
+pub fn draw_held_records(ui: &mut Ui, view: &mut ViewContext<'_>, own: &ShareConsumerSnapshot) {
+    let held = Vec::from_iter(own.held.iter().map(|held| held.record.clone()));
+    draw_records(ui, view, &held);
+}
+
+/// Draws the choice of what a consumer does with each record.
+pub fn behaviour_field(ui: &mut Ui, view: &mut ViewContext<'_>, own: &ShareConsumerSnapshot) {
+    let mut behaviour = own.plan.behaviour;
+    ui.add_enabled_ui(view.abilities.produce && takes_commands(own), |ui| {
+        combo(ui, "Behaviour", &mut behaviour, &BEHAVIOURS);
+    });
+    if behaviour != own.plan.behaviour {
+        set_behaviour(view, own.id, behaviour);
+    }
+}
+
+/// Draws the buttons that act on a consumer's first record, and those that act on the consumer.
+pub fn draw_buttons(ui: &mut Ui, view: &mut ViewContext<'_>, own: &ShareConsumerSnapshot) {
+    let add_button = |ui: &mut Ui, is_enabled, label: &str, tooltip: &str| {
+        let button = widgets::button_if(ui, is_enabled, label, "It holds no record.");
+        let name = format!("{label}, consumer {}", own.id);
+        button.widget_info(|| WidgetInfo::labeled(Role::Button, is_enabled, &name));
+        button.on_hover_text(tooltip).clicked()
+    };
+    if takes_commands(own) {
+        ui.add_space(space::XS);
+        ui.horizontal_wrapped(|ui| {
+            ui.spacing_mut().item_spacing.x = space::XS;
+            for (how, label, tooltip) in ACKNOWLEDGEMENTS {
+                if add_button(ui, own.held_count > 0, label, tooltip) {
+                    view.send(acknowledge_command(own.id, how));
+                }
+            }
+        });
+    }
+    ui.add_space(space::XS);
+    ui.horizontal_wrapped(|ui| {
+        ui.spacing_mut().item_spacing.x = space::XS;
+        let (label, tooltip) = match own.plan.behaviour {
+            ShareBehaviour::Hang => ("Back to work", "Acknowledges and fetches records again."),
+            _ => (
+                "Hang",
+                "Keeps its records and its heartbeat, but does nothing, so that its locks expire.",
+            ),
+        };
+        if takes_commands(own) && add_button(ui, true, label, tooltip) {
+            toggle_hang(view, own);
+        }
+        running::add_buttons(ui, view, AnyConsumer::Share(own));
+    });
+}

@@ -1,0 +1,88 @@
+//! Actions that start, cancel and resume copies between clusters.
+
+use klar_model::CopyState;
+
+use super::state::{CopyDialogMode, CopyStatusLine};
+use crate::context::ViewContext;
+use crate::context::state::DialogKind;
+use crate::features::transfers::actions::current_topic;
+use crate::shell::actions::UiAction;
+
+const GROUP: &str = "Copying between clusters";
+pub const MOVE: &str = "Move topics to another cluster";
+pub const SLICE: &str = "Copy records to the local cluster";
+
+pub const ACTIONS: &[UiAction] = &[
+    UiAction {
+        name: MOVE,
+        group: GROUP,
+        shortcut: None,
+        is_enabled: can_copy,
+        run: |view| open(view, CopyDialogMode::Move(user_topic(view))),
+    },
+    UiAction {
+        name: SLICE,
+        group: GROUP,
+        shortcut: None,
+        is_enabled: |view| can_copy(view) && user_topic(view).is_some(),
+        run: |view| {
+            view.state.dialog = user_topic(view)
+                .map(CopyDialogMode::Slice)
+                .map(DialogKind::Copy)
+        },
+    },
+    UiAction {
+        name: "Cancel the copy",
+        group: GROUP,
+        shortcut: None,
+        is_enabled: |view| newest_copy_where(view, CopyStatusLine::is_running).is_some(),
+        run: |view| {
+            if let Some(index) = newest_copy_where(view, CopyStatusLine::is_running) {
+                view.state.copies.lines[index].copying.cancel();
+            }
+        },
+    },
+    UiAction {
+        name: "Resume the copy",
+        group: GROUP,
+        shortcut: None,
+        is_enabled: |view| can_copy(view) && newest_copy_where(view, is_unfinished).is_some(),
+        run: |view| {
+            if let Some(index) = newest_copy_where(view, is_unfinished) {
+                open(view, CopyDialogMode::Resume(index));
+            }
+        },
+    },
+    UiAction {
+        name: "Dismiss finished copies",
+        group: GROUP,
+        shortcut: None,
+        is_enabled: |view| newest_copy_where(view, |line| !line.is_running()).is_some(),
+        run: |view| view.state.copies.lines.retain(CopyStatusLine::is_running),
+    },
+];
+
+pub fn can_copy(view: &ViewContext<'_>) -> bool {
+    let state = &view.state;
+    state.copies.data_dir.is_some() && view.present.is_none() && !state.presenter.is_on
+}
+
+pub fn open(view: &mut ViewContext<'_>, start: CopyDialogMode) {
+    view.state.dialog = Some(DialogKind::Copy(start));
+}
+
+pub fn is_unfinished(line: &CopyStatusLine) -> bool {
+    matches!(
+        *line.copying.state(),
+        CopyState::Cancelled | CopyState::Failed(_)
+    )
+}
+
+/// The open or selected topic, unless it is internal.
+fn user_topic(view: &ViewContext<'_>) -> Option<String> {
+    current_topic(view).filter(|name| view.topic(name).is_some_and(|topic| !topic.internal))
+}
+
+fn newest_copy_where(view: &ViewContext<'_>, is: fn(&CopyStatusLine) -> bool) -> Option<usize> {
+    view.state.copies.lines.iter().rposition(is)
+}

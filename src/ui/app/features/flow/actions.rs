@@ -1,0 +1,82 @@
+//! Actions of the Flow view.
+
+use egui::Key;
+
+use super::diagram::FlowNodeId;
+use crate::context::ViewContext;
+use crate::context::shortcut::KeyShortcut;
+use crate::context::state::{LaneMove, ViewKey};
+use crate::shell::actions::{UiAction, with_shortcut};
+
+const GROUP: &str = "Flow";
+
+const fn on_key(name: &'static str, key: Key, run: fn(&mut ViewContext<'_>)) -> UiAction {
+    with_shortcut(GROUP, name, KeyShortcut::plain(key), |_| true, run)
+}
+
+pub const ACTIONS: &[UiAction] = &[
+    on_key("Select the node below", Key::ArrowDown, |view| {
+        view.state.row_step = 1;
+    }),
+    on_key("Select the node above", Key::ArrowUp, |view| {
+        view.state.row_step = -1;
+    }),
+    on_key("Select the node on the left", Key::ArrowLeft, |view| {
+        view.state.lane_move = Some(LaneMove::Earlier);
+    }),
+    on_key("Select the node on the right", Key::ArrowRight, |view| {
+        view.state.lane_move = Some(LaneMove::Later);
+    }),
+    with_shortcut(
+        GROUP,
+        "Open the selected topic or application",
+        KeyShortcut::plain(Key::Enter),
+        |view| selected_node(view).is_some(),
+        |view| {
+            if let Some(node) = selected_node(view) {
+                open(view, &node);
+            }
+        },
+    ),
+    with_shortcut(
+        GROUP,
+        "Show only the neighbours, or everything",
+        KeyShortcut::plain(Key::F),
+        |view| view.state.flow.focus.is_some() || selected_node(view).is_some(),
+        toggle_focus,
+    ),
+    on_key(
+        "Fit the diagram into the window, or scroll it",
+        Key::A,
+        |view| {
+            view.state.flow.fits_window ^= true;
+        },
+    ),
+];
+
+pub fn selected_node(view: &ViewContext<'_>) -> Option<FlowNodeId> {
+    view.state.selection.flow_node(&view.flow())
+}
+
+/// Focuses on the selected node. If it has the focus already, or nothing is selected, shows everything again.
+pub fn toggle_focus(view: &mut ViewContext<'_>) {
+    let selected = selected_node(view);
+    let flow = &mut view.state.flow;
+    flow.focus = selected.filter(|node| flow.focus.as_ref() != Some(node));
+}
+
+/// Opens a topic's page, or the page of an application's group. An application without a group is listed in Clients.
+pub fn open(view: &mut ViewContext<'_>, node: &FlowNodeId) {
+    match node {
+        FlowNodeId::Topic(name) if view.topic(name).is_some() => view.state.open_topic(name),
+        FlowNodeId::Topic(_) => {}
+        FlowNodeId::Application(id) => {
+            let graph = view.flow();
+            let application = graph.application_index(id);
+            match application.and_then(|at| graph.applications[at].groups.first()) {
+                Some(group) => view.state.open_group(group),
+                None => view.state.go_to(ViewKey::Clients),
+            }
+        }
+    }
+}

@@ -1,0 +1,488 @@
+//! Chooses the applications and topics that the Flow view shows, and gives each its cell and its problems.
+//!
+//! Guarantees: a diagram has at most [`MAX_NODES`] nodes and [`MAX_LINKS`] links. It is laid out again only if its nodes
+//! or links differ from those of the previous diagram, never because of rates or lag.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::sync::Arc;
+
+use klar_diagnosis::flow::{FlowDirection, FlowEdge, FlowGraph};
+use klar_diagnosis::problems::Problem;
+
+use super::layout::{GridCell, GridLayout};
+
+pub const MAX_NODES: usize = 300;
+pub const MAX_LINKS: usize = 1_000;
+
+/// Identifies a node across snapshots: an application by its id, a topic by its name.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum FlowNodeId {
+    Application(String),
+    Topic(String),
+}
+
+/// A node by its index in one [`FlowGraph`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum GraphIndex {
+    Application(usize),
+    Topic(usize),
+}
+
+impl GraphIndex {
+    pub fn find(graph: &FlowGraph, id: &FlowNodeId) -> Option<GraphIndex> {
+        match id {
+            FlowNodeId::Application(id) => graph.application_index(id).map(GraphIndex::Application),
+            FlowNodeId::Topic(name) => graph.topic_index(name).map(GraphIndex::Topic),
+        }
+    }
+
+    /// The nodes on which a problem is shown: its application, or else its topics.
+    pub fn of_problem(graph: &FlowGraph, problem: &Problem) -> Vec<GraphIndex> {
+        let subject = &problem.subject;
+        let mut connections = subject.connections.iter();
+        let application = (subject.group.as_deref())
+            .and_then(|group| graph.application_of_group(group))
+            .or_else(|| connections.find_map(|(at, id)| graph.application_of_connection(*at, *id)))
+            .or_else(|| graph.application_of_client_id(subject.client_id.as_deref()?));
+        let topics = subject.topics().filter_map(|name| graph.topic_index(name));
+        match application {
+            Some(at) => vec![GraphIndex::Application(at)],
+            None => topics.map(GraphIndex::Topic).collect(),
+        }
+    }
+
+    /// The source and the target of an edge.
+    fn ends(edge: &FlowEdge) -> (GraphIndex, GraphIndex) {
+        let application = GraphIndex::Application(edge.application);
+        match edge.direction {
+            FlowDirection::Read => (GraphIndex::Topic(edge.topic), application),
+            FlowDirection::Write => (application, GraphIndex::Topic(edge.topic)),
+        }
+    }
+
+    pub fn id(self, graph: &FlowGraph) -> FlowNodeId {
+        match self {
+            GraphIndex::Application(at) => {
+                FlowNodeId::Application(graph.applications[at].id.clone())
+            }
+            GraphIndex::Topic(at) => FlowNodeId::Topic(graph.topics[at].name.clone()),
+        }
+    }
+
+    pub fn name(self, graph: &FlowGraph) -> &str {
+        match self {
+            GraphIndex::Application(at) => &graph.applications[at].name,
+            GraphIndex::Topic(at) => &graph.topics[at].name,
+        }
+    }
+}
+
+/// The part of the graph that the user wants to see.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct DiagramScope {
+    /// Only what is at most two links upstream or downstream of this node.
+    pub focus: Option<FlowNodeId>,
+    /// Only the nodes whose name contains this text, and their neighbours.
+    pub filter: String,
+    /// Whether the changelog and repartition topics of Kafka Streams are nodes of their own.
+    pub shows_internal_topics: bool,
+}
+
+#[derive(Debug, Clone)]
+pub struct DiagramNode {
+    pub id: FlowNodeId,
+    pub index: GraphIndex,
+    /// Indexes into [`FlowDiagram::problems`], the most severe first.
+    pub problems: Vec<usize>,
+    /// The number of internal topics that are folded into this application.
+    pub folded_topics: usize,
+    /// Whether anything reads this topic, or this application writes anything, whether that is shown or not.
+    pub has_targets: bool,
+}
+
+#[derive(Debug, Clone)]
+pub struct DiagramLink {
+    pub from: usize,
+    pub to: usize,
+    /// Its edges in the graph. There are several if an application reads a topic with several groups.
+    pub edges: Range<usize>,
+    /// Its position from the left among the links that enter its target from the same side, and their number.
+    pub port: (usize, usize),
+}
+
+#[derive(Debug, Clone)]
+pub struct FlowDiagram {
+    pub graph: Arc<FlowGraph>,
+    pub problems: Arc<[Problem]>,
+    pub scope: DiagramScope,
+    /// By id.
+    pub nodes: Vec<DiagramNode>,
+    /// By source and target.
+    pub links: Vec<DiagramLink>,
+    /// It is shared with the previous diagram if the nodes and links are the same.
+    pub layout: Arc<GridLayout>,
+    /// What is in scope, but beyond the limits.
+    pub omitted_nodes: usize,
+    pub omitted_links: usize,
+}
+
+impl FlowDiagram {
+    /// If not everything fits, the nodes with problems and the `preferred` ones are shown first.
+    pub fn new(
+        graph: Arc<FlowGraph>,
+        problems: Arc<[Problem]>,
+        scope: DiagramScope,
+        preferred: &[GraphIndex],
+        previous: Option<&FlowDiagram>,
+    ) -> FlowDiagram {
+        let counted = problems
+            .iter()
+            .enumerate()
+            .filter(|(_, one)| one.is_counted());
+        let troubled: Vec<(usize, GraphIndex)> = counted
+            .flat_map(|(nth, one)| std::iter::repeat(nth).zip(GraphIndex::of_problem(&graph, one)))
+            .collect();
+        let mut first = preferred.to_vec();
+        first.extend(troubled.iter().map(|(_, index)| *index));
+        let adjacency = GraphAdjacency::new(&graph, &scope);
+        let mut chosen = adjacency.in_scope(&scope, &first);
+        let omitted_nodes = chosen.len().saturating_sub(MAX_NODES);
+        chosen.truncate(MAX_NODES);
+        let mut nodes: Vec<_> = chosen.into_iter().map(|at| adjacency.node(at)).collect();
+        nodes.sort_by(|a, b| a.id.cmp(&b.id));
+        let places: BTreeMap<_, _> = nodes.iter().map(|node| node.index).zip(0_usize..).collect();
+        for (nth, index) in troubled {
+            if let Some(place) = places.get(&index) {
+                nodes[*place].problems.push(nth);
+            }
+        }
+        let mut links = links_between(&graph, &places);
+        let omitted_links = links.len().saturating_sub(MAX_LINKS);
+        links.truncate(MAX_LINKS);
+        let layout = lay_out(&nodes, &links, previous.filter(|old| old.scope == scope));
+        assign_ports(&mut links, &layout);
+        FlowDiagram {
+            graph,
+            problems,
+            scope,
+            nodes,
+            links,
+            layout,
+            omitted_nodes,
+            omitted_links,
+        }
+    }
+
+    pub fn position(&self, id: &FlowNodeId) -> Option<usize> {
+        self.nodes.binary_search_by(|node| node.id.cmp(id)).ok()
+    }
+
+    /// The nearest node in a direction, which is −1, 0 or 1 for rows and for columns.
+    pub fn next_towards(&self, from: usize, (down, right): (i32, i32)) -> Option<usize> {
+        let start = self.layout.cells[from];
+        let distance = |(node, cell): (usize, &GridCell)| {
+            let (rows, columns) = (cell.row - start.row, cell.column - start.column);
+            let (ahead, aside) = (rows * down + columns * right, rows * right + columns * down);
+            (ahead > 0).then_some((ahead + 2 * aside.abs(), node))
+        };
+        let cells = self.layout.cells.iter().enumerate();
+        cells.filter_map(distance).min().map(|(_, node)| node)
+    }
+}
+
+fn links_between(graph: &FlowGraph, places: &BTreeMap<GraphIndex, usize>) -> Vec<DiagramLink> {
+    let (mut links, mut start) = (Vec::new(), 0);
+    for edges in (graph.edges).chunk_by(|a, b| GraphIndex::ends(a) == GraphIndex::ends(b)) {
+        let (from, to) = GraphIndex::ends(&edges[0]);
+        if let (Some(&from), Some(&to)) = (places.get(&from), places.get(&to)) {
+            links.push(DiagramLink {
+                from,
+                to,
+                edges: start..start + edges.len(),
+                port: (0, 1),
+            });
+        }
+        start += edges.len();
+    }
+    links.sort_by_key(|link| (link.from, link.to));
+    links
+}
+
+fn lay_out(
+    nodes: &[DiagramNode],
+    links: &[DiagramLink],
+    previous: Option<&FlowDiagram>,
+) -> Arc<GridLayout> {
+    let ends = |links: &[DiagramLink]| -> Vec<(usize, usize)> {
+        links.iter().map(|link| (link.from, link.to)).collect()
+    };
+    let Some(old) = previous else {
+        return Arc::new(GridLayout::new(&vec![None; nodes.len()], &ends(links)));
+    };
+    let (ends, old_ends) = (ends(links), ends(&old.links));
+    let ids = nodes.iter().map(|node| &node.id);
+    if ends == old_ends && ids.eq(old.nodes.iter().map(|node| &node.id)) {
+        return Arc::clone(&old.layout);
+    }
+    let is_linked =
+        |ends: &[(usize, usize)], node| ends.iter().any(|(from, to)| *from == node || *to == node);
+    // A node that gets its first link moves to its neighbour.
+    let kept_cell = |(node, id): (usize, &FlowNodeId)| {
+        let was = old.position(id)?;
+        (is_linked(&old_ends, was) || !is_linked(&ends, node)).then(|| old.layout.cells[was])
+    };
+    let ids = nodes.iter().map(|node| &node.id).enumerate();
+    Arc::new(GridLayout::new(
+        &ids.map(kept_cell).collect::<Vec<_>>(),
+        &ends,
+    ))
+}
+
+fn assign_ports(links: &mut [DiagramLink], layout: &GridLayout) {
+    let mut entries: Vec<_> = (links.iter().enumerate())
+        .map(|(nth, link)| {
+            let (from, to) = (layout.cells[link.from], layout.cells[link.to]);
+            ((link.to, from.row < to.row), from.column, nth)
+        })
+        .collect();
+    entries.sort_unstable();
+    for side in entries.chunk_by(|a, b| a.0 == b.0) {
+        for (port, (_, _, nth)) in side.iter().enumerate() {
+            links[*nth].port = (port, side.len());
+        }
+    }
+}
+
+/// The neighbours of every node, without the folded topics. The lists have the applications first, then the topics.
+struct GraphAdjacency<'a> {
+    graph: &'a FlowGraph,
+    sources: Vec<Vec<GraphIndex>>,
+    targets: Vec<Vec<GraphIndex>>,
+    /// By topic: the application that it is folded into.
+    folded_into: Vec<Option<usize>>,
+}
+
+impl<'a> GraphAdjacency<'a> {
+    fn new(graph: &'a FlowGraph, scope: &DiagramScope) -> GraphAdjacency<'a> {
+        let focus = scope.focus.as_ref();
+        let focus = focus.and_then(|id| GraphIndex::find(graph, id));
+        let folded_into = graph.topics.iter().enumerate().map(|(at, topic)| {
+            let owner = topic.internal_to.filter(|_| !scope.shows_internal_topics)?;
+            let own = [GraphIndex::Application(owner), GraphIndex::Topic(at)];
+            (!focus.is_some_and(|focus| own.contains(&focus))).then_some(owner)
+        });
+        let count = graph.applications.len() + graph.topics.len();
+        let mut all = GraphAdjacency {
+            graph,
+            sources: vec![Vec::new(); count],
+            targets: vec![Vec::new(); count],
+            folded_into: folded_into.collect(),
+        };
+        // A topic that another application uses is not internal.
+        for edge in &graph.edges {
+            all.folded_into[edge.topic].take_if(|owner| *owner != edge.application);
+        }
+        for edge in &graph.edges {
+            if all.folded_into[edge.topic].is_none() {
+                let (from, to) = GraphIndex::ends(edge);
+                let (from_slot, to_slot) = (all.slot(from), all.slot(to));
+                all.targets[from_slot].push(to);
+                all.sources[to_slot].push(from);
+            }
+        }
+        all
+    }
+
+    fn slot(&self, index: GraphIndex) -> usize {
+        match index {
+            GraphIndex::Application(at) => at,
+            GraphIndex::Topic(at) => self.graph.applications.len() + at,
+        }
+    }
+
+    fn node(&self, index: GraphIndex) -> DiagramNode {
+        let folded_topics = match index {
+            GraphIndex::Application(at) => {
+                let owners = self.folded_into.iter();
+                owners.filter(|owner| **owner == Some(at)).count()
+            }
+            GraphIndex::Topic(_) => 0,
+        };
+        DiagramNode {
+            id: index.id(self.graph),
+            index,
+            problems: Vec::new(),
+            folded_topics,
+            has_targets: !self.targets[self.slot(index)].is_empty(),
+        }
+    }
+
+    fn with_neighbours(&self, index: GraphIndex) -> impl Iterator<Item = GraphIndex> {
+        let slot = self.slot(index);
+        let neighbours = self.sources[slot].iter().chain(&self.targets[slot]);
+        std::iter::once(index).chain(neighbours.copied())
+    }
+
+    /// The nodes to show, the most important first. A client that neither writes nor reads is left out, unless it is
+    /// among the `first`.
+    fn in_scope(&self, scope: &DiagramScope, first: &[GraphIndex]) -> Vec<GraphIndex> {
+        let graph = self.graph;
+        let applications = (0..graph.applications.len()).map(GraphIndex::Application);
+        let applications = applications.filter(|at| self.with_neighbours(*at).count() > 1);
+        let topics = (0..graph.topics.len()).map(GraphIndex::Topic);
+        let all = first.iter().copied().chain(applications).chain(topics);
+        let filter = scope.filter.trim().to_lowercase();
+        let is_match =
+            |at: &GraphIndex| filter.is_empty() || at.name(graph).to_lowercase().contains(&filter);
+        let focus = scope.focus.as_ref();
+        let mut nodes: Vec<GraphIndex> = match focus.and_then(|id| GraphIndex::find(graph, id)) {
+            Some(focus) => {
+                let second = [&self.sources, &self.targets].into_iter().flat_map(|next| {
+                    let near = next[self.slot(focus)].iter();
+                    near.flat_map(move |near| &next[self.slot(*near)])
+                });
+                self.with_neighbours(focus).chain(second.copied()).collect()
+            }
+            None => (all.filter(is_match))
+                .flat_map(|at| self.with_neighbours(at))
+                .collect(),
+        };
+        let mut is_listed = vec![false; self.sources.len()];
+        nodes.retain(|index| {
+            let is_folded =
+                matches!(index, GraphIndex::Topic(at) if self.folded_into[*at].is_some());
+            !is_folded && !std::mem::replace(&mut is_listed[self.slot(*index)], true)
+        });
+        nodes
+    }
+}
+
+#[cfg(test)]
+pub mod tests {
+    use klar_diagnosis::flow::{FlowApplication, FlowTopic};
+
+    use super::*;
+
+    /// A graph of applications, each with the topics that it reads and writes. Each reads as a group of its name.
+    pub fn graph_of(services: &[(&str, &[&str], &[&str])]) -> FlowGraph {
+        let used = services
+            .iter()
+            .flat_map(|(_, reads, writes)| [*reads, *writes]);
+        let mut names: Vec<&str> = used.flatten().copied().collect();
+        names.sort_unstable();
+        names.dedup();
+        let mut graph = FlowGraph::default();
+        graph.topics.extend(names.iter().map(|name| FlowTopic {
+            name: (*name).into(),
+            exists: true,
+            ..FlowTopic::default()
+        }));
+        for (application, (name, reads, writes)) in services.iter().enumerate() {
+            graph.applications.push(FlowApplication {
+                id: (*name).into(),
+                name: (*name).into(),
+                ..FlowApplication::default()
+            });
+            for (direction, topics) in
+                [(FlowDirection::Read, reads), (FlowDirection::Write, writes)]
+            {
+                graph.edges.extend(topics.iter().map(|topic| FlowEdge {
+                    application,
+                    topic: names.binary_search(topic).unwrap(),
+                    direction,
+                    group: (direction == FlowDirection::Read).then(|| (*name).into()),
+                    ..FlowEdge::default()
+                }));
+            }
+        }
+        graph
+    }
+
+    pub fn chain() -> FlowGraph {
+        graph_of(&[
+            ("audit", &["orders"], &[]),
+            ("billing", &["orders"], &["payments"]),
+            ("shipping", &["payments"], &["shipments"]),
+            ("web", &[], &["orders"]),
+        ])
+    }
+
+    fn diagram(graph: FlowGraph, scope: DiagramScope, old: Option<&FlowDiagram>) -> FlowDiagram {
+        FlowDiagram::new(Arc::new(graph), Arc::default(), scope, &[], old)
+    }
+
+    fn names(graph: &FlowGraph, scope: DiagramScope) -> String {
+        let nodes = diagram(graph.clone(), scope, None).nodes;
+        let names: Vec<&str> = nodes.iter().map(|node| node.index.name(graph)).collect();
+        names.join(" ")
+    }
+
+    fn focus_on(application: &str) -> DiagramScope {
+        DiagramScope {
+            focus: Some(FlowNodeId::Application(application.into())),
+            ..DiagramScope::default()
+        }
+    }
+
+    #[test]
+    fn new_rates_do_not_cause_a_new_layout_but_a_new_link_does() {
+        let before = diagram(chain(), DiagramScope::default(), None);
+        let mut busy = chain();
+        (busy.edges[0].rate, busy.edges[1].lag) = (Some(40.0), Some(7));
+        let after = diagram(busy.clone(), DiagramScope::default(), Some(&before));
+        assert!(Arc::ptr_eq(&before.layout, &after.layout));
+        busy.edges.remove(0);
+        let after = diagram(busy, DiagramScope::default(), Some(&before));
+        assert!(!Arc::ptr_eq(&before.layout, &after.layout));
+    }
+
+    #[test]
+    fn a_focus_shows_two_steps_each_way_and_a_filter_shows_matches_with_their_neighbours() {
+        let around = names(&chain(), focus_on("billing"));
+        assert_eq!(around, "billing shipping web orders payments");
+        let scope = DiagramScope {
+            filter: "PAY".into(),
+            ..DiagramScope::default()
+        };
+        assert_eq!(names(&chain(), scope), "billing shipping payments");
+    }
+
+    #[test]
+    fn internal_topics_are_folded_unless_focused_or_used_by_another_application() {
+        let mut graph = graph_of(&[
+            (
+                "count",
+                &["in", "repartition"],
+                &["changelog", "repartition"],
+            ),
+            ("spy", &["changelog"], &[]),
+        ]);
+        (graph.topics[0].internal_to, graph.topics[2].internal_to) = (Some(0), Some(0));
+        assert_eq!(
+            names(&graph, DiagramScope::default()),
+            "count spy changelog in"
+        );
+        assert!(names(&graph, focus_on("count")).ends_with("repartition"));
+        let folded = diagram(graph, DiagramScope::default(), None);
+        assert_eq!(folded.nodes[0].folded_topics, 1);
+    }
+
+    #[test]
+    fn a_large_graph_is_cut_to_the_limits_and_keeps_the_preferred_nodes() {
+        let names: Vec<String> = (0..2_000).map(|nth| format!("t{nth:04}")).collect();
+        let names: Vec<&str> = names.iter().map(String::as_str).collect();
+        let services: Vec<_> = (0..500)
+            .map(|nth| (names[nth], &names[..9], &names[4 * nth..][..4]))
+            .collect();
+        let graph = Arc::new(graph_of(&services));
+        let last = [GraphIndex::Topic(1_999)];
+        let shown = FlowDiagram::new(graph, Arc::default(), DiagramScope::default(), &last, None);
+        assert_eq!(
+            (shown.nodes.len(), shown.omitted_nodes),
+            (MAX_NODES, 2_500 - MAX_NODES)
+        );
+        assert!(shown.links.len() <= MAX_LINKS);
+        assert!(shown.position(&FlowNodeId::Topic("t1999".into())).is_some());
+    }
+}

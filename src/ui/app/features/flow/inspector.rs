@@ -1,0 +1,272 @@
+//! The inspector beside the Flow view: the path of the followed key, the problems, and a node's neighbours.
+
+use egui::{Align, Label, Layout, RichText, Role, Sense, Ui, WidgetInfo, vec2};
+use klar_diagnosis::flow::{FlowDirection, FlowEdge, FlowGraph};
+use klar_query::flow_edges::edge_text;
+use klar_query::followed_id::FollowedId;
+use klar_query::format::{self, TimestampMs};
+use klar_widgets::theme::{self, ColorTheme, size, space};
+use klar_widgets::{self as widgets, ListRow};
+
+use super::actions::{selected_node, toggle_focus};
+use super::diagram::GraphIndex;
+use super::measures;
+use super::path::{KeyPath, PathStep};
+use crate::components::problem_cards;
+use crate::context::ViewContext;
+use crate::context::state::{SelectedItem, ViewKey};
+
+/// The most neighbours that are listed under one heading.
+const MAX_LISTED_NEIGHBOURS: usize = 30;
+
+/// Draws the panel while nothing is selected.
+pub fn draw_overview(ui: &mut Ui, view: &mut ViewContext<'_>) {
+    if let Some(followed) = view.state.followed_id() {
+        draw_following(ui, view, &followed);
+        ui.add_space(space::S);
+    }
+    problem_cards::draw_list(ui, view);
+}
+
+/// Draws the link from a selection back to the path, if there is one.
+pub fn draw_link_to_path(ui: &mut Ui, view: &mut ViewContext<'_>) {
+    if view.state.view == ViewKey::Flow
+        && view.state.selection != SelectedItem::Nothing
+        && view.state.followed_id().is_some()
+        && widgets::link(ui, "← Back to the path").clicked()
+    {
+        view.state.show_path();
+    }
+}
+
+fn draw_following(ui: &mut Ui, view: &mut ViewContext<'_>, followed: &FollowedId) {
+    let is_key = followed.key_hash.is_some();
+    ui.horizontal(|ui| {
+        widgets::heading(
+            ui,
+            if is_key {
+                "Following a key"
+            } else {
+                "Following an id"
+            },
+        );
+        ui.with_layout(Layout::right_to_left(Align::Center), |ui| {
+            if widgets::small_link(ui, "Stop following").clicked() {
+                view.state.stop_following();
+            }
+        });
+    });
+    let label = RichText::new(&followed.label).font(theme::mono_small());
+    ui.add(
+        Label::new(label.color(ColorTheme::of(ui).accent))
+            .wrap()
+            .selectable(true),
+    );
+    let report = view.state.flow.report.clone();
+    draw_path(ui, view, &report.path);
+    if report.path.steps.is_empty() && report.is_complete {
+        widgets::paragraph(ui, "No record in any topic has it.");
+    }
+    if report.path.other_records > 0 {
+        let others = format::pluralize(report.path.other_records as u64, "other record");
+        widgets::small_wrapped(ui, &format!("This is one passage; it leaves out {others}."));
+    }
+    widgets::small_wrapped(ui, &report.status);
+    if view.present.is_none() && followed.query().is_some() {
+        ui.horizontal_wrapped(|ui| {
+            view.state.flow.searches_again |= widgets::small_link(ui, "Search again").clicked();
+            if is_key && widgets::small_link(ui, "Also in values and headers").clicked() {
+                view.state.follow(followed.anywhere(), None);
+            }
+        });
+    }
+}
+
+fn draw_path(ui: &mut Ui, view: &mut ViewContext<'_>, path: &KeyPath) {
+    let (theme, names) = (ColorTheme::of(ui), view.topic_names());
+    let start_ms = path.steps.first().map_or(0, |step| step.timestamp_ms);
+    for (nth, step) in path.steps.iter().enumerate() {
+        let elapsed = format::duration_ms(step.timestamp_ms.abs_diff(start_ms));
+        let row = PathRow {
+            time: &format!(
+                "{}{}",
+                if nth == 0 { "" } else { "+" },
+                elapsed.replace("≈ ", "")
+            ),
+            title: names.local(&step.topic),
+            color: theme.text,
+            details: &step_details(step),
+        };
+        let time = format::date_time(TimestampMs(step.timestamp_ms));
+        if row.draw(ui).on_hover_text(time).clicked() {
+            let record = SelectedItem::Record(step.topic.clone(), step.partition, step.offset);
+            view.state.select(record);
+        }
+    }
+    for wait in &path.waits {
+        let row = PathRow {
+            time: "now",
+            title: &format!("Waiting for {}", wait.application_name),
+            color: theme.warning,
+            details: &[
+                wait.reason.clone(),
+                format!("in {}", names.local(&wait.topic)),
+            ],
+        };
+        if row.draw(ui).clicked() {
+            (view.state).select(SelectedItem::Application(wait.application_id.clone()));
+        }
+    }
+}
+
+fn step_details(step: &PathStep) -> Vec<String> {
+    let writer = step.writer.as_ref().map(|(_, name)| format!("by {name}"));
+    let offset = format::signed(step.offset.0);
+    let place = format!("partition {}, offset {offset}", step.partition);
+    writer.into_iter().chain([place]).collect()
+}
+
+/// A step of a path: its time on the left, and its title above the lines of its details.
+struct PathRow<'a> {
+    time: &'a str,
+    title: &'a str,
+    color: egui::Color32,
+    details: &'a [String],
+}
+
+impl PathRow<'_> {
+    fn draw(&self, ui: &mut Ui) -> egui::Response {
+        let theme = ColorTheme::of(ui);
+        let indent = measures::STEP_TIME + space::S;
+        let width = ui.available_width() - indent;
+        let small = |text: &str| widgets::elided(ui, text, theme::small(), theme.muted, width);
+        let mut lines = vec![widgets::elided(
+            ui,
+            self.title,
+            theme::body(),
+            self.color,
+            width,
+        )];
+        match small(&self.details.join(" · ")) {
+            joined if joined.elided => lines.extend(self.details.iter().map(|text| small(text))),
+            joined => lines.push(joined),
+        }
+        let height = lines.iter().map(|line| line.size().y + size::LINE).sum();
+        let (rect, response) = ui.allocate_exact_size(vec2(indent + width, height), Sense::click());
+        response.widget_info(|| {
+            let name = format!("{}: {}, {}", self.time, self.title, self.details.join(", "));
+            WidgetInfo::labeled(Role::Button, true, name)
+        });
+        if response.hovered() {
+            ui.painter()
+                .rect_filled(rect, theme::radius::SMALL, theme.hover);
+        }
+        widgets::focus_ring(ui, &response, rect);
+        // A long time keeps only its larger unit.
+        let short: Vec<&str> = self.time.split(' ').take(2).collect();
+        let times = [self.time.to_owned(), short.join(" ")];
+        let font = theme::mono_small();
+        let time = widgets::first_that_fits(ui, &times, font, theme.muted, measures::STEP_TIME);
+        let at = vec2(measures::STEP_TIME - time.size().x, size::LINE);
+        ui.painter().galley(rect.min + at, time, theme.muted);
+        let mut at = rect.min + vec2(indent, 0.0);
+        for line in lines {
+            let height = line.size().y + size::LINE;
+            ui.painter().galley(at, line, theme.text);
+            at.y += height;
+        }
+        response
+    }
+}
+
+/// Draws a node's problems, what it is connected to, and the button that shows it in the Flow view or focuses on it.
+pub fn draw_connections(
+    ui: &mut Ui,
+    view: &mut ViewContext<'_>,
+    graph: &FlowGraph,
+    node: GraphIndex,
+) {
+    let (edges, headings): (Vec<&FlowEdge>, _) = match node {
+        GraphIndex::Application(at) => {
+            let headings = [
+                ("Reads", FlowDirection::Read),
+                ("Writes", FlowDirection::Write),
+            ];
+            (graph.edges_of_application(at).collect(), headings)
+        }
+        GraphIndex::Topic(at) => {
+            let headings = [
+                ("Written by", FlowDirection::Write),
+                ("Read by", FlowDirection::Read),
+            ];
+            (graph.edges_of_topic(at).collect(), headings)
+        }
+    };
+    problem_cards::draw_cards(ui, view, |problem| match node {
+        GraphIndex::Topic(_) => problem.subject.topics().any(|one| one == node.name(graph)),
+        GraphIndex::Application(_) => GraphIndex::of_problem(graph, problem).contains(&node),
+    });
+    for (heading, direction) in headings {
+        let edges = edges.iter().filter(|edge| edge.direction == direction);
+        draw_neighbours(
+            ui,
+            view,
+            graph,
+            node,
+            heading,
+            &edges.copied().collect::<Vec<_>>(),
+        );
+    }
+    ui.add_space(space::XS);
+    if view.state.view != ViewKey::Flow {
+        if widgets::button(ui, "Show in Flow").clicked() {
+            view.state
+                .show_in_flow(SelectedItem::of_flow_node(node.id(graph)));
+        }
+    } else if view.state.flow.focus != selected_node(view)
+        && widgets::button(ui, "Show only its neighbours").clicked()
+    {
+        toggle_focus(view);
+    }
+}
+
+fn draw_neighbours(
+    ui: &mut Ui,
+    view: &mut ViewContext<'_>,
+    graph: &FlowGraph,
+    node: GraphIndex,
+    heading: &str,
+    edges: &[&FlowEdge],
+) {
+    if edges.is_empty() {
+        return;
+    }
+    let names = view.topic_names();
+    ui.add_space(space::XS);
+    ui.scope(|ui| {
+        ui.spacing_mut().item_spacing.y = 0.0;
+        widgets::heading(ui, heading);
+        for edge in edges.iter().take(MAX_LISTED_NEIGHBOURS) {
+            let other = match node {
+                GraphIndex::Application(_) => GraphIndex::Topic(edge.topic),
+                GraphIndex::Topic(_) => GraphIndex::Application(edge.application),
+            };
+            let rate = edge.rate.filter(|rate| *rate > 0.0 && edge.lag.is_some());
+            let rate = rate.map_or(String::new(), |rate| format!("{} · ", format::rate(rate)));
+            let row = ListRow {
+                name: names.local(other.name(graph)),
+                number: &(rate + &edge_text(edge, view.now)),
+                selected: false,
+                height: size::ROW,
+                dimmed: !graph.topics[edge.topic].exists,
+            };
+            if widgets::row(ui, &row).clicked() {
+                view.state
+                    .select(SelectedItem::of_flow_node(other.id(graph)));
+            }
+        }
+        if let Some(more @ 1..) = edges.len().checked_sub(MAX_LISTED_NEIGHBOURS) {
+            widgets::small(ui, &format!("and {} more", format::count(more as u64)));
+        }
+    });
+}

@@ -1,0 +1,159 @@
+//! The scrolling area of the diagram: what is visible, and what the pointer and the arrow keys select.
+
+use egui::scroll_area::{DragScroll, ScrollSource};
+use egui::{Align, Rect, Role, ScrollArea, Sense, Ui, WidgetInfo, vec2};
+use klar_widgets::input::file_drop::register_drop_target;
+use klar_widgets::theme::space;
+
+use super::geometry::DiagramGeometry;
+use super::links::LinkPainter;
+use super::nodes::NodePainter;
+use crate::context::ViewContext;
+use crate::context::state::{LaneMove, SelectedItem};
+use crate::features::flow::actions::open;
+use crate::features::flow::diagram::{DiagramScope, FlowDiagram, FlowNodeId};
+
+#[derive(Default)]
+pub struct FlowCanvas {
+    /// The node that was last scrolled into view, and the diagram and zoom in which that was.
+    revealed: Option<(FlowNodeId, DiagramScope, bool)>,
+    /// Whether the diagram was larger than the view when it was last drawn.
+    pub overflows: bool,
+}
+
+impl FlowCanvas {
+    pub fn draw(&mut self, ui: &mut Ui, view: &mut ViewContext<'_>, diagram: &FlowDiagram) {
+        move_selection(view, diagram);
+        let space = ui.available_size();
+        let geometry = DiagramGeometry::new(diagram, space, view.state.flow.fits_window);
+        let size = geometry.size();
+        let whole = (size + vec2(0.0, 2.0 * space::XS)).floor().max(space);
+        if self.overflows != (whole != space) {
+            self.overflows = whole != space;
+            ui.ctx().request_repaint();
+        }
+        let source = ScrollSource {
+            drag: DragScroll::Always,
+            ..ScrollSource::default()
+        };
+        ScrollArea::both()
+            .id_salt("flow")
+            .scroll_source(source)
+            .animated(false)
+            .auto_shrink(false)
+            .show(ui, |ui| {
+                let (area, background) = ui.allocate_exact_size(whole, Sense::CLICK);
+                let name = "Diagram of applications and topics";
+                background.widget_info(|| WidgetInfo::labeled(Role::Image, true, name));
+                if background.clicked() {
+                    view.state.select(SelectedItem::Nothing);
+                }
+                let mut geometry = geometry;
+                geometry.origin = area.min + vec2((area.width() - size.x) / 2.0, space::XS);
+                self.reveal(ui, view, diagram, &geometry);
+                draw_visible(ui, view, diagram, &geometry, area);
+            });
+    }
+
+    /// Scrolls to the selection, or else to the start of the path or the top of the diagram, whenever that changes.
+    fn reveal(
+        &mut self,
+        ui: &Ui,
+        view: &ViewContext<'_>,
+        diagram: &FlowDiagram,
+        geometry: &DiagramGeometry<'_>,
+    ) {
+        let flow = &view.state.flow;
+        let start = flow.report.path.steps.first();
+        let start = start.and_then(|step| diagram.position(&FlowNodeId::Topic(step.topic.clone())));
+        let is_same_diagram = (self.revealed.as_ref())
+            .is_some_and(|(_, scope, fits)| *scope == diagram.scope && *fits == flow.fits_window);
+        let wanted = selected(view, diagram).or(start);
+        let Some(node) = wanted.or_else(|| top_node(diagram).filter(|_| !is_same_diagram)) else {
+            return;
+        };
+        let id = &diagram.nodes[node].id;
+        if is_same_diagram && self.revealed.as_ref().is_some_and(|(old, ..)| old == id) {
+            return;
+        }
+        self.revealed = Some((id.clone(), diagram.scope.clone(), flow.fits_window));
+        let rect = geometry.node_rect(node);
+        if !ui.clip_rect().contains_rect(rect) {
+            // A node that was clicked stays under the pointer.
+            let is_partly_visible = ui.clip_rect().intersects(rect);
+            ui.scroll_to_rect(rect, (!is_partly_visible).then_some(Align::Center));
+        }
+    }
+}
+
+fn selected(view: &ViewContext<'_>, diagram: &FlowDiagram) -> Option<usize> {
+    diagram.position(&view.state.selection.flow_node(&diagram.graph)?)
+}
+
+fn top_node(diagram: &FlowDiagram) -> Option<usize> {
+    (0..diagram.nodes.len()).min_by_key(|node| diagram.layout.cells[*node])
+}
+
+fn move_selection(view: &mut ViewContext<'_>, diagram: &FlowDiagram) {
+    let direction = match (view.state.row_step, view.state.lane_move) {
+        (0, Some(LaneMove::Earlier)) => (0, -1),
+        (0, Some(LaneMove::Later)) => (0, 1),
+        (0, _) => return,
+        (rows, _) => (rows.signum(), 0),
+    };
+    let next = match selected(view, diagram) {
+        Some(node) => diagram.next_towards(node, direction),
+        None => top_node(diagram),
+    };
+    if let Some(next) = next {
+        let id = diagram.nodes[next].id.clone();
+        view.state.select(SelectedItem::of_flow_node(id));
+        view.ctx.request_repaint();
+    }
+}
+
+fn draw_visible(
+    ui: &mut Ui,
+    view: &mut ViewContext<'_>,
+    diagram: &FlowDiagram,
+    geometry: &DiagramGeometry<'_>,
+    area: Rect,
+) {
+    let clip = ui.clip_rect();
+    let rects = (0..diagram.nodes.len()).map(|node| (node, geometry.node_rect(node)));
+    let mut visible: Vec<(usize, Rect)> = rects.filter(|(_, at)| clip.intersects(*at)).collect();
+    // `Tab` and screen readers go through the nodes from the top.
+    visible.sort_by_key(|(node, _)| diagram.layout.cells[*node]);
+    let selected = selected(view, diagram);
+    let hovered = (visible.iter()).find(|(_, rect)| ui.rect_contains_pointer(*rect));
+    let links = LinkPainter {
+        view,
+        diagram,
+        geometry,
+        emphasized: hovered.map(|(node, _)| *node).or(selected),
+    };
+    links.paint(ui, area);
+    let painter = NodePainter::new(view, diagram, selected);
+    let responses: Vec<_> = (visible.iter())
+        .map(|(node, rect)| (&diagram.nodes[*node].id, painter.draw(ui, *node, *rect)))
+        .collect();
+    for (id, response) in responses {
+        if response.double_clicked() {
+            open(view, id);
+        } else if response.clicked() {
+            view.state.select(SelectedItem::of_flow_node(id.clone()));
+        }
+        match id {
+            FlowNodeId::Topic(name) => {
+                register_drop_target(ui, response.rect, name);
+                view.mark_topic_visible(name);
+            }
+            FlowNodeId::Application(id) if view.profile().is_polled => {
+                let application = diagram.graph.application_index(id).into_iter();
+                let groups = application.flat_map(|at| &diagram.graph.applications[at].groups);
+                groups.for_each(|group| view.mark_group_visible(group));
+            }
+            FlowNodeId::Application(_) => {}
+        }
+    }
+}

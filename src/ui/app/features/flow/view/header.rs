@@ -1,0 +1,149 @@
+//! The lines above the diagram: what it shows, the field for a key, and the controls for a large or focused diagram.
+
+use egui::{Align, Key, Layout, Ui};
+use klar_query::followed_id::FollowedId;
+use klar_query::format;
+use klar_widgets::theme::{self, ColorTheme};
+use klar_widgets::{self as widgets, first_that_fits};
+
+use crate::context::ViewContext;
+use crate::features::flow::diagram::{FlowDiagram, GraphIndex};
+use crate::features::flow::measures;
+
+/// A smaller diagram needs no filter.
+const MIN_NODES_FOR_FILTER: usize = 25;
+/// The share of the header's width that the field for a key takes.
+const FIELD_SHARE: f32 = 0.28;
+
+#[derive(Default)]
+pub struct FlowHeader {
+    typed_id: String,
+}
+
+impl FlowHeader {
+    pub fn draw(
+        &mut self,
+        ui: &mut Ui,
+        view: &mut ViewContext<'_>,
+        diagram: &FlowDiagram,
+        overflows: bool,
+    ) {
+        let has_filter = diagram.scope.focus.is_none()
+            && (diagram.nodes.len() >= MIN_NODES_FOR_FILTER || !diagram.scope.filter.is_empty());
+        let [least, most] = measures::FOLLOW_FIELD;
+        let width = (ui.available_width() * FIELD_SHARE).clamp(least, most);
+        ui.horizontal(|ui| {
+            widgets::title(ui, "Flow");
+            ui.with_layout(Layout::right_to_left(Align::Center), |ui| {
+                if view.present.is_none() && !diagram.graph.topics.is_empty() {
+                    self.draw_follow_field(ui, view, width, !has_filter);
+                }
+                let fits_window = &mut view.state.flow.fits_window;
+                if (overflows || *fits_window) && !diagram.nodes.is_empty() {
+                    *fits_window ^= widgets::choice(ui, *fits_window, "Fit").clicked();
+                }
+                draw_text(ui, &summaries(view, diagram));
+            });
+        });
+        if let Some(focus) = &diagram.scope.focus {
+            let graph = &diagram.graph;
+            let name = GraphIndex::find(graph, focus).map_or("", |index| index.name(graph));
+            ui.horizontal(|ui| {
+                if widgets::button(ui, "Show everything").clicked() {
+                    view.state.flow.focus = None;
+                }
+                draw_text(
+                    ui,
+                    &[format!("{}The neighbours of {name}", omitted(diagram))],
+                );
+            });
+        } else if has_filter {
+            ui.horizontal(|ui| draw_filter_row(ui, view, diagram));
+        }
+    }
+
+    fn draw_follow_field(
+        &mut self,
+        ui: &mut Ui,
+        view: &mut ViewContext<'_>,
+        width: f32,
+        is_only_field: bool,
+    ) {
+        let name = "Follow a key or trace id";
+        let field = widgets::search_field(ui, &mut self.typed_id, name, width);
+        if is_only_field && std::mem::take(&mut view.state.focus_filter) {
+            field.request_focus();
+        }
+        let is_submitted = field.lost_focus() && ui.input(|input| input.key_pressed(Key::Enter));
+        if is_submitted && !self.typed_id.trim().is_empty() {
+            let id = FollowedId::of_text(&std::mem::take(&mut self.typed_id));
+            view.state.follow(id, None);
+            ui.ctx().request_repaint();
+        }
+    }
+}
+
+fn draw_filter_row(ui: &mut Ui, view: &mut ViewContext<'_>, diagram: &FlowDiagram) {
+    let flow = &mut view.state.flow;
+    let field = widgets::search_field(
+        ui,
+        &mut flow.filter,
+        "Filter by name",
+        measures::FILTER_FIELD,
+    );
+    if std::mem::take(&mut view.state.focus_filter) {
+        field.request_focus();
+    }
+    let omitted = omitted(diagram);
+    if !omitted.is_empty() {
+        let advice = format!("{omitted}Filter, or focus on a node.");
+        draw_text(ui, &[advice, omitted]);
+    }
+}
+
+/// Draws the first of the texts that fits into the rest of the line.
+fn draw_text(ui: &mut Ui, texts: &[String]) {
+    ui.with_layout(Layout::left_to_right(Align::Center), |ui| {
+        let (color, width) = (ColorTheme::of(ui).muted, ui.available_width());
+        ui.label(first_that_fits(ui, texts, theme::small(), color, width));
+    });
+}
+
+/// A sentence about what the limits leave out, with a space after it; empty if that is nothing.
+fn omitted(diagram: &FlowDiagram) -> String {
+    let (shown, omitted, what) = match (diagram.omitted_nodes, diagram.omitted_links) {
+        (0, 0) => return String::new(),
+        (0, links) => (diagram.links.len(), links, "arrows"),
+        (nodes, _) => (diagram.nodes.len(), nodes, "nodes"),
+    };
+    let [shown, all] = [shown, shown + omitted].map(|count| format::count(count as u64));
+    format!("Showing {shown} of {all} {what}. ")
+}
+
+/// What the diagram shows, in ever fewer words.
+fn summaries(view: &ViewContext<'_>, diagram: &FlowDiagram) -> Vec<String> {
+    let (mut applications, mut topics) = (0, 0);
+    for node in &diagram.nodes {
+        match node.index {
+            GraphIndex::Application(_) => applications += 1,
+            GraphIndex::Topic(at) => topics += u64::from(diagram.graph.topics[at].exists),
+        }
+    }
+    let knows_producers = view.profile().knows_requests;
+    let noun = if knows_producers {
+        "application"
+    } else {
+        "group"
+    };
+    let applications = format::pluralize(applications, noun);
+    let counts = format!("{applications} · {}", format::pluralize(topics, "topic"));
+    let mut texts = vec![counts.clone()];
+    let names = view.topic_names();
+    if !names.main_namespace().is_empty() {
+        texts.insert(0, format!("{counts} in {}", names.main_namespace()));
+    }
+    if !knows_producers {
+        texts.insert(0, format!("{} · Kafka does not report producers", texts[0]));
+    }
+    texts
+}

@@ -1,0 +1,195 @@
+//! Paints the arrows of the diagram with their rates and lag. A label without room is shortened or left out; the
+//! inspector has all of them.
+
+use std::collections::BTreeMap;
+
+use egui::{Align2, Color32, Rangef, Rect, Shape, Stroke, Ui, vec2};
+use klar_diagnosis::flow::{FlowDirection, FlowEdge};
+use klar_diagnosis::problems::Problem;
+use klar_query::flow_edges::edge_text;
+use klar_query::groups::approx_seconds;
+use klar_query::history::LagTrend;
+use klar_widgets::fewer_phrases;
+use klar_widgets::theme::{self, ColorTheme, lane, size, space};
+
+use super::geometry::{DiagramGeometry, LinkRoute};
+use super::label_row::LabelRow;
+use crate::components::problem_cards::severity_color;
+use crate::context::ViewContext;
+use crate::features::flow::diagram::{DiagramLink, FlowDiagram};
+use crate::features::flow::measures;
+
+/// Automatic commits keep a healthy consumer up to five seconds behind, so only a longer delay is named.
+const MIN_NOTABLE_DELAY_S: f64 = 15.0;
+
+pub struct LinkPainter<'a, 'b> {
+    pub view: &'a ViewContext<'b>,
+    pub diagram: &'a FlowDiagram,
+    pub geometry: &'a DiagramGeometry<'a>,
+    /// The node whose links stand out.
+    pub emphasized: Option<usize>,
+}
+
+/// From the least to the most important.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum LinkEmphasis {
+    Plain,
+    Problem,
+    OfNode,
+    OnPath,
+    /// The followed record has yet to pass it.
+    Waiting,
+}
+
+impl LinkPainter<'_, '_> {
+    pub fn paint(&self, ui: &Ui, area: Rect) {
+        let (clip, theme) = (ui.clip_rect(), ColorTheme::of(ui));
+        let links = self.diagram.links.iter();
+        let mut links: Vec<_> = links
+            .filter(|link| clip.intersects(self.geometry.link_bounds(link)))
+            .map(|link| (self.emphasis(link), link, self.geometry.route(link)))
+            .collect();
+        links.sort_by_key(|(emphasis, ..)| *emphasis);
+        for (emphasis, link, route) in &links {
+            let is_missing = !self.diagram.graph.topics[self.edge(link).topic].exists;
+            let stroke = match emphasis {
+                LinkEmphasis::OnPath | LinkEmphasis::Waiting => {
+                    Stroke::new(size::LINE_STRONG, theme.accent)
+                }
+                _ if is_missing => Stroke::new(measures::LINK_WIDTH, theme.warning),
+                LinkEmphasis::OfNode => Stroke::new(measures::LINK_WIDTH, theme.text),
+                _ => Stroke::new(measures::LINK_WIDTH, theme.faint),
+            };
+            let is_dashed = is_missing || *emphasis == LinkEmphasis::Waiting;
+            paint_arrow(ui, route, stroke, is_dashed);
+        }
+        if self.geometry.row_gap() < measures::LABEL_HEIGHT + space::S {
+            return;
+        }
+        let mut rows = BTreeMap::new();
+        for (_, link, route) in links.iter().rev() {
+            if clip.expand(self.geometry.row_gap()).contains(route.tip) {
+                // The labels of upward arrows share the row of the others in their gap.
+                let is_upward = route.direction < 0.0;
+                let gap = self.diagram.layout.cells[link.to].row + i32::from(is_upward);
+                let bottom =
+                    route.tip.y + f32::from(is_upward) * self.geometry.row_gap() - space::XS;
+                let heights = Rangef::new(bottom - measures::LABEL_HEIGHT, bottom);
+                let row = rows.entry(gap).or_insert_with(|| {
+                    let bounds = Rect::from_x_y_ranges(area.x_range(), heights);
+                    LabelRow::new(bounds, links.iter().map(|(.., route)| route))
+                });
+                self.paint_label(ui, link, route, row);
+            }
+        }
+    }
+
+    fn edge(&self, link: &DiagramLink) -> &FlowEdge {
+        &self.diagram.graph.edges[link.edges.start]
+    }
+
+    /// The link's topic and the id of its application.
+    fn ends(&self, link: &DiagramLink) -> (&str, &str) {
+        let (graph, edge) = (&self.diagram.graph, self.edge(link));
+        let application = &graph.applications[edge.application];
+        (&graph.topics[edge.topic].name, &application.id)
+    }
+
+    /// The application's worst problem with this topic.
+    fn problem(&self, link: &DiagramLink) -> Option<&Problem> {
+        let application = match self.edge(link).direction {
+            FlowDirection::Read => link.to,
+            FlowDirection::Write => link.from,
+        };
+        let problems = self.diagram.nodes[application].problems.iter();
+        let mut problems = problems.map(|nth| &self.diagram.problems[*nth]);
+        problems.find(|problem| problem.subject.topic.as_deref() == Some(self.ends(link).0))
+    }
+
+    fn emphasis(&self, link: &DiagramLink) -> LinkEmphasis {
+        let (path, (topic, application)) = (&self.view.state.flow.report.path, self.ends(link));
+        let is_on_path = match self.edge(link).direction {
+            FlowDirection::Read => (path.reads.iter()).any(|(t, a)| t == topic && a == application),
+            FlowDirection::Write => (path.steps.iter())
+                .any(|step| step.topic == topic && step.is_written_by(application)),
+        };
+        if self.edge(link).direction == FlowDirection::Read && path.waits_for(topic, application) {
+            LinkEmphasis::Waiting
+        } else if is_on_path {
+            LinkEmphasis::OnPath
+        } else if self.emphasized == Some(link.from) || self.emphasized == Some(link.to) {
+            LinkEmphasis::OfNode
+        } else if self.problem(link).is_some() {
+            LinkEmphasis::Problem
+        } else {
+            LinkEmphasis::Plain
+        }
+    }
+
+    fn label(&self, link: &DiagramLink, theme: &ColorTheme) -> (String, Color32) {
+        let (view, (topic, _)) = (self.view, self.ends(link));
+        let edges = self.diagram.graph.edges[link.edges.clone()].iter();
+        let edge = edges.max_by_key(|edge| edge.lag).unwrap_or(self.edge(link));
+        let mut text = edge_text(edge, view.now);
+        let delay = self.delay_s(edge, topic);
+        if let (Some(group), Some(delay)) = (&edge.group, delay) {
+            text = format!("{text} · {} behind", approx_seconds(delay));
+            if view.history.groups().trend(group) == Some(LagTrend::Rising) {
+                text = text.replacen(" · ", " · rising · ", 1);
+            }
+        }
+        let color = match self.problem(link) {
+            Some(problem) => severity_color(theme, problem.severity),
+            None if delay.is_some() => theme.warning,
+            None if self.emphasis(link) == LinkEmphasis::Waiting => theme.warning,
+            None => theme.muted,
+        };
+        (text, color)
+    }
+
+    /// How long ago the oldest uncommitted record was written, if that is notable.
+    fn delay_s(&self, edge: &FlowEdge, topic: &str) -> Option<f64> {
+        let group = edge.group.as_deref().filter(|_| edge.lag > Some(0))?;
+        let (history, now) = (self.view.history.groups(), self.view.now);
+        let partitions = self.view.snapshot.topic(topic)?.partitions.iter();
+        let delays = partitions.filter_map(|one| history.time_lag_s(now, group, topic, one.index));
+        let longest = delays.reduce(f64::max);
+        longest.filter(|delay| *delay >= MIN_NOTABLE_DELAY_S)
+    }
+
+    /// Paints the label beside the arrowhead, if possible on the side that the link does not come from.
+    fn paint_label(&self, ui: &Ui, link: &DiagramLink, route: &LinkRoute, row: &mut LabelRow) {
+        let theme = ColorTheme::of(ui);
+        let (text, color) = self.label(link, theme);
+        if text.is_empty() {
+            return;
+        }
+        let bend = route.points[route.points.len() - 2].x - route.tip.x;
+        let (port, ports) = link.port;
+        let is_left = route.direction < 0.0 || 2 * port + 1 < ports || ports == 1 && bend > 0.0;
+        if let Some((rect, text)) = row.place(route.tip.x, is_left, &fewer_phrases(&text)) {
+            let (painter, font) = (ui.painter(), theme::mono_small());
+            painter.rect_filled(rect, 0.0, theme.window);
+            painter.text(rect.center(), Align2::CENTER_CENTER, text, font, color);
+        }
+    }
+}
+
+fn paint_arrow(ui: &Ui, route: &LinkRoute, stroke: Stroke, is_dashed: bool) {
+    let painter = ui.painter();
+    if is_dashed {
+        painter.extend(Shape::dashed_line(
+            &route.points,
+            stroke,
+            lane::DASH,
+            lane::DASH,
+        ));
+    } else {
+        painter.line(route.points.clone(), stroke);
+    }
+    let base = route.points[route.points.len() - 1];
+    let [length, half_width] = measures::ARROW;
+    let wing = vec2((route.tip.y - base.y) / length * half_width, 0.0);
+    let corners = vec![route.tip, base - wing, base + wing];
+    painter.add(Shape::convex_polygon(corners, stroke.color, Stroke::NONE));
+}

@@ -1,0 +1,323 @@
+//! Paints the nodes of the diagram: an application as a pill, and a topic as a card with a sketch of its partitions.
+
+use std::sync::Arc;
+
+use egui::epaint::RoundedRect;
+use egui::epaint::tessellator::path::rounded_rectangle;
+use egui::{
+    Color32, Galley, Id, Rect, Response, Role, Sense, Shape, Stroke, StrokeKind, Ui, WidgetInfo,
+    pos2, vec2,
+};
+use klar_diagnosis::flow::{FlowApplication, FlowTopic};
+use klar_model::TopicSnapshot;
+use klar_query::record_count::{record_count_text, with_record_noun};
+use klar_query::scenes::group_role;
+use klar_query::short_names::ShortNames;
+use klar_query::{format, reported};
+use klar_widgets::theme::{self, ColorTheme, lane, radius, size, space};
+use klar_widgets::{elided, fewer_phrases, first_that_fits};
+
+use crate::components::problem_cards::severity_color;
+use crate::context::ViewContext;
+use crate::features::flow::diagram::{DiagramNode, FlowDiagram, FlowNodeId, GraphIndex};
+use crate::features::flow::measures;
+
+/// The most partitions that a topic's sketch has, and the most cells in each.
+const SKETCH_ROWS: usize = 3;
+const SKETCH_CELLS: i64 = 8;
+/// The most neighbours that a description names on each side.
+const MAX_NAMED_NEIGHBOURS: usize = 8;
+
+pub struct NodePainter<'a, 'b> {
+    view: &'a ViewContext<'b>,
+    diagram: &'a FlowDiagram,
+    names: Arc<ShortNames>,
+    selected: Option<usize>,
+}
+
+impl<'a, 'b> NodePainter<'a, 'b> {
+    pub fn new(
+        view: &'a ViewContext<'b>,
+        diagram: &'a FlowDiagram,
+        selected: Option<usize>,
+    ) -> Self {
+        NodePainter {
+            view,
+            diagram,
+            names: view.topic_names(),
+            selected,
+        }
+    }
+
+    pub fn draw(&self, ui: &Ui, nth: usize, rect: Rect) -> Response {
+        let (node, theme) = (&self.diagram.nodes[nth], ColorTheme::of(ui));
+        let response = ui.interact(rect, Id::unique(("flow node", &node.id)), Sense::click());
+        let is_selected = self.selected == Some(nth);
+        response.widget_info(|| {
+            WidgetInfo::selected(Role::Button, true, is_selected, self.description(nth))
+        });
+        let problem = node.problems.first().map(|at| &self.diagram.problems[*at]);
+        let health = problem.map(|problem| severity_color(theme, problem.severity));
+        let (corner, fill, is_missing) = match node.index {
+            GraphIndex::Application(_) => (rect.height() / 2.0, theme.selected, false),
+            GraphIndex::Topic(at) => {
+                let corner = f32::from(radius::CARD).min(rect.height() / 4.0);
+                (corner, theme.card, !self.diagram.graph.topics[at].exists)
+            }
+        };
+        let health = health.or(is_missing.then_some(theme.warning));
+        let outline = match health {
+            Some(color) => color,
+            None if self.is_on_path(node) => theme.accent,
+            None if response.hovered() => theme.muted,
+            None if rect.height() < measures::TWO_LINES => theme.faint,
+            None => theme.line,
+        };
+        paint_frame(ui, rect, corner, fill, outline, is_missing);
+        if is_selected || response.has_focus() {
+            let (ring, gap) = (
+                Stroke::new(size::LINE_STRONG, theme.accent),
+                size::LINE_STRONG,
+            );
+            let painter = ui.painter();
+            painter.rect_stroke(rect.expand(gap), corner + gap, ring, StrokeKind::Outside);
+        }
+        if rect.width() >= measures::NAMED_NODE[0] && rect.height() >= measures::NAMED_NODE[1] {
+            self.paint_content(ui, node, rect, health, is_missing);
+        }
+        response.on_hover_ui(|ui| _ = ui.label(self.description(nth)))
+    }
+
+    fn is_on_path(&self, node: &DiagramNode) -> bool {
+        let path = &self.view.state.flow.report.path;
+        match &node.id {
+            FlowNodeId::Topic(name) => path.steps.iter().any(|step| step.topic == *name),
+            FlowNodeId::Application(id) => {
+                path.steps.iter().any(|step| step.is_written_by(id))
+                    || path.reads.iter().any(|(_, reader)| reader == id)
+            }
+        }
+    }
+
+    fn paint_content(
+        &self,
+        ui: &Ui,
+        node: &DiagramNode,
+        rect: Rect,
+        health: Option<Color32>,
+        is_missing: bool,
+    ) {
+        let (graph, theme) = (&self.diagram.graph, ColorTheme::of(ui));
+        let (font, padding) = match rect.width() {
+            measures::WIDE_NODE.. => (theme::heading(), space::M),
+            _ => (theme::small_heading(), space::XS),
+        };
+        let mut inner = rect.shrink2(vec2(padding, 0.0));
+        let has_two_lines = rect.height() >= measures::TWO_LINES;
+        let (name, details, ink, is_centred) = match node.index {
+            GraphIndex::Application(at) => {
+                let application = &graph.applications[at];
+                let mark = if application.is_inferred() {
+                    "≈ "
+                } else {
+                    ""
+                };
+                let ink = if application.is_stopped {
+                    theme.muted
+                } else {
+                    theme.text
+                };
+                let details = self.application_details(application, node);
+                (format!("{mark}{}", application.name), details, ink, true)
+            }
+            GraphIndex::Topic(at) => {
+                let topic = &graph.topics[at];
+                let ink = health.filter(|_| is_missing).unwrap_or(theme.text);
+                let name = self.names.local(&topic.name).to_owned();
+                (
+                    name,
+                    self.topic_details(topic, node),
+                    ink,
+                    rect.width() < measures::WIDE_NODE,
+                )
+            }
+        };
+        let name = elided(ui, &name, font, ink, inner.width());
+        // A name that needs the space is more important than the sketch.
+        let sketch_width = SKETCH_CELLS as f32 * (measures::RECORD[0] + measures::RECORD_GAP);
+        if let FlowNodeId::Topic(topic) = &node.id
+            && let Some(topic) = self.view.snapshot.topic(topic)
+            && has_two_lines
+            && rect.width() >= measures::MIN_WIDTH_FOR_RECORDS
+            && name.size().x + space::XS + sketch_width <= inner.width()
+        {
+            inner.max.x -= self.paint_sketch(ui, topic, inner) + space::XS;
+        }
+        let paint = |galley: Arc<Galley>, offset: f32| {
+            let slack = if is_centred {
+                inner.width() - galley.size().x
+            } else {
+                0.0
+            };
+            let top = rect.center().y + offset - galley.size().y / 2.0;
+            let at = pos2(inner.left() + slack / 2.0, top).round();
+            ui.painter().galley(at, galley, ink);
+        };
+        if !has_two_lines {
+            return paint(name, 0.0);
+        }
+        let (texts, color) = match (self.problem_texts(node), health) {
+            (Some(texts), Some(color)) if !is_missing => (texts, color),
+            _ => (fewer_phrases(&details), theme.muted),
+        };
+        let offset = rect.height() * measures::LINE_OFFSET_SHARE;
+        paint(name, -offset);
+        paint(
+            first_that_fits(ui, &texts, theme::small(), color, inner.width()),
+            offset,
+        );
+    }
+
+    /// The node's worst problem, in ever fewer words.
+    fn problem_texts(&self, node: &DiagramNode) -> Option<Vec<String>> {
+        let (worst, others) = node.problems.split_first()?;
+        let label = &self.diagram.problems[*worst].label;
+        let with_count = (!others.is_empty()).then(|| format!("{label} · {} more", others.len()));
+        let start = label.split_once(", ").map(|(start, _)| start.to_owned());
+        Some(
+            with_count
+                .into_iter()
+                .chain([label.clone()])
+                .chain(start)
+                .collect(),
+        )
+    }
+
+    fn application_details(&self, application: &FlowApplication, node: &DiagramNode) -> String {
+        let mut groups = application.groups.iter();
+        let role = groups.find_map(|group| group_role(self.view.snapshot, group));
+        if let Some(role) = role.filter(|_| !application.is_stopped) {
+            return role.to_owned();
+        }
+        let folded = (node.folded_topics > 0)
+            .then(|| format::pluralize(node.folded_topics as u64, "internal topic"));
+        let summary = Some(application.summary()).filter(|summary| !summary.is_empty());
+        let phrases: Vec<String> = folded.into_iter().chain(summary).collect();
+        phrases.join(" · ")
+    }
+
+    fn topic_details(&self, topic: &FlowTopic, node: &DiagramNode) -> String {
+        let view = self.view;
+        let Some(known) = view.snapshot.topic(&topic.name) else {
+            return "does not exist".to_owned();
+        };
+        let subject = view
+            .registry()
+            .and_then(|all| all.subject(&format!("{}-value", topic.name)));
+        let schema = subject.and_then(|subject| subject.versions.last());
+        let format = schema.map(|version| version.schema.schema_type.label().to_owned());
+        let (count, last) = if view.profile().is_polled {
+            (reported::records(known), view.write_rate_text(known))
+        } else {
+            let unread = (!node.has_targets).then(|| "nobody reads it".to_owned());
+            (Some(record_count_text(view.snapshot, known)), unread)
+        };
+        let size = match count.as_deref() {
+            None => format::pluralize(topic.partitions as u64, "partition"),
+            Some(count) => with_record_noun(count),
+        };
+        let phrases: Vec<String> = [format, Some(size), last].into_iter().flatten().collect();
+        phrases.join(" · ")
+    }
+
+    /// Paints a row for each of the first partitions, and returns the width used. A cell is a record, or an equal share
+    /// of a longer log. The cell with the followed record is lit, and its partition always has a row.
+    fn paint_sketch(&self, ui: &Ui, topic: &TopicSnapshot, inner: Rect) -> f32 {
+        let theme = ColorTheme::of(ui);
+        let mut steps = self.view.state.flow.report.path.steps.iter();
+        let step = steps.rfind(|step| step.topic == topic.name);
+        let mut rows: Vec<_> = topic.partitions.iter().take(SKETCH_ROWS).collect();
+        if let Some(own) = step.and_then(|step| topic.partition(step.partition))
+            && !rows.iter().any(|row| row.index == own.index)
+        {
+            rows[SKETCH_ROWS - 1] = own;
+        }
+        let cell = egui::Vec2::from(measures::RECORD);
+        let pitch = cell + egui::Vec2::splat(measures::RECORD_GAP);
+        let top = inner.center().y - (rows.len() as f32 * pitch.y - measures::RECORD_GAP) / 2.0;
+        let mut most_cells = 0;
+        for (row, partition) in rows.into_iter().enumerate() {
+            let length = partition.high_watermark - partition.log_start;
+            let cells = length.clamp(0, SKETCH_CELLS) * i64::from(reported::has_offsets(partition));
+            let lit = step
+                .filter(|step| step.partition == partition.index)
+                .map(|step| {
+                    let share = (step.offset - partition.log_start) as f64 / length.max(1) as f64;
+                    ((share * cells as f64).floor() as i64).min(cells - 1)
+                });
+            for nth in 0..cells {
+                let left = inner.right() - (cells - nth) as f32 * pitch.x + measures::RECORD_GAP;
+                let corner = pos2(left, top + row as f32 * pitch.y).round();
+                let color = if lit == Some(nth) {
+                    theme.accent
+                } else {
+                    theme.faint
+                };
+                let rect = Rect::from_min_size(corner, cell);
+                ui.painter().rect_filled(rect, size::LINE, color);
+            }
+            most_cells = most_cells.max(cells);
+        }
+        most_cells as f32 * pitch.x
+    }
+
+    /// The node's accessible name and tooltip. It has no running numbers, which would make it another button for the
+    /// click guard in every frame.
+    fn description(&self, nth: usize) -> String {
+        let (diagram, node) = (self.diagram, &self.diagram.nodes[nth]);
+        let name = |node: usize| diagram.nodes[node].index.name(&diagram.graph);
+        let (kind, inputs, outputs, note) = match node.index {
+            GraphIndex::Application(at) => {
+                let application = &diagram.graph.applications[at];
+                let note = (application.is_inferred()).then(|| application.joined_by.explanation());
+                ("Application", "Reads", "Writes", note)
+            }
+            GraphIndex::Topic(at) => {
+                let note = (!diagram.graph.topics[at].exists).then_some("It does not exist.");
+                ("Topic", "Written by", "Read by", note)
+            }
+        };
+        let mut sentences = vec![format!("{kind} {}.", name(nth))];
+        let sources = diagram.links.iter().filter(|link| link.to == nth);
+        let targets = diagram.links.iter().filter(|link| link.from == nth);
+        let sources: Vec<&str> = sources.map(|link| name(link.from)).collect();
+        let targets: Vec<&str> = targets.map(|link| name(link.to)).collect();
+        for (verb, names) in [(inputs, sources), (outputs, targets)] {
+            let listed = names[..names.len().min(MAX_NAMED_NEIGHBOURS)].join(", ");
+            match names.len().saturating_sub(MAX_NAMED_NEIGHBOURS) {
+                _ if names.is_empty() => {}
+                0 => sentences.push(format!("{verb} {listed}.")),
+                more => sentences.push(format!("{verb} {listed} and {more} more.")),
+            }
+        }
+        sentences.extend(note.map(str::to_owned));
+        let problem = node.problems.first().map(|at| &diagram.problems[*at]);
+        sentences.extend(problem.map(|problem| format!("Problem: {}.", problem.title)));
+        klar_model::one_line(&sentences.join(" ")).into_owned()
+    }
+}
+
+fn paint_frame(ui: &Ui, rect: Rect, corner: f32, fill: Color32, line: Color32, is_dashed: bool) {
+    let (painter, stroke) = (ui.painter(), Stroke::new(size::LINE, line));
+    if !is_dashed {
+        painter.rect(rect, corner, fill, stroke, StrokeKind::Inside);
+        return;
+    }
+    let mut points = Vec::new();
+    rounded_rectangle(
+        &mut points,
+        RoundedRect::new(rect.shrink(size::LINE / 2.0), corner),
+    );
+    points.extend(points.first().copied());
+    painter.extend(Shape::dashed_line(&points, stroke, lane::DASH, lane::DASH));
+}

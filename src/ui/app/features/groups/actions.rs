@@ -1,0 +1,181 @@
+//! Actions of the Groups view.
+
+use egui::Key;
+use klar_base::ids::PartitionIndex;
+use klar_model::{Command, GroupSnapshot};
+use klar_query::any_group::AnyGroup;
+use klar_query::consumers::stoppable_members;
+
+use crate::context::ViewContext;
+use crate::context::shortcut::KeyShortcut;
+use crate::context::state::{DialogKind, GroupTab, ShareGroupTab};
+use crate::shell::actions::{UiAction, next_row, previous_row, without_shortcut};
+
+const GROUP: &str = "Groups";
+
+pub const ACTIONS: &[UiAction] = &[
+    next_row(GROUP, shows_rows),
+    previous_row(GROUP, shows_rows),
+    UiAction {
+        name: "Open the selected group",
+        group: GROUP,
+        shortcut: Some(KeyShortcut::plain(Key::Enter)),
+        is_enabled: |view| {
+            view.state.open_group.is_none() && view.state.selection.group().is_some()
+        },
+        run: |view| {
+            if let Some(group) = view.state.selection.group().map(str::to_owned) {
+                view.state.open_group(&group);
+            }
+        },
+    },
+    UiAction {
+        name: "Reset this group's offsets",
+        group: GROUP,
+        shortcut: Some(KeyShortcut::plain(Key::R)),
+        is_enabled: can_change,
+        run: |view| {
+            if let Some(group) = current_group(view) {
+                view.state.open_reset(&group);
+            }
+        },
+    },
+    UiAction {
+        name: "Add a member to this group",
+        group: GROUP,
+        shortcut: Some(KeyShortcut::shift(Key::C)),
+        is_enabled: |view| can_change(view) && joinable_group(view).is_some(),
+        run: |view| {
+            if let Some(group) = joinable_group(view) {
+                view.state.add_member(view.snapshot, &group);
+            }
+        },
+    },
+    UiAction {
+        name: "Stop klar's own members of this group",
+        group: GROUP,
+        shortcut: None,
+        is_enabled: |view| view.abilities.produce && !own_members(view).is_empty(),
+        run: |view| {
+            for id in own_members(view) {
+                view.send(Command::StopConsumer { id });
+            }
+        },
+    },
+    UiAction {
+        name: "Delete this group",
+        group: GROUP,
+        shortcut: None,
+        is_enabled: can_change,
+        run: |view| view.state.dialog = current_group(view).map(DialogKind::DeleteGroup),
+    },
+    UiAction {
+        name: "Delete this group's offset for the selected partition",
+        group: GROUP,
+        shortcut: None,
+        is_enabled: |view| can_change(view) && delete_offset_dialog(view).is_some(),
+        run: |view| view.state.dialog = delete_offset_dialog(view),
+    },
+    UiAction {
+        name: "Assignment tab",
+        group: GROUP,
+        shortcut: None,
+        is_enabled: shows_group,
+        run: |view| view.state.group_tab = GroupTab::Assignment,
+    },
+    UiAction {
+        name: "Offsets tab",
+        group: GROUP,
+        shortcut: None,
+        is_enabled: shows_group,
+        run: |view| view.state.group_tab = GroupTab::Offsets,
+    },
+    UiAction {
+        name: "Rebalances tab",
+        group: GROUP,
+        shortcut: None,
+        is_enabled: shows_group,
+        run: |view| view.state.group_tab = GroupTab::Rebalances,
+    },
+    without_shortcut(GROUP, "Records tab", shows_own_share_group, |view| {
+        view.state.share.tab = ShareGroupTab::Records
+    }),
+    without_shortcut(GROUP, "Partitions tab", shows_share_group, |view| {
+        view.state.share.tab = ShareGroupTab::Partitions
+    }),
+    without_shortcut(GROUP, "Members tab", shows_share_group, |view| {
+        view.state.share.tab = ShareGroupTab::Members
+    }),
+    without_shortcut(GROUP, "Archived tab", shows_own_share_group, |view| {
+        view.state.share.tab = ShareGroupTab::Archived
+    }),
+    without_shortcut(GROUP, "Config tab", shows_share_group, |view| {
+        view.state.share.tab = ShareGroupTab::Config
+    }),
+];
+
+/// Whether a list that the arrow keys can step through is visible.
+fn shows_rows(view: &ViewContext<'_>) -> bool {
+    if shows_share_group(view) {
+        return !matches!(
+            view.state.share.tab,
+            ShareGroupTab::Records | ShareGroupTab::Config
+        );
+    }
+    let tab = view.state.group_tab;
+    view.state.open_group.is_none() || tab != GroupTab::Rebalances
+}
+
+/// The group that is open or selected.
+fn current_group(view: &ViewContext<'_>) -> Option<String> {
+    let state = &view.state;
+    let name = state.open_group.as_deref().or(state.selection.group())?;
+    AnyGroup::find(view.snapshot, name).map(|group| group.name().to_owned())
+}
+
+fn joinable_group(view: &ViewContext<'_>) -> Option<String> {
+    let group = AnyGroup::find(view.snapshot, &current_group(view)?)?;
+    group.can_be_joined().then(|| group.name().to_owned())
+}
+
+/// The ids of klar's built-in consumers in the current group.
+fn own_members(view: &ViewContext<'_>) -> Vec<u64> {
+    let group = current_group(view).unwrap_or_default();
+    let own = stoppable_members(&group, view.snapshot);
+    own.into_iter().map(|one| one.id()).collect()
+}
+
+fn can_change(view: &ViewContext<'_>) -> bool {
+    view.abilities.change_topics && current_group(view).is_some()
+}
+
+/// The dialog that deletes the open group's committed offset for the selected partition.
+fn delete_offset_dialog(view: &ViewContext<'_>) -> Option<DialogKind> {
+    let group = view.snapshot.group(view.state.open_group.as_deref()?)?;
+    let (topic, index) = selected_offset(view, group)?;
+    Some(DialogKind::DeleteOffset(group.group.clone(), topic, index))
+}
+
+fn shows_group(view: &ViewContext<'_>) -> bool {
+    view.state.open_group.is_some() && !shows_share_group(view)
+}
+
+fn shows_share_group(view: &ViewContext<'_>) -> bool {
+    let open = view.state.open_group.as_deref();
+    open.is_some_and(|name| view.snapshot.share_group(name).is_some())
+}
+
+fn shows_own_share_group(view: &ViewContext<'_>) -> bool {
+    shows_share_group(view) && view.profile().knows_share_locks
+}
+
+/// The selected partition, if this group has committed something for it.
+pub fn selected_offset(
+    view: &ViewContext<'_>,
+    group: &GroupSnapshot,
+) -> Option<(String, PartitionIndex)> {
+    let selection = &view.state.selection;
+    let (topic, index) = (selection.topic()?, selection.partition()?);
+    group.offset(topic, index)?;
+    Some((topic.to_owned(), index))
+}

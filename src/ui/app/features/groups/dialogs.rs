@@ -1,0 +1,114 @@
+//! The dialogs that confirm deleting a group, its committed offset for a partition, or a share group's offsets.
+
+use egui::Ui;
+use klar_base::ids::PartitionIndex;
+use klar_base::word_lists::comma_list_at_most;
+use klar_model::{Command, GroupSnapshot, ShareCommand};
+use klar_query::consumers::share_command;
+use klar_query::format;
+use klar_query::groups::member_names;
+use klar_query::share_groups::group_with_offsets;
+use klar_widgets as widgets;
+
+use crate::context::ViewContext;
+use crate::shell::dialogs::draw_confirm_buttons;
+
+/// The most members that a dialog names.
+const MAX_NAMED_MEMBERS: usize = 8;
+
+const SHARE_GROUP_RESTARTS: &str = "Members that join later start according to share.auto.offset.reset, by default at \
+     the end of the log. This cannot be undone.";
+
+/// Asks before a group is deleted with its offsets.
+pub fn draw_delete_group(ui: &mut Ui, view: &mut ViewContext<'_>, name: &str) {
+    let Some(group) = group_with_offsets(view.snapshot, name) else {
+        widgets::paragraph(ui, &format!("Group {name} no longer exists."));
+        return;
+    };
+    widgets::title(ui, &format!("Delete group {name}"));
+    let offsets = group.offsets.len() as u64;
+    let effect = match view.snapshot.share_group(name) {
+        Some(_) => format!(
+            "Deletes {} and the state of all records in flight. {SHARE_GROUP_RESTARTS}",
+            format::pluralize(offsets, "start offset")
+        ),
+        None => format!(
+            "Deletes {}. Consumers that join this group later start according to auto.offset.reset. This cannot be \
+             undone.",
+            format::pluralize(offsets, "committed offset")
+        ),
+    };
+    widgets::paragraph(ui, &effect);
+    draw_blocking_members(ui, &group);
+    draw_confirm_buttons(ui, view, "Delete group", true, |view| {
+        view.send_from_dialog(Command::DeleteGroup {
+            group: name.to_owned(),
+        });
+    });
+}
+
+/// Asks before a group's committed offset for one partition is deleted.
+pub fn draw_delete_offset(
+    ui: &mut Ui,
+    view: &mut ViewContext<'_>,
+    name: &str,
+    topic: &str,
+    index: PartitionIndex,
+) {
+    let found = view.snapshot.group(name);
+    let committed = found.and_then(|group| group.offset(topic, index));
+    let Some(committed) = committed.map(|offset| offset.committed) else {
+        widgets::paragraph(
+            ui,
+            &format!("Group {name} has no committed offset for this partition."),
+        );
+        return;
+    };
+    widgets::title(ui, &format!("Delete the offset for {topic}-{index}"));
+    widgets::paragraph(
+        ui,
+        &format!(
+            "Deletes the offset that group {name} has committed ({}). The next consumer starts according to auto.offset.reset.",
+            format::signed(committed.0)
+        ),
+    );
+    draw_confirm_buttons(ui, view, "Delete offset", true, |view| {
+        view.send_from_dialog(Command::DeleteOffsets {
+            group: name.to_owned(),
+            partitions: vec![(topic.to_owned(), index)],
+        });
+    });
+}
+
+/// Asks before a share group's state of a topic is deleted.
+pub fn draw_delete_share_offsets(ui: &mut Ui, view: &mut ViewContext<'_>, name: &str, topic: &str) {
+    let Some(group) = group_with_offsets(view.snapshot, name) else {
+        widgets::paragraph(ui, &format!("Group {name} no longer exists."));
+        return;
+    };
+    widgets::title(ui, &format!("Delete the offsets for {topic}"));
+    let effect = format!("Share group {name} forgets which records of {topic} it has accepted.");
+    widgets::paragraph(ui, &format!("{effect} {SHARE_GROUP_RESTARTS}"));
+    draw_blocking_members(ui, &group);
+    draw_confirm_buttons(ui, view, "Delete offsets", true, |view| {
+        view.send_from_dialog(delete_share_offsets_command(name, topic));
+    });
+}
+
+pub fn delete_share_offsets_command(group: &str, topic: &str) -> Command {
+    share_command(ShareCommand::DeleteOffsets {
+        group: group.to_owned(),
+        topics: vec![topic.to_owned()],
+    })
+}
+
+fn draw_blocking_members(ui: &mut Ui, group: &GroupSnapshot) {
+    let names = member_names(group);
+    if names.is_empty() {
+        return;
+    }
+    let names = comma_list_at_most(&names, MAX_NAMED_MEMBERS);
+    let sentence =
+        format!("It still has members, so the coordinator will refuse. Stop them first: {names}.");
+    widgets::paragraph(ui, &sentence);
+}

@@ -1,0 +1,166 @@
+//! A consumer group's facts, and one member's.
+
+use std::sync::Arc;
+
+use egui::Ui;
+use klar_model::{ClusterSnapshot, ConsumerSnapshot, ConsumerState, GroupSnapshot};
+use klar_query::consumers::stats_text;
+use klar_query::format;
+use klar_query::groups::{self, group_type_label, host, member_names, state_label, total_lag};
+use klar_widgets::{self as widgets, header, missing_item_panel, theme};
+
+use crate::components::problem_cards::draw_cards;
+use crate::components::remote_facts;
+use crate::context::ViewContext;
+use crate::context::state::SelectedItem;
+use crate::features::consume::running::state_badge;
+use crate::shell::inspector::draw_recent_events;
+
+/// The most pending transactional offsets that are listed.
+const MAX_LISTED_PENDING: usize = 4;
+
+pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, name: &str) {
+    let Some(group) = view.snapshot.group(name).cloned() else {
+        let sentence =
+            "This group no longer exists: it was deleted, or had no members or offsets left.";
+        missing_item_panel(ui, name, "group", sentence);
+        return;
+    };
+    header(ui, name, "group");
+    widgets::property_list(ui, |facts| {
+        if !view.profile().knows_coordinator_state {
+            return remote_facts::add_group_facts(facts, view.snapshot, &group);
+        }
+        facts.text("Type", group_type_label(group.kind));
+        facts.text("State", &state_label(&group.state));
+        if let Some(since) = group.changed() {
+            facts.mono("Since", &view.moment(since));
+        }
+        facts.mono("Generation", &group.generation.to_string());
+        if !group.assignor.is_empty() {
+            facts.text("Assignor", &group.assignor);
+        }
+        facts.mono("Members", &format::count(group.members.len() as u64));
+        let lag = total_lag(&group, view.snapshot);
+        facts.mono("Lag", &format::signed(lag));
+        let receives = groups::total_to_receive(&group, view.snapshot);
+        facts.mono("To receive", &format::signed(receives));
+        if receives < lag {
+            facts.mono("Deleted unread", &format::signed(lag - receives));
+        }
+        facts.mono("Offsets", &format::count(group.offsets.len() as u64));
+        facts.mono("Coordinator", &format!("broker {}", group.coordinator));
+        facts.mono("Offsets partition", &group.offsets_partition.to_string());
+        if !group.protocol_type.is_empty() {
+            facts.text("Protocol type", &group.protocol_type);
+        }
+    });
+    draw_cards(ui, view, |problem| {
+        problem.subject.group.as_deref() == Some(name)
+    });
+    draw_pending_offsets(ui, view.snapshot, &group);
+    draw_recent_events(ui, view, |event| event.kind.group_id() == Some(name));
+    if view.state.open_group.as_deref() != Some(name) {
+        widgets::divider(ui);
+        if widgets::primary_button(ui, "Open group").clicked() {
+            view.state.open_group(name);
+        }
+    }
+}
+
+/// Offsets that wait for a transaction to commit.
+fn draw_pending_offsets(ui: &mut Ui, snapshot: &ClusterSnapshot, group: &GroupSnapshot) {
+    if group.pending.is_empty() {
+        return;
+    }
+    widgets::divider(ui);
+    widgets::heading(ui, "Pending offsets");
+    for one in group.pending.iter().take(MAX_LISTED_PENDING) {
+        let place = format!("{}-{}", one.topic, one.partition);
+        let offset = format::signed(one.offset.0);
+        let whose = groups::transactional_id_label(snapshot, one.producer_id);
+        let sentence = format!("{place} moves to {offset} once {whose} commits.");
+        widgets::paragraph(ui, &sentence);
+    }
+    let more = group.pending.len().saturating_sub(MAX_LISTED_PENDING);
+    if more > 0 {
+        widgets::small(ui, &format!("And {} more.", format::count(more as u64)));
+    }
+}
+
+/// One member of a group.
+pub fn draw_member(ui: &mut Ui, view: &mut ViewContext<'_>, group: &str, id: &str) {
+    let found = view.snapshot.group(group).cloned();
+    let place = |group: &Arc<GroupSnapshot>| group.members.iter().position(|m| m.id == id);
+    let Some((group, at)) = found.and_then(|group| place(&group).map(|at| (group, at))) else {
+        missing_item_panel(
+            ui,
+            groups::member_id_suffix(id),
+            "member",
+            "This member has left its group.",
+        );
+        return;
+    };
+    let member = &group.members[at];
+    header(ui, &member_names(&group)[at], "member");
+    widgets::property_list(ui, |facts| {
+        facts.mono("Member id", &member.id);
+        facts.text("Client id", &member.client_id);
+        if let Some(software) = groups::client_software(view.snapshot, &member.client_id) {
+            facts.text("Software", software);
+        }
+        facts.mono("Host", host(member));
+        facts.text("Protocol", groups::group_type_label(member.protocol));
+        let instance = member.instance.as_deref();
+        facts.text(
+            "Static",
+            instance.unwrap_or("no, it has no group.instance.id"),
+        );
+        if group.leader.as_deref() == Some(member.id.as_str()) {
+            facts.text("Group leader", "yes, it assigns the partitions");
+        }
+        facts.text("Subscribed", &member.subscribed.join(", "));
+        facts.mono("Owns", &groups::assignment_summary(member.owned()));
+        if !view.profile().knows_coordinator_state {
+            if member.epoch >= 0 {
+                facts.mono("Generation", &member.epoch.to_string());
+            }
+            return;
+        }
+        let session = u64::try_from(member.session_timeout_ms).unwrap_or(0);
+        facts.mono("Session", &format::duration_ms(session));
+        let rebalance = u64::try_from(member.rebalance_timeout_ms).unwrap_or(0);
+        facts.mono("Rebalance", &format::duration_ms(rebalance));
+        facts.mono("Generation", &member.epoch.to_string());
+    });
+    if let Some(own) = view.snapshot.own_member(&group.group, id).cloned() {
+        draw_own_consumer_state(ui, view, &own);
+        return;
+    }
+    let sentence = if view.profile().knows_coordinator_state {
+        "It must send a heartbeat within its session timeout, and rejoin within its rebalance timeout."
+    } else {
+        "The cluster does not report a member's timeouts, or its position between commits."
+    };
+    ui.add_space(theme::space::S);
+    widgets::paragraph(ui, sentence);
+}
+
+/// Draws the state of a member that klar runs itself.
+fn draw_own_consumer_state(ui: &mut Ui, view: &mut ViewContext<'_>, own: &ConsumerSnapshot) {
+    widgets::divider(ui);
+    ui.horizontal(|ui| {
+        if widgets::link(ui, "klar's own consumer").clicked() {
+            view.state.select(SelectedItem::Consumer(own.id));
+        }
+        state_badge(ui, own.state);
+    });
+    let sentence = match own.state {
+        ConsumerState::Crashed => {
+            "It has crashed, but its coordinator will not notice until the session times out."
+                .to_owned()
+        }
+        _ => stats_text(view.snapshot, view.consumer_rate(own), own),
+    };
+    widgets::paragraph(ui, &sentence);
+}

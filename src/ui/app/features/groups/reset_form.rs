@@ -1,0 +1,218 @@
+//! The form that resets a group's offsets: to where, and for which partitions.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use klar_base::ids::{Offset, Time};
+use klar_diagnosis::{ResetRow, ResetTo};
+use klar_model::{ClusterSnapshot, Command, GroupSnapshot, NamedPartition, ShareCommand};
+use klar_query::consumers::share_command;
+use klar_query::groups::partitions;
+use klar_query::reported::has_offsets;
+use klar_query::share_groups::{group_with_offsets, shared_partitions};
+use klar_query::time::parse_time;
+use klar_query::undo::{GroupReset, RESET_MS, UndoOffer};
+
+use crate::context::sent_command::SentCommand;
+
+/// How the new offsets are chosen.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub enum ResetStrategy {
+    #[default]
+    Earliest,
+    Latest,
+    Time,
+    Shift,
+    Exact,
+    Copy,
+}
+
+/// The panel's fields.
+#[derive(Debug, Clone, PartialEq, Default)]
+pub struct OffsetResetForm {
+    /// The group to reset; empty until the form is opened.
+    pub group: String,
+    pub strategy: ResetStrategy,
+    pub time: String,
+    pub shift: String,
+    pub exact: String,
+    /// The group whose offsets are copied.
+    pub source_group: String,
+    /// `None` is all topics.
+    pub topic: Option<String>,
+    /// Partitions that are left as they are.
+    pub excluded: BTreeSet<NamedPartition>,
+    /// The lookup of offsets by timestamp: the timestamp, the partitions and the command.
+    pub time_lookup: Option<(i64, Vec<NamedPartition>, SentCommand)>,
+    /// The commands that restart the built-in members that were stopped from this form.
+    pub restart_commands: Vec<Command>,
+    /// The command that resets the offsets, with the group and its rows until undo has been offered.
+    pub sent: Option<(SentCommand, Option<GroupReset>)>,
+}
+
+impl OffsetResetForm {
+    /// An empty form for the group.
+    pub fn for_group(group: &str) -> OffsetResetForm {
+        OffsetResetForm {
+            group: group.to_owned(),
+            time: "00:00".to_owned(),
+            shift: "-100".to_owned(),
+            exact: "0".to_owned(),
+            ..OffsetResetForm::default()
+        }
+    }
+
+    /// The entered timestamp.
+    pub fn time_ms(&self, now: Time) -> Option<i64> {
+        parse_time(&self.time, now.as_ms()).ok()
+    }
+
+    /// The reset target, or an error that says what is missing.
+    pub fn target(&self, now: Time, snapshot: &ClusterSnapshot) -> Result<ResetTo, &'static str> {
+        Ok(match self.strategy {
+            ResetStrategy::Earliest => ResetTo::Earliest,
+            ResetStrategy::Latest => ResetTo::Latest,
+            ResetStrategy::Time => {
+                ResetTo::Time(self.looked_up_offsets(parse_time(&self.time, now.as_ms())?))
+            }
+            ResetStrategy::Shift => match self.shift.trim().parse() {
+                Ok(by) => ResetTo::Shift(by),
+                Err(_) => return Err("Enter a number of offsets, such as -100."),
+            },
+            ResetStrategy::Exact => match self.exact.trim().parse() {
+                Ok(offset) if offset >= 0 => ResetTo::Exact(Offset(offset)),
+                _ => return Err("Enter an offset, such as 1042."),
+            },
+            ResetStrategy::Copy => match group_with_offsets(snapshot, &self.source_group) {
+                Some(group) => ResetTo::As(committed(&group)),
+                None => return Err("Choose the group to copy from."),
+            },
+        })
+    }
+
+    /// The offsets that the timestamp lookup returned, if it was for this time.
+    fn looked_up_offsets(&self, time_ms: i64) -> BTreeMap<NamedPartition, Offset> {
+        let answer = self
+            .time_lookup
+            .as_ref()
+            .filter(|(asked_ms, ..)| *asked_ms == time_ms)
+            .and_then(|(.., sent)| sent.result.as_ref());
+        let done = answer.and_then(|result| result.as_ref().ok());
+        let found = done.map_or(&[][..], |done| &done.offsets);
+        let place = |(topic, partition, offset): &(String, _, Offset)| {
+            ((topic.clone(), *partition), *offset)
+        };
+        found.iter().map(place).collect()
+    }
+
+    /// One row for each selectable partition, with its new offset unless it is excluded.
+    pub fn rows(
+        &self,
+        now: Time,
+        group: &GroupSnapshot,
+        snapshot: &ClusterSnapshot,
+    ) -> Vec<ResetRow> {
+        let to = self.target(now, snapshot).ok();
+        let of_topic = |topic: &str| self.topic.as_deref().is_none_or(|only| only == topic);
+        let all = current_rows(group, snapshot).into_iter();
+        all.filter(|row| of_topic(&row.topic))
+            .map(|row| {
+                let out = self.excluded.contains(&(row.topic.clone(), row.partition));
+                match &to {
+                    Some(to) if !out => row.to(to),
+                    _ => row,
+                }
+            })
+            .collect()
+    }
+
+    /// Picks up command results from the snapshot. Returns the undo once the offsets have been reset.
+    pub fn observe(&mut self, now: Time, snapshot: &ClusterSnapshot) -> Option<UndoOffer> {
+        if let Some((.., sent)) = &mut self.time_lookup {
+            sent.observe(snapshot);
+        }
+        let (sent, moved) = self.sent.as_mut()?;
+        sent.observe(snapshot);
+        let done = sent.result.as_ref()?.as_ref().ok()?;
+        let (group, mut rows) = moved.take()?;
+        rows.retain(ResetRow::moves);
+        (!rows.is_empty()).then(|| UndoOffer {
+            description: done.sentence.clone(),
+            command: undo_command(&group, &rows),
+            expires_at: now.plus_ms(RESET_MS),
+            reset_rows: rows,
+        })
+    }
+}
+
+/// Each of a group's partitions with its offset before the reset.
+fn current_rows(group: &GroupSnapshot, snapshot: &ClusterSnapshot) -> Vec<ResetRow> {
+    let Some(share_group) = snapshot.share_group(&group.group) else {
+        let rows = partitions(group, snapshot).into_iter().map(|lag| {
+            let place = (lag.topic.to_owned(), lag.partition);
+            ResetRow::new(place, lag.committed, lag.log_start, lag.end)
+        });
+        return rows.collect();
+    };
+    // A share group also has partitions in which it has no start offset yet.
+    let rows = shared_partitions(snapshot, share_group).into_iter();
+    let rows = rows.filter_map(|one| {
+        let log = snapshot.partition(one.topic, one.index);
+        let log = log.filter(|log| has_offsets(log))?;
+        let (place, start) = ((one.topic.to_owned(), one.index), one.start_offset());
+        Some(ResetRow::new(
+            place,
+            start,
+            log.log_start,
+            log.high_watermark,
+        ))
+    });
+    rows.collect()
+}
+
+/// The rows that a reset changes. In a share group, even an unmoved start offset forgets the states of the records.
+pub fn changed_rows<'a>(
+    snapshot: &ClusterSnapshot,
+    group: &str,
+    rows: &'a [ResetRow],
+) -> impl Iterator<Item = &'a ResetRow> + use<'a> {
+    let is_share = snapshot.share_group(group).is_some();
+    rows.iter()
+        .filter(move |row| row.moves() || is_share && row.becomes.is_some())
+}
+
+/// The command that gives a group the rows' new offsets.
+pub fn reset_command(snapshot: &ClusterSnapshot, group: &str, rows: &[ResetRow]) -> Command {
+    let moved = changed_rows(snapshot, group, rows);
+    let offset = |row: &ResetRow| Some((row.topic.clone(), row.partition, row.becomes?));
+    let (group, offsets) = (group.to_owned(), moved.filter_map(offset).collect());
+    match snapshot.share_group(&group) {
+        Some(_) => share_command(ShareCommand::ResetOffsets { group, offsets }),
+        None => Command::CommitOffsets { group, offsets },
+    }
+}
+
+/// The command that restores the previous offsets. If none of the rows had a committed offset before, it deletes their
+/// offsets instead.
+pub fn undo_command(group: &str, rows: &[ResetRow]) -> Command {
+    let moved = || rows.iter().filter(|row| row.moves());
+    let before = |row: &ResetRow| Some((row.topic.clone(), row.partition, row.now?));
+    let offsets: Vec<_> = moved().filter_map(before).collect();
+    let group = group.to_owned();
+    if offsets.is_empty() {
+        Command::DeleteOffsets {
+            group,
+            partitions: moved()
+                .map(|row| (row.topic.clone(), row.partition))
+                .collect(),
+        }
+    } else {
+        Command::CommitOffsets { group, offsets }
+    }
+}
+
+fn committed(group: &GroupSnapshot) -> BTreeMap<NamedPartition, Offset> {
+    let place = |offset: &klar_model::GroupOffset| {
+        ((offset.topic.clone(), offset.partition), offset.committed)
+    };
+    group.offsets.iter().map(place).collect()
+}

@@ -1,0 +1,346 @@
+//! The list of consumer groups and share groups: type, state, members, lag and its trend.
+//!
+//! Rows are re-sorted when [`SortThrottle`] says so; the numbers in the visible rows always come from the newest
+//! snapshot.
+
+use std::cmp::Reverse;
+use std::sync::Arc;
+
+use egui::Ui;
+use klar_model::FactKind;
+use klar_query::any_group::AnyGroup;
+use klar_query::empty_state::no_filter_match;
+use klar_query::groups::state_label;
+use klar_query::history::{LagSample, LagTrend};
+use klar_query::{format, reported};
+use klar_widgets::theme::{self, ColorTheme, space};
+use klar_widgets::{
+    DataTable, TableCell, TableColumn, TableRows, empty_state, fitting_columns, muted,
+    name_column_width, placeholder, search_field, small_wrapped, title, with_name_width,
+};
+
+use crate::components::sort_throttle::SortThrottle;
+use crate::context::ViewContext;
+use crate::context::state::{DialogKind, SelectedItem};
+use crate::features::topics::view::step_index;
+
+const SPARKLINE_POINTS: usize = 48;
+
+static COLUMNS: [TableColumn; 8] = [
+    TableColumn::text("group"),
+    TableColumn::fixed("type", 56.0).hide_order(1),
+    TableColumn::fixed("state", 116.0),
+    TableColumn::fixed("assignor", 116.0).hide_order(1),
+    TableColumn::number("members", 54.0),
+    TableColumn::number("lag", 64.0),
+    TableColumn::fixed("lag over time", 76.0),
+    TableColumn::fixed("coordinator", 68.0),
+];
+
+/// Remote groups have long names and large lags, so type and assignor are left to the inspector.
+static REMOTE_COLUMNS: [TableColumn; 6] = [
+    TableColumn::text("group"),
+    TableColumn::fixed("state", 116.0),
+    TableColumn::number("members", 54.0),
+    TableColumn::number("lag", 96.0),
+    TableColumn::fixed("lag over time", 76.0),
+    TableColumn::fixed("coordinator", 76.0),
+];
+/// For each remote column, its index in [`COLUMNS`].
+const REMOTE_SORT_COLUMNS: [usize; 6] = [BY_NAME, 2, BY_MEMBERS, BY_LAG, BY_TREND, 7];
+
+fn columns(ui: &Ui, view: &ViewContext<'_>) -> Vec<TableColumn> {
+    let columns = if view.profile().is_polled {
+        fitting_columns(
+            &REMOTE_COLUMNS,
+            ui.available_width() - theme::size::FIELD_NUMBER,
+        )
+    } else {
+        &COLUMNS
+    };
+    let names: Vec<&str> = AnyGroup::all(view.snapshot).map(AnyGroup::name).collect();
+    let width = name_column_width(ui, names.iter().copied(), "", &theme::body());
+    with_name_width(ui, columns, width)
+}
+
+const BY_NAME: usize = 0;
+const BY_TYPE: usize = 1;
+const BY_MEMBERS: usize = 4;
+const BY_LAG: usize = 5;
+const BY_TREND: usize = 6;
+
+/// The list and how it is sorted and filtered.
+#[derive(Default)]
+pub struct GroupList {
+    filter: String,
+    sort: usize,
+    descending: bool,
+    sorted_names: Vec<String>,
+    sort_throttle: SortThrottle<GroupListQuery>,
+}
+
+/// The filter and sort order that the rows were sorted for.
+#[derive(Clone, PartialEq)]
+struct GroupListQuery {
+    filter: String,
+    sort: usize,
+    descending: bool,
+}
+
+impl GroupList {
+    /// Draws the list into the rest of the space.
+    pub fn draw(&mut self, ui: &mut Ui, view: &mut ViewContext<'_>) {
+        self.reorder(ui, view);
+        self.draw_header(ui, view);
+        let count = AnyGroup::count(view.snapshot);
+        if count == 0 && view.profile().is_polled {
+            placeholder(
+                ui,
+                &reported::none_visible(view.snapshot, FactKind::Groups),
+                None,
+            );
+            return;
+        }
+        if count == 0 {
+            let sentence = "No consumer groups yet. A group appears when a consumer joins it or commits an offset.";
+            let helps = (!view.is_recording()).then_some("Connect a client");
+            if placeholder(ui, sentence, helps) {
+                view.state.dialog = Some(DialogKind::Connect);
+            }
+            return;
+        }
+        let is_partial =
+            reported::described_groups(view.snapshot).is_some_and(|names| names.len() < count);
+        if is_partial && (BY_MEMBERS..=BY_TREND).contains(&self.sort) {
+            small_wrapped(
+                ui,
+                "klar reads members and lag only for groups in view. The others come last.",
+            );
+        }
+        let remote = REMOTE_SORT_COLUMNS
+            .iter()
+            .position(|sort| view.profile().is_polled && *sort == self.sort);
+        let sorted_by = remote.unwrap_or(self.sort);
+        let columns = columns(ui, view);
+        let table = DataTable::ruled(&columns);
+        if let Some(column) = table.sortable_header(ui, sorted_by, self.descending) {
+            let column = if view.profile().is_polled {
+                REMOTE_SORT_COLUMNS[column]
+            } else {
+                column
+            };
+            // Text columns sort ascending first, numeric columns descending.
+            let number = (BY_MEMBERS..=BY_TREND).contains(&column);
+            self.descending = if self.sort == column {
+                !self.descending
+            } else {
+                number
+            };
+            self.sort = column;
+        }
+        if self.sorted_names.is_empty() {
+            let searched_fields = "its name, its state or its members' client ids";
+            if empty_state(
+                ui,
+                &no_filter_match("group", &self.filter, searched_fields),
+                true,
+            ) {
+                self.filter.clear();
+            }
+            return;
+        }
+        self.draw_rows(ui, view, table);
+    }
+
+    fn draw_header(&mut self, ui: &mut Ui, view: &mut ViewContext<'_>) {
+        ui.horizontal(|ui| {
+            title(ui, "Groups");
+            ui.add_space(space::S);
+            let (shown, all) = (self.sorted_names.len(), AnyGroup::count(view.snapshot));
+            let total_text = format::pluralize(all as u64, "group");
+            let count = if shown == all {
+                total_text
+            } else {
+                format!("{} of {total_text}", format::count(shown as u64))
+            };
+            muted(ui, &count);
+            ui.with_layout(egui::Layout::right_to_left(egui::Align::Center), |ui| {
+                let width = (ui.available_width() - space::L).clamp(0.0, theme::size::FILTER);
+                let field = search_field(ui, &mut self.filter, "Filter groups", width);
+                if std::mem::take(&mut view.state.focus_filter) {
+                    field.request_focus();
+                }
+            });
+        });
+        ui.add_space(space::S);
+    }
+
+    fn draw_rows(&mut self, ui: &mut Ui, view: &mut ViewContext<'_>, table: DataTable<'_>) {
+        let name = view.state.selection.group();
+        let place = |name: &str| self.sorted_names.iter().position(|row| row == name);
+        let mut selected = name.and_then(place);
+        let step = std::mem::take(&mut view.state.row_step);
+        if step != 0 {
+            let next = step_index(selected, step, self.sorted_names.len());
+            selected = Some(next);
+            let group = SelectedItem::Group(self.sorted_names[next].clone());
+            view.state.select(group);
+        }
+        let rows = TableRows {
+            count: self.sorted_names.len(),
+            selected,
+            scroll_to_selected: step != 0,
+            inserted_above: 0,
+        };
+        let snapshot = Arc::clone(view.snapshot);
+        let theme = ColorTheme::of(ui);
+        let shows_type = !view.profile().is_polled && table.shows_column(ui, BY_TYPE);
+        let clicked = table.scrolling_rows(ui, "groups", &rows, |index| {
+            let name = &self.sorted_names[index];
+            view.mark_group_visible(name);
+            match AnyGroup::find(&snapshot, name) {
+                Some(group) => fill_row(view, theme, group, shows_type),
+                None => vec![TableCell::text("(deleted)").color(theme.muted)],
+            }
+        });
+        if let Some(index) = clicked {
+            view.state.open_group(&self.sorted_names[index]);
+        }
+    }
+
+    fn reorder(&mut self, ui: &Ui, view: &ViewContext<'_>) {
+        let query = GroupListQuery {
+            filter: self.filter.clone(),
+            sort: self.sort,
+            descending: self.descending,
+        };
+        let is_volatile = self.sort != BY_NAME;
+        if !self
+            .sort_throttle
+            .is_due(ui, view, query.clone(), is_volatile)
+        {
+            return;
+        }
+        let wanted = query.filter.trim().to_lowercase();
+        let mut kept = Vec::from_iter(AnyGroup::all(view.snapshot));
+        kept.retain(|group| matches_filter(*group, &wanted));
+        kept.sort_by_key(|group| group.name());
+        sort_groups(&mut kept, view, query.sort);
+        if query.descending {
+            kept.reverse();
+        }
+        if (BY_MEMBERS..=BY_TREND).contains(&query.sort) {
+            kept.sort_by_key(|group| !group.is_described(view.snapshot));
+        }
+        self.sorted_names = kept.iter().map(|group| group.name().to_owned()).collect();
+    }
+}
+
+/// Whether a group has this text, in lower case, in its name, its state or its members' client ids, or is of this type.
+fn matches_filter(group: AnyGroup<'_>, wanted: &str) -> bool {
+    let has = |text: &str| text.to_lowercase().contains(wanted);
+    wanted.is_empty()
+        || has(group.name())
+        || group.type_label() == wanted
+        || has(&state_label(group.state()))
+        || group.members().any(|(_, client_id, _)| has(client_id))
+}
+
+fn sort_groups(groups: &mut [AnyGroup<'_>], view: &ViewContext<'_>, sort: usize) {
+    let snapshot = view.snapshot;
+    match sort {
+        BY_TYPE => groups.sort_by_key(|group| group.type_label()),
+        2 => groups.sort_by_key(|group| group.state()),
+        3 => groups.sort_by_key(|group| group.assignor()),
+        BY_MEMBERS => groups.sort_by_key(|group| group.member_count()),
+        BY_LAG => groups.sort_by_cached_key(|group| group.lag(snapshot)),
+        BY_TREND => groups.sort_by_cached_key(|group| {
+            let trend = view.history.groups().trend(group.name());
+            let rank = match trend {
+                Some(LagTrend::Rising) => 2,
+                Some(LagTrend::Falling) => 1,
+                _ => 0,
+            };
+            (rank, group.lag(snapshot))
+        }),
+        7 => groups.sort_by_key(|group| Reverse(group.coordinator())),
+        _ => {}
+    }
+}
+
+fn fill_row(
+    view: &ViewContext<'_>,
+    theme: &ColorTheme,
+    group: AnyGroup<'_>,
+    shows_type: bool,
+) -> Vec<TableCell> {
+    let history = view.history.groups();
+    let mut cells = vec![match group {
+        AnyGroup::Share(_) if !shows_type => TableCell::text(group.name()).with_tag("share"),
+        _ => TableCell::text(group.name()),
+    }];
+    if !view.profile().is_polled {
+        cells.push(TableCell::text(group.type_label()).color(theme.muted));
+    }
+    let color = match group.state() {
+        _ if group.is_orphaned() => theme.bad,
+        "Stable" => theme.ok,
+        "Empty" | "Dead" | "" => theme.muted,
+        _ => theme.warning,
+    };
+    let state = if group.is_orphaned() {
+        "no coordinator".to_owned()
+    } else {
+        state_label(group.state())
+    };
+    cells.push(TableCell::text(state).color(color));
+    if !view.profile().is_polled {
+        cells.push(TableCell::text(group.assignor()).color(theme.muted));
+    }
+    let is_described = group.is_described(view.snapshot);
+    let trend = history.trend(group.name());
+    let color = lag_color(theme, group.lag(view.snapshot), trend);
+    let coordinator = group.coordinator().map(|id| format!("broker {id}"));
+    cells.extend([
+        match group.member_count() {
+            _ if !is_described => TableCell::mono(reported::DASH).color(theme.muted),
+            0 => TableCell::mono("0").color(theme.muted),
+            some => TableCell::mono(format::count(some as u64)),
+        },
+        TableCell::mono(reported::or_dash(group.lag_text(view.snapshot))).color(color),
+        TableCell::sparkline(
+            sparkline_points(history.totals(group.name())),
+            trend_label(trend),
+        )
+        .color(color),
+        TableCell::text(reported::or_dash(coordinator)).color(theme.muted),
+    ]);
+    cells
+}
+
+/// The colour of a lag: a warning if it is rising, healthy if it is falling.
+pub fn lag_color(theme: &ColorTheme, lag: i64, trend: Option<LagTrend>) -> egui::Color32 {
+    match (lag, trend) {
+        (0, _) => theme.muted,
+        (_, Some(LagTrend::Rising)) => theme.warning,
+        (_, Some(LagTrend::Falling)) => theme.ok,
+        _ => theme.text,
+    }
+}
+
+pub fn trend_label(trend: Option<LagTrend>) -> &'static str {
+    match trend {
+        None => "",
+        Some(LagTrend::Rising) => "rising",
+        Some(LagTrend::Steady) => "steady",
+        Some(LagTrend::Falling) => "falling",
+    }
+}
+
+/// At most [`SPARKLINE_POINTS`] of the newest lag samples, evenly spaced.
+fn sparkline_points<'a>(samples: impl DoubleEndedIterator<Item = &'a LagSample>) -> Vec<f32> {
+    let newest = samples.rev().step_by(2).take(SPARKLINE_POINTS);
+    let mut lags: Vec<f32> = newest.map(|sample| sample.lag as f32).collect();
+    lags.reverse();
+    lags
+}

@@ -1,0 +1,496 @@
+//! The assignment matrix of members and partitions, with a cell that shows the progress wherever a member owns a
+//! partition. With many partitions, the cells become bars.
+//!
+//! Names of members and partitions stay in view while the rest scrolls. Only visible cells are drawn.
+
+use std::ops::Range;
+
+use egui::{
+    Color32, CornerRadius, Rect, Role, ScrollArea, Sense, Stroke, StrokeKind, Ui, WidgetInfo, pos2,
+    vec2,
+};
+use klar_model::{GroupLag, GroupMember, GroupSnapshot};
+use klar_query::groups::member_subtitle;
+use klar_query::history::LagTrend;
+use klar_query::{format, reported};
+use klar_widgets::theme::{self, ColorTheme, group, radius, size, space};
+use klar_widgets::{
+    PARTITION_SUFFIX, elided, fewer_phrases, first_that_fits, focus_ring, full_text_on_hover,
+    name_column_width,
+};
+
+use super::matrix_layout::MatrixLayout;
+use crate::context::ViewContext;
+use crate::context::state::SelectedItem;
+
+/// The label of the row for partitions without an owner.
+const UNASSIGNED_LABEL: &str = "Unassigned";
+
+/// What a matrix is drawn from.
+struct AssignmentMatrix<'a> {
+    group: &'a GroupSnapshot,
+    partitions: &'a [GroupLag<'a>],
+    names: &'a [String],
+    /// The row of each partition's owner.
+    owners: Vec<usize>,
+    /// The largest lag of a partition.
+    max_lag: i64,
+    layout: MatrixLayout,
+}
+
+/// Draws the matrix no higher than `most` points.
+pub fn draw(
+    ui: &mut Ui,
+    view: &mut ViewContext<'_>,
+    group: &GroupSnapshot,
+    partitions: &[GroupLag<'_>],
+    names: &[String],
+    most: f32,
+) {
+    let unassigned_row = group.members.len();
+    let row_of = |lag: &GroupLag<'_>| {
+        let owner = lag.owner?;
+        let mut members = group.members.iter();
+        members.position(|member| std::ptr::eq(member, owner))
+    };
+    let owners: Vec<usize> = partitions
+        .iter()
+        .map(|lag| row_of(lag).unwrap_or(unassigned_row))
+        .collect();
+    let rows = unassigned_row + usize::from(owners.contains(&unassigned_row));
+    let (width, topics) = (ui.available_width(), partitions.iter().map(|lag| lag.topic));
+    let name_width = name_column_width(ui, topics, PARTITION_SUFFIX, &theme::heading());
+    let layout =
+        MatrixLayout::new(width, partitions.len(), rows).widened_for_names(width, name_width);
+    let matrix = AssignmentMatrix {
+        group,
+        partitions,
+        names,
+        owners,
+        max_lag: partitions
+            .iter()
+            .filter_map(GroupLag::lag)
+            .max()
+            .unwrap_or(0),
+        layout,
+    };
+    ui.scope(|ui| {
+        // When the view ends between two rows, only the scrollbar shows that there are more.
+        let scroll = &mut ui.spacing_mut().scroll;
+        scroll.dormant_handle_opacity = scroll.active_handle_opacity;
+        ScrollArea::both()
+            .id_salt(("assignment", &group.group))
+            .max_height(most)
+            .auto_shrink([false, true])
+            .show_viewport(ui, |ui, viewport| matrix.draw(ui, view, viewport));
+    });
+}
+
+impl AssignmentMatrix<'_> {
+    fn draw(&self, ui: &mut Ui, view: &mut ViewContext<'_>, viewport: Rect) {
+        let origin = ui.max_rect().min;
+        ui.set_min_size(self.layout.size());
+        let clip = ui.clip_rect();
+        let shown = Rect::from_min_size(origin + viewport.min.to_vec2(), viewport.size());
+        let shown = shown.intersect(clip);
+        let (columns, rows) = self.layout.visible(viewport);
+        let inner = Rect::from_min_max(
+            shown.min + vec2(self.layout.left(), self.layout.header_height),
+            shown.max,
+        );
+        ui.scope(|ui| {
+            ui.set_clip_rect(inner);
+            for row in rows.clone() {
+                if self.layout.uses_bars {
+                    self.draw_bars(ui, view, origin, row, columns.clone())
+                } else {
+                    self.draw_cells(ui, view, origin, row, columns.clone())
+                }
+            }
+        });
+        ui.scope(|ui| {
+            let heads = Rect::from_min_max(pos2(inner.left(), shown.top()), shown.max);
+            ui.set_clip_rect(heads);
+            self.draw_column_headers(ui, view, origin, shown.top(), columns);
+        });
+        ui.scope(|ui| {
+            let members = Rect::from_min_max(pos2(shown.left(), inner.top()), shown.max);
+            ui.set_clip_rect(members);
+            for row in rows {
+                self.draw_member(ui, view, origin, shown.left(), row);
+            }
+        });
+    }
+
+    fn member_of(&self, row: usize) -> Option<&GroupMember> {
+        self.group.members.get(row)
+    }
+
+    fn name_of(&self, row: usize) -> &str {
+        self.names.get(row).map_or(UNASSIGNED_LABEL, String::as_str)
+    }
+
+    /// Draws the partitions' names with their committed and end offsets.
+    fn draw_column_headers(
+        &self,
+        ui: &mut Ui,
+        view: &mut ViewContext<'_>,
+        origin: egui::Pos2,
+        top: f32,
+        columns: Range<usize>,
+    ) {
+        let theme = ColorTheme::of(ui);
+        let mut before = "";
+        for column in columns {
+            let lag = &self.partitions[column];
+            let cell = self.layout.cell(0, column).translate(origin.to_vec2());
+            if self.layout.uses_bars {
+                if before != lag.topic {
+                    before = lag.topic;
+                    let rest = self.partitions[column..].iter();
+                    let count = rest.take_while(|next| next.topic == before).count();
+                    // The last topic's name has no neighbour to run into.
+                    let room = match self.partitions.get(column + count) {
+                        Some(_) => cell.width() * count as f32,
+                        None => f32::INFINITY,
+                    };
+                    let name = elided(ui, before, theme::small(), theme.muted, room);
+                    let at = pos2(cell.left(), top);
+                    ui.painter().galley(at, name, theme.muted);
+                }
+                continue;
+            }
+            let name = format!("{}-{}", lag.topic, lag.partition);
+            let end = format::signed(lag.end.0);
+            let offsets = match lag.committed {
+                Some(committed) => format!("{} / {end}", format::signed(committed.0)),
+                None => format!("– / {end}"),
+            };
+            let rect = Rect::from_min_size(
+                pos2(cell.left(), top),
+                vec2(cell.width(), self.layout.header_height - space::XS),
+            );
+            let id = ui.scope_id().with(("head", column));
+            let response = ui.interact(rect, id, Sense::click());
+            response.widget_info(|| {
+                let text = format!("{name}: committed {offsets}");
+                WidgetInfo::labeled(Role::Button, true, text)
+            });
+            focus_ring(ui, &response, rect);
+            let galley = elided(ui, &name, theme::heading(), theme.text, rect.width());
+            let response = full_text_on_hover(response, &galley);
+            let below = galley.size().y;
+            ui.painter().galley(rect.min, galley, theme.text);
+            let color = theme.muted;
+            let font = theme::mono_small;
+            let mut galley = elided(ui, &offsets, font(), color, rect.width());
+            if galley.elided {
+                let (committed, _) = offsets.split_once(' ').unwrap_or_default();
+                galley = elided(ui, committed, font(), color, rect.width());
+            }
+            ui.painter()
+                .galley(rect.min + vec2(0.0, below + 2.0), galley, color);
+            if response.clicked() {
+                let selection = SelectedItem::Partition(lag.topic.to_owned(), lag.partition);
+                view.state.select(selection);
+            }
+        }
+    }
+
+    /// Draws a member's card, or the card for unassigned partitions.
+    fn draw_member(
+        &self,
+        ui: &mut Ui,
+        view: &mut ViewContext<'_>,
+        origin: egui::Pos2,
+        left: f32,
+        row: usize,
+    ) {
+        let theme = ColorTheme::of(ui);
+        let y = self.layout.cell(row, 0).y_range();
+        let rect = Rect::from_x_y_ranges(
+            left..=left + self.layout.member_width,
+            origin.y + y.min..=origin.y + y.max,
+        );
+        let member = self.member_of(row);
+        let owned = (0..self.partitions.len()).filter(|column| self.owners[*column] == row);
+        let owned: Vec<&GroupLag<'_>> = owned.map(|column| &self.partitions[column]).collect();
+        let facts = match member {
+            Some(member) => member_subtitle(view.snapshot, self.group, member, owned.is_empty()),
+            None => "no member".to_owned(),
+        };
+        let selection =
+            member.map(|member| SelectedItem::Member(self.group.group.clone(), member.id.clone()));
+        let selected = selection.as_ref() == Some(&view.state.selection);
+        let id = ui
+            .scope_id()
+            .with(("member", member.map(|member| &member.id)));
+        let response = ui.interact(rect, id, Sense::click());
+        response.widget_info(|| {
+            let text = format!(
+                "{}, {facts}: {}",
+                self.name_of(row),
+                describe_assignment(&owned)
+            );
+            WidgetInfo::selected(Role::ListBoxOption, true, selected, text)
+        });
+        paint_member_frame(ui, &response, member.is_some(), selected);
+        let inner = rect.shrink2(vec2(space::M, 0.0));
+        let color = match member {
+            Some(_) => theme.text,
+            None => theme.warning,
+        };
+        let name = elided(
+            ui,
+            self.name_of(row),
+            theme::heading(),
+            color,
+            inner.width(),
+        );
+        let response = full_text_on_hover(response, &name);
+        let size = name.size();
+        if self.layout.uses_bars {
+            let at = pos2(inner.left(), inner.center().y - size.y / 2.0);
+            ui.painter().galley(at, name, color);
+            let lag: i64 = owned.iter().filter_map(|lag| lag.lag()).sum();
+            let caption = format!("{} · {}", owned.len(), format::signed(lag));
+            let room = inner.width() - size.x - space::S;
+            let galley = elided(ui, &caption, theme::mono_small(), theme.muted, room);
+            let at = pos2(
+                inner.right() - galley.size().x,
+                inner.center().y - galley.size().y / 2.0,
+            );
+            ui.painter().galley(at, galley, theme.muted);
+        } else {
+            let facts = fewer_phrases(&facts);
+            let galley = first_that_fits(ui, &facts, theme::small(), theme.muted, inner.width());
+            let high = size.y + 2.0 + galley.size().y;
+            let top = inner.center().y - high / 2.0;
+            ui.painter().galley(pos2(inner.left(), top), name, color);
+            let at = pos2(inner.left(), top + size.y + 2.0);
+            ui.painter().galley(at, galley, theme.muted);
+        }
+        if let Some(selection) = selection.filter(|_| response.clicked()) {
+            view.state.select(selection);
+        }
+    }
+
+    fn draw_cells(
+        &self,
+        ui: &mut Ui,
+        view: &mut ViewContext<'_>,
+        origin: egui::Pos2,
+        row: usize,
+        columns: Range<usize>,
+    ) {
+        for column in columns {
+            let rect = self.layout.cell(row, column).translate(origin.to_vec2());
+            if self.owners[column] == row {
+                self.draw_cell(ui, view, rect, row, column)
+            } else {
+                let theme = ColorTheme::of(ui);
+                let stroke = Stroke::new(size::LINE, theme.hover);
+                let corner = CornerRadius::same(radius::CONTROL);
+                ui.painter()
+                    .rect_stroke(rect, corner, stroke, StrokeKind::Inside);
+            }
+        }
+    }
+
+    /// A partition with its lag, where its owner's row and its column meet.
+    fn draw_cell(
+        &self,
+        ui: &mut Ui,
+        view: &mut ViewContext<'_>,
+        rect: Rect,
+        row: usize,
+        column: usize,
+    ) {
+        let theme = ColorTheme::of(ui);
+        let lag = &self.partitions[column];
+        let selection = SelectedItem::Partition(lag.topic.to_owned(), lag.partition);
+        let selected = view.state.selection == selection;
+        let id = ui.scope_id().with(("cell", lag.topic, lag.partition.0));
+        let response = ui.interact(rect, id, Sense::click());
+        let history = view.history.groups();
+        let rate = history.rate(&self.group.group, lag.topic, lag.partition);
+        let rate = rate
+            .map(|rate| {
+                format!(
+                    "{}{}",
+                    reported::approx_prefix(view.snapshot),
+                    format::rate(rate)
+                )
+            })
+            .unwrap_or_default();
+        let description = self.describe_partition(lag, row, &rate);
+        response.widget_info(|| {
+            WidgetInfo::selected(Role::ListBoxOption, true, selected, &description)
+        });
+        let stroke = if selected || response.has_focus() {
+            Stroke::new(size::LINE, theme.accent)
+        } else {
+            Stroke::new(size::LINE, theme.faint)
+        };
+        let corner = CornerRadius::same(radius::CONTROL);
+        let fill = theme.selected;
+        let painter = ui.painter();
+        painter.rect(rect, corner, fill, stroke, StrokeKind::Inside);
+        let inner = rect.shrink2(vec2(space::M, space::S));
+        let caption = match lag.lag() {
+            Some(lag) => format!("lag {}", format::signed(lag)),
+            None => "no commit".to_owned(),
+        };
+        let left = elided(ui, &caption, theme::body(), theme.text, inner.width());
+        let room = inner.width() - left.size().x - space::XS;
+        let right = elided(ui, &rate, theme::small(), theme.muted, room);
+        let x = inner.right() - right.size().x;
+        let painter = ui.painter();
+        painter.galley(inner.min, left, theme.text);
+        if !right.elided {
+            painter.galley(pos2(x, inner.top() + 1.0), right, theme.muted);
+        }
+        let track = Rect::from_min_max(
+            pos2(inner.left(), inner.bottom() - group::METER),
+            inner.right_bottom(),
+        );
+        let corner = CornerRadius::same(radius::SMALL);
+        painter.rect_filled(track, corner, theme.window);
+        let mut bar = track;
+        bar.set_width(track.width() * self.lag_fraction(lag));
+        painter.rect_filled(bar, corner, self.lag_color(view, theme, lag));
+        if response.clicked() {
+            view.state.select(selection);
+        }
+        response.on_hover_text(description);
+    }
+
+    /// Draws a row of bars, one per partition, each as high as its lag.
+    fn draw_bars(
+        &self,
+        ui: &mut Ui,
+        view: &mut ViewContext<'_>,
+        origin: egui::Pos2,
+        row: usize,
+        columns: Range<usize>,
+    ) {
+        let theme = ColorTheme::of(ui);
+        let first = self.layout.cell(row, columns.start);
+        let last = self
+            .layout
+            .cell(row, columns.end.saturating_sub(1).max(columns.start));
+        let whole = first.union(last).translate(origin.to_vec2());
+        let id = ui.scope_id().with(("bars", row));
+        let response = ui.interact(whole, id, Sense::click());
+        let mut hovered = None;
+        for column in columns {
+            let rect = self.layout.cell(row, column).translate(origin.to_vec2());
+            let foot = Rect::from_min_max(pos2(rect.left(), rect.bottom() - 2.0), rect.max);
+            if self.owners[column] != row {
+                ui.painter().rect_filled(foot, 0.0, theme.hover);
+                continue;
+            }
+            let lag = &self.partitions[column];
+            let color = self.lag_color(view, theme, lag);
+            let high = ((rect.height() - 3.0) * self.lag_fraction(lag)).max(2.0);
+            let mut bar = rect;
+            bar.set_top(rect.bottom() - high);
+            ui.painter().rect_filled(bar, 0.0, color);
+            let pointer = response.hover_pos();
+            if pointer.is_some_and(|at| rect.x_range().contains(at.x)) {
+                hovered = Some(column);
+            }
+        }
+        let name = self.name_of(row);
+        response.widget_info(|| {
+            let text = format!("Lag of the partitions of {name} as bars");
+            WidgetInfo::labeled(Role::Image, true, text)
+        });
+        if let Some(column) = hovered {
+            let lag = &self.partitions[column];
+            if response.clicked() {
+                let selection = SelectedItem::Partition(lag.topic.to_owned(), lag.partition);
+                view.state.select(selection);
+            }
+            response.on_hover_text_at_pointer(self.describe_partition(lag, row, ""));
+        }
+    }
+
+    /// A partition's lag as a fraction of the largest lag.
+    fn lag_fraction(&self, lag: &GroupLag<'_>) -> f32 {
+        match (lag.lag(), self.max_lag) {
+            (Some(lag), most) if lag > 0 => (lag as f32 / most as f32).max(0.03),
+            _ => 0.0,
+        }
+    }
+
+    /// The failure colour for a partition without an owner, a warning for rising lag, and otherwise the healthy colour.
+    fn lag_color(&self, view: &ViewContext<'_>, theme: &ColorTheme, lag: &GroupLag<'_>) -> Color32 {
+        let history = view.history.groups();
+        let trend = history.partition_trend(&self.group.group, lag.topic, lag.partition);
+        match trend {
+            _ if lag.owner.is_none() => theme.bad,
+            Some(LagTrend::Rising) => theme.warning,
+            _ => theme.ok,
+        }
+    }
+
+    fn describe_partition(&self, lag: &GroupLag<'_>, row: usize, rate: &str) -> String {
+        let who = match self.member_of(row) {
+            Some(_) => format!("read by {}", self.name_of(row)),
+            None => "unassigned".to_owned(),
+        };
+        let end = format::signed(lag.end.0);
+        let how_far = match (lag.committed, lag.lag()) {
+            (Some(committed), Some(lag)) => format!(
+                "committed {} of {end}, lag {}",
+                format::signed(committed.0),
+                format::signed(lag)
+            ),
+            _ => format!("nothing committed, log end {end}"),
+        };
+        let name = format!("{}-{}", lag.topic, lag.partition);
+        match rate {
+            "" => format!("{name} {who}: {how_far}"),
+            rate => format!("{name} {who}: {how_far}, {rate}"),
+        }
+    }
+}
+
+fn paint_member_frame(ui: &Ui, response: &egui::Response, is_member: bool, selected: bool) {
+    let theme = ColorTheme::of(ui);
+    let stroke = match (is_member, selected || response.has_focus()) {
+        (_, true) => Stroke::new(size::LINE, theme.accent),
+        (false, _) => Stroke::new(size::LINE, theme.warning),
+        _ => theme.hairline(),
+    };
+    let fill = if response.hovered() {
+        theme.hover
+    } else {
+        theme.card
+    };
+    let corner = CornerRadius::same(radius::CONTROL);
+    ui.painter()
+        .rect(response.rect, corner, fill, stroke, StrokeKind::Inside);
+}
+
+/// Lists the partitions of a row, only the first few if there are many, with their total lag.
+fn describe_assignment(owned: &[&GroupLag<'_>]) -> String {
+    const MAX_NAMED: usize = 8;
+    let total: i64 = owned.iter().filter_map(|lag| lag.lag()).sum();
+    let names: Vec<String> = owned
+        .iter()
+        .take(MAX_NAMED)
+        .map(|lag| format!("{}-{}", lag.topic, lag.partition))
+        .collect();
+    match owned.len() {
+        0 => "no partition".to_owned(),
+        some if some <= MAX_NAMED => format!("{}, lag {}", names.join(", "), format::signed(total)),
+        many => format!(
+            "{} and {} more, lag {}",
+            names.join(", "),
+            many - MAX_NAMED,
+            format::signed(total)
+        ),
+    }
+}

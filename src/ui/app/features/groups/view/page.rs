@@ -1,0 +1,149 @@
+//! One group's page: its state and actions, and the tabs below.
+
+use std::sync::Arc;
+
+use egui::{Align, Layout, Ui};
+use klar_model::{FactKind, GroupSnapshot, GroupType};
+use klar_query::groups::{can_join, rebalance_delay, subtitle};
+use klar_query::reported;
+use klar_widgets::theme::{self, ColorTheme, space};
+use klar_widgets::{
+    self as widgets, button, button_unless, danger_button, elided, fewer_phrases, first_that_fits,
+    placeholder, primary_button, small, small_wrapped, tabs,
+};
+
+use super::{assignment, offsets, rebalances};
+use crate::context::ViewContext;
+use crate::context::state::{DialogKind, GroupTab};
+use crate::features::groups::actions::selected_offset;
+
+/// Apache Kafka's default for `group.initial.rebalance.delay.ms`.
+const KAFKA_INITIAL_REBALANCE_DELAY_MS: &str = "3000";
+
+/// Draws the page into the rest of the space.
+pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, group: &Arc<GroupSnapshot>) {
+    view.mark_group_visible(&group.group);
+    draw_header(ui, &group.group, &subtitle(group), group.orphaned, |ui| {
+        draw_actions(ui, view, group);
+    });
+    let rebalance_count = view.history.groups().rebalances(&group.group).count();
+    let rebalances = match rebalance_count {
+        0 => "Rebalances".to_owned(),
+        some => format!("Rebalances {some}"),
+    };
+    let all = [
+        (GroupTab::Assignment, "Assignment".to_owned()),
+        (GroupTab::Offsets, "Offsets".to_owned()),
+        (GroupTab::Rebalances, rebalances),
+    ];
+    let line = ui.horizontal(|ui| {
+        tabs(ui, &mut view.state.group_tab, &all);
+        ui.with_layout(Layout::right_to_left(Align::Center), |ui| {
+            draw_delay_note(ui, view, group);
+        });
+    });
+    let across = ui.max_rect().x_range();
+    let bottom = line.response.rect.bottom();
+    ui.painter()
+        .hline(across, bottom, ColorTheme::of(ui).hairline());
+    ui.add_space(space::XS);
+    if !reported::is_described(view.snapshot, group) {
+        placeholder(
+            ui,
+            &reported::missing_reason(view.snapshot, FactKind::Groups),
+            None,
+        );
+        return;
+    }
+    if let Some(sentence) = reported::omitted_partitions_note(view.snapshot, group) {
+        small_wrapped(ui, &sentence);
+        // The tabs would say that nothing is committed.
+        if group.lags(view.snapshot).is_empty() {
+            return;
+        }
+    }
+    match view.state.group_tab {
+        GroupTab::Assignment => assignment::draw(ui, view, group),
+        GroupTab::Offsets => offsets::draw(ui, view, group),
+        GroupTab::Rebalances => rebalances::draw(ui, view, group),
+    }
+}
+
+/// Draws a group's name and subtitle. `draw_actions` adds buttons from the right.
+pub fn draw_header(
+    ui: &mut Ui,
+    group: &str,
+    text: &str,
+    is_orphaned: bool,
+    draw_actions: impl FnOnce(&mut Ui),
+) {
+    ui.horizontal(|ui| {
+        let theme = ColorTheme::of(ui);
+        let available = (ui.available_width() * 0.4).max(theme::size::COLUMN_MIN);
+        let name = elided(ui, group, theme::title(), theme.text, available);
+        widgets::copy_name_menu(&ui.label(name), group);
+        ui.add_space(space::XS);
+        ui.with_layout(Layout::right_to_left(Align::Center), |ui| {
+            draw_actions(ui);
+            ui.with_layout(Layout::left_to_right(Align::Center), |ui| {
+                let color = if is_orphaned { theme.bad } else { theme.muted };
+                let (texts, available) = (fewer_phrases(text), ui.available_width());
+                let galley = first_that_fits(ui, &texts, theme::body(), color, available);
+                let is_truncated = galley.elided || galley.text() != text;
+                let response = ui.add(egui::Label::new(galley));
+                if is_truncated {
+                    response.on_hover_text(text);
+                }
+            });
+        });
+    });
+}
+
+/// Draws the page's buttons, from right to left.
+fn draw_actions(ui: &mut Ui, view: &mut ViewContext<'_>, group: &Arc<GroupSnapshot>) {
+    if !view.shows_write_controls() {
+        return;
+    }
+    if button_unless(ui, view.read_only_reason(), primary_button, "Reset offsets").clicked() {
+        view.state.open_reset(&group.group);
+    }
+    if can_join(group)
+        && button_unless(ui, view.read_only_reason(), button, "Add a member").clicked()
+    {
+        view.state.add_member(view.snapshot, &group.group);
+    }
+    ui.menu_button("More", |ui| {
+        if let Some((topic, index)) = selected_offset(view, group)
+            && button_unless(
+                ui,
+                view.read_only_reason(),
+                danger_button,
+                &format!("Delete offset of {topic}-{index}"),
+            )
+            .clicked()
+        {
+            view.state.dialog = Some(DialogKind::DeleteOffset(group.group.clone(), topic, index));
+            ui.close();
+        }
+        if button_unless(ui, view.read_only_reason(), danger_button, "Delete group").clicked() {
+            view.state.dialog = Some(DialogKind::DeleteGroup(group.group.clone()));
+            ui.close();
+        }
+    });
+}
+
+/// Points out that the initial rebalance delay differs from Kafka's default.
+fn draw_delay_note(ui: &mut Ui, view: &ViewContext<'_>, group: &GroupSnapshot) {
+    let delay = rebalance_delay(group, view.snapshot);
+    let Some(delay) = delay.filter(|delay| *delay != KAFKA_INITIAL_REBALANCE_DELAY_MS) else {
+        return;
+    };
+    if group.kind != GroupType::Classic {
+        return;
+    }
+    let text = format!("initial rebalance delay {delay} ms");
+    small(ui, &text).on_hover_text(format!(
+        "group.initial.rebalance.delay.ms is {delay}: the first member of an empty group gets its partitions after \
+         {delay} ms. Kafka's default is {KAFKA_INITIAL_REBALANCE_DELAY_MS}, so that members that start together share one rebalance."
+    ));
+}

@@ -1,0 +1,110 @@
+//! Actions on the lesson in view.
+
+use egui::Key;
+
+use super::state::LessonInput;
+use crate::context::ViewContext;
+use crate::context::shortcut::KeyShortcut;
+use crate::shell::actions::UiAction;
+
+const GROUP: &str = "Experiments";
+
+/// The shortcuts for a lesson's guesses, in order. Plain letters have other meanings in most views.
+pub const GUESS_KEYS: [KeyShortcut; klar_lessons::MAX_GUESSES] = [
+    KeyShortcut::command(Key::Num1),
+    KeyShortcut::command(Key::Num2),
+    KeyShortcut::command(Key::Num3),
+    KeyShortcut::command(Key::Num4),
+];
+
+/// An action that chooses the answer with the given index.
+macro_rules! guess {
+    ($nth:literal, $name:literal) => {
+        UiAction {
+            name: $name,
+            group: GROUP,
+            shortcut: Some(GUESS_KEYS[$nth]),
+            is_enabled: |view| {
+                view.state.shows_lesson_or_review()
+                    && lesson_accepts(view, LessonInput::Guess($nth))
+            },
+            run: |view| view.state.send_lesson_input(LessonInput::Guess($nth)),
+        }
+    };
+}
+
+/// An action that is only in the palette.
+macro_rules! palette_action {
+    ($input:expr, $name:literal) => {
+        UiAction {
+            name: $name,
+            group: GROUP,
+            shortcut: None,
+            is_enabled: |view| lesson_accepts(view, $input),
+            run: |view| view.state.send_lesson_input($input),
+        }
+    };
+}
+
+pub const ACTIONS: &[UiAction] = &[
+    guess!(0, "Choose the first guess"),
+    guess!(1, "Choose the second guess"),
+    guess!(2, "Choose the third guess"),
+    guess!(3, "Choose the fourth guess"),
+    UiAction {
+        name: "Next step of the experiment",
+        group: GROUP,
+        shortcut: Some(KeyShortcut::plain(Key::Enter)),
+        is_enabled: |view| {
+            // A focused button handles Enter itself.
+            let is_free = view.ctx.memory(|memory| memory.focused().is_none());
+            is_free
+                && view.state.shows_lesson_or_review()
+                && lesson_accepts(view, LessonInput::Continue)
+        },
+        run: |view| view.state.send_lesson_input(LessonInput::Continue),
+    },
+    palette_action!(
+        LessonInput::TryAgain,
+        "Retry the experiment's failed action"
+    ),
+    palette_action!(LessonInput::Back, "Read the experiment's previous step"),
+    palette_action!(LessonInput::Skip, "Skip the experiment's task"),
+    palette_action!(LessonInput::StartOver, "Start the experiment over"),
+    palette_action!(LessonInput::Leave, "Leave the experiment"),
+    palette_action!(LessonInput::StartAnyway, "Start the experiment anyway"),
+    palette_action!(
+        LessonInput::StartElsewhere,
+        "Run the experiment on a separate cluster"
+    ),
+    UiAction {
+        name: "Show a hint for the incident",
+        group: GROUP,
+        shortcut: None,
+        is_enabled: |view| view.state.has_next_hint(),
+        run: |view| view.state.show_next_hint(),
+    },
+    UiAction {
+        name: "Go back to the experiment",
+        group: GROUP,
+        shortcut: None,
+        is_enabled: |view| view.state.lessons.visible().is_some() && !view.state.shows_stage(),
+        run: |view| view.state.show_lesson(),
+    },
+    UiAction {
+        name: "Show everything: the experiment in the ordinary views",
+        group: GROUP,
+        shortcut: None,
+        is_enabled: |view| view.state.shows_stage(),
+        run: |view| view.state.leave_stage(),
+    },
+];
+
+/// Whether the lesson accepts this input now. It accepts none while the past is shown.
+pub fn lesson_accepts(view: &ViewContext<'_>, input: LessonInput) -> bool {
+    let in_review = view
+        .state
+        .shown_review()
+        .is_some_and(|review| review.accepts(input));
+    view.present.is_none() && (in_review || view.state.lessons.accepts(input))
+}

@@ -1,0 +1,79 @@
+//! Keeps the stopped clients of past lessons out of the window.
+//!
+//! The cluster lists its own clients after they have ended, so that users can read their results. Those of a lesson
+//! refer to topics that no longer exist, or to the next lesson's topics of the same name.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use klar_lessons::{LessonPhase, LessonRun};
+use klar_model::ClusterSnapshot;
+use klar_query::consumers::AnyConsumer;
+use klar_query::internal_topics::changed_copy;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum OwnClientId {
+    Producer(u64),
+    Consumer(u64),
+}
+
+/// Removes the stopped clients of past lessons from snapshots. It remembers only clients that the cluster still lists.
+#[derive(Debug, Default)]
+pub struct LessonClientFilter {
+    started: BTreeSet<OwnClientId>,
+    hidden: BTreeSet<OwnClientId>,
+    /// The last snapshot and its filtered copy.
+    snapshot: Option<(Arc<ClusterSnapshot>, Arc<ClusterSnapshot>)>,
+}
+
+impl LessonClientFilter {
+    /// Call once per frame, before the running lesson sees the snapshot.
+    pub fn apply(
+        &mut self,
+        snapshot: Arc<ClusterSnapshot>,
+        run: Option<&LessonRun>,
+    ) -> Arc<ClusterSnapshot> {
+        use OwnClientId::{Consumer, Producer};
+        let name = run.map(|run| run.lesson().start_file_name());
+        let mut current = BTreeSet::new();
+        if let Some(made) = snapshot
+            .made
+            .iter()
+            .find(|made| Some(&made.name) == name.as_ref())
+        {
+            current.extend(made.producers.iter().copied().map(Producer));
+            current.extend(made.consumers.iter().copied().map(Consumer));
+        }
+        // A lesson that is being left needs its stopped consumers to recognise the dead members of its groups.
+        let is_leaving = run.is_some_and(|run| run.phase() == LessonPhase::Leaving);
+        let producers = snapshot
+            .producers
+            .iter()
+            .map(|one| (Producer(one.id), one.running));
+        let consumers =
+            AnyConsumer::all(&snapshot).map(|one| (Consumer(one.id()), one.state().is_alive()));
+        let (mut started, mut hidden) = (current.clone(), BTreeSet::new());
+        for (id, is_alive) in producers.chain(consumers) {
+            let is_past = self.started.contains(&id) && !current.contains(&id);
+            if !is_alive && (self.hidden.contains(&id) || is_past && !is_leaving) {
+                hidden.insert(id);
+            } else if is_past {
+                started.insert(id);
+            }
+        }
+        if hidden != self.hidden {
+            self.snapshot = None;
+        }
+        (self.started, self.hidden) = (started, hidden);
+        if self.hidden.is_empty() {
+            return snapshot;
+        }
+        let is_shown = |id| !self.hidden.contains(&id);
+        changed_copy(&mut self.snapshot, &snapshot, |copy| {
+            copy.producers.retain(|one| is_shown(Producer(one.id)));
+            copy.consumers.retain(|one| is_shown(Consumer(one.id)));
+            copy.share_consumers
+                .retain(|one| is_shown(Consumer(one.id)));
+        })
+    }
+}

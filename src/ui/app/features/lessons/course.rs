@@ -1,0 +1,190 @@
+//! The course in the Start view: a card for the next lesson, and all lessons by chapter with the user's progress.
+
+use std::sync::Arc;
+
+use egui::{
+    Align, Align2, Layout, Pos2, Rect, Role, Sense, Shape, Stroke, StrokeKind, Ui, Vec2,
+    WidgetInfo, pos2, vec2,
+};
+use klar_lessons::Lesson;
+use klar_query::format;
+use klar_widgets as widgets;
+use klar_widgets::theme::{self, ColorTheme, radius, size, space};
+
+use super::progress::LessonProgress;
+use super::state::ALL_LESSONS;
+use crate::context::ViewContext;
+use crate::features::start::view::{ROW_LAYOUT_MIN_WIDTH, draw_card_content};
+
+const ROW_HEIGHT: f32 = 52.0;
+/// The radius of the mark that shows a lesson's progress.
+const CHECK_RADIUS: f32 = 9.0;
+
+/// Draws the card that starts the first lesson that was not seen, or else the first that was not passed.
+pub fn draw_suggested(ui: &mut Ui, view: &mut ViewContext<'_>) {
+    let preferences = &view.state.preferences;
+    let (seen, passed) = preferences.seen_and_passed(&ALL_LESSONS);
+    let first = |wanted| {
+        ALL_LESSONS
+            .iter()
+            .find(|one| preferences.progress(one) == wanted)
+    };
+    let next = first(LessonProgress::NotSeen).or_else(|| first(LessonProgress::Seen));
+    let incidents = ALL_LESSONS.iter().filter(|one| one.is_incident()).count();
+    let experiments = ALL_LESSONS.len() - incidents;
+    let (description, button) = match next {
+        None => (
+            "You have answered every question right and solved every incident.".to_owned(),
+            "Start again",
+        ),
+        Some(_) if seen == 0 => (
+            format!(
+                "{experiments} short experiments and {incidents} incidents. No prior knowledge needed."
+            ),
+            "Start",
+        ),
+        Some(next) => (
+            format!("{seen} seen, {passed} answered right. Next: {}", next.title),
+            "Continue",
+        ),
+    };
+    let edge = Stroke::new(size::LINE, ColorTheme::of(ui).accent);
+    ui.painter().rect_stroke(
+        ui.max_rect().expand(space::M),
+        radius::CARD,
+        edge,
+        StrokeKind::Inside,
+    );
+    let mut is_clicked = false;
+    draw_card_content(ui, "Learn Kafka", &description, |ui| {
+        is_clicked = widgets::primary_button(ui, button).clicked();
+    });
+    if is_clicked {
+        view.state.begin_lesson(next.unwrap_or(&ALL_LESSONS[0]));
+    }
+}
+
+/// Draws each chapter with its lessons, in two columns if there is space.
+pub fn draw_chapters(ui: &mut Ui, view: &mut ViewContext<'_>) {
+    let width = ui.available_width();
+    let columns = if width >= ROW_LAYOUT_MIN_WIDTH { 2 } else { 1 };
+    let pitch = vec2((width + space::S) / columns as f32, ROW_HEIGHT + space::S).floor();
+    for chapter in ALL_LESSONS.chunk_by(|a, b| a.chapter == b.chapter) {
+        draw_chapter_heading(ui, view, chapter);
+        let rows = chapter.len().div_ceil(columns) as f32;
+        let (place, _) =
+            ui.allocate_exact_size(vec2(width, rows * pitch.y - space::S), Sense::hover());
+        for (nth, lesson) in chapter.iter().enumerate() {
+            let corner = place.min + vec2((nth % columns) as f32, (nth / columns) as f32) * pitch;
+            let rect = Rect::from_min_size(corner, pitch - vec2(space::S, space::S));
+            if draw_row(ui, lesson, view.state.preferences.progress(lesson), rect) {
+                view.state.begin_lesson(lesson);
+            }
+        }
+    }
+}
+
+/// Draws a chapter's name and counts, and offers its review if it has missed questions.
+fn draw_chapter_heading(ui: &mut Ui, view: &mut ViewContext<'_>, chapter: &[Arc<Lesson>]) {
+    let name = &chapter[0].chapter;
+    let (seen, passed) = view.state.preferences.seen_and_passed(chapter);
+    let missed = view.state.preferences.missed_questions(name).len();
+    ui.horizontal(|ui| {
+        widgets::heading(ui, name);
+        let offer = format!(
+            "Review {}",
+            format::pluralize(missed as u64, "missed question")
+        );
+        if missed > 0
+            && widgets::link(ui, &offer)
+                .accessible_name(format!("{offer}: {name}"))
+                .clicked()
+        {
+            view.state.begin_review(name, view.wall.as_ms(), None);
+        }
+        let counts = format!("{seen} of {} seen · {passed} answered right", chapter.len());
+        ui.with_layout(Layout::right_to_left(Align::Center), |ui| {
+            widgets::small(ui, &counts)
+        });
+    });
+}
+
+/// Draws a circle for an experiment and a diamond for an incident. It has a dot once seen, and a tick once passed.
+fn draw_mark(ui: &Ui, center: Pos2, progress: LessonProgress, is_incident: bool) {
+    let (theme, painter) = (ColorTheme::of(ui), ui.painter());
+    let (fill, edge) = match progress {
+        LessonProgress::Passed => (theme.ok, theme.ok),
+        _ if is_incident => (theme.card, theme.accent),
+        _ => (theme.card, theme.faint),
+    };
+    let edge = Stroke::new(size::LINE, edge);
+    if is_incident {
+        let corners = [Vec2::UP, Vec2::RIGHT, Vec2::DOWN, Vec2::LEFT];
+        let corners = corners.map(|side| center + side * (CHECK_RADIUS + space::XS / 2.0));
+        painter.add(Shape::convex_polygon(corners.to_vec(), fill, edge));
+    } else {
+        painter.circle(center, CHECK_RADIUS, fill, edge);
+    }
+    match progress {
+        LessonProgress::NotSeen => {}
+        LessonProgress::Seen => _ = painter.circle_filled(center, space::XS, theme.muted),
+        LessonProgress::Passed => {
+            let ink = theme.on_record(theme.ok);
+            painter.text(
+                center,
+                Align2::CENTER_CENTER,
+                "✓",
+                theme::small_heading(),
+                ink,
+            );
+        }
+    }
+}
+
+/// Draws one lesson. Returns true if it was clicked.
+fn draw_row(ui: &Ui, lesson: &Lesson, progress: LessonProgress, rect: Rect) -> bool {
+    let theme = ColorTheme::of(ui);
+    let response = ui.interact(rect, ui.scope_id().with(&lesson.title), Sense::click());
+    let status = match progress {
+        LessonProgress::NotSeen => "not seen",
+        LessonProgress::Seen => "seen",
+        LessonProgress::Passed if lesson.is_incident() => "solved",
+        LessonProgress::Passed => "answered right",
+    };
+    let name = format!("{}, {status}", lesson.title);
+    response.widget_info(|| WidgetInfo::labeled(Role::Button, true, &name));
+    let (fill, edge) = if response.hovered() {
+        (theme.hover, theme.faint)
+    } else {
+        (theme.card, theme.line)
+    };
+    let painter = ui.painter();
+    painter.rect(
+        rect,
+        radius::CARD,
+        fill,
+        Stroke::new(size::LINE, edge),
+        StrokeKind::Inside,
+    );
+    widgets::focus_ring(ui, &response, rect);
+    let middle = rect.center().y;
+    let check = pos2(rect.left() + space::M + CHECK_RADIUS, middle);
+    draw_mark(ui, check, progress, lesson.is_incident());
+    let left = check.x + CHECK_RADIUS + space::M;
+    let width = rect.right() - space::S - left;
+    let title = widgets::elided(ui, &lesson.title, theme::heading(), theme.text, width);
+    let summary = match progress {
+        LessonProgress::Seen => format!("Seen · {}", lesson.summary),
+        LessonProgress::NotSeen | LessonProgress::Passed => lesson.summary.clone(),
+    };
+    let summary = widgets::elided(ui, &summary, theme::small(), theme.muted, width);
+    let is_cut = title.elided || summary.elided;
+    painter.galley(pos2(left, middle - title.size().y), title, theme.text);
+    painter.galley(pos2(left, middle + space::XS / 2.0), summary, theme.muted);
+    if is_cut {
+        return response
+            .on_hover_text(format!("{}\n{}", lesson.title, lesson.summary))
+            .clicked();
+    }
+    response.clicked()
+}

@@ -1,0 +1,69 @@
+//! The window's side of an incident: which hints the learner has requested, and whether klar's own diagnosis is hidden.
+//!
+//! An incident is set up and cleaned up behind the stage, like any lesson. In between it is open, in the ordinary views.
+
+use klar_lessons::LessonPhase;
+
+use super::state::ActiveLesson;
+use crate::context::state::{SelectedItem, UiState};
+
+#[derive(Debug, Clone, Default)]
+pub struct IncidentState {
+    was_open: bool,
+    pub requested_hints: usize,
+    /// The index of the hint in the panel.
+    pub shown_hint: Option<usize>,
+    /// The index of the button that the learner pressed last.
+    pub last_change: Option<usize>,
+}
+
+impl UiState {
+    /// The incident that the learner is investigating or has just solved.
+    pub fn open_incident(&self) -> Option<&ActiveLesson> {
+        self.lessons.active().filter(|active| {
+            use LessonPhase::{Answered, Asking};
+            active.run.lesson().is_incident() && matches!(active.shown_phase, Asking | Answered)
+        })
+    }
+
+    /// Whether an unsolved incident has a hint that the learner has not requested.
+    pub fn has_next_hint(&self) -> bool {
+        self.open_incident().is_some_and(|active| {
+            active.shown_phase == LessonPhase::Asking
+                && self.incident.requested_hints < active.run.step().hints.len()
+        })
+    }
+
+    pub fn show_next_hint(&mut self) {
+        if self.has_next_hint() {
+            self.incident.shown_hint = Some(self.incident.requested_hints);
+            self.incident.requested_hints += 1;
+        }
+    }
+
+    /// Whether problems, fault banners and fault cards are hidden, because they would give an incident's cause away.
+    pub fn hides_diagnosis(&self) -> bool {
+        let is_preparing = self.lessons.active().is_some_and(|active| {
+            active.run.lesson().is_incident() && active.shown_phase == LessonPhase::Preparing
+        });
+        is_preparing || self.has_next_hint()
+    }
+
+    /// Switches to the ordinary views when an incident opens, and back to the stage when it closes. Call once per frame.
+    pub fn track_incident(&mut self) {
+        let is_open = self.open_incident().is_some();
+        if is_open != self.incident.was_open {
+            self.incident = IncidentState {
+                was_open: is_open,
+                ..IncidentState::default()
+            };
+            self.select(SelectedItem::Nothing);
+            if is_open {
+                self.leave_stage();
+            } else {
+                self.show_lesson();
+            }
+        }
+        self.fault_cards.is_hidden = self.hides_diagnosis();
+    }
+}

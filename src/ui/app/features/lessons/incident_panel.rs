@@ -1,0 +1,215 @@
+//! The panel above the ordinary views during an incident: the complaint, a hint, the verdict on a repair, and in the end
+//! the cause.
+
+use egui::{
+    Align, Button, Color32, Frame, Layout, Margin, Panel, Popup, Rect, ScrollArea, Ui, UiBuilder,
+    vec2,
+};
+use klar_lessons::{LessonPhase, LessonRun};
+use klar_widgets::theme::{self, ColorTheme, size, space};
+use klar_widgets::{self as widgets, inline_code_paragraph};
+
+use super::actions::lesson_accepts;
+use super::incident_measures;
+use super::state::LessonInput;
+use crate::context::ViewContext;
+use crate::context::state::DialogKind;
+
+/// A shorter text gets a column as wide as one of this length.
+const MIN_COLUMN_CHARS: usize = 120;
+const ONLY_IN_PRESENT: &str = "Return to the present first";
+
+/// One of the texts that stand side by side.
+struct IncidentColumn {
+    heading: String,
+    color: Color32,
+    text: String,
+}
+
+fn column(heading: impl Into<String>, color: Color32, text: impl Into<String>) -> IncidentColumn {
+    IncidentColumn {
+        heading: heading.into(),
+        color,
+        text: text.into(),
+    }
+}
+
+/// Draws the panel, if an incident is open.
+pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
+    let Some(active) = view.state.open_incident() else {
+        return;
+    };
+    let (theme, run) = (ColorTheme::of(ui), active.run.clone());
+    let is_solved = active.shown_phase == LessonPhase::Answered;
+    let columns = if is_solved {
+        solution_columns(&run, theme)
+    } else {
+        investigation_columns(view, &run, theme)
+    };
+    let margin = Margin::symmetric(space::M as i8, space::XS as i8);
+    Panel::top("incident")
+        .exact_size(incident_measures::panel_height(ui.available_width()))
+        .frame(Frame::new().fill(theme.card).inner_margin(margin))
+        .show(ui, |ui| {
+            ui.spacing_mut().item_spacing.y = 0.0;
+            let row = vec2(ui.available_width(), size::CONTROL);
+            ui.allocate_ui_with_layout(row, Layout::right_to_left(Align::Center), |ui| {
+                draw_header(ui, view, &run, is_solved);
+            });
+            ui.add_space(space::XS);
+            draw_columns(ui, &columns);
+        });
+}
+
+fn solution_columns(run: &LessonRun, theme: &ColorTheme) -> Vec<IncidentColumn> {
+    let (step, in_kafka) = (run.step(), &run.lesson().in_kafka);
+    let cause = format!("✓ {}", run.text(&step.answer));
+    let mut columns = vec![column(cause, theme.ok, run.text(&step.explanation))];
+    if !in_kafka.is_empty() {
+        columns.push(column("In Apache Kafka", theme.muted, in_kafka));
+    }
+    columns
+}
+
+fn investigation_columns(
+    view: &ViewContext<'_>,
+    run: &LessonRun,
+    theme: &ColorTheme,
+) -> Vec<IncidentColumn> {
+    let step = run.step();
+    let complaint = run.text(format!("{} {}", step.intro, step.task).trim());
+    let mut columns = vec![column("Complaint", theme.muted, complaint)];
+    if let Some(nth) = view.state.incident.shown_hint
+        && let Some(hint) = step.hints.get(nth)
+    {
+        let heading = format!("Hint {} of {}", nth + 1, step.hints.len());
+        columns.push(column(heading, theme.accent, run.text(hint)));
+    }
+    columns.extend(repair_status(view, run, theme));
+    if columns.len() == 1 {
+        let text = "Find the cause in the views below, and repair it. klar notices when the system works again.";
+        columns.push(column("Your turn", theme.muted, text));
+    }
+    columns
+}
+
+/// What became of the learner's changes so far.
+fn repair_status(
+    view: &ViewContext<'_>,
+    run: &LessonRun,
+    theme: &ColorTheme,
+) -> Option<IncidentColumn> {
+    let topic = &run.lesson().stage.topic;
+    if view.present.is_some() {
+        let text = "klar checks your repair when you return to the present.";
+        return Some(column("You are looking at the past", theme.muted, text));
+    }
+    if view.snapshot.controller.is_some() && view.snapshot.topic(topic).is_none() {
+        let text = format!("`{topic}` was deleted with its records. Start over creates it again.");
+        return Some(column("Not solved", theme.warning, text));
+    }
+    if let Some(failure) = run.failure() {
+        let text = view.with_data_dir(&failure.sentence());
+        return Some(column("The change failed", theme.bad, text));
+    }
+    // A change passes through states that would be wrong repairs.
+    if let Some(reason) = run.refusal().filter(|_| !run.has_pending_actions()) {
+        return Some(column("Not solved", theme.warning, reason));
+    }
+    let button = run.step().buttons.get(view.state.incident.last_change?)?;
+    if run.has_pending_actions() {
+        let change = run.text(&button.label);
+        return Some(column("Applying your change…", theme.muted, change));
+    }
+    let text = "klar keeps checking whether the system works again.";
+    Some(column("Changed, but not solved so far", theme.muted, text))
+}
+
+/// Divides the width by the lengths of the texts, so that they take about the same number of lines.
+fn draw_columns(ui: &mut Ui, columns: &[IncidentColumn]) {
+    let weight = |one: &IncidentColumn| one.text.chars().count().max(MIN_COLUMN_CHARS) as f32;
+    let area = ui.available_rect_before_wrap();
+    let unit = (area.width() + space::L) / columns.iter().map(weight).sum::<f32>();
+    let mut left = area.left();
+    for one in columns {
+        let pitch = (unit * weight(one)).floor();
+        let rect = Rect::from_x_y_ranges(left..=left + pitch - space::L, area.y_range());
+        left += pitch;
+        let mut ui = ui.new_child(UiBuilder::new().max_rect(rect));
+        let scroll = ScrollArea::vertical().id_salt(&one.heading);
+        scroll.auto_shrink(false).show(&mut ui, |ui| {
+            inline_code_paragraph(ui, &one.heading, &theme::heading(), one.color);
+            inline_code_paragraph(ui, &one.text, &theme::body(), ColorTheme::of(ui).text);
+        });
+    }
+}
+
+/// Draws the controls from the right, and the title in the space that is left.
+fn draw_header(ui: &mut Ui, view: &mut ViewContext<'_>, run: &LessonRun, is_solved: bool) {
+    for (label, input) in [
+        ("Leave", LessonInput::Leave),
+        ("Start over", LessonInput::StartOver),
+    ] {
+        if widgets::button_if(ui, lesson_accepts(view, input), label, ONLY_IN_PRESENT).clicked() {
+            view.state.send_lesson_input(input);
+        }
+    }
+    ui.add_space(space::M);
+    if is_solved {
+        let can_continue = lesson_accepts(view, LessonInput::Continue);
+        if widgets::primary_button_if(ui, can_continue, "Continue").clicked() {
+            view.state.send_lesson_input(LessonInput::Continue);
+        }
+        let has_code = run.lesson().code.programs().next().is_some();
+        if has_code && widgets::button(ui, "Show code").clicked() {
+            view.state.dialog = Some(DialogKind::LessonCode);
+        }
+    } else {
+        draw_change_menu(ui, view, run);
+        draw_hint_buttons(ui, view);
+    }
+    ui.with_layout(Layout::left_to_right(Align::Center), |ui| {
+        let color = ColorTheme::of(ui).text;
+        widgets::elided_label(ui, &run.lesson().title, theme::headline(), color);
+    });
+}
+
+/// The task's buttons are in a menu, because their labels suggest causes.
+fn draw_change_menu(ui: &mut Ui, view: &mut ViewContext<'_>, run: &LessonRun) {
+    let buttons = &run.step().buttons;
+    if buttons.is_empty() {
+        return;
+    }
+    Popup::menu(&widgets::button(ui, "Change an application…")).show(|ui| {
+        ui.set_width(incident_measures::MENU_WIDTH);
+        for (nth, button) in buttons.iter().enumerate() {
+            let input = LessonInput::Press(nth, None);
+            let entry = Button::new(run.text(&button.label).replace('`', ""));
+            let entry = entry.wrap().min_size(vec2(0.0, size::CONTROL));
+            let entry = ui.add_enabled(lesson_accepts(view, input), entry);
+            let why_not = "This change does not apply at the moment";
+            if entry.on_disabled_hover_text(why_not).clicked() {
+                view.state.send_lesson_input(input);
+                view.state.incident.last_change = Some(nth);
+                ui.close();
+            }
+        }
+        widgets::divider(ui);
+        let others = "Topics, offsets and brokers are changed in their own views.";
+        widgets::small_wrapped(ui, others);
+    });
+}
+
+fn draw_hint_buttons(ui: &mut Ui, view: &mut ViewContext<'_>) {
+    let has_next = view.state.has_next_hint();
+    if widgets::button_if(ui, has_next, "Show a hint", "There are no more hints").clicked() {
+        view.state.show_next_hint();
+    }
+    let incident = &mut view.state.incident;
+    for nth in (0..incident.requested_hints).rev() {
+        let is_shown = incident.shown_hint == Some(nth);
+        if widgets::small_choice(ui, is_shown, &format!("Hint {}", nth + 1)).clicked() {
+            incident.shown_hint = (!is_shown).then_some(nth);
+        }
+    }
+}

@@ -1,0 +1,24 @@
+//! The course: experiments on their stage, incidents and reviews.
+
+pub mod actions;
+pub mod client_filter;
+pub mod code_dialog;
+mod conflicts;
+pub mod course;
+pub mod frame;
+pub mod incident;
+mod incident_measures;
+pub mod incident_panel;
+pub mod leftovers;
+pub mod panel;
+pub mod progress;
+mod query;
+mod review;
+pub mod review_page;
+mod schema_stage;
+mod stage;
+pub mod stage_measures;
+mod stage_memory;
+pub mod state;
+mod step;
+pub mod transcript;

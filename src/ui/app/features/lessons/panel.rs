@@ -1,0 +1,342 @@
+//! The panel that guides the user through a lesson: the background, the question, and the answer once it has happened.
+//!
+//! A clicked control stays in place: the guesses are marked where they stand, and the answer appears below them.
+
+use egui::{Align, CornerRadius, Frame, Label, Layout, Margin, RichText, ScrollArea, Stroke, Ui};
+use klar_base::word_lists::join_with_or;
+use klar_lessons::{ButtonPlace, LessonPhase};
+use klar_model::{Command, Failure, FailureKind};
+use klar_widgets::theme::{self, ColorTheme, radius, size, space};
+use klar_widgets::{self as widgets, inline_code_paragraph};
+
+use super::query::LessonStall;
+use super::state::{ActiveLesson, LessonController, LessonInput, PendingLesson, next_in_course};
+use super::step;
+use crate::context::ViewContext;
+use crate::context::state::DialogKind;
+
+/// The tooltip of a disabled button.
+const DISABLED_HINT: &str = "Only while the experiment is running";
+/// The opacity of a tinted card's background.
+const TINT_OPACITY: f32 = 0.12;
+
+/// Draws the current lesson.
+pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
+    if !view.state.shows_stage() && widgets::link(ui, "← Back to the stage").clicked() {
+        view.state.show_lesson();
+    }
+    let lessons = &view.state.lessons;
+    let presenter = &view.state.presenter;
+    let marked = presenter.is_on.then_some(presenter.marked_answer);
+    let mut input = draw_footer(ui, lessons, view.state.is_review_next());
+    input = input.or(draw_progress(ui, lessons));
+    let (mut remedy, mut wants_code) = (None, false);
+    let step = lessons.active().map(ActiveLesson::shown_step_index);
+    // An answer that appears below the visible part is scrolled into view.
+    let area = ScrollArea::vertical().id_salt(step).stick_to_bottom(true);
+    area.auto_shrink([false, false]).show(ui, |ui| {
+        // Space for the floating scroll bar.
+        ui.set_max_width(ui.available_width() - space::S);
+        let in_body = match (lessons.active(), lessons.pending()) {
+            (Some(active), _) => draw_current_step(ui, view, active, marked),
+            (None, Some(next)) => draw_pending(ui, next, lessons),
+            (None, None) => None,
+        };
+        input = input.or(in_body);
+        remedy = lessons.stall().and_then(|stall| draw_stall(ui, stall));
+        wants_code = lessons
+            .active()
+            .is_some_and(|active| draw_code_link(ui, active));
+    });
+    if wants_code {
+        view.state.dialog = Some(DialogKind::LessonCode);
+    }
+    if let Some(command) = remedy {
+        view.send(command);
+    }
+    if let Some(input) = input {
+        view.state.send_lesson_input(input);
+    }
+}
+
+/// Draws the progress of a lesson that has several steps.
+fn draw_progress(ui: &mut Ui, lessons: &LessonController) -> Option<LessonInput> {
+    let active = lessons
+        .active()
+        .filter(|active| active.run.lesson().steps.len() > 1)?;
+    let current = active.transcript();
+    let steps = active.earlier_steps.iter().chain([&current]);
+    let mut results: Vec<_> = steps.map(|step| step.is_right()).collect();
+    results.resize(current.lesson.steps.len(), None);
+    let can_go_back = lessons.accepts(LessonInput::Back);
+    step::draw_progress(ui, &results, active.shown_step_index(), can_go_back)
+}
+
+/// Draws the buttons that are present throughout a lesson.
+fn draw_footer(
+    ui: &mut Ui,
+    lessons: &LessonController,
+    is_review_next: bool,
+) -> Option<LessonInput> {
+    // Match the width of the content above, which leaves space for its scroll bar.
+    let margin = Margin {
+        left: 0,
+        ..Margin::same(space::S as i8)
+    };
+    let mut input = None;
+    let mut offer =
+        |response: egui::Response, offered| input = input.or(response.clicked().then_some(offered));
+    let footer = egui::Panel::bottom("lesson footer").show_separator_line(false);
+    footer
+        .frame(Frame::new().inner_margin(margin))
+        .show(ui, |ui| {
+            ui.horizontal(|ui| {
+                let can_restart = lessons.accepts(LessonInput::StartOver);
+                offer(
+                    widgets::button_if(ui, can_restart, "Start over", DISABLED_HINT),
+                    LessonInput::StartOver,
+                );
+                ui.with_layout(Layout::right_to_left(Align::Center), |ui| {
+                    if lessons.accepts(LessonInput::Skip) {
+                        return offer(widgets::button(ui, "Skip"), LessonInput::Skip);
+                    }
+                    let last = lessons.active().filter(|active| active.is_last_step());
+                    let label = match last.map(|active| next_in_course(active.run.lesson())) {
+                        None => "Next",
+                        Some(_) if is_review_next => "Next: review",
+                        Some(next) => step::continue_label(next),
+                    };
+                    let can_continue = lessons.accepts(LessonInput::Continue);
+                    offer(
+                        widgets::primary_button_if(ui, can_continue, label),
+                        LessonInput::Continue,
+                    );
+                });
+            });
+        });
+    input
+}
+
+/// Draws the current step. `marked` is the guess highlighted with the arrow keys in presenter mode.
+fn draw_current_step(
+    ui: &mut Ui,
+    view: &ViewContext<'_>,
+    active: &ActiveLesson,
+    marked: Option<usize>,
+) -> Option<LessonInput> {
+    let (run, phase) = (&active.run, active.shown_phase);
+    let is_stalled = view.state.lessons.stall().is_some();
+    if let Some(earlier) = active.reread_step() {
+        step::draw_earlier(ui, earlier);
+        return None;
+    }
+    let mut input = None;
+    match phase {
+        LessonPhase::Preparing if run.failure().is_none() && !is_stalled => {
+            draw_muted(ui, "Setting up…")
+        }
+        LessonPhase::Preparing => {}
+        LessonPhase::Leaving | LessonPhase::Left => {
+            draw_muted(
+                ui,
+                "Cleaning up: klar removes the experiment's topics and restarts its brokers.",
+            );
+        }
+        _ if run.step().is_task() => input = draw_task(ui, active, view.state.shows_stage()),
+        // The question reappears once the missing broker is back.
+        LessonPhase::Asking if is_stalled => {}
+        _ => input = draw_question(ui, active, marked),
+    }
+    if phase == LessonPhase::Answered {
+        draw_answer(ui, active);
+    }
+    if let Some(failure) = run.failure()
+        && draw_failure(ui, view, failure)
+    {
+        input = Some(LessonInput::TryAgain);
+    }
+    input
+}
+
+fn draw_muted(ui: &mut Ui, text: &str) {
+    inline_code_paragraph(ui, text, &theme::stage_body(), ColorTheme::of(ui).muted);
+}
+
+fn draw_question(ui: &mut Ui, active: &ActiveLesson, marked: Option<usize>) -> Option<LessonInput> {
+    let (run, step, phase) = (&active.run, active.run.step(), active.shown_phase);
+    let transcript = active.transcript();
+    step::draw_text(ui, &transcript, &step.intro);
+    let input = step::draw_question(ui, &transcript, marked);
+    match phase {
+        LessonPhase::Asking if marked.is_some() => {
+            _ = widgets::small(ui, "Pick a guess with ↑ and ↓, and try it with →.")
+        }
+        LessonPhase::Asking => _ = widgets::small(ui, "Take a guess, and klar tries it."),
+        LessonPhase::Acting if run.failure().is_none() => {
+            match run.text(&step.waiting_for).as_str() {
+                "" => draw_muted(ui, "Trying it…"),
+                awaited => draw_muted(ui, &format!("Waiting for {awaited}…")),
+            }
+        }
+        _ => {}
+    }
+    input
+}
+
+/// Draws what the learner is to do, with the buttons that are not on the stage.
+fn draw_task(ui: &mut Ui, active: &ActiveLesson, is_on_stage: bool) -> Option<LessonInput> {
+    let (theme, run) = (ColorTheme::of(ui), &active.run);
+    let step = run.step();
+    inline_code_paragraph(ui, "Your turn", &theme::headline(), theme.accent);
+    for text in [&step.intro, &step.task]
+        .into_iter()
+        .filter(|text| !text.is_empty())
+    {
+        inline_code_paragraph(ui, &run.text(text), &theme::stage_body(), theme.text);
+    }
+    let mut input = None;
+    for (nth, button) in step.buttons.iter().enumerate() {
+        let label = run.text(&button.label).replace('`', "");
+        if button.on == ButtonPlace::Task
+            && widgets::primary_button_if(ui, run.can_press(nth), &label).clicked()
+        {
+            input = Some(LessonInput::Press(nth, None));
+        }
+    }
+    if !is_on_stage
+        && (step.form.is_some() || step.buttons.iter().any(|one| one.on != ButtonPlace::Task))
+    {
+        widgets::small_wrapped(ui, "The controls for this are on the stage.");
+    }
+    if let Some(reason) = run.refusal() {
+        tinted_card(ui, theme.warning, |ui| {
+            widgets::heading(ui, "Not yet");
+            inline_code_paragraph(ui, &reason, &theme::body(), theme.text);
+        });
+    }
+    input
+}
+
+fn draw_answer(ui: &mut Ui, active: &ActiveLesson) {
+    step::draw_answer(ui, &active.transcript());
+    let in_kafka = active.run.lesson().in_kafka.trim();
+    if active.is_last_step() && !in_kafka.is_empty() {
+        let theme = ColorTheme::of(ui);
+        tinted_card(ui, theme.accent, |ui| {
+            widgets::heading(ui, "In Apache Kafka");
+            inline_code_paragraph(ui, in_kafka, &theme::body(), theme.text);
+        });
+    }
+}
+
+/// Offers the lesson's programs at its last step. Returns true if the link was clicked.
+fn draw_code_link(ui: &mut Ui, active: &ActiveLesson) -> bool {
+    let clients: Vec<&str> = active
+        .run
+        .lesson()
+        .code
+        .programs()
+        .map(|(client, _)| client)
+        .collect();
+    let is_at_end = active.run.is_hands_on() || active.shown_phase == LessonPhase::Answered;
+    if clients.is_empty() || !active.is_last_step() || !is_at_end {
+        return false;
+    }
+    let names = join_with_or(clients);
+    ui.add_space(space::XS);
+    widgets::link(ui, &format!("Do this with {names}")).clicked()
+}
+
+/// Explains why the lesson cannot continue by itself. Returns the command that fixes it, if the user clicked its
+/// button.
+fn draw_stall(ui: &mut Ui, stall: &LessonStall) -> Option<Command> {
+    let theme = ColorTheme::of(ui);
+    tinted_card(ui, theme.warning, |ui| {
+        inline_code_paragraph(ui, &stall.title, &theme::heading(), theme.text);
+        inline_code_paragraph(ui, stall.explanation, &theme::body(), theme.text);
+        let (name, command) = stall.remedy.as_ref()?;
+        let wanted = widgets::primary_button(ui, name).clicked();
+        wanted.then(|| command.clone())
+    })
+}
+
+/// Explains why the lesson failed. Returns true if the user wants to retry.
+fn draw_failure(ui: &mut Ui, view: &ViewContext<'_>, failure: &Failure) -> bool {
+    let theme = ColorTheme::of(ui);
+    tinted_card(ui, theme.bad, |ui| {
+        let name = RichText::new(&failure.name).font(theme::heading());
+        ui.add(Label::new(name.color(theme.bad)).wrap());
+        inline_code_paragraph(
+            ui,
+            &view.with_data_dir(&failure.sentence()),
+            &theme::body(),
+            theme.text,
+        );
+        if failure.kind().is_some_and(FailureKind::is_not_found) {
+            widgets::paragraph(
+                ui,
+                "The experiment needs it. Press Start over to create it again.",
+            );
+            return false;
+        }
+        // During a task, the learner's own controls try again.
+        view.state.lessons.accepts(LessonInput::TryAgain)
+            && widgets::button(ui, "Try again").clicked()
+    })
+}
+
+/// Draws a card tinted in a colour that signals success, a warning or a failure.
+fn tinted_card<R>(ui: &mut Ui, color: egui::Color32, content: impl FnOnce(&mut Ui) -> R) -> R {
+    let drawn = Frame::new()
+        .fill(color.gamma_multiply(TINT_OPACITY))
+        .stroke(Stroke::new(size::LINE, color.gamma_multiply(0.6)))
+        .corner_radius(CornerRadius::same(radius::CARD))
+        .inner_margin(Margin::same(space::M as i8))
+        .show(ui, |ui| {
+            ui.set_width(ui.available_width());
+            ui.spacing_mut().item_spacing.y = space::XS;
+            content(ui)
+        });
+    drawn.inner
+}
+
+/// Draws a lesson that has not begun: what it is about, and what blocks it.
+fn draw_pending(
+    ui: &mut Ui,
+    next: &PendingLesson,
+    lessons: &LessonController,
+) -> Option<LessonInput> {
+    let theme = ColorTheme::of(ui);
+    ui.add_space(space::S);
+    inline_code_paragraph(ui, &next.lesson.title, &theme::headline(), theme.text);
+    let Some(obstacle) = &next.obstacle else {
+        draw_muted(ui, "Starting…");
+        return None;
+    };
+    if next.elsewhere {
+        draw_muted(ui, "It opens in another window.");
+        return None;
+    }
+    tinted_card(ui, theme.warning, |ui| {
+        inline_code_paragraph(ui, &obstacle.message, &theme::body(), theme.text);
+    });
+    let mut input = None;
+    let can_separate = lessons.accepts(LessonInput::StartElsewhere);
+    if widgets::primary_button_if(ui, can_separate, "Use a separate cluster").clicked() {
+        input = Some(LessonInput::StartElsewhere);
+    }
+    widgets::small_wrapped(
+        ui,
+        "It opens in another window and is deleted when you close that window.",
+    );
+    if !obstacle.deletions.is_empty() && widgets::danger_button(ui, "Delete and start").clicked() {
+        input = Some(LessonInput::DeleteAndStart);
+    }
+    let can_start = lessons.accepts(LessonInput::StartAnyway);
+    if obstacle.can_override
+        && widgets::button_if(ui, can_start, "Start here anyway", DISABLED_HINT).clicked()
+    {
+        input = Some(LessonInput::StartAnyway);
+    }
+    input
+}

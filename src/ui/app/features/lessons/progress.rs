@@ -1,0 +1,131 @@
+//! The learner's saved progress in the built-in course: what was seen, and how each question was last answered.
+
+use std::sync::Arc;
+
+use klar_lessons::{Lesson, LessonFacts, LessonPhase};
+use serde::{Deserialize, Serialize};
+
+use super::state::ALL_LESSONS;
+use super::transcript::StepTranscript;
+use crate::context::state::UiPreferences;
+
+/// The latest result of one step. There is at most one for each step of the course.
+#[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct SavedAnswer {
+    /// The lesson's number.
+    lesson: u32,
+    step: usize,
+    /// The result is ignored if a later release asks something else in this step.
+    question: String,
+    is_right: bool,
+    facts: LessonFacts,
+}
+
+/// How far the learner has got with a lesson.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum LessonProgress {
+    NotSeen,
+    /// The learner has reached the last step.
+    Seen,
+    /// It was seen, and every question was answered right or the incident was solved.
+    Passed,
+}
+
+impl UiPreferences {
+    /// Whether the user has reached the last step of a lesson, in this release or an earlier one.
+    pub fn has_completed(&self, lesson: &Lesson) -> bool {
+        lesson
+            .titles()
+            .any(|title| self.lessons_seen.contains(title))
+    }
+
+    pub fn progress(&self, lesson: &Lesson) -> LessonProgress {
+        let (right, all) = self.score(lesson);
+        match self.has_completed(lesson) {
+            false => LessonProgress::NotSeen,
+            true if right == all => LessonProgress::Passed,
+            true => LessonProgress::Seen,
+        }
+    }
+
+    /// How many of these lessons were seen, and how many of those were passed.
+    pub fn seen_and_passed(&self, lessons: &[Arc<Lesson>]) -> (usize, usize) {
+        let seen = lessons.iter().filter(|one| self.has_completed(one));
+        let is_passed = |one: &&Arc<Lesson>| self.progress(one) == LessonProgress::Passed;
+        (seen.clone().count(), seen.filter(is_passed).count())
+    }
+
+    /// How many of a lesson's questions were answered right, and how many it has. An incident counts as one.
+    fn score(&self, lesson: &Lesson) -> (usize, usize) {
+        let counts = |index: &usize| lesson.is_incident() || !lesson.steps[*index].is_task();
+        let steps = (0..lesson.steps.len()).filter(counts);
+        let answers = steps
+            .clone()
+            .filter_map(|index| self.saved_answer(lesson, index));
+        (answers.filter(|one| one.is_right).count(), steps.count())
+    }
+
+    fn saved_answer(&self, lesson: &Lesson, index: usize) -> Option<&SavedAnswer> {
+        self.lesson_answers.iter().find(|saved| {
+            (Some(saved.lesson), saved.step) == (lesson.number, index)
+                && saved.question == lesson.steps[index].question
+        })
+    }
+
+    /// Saves the result of a built-in lesson's step, if it has one.
+    pub fn save_answer(&mut self, transcript: &StepTranscript) {
+        let lesson = &transcript.lesson;
+        let (Some(number), None, Some(is_right)) =
+            (lesson.number, &lesson.path, transcript.is_right())
+        else {
+            return;
+        };
+        let answers = &mut self.lesson_answers;
+        answers.retain(|saved| (saved.lesson, saved.step) != (number, transcript.index));
+        answers.push(SavedAnswer {
+            lesson: number,
+            step: transcript.index,
+            question: transcript.step().question.clone(),
+            is_right,
+            facts: transcript.facts.clone(),
+        });
+    }
+
+    /// The values that were measured in a step, if they are all that its texts need.
+    pub fn saved_facts(&self, lesson: &Lesson, index: usize) -> Option<&LessonFacts> {
+        let (facts, step) = (
+            &self.saved_answer(lesson, index)?.facts,
+            &lesson.steps[index],
+        );
+        let texts = [
+            &step.intro,
+            &step.review_context,
+            &step.question,
+            &step.answer,
+            &step.explanation,
+        ];
+        let mut texts = texts.into_iter().chain(&step.guesses);
+        texts.all(|text| facts.can_fill(text)).then_some(facts)
+    }
+
+    /// The questions of a chapter whose latest answer was wrong, ready to be asked again.
+    pub fn missed_questions(&self, chapter: &str) -> Vec<StepTranscript> {
+        let missed = |lesson: &Arc<Lesson>, index: usize| {
+            self.saved_answer(lesson, index)
+                .filter(|saved| !saved.is_right)?;
+            Some(StepTranscript {
+                lesson: Arc::clone(lesson),
+                index,
+                facts: self.saved_facts(lesson, index)?.clone(),
+                seed: 0,
+                guess: None,
+                phase: LessonPhase::Asking,
+            })
+        };
+        let lessons = ALL_LESSONS.iter().filter(|one| one.chapter == chapter);
+        lessons
+            .flat_map(|one| (0..one.steps.len()).filter_map(move |index| missed(one, index)))
+            .collect()
+    }
+}

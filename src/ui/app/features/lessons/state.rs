@@ -1,0 +1,641 @@
+//! The running lesson: when it begins, which part is shown, and what follows it.
+//!
+//! The engine (`klar_lessons`) sees the current snapshot once per frame and sends its own commands. The panel
+//! and the keyboard only pass a [`LessonInput`] to it.
+
+use std::sync::{Arc, LazyLock};
+
+use klar_base::ids::Time;
+use klar_lessons::{Lesson, LessonPhase, LessonRecord, LessonRun, SendCommand, StageLayout};
+use klar_model::{ClusterSnapshot, Command};
+
+use super::conflicts::client_took_topic;
+use super::leftovers::{ConfirmedDeletions, LessonLeftovers, MAX_CLEANUP_ATTEMPTS};
+use super::query::{LessonObstacle, LessonStall, lacks_brokers};
+use super::review::ChapterReview;
+use super::stage_memory::StageMemory;
+use super::transcript::StepTranscript;
+use crate::context::sent_command::SentCommand;
+use crate::context::state::{UiState, ViewKey};
+
+/// The built-in lessons, in the order of the course.
+pub static ALL_LESSONS: LazyLock<Vec<Arc<Lesson>>> =
+    LazyLock::new(|| klar_lessons::all().into_iter().map(Arc::new).collect());
+
+/// How long the cluster gets to settle after a lesson, before the window removes the leftovers itself.
+const SETTLE_MS: i64 = 2_000;
+
+/// User input to the visible lesson.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum LessonInput {
+    /// Chooses a guess by its position on the screen.
+    Guess(usize),
+    /// Presses a task's button by its index, with the id of the consumer or broker that it is on.
+    Press(usize, Option<i64>),
+    /// Sends what is typed in a task's form.
+    SendRecord,
+    Continue,
+    /// Shows the text of the previous step.
+    Back,
+    /// Continues without finishing the task.
+    Skip,
+    TryAgain,
+    StartOver,
+    Leave,
+    /// Starts the lesson although it affects other users of the cluster.
+    StartAnyway,
+    /// Deletes the topics and groups whose names the lesson needs, and starts it.
+    DeleteAndStart,
+    /// Starts the lesson in another klar instance, on a cluster that nobody else uses.
+    StartElsewhere,
+}
+
+/// The built-in lesson with this number or title. The term that a title begins with is enough.
+///
+/// # Errors
+/// If there is no such lesson. The message lists the existing ones.
+pub fn find(wanted: &str) -> Result<Arc<Lesson>, String> {
+    let is_it = |lesson: &&Arc<Lesson>| {
+        let term = lesson.title.split(':').next();
+        let mut names = lesson.titles().chain(term);
+        wanted.parse().ok() == lesson.number || names.any(|name| name.eq_ignore_ascii_case(wanted))
+    };
+    ALL_LESSONS.iter().find(is_it).cloned().ok_or_else(|| {
+        let line = |lesson: &Arc<Lesson>| format!("\n  {:>2}  {}", lesson.number.unwrap_or(0), lesson.title);
+        let all: String = ALL_LESSONS.iter().map(line).collect();
+        format!("there is no experiment or lesson file \u{201c}{wanted}\u{201d}. The experiments are:{all}")
+    })
+}
+
+/// The lesson that follows one in the course. A teacher's own lesson has none.
+pub fn next_in_course(lesson: &Arc<Lesson>) -> Option<&'static Arc<Lesson>> {
+    let mut from_here = ALL_LESSONS
+        .iter()
+        .skip_while(|one| !Arc::ptr_eq(one, lesson));
+    from_here.nth(1)
+}
+
+/// `Basics · 2 of 4`, for a built-in lesson.
+pub fn place_in_chapter(lesson: &Arc<Lesson>) -> Option<String> {
+    let chapter = || {
+        ALL_LESSONS
+            .iter()
+            .filter(|one| one.chapter == lesson.chapter)
+    };
+    let nth = chapter().position(|one| Arc::ptr_eq(one, lesson))?;
+    Some(format!(
+        "{} · {} of {}",
+        lesson.chapter,
+        nth + 1,
+        chapter().count()
+    ))
+}
+
+/// A lesson that has started.
+#[derive(Debug, Clone)]
+pub struct ActiveLesson {
+    pub run: LessonRun,
+    /// The phase that the panel shows. A change within a second of a click is delayed, so that nothing moves under the
+    /// pointer.
+    pub shown_phase: LessonPhase,
+    pub memory: StageMemory,
+    /// What is typed in the task's form.
+    pub form: LessonRecord,
+    pub earlier_steps: Vec<StepTranscript>,
+    /// How far the learner has gone back to read an earlier step. The run stays at the current one.
+    pub steps_back: usize,
+}
+
+/// A lesson that was requested and has not started.
+#[derive(Debug, Clone)]
+pub struct PendingLesson {
+    pub lesson: Arc<Lesson>,
+    pub obstacle: Option<LessonObstacle>,
+    /// Ignore obstacles that can be overridden.
+    start_anyway: bool,
+    deletions: ConfirmedDeletions,
+    /// It continues in another klar instance.
+    pub elsewhere: bool,
+    /// Its panel closes once the click guard has expired.
+    is_dismissed: bool,
+}
+
+/// The running lesson and the pending one.
+#[derive(Debug, Clone, Default)]
+pub struct LessonController {
+    active: Option<ActiveLesson>,
+    pending: Option<PendingLesson>,
+    pub review: Option<ChapterReview>,
+    /// Why the lesson cannot continue by itself. Not updated within a second of a click.
+    stall: Option<LessonStall>,
+    /// A lesson that another klar instance should start.
+    elsewhere: Option<Arc<Lesson>>,
+    /// The pending command that removes a lesson's leftovers.
+    removal: Option<(Command, SentCommand)>,
+    /// The time from which the window removes leftovers itself.
+    settled_at: Time,
+    /// How often groups that could not be removed yet were checked.
+    cleanup_attempts: u32,
+    /// The selection may refer to something that the last lesson removed.
+    selection_may_be_stale: bool,
+    /// A lesson has run in this window.
+    has_run: bool,
+}
+
+impl ActiveLesson {
+    fn begin(lesson: Arc<Lesson>, snapshot: &Arc<ClusterSnapshot>) -> ActiveLesson {
+        ActiveLesson {
+            form: lesson.steps[0].form.clone().unwrap_or_default(),
+            run: LessonRun::begin(lesson, snapshot),
+            shown_phase: LessonPhase::Preparing,
+            memory: StageMemory::default(),
+            earlier_steps: Vec::new(),
+            steps_back: 0,
+        }
+    }
+
+    pub fn is_last_step(&self) -> bool {
+        self.shown_step_index() + 1 == self.run.lesson().steps.len()
+    }
+
+    /// Whether the lesson's changes are being rolled back or have been.
+    pub fn is_leaving(&self) -> bool {
+        matches!(self.run.phase(), LessonPhase::Leaving | LessonPhase::Left)
+    }
+
+    fn accepts(&self, input: LessonInput) -> bool {
+        let is_asking = self.shown_phase == LessonPhase::Asking && self.steps_back == 0;
+        match input {
+            LessonInput::Back => self.shown_step_index() > 0 && !self.is_leaving(),
+            LessonInput::Continue if self.reread_step().is_some() => true,
+            LessonInput::Guess(nth) => {
+                is_asking
+                    && self.run.missing_broker().is_none()
+                    && nth < self.run.step().guesses.len()
+            }
+            LessonInput::Press(nth, _) => self.run.can_press(nth),
+            LessonInput::SendRecord => self.run.is_hands_on(),
+            LessonInput::Continue => {
+                self.shown_phase == LessonPhase::Answered && !self.is_leaving()
+            }
+            LessonInput::Skip => is_asking && self.run.is_hands_on(),
+            LessonInput::TryAgain => self.run.failure().is_some() && !self.run.is_hands_on(),
+            LessonInput::StartOver => !self.is_leaving(),
+            LessonInput::Leave => !self.is_leaving() || self.run.will_start_over(),
+            LessonInput::StartAnyway | LessonInput::StartElsewhere => false,
+            LessonInput::DeleteAndStart => false,
+        }
+    }
+
+    /// Passes input to the run. The shown phase changes at once, because by the next frame the run may be further than
+    /// the panel may show.
+    fn handle_input(&mut self, input: LessonInput) {
+        let steps_back = std::mem::take(&mut self.steps_back);
+        match input {
+            LessonInput::Back => return self.steps_back = steps_back + 1,
+            LessonInput::Continue if steps_back > 0 => return self.steps_back = steps_back - 1,
+            LessonInput::Guess(nth) => self.run.guess(self.transcript().guess_order()[nth]),
+            LessonInput::Press(nth, clicked) => return self.run.press(nth, clicked),
+            LessonInput::SendRecord => return self.run.send_record(self.form.clone()),
+            LessonInput::Continue | LessonInput::Skip => {
+                self.earlier_steps.push(self.transcript());
+                self.run.next_step();
+            }
+            LessonInput::TryAgain => return self.run.try_again(),
+            LessonInput::StartOver => self.run.start_over(),
+            LessonInput::Leave => self.run.leave(),
+            LessonInput::StartAnyway | LessonInput::StartElsewhere => return,
+            LessonInput::DeleteAndStart => return,
+        }
+        self.shown_phase = self.run.phase();
+        self.form = self.run.step().form.clone().unwrap_or_default();
+    }
+
+    fn observe(
+        &mut self,
+        snapshot: &Arc<ClusterSnapshot>,
+        is_guarded: bool,
+        send: SendCommand<'_>,
+    ) {
+        let was_leaving = self.is_leaving();
+        self.run.advance(snapshot, send);
+        let phase = self.run.phase();
+        let is_idle = matches!(
+            phase,
+            LessonPhase::Asking | LessonPhase::Answered | LessonPhase::Left
+        );
+        if !is_guarded || !is_idle {
+            self.shown_phase = phase;
+        }
+        if was_leaving {
+            // The lesson may start over.
+            (self.earlier_steps, self.steps_back) = (Vec::new(), 0);
+            self.memory = StageMemory::default();
+            self.form = self.run.step().form.clone().unwrap_or_default();
+        } else {
+            self.memory.observe(&self.run, snapshot);
+        }
+    }
+}
+
+impl PendingLesson {
+    fn new(lesson: Arc<Lesson>) -> PendingLesson {
+        PendingLesson {
+            lesson,
+            obstacle: None,
+            start_anyway: false,
+            deletions: ConfirmedDeletions::default(),
+            elsewhere: false,
+            is_dismissed: false,
+        }
+    }
+
+    fn accepts(&self, input: LessonInput) -> bool {
+        let obstacle = self.obstacle.as_ref().filter(|_| !self.is_dismissed);
+        match input {
+            LessonInput::StartAnyway => obstacle.is_some_and(|obstacle| obstacle.can_override),
+            LessonInput::DeleteAndStart => obstacle.is_some_and(|one| !one.deletions.is_empty()),
+            LessonInput::StartElsewhere => obstacle.is_some(),
+            LessonInput::Leave => !self.is_dismissed,
+            _ => false,
+        }
+    }
+}
+
+impl LessonController {
+    pub fn active(&self) -> Option<&ActiveLesson> {
+        self.active.as_ref()
+    }
+
+    /// The lesson that starts once it has no obstacle.
+    pub fn pending(&self) -> Option<&PendingLesson> {
+        self.pending.as_ref()
+    }
+
+    /// Why the visible lesson cannot continue by itself.
+    pub fn stall(&self) -> Option<&LessonStall> {
+        self.stall.as_ref()
+    }
+
+    /// Checks whether the lesson waits for something that cannot happen.
+    fn find_stall(&self, snapshot: &ClusterSnapshot) -> Option<LessonStall> {
+        let run = self.active.as_ref().map(|active| &active.run);
+        let missing = run.and_then(LessonRun::missing_broker);
+        let waits = match (run, &self.pending) {
+            (Some(run), _) => {
+                let is_idle = matches!(run.phase(), LessonPhase::Asking | LessonPhase::Answered);
+                let needs_time = missing.is_some() || !is_idle || run.is_hands_on();
+                needs_time && !run.wants_time_paused()
+            }
+            (None, Some(next)) => next.obstacle.is_none() && !next.is_dismissed,
+            (None, None) => false,
+        };
+        if waits && snapshot.pace.paused {
+            return Some(LessonStall::time_paused());
+        }
+        missing.map(|broker| LessonStall::broker_unavailable(broker, snapshot))
+    }
+
+    /// The running lesson, or else the one that waits to start.
+    pub fn visible(&self) -> Option<&Arc<Lesson>> {
+        let active = self.active.as_ref().map(|active| active.run.lesson());
+        active.or(self.pending.as_ref().map(|next| &next.lesson))
+    }
+
+    /// Keeps what is typed in the task's form.
+    pub fn set_form(&mut self, form: LessonRecord) {
+        if let Some(active) = &mut self.active {
+            active.form = form;
+        }
+    }
+
+    /// Whether this input is accepted now.
+    pub fn accepts(&self, input: LessonInput) -> bool {
+        match (&self.active, &self.pending) {
+            // The answers are hidden while the lesson is stalled.
+            (Some(_), _) if matches!(input, LessonInput::Guess(_)) && self.stall.is_some() => false,
+            (Some(active), _) => active.accepts(input),
+            (None, Some(next)) => next.accepts(input),
+            (None, None) => false,
+        }
+    }
+
+    /// Handles the input, if it is accepted now.
+    pub fn handle_input(&mut self, input: LessonInput) {
+        if !self.accepts(input) {
+            return;
+        }
+        if let Some(active) = &mut self.active {
+            if matches!(input, LessonInput::Continue | LessonInput::Skip) && active.is_last_step() {
+                let next = next_in_course(active.run.lesson());
+                self.pending = next.cloned().map(PendingLesson::new);
+            }
+            active.handle_input(input);
+        } else if let Some(next) = &mut self.pending {
+            if let Some(obstacle) = next
+                .obstacle
+                .take_if(|_| input == LessonInput::DeleteAndStart)
+            {
+                next.deletions = ConfirmedDeletions::new(obstacle.deletions);
+                return;
+            }
+            next.start_anyway |= input == LessonInput::StartAnyway;
+            next.elsewhere |= input == LessonInput::StartElsewhere;
+            next.is_dismissed |= input != LessonInput::StartAnyway;
+            self.elsewhere = next.elsewhere.then(|| Arc::clone(&next.lesson));
+        }
+    }
+
+    /// Takes the lesson that another klar instance should start.
+    pub fn take_elsewhere(&mut self) -> Option<Arc<Lesson>> {
+        self.elsewhere.take()
+    }
+
+    /// Whether the lesson advances without user input, so that the window must keep repainting.
+    pub fn is_busy(&self) -> bool {
+        let active = self.active.as_ref().is_some_and(|active| {
+            let phase = active.run.phase();
+            let is_idle = matches!(phase, LessonPhase::Asking | LessonPhase::Answered)
+                && !active.run.has_pending_actions();
+            let is_stall_current = active.run.missing_broker().is_some() == self.stall.is_some();
+            active.shown_phase != phase
+                || !is_stall_current
+                || !is_idle && active.run.failure().is_none()
+        });
+        let next = self.pending.as_ref();
+        active
+            || self.removal.is_some()
+            || self.cleanup_attempts > 0
+            || next.is_some_and(|n| n.is_dismissed || n.obstacle.is_none())
+    }
+
+    /// Removes the leftovers of lessons, one command at a time.
+    fn remove_leftovers(
+        &mut self,
+        now: Time,
+        leftovers: &mut LessonLeftovers,
+        snapshot: &ClusterSnapshot,
+        send: SendCommand<'_>,
+    ) {
+        if let Some((command, sent)) = &mut self.removal {
+            sent.observe(snapshot);
+            if sent.is_pending() && !sent.is_missed(snapshot) {
+                return;
+            }
+            // Forget it whatever the result, rather than retrying forever.
+            leftovers.forget(command);
+            self.removal = None;
+        }
+        if let Some(command) = leftovers.next_removal(snapshot) {
+            let id = send(command.clone());
+            self.removal = id.map(|id| (command, SentCommand::new(id)));
+        } else if !leftovers.is_empty() {
+            self.cleanup_attempts += 1;
+            self.settled_at = now.plus_ms(SETTLE_MS);
+            if self.cleanup_attempts >= MAX_CLEANUP_ATTEMPTS {
+                leftovers.groups.clear();
+            }
+        }
+    }
+
+    /// Begins the next lesson if nothing is in its way.
+    fn start_pending(&mut self, snapshot: &Arc<ClusterSnapshot>, is_guarded: bool) {
+        let Some(next) = &mut self.pending else {
+            return;
+        };
+        if next.is_dismissed {
+            if !is_guarded {
+                self.pending = None;
+            }
+            return;
+        }
+        // If the obstacle went away by itself, the panel changes only after the click guard has expired.
+        if next.obstacle.is_some() && is_guarded && !next.start_anyway {
+            return;
+        }
+        let obstacle = LessonObstacle::find(&next.lesson, snapshot);
+        next.obstacle = obstacle.filter(|obstacle| !(obstacle.can_override && next.start_anyway));
+        if next.obstacle.is_none() {
+            self.active = Some(ActiveLesson::begin(Arc::clone(&next.lesson), snapshot));
+            self.pending = None;
+            self.has_run = true;
+            self.cleanup_attempts = 0;
+        }
+    }
+}
+
+impl UiState {
+    /// Starts a lesson, after leaving the running one. If that is the same lesson, it is just shown again.
+    pub fn begin_lesson(&mut self, lesson: &Arc<Lesson>) {
+        self.lessons.review = None;
+        self.show_lesson();
+        if let Some(active) = &mut self.lessons.active {
+            if Arc::ptr_eq(active.run.lesson(), lesson) && !active.is_leaving() {
+                return;
+            }
+            active.run.leave();
+        }
+        self.lessons.pending = Some(PendingLesson::new(Arc::clone(lesson)));
+    }
+
+    /// Returns to the present and to the lesson's stage.
+    pub fn show_lesson(&mut self) {
+        self.playback = None;
+        self.close_panels();
+        self.close_record();
+        let is_incident = self.open_incident().is_some();
+        self.go_to(if is_incident {
+            ViewKey::Flow
+        } else {
+            ViewKey::Start
+        });
+    }
+
+    /// Closes a record or request that was opened during a lesson, which uncovers the lesson's text.
+    pub fn close_record(&mut self) {
+        if self.selection.covers_lesson() {
+            self.selection = self.selection.parent();
+        }
+    }
+
+    /// Switches from the stage to the ordinary view that shows the same subject. The lesson's text stays beside it.
+    pub fn leave_stage(&mut self) {
+        let Some(stage) = self.lessons.visible().map(|lesson| lesson.stage.clone()) else {
+            return;
+        };
+        self.preferences.inspector_open = true;
+        (self.open_broker, self.open_group) = (None, None);
+        match stage.layout {
+            StageLayout::Log => self.open_log(&stage.topic),
+            StageLayout::Views => self.go_to(ViewKey::Flow),
+            StageLayout::Acls => self.go_to(ViewKey::Security),
+            StageLayout::Schemas => self.go_to(ViewKey::Schemas),
+            StageLayout::Assignment | StageLayout::Rebalances | StageLayout::Queue => {
+                self.go_to(ViewKey::Groups)
+            }
+            StageLayout::Replicas | StageLayout::Cluster => self.go_to(ViewKey::Cluster),
+        }
+    }
+
+    /// Passes input to the visible lesson and resets presenter mode's marked answer.
+    pub fn send_lesson_input(&mut self, input: LessonInput) {
+        self.presenter.marked_answer = 0;
+        self.route_lesson_input(input);
+    }
+
+    /// Whether a lesson's stage fills the window. It takes the Start view's place while there is a lesson.
+    pub fn shows_stage(&self) -> bool {
+        self.view == ViewKey::Start
+            && self.open_incident().is_none()
+            && self.lessons.visible().is_some()
+            && self.playback.is_none()
+    }
+
+    /// Whether the side panel belongs to a lesson: it shows its text, or a record that was opened over that.
+    pub fn has_lesson_panel(&self) -> bool {
+        let is_covered = self.form_panel.is_some() || self.playback.is_some();
+        let is_open = self.preferences.inspector_open || self.shows_stage();
+        self.lessons.visible().is_some() && is_open && !is_covered && self.open_incident().is_none()
+    }
+
+    /// Whether the side panel shows a lesson's text.
+    pub fn shows_lesson(&self) -> bool {
+        self.has_lesson_panel() && !self.selection.covers_lesson()
+    }
+
+    /// Advances the running lesson. Call once per frame; `is_guarded` is true within a second of a click.
+    pub fn advance_lesson(
+        &mut self,
+        now: Time,
+        snapshot: &Arc<ClusterSnapshot>,
+        is_guarded: bool,
+        send: SendCommand<'_>,
+    ) {
+        let mut leftovers = self.preferences.take_leftovers(&snapshot.cluster_id);
+        if let Some(active) = &mut self.lessons.active {
+            if client_took_topic(&active.run, snapshot) {
+                leftovers.topics.remove(&active.run.lesson().stage.topic);
+                self.lessons.pending = Some(PendingLesson::new(Arc::clone(active.run.lesson())));
+                active.run.leave();
+            }
+            active.observe(snapshot, is_guarded, send);
+            if active.is_leaving() {
+                leftovers.forget_deleted(snapshot, true);
+                let run = &active.run;
+                self.fault_cards.forget(|fault| run.has_caused(fault));
+            } else {
+                leftovers.record(active.run.lesson(), snapshot);
+            }
+            // The report of an earlier failover would give the next answer away.
+            let shows_faults = active.run.lesson().stage.layout == StageLayout::Cluster;
+            if shows_faults && active.shown_phase == LessonPhase::Preparing {
+                self.fault_cards.forget(|_| true);
+            }
+            self.track_lesson_end(now, is_guarded);
+        } else if snapshot.controller.is_some() {
+            // By the second attempt, all groups have been loaded.
+            let saw_groups = self.lessons.has_run || self.lessons.cleanup_attempts > 1;
+            leftovers.forget_deleted(snapshot, saw_groups);
+            // Nothing can be removed while time is paused.
+            if now >= self.lessons.settled_at && !snapshot.pace.paused {
+                self.lessons
+                    .remove_leftovers(now, &mut leftovers, snapshot, send);
+            }
+            if leftovers.is_empty() {
+                self.lessons.cleanup_attempts = 0;
+            }
+            // Give brokers that were just restarted time to come back before counting them as missing.
+            let brokers_are_returning = now < self.lessons.settled_at && lacks_brokers(snapshot);
+            let was_tried = self.lessons.cleanup_attempts > 0 && self.lessons.removal.is_none();
+            if let Some(next) = &mut self.lessons.pending
+                && (leftovers.is_empty() || was_tried && leftovers.can_outlast(&next.lesson))
+                && !brokers_are_returning
+                && (next.is_dismissed || next.deletions.advance(now, &next.lesson, snapshot, send))
+            {
+                self.lessons.start_pending(snapshot, is_guarded);
+            }
+        }
+        self.preferences.put_leftovers(leftovers);
+        self.track_incident();
+        if self.lessons.selection_may_be_stale && self.lessons.active.is_none() {
+            while !self.selection.exists_in(snapshot) {
+                self.selection = self.selection.parent();
+            }
+            self.lessons.selection_may_be_stale = now < self.lessons.settled_at;
+        }
+        if !is_guarded {
+            self.lessons.stall = self.lessons.find_stall(snapshot);
+        }
+    }
+
+    /// Saves the learner's progress, and closes the lesson once it is left.
+    fn track_lesson_end(&mut self, now: Time, is_guarded: bool) {
+        let Some(active) = &self.lessons.active else {
+            return;
+        };
+        if active.run.phase() == LessonPhase::Left {
+            // The saved options of its topics are removed with them.
+            for name in &active.run.lesson().names {
+                self.preferences.topics.remove(name);
+            }
+            let has_next = self.lessons.pending.is_some();
+            if has_next || !is_guarded {
+                self.lessons.active = None;
+                self.lessons.settled_at = now.plus_ms(SETTLE_MS);
+                self.lessons.selection_may_be_stale = true;
+            }
+            if !has_next && !is_guarded {
+                self.go_to(ViewKey::Start);
+            }
+            return;
+        }
+        self.preferences.save_answer(&active.transcript());
+        let is_at_end = active.shown_phase == LessonPhase::Answered || active.run.is_hands_on();
+        let lesson = active.run.lesson();
+        if is_at_end && active.is_last_step() && lesson.path.is_none() {
+            self.preferences.lessons_seen.insert(lesson.title.clone());
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::context::state::UiPreferences;
+
+    #[test]
+    fn the_numbers_and_names_of_earlier_releases_find_the_same_lessons() {
+        let released = [
+            ("Where does a record go?", "Partitions"),
+            ("Who gets which record?", "Groups"),
+            ("Does a fourth reader help?", "Scaling"),
+            ("Are read records gone?", "Offsets"),
+            ("Who takes over?", "Failover"),
+            ("Is acknowledged safe?", "acks"),
+            ("Can you still write?", "min.insync.replicas"),
+            ("All lose power", "Power cut"),
+            ("What if a reader crashes?", "Commits"),
+            ("Does reading stop when another joins?", "Rebalancing"),
+            ("One second to live", "Retention"),
+            ("Does a car stay in its partition?", "Adding partitions"),
+            ("Growing while it runs", "Growing without downtime"),
+            ("One stream, two speeds", "Lag"),
+            ("Does the money arrive?", "Transactions"),
+            ("Must it grow for ever?", "Compaction"),
+        ];
+        for ((name, term), number) in released.into_iter().zip(1..) {
+            let lesson = find(term).unwrap();
+            assert_eq!(find(&name.to_uppercase()), Ok(Arc::clone(&lesson)));
+            assert_eq!(find(&number.to_string()), Ok(Arc::clone(&lesson)));
+            let mut preferences = UiPreferences::default();
+            assert!(!preferences.has_completed(&lesson));
+            preferences.lessons_seen.insert(name.to_owned());
+            assert!(preferences.has_completed(&lesson));
+        }
+        let error = find("0").unwrap_err();
+        assert!(
+            error.contains("17  Records: write one, read one"),
+            "{error}"
+        );
+    }
+}

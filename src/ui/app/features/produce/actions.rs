@@ -1,0 +1,70 @@
+//! Actions on the transaction of one of klar's built-in producers.
+
+use klar_model::{Command, EndTransaction};
+
+use crate::context::ViewContext;
+use crate::context::state::SelectedItem;
+use crate::shell::actions::UiAction;
+
+pub const ACTIONS: &[UiAction] = &[
+    producer_action("Commit this producer's transaction", |view| {
+        end_selected(view, EndTransaction::Commit);
+    }),
+    producer_action("Abort this producer's transaction", |view| {
+        end_selected(view, EndTransaction::Abort);
+    }),
+    producer_action("Crash this producer", |view| {
+        end_selected(view, EndTransaction::Crash);
+    }),
+];
+
+/// The ways to end a transaction, each with its button label and explanation.
+pub const TRANSACTION_ENDINGS: [(EndTransaction, &str, &str); 3] = [
+    (
+        EndTransaction::Commit,
+        "Commit",
+        "Consumers with read_committed receive all of its records. The next record begins a new transaction.",
+    ),
+    (
+        EndTransaction::Abort,
+        "Abort",
+        "Consumers with read_committed receive none of its records. The next record begins a new transaction.",
+    ),
+    (
+        EndTransaction::Crash,
+        "Crash",
+        "Kills the producer, like kill -9. Its transaction stays open until it times out, or until a producer with \
+         the same transactional id starts.",
+    ),
+];
+
+/// Ends the open transaction of a producer.
+pub fn end_transaction(view: &mut ViewContext<'_>, producer: u64, how: EndTransaction) {
+    view.send(Command::EndTransaction { producer, how });
+}
+
+/// The selected producer, if it is running and transactional.
+fn selected(view: &ViewContext<'_>) -> Option<u64> {
+    let SelectedItem::Producer(id) = view.state.selection else {
+        return None;
+    };
+    let producer = view.snapshot.producer(id)?;
+    let can = view.abilities.produce && producer.running && producer.transactional.is_some();
+    can.then_some(id)
+}
+
+const fn producer_action(name: &'static str, run: fn(&mut ViewContext<'_>)) -> UiAction {
+    UiAction {
+        name,
+        group: "Clients",
+        shortcut: None,
+        is_enabled: |view| selected(view).is_some(),
+        run,
+    }
+}
+
+fn end_selected(view: &mut ViewContext<'_>, how: EndTransaction) {
+    if let Some(id) = selected(view) {
+        end_transaction(view, id, how);
+    }
+}

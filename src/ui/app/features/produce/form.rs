@@ -1,0 +1,712 @@
+//! The form of the produce panel: one record, or a producer that sends a stream of them.
+
+use std::sync::Arc;
+
+use klar_base::ids::PartitionIndex;
+use klar_model::{
+    Acks, Command, Compression, DETAIL_BYTES, MAX_PRODUCER_RATE, PartitionBy, ProduceOne,
+    ProducerPlan, ProducerSettings, RecordSubjects,
+};
+use klar_query::typed_number::parse_within;
+
+use super::resend::{OriginalRecord, has_placeholders};
+use super::transaction_form::TransactionsForm;
+use crate::components::forms::create_topic::topic_name_error;
+use crate::components::forms::subjects::{SubjectInput, SubjectInputs};
+
+/// The longest key or value that is editable. Longer ones are stored outside the text field and sent unchanged, because
+/// a text field lays out all of its text again on every keystroke.
+pub const MAX_EDITABLE_BYTES: usize = 16 * 1024;
+/// The longest key or value that the panel sends: as much as a snapshot carries of a record.
+pub const MAX_FIELD_BYTES: usize = DETAIL_BYTES;
+pub const MAX_HEADER_ROWS: usize = 64;
+
+/// How a field's text becomes bytes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub enum FieldEncoding {
+    #[default]
+    Text,
+    /// Pairs of hex digits; white space is ignored.
+    Hex,
+    /// No bytes at all: a null key, a tombstone value.
+    Null,
+}
+
+/// A key or a value as typed.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct BytesField {
+    pub text: String,
+    pub encoding: FieldEncoding,
+    /// Content too long to edit. If present, it is sent instead of the text.
+    pub oversized: Option<Arc<Vec<u8>>>,
+    /// A blank key is sent as an empty string instead of null.
+    pub blank_is_empty_string: bool,
+}
+
+/// A header as typed.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct HeaderInput {
+    pub key: BytesField,
+    pub value: BytesField,
+}
+
+/// One record, or a stream of them.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub enum ProduceMode {
+    #[default]
+    Once,
+    AtRate,
+}
+
+/// Everything in the produce panel.
+#[derive(Debug, Clone, PartialEq)]
+pub struct ProduceForm {
+    pub topic: String,
+    /// Once the topic has been edited, an empty field is not filled with a suggestion.
+    pub is_topic_edited: bool,
+    pub mode: ProduceMode,
+    pub key: BytesField,
+    pub value: BytesField,
+    pub subjects: SubjectInputs,
+    /// In the order they are sent; a key may occur twice.
+    pub headers: Vec<HeaderInput>,
+    /// Milliseconds since the Unix epoch; empty is the moment of sending.
+    pub timestamp: String,
+    pub settings: ProducerSettings,
+    pub fixed_partition: String,
+    /// Records per second.
+    pub rate: String,
+    /// The number of records after which to stop; empty never stops.
+    pub count: String,
+    pub name: String,
+    /// Applies only when producing at a rate.
+    pub transactions: TransactionsForm,
+    pub original: Option<OriginalRecord>,
+    /// Send a single record's placeholders literally instead of expanding them.
+    pub literal_placeholders: bool,
+    /// The number of single records sent so far, which `{n}` expands to.
+    pub sent_count: u64,
+}
+
+impl Default for ProduceForm {
+    fn default() -> Self {
+        ProduceForm {
+            topic: String::new(),
+            is_topic_edited: false,
+            mode: ProduceMode::Once,
+            key: BytesField::default(),
+            value: BytesField::default(),
+            subjects: SubjectInputs::default(),
+            headers: Vec::new(),
+            timestamp: String::new(),
+            settings: ProducerSettings {
+                idempotence: true,
+                ..ProducerSettings::default()
+            },
+            fixed_partition: "0".to_owned(),
+            rate: "10".to_owned(),
+            count: String::new(),
+            name: String::new(),
+            transactions: TransactionsForm::default(),
+            original: None,
+            literal_placeholders: false,
+            sent_count: 0,
+        }
+    }
+}
+
+impl BytesField {
+    /// Bytes as a field: text where they are text, else hex.
+    pub fn from_bytes(bytes: Option<&[u8]>) -> BytesField {
+        match bytes.map(|bytes| (bytes, std::str::from_utf8(bytes))) {
+            None => BytesField {
+                encoding: FieldEncoding::Null,
+                ..BytesField::default()
+            },
+            Some((bytes, _)) if bytes.len() >= MAX_EDITABLE_BYTES => BytesField {
+                oversized: Some(Arc::new(bytes.to_vec())),
+                ..BytesField::default()
+            },
+            Some((_, Ok(text))) if !text.chars().any(is_unprintable) => BytesField {
+                text: text.to_owned(),
+                blank_is_empty_string: true,
+                ..BytesField::default()
+            },
+            Some((bytes, _)) => BytesField {
+                text: to_hex(bytes),
+                encoding: FieldEncoding::Hex,
+                ..BytesField::default()
+            },
+        }
+    }
+
+    /// A field with this text typed into it.
+    pub fn from_text(text: &str) -> BytesField {
+        BytesField {
+            text: text.to_owned(),
+            ..BytesField::default()
+        }
+    }
+
+    /// Stores pasted text that is too long to edit. Returns false if it is short enough, or is invalid hex in a hex
+    /// field.
+    pub fn paste(&mut self, text: &str) -> bool {
+        if text.len() <= MAX_EDITABLE_BYTES {
+            return false;
+        }
+        let bytes = match self.encoding {
+            FieldEncoding::Hex => from_hex(text).ok(),
+            _ => Some(text.as_bytes().to_vec()),
+        };
+        let Some(bytes) = bytes else { return false };
+        self.text.clear();
+        self.oversized = Some(Arc::new(bytes));
+        true
+    }
+
+    /// The oversized content that is sent instead of the text, if any.
+    pub fn oversized(&self) -> Option<&[u8]> {
+        let held = self.oversized.as_ref()?;
+        (self.encoding != FieldEncoding::Null).then_some(held)
+    }
+
+    /// Whether the field is an empty text, which for a key can mean either null or the empty string.
+    pub fn is_blank(&self) -> bool {
+        self.encoding == FieldEncoding::Text && self.oversized.is_none() && self.text.is_empty()
+    }
+
+    /// Whether the field holds text, which a schema can encode as JSON. Hex is sent as it is.
+    pub fn can_be_encoded(&self) -> bool {
+        self.encoding == FieldEncoding::Text
+    }
+
+    /// As a key: null unless something was typed, or an empty text was asked for.
+    pub fn as_key(&self) -> BytesField {
+        let is_null = self.is_blank() && !self.blank_is_empty_string;
+        BytesField {
+            encoding: if is_null {
+                FieldEncoding::Null
+            } else {
+                self.encoding
+            },
+            ..self.clone()
+        }
+    }
+
+    /// The text in which placeholders are expanded, if the field holds editable text.
+    pub fn template_text(&self) -> Option<&str> {
+        let typed = self.encoding == FieldEncoding::Text && self.oversized.is_none();
+        typed.then_some(self.text.as_str())
+    }
+
+    /// The field's bytes; `None` is null. `what` names the field in the error.
+    pub fn bytes(&self, what: &str) -> Result<Option<Vec<u8>>, String> {
+        self.check(what)?;
+        Ok(match (self.encoding, &self.oversized) {
+            (FieldEncoding::Null, _) => None,
+            (_, Some(held)) => Some(held.to_vec()),
+            (FieldEncoding::Text, None) => Some(self.text.clone().into_bytes()),
+            (FieldEncoding::Hex, None) => {
+                Some(from_hex(&self.text).map_err(|why| format!("{what}: {why}"))?)
+            }
+        })
+    }
+
+    /// Validates the field without copying oversized content.
+    fn check(&self, what: &str) -> Result<(), String> {
+        if let Some(held) = self.oversized() {
+            return match held.len() {
+                0..=MAX_FIELD_BYTES => Ok(()),
+                length => Err(format!(
+                    "{what}: {length} bytes exceeds this panel's limit of {MAX_FIELD_BYTES}"
+                )),
+            };
+        }
+        if self.encoding == FieldEncoding::Hex {
+            from_hex(&self.text).map_err(|why| format!("{what}: {why}"))?;
+        }
+        Ok(())
+    }
+
+    fn template(&self, what: &str) -> Result<Option<String>, String> {
+        if self.oversized().is_some() {
+            return Err(format!(
+                "{what}: too long for a template; replace it, or send it as one record"
+            ));
+        }
+        match self.encoding {
+            FieldEncoding::Null => Ok(None),
+            FieldEncoding::Text => Ok(Some(self.text.clone())),
+            FieldEncoding::Hex => Err(format!(
+                "{what}: templates must be text; choose Text or Null"
+            )),
+        }
+    }
+}
+
+/// Replaces the record's fields with their expanded templates, given in the order of [`ProduceForm::templates`].
+pub fn apply_expanded_templates(record: &mut ProduceOne, filled: Vec<Option<String>>) {
+    let mut filled = filled.into_iter().map(|text| text.map(String::into_bytes));
+    let mut next = || filled.next().flatten();
+    record.key = next().or(record.key.take());
+    record.value = next().or(record.value.take());
+    for (key, value) in &mut record.headers {
+        *key = next().unwrap_or(std::mem::take(key));
+        *value = next().or(value.take());
+    }
+}
+
+fn is_unprintable(c: char) -> bool {
+    c.is_control() && !matches!(c, '\n' | '\t')
+}
+
+fn to_hex(bytes: &[u8]) -> String {
+    let mut text = String::with_capacity(bytes.len() * 3);
+    for (index, byte) in bytes.iter().enumerate() {
+        if index > 0 {
+            text.push(if index % 16 == 0 { '\n' } else { ' ' });
+        }
+        text.push_str(&format!("{byte:02x}"));
+    }
+    text
+}
+
+fn from_hex(text: &str) -> Result<Vec<u8>, String> {
+    let digits: Vec<u8> = text
+        .chars()
+        .filter(|c| !c.is_whitespace())
+        .map(|c| {
+            let digit = c.to_digit(16).ok_or(format!("{c:?} is not a hex digit"))?;
+            Ok(digit as u8)
+        })
+        .collect::<Result<_, String>>()?;
+    if !digits.len().is_multiple_of(2) {
+        return Err(format!("{} hex digits: each byte needs two", digits.len()));
+    }
+    Ok(digits
+        .chunks(2)
+        .map(|pair| pair[0] << 4 | pair[1])
+        .collect())
+}
+
+impl ProduceForm {
+    /// Loads a record into the form, to be edited or sent again. Its fixed partition is the one it was read from.
+    pub fn load_record(&mut self, record: ProduceOne) {
+        self.set_topic(&record.topic);
+        self.mode = ProduceMode::Once;
+        self.settings.partition = PartitionBy::Automatic;
+
+        // Its bytes must not be encoded a second time.
+        self.subjects = SubjectInputs::chosen(RecordSubjects::default());
+        self.key = BytesField::from_bytes(record.key.as_deref());
+        self.value = BytesField::from_bytes(record.value.as_deref());
+        self.headers = record
+            .headers
+            .iter()
+            .map(|(key, value)| HeaderInput {
+                key: BytesField::from_bytes(Some(key)),
+                value: BytesField::from_bytes(value.as_deref()),
+            })
+            .collect();
+        self.timestamp = record
+            .timestamp_ms
+            .map_or_else(String::new, |ms| ms.to_string());
+
+        // Braces in a stored record are data.
+        self.literal_placeholders = false;
+        self.literal_placeholders = self.templates().into_iter().flatten().any(has_placeholders);
+
+        self.original = Some(OriginalRecord {
+            topic: record.topic,
+            partition: match record.settings.partition {
+                PartitionBy::Fixed(partition) => Some(partition),
+                PartitionBy::Automatic => None,
+            },
+            key: self.key.clone(),
+            subjects: RecordSubjects::default(),
+        });
+    }
+
+    /// Sets the subjects that the loaded record was encoded with.
+    pub fn load_subjects(&mut self, subjects: RecordSubjects) {
+        if let Some(original) = &mut self.original {
+            original.subjects = subjects.clone();
+        }
+        self.subjects = SubjectInputs::chosen(subjects);
+    }
+
+    /// Opens the form on a topic. Of another topic's form, only a typed value and the way of sending remain.
+    pub fn set_topic(&mut self, topic: &str) {
+        if self.topic == topic {
+            return;
+        }
+
+        let before = std::mem::take(self);
+        topic.clone_into(&mut self.topic);
+        (self.mode, self.rate, self.count) = (before.mode, before.rate, before.count);
+        self.sent_count = before.sent_count;
+        self.settings = ProducerSettings {
+            partition: PartitionBy::Automatic,
+            ..before.settings
+        };
+        // The same id would fence the other topic's producer.
+        self.transactions = TransactionsForm {
+            id: String::new(),
+            ..before.transactions
+        };
+
+        if before.original.is_none() && before.value.encoding != FieldEncoding::Null {
+            self.value = before.value;
+            self.literal_placeholders = before.literal_placeholders;
+        }
+    }
+
+    /// Redirects the record in the form to another topic, with that topic's subjects and partitions.
+    pub fn edit_topic(&mut self, topic: &str) {
+        if self.topic == topic {
+            return;
+        }
+
+        topic.clone_into(&mut self.topic);
+        self.is_topic_edited = true;
+        self.settings.partition = PartitionBy::Automatic;
+        self.subjects = match &self.original {
+            Some(original) if original.topic == topic => {
+                SubjectInputs::chosen(original.subjects.clone())
+            }
+            _ => SubjectInputs::default(),
+        };
+    }
+
+    /// The partition that a resent record stays in, unless a fixed one is chosen.
+    pub fn kept_partition(&self) -> Option<PartitionIndex> {
+        self.original.as_ref()?.partition_for(self)
+    }
+
+    /// Where the records go in a topic with `count` partitions.
+    pub fn partition(&self, count: i32) -> Result<PartitionBy, String> {
+        if self.settings.partition == PartitionBy::Automatic {
+            return Ok(self
+                .kept_partition()
+                .map_or(PartitionBy::Automatic, PartitionBy::Fixed));
+        }
+
+        let index = parse_within("Partition", &self.fixed_partition, 0..=count.max(1) - 1)?;
+        Ok(PartitionBy::Fixed(PartitionIndex(index)))
+    }
+
+    /// The subjects that apply to what is typed: none for a null or for hex.
+    pub fn record_subjects(&self) -> RecordSubjects {
+        let of = |input: &SubjectInput, field: &BytesField| {
+            input.choice().filter(|_| field.can_be_encoded()).cloned()
+        };
+        RecordSubjects {
+            key: of(&self.subjects.key, &self.key.as_key()),
+            value: of(&self.subjects.value, &self.value),
+        }
+    }
+
+    pub fn is_transactional(&self) -> bool {
+        self.mode == ProduceMode::AtRate && self.transactions.enabled
+    }
+
+    /// The effective settings: the fixed partition is filled in, transactions imply idempotence, and idempotence
+    /// implies `acks=all`.
+    fn settings(&self) -> Result<ProducerSettings, String> {
+        let mut settings = self.settings.clone();
+        settings.idempotence |= self.is_transactional();
+        if settings.idempotence {
+            settings.acks = Acks::All;
+        }
+        settings.partition = self.partition(i32::MAX)?;
+        Ok(settings)
+    }
+
+    /// The one record as typed.
+    pub fn record(&self) -> Result<ProduceOne, String> {
+        self.check_record()?;
+        let headers = self
+            .headers
+            .iter()
+            .map(|row| {
+                let key = row.key.bytes("Header key")?.unwrap_or_default();
+                Ok((key, row.value.bytes("Header value")?))
+            })
+            .collect::<Result<_, String>>()?;
+        Ok(ProduceOne {
+            topic: self.topic.clone(),
+            key: self.key.as_key().bytes("Key")?,
+            value: self.value.bytes("Value")?,
+            headers,
+            timestamp_ms: self.timestamp_ms()?,
+            settings: self.settings()?,
+        })
+    }
+
+    fn check_topic(&self) -> Result<(), String> {
+        if self.topic.is_empty() {
+            return Err("Topic: choose one".to_owned());
+        }
+        topic_name_error(&self.topic).map_or(Ok(()), Err)
+    }
+
+    fn timestamp_ms(&self) -> Result<Option<i64>, String> {
+        let text = self.timestamp.trim();
+        if text.is_empty() {
+            return Ok(None);
+        }
+        match text.parse::<i64>() {
+            Ok(ms) if ms >= 0 => Ok(Some(ms)),
+            _ => Err(format!(
+                "Timestamp: {text:?} is not a number of milliseconds since 1970-01-01 UTC"
+            )),
+        }
+    }
+
+    /// The stream of records as typed.
+    pub fn plan(&self) -> Result<ProducerPlan, String> {
+        self.check_topic()?;
+        let rate = parse_within("Rate", &self.rate, 0.1..=MAX_PRODUCER_RATE)?;
+        let count = match self.count.trim() {
+            "" => None,
+            text => Some(
+                text.parse::<u64>()
+                    .ok()
+                    .filter(|count| *count > 0)
+                    .ok_or(format!("Stop after: {text:?} is not a number of records"))?,
+            ),
+        };
+        Ok(ProducerPlan {
+            name: if self.name.trim().is_empty() {
+                format!("{}-gen", self.topic)
+            } else {
+                self.name.trim().to_owned()
+            },
+            topic: self.topic.clone(),
+            key: self.key.as_key().template("Key")?,
+            value: self.value.template("Value")?,
+            headers: self.header_templates()?,
+            settings: self.settings()?,
+            rate,
+            count,
+        })
+    }
+
+    fn header_templates(&self) -> Result<Vec<(String, String)>, String> {
+        self.headers
+            .iter()
+            .map(|row| {
+                let key = row.key.template("Header key")?.unwrap_or_default();
+                let value = row.value.template("Header value")?.ok_or(
+                    "Header value: null cannot be sent at a rate; remove the header or give it a value",
+                )?;
+                Ok((key, value))
+            })
+            .collect()
+    }
+
+    /// The command that sends the records, before any encoding.
+    pub fn command(&self) -> Result<Command, String> {
+        match self.mode {
+            ProduceMode::Once => self.record().map(Command::Produce),
+            ProduceMode::AtRate if self.transactions.enabled => {
+                let plan = self.transactions.plan(self.plan()?)?;
+                Ok(Command::StartTransactions(Box::new(plan)))
+            }
+            ProduceMode::AtRate => self.plan().map(Command::StartProducer),
+        }
+    }
+
+    /// Validates the form. Called every frame, so it is cheap however large the record is.
+    pub fn check(&self) -> Result<(), String> {
+        if self.mode == ProduceMode::AtRate {
+            return self.command().map(drop);
+        }
+        self.check_record()
+    }
+
+    /// The texts of a single record whose placeholders are expanded: key, value, then each header's key and value, in
+    /// the order that a producer uses. `None` where there is nothing to expand.
+    pub fn templates(&self) -> Vec<Option<&str>> {
+        let headers = self.headers.iter().flat_map(|row| [&row.key, &row.value]);
+        let texts = [&self.key, &self.value].into_iter().chain(headers);
+        let fills_in = self.mode == ProduceMode::Once && !self.literal_placeholders;
+        texts
+            .map(|field| field.template_text().filter(|_| fills_in))
+            .collect()
+    }
+
+    fn check_record(&self) -> Result<(), String> {
+        self.check_topic()?;
+        self.key.check("Key")?;
+        self.value.check("Value")?;
+        for row in &self.headers {
+            row.key.check("Header key")?;
+            row.value.check("Header value")?;
+            // The text field is full, so it may have silently cut off the rest.
+            if row.value.oversized().is_none() && row.value.text.len() >= MAX_EDITABLE_BYTES {
+                return Err(format!(
+                    "Header value: no more than {MAX_EDITABLE_BYTES} bytes can be typed here"
+                ));
+            }
+        }
+        self.timestamp_ms().map(drop)
+    }
+}
+
+/// Compressions in the order they are offered.
+pub const COMPRESSIONS: &[(Compression, &str)] = &[
+    (Compression::None, "none"),
+    (Compression::Gzip, "gzip"),
+    (Compression::Snappy, "snappy"),
+    (Compression::Lz4, "lz4"),
+    (Compression::Zstd, "zstd"),
+];
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn form(topic: &str) -> ProduceForm {
+        ProduceForm {
+            topic: topic.into(),
+            ..ProduceForm::default()
+        }
+    }
+
+    #[test]
+    fn a_record_sent_again_is_the_same_record() {
+        let record = ProduceOne {
+            topic: "orders".into(),
+            key: Some(vec![0xff, 0x00]),
+            value: None,
+            headers: vec![
+                (b"trace".to_vec(), Some(b"9f2c".to_vec())),
+                (vec![0xfe], Some(b"x".to_vec())),
+            ],
+            timestamp_ms: Some(1_795_303_025_413),
+            settings: form("").settings,
+        };
+        let mut again = form("");
+        again.load_record(record.clone());
+        assert_eq!(again.record().unwrap(), record);
+    }
+
+    #[test]
+    fn a_blank_key_is_null_unless_empty_string_is_chosen() {
+        let mut form = form("t");
+        assert_eq!(form.record().unwrap().key, None);
+        assert_eq!(form.plan().unwrap().key, None);
+        form.key.blank_is_empty_string = true;
+        assert_eq!(form.record().unwrap().key, Some(Vec::new()));
+        assert_eq!(form.plan().unwrap().key.as_deref(), Some(""));
+        // A record with an empty key is sent again with one.
+        form.load_record(ProduceOne {
+            key: Some(Vec::new()),
+            ..form.record().unwrap()
+        });
+        assert_eq!(form.record().unwrap().key, Some(Vec::new()));
+    }
+
+    #[test]
+    fn an_empty_value_is_not_a_tombstone() {
+        let mut form = form("t");
+        assert_eq!(form.record().unwrap().value, Some(Vec::new()));
+        form.value.encoding = FieldEncoding::Null;
+        assert_eq!(form.record().unwrap().value, None);
+    }
+
+    #[test]
+    fn errors_name_the_field() {
+        let refusal = |change: &dyn Fn(&mut ProduceForm)| {
+            let mut form = form("t");
+            change(&mut form);
+            let refusal = form.check().unwrap_err();
+            assert_eq!(form.command().unwrap_err(), refusal);
+            refusal
+        };
+        let hex = |text: &str| BytesField {
+            encoding: FieldEncoding::Hex,
+            ..BytesField::from_text(text)
+        };
+        assert!(refusal(&|form| form.topic.clear()).starts_with("Topic:"));
+        assert!(refusal(&|form| form.key = hex("abc")).starts_with("Key: 3 hex digits"));
+        assert!(refusal(&|form| form.value = hex("zz")).starts_with("Value: 'z'"));
+        assert!(refusal(&|form| form.timestamp = "noon".into()).starts_with("Timestamp:"));
+        assert!(
+            refusal(&|form| {
+                form.mode = ProduceMode::AtRate;
+                form.rate = "NaN".into();
+            })
+            .starts_with("Rate:")
+        );
+        assert!(
+            refusal(&|form| {
+                form.mode = ProduceMode::AtRate;
+                form.count = "0".into();
+            })
+            .starts_with("Stop after:")
+        );
+        assert!(
+            refusal(&|form| {
+                form.mode = ProduceMode::AtRate;
+                form.headers = vec![HeaderInput {
+                    value: BytesField::from_bytes(None),
+                    ..HeaderInput::default()
+                }];
+            })
+            .starts_with("Header value: null")
+        );
+    }
+
+    #[test]
+    fn idempotence_asks_for_all_acks_and_forgets_no_choice() {
+        let mut form = form("t");
+        form.settings.acks = Acks::Leader;
+        assert_eq!(form.record().unwrap().settings.acks, Acks::All);
+        form.settings.idempotence = false;
+        assert_eq!(form.record().unwrap().settings.acks, Acks::Leader);
+    }
+
+    #[test]
+    fn transactions_are_for_streams_and_need_idempotence() {
+        let mut form = form("t");
+        form.settings.idempotence = false;
+        form.settings.acks = Acks::Leader;
+        form.transactions.enabled = true;
+        assert!(!form.record().unwrap().settings.idempotence, "one record");
+        form.mode = ProduceMode::AtRate;
+        let Ok(Command::StartTransactions(plan)) = form.command() else {
+            panic!("{:?}", form.command());
+        };
+        let settings = &plan.producer.settings;
+        assert_eq!((settings.idempotence, settings.acks), (true, Acks::All));
+        form.transactions.timeout.clear();
+        assert!(form.check().unwrap_err().starts_with("Timeout:"));
+        form.transactions.enabled = false;
+        assert!(matches!(form.command(), Ok(Command::StartProducer(_))));
+    }
+
+    #[test]
+    fn oversized_content_is_sent_unchanged() {
+        let long: Vec<u8> = "x".repeat(860 * 1024).into_bytes();
+        let record = ProduceOne {
+            topic: "orders".into(),
+            value: Some(long.clone()),
+            settings: form("").settings,
+            ..ProduceOne::default()
+        };
+        let mut form = form("");
+        form.load_record(record.clone());
+        assert!(form.value.text.is_empty());
+        assert_eq!(form.value.oversized(), Some(&long[..]));
+        assert_eq!(form.record().unwrap(), record);
+        form.mode = ProduceMode::AtRate;
+        assert!(form.check().unwrap_err().starts_with("Value: too long"));
+        form.value.encoding = FieldEncoding::Null;
+        assert_eq!(form.check(), Ok(()));
+        // Short content stays editable, as text or hex.
+        assert_eq!(BytesField::from_bytes(Some(b"x")).oversized, None);
+        assert_eq!(BytesField::from_bytes(Some(&[0xff])).oversized, None);
+    }
+}

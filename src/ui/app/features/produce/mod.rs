@@ -1,0 +1,14 @@
+//! klar's own producers: the produce panel and its form.
+
+pub mod actions;
+mod field;
+mod footer;
+pub mod form;
+pub mod inspector;
+mod open_transaction;
+pub mod panel;
+mod resend;
+mod schema_fields;
+mod templates;
+mod transaction_fields;
+pub mod transaction_form;

@@ -1,0 +1,95 @@
+//! The transaction options of the produce panel: one checkbox, and the other fields once it is ticked.
+
+use egui::{ComboBox, Role, Ui, WidgetInfo};
+use klar_widgets as widgets;
+use klar_widgets::theme::{size, space};
+
+use super::transaction_form::{ABORT_RATIOS, TransactionEndMode, TransactionsForm};
+
+/// Draws the fields. They are the last in the panel, so that nothing moves when they appear.
+pub fn draw(ui: &mut Ui, form: &mut TransactionsForm) {
+    widgets::property_list(ui, |facts| {
+        facts.field("Transactions", |ui| {
+            ui.checkbox(&mut form.enabled, "all or nothing")
+                .on_hover_text(
+                    "Consumers with read_committed receive all of a transaction's records, or none",
+                );
+        });
+        if !form.enabled {
+            return;
+        }
+        facts.field("Transactional id", |ui| {
+            let width = ui.available_width();
+            widgets::text_field(ui, &mut form.id, "Transactional id", width).on_hover_text(
+                "transactional.id: a new producer with the same id aborts whatever this one left open. Defaults to \
+                 the producer's name.",
+            );
+        });
+        facts.field("Timeout", |ui| {
+            milliseconds_field(ui, &mut form.timeout, "Transaction timeout in milliseconds")
+                .on_hover_text(
+                    "transaction.timeout.ms: the coordinator aborts a transaction that stays open longer than this",
+                );
+        });
+        facts.field("Ending", |ui| {
+            let all = [
+                (TransactionEndMode::Automatic, "automatic"),
+                (TransactionEndMode::Manual, "manual"),
+            ];
+            widgets::choices(ui, &mut form.end_mode, &all);
+        });
+        if form.end_mode == TransactionEndMode::Automatic {
+            facts.field("Duration", |ui| {
+                milliseconds_field(
+                    ui,
+                    &mut form.duration,
+                    "Transaction duration in milliseconds",
+                );
+            });
+            facts.field("Aborted", |ui| {
+                abort_rate_field(ui, &mut form.aborts_one_in)
+            });
+        }
+    });
+    if form.enabled {
+        widgets::small_wrapped(ui, describe_settings(form));
+    }
+}
+
+/// Describes what will happen to the transactions with these settings.
+fn describe_settings(form: &TransactionsForm) -> &'static str {
+    match form.end_mode {
+        _ if form.outlasts_timeout() => {
+            "The timeout is too short: the coordinator will abort every transaction."
+        }
+        TransactionEndMode::Automatic => {
+            "Consumers with read_committed receive the records once their transaction commits."
+        }
+        TransactionEndMode::Manual => {
+            "Commit or abort it below, crash the producer, or leave it open until it times out."
+        }
+    }
+}
+
+fn milliseconds_field(ui: &mut Ui, text: &mut String, label: &str) -> egui::Response {
+    let shown = ui.horizontal(|ui| {
+        let width = size::COLUMN_MIN - 2.0 * space::S;
+        let field = widgets::text_field(ui, text, label, width);
+        widgets::muted(ui, "ms");
+        field
+    });
+    shown.inner
+}
+
+fn abort_rate_field(ui: &mut Ui, one_in: &mut u32) {
+    let shown = ABORT_RATIOS.iter().find(|(aborted, _)| aborted == one_in);
+    ComboBox::from_id_salt("aborted transactions")
+        .selected_text(shown.map_or("", |(_, text)| text))
+        .show_ui(ui, |ui| {
+            for (aborted, text) in ABORT_RATIOS {
+                ui.selectable_value(one_in, aborted, text);
+            }
+        })
+        .response
+        .widget_info(|| WidgetInfo::labeled(Role::ComboBox, true, "Aborted transactions"));
+}

@@ -1,0 +1,47 @@
+//! Actions of the record browser.
+
+use crate::context::ViewContext;
+use crate::context::state::DialogKind;
+use crate::shell::actions::UiAction;
+
+const GROUP: &str = "Topics";
+
+pub const ACTIONS: &[UiAction] = &[
+    UiAction {
+        name: "Find in all topics",
+        group: GROUP,
+        shortcut: None,
+        is_enabled: can_search_all_topics,
+        run: |view| view.state.open_all_topics(),
+    },
+    UiAction {
+        name: "Choose this topic's key and value formats",
+        group: GROUP,
+        shortcut: None,
+        is_enabled: |view| view.present.is_none() && current_topic(view).is_some(),
+        run: |view| view.state.dialog = current_topic(view).map(DialogKind::TopicFormats),
+    },
+    UiAction {
+        name: "Show times in UTC",
+        group: "Window",
+        shortcut: None,
+        is_enabled: |view| !view.state.preferences.times_in_utc,
+        run: |view| view.state.preferences.times_in_utc = true,
+    },
+    UiAction {
+        name: "Show local times",
+        group: "Window",
+        shortcut: None,
+        is_enabled: |view| view.state.preferences.times_in_utc,
+        run: |view| view.state.preferences.times_in_utc = false,
+    },
+];
+
+pub fn can_search_all_topics(view: &ViewContext<'_>) -> bool {
+    view.present.is_none() && view.partition_stats().topics > 0
+}
+
+fn current_topic(view: &ViewContext<'_>) -> Option<String> {
+    let open = view.state.open_topic.as_deref();
+    open.or(view.state.selection.topic()).map(str::to_owned)
+}

@@ -1,0 +1,156 @@
+//! The cells of one row of the records table.
+
+use klar_decode::{FilterKind, RecordFilter};
+use klar_model::{BrowseRow, FieldPath, FieldValue, RecordAttribute, RecordPart};
+use klar_query::format::{self, TimestampMs};
+use klar_query::key_colours::{KeyPalette, KeyShade, TopicColouring, value_shade};
+use klar_query::record_columns::{PlacedColumn, RecordColumn, offset_text, schema_text};
+use klar_query::record_fields::{cell_text, is_container, short_text};
+use klar_query::record_text::preview;
+use klar_query::value_colours::label_of_row;
+use klar_widgets::TableCell;
+use klar_widgets::lane::paint;
+use klar_widgets::theme::ColorTheme;
+
+/// The most characters of a cell, which its tooltip shows; the cell truncates further to what fits.
+const MAX_CELL_CHARS: usize = 300;
+/// The most characters of a wide cell that are searched for a match.
+const MAX_SEARCHED_CHARS: usize = 8 * 1024;
+/// How many bytes stay before a match that would otherwise be cut off.
+const MATCH_CONTEXT_BYTES: usize = 12;
+
+/// What all rows of a frame have in common.
+pub struct RowFormatter<'a> {
+    pub topic: &'a str,
+    pub columns: &'a [PlacedColumn],
+    pub filter: Option<&'a RecordFilter>,
+    pub searches_keys: bool,
+    pub searches_values: bool,
+    pub keys: &'a KeyPalette,
+    pub theme: &'static ColorTheme,
+    pub format_time: fn(TimestampMs) -> String,
+}
+
+impl RowFormatter<'_> {
+    pub fn cells(&self, row: &BrowseRow) -> Vec<TableCell> {
+        let muted = |text: String| TableCell::mono(text).color(self.theme.muted);
+        let mut replacement = self.instead_of_fields(row);
+        let mut cells = Vec::with_capacity(self.columns.len());
+        for placed in self.columns {
+            cells.push(match &placed.column {
+                RecordColumn::Time => muted((self.format_time)(TimestampMs(row.timestamp_ms))),
+                RecordColumn::Topic => TableCell::text(row.topic.as_deref().unwrap_or(self.topic)),
+                RecordColumn::Offset => muted(offset_text(row)),
+                RecordColumn::Field(path) => {
+                    if let Some(cell) = replacement.take_if(|_| path.part == RecordPart::Value) {
+                        cells.push(cell.to_end_of_row());
+                        break;
+                    }
+                    self.field_cell(row, path, placed.chars as usize)
+                }
+                RecordColumn::Schema => {
+                    let value = row.decoded.as_ref().and_then(|one| one.value.as_ref());
+                    muted(value.map_or_else(String::new, |value| schema_text(value, self.topic)))
+                }
+                RecordColumn::Headers if row.headers == 0 => muted(String::new()),
+                RecordColumn::Headers => muted(row.headers.to_string()),
+                RecordColumn::Size => muted(format::bytes(row.key_len + row.value_len)),
+            });
+        }
+        cells
+    }
+
+    /// One cell in place of all the value's columns, if the value has none of their fields.
+    fn instead_of_fields(&self, row: &BrowseRow) -> Option<TableCell> {
+        if row.value.is_none() {
+            return Some(TableCell::mono("∅ tombstone").color(self.theme.muted));
+        }
+        let record = row.decoded.as_ref()?;
+        if let Err(why) = &record.value.as_ref()?.fields {
+            let why = short_text(why.trim_end_matches('.'), MAX_CELL_CHARS);
+            let cell = TableCell::text(format!("Cannot decode: {why}."));
+            return Some(cell.color(self.theme.warning).with_link("Show bytes"));
+        }
+        let has_field = self.columns.iter().any(|placed| match &placed.column {
+            RecordColumn::Field(path) => {
+                path.part == RecordPart::Value && record.find(path).is_some()
+            }
+            _ => false,
+        });
+        let (part, steps) = (RecordPart::Value, Vec::new());
+        (!has_field).then(|| self.field_cell(row, &FieldPath { part, steps }, MAX_CELL_CHARS))
+    }
+
+    fn field_cell(&self, row: &BrowseRow, path: &FieldPath, width_chars: usize) -> TableCell {
+        let shade = self
+            .keys
+            .shade_of(self.topic, (row.partition, row.offset), row.key_hash);
+        // While a key is followed, records with other keys are muted.
+        let ink = match shade {
+            KeyShade::Dimmed => self.theme.muted,
+            _ => self.theme.text,
+        };
+        let (bytes, len, is_searched) = match path.part {
+            RecordPart::Key => (&row.key, row.key_len, self.searches_keys),
+            RecordPart::Value => (&row.value, row.value_len, self.searches_values),
+        };
+        let found = row.decoded.as_ref().and_then(|record| record.find(path));
+        let cell = match (found, bytes) {
+            (Some((tree, index)), _) => {
+                let value = &tree.nodes[index].value;
+                let is_quiet = *value == FieldValue::Null || index > 0 && is_container(value);
+                let text = cell_text(tree, index, MAX_SEARCHED_CHARS);
+                let cell = self.highlighted(text, path, is_searched, width_chars);
+                cell.color(if is_quiet { self.theme.muted } else { ink })
+            }
+            (None, _) if !path.steps.is_empty() => TableCell::mono(""),
+            (None, Some(bytes)) => TableCell::mono(preview(bytes, len, MAX_CELL_CHARS)).color(ink),
+            (None, None) => TableCell::mono("null").color(self.theme.muted),
+        };
+        let is_key = path.part == RecordPart::Key && path.steps.is_empty();
+        let swatch = match self.keys.colouring(self.topic) {
+            _ if self.keys.followed().is_some() => is_key.then_some(shade),
+            TopicColouring::Keys | TopicColouring::NoKeys => is_key.then_some(shade),
+            TopicColouring::UniqueKeys => None,
+            TopicColouring::Values(values) => {
+                let attribute = &values.choice.attribute;
+                let is_chosen =
+                    matches!(attribute, RecordAttribute::Field(chosen) if chosen == path);
+                is_chosen.then(|| value_shade(values, label_of_row(attribute, row).as_ref()))
+            }
+        };
+        cell.text_with_swatch(swatch.map(|shade| paint::key_color(shade, self.theme)))
+    }
+
+    /// Highlights a field that an expression reads, or what a text or regex matches in it.
+    fn highlighted(
+        &self,
+        mut text: String,
+        path: &FieldPath,
+        is_searched: bool,
+        width_chars: usize,
+    ) -> TableCell {
+        let cell = |text: &str| TableCell::mono(short_text(text, MAX_CELL_CHARS));
+        let Some(filter) = self.filter else {
+            return cell(&text);
+        };
+        match filter.kind() {
+            FilterKind::Expression if filter.fields().contains(path) => {
+                cell(&text).highlight(|text| std::iter::once(0..text.len()).collect())
+            }
+            FilterKind::Text | FilterKind::Regex if is_searched => {
+                // The cell starts shortly before its first match if that would be out of sight.
+                let matches = filter.find_in(&text);
+                if let Some(first) = matches.first().filter(|first| first.end > width_chars) {
+                    let context = MATCH_CONTEXT_BYTES.min(width_chars / 4);
+                    let start = text.floor_char_boundary(first.start.saturating_sub(context));
+                    if start > 1 {
+                        text.replace_range(..start, "…");
+                    }
+                }
+                cell(&text).highlight(|text| filter.find_in(text))
+            }
+            _ => cell(&text),
+        }
+    }
+}

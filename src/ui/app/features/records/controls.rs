@@ -1,0 +1,176 @@
+//! The controls beside the Records tab's filter: its help, where to start reading, the live tail, and a menu of rarely
+//! used options.
+
+use egui::{Align, Layout, Popup, PopupCloseBehavior, ScrollArea, Ui};
+use klar_model::{BrowseQuery, TopicSnapshot};
+use klar_query::record_columns::FieldCatalog;
+use klar_query::record_search::{BrowseStart, RecordSearchOptions, example_filters};
+use klar_widgets::filter_box::coloured_filter;
+use klar_widgets::theme::records::{HELP_WIDTH, MENU_WIDTH};
+use klar_widgets::theme::{ColorTheme, size, space};
+use klar_widgets::{self as widgets, button, choice, muted, small_link, text_field};
+
+use crate::context::ViewContext;
+use crate::context::state::DialogKind;
+use crate::features::transfers::actions::can_export;
+
+const START_CHOICES: [(BrowseStart, &str); 4] = [
+    (BrowseStart::Newest, "Newest"),
+    (BrowseStart::Earliest, "Earliest"),
+    (BrowseStart::Offset, "From offset"),
+    (BrowseStart::Time, "From time"),
+];
+
+/// Draws the buttons that choose the start, from right to left.
+pub fn draw_start(ui: &mut Ui, chosen: &mut RecordSearchOptions) {
+    let is_live = chosen.start == BrowseStart::LiveTail;
+    let live = choice(ui, is_live, "Live").on_hover_text("Shows records as they are written.");
+    if live.clicked() {
+        chosen.start = if is_live {
+            BrowseStart::Newest
+        } else {
+            BrowseStart::LiveTail
+        };
+    }
+    let current = START_CHOICES.iter().find(|one| one.0 == chosen.start);
+    let (_, name) = current.unwrap_or(&START_CHOICES[0]);
+    let start = button(ui, &format!("{name} ▾")).accessible_name(format!("Start: {name}"));
+    Popup::menu(&start).show(|ui| {
+        for (start, name) in START_CHOICES {
+            if button(ui, name).clicked() {
+                chosen.start = start;
+                ui.close();
+            }
+        }
+    });
+}
+
+/// Draws a line with the start's field and the chosen partition, if there is either.
+pub fn draw_range(ui: &mut Ui, chosen: &mut RecordSearchOptions, problem: Option<&str>) {
+    let has_field = matches!(chosen.start, BrowseStart::Offset | BrowseStart::Time);
+    if !has_field && chosen.partition.is_none() {
+        return;
+    }
+    ui.horizontal_wrapped(|ui| {
+        if chosen.start == BrowseStart::Offset {
+            muted(ui, "From offset");
+            text_field(ui, &mut chosen.offset, "First offset", size::FIELD_NUMBER);
+        } else if chosen.start == BrowseStart::Time {
+            muted(ui, "From");
+            text_field(ui, &mut chosen.time, "Time", size::FIELD_TIME);
+        }
+        if let Some(index) = chosen.partition {
+            muted(ui, &format!("Partition {index} only"));
+            if small_link(ui, "Show all").clicked() {
+                chosen.partition = None;
+            }
+        }
+    });
+    if let Some(problem) = problem {
+        let color = ColorTheme::of(ui).warning;
+        ui.colored_label(color, problem);
+        widgets::small(ui, "Any records below are from the previous search.");
+    }
+}
+
+/// Draws the menu of rarely used options. `search` is what an export takes over.
+pub fn draw_options(
+    ui: &mut Ui,
+    view: &mut ViewContext<'_>,
+    topic: &TopicSnapshot,
+    chosen: &mut RecordSearchOptions,
+    search: Option<&BrowseQuery>,
+) {
+    let more = button(ui, "⋯").accessible_name("Search options");
+    let menu = Popup::menu(&more).close_behavior(PopupCloseBehavior::CloseOnClickOutside);
+    menu.show(|ui| {
+        ui.set_width(MENU_WIDTH);
+        ui.spacing_mut().item_spacing.y = 0.0;
+        if topic.partitions.len() > 1 {
+            ui.menu_button("Partition", |ui| draw_partitions(ui, topic, chosen));
+        }
+        if button(ui, "Key and value formats…").clicked() {
+            view.state.dialog = Some(DialogKind::TopicFormats(topic.name.clone()));
+            ui.close();
+        }
+        if let Some(search) = search.filter(|_| can_export(view))
+            && button(ui, "Export these records…").clicked()
+        {
+            export(view, search);
+            ui.close();
+        }
+        outline_checkboxes(ui);
+        ui.checkbox(&mut view.state.preferences.times_in_utc, "Times in UTC");
+        widgets::divider(ui);
+        widgets::small(ui, "Look for text in");
+        let mut parts = [
+            (&mut chosen.in_key, "Keys"),
+            (&mut chosen.in_value, "Values"),
+            (&mut chosen.in_headers, "Headers"),
+        ];
+        let is_last = parts.iter().filter(|(on, _)| **on).count() == 1;
+        for (on, name) in &mut parts {
+            ui.add_enabled(!(is_last && **on), egui::Checkbox::new(on, *name));
+        }
+    });
+}
+
+/// Gives the rest of a menu's checkboxes their outline back, without which an empty one cannot be seen.
+pub fn outline_checkboxes(ui: &mut Ui) {
+    let outline = egui::Stroke::new(size::LINE, ColorTheme::of(ui).faint);
+    ui.visuals_mut().widgets.inactive.bg_stroke = outline;
+}
+
+pub fn export(view: &mut ViewContext<'_>, search: &BrowseQuery) {
+    let (topic, search) = (search.topic.clone(), Box::new(search.clone()));
+    view.state.dialog = Some(DialogKind::ExportRecords(topic, Some(search)));
+}
+
+fn draw_partitions(ui: &mut Ui, topic: &TopicSnapshot, chosen: &mut RecordSearchOptions) {
+    ui.set_width(MENU_WIDTH);
+    ui.spacing_mut().item_spacing.y = 0.0;
+    let (area, count) = (ScrollArea::vertical(), topic.partitions.len() + 1);
+    let area = area.max_height(size::MENU);
+    area.show_rows(ui, size::CONTROL, count, |ui, visible| {
+        for row in visible {
+            let partition = row.checked_sub(1).map(|at| topic.partitions[at].index.0);
+            let name = match partition {
+                None => "All partitions".to_owned(),
+                Some(index) => format!("Partition {index}"),
+            };
+            let entry = ui.selectable_value(&mut chosen.partition, partition, name);
+            if entry.clicked() {
+                ui.close();
+            }
+        }
+    });
+}
+
+/// Draws the button that explains filters. Returns the example that was clicked.
+pub fn draw_filter_help(ui: &mut Ui, fields: &FieldCatalog) -> Option<String> {
+    let help = button(ui, "?").accessible_name("Filter help");
+    let mut clicked = None;
+    let popup = Popup::menu(&help).layout(Layout::top_down(Align::Min));
+    popup.show(|ui| {
+        ui.set_width(HELP_WIDTH);
+        let frame = egui::Frame::new().inner_margin(space::S);
+        frame.show(ui, |ui| {
+            let introduction = "Type text, a /regex/ or a CEL expression. A record that lacks a field of the \
+                                expression does not match. Click an example to try it.";
+            widgets::paragraph(ui, introduction);
+            ui.spacing_mut().item_spacing.y = 0.0;
+            ui.spacing_mut().interact_size.y = size::LINK_ROW;
+            for (filter, meaning) in example_filters(fields) {
+                let text = coloured_filter(&filter, ColorTheme::of(ui));
+                let example = egui::Button::new(text).frame(false).truncate();
+                if ui.add(example).clicked() {
+                    clicked = Some(filter);
+                    ui.close();
+                }
+                widgets::small(ui, meaning);
+                ui.add_space(space::XS);
+            }
+        });
+    });
+    clicked
+}

@@ -1,0 +1,179 @@
+//! The menu that a right click opens on a field or a header of a record, in the inspector and in the table.
+
+use std::sync::Arc;
+
+use egui::containers::menu::menu_style;
+use egui::{Align, Id, Layout, Popup, PopupAnchor, PopupKind, SetOpenCommand, Ui};
+use klar_decode::equality_filter;
+use klar_model::{
+    AttributeValue, FieldPath, FieldTree, FieldTreeLimit, FieldValue, RecordAttribute, RecordPart,
+};
+use klar_query::followed_id::FollowedId;
+use klar_query::record_fields::{clipboard_text, is_container};
+use klar_widgets::button_if;
+use klar_widgets::theme::records::MENU_WIDTH;
+use klar_widgets::theme::space;
+
+use super::state::RecordsRequest;
+use crate::context::ViewContext;
+
+/// The longest value that is put into a filter.
+const MAX_FILTER_VALUE_BYTES: usize = 1_024;
+
+/// What the menu's entries act on. An entry is left out if it does not apply.
+#[derive(Debug, Default)]
+pub struct FieldMenuTarget {
+    topic: String,
+    /// The field as an expression refers to it.
+    path: String,
+    value: String,
+    /// Whether only the beginning of the value is known.
+    is_cut: bool,
+    condition: Option<String>,
+    column: Option<FieldPath>,
+    /// What the topic's records can be coloured by.
+    attribute: Option<RecordAttribute>,
+    /// The text to look for in all topics.
+    search_text: Option<String>,
+}
+
+impl FieldMenuTarget {
+    /// The node at `index` of a tree that was decoded within `limit`.
+    pub fn field(
+        topic: &str,
+        part: RecordPart,
+        tree: &FieldTree,
+        index: usize,
+        limit: FieldTreeLimit,
+    ) -> FieldMenuTarget {
+        let (value, steps) = (&tree.nodes[index].value, tree.steps_to(index));
+        let path = FieldPath { part, steps };
+        let bytes = match value {
+            FieldValue::Text(text) => text.len(),
+            FieldValue::Bytes(bytes) => bytes.len(),
+            _ => 0,
+        };
+        // A text is cut between characters, so it may end a few bytes before the limit.
+        let is_at_limit = bytes + char::MAX.len_utf8() > limit.field_bytes;
+        let is_last = bytes > 0 && index + 1 == tree.nodes.len();
+        let is_short = bytes <= MAX_FILTER_VALUE_BYTES;
+        let search_text = match value {
+            FieldValue::Text(text) | FieldValue::Number(text) | FieldValue::Symbol(text) => {
+                (is_short && !text.trim().is_empty()).then(|| text.clone())
+            }
+            _ => None,
+        };
+        FieldMenuTarget {
+            topic: topic.to_owned(),
+            path: path.to_string(),
+            value: clipboard_text(tree, index),
+            is_cut: tree.truncated && (is_container(value) || is_at_limit || is_last),
+            condition: is_short.then(|| equality_filter(&path, value)).flatten(),
+            attribute: AttributeValue::of_field(value)
+                .filter(|_| part == RecordPart::Value || index > 0)
+                .map(|_| RecordAttribute::Field(path.clone())),
+            column: Some(path),
+            search_text,
+        }
+    }
+
+    pub fn header(topic: &str, name: &[u8], value: Option<&[u8]>) -> FieldMenuTarget {
+        let quoted = |text: &str| serde_json::Value::from(text).to_string();
+        let path = format!("headers[{}]", quoted(&String::from_utf8_lossy(name)));
+        let text = value.filter(|value| value.len() <= MAX_FILTER_VALUE_BYTES);
+        let text = text.and_then(|value| std::str::from_utf8(value).ok());
+        // Of a W3C trace context, only the trace id stays the same from one service to the next.
+        let trace_id = text.filter(|_| name == b"traceparent");
+        let trace_id = trace_id.and_then(|text| text.split('-').nth(1));
+        let search_text = trace_id.or(text).filter(|text| !text.trim().is_empty());
+        FieldMenuTarget {
+            topic: topic.to_owned(),
+            value: String::from_utf8_lossy(value.unwrap_or_default()).into_owned(),
+            condition: text.map(|text| format!("{path} == {}", quoted(text))),
+            search_text: search_text.map(str::to_owned),
+            attribute: String::from_utf8(name.to_vec())
+                .ok()
+                .map(RecordAttribute::Header),
+            path,
+            ..FieldMenuTarget::default()
+        }
+    }
+}
+
+/// Opens the menu at the pointer if something was `clicked`, and draws it while it is open.
+pub fn draw(ui: &Ui, view: &mut ViewContext<'_>, id: Id, clicked: Option<FieldMenuTarget>) {
+    let open = clicked.is_some().then_some(SetOpenCommand::Bool(true));
+    if let Some(target) = clicked {
+        ui.data_mut(|data| data.insert_temp(id, Arc::new(target)));
+    }
+    let Some(target) = ui.data(|data| data.get_temp::<Arc<FieldMenuTarget>>(id)) else {
+        return;
+    };
+    let shown = Popup::new(
+        id,
+        ui.ctx().clone(),
+        PopupAnchor::PointerFixed,
+        ui.layer_id(),
+    )
+    .open_memory(open)
+    .kind(PopupKind::Menu)
+    .layout(Layout::top_down_justified(Align::Min))
+    .style(menu_style)
+    .show(|ui| draw_entries(ui, view, &target));
+    if shown.is_none() {
+        ui.data_mut(|data| data.remove::<Arc<FieldMenuTarget>>(id));
+    }
+}
+
+fn draw_entries(ui: &mut Ui, view: &mut ViewContext<'_>, target: &FieldMenuTarget) {
+    ui.set_width(MENU_WIDTH);
+    ui.spacing_mut().item_spacing.y = 0.0;
+    ui.spacing_mut().button_padding.x = space::S;
+    let why_not = "Only the beginning of this value was loaded.";
+    let mut entry = |text, needs_whole_value: bool| {
+        let is_enabled = !(needs_whole_value && target.is_cut);
+        let is_chosen = button_if(ui, is_enabled, text, why_not).clicked();
+        if is_chosen {
+            ui.close();
+        }
+        is_chosen
+    };
+    // The past cannot be searched.
+    if view.present.is_none() {
+        if let Some(condition) = &target.condition
+            && entry("Filter by this value", true)
+        {
+            let request = RecordsRequest::Narrow(condition.clone());
+            view.state.request_from_records(&target.topic, request);
+        }
+        if let Some(path) = &target.column
+            && entry("Show as a column", false)
+        {
+            let request = RecordsRequest::AddColumn(path.clone());
+            view.state.request_from_records(&target.topic, request);
+        }
+        if let Some(attribute) = &target.attribute
+            && view.state.can_choose_colours()
+            && entry("Colour records by this", false)
+        {
+            view.state.colour_by(&target.topic, Some(attribute.clone()));
+            view.state.open_log(&target.topic);
+        }
+        if let Some(text) = &target.search_text
+            && entry("Find in all topics", false)
+        {
+            view.state.find_in_all_topics(text);
+        }
+        if let Some(text) = &target.search_text
+            && entry("Follow in Flow", false)
+        {
+            view.state.follow(FollowedId::of_text(text), None);
+        }
+    }
+    if entry("Copy value", true) {
+        view.copy(target.value.clone(), "Value copied");
+    }
+    if entry("Copy path", false) {
+        view.copy(target.path.clone(), "Path copied");
+    }
+}

@@ -1,0 +1,123 @@
+//! What other parts of the window ask of the record browser, and the formats that the user has chosen for topics.
+
+use std::collections::BTreeMap;
+
+use klar_decode::literal_filter;
+use klar_model::{BrowseQuery, ClusterSnapshot, Command, CommandId, FieldPath, TopicFormats};
+
+use crate::context::state::{MAX_SAVED_TOPICS, SavedTopicFormats, TopicTab, UiState, ViewKey};
+
+#[derive(Debug, Clone, Default)]
+pub struct RecordBrowserState {
+    /// Whether the Topics view shows the search of all topics, in front of the list or the open topic.
+    pub shows_all_topics: bool,
+    /// The filter that the search of all topics takes over when it is next drawn.
+    pub all_topics_filter: Option<String>,
+    /// What this topic's Records tab does when it is next drawn.
+    pub request: Option<(String, RecordsRequest)>,
+    /// The search that this window started last, and which has replaced any other.
+    pub last_search: Option<BrowseQuery>,
+    /// The formats that were sent to the cluster, by topic, until a snapshot has them.
+    sent_formats: BTreeMap<String, TopicFormats>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum RecordsRequest {
+    /// Clears the filter and searches again.
+    Restart,
+    /// Adds this condition to the filter.
+    Narrow(String),
+    AddColumn(FieldPath),
+}
+
+fn cluster_key(snapshot: &ClusterSnapshot) -> &str {
+    if snapshot.cluster_id.is_empty() {
+        &snapshot.bootstrap
+    } else {
+        &snapshot.cluster_id
+    }
+}
+
+impl UiState {
+    /// Opens a topic's Records tab and passes it a request.
+    pub fn request_from_records(&mut self, topic: &str, request: RecordsRequest) {
+        self.open_tab(topic, TopicTab::Records);
+        self.record_browser.request = Some((topic.to_owned(), request));
+    }
+
+    /// Opens a topic on its Log tab, whichever tab was last used.
+    pub fn open_log(&mut self, topic: &str) {
+        self.open_topic(topic);
+        self.preferences.topic_tab = TopicTab::Log;
+    }
+
+    /// Shows the search of all topics, as it was left.
+    pub fn open_all_topics(&mut self) {
+        self.go_to(ViewKey::Topics);
+        self.record_browser.shows_all_topics = true;
+    }
+
+    /// Searches the records of all topics for exactly this text.
+    pub fn find_in_all_topics(&mut self, text: &str) {
+        self.open_all_topics();
+        self.record_browser.all_topics_filter = Some(literal_filter(text));
+    }
+
+    /// The formats that were chosen for a topic in this window, or else those that the cluster uses.
+    pub fn topic_formats(&self, snapshot: &ClusterSnapshot, topic: &str) -> TopicFormats {
+        let mut saved = self.preferences.topic_formats.iter();
+        let saved = saved.find(|one| one.topic == topic && one.cluster == cluster_key(snapshot));
+        let formats = saved.map(|saved| &saved.formats);
+        let formats = formats.or(snapshot.topic_formats.get(topic));
+        formats.cloned().unwrap_or_default()
+    }
+
+    /// Saves a topic's formats, evicting the oldest choice if there are too many.
+    pub fn set_topic_formats(
+        &mut self,
+        snapshot: &ClusterSnapshot,
+        topic: &str,
+        formats: TopicFormats,
+    ) {
+        let (saved, cluster) = (&mut self.preferences.topic_formats, cluster_key(snapshot));
+        saved.retain(|one| one.topic != topic || one.cluster != cluster);
+        if saved.len() >= MAX_SAVED_TOPICS {
+            saved.remove(0);
+        }
+        saved.push(SavedTopicFormats {
+            cluster: cluster.to_owned(),
+            topic: topic.to_owned(),
+            formats,
+        });
+    }
+
+    /// Sends the saved formats that the cluster does not use yet, each once. Call before the views are drawn, so that
+    /// their searches come after it.
+    pub fn send_topic_formats(
+        &mut self,
+        snapshot: &ClusterSnapshot,
+        mut send: impl FnMut(Command) -> Option<CommandId>,
+    ) {
+        let (sent, automatic) = (
+            &mut self.record_browser.sent_formats,
+            TopicFormats::default(),
+        );
+        let saved = self.preferences.topic_formats.iter();
+        for SavedTopicFormats { topic, formats, .. } in
+            saved.filter(|one| one.cluster == cluster_key(snapshot))
+        {
+            if snapshot.topic_formats.get(topic).unwrap_or(&automatic) == formats {
+                sent.remove(topic);
+            } else if sent.get(topic) != Some(formats) {
+                let command = Command::SetTopicFormats {
+                    topic: topic.clone(),
+                    formats: formats.clone(),
+                };
+                if send(command).is_none() {
+                    return;
+                }
+                sent.insert(topic.clone(), formats.clone());
+            }
+        }
+    }
+}

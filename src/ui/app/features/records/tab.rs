@@ -1,0 +1,335 @@
+//! The Records tab: a search through a topic's records, newest first by default.
+//!
+//! The tab keeps its search, its filter and its scroll position until it shows another topic. Its other options are
+//! remembered per topic. The inspector shows a record in full.
+
+use egui::{Align, Layout, Ui};
+use klar_base::ids::TopicId;
+use klar_decode::FilterKind;
+use klar_model::{
+    BrowseFrom, BrowseSnapshot, BrowseState, CommandId, FormatChoice, RecordPart, TopicFormats,
+    TopicSnapshot, one_line,
+};
+use klar_query::empty_state::{EmptyStateRemedy, no_records};
+use klar_query::record_columns::RecordColumn;
+use klar_query::record_fields::subject_text;
+use klar_query::record_search::{BrowseStart, RecordSearchOptions, narrowed_filter, query};
+use klar_query::reported;
+use klar_widgets::theme::records::WIDE_TABLE;
+use klar_widgets::theme::space;
+use klar_widgets::{empty_state, placeholder, small_link};
+
+use super::controls;
+use super::state::RecordsRequest;
+use super::table::RecordTable;
+use crate::components::record_search::{RecordSearch, draw_replay_notice};
+use crate::components::remedies;
+use crate::context::ViewContext;
+use crate::features::transfers::actions::can_export;
+
+/// A filtered search that took longer than this is not repeated because of a send.
+const MAX_REPEATED_SEARCH_MS: u64 = 5_000;
+
+#[derive(Default)]
+pub struct RecordsTab {
+    topic: Option<(String, TopicId)>,
+    search: RecordSearch,
+    table: RecordTable,
+    /// The sum of the high watermarks when the search began.
+    searched_up_to: Option<i64>,
+    /// The last result of [`finished_send`].
+    followed_send: Option<(CommandId, bool)>,
+    were_all_rows_deleted: bool,
+}
+
+/// The Produce panel's last send, if it has finished and may have written to this topic, and whether it is known to be
+/// readable. With acks=1 that comes later.
+fn finished_send(view: &ViewContext<'_>, topic: &TopicSnapshot) -> Option<(CommandId, bool)> {
+    let sent = view.state.produce_sent.as_ref()?;
+    let success = sent.result.as_ref()?.as_ref().ok()?;
+
+    match (&success.produced, success.producer) {
+        (Some((name, partition, offset)), _) => {
+            let is_readable = topic.partition(*partition)?.high_watermark > *offset;
+            (*name == topic.name).then_some((sent.id, is_readable))
+        }
+        (None, Some(id)) => {
+            let producer = view.snapshot.producer(id)?;
+            (producer.plan.topic == topic.name && !producer.running).then_some((sent.id, false))
+        }
+        // With acks=0 the result names no record.
+        (None, None) => Some((sent.id, false)),
+    }
+}
+
+/// The sum of the high watermarks of the searched partitions, once all are known.
+fn high_watermarks(topic: &TopicSnapshot, chosen: &RecordSearchOptions) -> Option<i64> {
+    let partitions = topic.partitions.iter();
+    partitions
+        .filter(|one| chosen.partition.is_none_or(|only| only == one.index.0))
+        .map(|one| reported::has_offsets(one).then_some(one.high_watermark.0))
+        .try_fold(0_i64, |sum, offset| Some(sum.saturating_add(offset?)))
+}
+
+impl RecordsTab {
+    fn shows(&self, topic: &TopicSnapshot) -> bool {
+        let is_it = |(name, id): &(String, TopicId)| *name == topic.name && *id == topic.id;
+        self.topic.as_ref().is_some_and(is_it)
+    }
+
+    /// The formats of the records that were found: `key: string` and `value: Avro, orders-value v3`. A format that the
+    /// user chose is mentioned even without records, because it may be why there are none.
+    pub fn format_phrases(&self, topic: &TopicSnapshot, formats: &TopicFormats) -> Vec<String> {
+        let phrase = |(part, choice): (RecordPart, &FormatChoice)| {
+            let is_chosen = *choice != FormatChoice::Auto;
+            let Some(decoded) = self.table.typical_part(part) else {
+                return is_chosen.then(|| format!("{}: format set by you", part.name()));
+            };
+            let chosen = if is_chosen { " (set by you)" } else { "" };
+            let subject = subject_text(decoded).map(|subject| format!(", {subject}"));
+            let (name, format) = (part.name(), decoded.format.label());
+            Some(format!(
+                "{name}: {format}{chosen}{}",
+                subject.unwrap_or_default()
+            ))
+        };
+        let parts = [
+            (RecordPart::Key, &formats.key),
+            (RecordPart::Value, &formats.value),
+        ]
+        .into_iter();
+        parts
+            .filter(|_| self.shows(topic))
+            .filter_map(phrase)
+            .collect()
+    }
+
+    /// Draws the tab into the rest of the space.
+    pub fn draw(&mut self, ui: &mut Ui, view: &mut ViewContext<'_>, topic: &TopicSnapshot) {
+        if draw_replay_notice(ui, view) {
+            return;
+        }
+        if !self.shows(topic) {
+            *self = RecordsTab {
+                topic: Some((topic.name.clone(), topic.id)),
+                ..RecordsTab::default()
+            };
+        }
+        let before = view.state.topic_options(&topic.name).records;
+        let mut chosen = before.clone();
+        self.handle_request(view, topic, &mut chosen);
+        self.draw_filter_line(ui, view, topic, &mut chosen);
+        // The current time only supplies the date for a time of day, so the query changes only at midnight.
+        let query = query(
+            &topic.name,
+            &chosen,
+            self.search.filter(),
+            view.wall_time().as_ms(),
+        );
+        let problem = query.as_ref().err().copied();
+        let formats = view.state.topic_formats(view.snapshot, &topic.name);
+        if query.is_ok_and(|query| self.search.update(view, query, formats)) {
+            self.table.on_new_search();
+            self.searched_up_to = None;
+        }
+        self.follow_changes(view, topic);
+        controls::draw_range(ui, &mut chosen, problem);
+        let results = self.search.results();
+        if let Some(results) = &results {
+            self.table.observe(results);
+        }
+        self.draw_status(ui, view, topic, &mut chosen);
+        match results {
+            Some(results) if results.rows.is_empty() => {
+                self.draw_empty_state(ui, view, topic, &results, &mut chosen);
+            }
+            Some(_) => {
+                ui.add_space(-space::XS);
+                self.table.draw(ui, view, chosen.columns.as_deref());
+            }
+            None => {}
+        }
+        if chosen != before {
+            let mut options = view.state.topic_options(&topic.name);
+            options.records = chosen;
+            view.state.set_topic_options(&topic.name, options);
+        }
+    }
+
+    /// Call in every frame that does not show the tab.
+    pub fn on_hidden(&mut self, view: &mut ViewContext<'_>) {
+        self.search.on_hidden(view);
+    }
+
+    /// Drops deleted records, and searches again after the topic was emptied or the user has sent to it.
+    fn follow_changes(&mut self, view: &ViewContext<'_>, topic: &TopicSnapshot) {
+        let are_all_deleted = self.search.drop_deleted_rows(topic);
+        let was_emptied = are_all_deleted && !self.were_all_rows_deleted;
+        let send = finished_send(view, topic);
+        let has_sent = send.is_some() && send != self.followed_send;
+        self.followed_send = send.or(self.followed_send);
+
+        let Some(results) = self.search.results() else {
+            return;
+        };
+        // The old rows come back in snapshots until the new search has begun.
+        self.were_all_rows_deleted =
+            are_all_deleted || self.were_all_rows_deleted && results.rows.is_empty();
+
+        let reaches_end = match results.query.from {
+            BrowseFrom::LiveTail => return,
+            BrowseFrom::Newest => true,
+            _ => results.state != BrowseState::LimitReached,
+        };
+        let is_cheap =
+            results.query.filter.is_empty() || results.elapsed_ms <= MAX_REPEATED_SEARCH_MS;
+        if was_emptied || has_sent && reaches_end && is_cheap {
+            self.search.restart();
+            view.ctx.request_repaint();
+        }
+    }
+
+    fn handle_request(
+        &mut self,
+        view: &mut ViewContext<'_>,
+        topic: &TopicSnapshot,
+        chosen: &mut RecordSearchOptions,
+    ) {
+        let is_ready = |(name, request): &mut (String, RecordsRequest)| {
+            let is_column = matches!(request, RecordsRequest::AddColumn(_));
+            *name == topic.name && (!is_column || self.table.has_columns())
+        };
+        let Some((_, request)) = view.state.record_browser.request.take_if(is_ready) else {
+            return;
+        };
+        match request {
+            RecordsRequest::Restart => {
+                self.search.set_filter(String::new());
+                self.search.restart();
+            }
+            RecordsRequest::Narrow(condition) => {
+                let filter = narrowed_filter(self.search.filter(), &condition);
+                self.search.set_filter(filter);
+            }
+            RecordsRequest::AddColumn(path) => {
+                let column = RecordColumn::Field(path);
+                self.table.choose(&mut chosen.columns, column, true);
+            }
+        }
+    }
+
+    fn draw_filter_line(
+        &mut self,
+        ui: &mut Ui,
+        view: &mut ViewContext<'_>,
+        topic: &TopicSnapshot,
+        chosen: &mut RecordSearchOptions,
+    ) {
+        let (results, fields) = (self.search.results(), self.table.fields());
+        let search = results.as_ref().map(|results| &results.query);
+        let right_to_left = Layout::right_to_left(Align::Center);
+        let mut draw_buttons = |ui: &mut Ui, view: &mut ViewContext<'_>| {
+            controls::draw_options(ui, view, topic, chosen, search);
+            controls::draw_start(ui, chosen);
+        };
+        // In a narrow window the filter needs the whole line, or an ordinary expression would not fit.
+        let shares_line = ui.available_width() >= WIDE_TABLE;
+        ui.horizontal(|ui| {
+            ui.with_layout(right_to_left, |ui| {
+                if shares_line {
+                    draw_buttons(ui, view);
+                }
+                if let Some(example) = controls::draw_filter_help(ui, fields) {
+                    self.search.set_filter(example);
+                }
+                ui.with_layout(Layout::left_to_right(Align::Center), |ui| {
+                    let hint = "Filter by text, /regex/ or expression";
+                    self.search.draw_filter(ui, view, hint, fields.paths());
+                });
+            });
+        });
+        if !shares_line {
+            ui.horizontal(|ui| ui.with_layout(right_to_left, |ui| draw_buttons(ui, view)));
+        }
+        self.search.apply_when_idle(view, fields.paths());
+    }
+
+    fn draw_status(
+        &mut self,
+        ui: &mut Ui,
+        view: &mut ViewContext<'_>,
+        topic: &TopicSnapshot,
+        chosen: &mut RecordSearchOptions,
+    ) {
+        let end = high_watermarks(topic, chosen);
+        self.searched_up_to = self.searched_up_to.or(end);
+        let has_newer_records = chosen.start == BrowseStart::Newest && end > self.searched_up_to;
+        let is_wide = ui.available_width() >= WIDE_TABLE;
+        let results = self.search.results().filter(|one| !one.rows.is_empty());
+        let links = |ui: &mut Ui, view: &mut ViewContext<'_>| {
+            let Some(search) = results.as_ref().map(|results| &results.query) else {
+                return;
+            };
+            self.table.draw_columns_menu(ui, &mut chosen.columns);
+            let has_matches = !search.filter.is_empty() && search.from != BrowseFrom::LiveTail;
+            if is_wide && has_matches && can_export(view) && small_link(ui, "Export").clicked() {
+                controls::export(view, search);
+            }
+        };
+        self.search.draw_status(ui, view, has_newer_records, links);
+    }
+
+    /// Explains why there are no rows, and offers a remedy.
+    fn draw_empty_state(
+        &mut self,
+        ui: &mut Ui,
+        view: &mut ViewContext<'_>,
+        topic: &TopicSnapshot,
+        browse: &BrowseSnapshot,
+        chosen: &mut RecordSearchOptions,
+    ) {
+        match browse.state {
+            BrowseState::Complete => {}
+            BrowseState::Running if browse.query.from == BrowseFrom::LiveTail => {
+                let can = view.abilities.produce.then_some("Produce a record");
+                let sentence = "Waiting for records. They appear here as they are written.";
+                if placeholder(ui, sentence, can) {
+                    view.state.produce_into(&topic.name);
+                }
+                return;
+            }
+            // The status line above shows the progress and has the link to continue.
+            _ => return,
+        }
+        if !topic.partitions.iter().all(reported::has_offsets) {
+            placeholder(ui, "No records found.", None);
+            return;
+        }
+        let mut state = no_records(view.snapshot, topic, &browse.query);
+        let is_text = self.table.filter_kind() == Some(FilterKind::Text);
+        if state.remedy == EmptyStateRemedy::ClearFilter && !is_text {
+            let unknown = self.table.unknown_filter_field();
+            let hint = unknown.map(|path| {
+                format!(
+                    " The records shown before have no field {}.",
+                    one_line(&path.to_string())
+                )
+            });
+            state.reason = format!("No record matches the filter.{}", hint.unwrap_or_default());
+        }
+        let can = remedies::is_available(view, &state.remedy);
+        if !empty_state(ui, &state, can) || remedies::apply(view, &state.remedy) {
+            return;
+        }
+        match state.remedy {
+            EmptyStateRemedy::ClearFilter => self.search.set_filter(String::new()),
+            EmptyStateRemedy::ReadFromStart => chosen.start = BrowseStart::Earliest,
+            EmptyStateRemedy::AllPartitions => chosen.partition = None,
+            EmptyStateRemedy::SearchAll => {
+                (chosen.in_key, chosen.in_value, chosen.in_headers) = (true, true, true);
+            }
+            _ => self.search.restart(),
+        }
+        view.ctx.request_repaint();
+    }
+}

@@ -1,0 +1,109 @@
+//! Actions on the schema registry and its subjects.
+
+use std::sync::Arc;
+
+use klar_model::{Command, RegistryCommand, RegistryStatus, SubjectSnapshot};
+
+use super::draft::SchemaDraft;
+use crate::context::ViewContext;
+use crate::context::state::{ClusterListRequest, DialogKind, ViewKey};
+use crate::shell::actions::{UiAction, without_shortcut};
+
+const GROUP: &str = "Schemas";
+
+pub const ACTIONS: &[UiAction] = &[
+    without_shortcut(
+        GROUP,
+        "Turn on the schema registry",
+        |view| can_switch(view) && view.registry().is_none(),
+        |view| switch_registry(view, true),
+    ),
+    without_shortcut(
+        GROUP,
+        "Turn off the schema registry",
+        |view| can_switch(view) && view.registry().is_some(),
+        |view| switch_registry(view, false),
+    ),
+    without_shortcut(
+        GROUP,
+        "Copy the schema registry's address",
+        |view| view.registry().is_some_and(|one| !one.url.is_empty()),
+        copy_address,
+    ),
+    without_shortcut(GROUP, "Refresh the subjects", can_refresh, refresh),
+    without_shortcut(GROUP, "New subject", can_change, |view| {
+        view.state.edit_schema(SchemaDraft::new_subject(""));
+    }),
+    without_shortcut(
+        GROUP,
+        "New version of this subject",
+        |view| can_change(view) && open_subject(view).is_some(),
+        |view| {
+            if let Some(subject) = open_subject(view) {
+                view.state.edit_schema(SchemaDraft::new_version(subject));
+            }
+        },
+    ),
+    without_shortcut(
+        GROUP,
+        "Delete this subject",
+        |view| can_change(view) && open_subject(view).is_some(),
+        |view| {
+            let name = open_subject(view).map(|subject| subject.name.clone());
+            view.state.dialog = name.map(|name| DialogKind::DeleteSchema(name, None));
+        },
+    ),
+];
+
+fn open_subject<'a>(view: &ViewContext<'a>) -> Option<&'a Arc<SubjectSnapshot>> {
+    let name = view.state.schemas.open_subject.as_ref();
+    let name = name.filter(|_| view.state.view == ViewKey::Schemas)?;
+    view.registry()?.subject(name)
+}
+
+fn can_change(view: &ViewContext<'_>) -> bool {
+    view.abilities.change_topics && view.ready_registry().is_some()
+}
+
+/// Whether klar's own registry can be turned on and off.
+pub fn can_switch(view: &ViewContext<'_>) -> bool {
+    view.abilities.change_topics && view.profile().controls_registry
+}
+
+/// Starts or stops klar's own registry, now and whenever the window opens.
+pub fn switch_registry(view: &mut ViewContext<'_>, is_on: bool) {
+    let command = if is_on {
+        RegistryCommand::Start { port: None }
+    } else {
+        RegistryCommand::Stop
+    };
+    if view.send(Command::Registry(command)).is_some() {
+        view.state.preferences.schema_registry = is_on;
+    }
+}
+
+pub fn copy_address(view: &mut ViewContext<'_>) {
+    if let Some(registry) = view.registry() {
+        view.copy(registry.url.clone(), "Registry address copied");
+    }
+}
+
+/// Whether there is a remote registry that klar may call.
+pub fn can_refresh(view: &ViewContext<'_>) -> bool {
+    let status = view.registry().map(|registry| &registry.status);
+    let is_confirmed = status.is_some_and(|status| *status != RegistryStatus::Unconfirmed);
+    is_confirmed && !view.profile().controls_registry && view.present.is_none()
+}
+
+pub fn refresh(view: &mut ViewContext<'_>) {
+    view.state.schemas.loads.clear();
+    view.send(Command::Registry(RegistryCommand::Refresh));
+}
+
+/// Allows klar to call a remote registry at this address, now and whenever this cluster is opened.
+pub fn confirm_address(view: &mut ViewContext<'_>, url: &str) {
+    let command = RegistryCommand::ConfirmAddress { url: url.into() };
+    if view.send(Command::Registry(command)).is_some() {
+        view.state.cluster_request = Some(ClusterListRequest::ConfirmRegistry(url.into()));
+    }
+}

@@ -1,0 +1,144 @@
+//! The list of subjects, below the registry's address.
+
+use std::sync::Arc;
+
+use egui::{Align, Layout, Ui};
+use klar_model::{RegistrySnapshot, SubjectSnapshot};
+use klar_query::empty_state::no_filter_match;
+use klar_query::format;
+use klar_query::reported::or_dash;
+use klar_widgets::theme::{ColorTheme, size, space};
+use klar_widgets::{self as widgets, DataTable, TableCell, TableColumn};
+
+use super::{level, status};
+use crate::context::ViewContext;
+use crate::features::schemas::draft::SchemaDraft;
+
+const COLUMNS: &[TableColumn] = &[
+    TableColumn::text("subject").at_least(150.0),
+    TableColumn::fixed("schema type", 88.0),
+    TableColumn::number("latest version", 88.0).hide_order(2),
+    TableColumn::fixed("compatibility", 160.0).hide_order(1),
+    TableColumn::text("used by"),
+];
+
+#[derive(Default)]
+pub struct SubjectList {
+    filter: String,
+    /// The indexes of the subjects that match the filter, with the registry and the filter that they were found for.
+    matches: Vec<usize>,
+    matched_for: Option<(Arc<RegistrySnapshot>, String)>,
+    /// The name of the highlighted subject.
+    current: Option<String>,
+}
+
+impl SubjectList {
+    pub fn draw(
+        &mut self,
+        ui: &mut Ui,
+        view: &mut ViewContext<'_>,
+        registry: &Arc<RegistrySnapshot>,
+    ) {
+        self.draw_header(ui, view, registry);
+        status::draw_address_line(ui, view, registry);
+        widgets::property_list(ui, |facts| {
+            facts.field("Compatibility", |ui| level::draw(ui, view, registry, None));
+        });
+        if registry.subjects.is_empty() {
+            let sentence =
+                "No subjects yet. A serializer creates one when it sends its first record.";
+            widgets::placeholder(ui, sentence, None);
+            return;
+        }
+        self.update_matches(registry);
+        if self.matches.is_empty() {
+            let reason = no_filter_match("subject", &self.filter, "its name");
+            if widgets::empty_state(ui, &reason, true) {
+                self.filter.clear();
+            }
+            return;
+        }
+        let subject = |row: usize| &registry.subjects[self.matches[row]];
+        let current = self.current.as_ref().and_then(|name| {
+            let by_name = |index: &usize| registry.subjects[*index].name.cmp(name);
+            self.matches.binary_search_by(by_name).ok()
+        });
+        let (theme, count) = (ColorTheme::of(ui), self.matches.len());
+        let was_clicked = ui.input(|input| input.pointer.primary_clicked());
+        let cells = |row| cells(view, theme, registry, subject(row));
+        let moved = DataTable::ruled(COLUMNS).show_as_list(ui, "subjects", count, current, cells);
+        if let Some(row) = moved.chosen(current) {
+            let name = subject(row).name.clone();
+            if moved.opened || was_clicked {
+                view.state.open_subject(&name, None);
+            }
+            self.current = Some(name);
+        }
+    }
+
+    fn update_matches(&mut self, registry: &Arc<RegistrySnapshot>) {
+        let filter = self.filter.trim().to_lowercase();
+        let is_current = |(of, text): &(Arc<RegistrySnapshot>, String)| {
+            Arc::ptr_eq(of, registry) && *text == filter
+        };
+        if self.matched_for.as_ref().is_some_and(is_current) {
+            return;
+        }
+        let is_match = |index: &usize| {
+            let name = &registry.subjects[*index].name;
+            filter.is_empty() || name.to_lowercase().contains(&filter)
+        };
+        self.matches = (0..registry.subjects.len()).filter(is_match).collect();
+        self.matched_for = Some((Arc::clone(registry), filter));
+    }
+
+    fn draw_header(&mut self, ui: &mut Ui, view: &mut ViewContext<'_>, all: &RegistrySnapshot) {
+        ui.horizontal(|ui| {
+            widgets::title(ui, "Schemas");
+            ui.add_space(space::S);
+            widgets::muted(ui, &format::pluralize(all.subjects.len() as u64, "subject"));
+            ui.with_layout(Layout::right_to_left(Align::Center), |ui| {
+                let (locked, button) = (view.read_only_reason(), widgets::primary_button);
+                if view.shows_write_controls()
+                    && widgets::button_unless(ui, locked, button, "New subject").clicked()
+                {
+                    view.state.edit_schema(SchemaDraft::new_subject(""));
+                }
+                let width = (ui.available_width() - space::L).clamp(0.0, size::FILTER);
+                let field = widgets::search_field(ui, &mut self.filter, "Filter subjects", width);
+                if std::mem::take(&mut view.state.focus_filter) {
+                    field.request_focus();
+                }
+            });
+        });
+    }
+}
+
+fn cells(
+    view: &ViewContext<'_>,
+    theme: &ColorTheme,
+    registry: &RegistrySnapshot,
+    subject: &SubjectSnapshot,
+) -> Vec<TableCell> {
+    // A remote subject's versions and level are unknown until it has been opened.
+    let latest = subject.version(None);
+    let level = match subject.compatibility {
+        Some(own) => TableCell::text(own.name()),
+        None => {
+            let default = latest.map(|_| registry.compatibility.name().to_owned());
+            TableCell::text(or_dash(default)).color(theme.muted)
+        }
+    };
+    let schema_type = latest.map(|one| one.schema.schema_type.label().to_owned());
+    let topics = view
+        .state
+        .schemas
+        .topics_using(view.snapshot, &subject.name);
+    vec![
+        TableCell::text(&subject.name),
+        TableCell::text(or_dash(schema_type)),
+        TableCell::mono(or_dash(latest.map(|one| one.version.to_string()))),
+        level,
+        TableCell::text(Vec::from_iter(topics).join(", ")),
+    ]
+}

@@ -1,0 +1,169 @@
+//! The Security view: denied requests, ACLs, users, quotas with the clients that they throttle, and what each listener
+//! requires.
+//!
+//! Guarantees: the cost of a frame depends on the visible rows. Lists are filtered, and denials checked against the ACLs,
+//! only when they change.
+
+mod denials;
+mod listeners;
+mod tables;
+
+use egui::{Align, Layout, Ui};
+use klar_query::format;
+use klar_widgets as widgets;
+use klar_widgets::theme::{self, space};
+
+use super::actions;
+use super::state::SecurityTab;
+use crate::context::ViewContext;
+use crate::context::state::ViewKey;
+use crate::shell::views::MainView;
+
+const FILTER_WIDTH: f32 = 160.0;
+
+#[derive(Default)]
+pub struct SecurityView {
+    filter: String,
+    denials: denials::DenialList,
+    tables: tables::SecurityTables,
+}
+
+impl MainView for SecurityView {
+    fn key(&self) -> ViewKey {
+        ViewKey::Security
+    }
+
+    fn name(&self) -> &'static str {
+        "Security"
+    }
+
+    fn nav_count(&self, view: &ViewContext<'_>) -> String {
+        match view.snapshot.security.acls.len() {
+            acls if acls > 0 && actions::has_authorizer(view) => {
+                format::pluralize(acls as u64, "ACL")
+            }
+            _ => String::new(),
+        }
+    }
+
+    fn draw(&mut self, ui: &mut Ui, view: &mut ViewContext<'_>) {
+        self.denials.update(&view.snapshot.security);
+        let first = match self.denials.still_denied() {
+            0 => SecurityTab::Acls,
+            _ => SecurityTab::Denials,
+        };
+        let mut tab = *view.state.security.tab.get_or_insert(first);
+        self.draw_header(ui, view, tab);
+        ui.add_space(space::XS);
+        if widgets::tabs(ui, &mut tab, &self.tabs(view)) {
+            view.state.open_security(tab);
+        }
+        ui.add_space(space::S);
+        let wanted = self.filter.trim().to_lowercase();
+        let clears_filter = match tab {
+            SecurityTab::Denials | SecurityTab::Acls if !actions::has_authorizer(view) => {
+                draw_no_authorizer(ui, view);
+                false
+            }
+            SecurityTab::Denials => self.denials.draw(ui, view, &wanted),
+            SecurityTab::Acls => self.tables.draw_acls(ui, view, &wanted),
+            SecurityTab::Users => self.tables.draw_users(ui, view, &wanted),
+            SecurityTab::Quotas => self.tables.draw_quotas(ui, view, &wanted),
+            SecurityTab::Listeners => {
+                listeners::draw(ui, view);
+                false
+            }
+        };
+        if clears_filter {
+            self.filter.clear();
+        }
+    }
+}
+
+impl SecurityView {
+    /// Draws the title, and the filter and buttons if the tab has rows. An empty tab has its own button.
+    fn draw_header(&mut self, ui: &mut Ui, view: &mut ViewContext<'_>, tab: SecurityTab) {
+        let security = &view.snapshot.security;
+        let has_authorizer = actions::has_authorizer(view);
+        let has_rows = match tab {
+            SecurityTab::Denials => has_authorizer && !security.denials.is_empty(),
+            SecurityTab::Acls => has_authorizer && !security.acls.is_empty(),
+            SecurityTab::Users => !security.users.is_empty(),
+            SecurityTab::Quotas => !security.quotas.is_empty(),
+            SecurityTab::Listeners => false,
+        };
+        ui.horizontal(|ui| {
+            ui.set_min_height(theme::size::CONTROL);
+            widgets::title(ui, "Security");
+            if !has_rows {
+                view.state.security.selected = None;
+                return;
+            }
+            ui.add_space(space::S);
+            let field = widgets::search_field(ui, &mut self.filter, "Filter", FILTER_WIDTH);
+            if std::mem::take(&mut view.state.focus_filter) {
+                field.request_focus();
+            }
+            let Some(add) = tables::add_label(tab).filter(|_| view.shows_write_controls()) else {
+                return;
+            };
+            ui.with_layout(Layout::right_to_left(Align::Center), |ui| {
+                if widgets::button_unless(ui, view.read_only_reason(), widgets::primary_button, add)
+                    .clicked()
+                {
+                    actions::open_form(view, tab);
+                }
+                let why_not = actions::why_not_deletable(view);
+                if widgets::button_unless(ui, why_not, widgets::danger_button, "Delete").clicked() {
+                    actions::delete_selected(view);
+                }
+            });
+        });
+    }
+
+    /// A remote cluster reports no denials.
+    fn tabs(&self, view: &ViewContext<'_>) -> Vec<(SecurityTab, String)> {
+        let security = &view.snapshot.security;
+        let acls = if actions::has_authorizer(view) {
+            security.acls.len()
+        } else {
+            0
+        };
+        let all = [
+            (SecurityTab::Denials, "Denials", self.denials.still_denied()),
+            (SecurityTab::Acls, "ACLs", acls),
+            (SecurityTab::Users, "Users", security.users.len()),
+            (SecurityTab::Quotas, "Quotas", security.quotas.len()),
+            (SecurityTab::Listeners, "Listeners", 0),
+        ];
+        let shown = all
+            .into_iter()
+            .skip(usize::from(!view.profile().knows_requests));
+        let labelled = shown.map(|(tab, name, count)| match count {
+            0 => (tab, name.to_owned()),
+            count => (tab, format!("{name} {}", format::count(count as u64))),
+        });
+        labelled.collect()
+    }
+}
+
+fn draw_no_authorizer(ui: &mut Ui, view: &mut ViewContext<'_>) {
+    if tables::draw_unlisted(
+        ui,
+        view,
+        "ACLs",
+        view.snapshot.security.acls_error.as_deref(),
+    ) {
+        return;
+    }
+    let mut text = "ACLs say who may read, write or change a topic or group.\n\
+                    This cluster has no authorizer, so every client may do everything."
+        .to_owned();
+    let can_switch = actions::can_switch(view);
+    if can_switch {
+        text.push_str("\nFor TLS and a login as well, start klar with --secure.");
+    }
+    if widgets::placeholder(ui, &text, can_switch.then_some(actions::TURN_ON)) {
+        actions::turn_on_authorizer(view);
+    }
+}

@@ -1,0 +1,4 @@
+//! A share group's page and inspector.
+
+pub mod inspector;
+pub mod page;

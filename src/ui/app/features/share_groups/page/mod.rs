@@ -1,0 +1,115 @@
+//! A share group's page: its state and actions, and the tabs below.
+
+mod records;
+mod tables;
+
+use egui::Ui;
+use klar_model::{FactKind, ShareGroupSnapshot};
+use klar_query::reported;
+use klar_query::share_groups::{
+    config_values, is_share_group_described, share_subtitle, shared_topics,
+};
+use klar_widgets::theme::{ColorTheme, space};
+use klar_widgets::{self as widgets, button, button_unless, danger_button, primary_button};
+
+use crate::components::config_tab::{ConfigOwner, ConfigTab};
+use crate::context::ViewContext;
+use crate::context::state::{DialogKind, ShareGroupTab};
+use crate::features::groups::view::page::draw_header;
+
+/// The most topics whose offsets the menu offers to delete.
+const MAX_MENU_TOPICS: usize = 12;
+
+#[derive(Default)]
+pub struct ShareGroupPage {
+    /// The group that `config` belongs to.
+    group: String,
+    config: ConfigTab,
+}
+
+impl ShareGroupPage {
+    /// Draws the page into the rest of the space.
+    pub fn draw(&mut self, ui: &mut Ui, view: &mut ViewContext<'_>, group: &ShareGroupSnapshot) {
+        if self.group != group.group {
+            (self.group, self.config) = (group.group.clone(), ConfigTab::default());
+        }
+        view.mark_group_visible(&group.group);
+        for topic in shared_topics(group) {
+            view.mark_topic_visible(topic);
+        }
+        let subtitle = share_subtitle(view.snapshot, group);
+        draw_header(ui, &group.group, &subtitle, group.orphaned, |ui| {
+            draw_actions(ui, view, group);
+        });
+        draw_tabs(ui, view, group);
+        if !is_share_group_described(view.snapshot, group) {
+            let reason = reported::missing_reason(view.snapshot, FactKind::Groups);
+            widgets::placeholder(ui, &reason, None);
+            return;
+        }
+        match view.state.share.tab {
+            ShareGroupTab::Records => records::draw(ui, view, group),
+            ShareGroupTab::Partitions => tables::draw_partitions(ui, view, group),
+            ShareGroupTab::Members => tables::draw_members(ui, view, group),
+            ShareGroupTab::Archived => tables::draw_archived(ui, view, group),
+            ShareGroupTab::Config => {
+                let configs = group.settings.as_ref().map(config_values);
+                let owner = ConfigOwner::ShareGroup(&group.group);
+                self.config
+                    .draw_configs(ui, view, owner, &configs.unwrap_or_default());
+            }
+        }
+    }
+}
+
+/// Draws the tabs for which the cluster reports something.
+fn draw_tabs(ui: &mut Ui, view: &mut ViewContext<'_>, group: &ShareGroupSnapshot) {
+    let knows_locks = view.profile().knows_share_locks;
+    let all = [
+        (ShareGroupTab::Records, "Records", knows_locks),
+        (ShareGroupTab::Partitions, "Partitions", true),
+        (ShareGroupTab::Members, "Members", true),
+        (ShareGroupTab::Archived, "Archived", knows_locks),
+        (ShareGroupTab::Config, "Config", group.settings.is_some()),
+    ];
+    let shown = all.iter().filter(|(.., is_shown)| *is_shown);
+    let shown = Vec::from_iter(shown.map(|(tab, name, _)| (*tab, (*name).to_owned())));
+    let current = &mut view.state.share.tab;
+    if !shown.iter().any(|(tab, _)| tab == current) {
+        *current = ShareGroupTab::Partitions;
+    }
+    let line = ui.horizontal(|ui| widgets::tabs(ui, current, &shown));
+    let (across, bottom) = (ui.max_rect().x_range(), line.response.rect.bottom());
+    ui.painter()
+        .hline(across, bottom, ColorTheme::of(ui).hairline());
+    ui.add_space(space::XS);
+}
+
+/// Draws the page's buttons, from right to left.
+fn draw_actions(ui: &mut Ui, view: &mut ViewContext<'_>, group: &ShareGroupSnapshot) {
+    if !view.shows_write_controls() {
+        return;
+    }
+    let (name, why_not) = (&group.group, view.read_only_reason());
+    if button_unless(ui, why_not, button, "Reset offsets").clicked() {
+        view.state.open_reset(name);
+    }
+    if button_unless(ui, why_not, primary_button, "Add a member").clicked() {
+        view.state.add_member(view.snapshot, name);
+    }
+    ui.menu_button("More", |ui| {
+        let topics = group.partitions.chunk_by(|a, b| a.topic == b.topic);
+        for topic in topics.take(MAX_MENU_TOPICS).map(|all| &all[0].topic) {
+            let label = format!("Delete offsets of {topic}");
+            if button_unless(ui, why_not, danger_button, &label).clicked() {
+                let dialog = DialogKind::DeleteShareOffsets(name.clone(), topic.clone());
+                view.state.dialog = Some(dialog);
+                ui.close();
+            }
+        }
+        if button_unless(ui, why_not, danger_button, "Delete group").clicked() {
+            view.state.dialog = Some(DialogKind::DeleteGroup(name.clone()));
+            ui.close();
+        }
+    });
+}

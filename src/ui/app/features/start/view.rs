@@ -1,0 +1,301 @@
+//! The Start view: lessons, removable demo scenes that fill the cluster, how clients connect, and start files.
+//!
+//! The window opens on this view while the cluster is empty. Cards form a row if there is space, otherwise a column.
+
+use egui::{
+    Align, CornerRadius, Layout, Rect, ScrollArea, Sense, StrokeKind, Ui, UiBuilder, Vec2, vec2,
+};
+use klar_base::ids::Time;
+use klar_model::{BrokerState, ClusterSnapshot};
+use klar_query::scenes::SCENES;
+use klar_query::{format, internal_topics};
+use klar_widgets as widgets;
+use klar_widgets::theme::{self, ColorTheme, radius, size, space};
+
+use super::actions::{fill, is_idle, remove, supports_scenes};
+use crate::context::ViewContext;
+use crate::context::state::{DialogKind, ViewKey};
+use crate::features::lessons::state::ALL_LESSONS;
+use crate::features::timeline::replay_actions::play_all;
+use crate::features::{lessons, remote};
+use crate::shell::views::MainView;
+
+/// The width, in points, from which cards are laid out in a row.
+pub const ROW_LAYOUT_MIN_WIDTH: f32 = 600.0;
+const CARD_HEIGHT_IN_ROW: f32 = 136.0;
+const CARD_HEIGHT_FULL_WIDTH: f32 = 112.0;
+
+pub struct StartView;
+
+impl MainView for StartView {
+    fn key(&self) -> ViewKey {
+        ViewKey::Start
+    }
+
+    fn name(&self) -> &'static str {
+        "Show me"
+    }
+
+    fn name_for_cluster(&self, view: &ViewContext<'_>) -> &'static str {
+        if view.profile().controls_brokers {
+            self.name()
+        } else {
+            "Connection"
+        }
+    }
+
+    fn nav_count(&self, view: &ViewContext<'_>) -> String {
+        if !view.profile().controls_brokers {
+            return String::new();
+        }
+        if view.is_recording() {
+            return "recording".to_owned();
+        }
+        let (_, passed) = view.state.preferences.seen_and_passed(&ALL_LESSONS);
+        format!("{passed} of {}", ALL_LESSONS.len())
+    }
+
+    fn draw(&mut self, ui: &mut Ui, view: &mut ViewContext<'_>) {
+        if !view.profile().controls_brokers {
+            return remote::connection_page::draw(ui, view);
+        }
+        if view.is_recording() {
+            draw_recording_intro(ui, view);
+            return;
+        }
+        if let Some(shown) = view.state.shown_review() {
+            if let Some(input) = lessons::review_page::draw(ui, view.state, shown) {
+                view.state.send_lesson_input(input);
+            }
+            return;
+        }
+        widgets::title(ui, &greeting(view.snapshot));
+        ui.add_space(space::S);
+        ScrollArea::vertical()
+            .id_salt("start")
+            .auto_shrink([false, false])
+            .show(ui, |ui| {
+                // Space for the floating scroll bar.
+                ui.set_max_width(ui.available_width() - space::S);
+                // The cluster may belong to somebody else. Then the view offers nothing that would change it.
+                if !supports_scenes(view) {
+                    let count = if view.present.is_some() { 1 } else { 2 };
+                    draw_card_grid(ui, count, |ui, number| match number {
+                        0 => draw_connect_card(ui, view),
+                        _ => draw_start_file_card(ui, view),
+                    });
+                    return;
+                }
+                draw_card_grid(ui, 3, |ui, number| match number {
+                    0 => lessons::course::draw_suggested(ui, view),
+                    1 => draw_scene_card(ui, view, 0),
+                    _ => draw_connect_card(ui, view),
+                });
+                ui.add_space(space::S);
+                lessons::course::draw_chapters(ui, view);
+                ui.add_space(space::S);
+                section_heading(ui, "More demo data", "Remove it with one click");
+                draw_card_grid(ui, SCENES.len(), |ui, number| match number + 1 {
+                    number if number < SCENES.len() => draw_scene_card(ui, view, number),
+                    _ => draw_start_file_card(ui, view),
+                });
+            });
+    }
+}
+
+/// Explains that this is a recording, and offers to play it.
+fn draw_recording_intro(ui: &mut Ui, view: &mut ViewContext<'_>) {
+    widgets::title(ui, "This is a recording");
+    ui.add_space(space::S);
+    if let Some((first, last)) = view.recording.span() {
+        let time = |time: Time| format::date_time(view.wall_time_at(time));
+        let cluster = &view.newest().snapshot.cluster_id;
+        let (first, last) = (time(first), time(last));
+        let description = format!("It shows the cluster {cluster} from {first} to {last}.");
+        widgets::paragraph(ui, &description);
+    }
+    widgets::paragraph(ui, "No cluster is running in this window.");
+    ui.add_space(space::S);
+    if widgets::primary_button(ui, "Play").clicked() {
+        play_all(view);
+    }
+}
+
+/// The view's title, such as `Three brokers are running. There are no topics yet.`
+fn greeting(snapshot: &ClusterSnapshot) -> String {
+    const NUMBERS: [&str; 9] = [
+        "Two", "Three", "Four", "Five", "Six", "Seven", "Eight", "Nine", "Ten",
+    ];
+    let brokers = snapshot.brokers.iter();
+    let running = brokers.filter(|broker| broker.state == BrokerState::Running);
+    let brokers = match running.count() {
+        0 => return "No broker is running.".to_owned(),
+        1 => "One broker is running".to_owned(),
+        many => {
+            let number = NUMBERS.get(many - 2).copied().unwrap_or("Many");
+            format!("{number} brokers are running")
+        }
+    };
+    match internal_topics::topics(snapshot, false).count() {
+        0 => format!("{brokers}. There are no topics yet."),
+        topics => {
+            let topics = format::pluralize(topics as u64, "topic");
+            format!("{brokers}, with {topics}.")
+        }
+    }
+}
+
+/// A section's heading, with a note at the right.
+fn section_heading(ui: &mut Ui, name: &str, note: &str) {
+    ui.horizontal(|ui| {
+        widgets::heading(ui, name);
+        if !note.is_empty() {
+            let right_to_left = Layout::right_to_left(Align::Center);
+            ui.with_layout(right_to_left, |ui| widgets::small(ui, note));
+        }
+    });
+}
+
+/// Lays out `count` cards of equal size, and calls `draw` with the index of each.
+fn draw_card_grid(ui: &mut Ui, count: usize, mut draw: impl FnMut(&mut Ui, usize)) {
+    let width = ui.available_width();
+    let (columns, height) = if width >= ROW_LAYOUT_MIN_WIDTH {
+        (count, CARD_HEIGHT_IN_ROW)
+    } else {
+        (1, CARD_HEIGHT_FULL_WIDTH)
+    };
+    let pitch = vec2((width + space::M) / columns as f32, height + space::M).floor();
+    let rows = count.div_ceil(columns) as f32;
+    let all = vec2(width, rows * pitch.y - space::M);
+    let (place, _) = ui.allocate_exact_size(all, Sense::hover());
+    let theme = ColorTheme::of(ui);
+    for number in 0..count {
+        let at = vec2((number % columns) as f32, (number / columns) as f32);
+        let card = Rect::from_min_size(place.min + at * pitch, pitch - Vec2::splat(space::M));
+        let round = CornerRadius::same(radius::CARD);
+        let line = theme.hairline();
+        ui.painter()
+            .rect(card, round, theme.card, line, StrokeKind::Inside);
+        let mut inside = ui.new_child(UiBuilder::new().max_rect(card.shrink(space::M)));
+        inside.spacing_mut().item_spacing.y = space::XS;
+        draw(&mut inside, number);
+    }
+}
+
+/// Draws a card's title and text. The buttons go at the bottom, so that they line up across cards.
+pub fn draw_card_content(
+    ui: &mut Ui,
+    name: &str,
+    description: &str,
+    buttons: impl FnOnce(&mut Ui),
+) {
+    let whole = ui.max_rect();
+    let footer = whole.with_min_y(whole.bottom() - size::CONTROL);
+    widgets::heading(ui, name);
+    widgets::small_wrapped(ui, description);
+    ui.scope_builder(UiBuilder::new().max_rect(footer), |ui| {
+        ui.horizontal(buttons)
+    });
+}
+
+/// Draws the card of a demo scene, with the button that adds or removes it.
+fn draw_scene_card(ui: &mut Ui, view: &mut ViewContext<'_>, number: usize) {
+    let start = &SCENES[number];
+    let is_there = start.is_there(view.snapshot);
+    let can = is_idle(view);
+    let sent = view.state.scene_sent.as_ref();
+    let is_sent = sent.is_some_and(|(sent, _)| sent.name == start.name);
+    // The first scene is offered in the top row, beside the other ways to begin.
+    let (name, description) = match number {
+        0 => (
+            "Run a demo",
+            format!("{}. {}", start.name, start.description),
+        ),
+        _ => (start.name, start.description.to_owned()),
+    };
+    draw_card_content(ui, name, &description, |ui| {
+        if is_sent {
+            widgets::muted(
+                ui,
+                if is_there {
+                    "Removing…"
+                } else {
+                    "Loading…"
+                },
+            );
+        } else if is_there {
+            if scene_button(ui, true, "Show", start.name) {
+                view.state.go_to(ViewKey::Cluster);
+            }
+            if scene_button(ui, can, "Remove", start.name) {
+                remove(view, start);
+            }
+        } else if scene_button(ui, can, "Load", start.name) {
+            fill(view, start);
+        }
+    });
+}
+
+/// A button whose accessible name includes what it acts on. Returns true if it was clicked.
+fn scene_button(ui: &mut Ui, can: bool, text: &str, about: &str) -> bool {
+    let button = widgets::button_if(ui, can, text, "Another demo is loading");
+    let name = format!("{text}: {about}");
+    button.accessible_name(name).clicked()
+}
+
+fn draw_connect_card(ui: &mut Ui, view: &mut ViewContext<'_>) {
+    let description = "Any Kafka client can connect. Topics are created on the first write.";
+    draw_card_content(ui, "Connect your application", description, |ui| {
+        if widgets::button(ui, "Show code").clicked() {
+            view.state.dialog = Some(DialogKind::Connect);
+        }
+        let first = view.snapshot.bootstrap.split(',').next();
+        let first = first.unwrap_or_default();
+        // Show the address only if it fits: a truncated one would mislead, and the top bar has it too.
+        let (color, width) = (ColorTheme::of(ui).text, ui.available_width());
+        if !widgets::elided(ui, first, theme::mono(), color, width).elided {
+            widgets::mono(ui, first);
+        }
+    });
+}
+
+fn draw_start_file_card(ui: &mut Ui, view: &mut ViewContext<'_>) {
+    let description =
+        "A text file that describes a cluster. Open one, or save this cluster as one.";
+    draw_card_content(ui, "Start file", description, |ui| {
+        if view.abilities.change_topics && widgets::button(ui, "Open…").clicked() {
+            view.state.dialog = Some(DialogKind::OpenStartFile);
+        }
+        if widgets::button(ui, "Save as…").clicked() {
+            view.state.dialog = Some(DialogKind::SaveStartFile);
+        }
+    });
+}
+
+#[cfg(test)]
+mod tests {
+    use klar_base::ids::BrokerId;
+    use klar_model::BrokerSnapshot;
+
+    use super::*;
+
+    #[test]
+    fn the_greeting_describes_the_cluster() {
+        let greeted = |brokers: i32| {
+            let brokers = (1..=brokers).map(|id| BrokerSnapshot::running(BrokerId(id)));
+            greeting(&ClusterSnapshot {
+                brokers: brokers.collect(),
+                ..ClusterSnapshot::default()
+            })
+        };
+        assert_eq!(greeted(0), "No broker is running.");
+        assert_eq!(
+            greeted(1),
+            "One broker is running. There are no topics yet."
+        );
+        assert_eq!(
+            greeted(10),
+            "Ten brokers are running. There are no topics yet."
+        );
+    }
+}

@@ -1,0 +1,59 @@
+//! The inspector for an event of the timeline.
+
+use egui::Ui;
+use klar_query::format;
+use klar_widgets::theme::space;
+use klar_widgets::{self as widgets, header, missing_item_panel};
+
+use super::replay_actions::{can_replay_from, replay_from};
+use crate::context::ViewContext;
+use crate::context::state::{SelectedItem, ViewKey};
+
+pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, number: u64) {
+    // Use the newest snapshot, because the timeline also lists events after the past moment that is shown.
+    let newest = view.newest().snapshot;
+    let found = newest
+        .events
+        .binary_search_by_key(&number, |event| event.number)
+        .ok();
+    let Some(event) = found.map(|index| &newest.events[index]) else {
+        missing_item_panel(
+            ui,
+            &format!("Event {number}"),
+            "event",
+            "This event is too old and is no longer kept.",
+        );
+        return;
+    };
+    header(ui, &format!("Event {}", format::count(number)), "event");
+    widgets::property_list(ui, |facts| {
+        let when = view.moment(event.time);
+        if !view.profile().knows_events {
+            facts.mono("When", &format!("≈ {when}"));
+            return facts.text("Source", "inferred by comparing two responses");
+        }
+        facts.mono("When", &when);
+        facts.text("Reported by", &event.reporter());
+    });
+    widgets::divider(ui);
+    widgets::paragraph(ui, &event.kind.sentence());
+    ui.add_space(space::S);
+    let can = view.profile().knows_events && can_replay_from(view, event.time);
+    if can && widgets::button(ui, "Replay at 1/50 speed").clicked() {
+        replay_from(view, event.time);
+    }
+    let is_denial = matches!(event.kind, klar_model::EventKind::AccessDenied { .. });
+    if is_denial
+        && view.state.view != ViewKey::Security
+        && widgets::button(ui, "Show the denial").clicked()
+    {
+        view.state.follow_event(newest, event);
+    }
+    let about = SelectedItem::for_event(newest, event);
+    let Some(place) = about.subject() else {
+        return;
+    };
+    if widgets::button(ui, &format!("Select {place}")).clicked() {
+        view.state.select(about);
+    }
+}

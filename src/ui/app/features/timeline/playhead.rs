@@ -1,0 +1,89 @@
+//! The past on the timeline: the recorded range, the moment that is shown, and the playhead that moves it.
+
+use egui::{Align2, CursorIcon, Painter, Rect, Response, Stroke, pos2, vec2};
+use klar_query::format;
+use klar_widgets as widgets;
+use klar_widgets::theme::{self, ColorTheme, radius, size, space};
+
+use super::panel::TimelineAxis;
+use super::replay_actions::seek_to;
+use crate::context::ViewContext;
+
+/// The height of the stripe that marks the time for which snapshots are kept.
+const STRIPE_HEIGHT: f32 = 3.0;
+
+/// Moves the playhead when the user drags along the timeline, or clicks between events while the past is shown.
+pub fn handle_scrubbing(
+    view: &mut ViewContext<'_>,
+    axis: &TimelineAxis,
+    response: &Response,
+    on_event: bool,
+) {
+    let clicked = response.clicked() && !on_event && view.state.playback.is_some();
+    if view.recording.is_empty() || !(response.dragged() || clicked) {
+        return;
+    }
+    if let Some(pointer) = response.interact_pointer_pos() {
+        seek_to(view, axis.time_at(pointer.x));
+    }
+}
+
+/// Draws the recorded range while the timeline is hovered or the past is shown, and the playhead.
+pub fn draw(
+    painter: &Painter,
+    theme: &ColorTheme,
+    view: &ViewContext<'_>,
+    axis: &TimelineAxis,
+    is_hovered: bool,
+) {
+    if !is_hovered && view.state.playback.is_none() {
+        return;
+    }
+    let top = axis.baseline - STRIPE_HEIGHT / 2.0;
+    for (from, to) in view.recording.covered_ranges() {
+        let (from, to) = (axis.x(from).max(axis.rect.left()), axis.x(to));
+        if to > from {
+            let stripe = Rect::from_min_max(pos2(from, top), pos2(to, top + STRIPE_HEIGHT));
+            painter.rect_filled(stripe, 0.0, theme.past);
+        }
+    }
+    let Some(looking) = view.state.playback else {
+        return;
+    };
+    let x = axis.x(looking.at).max(axis.rect.left()).round();
+    let line = Stroke::new(size::LINE_STRONG, theme.past);
+    painter.vline(x, axis.rect.top()..=axis.baseline, line);
+    if !axis.has_labels {
+        return;
+    }
+    let text = format::time_of_day(view.wall_time_at(looking.at));
+    let text = painter.layout_no_wrap(text, theme::mono_small(), theme.on_past);
+    let room = text.size() + vec2(2.0 * space::XS, 2.0);
+    // Keep the whole label visible at the edges.
+    let left = (x - room.x / 2.0).clamp(
+        axis.rect.left(),
+        (axis.rect.right() - room.x).max(axis.rect.left()),
+    );
+    let label = Rect::from_min_size(pos2(left, axis.rect.top()), room);
+    painter.rect_filled(label, f32::from(radius::SMALL), theme.past);
+    let at = Align2::CENTER_CENTER.anchor_size(label.center(), text.size());
+    painter.galley(at.min, text, theme.on_past);
+}
+
+/// Between events, shows a tooltip with the time under the pointer and a hint that it can be replayed.
+pub fn show_hover_hint(view: &ViewContext<'_>, axis: &TimelineAxis, response: Response) {
+    let pointer = response.hover_pos().filter(|_| !response.dragged());
+    let time = pointer.map(|pointer| axis.time_at(pointer.x));
+    let Some(time) = time.filter(|time| view.recording.index_at(*time).is_some()) else {
+        return;
+    };
+    if time >= view.newest().now {
+        return;
+    }
+    response
+        .on_hover_cursor(CursorIcon::ResizeHorizontal)
+        .on_hover_ui_at_pointer(|ui| {
+            widgets::small(ui, &format::date_time(view.wall_time_at(time)));
+            ui.label("Drag to replay this moment.");
+        });
+}

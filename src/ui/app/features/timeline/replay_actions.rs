@@ -1,0 +1,194 @@
+//! Actions that jump to a moment in the last minutes, replay from there, and return to the present.
+
+use egui::Key;
+use klar_base::ids::Time;
+use klar_diagnosis::failover::Failover;
+use klar_model::ClusterEvent;
+
+use crate::context::ViewContext;
+use crate::context::shortcut::KeyShortcut;
+use crate::context::state::{DialogKind, PLAYBACK_SLOWDOWNS, PlaybackPosition, ViewKey};
+use crate::shell::actions::{UiAction, with_shortcut};
+
+/// How long before an event its replay starts. At 1/50 speed this takes five seconds.
+const LEAD_IN_MS: i64 = 100;
+/// The slowdown factor at which an event is replayed.
+const REPLAY_SLOWDOWN: u32 = PLAYBACK_SLOWDOWNS[PLAYBACK_SLOWDOWNS.len() - 1];
+
+/// Shows the given moment, or the present if that moment is in the future.
+pub fn seek_to(view: &mut ViewContext<'_>, at: Time) {
+    let newest = view.newest();
+    if at >= newest.now && newest.is_live {
+        back_to_now(view);
+        return;
+    }
+    let slowdown = view.state.playback.map_or(1, |looking| looking.slowdown);
+    let looking = PlaybackPosition::at(at);
+    view.state.show_past(PlaybackPosition {
+        slowdown,
+        ..looking
+    });
+}
+
+/// Shows the cluster as of the first snapshot that contains the event.
+pub fn seek_to_event(view: &mut ViewContext<'_>, event: &ClusterEvent) {
+    let reported_at = view.recording.time_of_event(event.number);
+    seek_to(view, reported_at.unwrap_or(event.time));
+}
+
+/// Replays everything that is recorded, from the beginning.
+pub fn play_all(view: &mut ViewContext<'_>) {
+    let Some((first, _)) = view.recording.span() else {
+        return;
+    };
+    view.state.open_broker = None;
+    view.state.go_to(ViewKey::Cluster);
+    view.state.show_past(PlaybackPosition {
+        is_playing: true,
+        ..PlaybackPosition::at(first)
+    });
+}
+
+/// Shows the present.
+pub fn back_to_now(view: &mut ViewContext<'_>) {
+    if can_go_back(view) {
+        view.state.playback = None;
+    }
+}
+
+/// Whether the past is shown and there is a running cluster to return to.
+pub fn can_go_back(view: &ViewContext<'_>) -> bool {
+    view.present.is_some_and(|present| present.is_live)
+}
+
+/// Whether the recording reaches back to this moment.
+pub fn can_replay_from(view: &ViewContext<'_>, began: Time) -> bool {
+    view.recording.index_at(began).is_some()
+}
+
+/// Replays from just before this moment, at 1/50 speed.
+pub fn replay_from(view: &mut ViewContext<'_>, began: Time) {
+    view.state.open_broker = None;
+    view.state.go_to(ViewKey::Cluster);
+    view.state.fault_cards.replay(began);
+    view.state.show_past(PlaybackPosition {
+        at: began.plus_ms(-LEAD_IN_MS),
+        is_playing: true,
+        slowdown: REPLAY_SLOWDOWN,
+    });
+}
+
+/// Starts or pauses the replay.
+pub fn toggle_playback(view: &mut ViewContext<'_>) {
+    if let Some(looking) = &mut view.state.playback {
+        looking.is_playing ^= true;
+    }
+}
+
+/// Shows the next or the previous recorded snapshot.
+pub fn step(view: &mut ViewContext<'_>, forward: bool) {
+    if let Some(at) = adjacent_snapshot_time(view, forward) {
+        seek_to(view, at);
+    }
+}
+
+/// The time of the next or the previous recorded snapshot.
+pub fn adjacent_snapshot_time(view: &ViewContext<'_>, forward: bool) -> Option<Time> {
+    let Some(looking) = view.state.playback else {
+        let (_, last) = view.recording.span()?;
+        return (!forward).then_some(last);
+    };
+    let shown = view.recording.index_at(looking.at)?;
+    let next = if forward {
+        shown.checked_add(1)
+    } else {
+        shown.checked_sub(1)
+    };
+    Some(view.recording.frame(next?)?.at)
+}
+
+/// When the last failover began, if it can be replayed.
+pub fn last_failover(view: &ViewContext<'_>) -> Option<Time> {
+    let began = Failover::newest(view.newest().snapshot)?.began();
+    Some(began).filter(|began| can_replay_from(view, *began))
+}
+
+fn change_speed(view: &mut ViewContext<'_>, slower: bool) {
+    let looking = &mut view.state.playback;
+    *looking = looking.map(|looking| looking.with_next_speed(slower));
+}
+
+fn is_playing(view: &ViewContext<'_>) -> Option<bool> {
+    Some(view.state.playback?.is_playing)
+}
+
+const fn action(
+    name: &'static str,
+    keys: KeyShortcut,
+    is_enabled: fn(&ViewContext<'_>) -> bool,
+    run: fn(&mut ViewContext<'_>),
+) -> UiAction {
+    with_shortcut("Replay", name, keys, is_enabled, run)
+}
+
+/// The replay actions, available in every view. While the past is shown, these keys have no other meaning.
+pub const ACTIONS: &[UiAction] = &[
+    action(
+        "Back to live",
+        KeyShortcut::plain(Key::Escape),
+        can_go_back,
+        back_to_now,
+    ),
+    action(
+        "Previous snapshot",
+        KeyShortcut::plain(Key::Comma),
+        |view| adjacent_snapshot_time(view, false).is_some(),
+        |view| step(view, false),
+    ),
+    action(
+        "Next snapshot",
+        KeyShortcut::plain(Key::Period),
+        |view| view.state.playback.is_some(),
+        |view| step(view, true),
+    ),
+    action(
+        "Play from here",
+        KeyShortcut::plain(Key::Space),
+        |view| is_playing(view) == Some(false),
+        toggle_playback,
+    ),
+    action(
+        "Pause the replay",
+        KeyShortcut::plain(Key::Space),
+        |view| is_playing(view) == Some(true),
+        toggle_playback,
+    ),
+    action(
+        "Play slower",
+        KeyShortcut::plain(Key::OpenBracket),
+        |view| view.state.playback.is_some(),
+        |view| change_speed(view, true),
+    ),
+    action(
+        "Play faster",
+        KeyShortcut::plain(Key::CloseBracket),
+        |view| view.state.playback.is_some(),
+        |view| change_speed(view, false),
+    ),
+    action(
+        "Replay the last failover at 1/50 speed",
+        KeyShortcut::plain(Key::V),
+        |view| last_failover(view).is_some(),
+        |view| {
+            if let Some(began) = last_failover(view) {
+                replay_from(view, began);
+            }
+        },
+    ),
+    action(
+        "Save the recording",
+        KeyShortcut::shift(Key::S),
+        |view| !view.recording.is_empty(),
+        |view| view.state.dialog = Some(DialogKind::SaveRecording),
+    ),
+];

@@ -1,0 +1,167 @@
+//! Actions of the Topics view.
+
+use egui::Key;
+use klar_query::transactions::has_transactions;
+
+use crate::context::ViewContext;
+use crate::context::shortcut::KeyShortcut;
+use crate::context::state::{LaneMove, TopicTab};
+use crate::shell::actions::{UiAction, next_row, previous_row};
+
+const GROUP: &str = "Topics";
+
+pub const ACTIONS: &[UiAction] = &[
+    UiAction {
+        name: "Follow the log end",
+        group: GROUP,
+        shortcut: Some(KeyShortcut::plain(Key::F)),
+        is_enabled: shows_log,
+        run: |view| view.state.lane_move = Some(LaneMove::Follow),
+    },
+    UiAction {
+        name: "Zoom to fit",
+        group: GROUP,
+        shortcut: Some(KeyShortcut::plain(Key::A)),
+        is_enabled: shows_log,
+        run: |view| view.state.lane_move = Some(LaneMove::Fit),
+    },
+    UiAction {
+        name: "Zoom in",
+        group: GROUP,
+        shortcut: Some(KeyShortcut::plain(Key::Plus)),
+        is_enabled: shows_log,
+        run: |view| view.state.lane_move = Some(LaneMove::ZoomIn),
+    },
+    UiAction {
+        name: "Zoom out",
+        group: GROUP,
+        shortcut: Some(KeyShortcut::plain(Key::Minus)),
+        is_enabled: shows_log,
+        run: |view| view.state.lane_move = Some(LaneMove::ZoomOut),
+    },
+    UiAction {
+        name: "Earlier offsets",
+        group: GROUP,
+        shortcut: Some(KeyShortcut::plain(Key::ArrowLeft)),
+        is_enabled: shows_log,
+        run: |view| view.state.lane_move = Some(LaneMove::Earlier),
+    },
+    UiAction {
+        name: "Later offsets",
+        group: GROUP,
+        shortcut: Some(KeyShortcut::plain(Key::ArrowRight)),
+        is_enabled: shows_log,
+        run: |view| view.state.lane_move = Some(LaneMove::Later),
+    },
+    UiAction {
+        name: "Switch the isolation level",
+        group: GROUP,
+        shortcut: Some(KeyShortcut::plain(Key::U)),
+        is_enabled: |view| shows_log(view) && topic_has_transactions(view),
+        run: |view| {
+            if let Some(topic) = view.state.open_topic.clone() {
+                let mut choices = view.state.topic_options(&topic);
+                choices.seen_by = choices.seen_by.next();
+                view.state.set_topic_options(&topic, choices);
+            }
+        },
+    },
+    next_row(GROUP, shows_rows),
+    previous_row(GROUP, shows_rows),
+    UiAction {
+        name: "Open the selected topic",
+        group: GROUP,
+        shortcut: Some(KeyShortcut::plain(Key::Enter)),
+        is_enabled: |view| {
+            view.state.open_topic.is_none() && view.state.selection.topic().is_some()
+        },
+        run: |view| {
+            if let Some(topic) = view.state.selection.topic().map(str::to_owned) {
+                view.state.open_topic(&topic);
+            }
+        },
+    },
+    UiAction {
+        name: "Log tab",
+        group: GROUP,
+        shortcut: None,
+        is_enabled: shows_topic,
+        run: |view| show_tab(view, TopicTab::Log),
+    },
+    UiAction {
+        name: "Records tab",
+        group: GROUP,
+        shortcut: None,
+        is_enabled: shows_topic,
+        run: |view| show_tab(view, TopicTab::Records),
+    },
+    UiAction {
+        name: "Transactions tab",
+        group: GROUP,
+        shortcut: None,
+        is_enabled: shows_topic,
+        run: |view| show_tab(view, TopicTab::Transactions),
+    },
+    UiAction {
+        name: "Partitions tab",
+        group: GROUP,
+        shortcut: None,
+        is_enabled: |view| shows_topic(view) && !view.profile().knows_logs,
+        run: |view| show_tab(view, TopicTab::Segments),
+    },
+    UiAction {
+        name: "Segments tab",
+        group: GROUP,
+        shortcut: None,
+        is_enabled: |view| shows_topic(view) && view.profile().knows_logs,
+        run: |view| show_tab(view, TopicTab::Segments),
+    },
+    UiAction {
+        name: "Schema tab",
+        group: GROUP,
+        shortcut: None,
+        is_enabled: shows_topic,
+        run: |view| show_tab(view, TopicTab::Schema),
+    },
+    UiAction {
+        name: "Config tab",
+        group: GROUP,
+        shortcut: None,
+        is_enabled: shows_topic,
+        run: |view| show_tab(view, TopicTab::Config),
+    },
+];
+
+/// Whether the list of topics, records or segments is visible.
+fn shows_rows(view: &ViewContext<'_>) -> bool {
+    match view.state.tab() {
+        None | Some(TopicTab::Records) => true,
+        // The partition table handles the keys itself.
+        Some(TopicTab::Segments) => view.profile().knows_logs,
+        _ => false,
+    }
+}
+
+fn shows_topic(view: &ViewContext<'_>) -> bool {
+    view.state.open_topic.is_some()
+}
+
+fn shows_log(view: &ViewContext<'_>) -> bool {
+    view.state.tab() == Some(TopicTab::Log)
+}
+
+/// Whether the open topic has transactions, so that the isolation level matters to its consumers.
+fn topic_has_transactions(view: &ViewContext<'_>) -> bool {
+    let open = view.state.open_topic.as_deref();
+    let topic = open.and_then(|name| view.snapshot.topic(name));
+    topic.is_some_and(|topic| has_transactions(view.snapshot, topic))
+}
+
+/// Opens another tab of the open topic.
+fn show_tab(view: &mut ViewContext<'_>, tab: TopicTab) {
+    if let Some(topic) = view.state.open_topic.clone() {
+        let mut choices = view.state.topic_options(&topic);
+        choices.tab = tab;
+        view.state.set_topic_options(&topic, choices);
+    }
+}

@@ -1,0 +1,154 @@
+//! The dialogs that change a topic: more partitions, emptying it, retention and compaction.
+
+use egui::{Label, RichText, Ui};
+use klar_model::{Command, TopicSnapshot};
+use klar_query::compaction::{min_dirty_ratio, percent};
+use klar_query::format;
+use klar_query::typed_number::parse_within;
+use klar_widgets as widgets;
+use klar_widgets::theme::ColorTheme;
+
+use crate::components::forms::create_topic::MAX_PARTITIONS;
+use crate::context::ViewContext;
+use crate::shell::dialogs::{draw_confirm_buttons, draw_confirm_buttons_if};
+
+/// What is typed in these dialogs.
+#[derive(Default)]
+pub struct TopicDialogs {
+    /// The new total number of partitions; `None` until the dialog opens.
+    new_partition_count: Option<String>,
+}
+
+impl TopicDialogs {
+    pub fn draw_add_partitions(&mut self, ui: &mut Ui, view: &mut ViewContext<'_>, name: &str) {
+        let Some(topic) = topic_or_notice(ui, view, name) else {
+            return;
+        };
+        let now = topic.partitions.len() as i32;
+        let typed = self
+            .new_partition_count
+            .get_or_insert_with(|| (now + 1).to_string());
+        widgets::title(ui, &format!("Add partitions to {name}"));
+        widgets::property_list(ui, |facts| {
+            facts.mono("Current", &now.to_string());
+            facts.field("New total", |ui| {
+                widgets::number_input(ui, typed, "New partition count");
+            });
+        });
+
+        let total = parse_within("New total", typed, now + 1..=MAX_PARTITIONS.max(now + 1));
+        let divisor = total.as_ref().map_or("N".to_owned(), i32::to_string);
+        widgets::paragraph(
+            ui,
+            &format!(
+                "Most keys will move to another partition, because murmur2(key) mod {now} differs from mod {divisor}. \
+                 A key's old and new records are then no longer in order. Partitions cannot be removed later."
+            ),
+        );
+
+        draw_confirm_buttons_if(ui, view, total.is_ok(), "Add partitions", false, |view| {
+            if let Ok(total) = total {
+                let name = name.to_owned();
+                view.send_from_dialog(Command::AddPartitions { name, total });
+            }
+        });
+        if let Err(error) = total {
+            ui.add(Label::new(RichText::new(error).color(ColorTheme::of(ui).warning)).wrap());
+        }
+    }
+}
+
+/// Asks before every record of a topic is deleted: that cannot be undone.
+pub fn draw_empty_topic(ui: &mut Ui, view: &mut ViewContext<'_>, name: &str) {
+    let Some(topic) = topic_or_notice(ui, view, name) else {
+        return;
+    };
+    let offsets: i64 = topic
+        .partitions
+        .iter()
+        .map(|partition| partition.high_watermark - partition.log_start)
+        .sum();
+    widgets::title(ui, &format!("Empty {name}"));
+    // The text promises no freed bytes, because a segment is deleted only once all its records are.
+    widgets::paragraph(
+        ui,
+        &format!(
+            "Deletes every record below the high watermark: {}. The topic keeps its id and settings, and offsets \
+             continue where they left off. This cannot be undone.",
+            format::pluralize(offsets.unsigned_abs(), "offset"),
+        ),
+    );
+    draw_confirm_buttons(ui, view, "Delete all records", true, |view| {
+        view.send_from_dialog(Command::EmptyTopic {
+            name: name.to_owned(),
+        });
+    });
+}
+
+/// Asks before retention is applied immediately, which deletes records for good.
+pub fn draw_apply_retention(ui: &mut Ui, view: &mut ViewContext<'_>, name: &str) {
+    let Some(topic) = topic_or_notice(ui, view, name) else {
+        return;
+    };
+    let config = |name: &str| {
+        let config = topic.config(name);
+        config
+            .map_or("-1", |config| config.value.as_str())
+            .to_owned()
+    };
+    widgets::title(ui, &format!("Apply retention to {name}"));
+    widgets::paragraph(
+        ui,
+        &format!(
+            "Deletes the segments that exceed retention.ms = {} or retention.bytes = {} now, instead of at the \
+             brokers' next check in a few minutes. This cannot be undone.",
+            config("retention.ms"),
+            config("retention.bytes"),
+        ),
+    );
+    draw_confirm_buttons(ui, view, "Delete expired segments", true, |view| {
+        view.send_from_dialog(Command::ApplyRetention {
+            name: Some(name.to_owned()),
+        });
+    });
+}
+
+/// Asks before the cleaner runs immediately, which removes the older records of each key.
+pub fn draw_compact_now(ui: &mut Ui, view: &mut ViewContext<'_>, name: &str) {
+    let Some(topic) = topic_or_notice(ui, view, name) else {
+        return;
+    };
+    widgets::title(ui, &format!("Compact {name}"));
+    widgets::paragraph(
+        ui,
+        &format!(
+            "Removes every record that has a newer one with the same key, and every record without a key. klar rolls \
+             the active segments first, so the newest records are included. The cleaner does this automatically once \
+             more than {} of a partition is dirty (min.cleanable.dirty.ratio). This cannot be undone.",
+            percent(min_dirty_ratio(&topic)),
+        ),
+    );
+    draw_confirm_buttons(ui, view, "Compact topic", true, |view| {
+        view.send_from_dialog(Command::CompactNow {
+            name: Some(name.to_owned()),
+        });
+    });
+}
+
+fn topic_or_notice(
+    ui: &mut Ui,
+    view: &mut ViewContext<'_>,
+    name: &str,
+) -> Option<std::sync::Arc<TopicSnapshot>> {
+    view.mark_topic_visible(name);
+    let topic = view.topic(name);
+    if topic.is_none() {
+        let theme = ColorTheme::of(ui);
+        let text = format!("Topic {name} was deleted.");
+        ui.add(Label::new(RichText::new(text).color(theme.muted)));
+        if widgets::button(ui, "Close").clicked() {
+            view.state.dialog = None;
+        }
+    }
+    topic
+}

@@ -1,0 +1,9 @@
+//! Topics: their list, and a topic's log, segments and settings.
+
+pub mod actions;
+pub mod create_dialog;
+pub mod dialogs;
+pub mod inspector;
+pub mod partition_inspector;
+pub mod segment_inspector;
+pub mod view;

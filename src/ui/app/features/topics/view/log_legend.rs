@@ -1,0 +1,111 @@
+//! The legend that explains the shapes in the log lanes.
+
+use egui::{Sense, Ui};
+use klar_model::TopicSnapshot;
+use klar_model::TransactionOutcome::{Aborted, Committed, Open};
+use klar_query::isolation::LogPerspective;
+use klar_query::replicas::ReplicaDisplayRole;
+use klar_widgets::lane::LaneDetail;
+use klar_widgets::lane::paint::{self, LegendSymbol};
+use klar_widgets::theme::{self, ColorTheme, space};
+use klar_widgets::{small, small_term};
+
+/// The extra entry for compacted topics.
+const OBSOLETE_ENTRY: (LegendSymbol, &str) = (LegendSymbol::Obsolete, "≈ will be removed");
+
+/// The entries for lanes with transactions.
+const TRANSACTION_ENTRIES: &[(LegendSymbol, &str)] = &[
+    (LegendSymbol::Span(Committed), "committed"),
+    (LegendSymbol::Span(Aborted), "aborted"),
+    (LegendSymbol::Span(Open), "open"),
+    (LegendSymbol::Hidden, "hidden from this consumer"),
+    (LegendSymbol::Marker, "marker"),
+    (LegendSymbol::Watermark, "high watermark"),
+    (LegendSymbol::Keys, "colour = key"),
+];
+
+/// Draws as many entries as fit. `seen_by` is set if transactions are shown.
+pub fn draw(
+    ui: &mut Ui,
+    detail: LaneDetail,
+    has_cards: bool,
+    topic: &TopicSnapshot,
+    seen_by: Option<LogPerspective>,
+    knows_logs: bool,
+    has_key_colours: bool,
+) {
+    let theme = ColorTheme::of(ui);
+    let entries: &[(LegendSymbol, &str)] = match detail {
+        LaneDetail::Cells if seen_by.is_some() => TRANSACTION_ENTRIES,
+        LaneDetail::Cells if topic.replication_factor > 1 => &[
+            (LegendSymbol::Watermark, "high watermark"),
+            (LegendSymbol::Waiting, "not committed"),
+            (LegendSymbol::Flag, "group"),
+            (LegendSymbol::Replica(ReplicaDisplayRole::Leader), "leader"),
+            (LegendSymbol::Replica(ReplicaDisplayRole::InSync), "in-sync"),
+            (
+                LegendSymbol::Replica(ReplicaDisplayRole::OutOfSync),
+                "out of ISR",
+            ),
+            (
+                LegendSymbol::Replica(ReplicaDisplayRole::Offline),
+                "offline",
+            ),
+            (LegendSymbol::Keys, "colour = key"),
+        ],
+        LaneDetail::Cells => &[
+            (LegendSymbol::Keys, "colour = key"),
+            (LegendSymbol::Waiting, "not committed"),
+            (LegendSymbol::Watermark, "high watermark"),
+            (LegendSymbol::Flag, "group's committed offset"),
+            (LegendSymbol::Tombstone, "tombstone"),
+            (LegendSymbol::Control, "control"),
+        ],
+        LaneDetail::Bars => &[
+            (LegendSymbol::Band, "committed"),
+            (LegendSymbol::Hatched, "not committed"),
+            (LegendSymbol::Watermark, "high watermark"),
+        ],
+        LaneDetail::Heatmap => &[],
+    };
+    ui.spacing_mut().item_spacing.x = space::XS;
+    let is_cleaned = topic.partitions.iter().any(|p| p.cleaning.is_some());
+    let obsolete = (detail == LaneDetail::Cells && is_cleaned).then_some(OBSOLETE_ENTRY);
+    let entries = entries
+        .iter()
+        .filter(|(mark, _)| has_key_colours || *mark != LegendSymbol::Keys);
+    for (mark, text) in obsolete.iter().chain(entries) {
+        // A remote cluster shows nothing above the high watermark.
+        if !knows_logs && matches!(mark, LegendSymbol::Waiting | LegendSymbol::Hatched) {
+            continue;
+        }
+        // Nothing is withheld in the view that shows everything.
+        if *mark == LegendSymbol::Hidden && seen_by == Some(LogPerspective::Everyone) {
+            continue;
+        }
+        let symbol = match mark {
+            // Cards have labels instead of these shapes.
+            LegendSymbol::Tombstone | LegendSymbol::Control | LegendSymbol::Marker if has_cards => {
+                continue;
+            }
+            LegendSymbol::Obsolete if has_cards => LegendSymbol::Tombstone,
+            _ => *mark,
+        };
+        let size = paint::symbol_size(symbol);
+        let galley = ui
+            .painter()
+            .layout_no_wrap((*text).to_owned(), theme::small(), theme.muted);
+        let wanted = size.x + galley.size().x + theme::lane::LEGEND_BUTTONS_WIDTH;
+        if ui.available_width() < wanted {
+            return;
+        }
+        let (rect, _) = ui.allocate_exact_size(size, Sense::hover());
+        paint::paint_symbol(ui.painter(), rect, symbol, theme);
+        match mark {
+            // These labels describe records, whereas the glossary term "committed" is about a group's offsets.
+            LegendSymbol::Band | LegendSymbol::Span(_) | LegendSymbol::Obsolete => small(ui, text),
+            _ => small_term(ui, text),
+        };
+        ui.add_space(space::S);
+    }
+}

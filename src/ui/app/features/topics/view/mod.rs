@@ -1,0 +1,80 @@
+//! The Topics view: the list of topics, and a topic's page with its log lanes, records, segments and config.
+//!
+//! Guarantees: the cost of a frame depends on what is visible, not on how many topics or records there are. Only the
+//! records that are drawn are requested for the snapshots.
+
+mod cleaning;
+mod isolation_selector;
+mod list;
+mod log;
+mod log_legend;
+mod log_tooltip;
+mod log_transactions;
+mod page;
+mod segment_records;
+mod segments;
+
+use egui::Ui;
+use klar_query::{format, reported};
+
+pub use self::page::step_index;
+use crate::context::ViewContext;
+use crate::context::state::ViewKey;
+use crate::features::records;
+use crate::shell::views::MainView;
+
+#[derive(Default)]
+pub struct TopicsView {
+    list: list::TopicList,
+    page: page::TopicPage,
+    all_topics: records::all_topics::AllTopicsPage,
+}
+
+impl MainView for TopicsView {
+    fn key(&self) -> ViewKey {
+        ViewKey::Topics
+    }
+
+    fn name(&self) -> &'static str {
+        "Topics"
+    }
+
+    fn nav_count(&self, view: &ViewContext<'_>) -> String {
+        if !reported::has_topic_list(view.snapshot) {
+            return String::new();
+        }
+        let internal = view.state.preferences.internal_topics;
+        let shown = if internal {
+            view.snapshot.topics.len()
+        } else {
+            view.partition_stats().topics
+        };
+        format::count(shown as u64)
+    }
+
+    fn draw(&mut self, ui: &mut Ui, view: &mut ViewContext<'_>) {
+        if view.state.record_browser.shows_all_topics {
+            self.page.on_hidden(view);
+            return self.all_topics.draw(ui, view);
+        }
+        self.all_topics.close(view);
+        let open = view.state.open_topic.clone();
+        match open.as_deref().and_then(|name| view.topic(name)) {
+            Some(topic) => self.page.draw(ui, view, &topic),
+            None => {
+                // If the open topic was deleted, go back to the list. In a past snapshot the topic may not exist yet,
+                // so its page stays open until the user returns to the present.
+                if view.present.is_none() {
+                    view.state.open_topic = None;
+                    self.page.close();
+                }
+                self.page.on_hidden(view);
+                self.list.draw(ui, view);
+            }
+        }
+    }
+
+    fn on_hidden(&mut self, view: &mut ViewContext<'_>) {
+        self.page.on_hidden(view);
+    }
+}

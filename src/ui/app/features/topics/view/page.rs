@@ -1,0 +1,462 @@
+//! One topic's page: its facts and actions, and the tabs below.
+
+use std::sync::Arc;
+
+use egui::{Align, Layout, Ui};
+use klar_model::{ClusterSnapshot, Command, TopicSnapshot};
+use klar_query::compaction::{is_compacted, is_deleting, max_dirty_ratio, percent};
+use klar_query::format;
+use klar_query::record_count::{record_count_text, with_record_noun};
+use klar_query::transactions::count_notable_in;
+use klar_widgets::input::file_drop::register_drop_target;
+use klar_widgets::theme::{self, ColorTheme, space};
+use klar_widgets::{
+    self as widgets, button, button_unless, danger_button, elided, fewer_phrases, first_that_fits,
+    primary_button, tabs,
+};
+
+use super::isolation_selector;
+use super::log::LogTab;
+use super::segments::SegmentsTab;
+use crate::components::colour_legend;
+use crate::components::config_tab::ConfigTab;
+use crate::components::partition_table::{self, PartitionTableKind};
+use crate::context::ViewContext;
+use crate::context::state::{DialogKind, SelectedItem, TopicTab};
+use crate::features::copying::actions::{SLICE, can_copy};
+use crate::features::copying::state::CopyDialogMode;
+use crate::features::records::tab::RecordsTab;
+use crate::features::schemas::view::{SchemaTab, draw_confirmation_request};
+use crate::features::transactions;
+use crate::features::transfers::actions::{can_export, can_import};
+
+/// The share of the line beside the tabs that the key legend may take.
+const LEGEND_SHARE: f32 = 0.6;
+
+/// What each tab keeps from frame to frame.
+#[derive(Default)]
+pub struct TopicPage {
+    topic_name: Option<String>,
+    log: LogTab,
+    records: RecordsTab,
+    segments: SegmentsTab,
+    schema: SchemaTab,
+    config: ConfigTab,
+}
+
+impl TopicPage {
+    /// Draws the page into the rest of the space.
+    pub fn draw(&mut self, ui: &mut Ui, view: &mut ViewContext<'_>, topic: &Arc<TopicSnapshot>) {
+        view.mark_topic_visible(&topic.name);
+        if self.topic_name.as_deref() != Some(&topic.name) {
+            self.close();
+            self.topic_name = Some(topic.name.clone());
+        }
+        register_drop_target(ui, ui.available_rect_before_wrap(), &topic.name);
+        let formats = view.state.topic_formats(view.snapshot, &topic.name);
+        draw_header(
+            ui,
+            view,
+            topic,
+            &self.records.format_phrases(topic, &formats),
+        );
+        let mut choices = view.state.topic_options(&topic.name);
+        let files = if view.profile().knows_logs {
+            "Segments"
+        } else {
+            "Partitions"
+        };
+        let all = [
+            (TopicTab::Records, "Records".to_owned()),
+            (TopicTab::Log, "Log".to_owned()),
+            (TopicTab::Transactions, "Transactions".to_owned()),
+            (TopicTab::Segments, files.to_owned()),
+            (TopicTab::Schema, "Schema".to_owned()),
+            (TopicTab::Config, "Config".to_owned()),
+        ];
+        let line = ui
+            .horizontal(|ui| {
+                if tabs(ui, &mut choices.tab, &all) {
+                    view.state.set_topic_options(&topic.name, choices.clone());
+                }
+                if choices.tab == TopicTab::Log {
+                    ui.with_layout(Layout::right_to_left(Align::Center), |ui| {
+                        draw_log_controls(ui, view, topic, &self.log);
+                    });
+                }
+            })
+            .response
+            .rect;
+        let across = ui.max_rect().x_range();
+        ui.painter()
+            .hline(across, line.bottom(), ColorTheme::of(ui).hairline());
+        ui.add_space(space::XS);
+        match choices.tab {
+            TopicTab::Log => self.log.draw(ui, view, topic),
+            TopicTab::Records => {
+                draw_confirmation_request(ui, view);
+                self.records.draw(ui, view, topic);
+            }
+            TopicTab::Transactions => transactions::topic_tab::draw(ui, view, topic),
+            TopicTab::Segments if !view.profile().knows_logs => partition_table::draw(
+                ui,
+                view,
+                PartitionTableKind::Logs,
+                topic.partitions.len(),
+                |index| Some((topic.name.as_str(), topic.partitions.get(index)?)),
+            ),
+            TopicTab::Segments => self.segments.draw(ui, view, topic),
+            TopicTab::Schema => self.schema.draw(ui, view, &topic.name),
+            TopicTab::Config => self.config.draw(ui, view, topic),
+        }
+        if choices.tab != TopicTab::Records {
+            self.records.on_hidden(view);
+        }
+    }
+
+    /// Call in every frame that does not show the page.
+    pub fn on_hidden(&mut self, view: &mut ViewContext<'_>) {
+        self.records.on_hidden(view);
+    }
+
+    /// Forgets the topic shown so far, except for its search.
+    pub fn close(&mut self) {
+        if self.topic_name.is_some() {
+            *self = TopicPage {
+                records: std::mem::take(&mut self.records),
+                ..TopicPage::default()
+            };
+        }
+    }
+}
+
+/// The row to select when the selection moves by `step` among `count` rows (at least one).
+pub fn step_index(selected: Option<usize>, step: i32, count: usize) -> usize {
+    let last = count.saturating_sub(1);
+    match selected {
+        None if step < 0 => last,
+        None => 0,
+        Some(at) => at.saturating_add_signed(step as isize).min(last),
+    }
+}
+
+/// The facts beside the title, with how many transactions are open.
+fn summary_text(topic: &TopicSnapshot, open: u64) -> String {
+    let config = |name: &str| topic.config(name).map(|config| config.value.as_str());
+    let mut facts = Vec::new();
+    // This comes first, because a narrow window drops the end of the line.
+    if open > 0 {
+        facts.push(format!("{} open", format::pluralize(open, "transaction")));
+    }
+    facts.push(format::pluralize(
+        topic.partitions.len() as u64,
+        "partition",
+    ));
+    facts.push(format!("replication {}", topic.replication_factor));
+    if topic.replication_factor > 1
+        && let Some(least) = config("min.insync.replicas")
+    {
+        facts.push(format!("min.insync {least}"));
+    }
+    let kept = config("retention.ms").filter(|_| is_deleting(topic));
+    match kept.and_then(|value| value.parse::<i64>().ok()) {
+        Some(ms) if ms >= 0 => facts.push(format!(
+            "retention {}",
+            format::duration_ms(ms.unsigned_abs())
+        )),
+        Some(_) => facts.push("unlimited retention".to_owned()),
+        None => {}
+    }
+    if let Some(policy) = config("cleanup.policy") {
+        facts.push(format!("cleanup {policy}"));
+    }
+    if let Some(share) = max_dirty_ratio(topic) {
+        facts.push(format!("{} dirty", percent(share)));
+    }
+    facts.join(" · ")
+}
+
+/// The facts beside the title of the Records tab, followed by versions that leave out the first ones.
+fn records_summaries(
+    view: &ViewContext<'_>,
+    topic: &TopicSnapshot,
+    formats: &[String],
+) -> Vec<String> {
+    let mut facts = vec![format::pluralize(
+        topic.partitions.len() as u64,
+        "partition",
+    )];
+    if view.profile().knows_logs {
+        facts.push(with_record_noun(&record_count_text(view.snapshot, topic)));
+    }
+    facts.extend_from_slice(formats);
+    let mut texts: Vec<String> = (0..facts.len())
+        .map(|first| facts[first..].join(" · "))
+        .collect();
+    let without_subject = formats.last().and_then(|last| last.split(',').next());
+    texts.extend(without_subject.map(str::to_owned));
+    texts
+}
+
+/// Draws the facts beside the title. On the Records tab they name the formats, and a click changes those.
+fn draw_summary(
+    ui: &mut Ui,
+    view: &mut ViewContext<'_>,
+    topic: &TopicSnapshot,
+    formats: &[String],
+) {
+    let is_deleting = view.is_deleting(&topic.name);
+    let shows_formats =
+        view.state.tab() == Some(TopicTab::Records) && view.present.is_none() && !is_deleting;
+    let texts = if is_deleting {
+        vec!["being deleted".to_owned()]
+    } else if shows_formats {
+        records_summaries(view, topic, formats)
+    } else {
+        let open = count_notable_in(view.snapshot, topic, view.now);
+        fewer_phrases(&summary_text(topic, open))
+    };
+    let (color, available) = (ColorTheme::of(ui).muted, ui.available_width());
+    let label = egui::Label::new(first_that_fits(ui, &texts, theme::body(), color, available));
+    if !shows_formats {
+        ui.add(label);
+        return;
+    }
+    let label = ui.add(label.sense(egui::Sense::click()));
+    let tooltip = format!("{}\nClick to choose the key and value formats.", texts[0]);
+    if label.on_hover_text(tooltip).clicked() {
+        view.state.dialog = Some(DialogKind::TopicFormats(topic.name.clone()));
+    }
+}
+
+/// Draws the name, the facts and the buttons. This is always one line, so that the tabs below never move.
+fn draw_header(ui: &mut Ui, view: &mut ViewContext<'_>, topic: &TopicSnapshot, formats: &[String]) {
+    ui.horizontal(|ui| {
+        let color = ColorTheme::of(ui).text;
+        let name_room = (ui.available_width() * 0.45).max(theme::size::COLUMN_MIN);
+        let name = elided(ui, &topic.name, theme::title(), color, name_room);
+        widgets::copy_name_menu(&ui.label(name), &topic.name);
+        ui.add_space(space::XS);
+        ui.with_layout(Layout::right_to_left(Align::Center), |ui| {
+            draw_actions(ui, view, topic);
+            ui.with_layout(Layout::left_to_right(Align::Center), |ui| {
+                draw_summary(ui, view, topic, formats);
+            });
+        });
+    });
+}
+
+/// Draws what stands beside the tabs while the log is shown, from right to left.
+fn draw_log_controls(ui: &mut Ui, view: &mut ViewContext<'_>, topic: &TopicSnapshot, log: &LogTab) {
+    if log.has_transactions() {
+        isolation_selector::draw(ui, view, &topic.name);
+    }
+    let by_key = view.state.key_palette.colouring(&topic.name).is_by_key();
+    let has_room = !by_key || ui.available_width() >= theme::lane::KEY_LEGEND_MIN;
+    if !view.snapshot.lanes.is_empty() && has_room {
+        let available = ui.available_width() * if by_key { LEGEND_SHARE } else { 1.0 };
+        colour_legend::draw(ui, view, &topic.name, available);
+    }
+    let is_other_partitioner = has_keys_from_other_partitioner(view.snapshot, topic);
+    let hints = if is_other_partitioner {
+        OTHER_PARTITIONER_HINTS
+    } else {
+        LogTab::hints(topic)
+    };
+    let (color, available) = (ColorTheme::of(ui).muted, ui.available_width() - space::S);
+    let galley = first_that_fits(
+        ui,
+        &hints.map(str::to_owned),
+        theme::small(),
+        color,
+        available,
+    );
+    let hint = ui.add(egui::Label::new(galley));
+    if is_other_partitioner {
+        hint.on_hover_text(OTHER_PARTITIONER_NOTE);
+    }
+}
+
+const OTHER_PARTITIONER_HINTS: [&str; 3] = [
+    "Some keys are in other partitions than Java would choose.",
+    "Not Java's partitioner",
+    "",
+];
+const OTHER_PARTITIONER_NOTE: &str = "The Java client picks a key's partition with murmur2. Clients based on librdkafka use CRC-32, \
+unless partitioner=murmur2_random is set. Adding partitions also moves keys.";
+
+/// Whether any visible record has a key that the Java client would have sent to another partition.
+fn has_keys_from_other_partitioner(snapshot: &ClusterSnapshot, topic: &TopicSnapshot) -> bool {
+    let count = u32::try_from(topic.partitions.len()).unwrap_or(0).max(1);
+    let mut lanes = snapshot
+        .lanes
+        .iter()
+        .filter(|lane| lane.topic == topic.name);
+    lanes.any(|lane| {
+        let own = u32::try_from(lane.partition.0).unwrap_or(0);
+        let mut hashes = lane.cells.iter().filter_map(|cell| cell.key_hash);
+        !topic.internal && hashes.any(|hash| (hash & 0x7fff_ffff) % count != own)
+    })
+}
+
+/// Draws the *Add partitions* button. Returns true if it was clicked.
+fn draw_add_partitions(ui: &mut Ui, view: &mut ViewContext<'_>, topic: &TopicSnapshot) -> bool {
+    let clicked = button_unless(ui, view.read_only_reason(), button, "Add partitions").clicked();
+    if clicked {
+        view.state.dialog = Some(DialogKind::AddPartitions(topic.name.clone()));
+    }
+    clicked
+}
+
+/// The menu's entries that copy the topic.
+fn draw_copy_entries(ui: &mut Ui, view: &mut ViewContext<'_>, topic: &str) {
+    for (text, start) in [
+        (
+            "Move to another cluster",
+            CopyDialogMode::Move(Some(topic.to_owned())),
+        ),
+        (SLICE, CopyDialogMode::Slice(topic.to_owned())),
+    ] {
+        if button(ui, text).clicked() {
+            view.state.dialog = Some(DialogKind::Copy(start));
+            ui.close();
+        }
+    }
+}
+
+/// Draws the page's buttons, from right to left. If space is short, some move into the menu.
+fn draw_actions(ui: &mut Ui, view: &mut ViewContext<'_>, topic: &TopicSnapshot) {
+    let has_room = ui.available_width() >= theme::size::TOPIC_ACTIONS;
+    if view.shows_write_controls()
+        && button_unless(ui, view.read_only_reason(), primary_button, "Produce").clicked()
+    {
+        view.state.produce_into(&topic.name);
+    }
+    if view.shows_write_controls()
+        && button_unless(ui, view.read_only_reason(), button, "Consume").clicked()
+    {
+        view.state.consume_from(&topic.name);
+    }
+    if !view.shows_write_controls() {
+        return;
+    }
+    if has_room {
+        draw_add_partitions(ui, view, topic);
+    }
+    ui.menu_button("More", |ui| {
+        if !has_room && draw_add_partitions(ui, view, topic) {
+            ui.close();
+        }
+        if can_copy(view) && !topic.internal {
+            draw_copy_entries(ui, view, &topic.name);
+        }
+        if (can_import(view) || view.read_only_reason().is_some())
+            && !topic.internal
+            && button_unless(ui, view.read_only_reason(), button, "Import records").clicked()
+        {
+            view.state.dialog = Some(DialogKind::ImportRecords(None, Some(topic.name.clone())));
+            ui.close();
+        }
+        if can_export(view) && button(ui, "Export records").clicked() {
+            view.state.dialog = Some(DialogKind::ExportRecords(topic.name.clone(), None));
+            ui.close();
+        }
+        if view.profile().controls_brokers
+            && is_compacted(topic)
+            && button(ui, "Compact now").clicked()
+        {
+            view.state.dialog = Some(DialogKind::CompactNow(topic.name.clone()));
+            ui.close();
+        }
+        if view.profile().controls_brokers
+            && is_deleting(topic)
+            && button(ui, "Apply retention").clicked()
+        {
+            view.state.dialog = Some(DialogKind::ApplyRetention(topic.name.clone()));
+            ui.close();
+        }
+        if button_unless(ui, view.read_only_reason(), button, "Empty topic").clicked() {
+            view.state.dialog = Some(DialogKind::EmptyTopic(topic.name.clone()));
+            ui.close();
+        }
+        if button_unless(ui, view.read_only_reason(), danger_button, "Delete topic").clicked() {
+            view.send(Command::DeleteTopic {
+                name: topic.name.clone(),
+                now: false,
+            });
+            if !view.is_awaiting_confirmation() {
+                view.state.select(SelectedItem::Nothing);
+                view.state.open_topic = None;
+            }
+            ui.close();
+        }
+    });
+}
+
+#[cfg(test)]
+mod tests {
+    use klar_base::ids::{Offset, PartitionIndex};
+    use klar_model::{CellKind, PartitionSnapshot, RecordCell, RecordLane};
+
+    use super::*;
+
+    #[test]
+    fn keys_that_another_partitioner_placed_are_noticed() {
+        let topic = TopicSnapshot {
+            name: "orders".into(),
+            partitions: vec![PartitionSnapshot::default(); 10],
+            ..TopicSnapshot::default()
+        };
+        let lane = |partition| RecordLane {
+            previews: Vec::new(),
+            transactions: Vec::new(),
+            topic: "orders".into(),
+            partition: PartitionIndex(partition),
+            from: Offset(0),
+            to: Offset(1),
+            cells: vec![RecordCell {
+                offset: Offset(0),
+                key_hash: Some(klar_base::ids::murmur2(b"abc")),
+                bytes: 3,
+                kind: CellKind::Record,
+            }],
+            batches: Vec::new(),
+            keys: Vec::new(),
+        };
+        let elsewhere = |partition| {
+            let snapshot = ClusterSnapshot {
+                lanes: vec![Arc::new(lane(partition))],
+                ..ClusterSnapshot::default()
+            };
+            has_keys_from_other_partitioner(&snapshot, &topic)
+        };
+        assert!(!elsewhere(7), "where murmur2 puts abc");
+        assert!(elsewhere(8), "where CRC-32 does");
+    }
+
+    #[test]
+    fn open_transactions_come_first_in_the_summary() {
+        let topic = TopicSnapshot::default();
+        let shown = summary_text(&topic, 1);
+        assert!(
+            shown.starts_with("1 transaction open · 0 partitions"),
+            "{shown}"
+        );
+        let shown = summary_text(&topic, 0);
+        assert!(shown.starts_with("0 partitions · "), "{shown}");
+    }
+
+    #[test]
+    fn steps_stay_within_the_rows() {
+        for (selected, step, count, expected) in [
+            (None, 1, 3, 0),
+            (None, -1, 3, 2),
+            (Some(1), 1, 3, 2),
+            (Some(2), 1, 3, 2),
+            (Some(0), -1, 3, 0),
+            (Some(9), 1, 3, 2),
+        ] {
+            assert_eq!(step_index(selected, step, count), expected);
+        }
+    }
+}

@@ -1,0 +1,14 @@
+//! Traced requests, and the rules that make requests fail.
+
+pub mod actions;
+pub mod capture_dialog;
+pub mod injection_actions;
+pub mod injection_dialog;
+pub mod injection_form;
+mod injection_state;
+pub mod inspector;
+mod request_bytes;
+mod sequence_measures;
+mod stage_bar;
+pub mod state;
+pub mod view;

@@ -1,0 +1,178 @@
+//! The state of the Traffic view, and the one place that asks the cluster to trace requests for the window.
+//!
+//! The selected request is the window's selection, [`SelectedItem::Request`]. Leaving the view clears it.
+
+use klar_model::{
+    Command, CommandId, Failure, RequestSelection, TrafficCommand, TrafficFilter, TrafficQuery,
+};
+use klar_query::requests::FrameSide;
+use klar_traffic::{filter_text, parse_filter};
+
+use crate::context::state::{SelectedItem, UiState, ViewKey};
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub enum TrafficTab {
+    #[default]
+    Requests,
+    Sequence,
+    Injections,
+}
+
+impl TrafficTab {
+    /// Whether the filter and the pause apply to it.
+    pub fn shows_requests(self) -> bool {
+        matches!(self, TrafficTab::Requests | TrafficTab::Sequence)
+    }
+}
+
+/// The field of the selected request that the pointer is on. The tree and the bytes each set their own, and clear the
+/// other's once they have drawn it.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct FieldPointer {
+    /// The frame whose bytes are shown, and to whose fields the indexes refer.
+    pub side: FrameSide,
+    pub in_tree: Option<usize>,
+    pub in_bytes: Option<usize>,
+}
+
+#[derive(Debug, Clone, Default)]
+pub struct TrafficViewState {
+    pub pointer: FieldPointer,
+    pub tab: TrafficTab,
+    /// While this is set, the listed requests stay as they are.
+    pub is_paused: bool,
+    /// The Traffic view sets this in every frame that it draws.
+    pub is_drawn_this_frame: bool,
+    filter_text: String,
+    /// The last filter that was valid. It stays in effect while the text has an error.
+    filter: TrafficFilter,
+    filter_error: Option<Failure>,
+    /// What a lesson's stage and the record inspector need in this frame.
+    query_outside_view: Option<TrafficQuery>,
+    /// The query that the cluster was last sent.
+    watched: Option<TrafficQuery>,
+    /// The selected request may be newer than the paused rows, so the pause must begin again.
+    needs_fresh_pause: bool,
+}
+
+impl TrafficViewState {
+    pub fn filter(&self) -> &TrafficFilter {
+        &self.filter
+    }
+
+    /// The query of whatever needs requests outside the Traffic view. It is watched until a frame does not call this.
+    pub fn query_outside_view(&mut self) -> &mut TrafficQuery {
+        self.query_outside_view.get_or_insert_default()
+    }
+
+    pub fn filter_text(&self) -> &str {
+        &self.filter_text
+    }
+
+    pub fn filter_error(&self) -> Option<&Failure> {
+        self.filter_error.as_ref()
+    }
+
+    pub fn set_filter(&mut self, filter: TrafficFilter) {
+        self.filter_text = filter_text(&filter);
+        self.filter = filter;
+        self.filter_error = None;
+    }
+
+    pub fn set_filter_text(&mut self, text: String) {
+        match parse_filter(&text) {
+            Ok(filter) => {
+                self.filter = TrafficFilter {
+                    includes_internal: self.filter.includes_internal,
+                    ..filter
+                };
+                self.filter_error = None;
+            }
+            Err(failure) => self.filter_error = Some(failure),
+        }
+        self.filter_text = text;
+    }
+
+    /// Shows or hides the requests between brokers and those of klar's administration.
+    pub fn toggle_internal(&mut self) {
+        self.filter.includes_internal ^= true;
+    }
+
+    pub fn toggle_only_failed(&mut self) {
+        self.set_filter(TrafficFilter {
+            only_failed: !self.filter.only_failed,
+            ..self.filter.clone()
+        });
+    }
+}
+
+impl UiState {
+    /// Shows a tab of the Traffic view, with its filter as it is.
+    pub fn open_traffic_tab(&mut self, tab: TrafficTab) {
+        self.go_to(ViewKey::Traffic);
+        self.traffic.tab = tab;
+    }
+
+    /// Shows the newest requests that match a filter.
+    pub fn open_traffic(&mut self, filter: TrafficFilter, tab: TrafficTab) {
+        self.open_traffic_tab(tab);
+        self.traffic.set_filter(filter);
+        self.traffic.is_paused = false;
+    }
+
+    /// Shows a request among all others, and its details.
+    pub fn open_request(&mut self, request: RequestSelection) {
+        let everything = TrafficFilter {
+            includes_internal: self.traffic.filter.includes_internal,
+            ..TrafficFilter::default()
+        };
+        self.open_traffic(everything, TrafficTab::Requests);
+        self.traffic.needs_fresh_pause = true;
+        self.preferences.inspector_open = true;
+        self.select_request(request);
+    }
+
+    /// Selects a request without leaving the tab, and pauses, so that it stays in view.
+    pub fn select_request(&mut self, request: RequestSelection) {
+        self.select(SelectedItem::Request(request));
+        self.traffic.is_paused = true;
+    }
+
+    pub fn selected_request(&self) -> Option<&RequestSelection> {
+        match &self.selection {
+            SelectedItem::Request(request) => Some(request),
+            _ => None,
+        }
+    }
+
+    /// Sends the query if it has changed, or ends the watch if nothing has drawn requests since the last call. Call after
+    /// each frame, and when the window stops drawing this cluster.
+    pub fn send_traffic_query(&mut self, mut send: impl FnMut(Command) -> Option<CommandId>) {
+        let selected = self.selected_request().cloned();
+        let traffic = &mut self.traffic;
+        let is_drawn_this_frame = std::mem::take(&mut traffic.is_drawn_this_frame);
+        if !is_drawn_this_frame && traffic.watched.is_some() {
+            // The cluster forgets the paused rows. Only a selected request is a reason to pause again on return.
+            traffic.is_paused &= selected.is_some();
+        }
+        let query_outside_view = traffic.query_outside_view.take();
+        let shown = is_drawn_this_frame.then(|| TrafficQuery {
+            filter: traffic.filter.clone(),
+            is_paused: traffic.is_paused,
+            selected: selected.or_else(|| query_outside_view.as_ref()?.selected.clone()),
+        });
+        let wanted = shown.or(query_outside_view);
+        let restart = std::mem::take(&mut traffic.needs_fresh_pause).then_some(None);
+        for query in restart.into_iter().chain([wanted]) {
+            if query == traffic.watched {
+                continue;
+            }
+            let watch = TrafficCommand::Watch {
+                query: query.clone(),
+            };
+            if send(Command::Traffic(watch)).is_some() {
+                traffic.watched = query;
+            }
+        }
+    }
+}

@@ -1,0 +1,94 @@
+//! The Traffic view: the requests that the brokers receive, as a list or a sequence diagram, and the rules that make
+//! them fail.
+
+mod controls;
+mod frame_fields;
+mod injections;
+mod requests;
+mod sequence;
+mod sequence_paint;
+
+use egui::Ui;
+use klar_query::format;
+use klar_widgets as widgets;
+use klar_widgets::theme::space;
+
+use super::state::TrafficTab;
+use crate::context::ViewContext;
+use crate::context::state::ViewKey;
+use crate::shell::views::MainView;
+
+#[derive(Default)]
+pub struct TrafficView {
+    requests: requests::RequestTable,
+}
+
+impl MainView for TrafficView {
+    fn key(&self) -> ViewKey {
+        ViewKey::Traffic
+    }
+
+    fn name(&self) -> &'static str {
+        "Traffic"
+    }
+
+    fn nav_count(&self, view: &ViewContext<'_>) -> String {
+        if !view.profile().knows_requests {
+            return String::new();
+        }
+        format::rate(view.rates().requests)
+    }
+
+    fn draw(&mut self, ui: &mut Ui, view: &mut ViewContext<'_>) {
+        if !view.profile().knows_requests {
+            widgets::title(ui, "Traffic");
+            let why = "Only klar's own brokers trace requests. Kafka has no API that reports those of other clients.";
+            widgets::placeholder(ui, why, None);
+            return;
+        }
+        view.state.traffic.is_drawn_this_frame = true;
+        draw_title_and_tabs(ui, view);
+        if view.state.traffic.tab.shows_requests() {
+            controls::draw(ui, view);
+        }
+        match view.state.traffic.tab {
+            TrafficTab::Requests => self.requests.draw(ui, view),
+            TrafficTab::Sequence => sequence::draw(ui, view),
+            TrafficTab::Injections => injections::draw(ui, view),
+        }
+    }
+
+    fn on_hidden(&mut self, _view: &mut ViewContext<'_>) {
+        self.requests.on_hidden();
+    }
+}
+
+fn draw_title_and_tabs(ui: &mut Ui, view: &mut ViewContext<'_>) {
+    let advice = view
+        .problems()
+        .iter()
+        .filter(|one| !one.is_counted())
+        .count();
+    let rules = view.snapshot.injections.iter();
+    let armed = rules.filter(|rule| rule.is_armed).count();
+    let counted = |name: &str, count: usize| match count {
+        0 => name.to_owned(),
+        _ => format!("{name} {count}"),
+    };
+    let tabs = [
+        (TrafficTab::Requests, "Requests".to_owned()),
+        (TrafficTab::Sequence, "Sequence".to_owned()),
+        (TrafficTab::Injections, counted("Injections", armed)),
+    ];
+    ui.horizontal(|ui| {
+        widgets::title(ui, "Traffic");
+        ui.add_space(space::L);
+        widgets::tabs(ui, &mut view.state.traffic.tab, &tabs);
+        // The top bar does not count advice, so this is its way to the list.
+        if advice > 0 && widgets::link(ui, &counted("Advice", advice)).clicked() {
+            view.state.problems.shows_advice = true;
+            view.open_problems();
+        }
+    });
+    ui.add_space(space::XS);
+}

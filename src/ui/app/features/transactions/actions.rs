@@ -1,0 +1,96 @@
+//! Actions on the transactions of any producer.
+
+use egui::Key;
+use klar_base::ids::{Offset, PartitionIndex};
+use klar_query::record_search::BrowseStart;
+use klar_query::transactions::OpenTransactionInfo;
+
+use crate::context::ViewContext;
+use crate::context::shortcut::KeyShortcut;
+use crate::context::state::{DialogKind, SelectedItem, TopicTab};
+use crate::shell::actions::{UiAction, with_shortcut, without_shortcut};
+
+const GROUP: &str = "Clients";
+
+pub const ACTIONS: &[UiAction] = &[
+    with_shortcut(
+        GROUP,
+        "Show all transactions",
+        KeyShortcut::plain(Key::G),
+        |_| true,
+        |view| view.state.open_transactions(),
+    ),
+    with_shortcut(
+        GROUP,
+        "Show this transaction's records",
+        KeyShortcut::plain(Key::O),
+        |view| first_record_position(view).is_some(),
+        open_records,
+    ),
+    without_shortcut(GROUP, "Abort this transaction", can_abort, confirm_abort),
+];
+
+/// Applies `take` to the selected transaction, if it is open.
+fn with_selected<T>(
+    view: &ViewContext<'_>,
+    take: impl FnOnce(&OpenTransactionInfo<'_>) -> T,
+) -> Option<T> {
+    if !view.state.selection.is_transaction() {
+        return None;
+    }
+    let all = view.open_transactions();
+    let is_it = |one: &&OpenTransactionInfo<'_>| match &view.state.selection {
+        SelectedItem::OrphanedTransaction(producer) => {
+            one.is_orphaned() && one.producer_id == *producer
+        }
+        SelectedItem::Transaction(id) => !one.is_orphaned() && one.name() == *id,
+        _ => false,
+    };
+    all.iter().find(is_it).map(take)
+}
+
+/// Whether the selected transaction is open and can be aborted.
+pub fn can_abort(view: &ViewContext<'_>) -> bool {
+    view.abilities.produce && is_abortable(view)
+}
+
+/// Whether the selected transaction's state allows an abort.
+pub fn is_abortable(view: &ViewContext<'_>) -> bool {
+    with_selected(view, |one| one.can_abort()) == Some(true)
+}
+
+/// Opens the dialog that asks before the selected transaction is aborted.
+pub fn confirm_abort(view: &mut ViewContext<'_>) {
+    view.state.dialog = match &view.state.selection {
+        SelectedItem::OrphanedTransaction(producer) => Some(DialogKind::AbortHanging(*producer)),
+        SelectedItem::Transaction(id) => Some(DialogKind::AbortTransaction(id.clone())),
+        _ => None,
+    };
+}
+
+/// The position of the selected transaction's first record, preferring the open topic if it wrote there.
+pub fn first_record_position(view: &ViewContext<'_>) -> Option<(String, PartitionIndex, Offset)> {
+    let open = view.state.open_topic.as_deref();
+    with_selected(view, |one| {
+        let written = one.partitions.iter();
+        let written = written.filter_map(|place| Some((place.topic, place.partition, place.open?)));
+        let mut written = written.filter(|(topic, ..)| !topic.starts_with("__"));
+        let first = written.clone().next();
+        let here = written.find(|(topic, ..)| Some(*topic) == open);
+        let (topic, partition, written) = here.or(first)?;
+        Some((topic.to_owned(), partition, written.first))
+    })?
+}
+
+/// Opens the Records tab at the selected transaction's first record.
+pub fn open_records(view: &mut ViewContext<'_>) {
+    let Some((topic, partition, first)) = first_record_position(view) else {
+        return;
+    };
+    let mut choices = view.state.topic_options(&topic);
+    choices.records.start = BrowseStart::Offset;
+    choices.records.offset = first.to_string();
+    choices.records.partition = Some(partition.0);
+    view.state.set_topic_options(&topic, choices);
+    view.state.open_tab(&topic, TopicTab::Records);
+}

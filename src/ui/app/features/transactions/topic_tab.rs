@@ -1,0 +1,70 @@
+//! The Transactions tab: a topic's open transactions, and those that ended recently.
+
+use egui::Ui;
+use klar_base::ids::Offset;
+use klar_model::{FactKind, LaneFocus, TopicSnapshot};
+use klar_query::empty_state::no_transactions;
+use klar_query::reported;
+use klar_query::transactions::completed_transactions;
+use klar_widgets::{empty_state, placeholder};
+
+use super::table::{TransactionTableRow, draw_table};
+use crate::components::remedies;
+use crate::context::ViewContext;
+
+/// The most partitions that are scanned for ended transactions.
+const MAX_SCANNED_PARTITIONS: usize = 32;
+/// How many offsets before the end of each partition are scanned.
+const SCANNED_OFFSETS: i64 = 256;
+/// Requested ranges begin at multiples of this, so that each new record does not change the request.
+const REQUEST_STEP: i64 = 64;
+const MAX_LISTED_ENDED: usize = 200;
+
+/// Draws the tab into the rest of the space.
+pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, topic: &TopicSnapshot) {
+    view.mark_visible(|sight| sight.transactions = true);
+    view.focus.lanes.push(newest_records_request(topic));
+    let snapshot = std::sync::Arc::clone(view.snapshot);
+    let open = view.open_transactions().into_iter();
+    let open = open
+        .filter(|one| one.writes_to_topic(&topic.name))
+        .map(TransactionTableRow::Open);
+    let ended = completed_transactions(&snapshot, &topic.name, MAX_LISTED_ENDED).into_iter();
+    let ended = ended.map(|one| TransactionTableRow::Ended(&topic.name, one));
+    let lines: Vec<TransactionTableRow<'_>> = open.chain(ended).collect();
+    if lines.is_empty() && view.profile().is_polled {
+        let absent = [FactKind::Transactions, FactKind::Producers]
+            .into_iter()
+            .find_map(|fact| reported::withheld_reason(&snapshot, fact));
+        let none = "No transaction is open, and the newest records contain none.";
+        placeholder(ui, absent.as_deref().unwrap_or(none), None);
+        return;
+    }
+    if lines.is_empty() {
+        let none = no_transactions(&snapshot, Some(topic));
+        let can = remedies::is_available(view, &none.remedy);
+        if empty_state(ui, &none, can) {
+            remedies::apply(view, &none.remedy);
+        }
+        return;
+    }
+    draw_table(ui, view, &snapshot, &lines);
+}
+
+/// The request for the newest records of each partition.
+fn newest_records_request(topic: &TopicSnapshot) -> LaneFocus {
+    let partitions = topic
+        .partitions
+        .iter()
+        .filter(|p| reported::has_offsets(p))
+        .take(MAX_SCANNED_PARTITIONS);
+    let ranges = partitions.map(|p| {
+        let from = (p.log_end.0 - SCANNED_OFFSETS).div_euclid(REQUEST_STEP) * REQUEST_STEP;
+        let count = u32::try_from(SCANNED_OFFSETS + 2 * REQUEST_STEP).unwrap_or(u32::MAX);
+        (p.index, Offset(from.max(p.log_start.0)), count)
+    });
+    LaneFocus {
+        topic: topic.name.clone(),
+        ranges: ranges.collect(),
+    }
+}

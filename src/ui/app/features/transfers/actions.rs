@@ -1,0 +1,147 @@
+//! Actions that start, end and show imports and exports of records.
+
+use egui::Key;
+use klar_model::{Command, TransferDirection, TransferSnapshot, TransferState};
+use klar_query::record_search::BrowseStart;
+
+use super::query::visible_transfers;
+use crate::context::ViewContext;
+use crate::context::shortcut::KeyShortcut;
+use crate::context::state::DialogKind;
+use crate::features::records::state::RecordsRequest;
+use crate::shell::actions::{UiAction, with_shortcut};
+
+const GROUP: &str = "Import and export";
+
+pub const ACTIONS: &[UiAction] = &[
+    with_shortcut(
+        GROUP,
+        "Import records from a file",
+        KeyShortcut::command(Key::I),
+        can_import,
+        |view| {
+            let topic = current_topic(view).filter(|name| may_be_written(view, name));
+            view.state.dialog = Some(DialogKind::ImportRecords(None, topic));
+        },
+    ),
+    with_shortcut(
+        GROUP,
+        "Export records to a file",
+        KeyShortcut::command(Key::E),
+        |view| can_export(view) && current_topic(view).is_some(),
+        |view| {
+            view.state.dialog =
+                current_topic(view).map(|name| DialogKind::ExportRecords(name, None))
+        },
+    ),
+    UiAction {
+        name: "Cancel the import or export",
+        group: GROUP,
+        shortcut: None,
+        is_enabled: |view| newest_transfer_where(view, is_running).is_some(),
+        run: |view| {
+            if let Some(transfer) = newest_transfer_where(view, is_running) {
+                cancel(view, &transfer);
+            }
+        },
+    },
+    UiAction {
+        name: "Show the imported records",
+        group: GROUP,
+        shortcut: None,
+        is_enabled: |view| newest_transfer_where(view, is_imported).is_some(),
+        run: |view| {
+            if let Some(transfer) = newest_transfer_where(view, is_imported) {
+                show_imported_records(view, &transfer);
+            }
+        },
+    },
+    UiAction {
+        name: "Dismiss finished imports and exports",
+        group: GROUP,
+        shortcut: None,
+        is_enabled: |view| newest_transfer_where(view, |one| !is_running(one)).is_some(),
+        run: |view| {
+            let ended = view.snapshot.transfers.iter();
+            let ended = ended.filter(|one| !is_running(one)).map(|one| one.id);
+            view.state.dismissed_transfers.extend(ended);
+        },
+    },
+];
+
+/// Why no file can be imported now.
+pub fn import_blocker(view: &ViewContext<'_>) -> Option<&'static str> {
+    match view.present {
+        Some(present) if present.is_live => {
+            Some("You are viewing the past. Press Esc to return to live.")
+        }
+        Some(_) => Some("A recording is read-only."),
+        None if view.state.presenter.is_on => Some("Press F5 to leave presenter mode first."),
+        None if view.read_only_reason().is_some() => view.read_only_reason(),
+        None if !view.abilities.produce => Some("This cluster is read-only."),
+        None => None,
+    }
+}
+
+pub fn can_import(view: &ViewContext<'_>) -> bool {
+    import_blocker(view).is_none()
+}
+
+/// An export needs running brokers, and its dialog is not shown in presenter mode.
+pub fn can_export(view: &ViewContext<'_>) -> bool {
+    // An export only reads.
+    view.read_only_reason().is_some() && !view.state.presenter.is_on || can_import(view)
+}
+
+/// The topic that is open or selected.
+pub fn current_topic(view: &ViewContext<'_>) -> Option<String> {
+    let state = &view.state;
+    let name = state.open_topic.as_deref().or(state.selection.topic())?;
+    view.topic(name).map(|topic| topic.name.clone())
+}
+
+fn may_be_written(view: &ViewContext<'_>, name: &str) -> bool {
+    view.topic(name).is_some_and(|topic| !topic.internal)
+}
+
+fn is_running(transfer: &TransferSnapshot) -> bool {
+    transfer.state == TransferState::Running
+}
+
+fn is_imported(transfer: &TransferSnapshot) -> bool {
+    transfer.way == TransferDirection::Import && transfer.state == TransferState::Complete
+}
+
+/// The newest listed transfer that satisfies the predicate. `None` while the past is shown, where it cannot be acted
+/// on.
+fn newest_transfer_where(
+    view: &ViewContext<'_>,
+    is: fn(&TransferSnapshot) -> bool,
+) -> Option<TransferSnapshot> {
+    let shown = visible_transfers(&view.snapshot.transfers, &view.state.dismissed_transfers);
+    let mut lines = shown.lines.into_iter().rev();
+    let found = lines.find(|one| is(one));
+    found.filter(|_| view.present.is_none()).cloned()
+}
+
+pub fn cancel(view: &mut ViewContext<'_>, transfer: &TransferSnapshot) {
+    view.send(Command::CancelTransfer { id: transfer.id });
+}
+
+/// Opens the topic at its newest records and dismisses the transfer's status line.
+pub fn show_imported_records(view: &mut ViewContext<'_>, transfer: &TransferSnapshot) {
+    let topic = &transfer.topic;
+    let mut choices = view.state.topic_options(topic);
+    choices.records.start = BrowseStart::Newest;
+    choices.records.partition = None;
+    view.state.set_topic_options(topic, choices);
+    view.state.open_topic(topic);
+    view.state
+        .request_from_records(topic, RecordsRequest::Restart);
+    view.state.dismissed_transfers.insert(transfer.id);
+}
+
+/// Copies the path of the exported file.
+pub fn copy_path(view: &mut ViewContext<'_>, transfer: &TransferSnapshot) {
+    view.copy(transfer.file.clone(), "Path copied");
+}

@@ -1,0 +1,278 @@
+//! The dialog that writes records of a topic to a file: all of them, a range, one partition, or what a search finds.
+
+use egui::{ComboBox, Label, RichText, Role, Ui, WidgetInfo};
+use klar_base::wall_clock::WallTime;
+use klar_model::{BrowseQuery, ExportPlan, TopicSnapshot, one_line};
+use klar_query::record_count::offsets_as_records;
+use klar_query::{format, reported};
+use klar_widgets as widgets;
+use klar_widgets::theme::{ColorTheme, size, space};
+
+use super::export_form::{
+    ExportFileType, ExportForm, FILE_TYPES, RangeBoundInput, RangeBoundKind, max_record_count,
+};
+use crate::components::file_field::{FileField, FilePurpose, timestamped_path};
+use crate::components::forms::filter_check::{FILTER_HINT, FilterSyntaxCheck};
+use crate::context::ViewContext;
+use crate::context::state::{DialogKind, TopicTab, ViewKey};
+use crate::desktop::background_task::BackgroundTask;
+
+/// The export form, and the state of the check for an existing file.
+#[derive(Default)]
+pub struct ExportRecordsDialog {
+    form: ExportForm,
+    filter_check: FilterSyntaxCheck,
+    file: FileField,
+    /// The plan that waits for the check whether its file exists.
+    pending_exists_check: Option<(ExportPlan, BackgroundTask<bool>)>,
+    /// The plan whose file exists, until the user confirms replacing it.
+    awaiting_overwrite: Option<ExportPlan>,
+}
+
+impl ExportRecordsDialog {
+    /// Proposes the whole topic, or what a search finds. Call when the dialog opens.
+    pub fn on_open(&mut self, view: &ViewContext<'_>, topic: &str, search: Option<&BrowseQuery>) {
+        let shows_records =
+            view.state.view == ViewKey::Topics && view.state.tab() == Some(TopicTab::Records);
+        let shown = view.snapshot.browse.as_ref().map(|browse| &browse.query);
+        let shown =
+            shown.filter(|query| shows_records && query.topic == topic && !query.filter.is_empty());
+        let mut form = match search.or(shown) {
+            Some(search) => ExportForm::for_search(search),
+            None => ExportForm::for_topic(topic),
+        };
+        // Without decoding, Avro and Protobuf would be exported as base64.
+        form.decode = !view
+            .state
+            .schemas
+            .subjects_of(view.snapshot, topic)
+            .is_empty();
+        *self = ExportRecordsDialog {
+            file: FileField::new(&timestamped_path(
+                view.wall_time(),
+                topic,
+                FILE_TYPES[0].extension,
+            )),
+            form,
+            ..ExportRecordsDialog::default()
+        };
+    }
+
+    /// Collects the results of background work. Call once per frame, even while the dialog is closed.
+    pub fn poll(&mut self, view: &mut ViewContext<'_>) {
+        self.file.poll();
+        if !matches!(view.state.dialog, Some(DialogKind::ExportRecords(..))) {
+            // The dialog was cancelled before the check finished.
+            self.pending_exists_check = None;
+        }
+        let exists = self
+            .pending_exists_check
+            .as_ref()
+            .and_then(|(_, ask)| ask.try_result());
+        let Some(exists) = exists else {
+            return;
+        };
+        let Some((plan, _)) = self.pending_exists_check.take() else {
+            return;
+        };
+        if exists {
+            self.awaiting_overwrite = Some(plan)
+        } else {
+            self.start_export(view, plan)
+        }
+    }
+
+    pub fn draw(&mut self, ui: &mut Ui, view: &mut ViewContext<'_>) {
+        widgets::title(ui, &format!("Export records from {}", self.form.topic));
+        ui.add_space(space::XS);
+        let before = (self.form.clone(), self.file.path.clone());
+        widgets::property_list(ui, |facts| {
+            if let Some(topic) = view.snapshot.topic(&self.form.topic) {
+                facts.field("Partition", |ui| {
+                    draw_partition_choice(ui, topic, &mut self.form)
+                });
+            }
+            facts.field("From", |ui| {
+                draw_bound(ui, &mut self.form.from, ["Log start", "From"])
+            });
+            facts.field("Until", |ui| {
+                draw_bound(ui, &mut self.form.until, ["Log end", "Until"])
+            });
+            facts.field("Filter", |ui| draw_filter(ui, &mut self.form));
+            facts.field("Format", |ui| {
+                self.draw_format_choice(ui, view.wall_time());
+                ui.checkbox(&mut self.form.decode, "Decode keys and values")
+                    .on_hover_text("Writes them as JSON, as the Records tab shows them, instead of their exact bytes");
+            });
+            facts.field("Save to", |ui| {
+                let purpose = FilePurpose::Write("Export records");
+                self.file.draw(ui, "Output file", purpose);
+            });
+        });
+        self.file.draw_hint(ui);
+        if before != (self.form.clone(), self.file.path.clone()) {
+            self.pending_exists_check = None;
+            self.awaiting_overwrite = None;
+        }
+        let (file, replace) = (self.file.absolute(), self.file.is_chosen());
+        let plan = self.form.plan(file, replace, view.wall_time().as_ms());
+        let plan = self.filter_check.check(&self.form.filter).and(plan);
+        draw_estimate(ui, view, &plan);
+        ui.add_space(space::S);
+        ui.horizontal(|ui| {
+            let can = plan.is_ok() && self.pending_exists_check.is_none() && !self.file.is_empty();
+            if widgets::primary_button_if(ui, can, "Export").clicked()
+                && let Ok(plan) = plan
+            {
+                self.export(view, plan);
+            }
+            if widgets::button(ui, "Cancel").clicked() {
+                view.state.dialog = None;
+            }
+        });
+        self.draw_overwrite_prompt(ui, view);
+    }
+
+    /// Draws the choice of file format, which is determined by the file's extension.
+    fn draw_format_choice(&mut self, ui: &mut Ui, now: WallTime) {
+        let current = ExportFileType::from_path(&self.file.file());
+        ui.horizontal(|ui| {
+            for kind in FILE_TYPES {
+                let response = widgets::choice(ui, current == Some(kind), kind.name);
+                if response.clicked() && current != Some(kind) {
+                    let file = if self.file.is_empty() {
+                        timestamped_path(now, &self.form.topic, kind.extension)
+                    } else {
+                        self.file.file().with_extension(kind.extension)
+                    };
+                    self.file.path = file.display().to_string();
+                }
+            }
+        });
+    }
+
+    /// Starts the export, unless the file exists and the user has not chosen to replace it.
+    fn export(&mut self, view: &mut ViewContext<'_>, plan: ExportPlan) {
+        if plan.replace {
+            return self.start_export(view, plan);
+        }
+        let file = plan.file.clone();
+        match BackgroundTask::spawn(view.ctx, move || file.exists()) {
+            Ok(ask) => self.pending_exists_check = Some((plan, ask)),
+            // This is safe: the cluster refuses to overwrite an existing file.
+            Err(_) => self.start_export(view, plan),
+        }
+    }
+
+    /// Asks before a file is replaced. This goes below the buttons, so that they do not move.
+    fn draw_overwrite_prompt(&mut self, ui: &mut Ui, view: &mut ViewContext<'_>) {
+        let Some(plan) = &self.awaiting_overwrite else {
+            return;
+        };
+        let name = plan.file.file_name().unwrap_or_default().to_string_lossy();
+        let mut replaces = false;
+        ui.horizontal(|ui| {
+            let color = ColorTheme::of(ui).warning;
+            ui.add(Label::new(
+                RichText::new(format!("{name} already exists.")).color(color),
+            ));
+            replaces = widgets::danger_button(ui, "Replace it").clicked();
+        });
+        if replaces && let Some(plan) = self.awaiting_overwrite.take() {
+            let replace = true;
+            self.start_export(view, ExportPlan { replace, ..plan });
+        }
+    }
+
+    /// Starts the export. The line above the view shows its progress.
+    fn start_export(&self, view: &mut ViewContext<'_>, plan: ExportPlan) {
+        if view.send(self.form.command(view.snapshot, plan)).is_some() {
+            view.state.dialog = None;
+        }
+    }
+}
+
+/// Shows the most records that the export can cover, or what is invalid in the form.
+fn draw_estimate(ui: &mut Ui, view: &ViewContext<'_>, plan: &Result<ExportPlan, String>) {
+    let plan = match plan {
+        Ok(plan) => plan,
+        Err(error) => {
+            let color = ColorTheme::of(ui).warning;
+            ui.add(Label::new(RichText::new(one_line(error)).color(color)).wrap());
+            return;
+        }
+    };
+    let topic = view.snapshot.topic(&plan.topic);
+    let records_text = |offsets| match reported::approx_prefix(view.snapshot) {
+        "" => offsets_as_records(view.snapshot, [plan.topic.as_str()], offsets),
+        prefix => format!("{prefix}{}", format::pluralize(offsets, "record")),
+    };
+    let text = match topic.and_then(|topic| max_record_count(topic, plan)) {
+        _ if topic.is_some_and(|topic| !topic.partitions.iter().all(reported::has_offsets)) => {
+            "The number of records is not known".to_owned()
+        }
+        Some(records) if plan.filter.is_empty() => records_text(records),
+        Some(records) => format!("Searches {}", records_text(records)),
+        None => "Searches the records in that time range".to_owned(),
+    };
+    widgets::small(ui, &text);
+}
+
+fn draw_partition_choice(ui: &mut Ui, topic: &TopicSnapshot, form: &mut ExportForm) {
+    let name = |partition: Option<i32>| match partition {
+        None => "All partitions".to_owned(),
+        Some(index) => format!("Partition {index}"),
+    };
+    ComboBox::from_id_salt("partition to export")
+        .selected_text(name(form.partition))
+        .height(size::MENU)
+        .show_ui(ui, |ui| {
+            ui.selectable_value(&mut form.partition, None, name(None));
+            for partition in &topic.partitions {
+                let index = Some(partition.index.0);
+                ui.selectable_value(&mut form.partition, index, name(index));
+            }
+        })
+        .response
+        .widget_info(|| WidgetInfo::labeled(Role::ComboBox, true, "Partition to export"));
+}
+
+/// Draws one bound of the range: the log's start or end, an offset or a time.
+fn draw_bound(ui: &mut Ui, end: &mut RangeBoundInput, [of_log, name]: [&str; 2]) {
+    ui.horizontal(|ui| {
+        let kinds = [
+            (RangeBoundKind::Log, of_log),
+            (RangeBoundKind::Offset, "Offset"),
+            (RangeBoundKind::Time, "Time"),
+        ];
+        for (kind, text) in kinds {
+            let response = widgets::choice(ui, end.kind == kind, text);
+            let response = response.accessible_name(format!("{name}: {text}"));
+            if response.clicked() {
+                end.kind = kind;
+            }
+        }
+        match end.kind {
+            RangeBoundKind::Log => {}
+            RangeBoundKind::Offset => {
+                let name = format!("{name} offset");
+                widgets::text_field(ui, &mut end.offset, &name, size::FIELD_NUMBER);
+            }
+            RangeBoundKind::Time => {
+                let name = format!("{name} time");
+                widgets::text_field(ui, &mut end.time, &name, size::FIELD_TIME);
+            }
+        }
+    });
+}
+
+/// Draws the filter, and where to look for a text or a regex.
+fn draw_filter(ui: &mut Ui, form: &mut ExportForm) {
+    widgets::hinted_field(ui, &mut form.filter, "Export filter", FILTER_HINT);
+    ui.horizontal(|ui| {
+        widgets::muted(ui, "Find text in");
+        ui.checkbox(&mut form.in_key, "key");
+        ui.checkbox(&mut form.in_value, "value");
+        ui.checkbox(&mut form.in_headers, "headers");
+    });
+}

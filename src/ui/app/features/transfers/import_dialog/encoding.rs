@@ -1,0 +1,82 @@
+//! The import dialog's part for schemas: the subjects that keys and values are encoded with, and whether the sample fits.
+
+use std::sync::Arc;
+
+use egui::Ui;
+use klar_files::{FileEncoder, FormatSample, RecordFormatError, SubjectEncoder};
+use klar_model::{RecordPart, RecordSubjects, one_line};
+use klar_widgets as widgets;
+use klar_widgets::theme::size;
+
+use crate::components::forms::subjects::SubjectInputs;
+use crate::components::subject_choice;
+use crate::context::ViewContext;
+
+const CHOICE_WIDTH: f32 = 300.0;
+
+pub fn is_offered(view: &ViewContext<'_>, inputs: &SubjectInputs) -> bool {
+    let mut both = [&inputs.key, &inputs.value].into_iter();
+    both.any(|input| subject_choice::is_offered(view, input))
+}
+
+pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, inputs: &mut SubjectInputs) {
+    ui.horizontal_top(|ui| {
+        for (part, input) in [
+            (RecordPart::Key, &mut inputs.key),
+            (RecordPart::Value, &mut inputs.value),
+        ] {
+            ui.horizontal(|ui| widgets::muted(ui, part.name()));
+            let room = egui::vec2(CHOICE_WIDTH, size::CONTROL);
+            ui.allocate_ui_with_layout(room, egui::Layout::top_down(egui::Align::Min), |ui| {
+                subject_choice::draw(ui, view, part, input);
+            });
+        }
+    });
+}
+
+/// Chooses no schema for keys or values that already begin with a magic byte, as those of a plain export do.
+pub fn keep_encoded_bytes(inputs: &mut SubjectInputs, sample: &FormatSample) {
+    let is_encoded = |bytes: &Option<Vec<u8>>| matches!(bytes.as_deref(), Some([0 | 1, ..]));
+    if sample.records.iter().any(|one| is_encoded(&one.key)) {
+        inputs.key.choose(None);
+    }
+    if sample.records.iter().any(|one| is_encoded(&one.value)) {
+        inputs.value.choose(None);
+    }
+}
+
+/// Whether the sample's records fit their schemas. It must be reset when the sample changes.
+#[derive(Default)]
+pub struct SampleEncodingCheck {
+    encoders: Vec<Arc<SubjectEncoder>>,
+    pub mismatch: Option<RecordFormatError>,
+}
+
+impl SampleEncodingCheck {
+    /// Encodes the sample as the import will, if the encoders have changed since the last call.
+    pub fn update(&mut self, inputs: &SubjectInputs, sample: &FormatSample) {
+        let both = [&inputs.key, &inputs.value].into_iter();
+        let encoders: Vec<_> = both.filter_map(|one| one.encoder().cloned()).collect();
+        let addresses = encoders.iter().map(Arc::as_ptr);
+        if addresses.eq(self.encoders.iter().map(Arc::as_ptr)) {
+            return;
+        }
+        let file = FileEncoder::new(encoders.clone(), &sample.reading, &sample.records);
+        let mut records = sample.records.iter().cloned();
+        self.mismatch = records.find_map(|mut record| file.encode(&mut record).err());
+        self.encoders = encoders;
+    }
+}
+
+/// Why a chosen subject cannot be used, whatever the file contains.
+pub fn schema_problem(inputs: &SubjectInputs) -> Option<String> {
+    let problem = inputs.key.problem().or(inputs.value.problem());
+    problem.map(|why| format!("Cannot encode: {}.", one_line(why)))
+}
+
+pub fn subjects(inputs: &SubjectInputs) -> RecordSubjects {
+    RecordSubjects {
+        key: inputs.key.choice().cloned(),
+        value: inputs.value.choice().cloned(),
+    }
+}

@@ -1,0 +1,418 @@
+//! The dialog that writes the records of a file to a topic. It previews the first records before anything is sent.
+
+mod columns;
+mod encoding;
+mod read_options;
+mod record_preview;
+
+use std::path::{Path, PathBuf};
+
+use egui::{Align, ComboBox, Event, Label, Layout, RichText, Role, ScrollArea, Ui, WidgetInfo};
+use klar_files::with_encoding;
+use klar_files::{FileRecord, FormatSample, RecordFormatError};
+use klar_model::{Command, FileReadSettings};
+use klar_query::format;
+use klar_widgets as widgets;
+use klar_widgets::theme::{self, ColorTheme, size, space};
+
+use super::file_sample::{self, FileSample};
+use super::import_form::ImportForm;
+use crate::components::file_field::{FileField, FilePurpose};
+use crate::components::forms::create_topic::MAX_PARTITIONS;
+use crate::context::ViewContext;
+use crate::context::state::DialogKind;
+use crate::desktop::background_task::BackgroundTask;
+use crate::shell::dialogs::{draw_command_failure, is_command_pending};
+
+/// The most topics in the drop-down beside the name field; others can be typed.
+const MAX_OFFERED_TOPICS: usize = 200;
+const TOPIC_FIELD_WIDTH: f32 = 240.0;
+/// The height of everything but the preview, and the preview's minimum and maximum height, in points.
+const CHROME_HEIGHT: f32 = 312.0;
+const PREVIEW_HEIGHT_RANGE: [f32; 2] = [160.0, 380.0];
+
+/// A file, and how it is to be read.
+type SampleRequest = (PathBuf, FileReadSettings);
+/// The sample of the file, or why it cannot be opened.
+type SampleResult = Result<FileSample, String>;
+
+/// The import form, and the sample of the chosen file.
+#[derive(Default)]
+pub struct ImportRecordsDialog {
+    file: FileField,
+    form: ImportForm,
+    /// Whether the topic field gets keyboard focus.
+    focus_topic: bool,
+    pending_sample: Option<(SampleRequest, BackgroundTask<SampleResult>)>,
+    current_sample: Option<(SampleRequest, SampleResult)>,
+    /// The last sample that could be read, so that the user can undo a column choice that fails.
+    last_good_sample: Option<FormatSample>,
+    encoding_check: encoding::SampleEncodingCheck,
+}
+
+impl ImportRecordsDialog {
+    /// Proposes a file and a topic. A file that is dropped on the open dialog leaves the rest as it is.
+    pub fn on_open(&mut self, file: Option<&Path>, topic: Option<&str>, was_open: bool) {
+        let form = ImportForm::for_topic(topic);
+        self.form = if was_open && topic.is_none() {
+            ImportForm {
+                topic: std::mem::take(&mut self.form.topic),
+                ..form
+            }
+        } else {
+            form
+        };
+        self.file = file.map(FileField::new).unwrap_or_default();
+        // The file may have changed since it was read.
+        (
+            self.pending_sample,
+            self.current_sample,
+            self.last_good_sample,
+        ) = (None, None, None);
+        self.focus_topic = file.is_some() && self.form.topic.name.is_empty();
+    }
+
+    /// Whether closing the dialog would lose something that was chosen.
+    pub fn has_unsaved_input(&self) -> bool {
+        !self.file.is_empty()
+    }
+
+    /// Collects a finished sample, and requests a new one if the file or the options changed. Call once per frame, even
+    /// while the dialog is closed.
+    pub fn poll(&mut self, view: &ViewContext<'_>) {
+        self.file.poll();
+        let result = self
+            .pending_sample
+            .as_ref()
+            .and_then(|(_, ask)| ask.try_result());
+        if let Some(result) = result
+            && let Some((request, _)) = self.pending_sample.take()
+        {
+            self.store_sample(request, result);
+        }
+        let is_open = matches!(view.state.dialog, Some(DialogKind::ImportRecords(..)));
+        if !is_open || self.pending_sample.is_some() || self.file.is_empty() {
+            return;
+        }
+        let request = self.sample_request();
+        // A user who returns from another program may have corrected the file there.
+        let has_returned = view.ctx.input(|input| {
+            let has_focus = input.events.contains(&Event::WindowFocused(true));
+            has_focus || !input.raw.dropped_files.is_empty()
+        });
+        let is_shown = self
+            .current_sample
+            .as_ref()
+            .is_some_and(|(of, _)| *of == request);
+        if is_shown && !has_returned {
+            return;
+        }
+        let (path, options) = request.clone();
+        let read = move || file_sample::read(&path, &options).map_err(|error| error.to_string());
+        match BackgroundTask::spawn(view.ctx, read) {
+            Ok(ask) => self.pending_sample = Some((request, ask)),
+            Err(error) => self.current_sample = Some((request, Err(error.to_string()))),
+        }
+    }
+
+    fn store_sample(&mut self, request: SampleRequest, result: SampleResult) {
+        let before = self.current_sample.as_ref().map(|((path, _), _)| path);
+        if before != Some(&request.0) {
+            self.last_good_sample = None;
+        }
+        if let Ok(FileSample {
+            sample: Ok(sample), ..
+        }) = &result
+        {
+            // A new topic needs the partitions that the file names.
+            let (topic, needed) = (&mut self.form.topic, sample.partitions.min(MAX_PARTITIONS));
+            if topic.partition_count().is_ok_and(|count| count < needed) {
+                topic.partitions = needed.to_string();
+            }
+            encoding::keep_encoded_bytes(&mut self.form.subjects, sample);
+            self.last_good_sample = Some(sample.clone());
+        }
+        self.current_sample = Some((request, result));
+        self.encoding_check = encoding::SampleEncodingCheck::default();
+    }
+
+    fn sample_request(&self) -> SampleRequest {
+        (self.file.absolute(), self.form.overrides.clone())
+    }
+
+    /// The file's sample, if it was read with the current options.
+    fn sample(&self) -> Option<&FormatSample> {
+        let (request, result) = self.current_sample.as_ref()?;
+        let sample = result.as_ref().ok()?.sample.as_ref().ok();
+        sample.filter(|_| *request == self.sample_request())
+    }
+
+    pub fn draw(&mut self, ui: &mut Ui, view: &mut ViewContext<'_>) {
+        let registry = view.registry().map(AsRef::as_ref);
+        self.form.subjects.update(registry, &self.form.topic.name);
+        if let Some(sample) = &self.last_good_sample {
+            self.encoding_check.update(&self.form.subjects, sample);
+        }
+        self.draw_header(ui);
+        ui.add_space(space::XS);
+        widgets::property_list(ui, |facts| {
+            facts.field("File", |ui| {
+                let purpose = FilePurpose::Read("Import records");
+                self.file.draw(ui, "File to import", purpose);
+            });
+            facts.field("Topic", |ui| self.draw_topic_field(ui, view));
+            facts.field("Read as", |ui| {
+                let result = self.current_sample.as_ref().map(|(_, result)| result);
+                let found = result.and_then(|result| result.as_ref().ok());
+                let is_readable = found.map(|found| found.sample.is_ok());
+                read_options::draw(
+                    ui,
+                    &mut self.form,
+                    is_readable,
+                    self.last_good_sample.as_ref(),
+                );
+            });
+            facts.field("Skip", |ui| draw_skip_options(ui, &mut self.form));
+        });
+        let top = ui.cursor().top();
+        if encoding::is_offered(view, &self.form.subjects) {
+            widgets::property_list(ui, |facts| {
+                facts.field("Encode with", |ui| {
+                    encoding::draw(ui, view, &mut self.form.subjects)
+                });
+            });
+        }
+        let chrome_height = CHROME_HEIGHT + ui.cursor().top() - top;
+        ui.add_space(space::S);
+        self.draw_preview(ui, view, chrome_height);
+        self.draw_buttons(ui, view);
+        self.file.draw_hint(ui);
+        draw_command_failure(ui, view);
+    }
+
+    /// Draws the dialog's title and the file's size.
+    fn draw_header(&self, ui: &mut Ui) {
+        ui.horizontal(|ui| {
+            widgets::title(ui, "Import records");
+            let right_to_left = Layout::right_to_left(Align::Center);
+            ui.with_layout(right_to_left, |ui| {
+                if let Some((_, Ok(found))) = &self.current_sample {
+                    widgets::muted(ui, &format::bytes(found.bytes));
+                }
+            });
+        });
+    }
+
+    /// Draws the topic's name, a drop-down of existing topics, and the partition count for a new one.
+    fn draw_topic_field(&mut self, ui: &mut Ui, view: &ViewContext<'_>) {
+        let topic = &mut self.form.topic;
+        ui.horizontal(|ui| {
+            let field =
+                widgets::text_field(ui, &mut topic.name, "Topic to write to", TOPIC_FIELD_WIDTH);
+            if std::mem::take(&mut self.focus_topic) {
+                field.request_focus();
+            }
+            let topics = view.snapshot.topics.iter().filter(|topic| !topic.internal);
+            ComboBox::from_id_salt("topic to write to")
+                .selected_text("")
+                .width(size::CONTROL)
+                .height(size::MENU)
+                .show_ui(ui, |ui| {
+                    for existing in topics.take(MAX_OFFERED_TOPICS) {
+                        ui.selectable_value(&mut topic.name, existing.name.clone(), &existing.name);
+                    }
+                })
+                .response
+                .widget_info(|| WidgetInfo::labeled(Role::ComboBox, true, "Choose a topic"));
+            match view.snapshot.topic(&topic.name) {
+                _ if topic.name.is_empty() => {}
+                Some(existing) => {
+                    let partitions = existing.partitions.len() as u64;
+                    widgets::muted(ui, &format::pluralize(partitions, "partition"));
+                }
+                None => {
+                    widgets::muted(ui, "new, with");
+                    widgets::number_input(ui, &mut topic.partitions, "Number of partitions");
+                    widgets::muted(ui, "partitions");
+                }
+            }
+        });
+    }
+
+    /// Previews the file's first records. The space is reserved from the start, so that nothing below it moves.
+    fn draw_preview(&mut self, ui: &mut Ui, view: &ViewContext<'_>, chrome_height: f32) {
+        let [least, most] = PREVIEW_HEIGHT_RANGE;
+        let height = (ui.ctx().content_rect().height() - chrome_height).clamp(least, most);
+        let room = egui::vec2(ui.available_width(), height);
+        let top_down = Layout::top_down(Align::Min);
+        ui.allocate_ui_with_layout(room, top_down, |ui| {
+            ui.set_min_size(room);
+            ScrollArea::vertical()
+                .id_salt("preview")
+                .auto_shrink([false, false])
+                .show(ui, |ui| self.draw_preview_content(ui, view));
+        });
+    }
+
+    fn draw_preview_content(&mut self, ui: &mut Ui, view: &ViewContext<'_>) {
+        let nothing = |ui: &mut Ui, text: &str| _ = widgets::placeholder(ui, text, None);
+        if self.file.is_empty() {
+            return nothing(
+                ui,
+                "Choose a file, or drop one here: CSV, TSV, JSON or plain lines.",
+            );
+        }
+        match &self.current_sample {
+            None => nothing(ui, "Loading…"),
+            Some((_, Err(error))) => nothing(ui, error),
+            Some((_, Ok(found))) => match &found.sample {
+                Err(problem) => {
+                    draw_problem(ui, problem);
+                    let chose = self.form.overrides.columns.is_some();
+                    if let Some(readable) = self.last_good_sample.as_ref().filter(|_| chose) {
+                        columns::draw(ui, &mut self.form, readable);
+                    }
+                }
+                Ok(sample) => {
+                    for problem in sample.error.iter().chain(&self.encoding_check.mismatch) {
+                        draw_problem(ui, problem);
+                    }
+                    columns::draw(ui, &mut self.form, sample);
+                    ui.add_space(space::S);
+                    let partitions = self.form.partitions(view.snapshot);
+                    record_preview::draw(ui, sample, partitions);
+                    draw_retention_warning(ui, &mut self.form, sample, view);
+                    for note in sample.notes.iter().chain(&sample.left_out) {
+                        widgets::small_wrapped(ui, note);
+                    }
+                }
+            },
+        }
+    }
+
+    fn draw_buttons(&mut self, ui: &mut Ui, view: &mut ViewContext<'_>) {
+        ui.add_space(space::S);
+        let blocker = self.blocking_reason(view);
+        ui.horizontal(|ui| {
+            let can = blocker.is_none() && !is_command_pending(view);
+            if widgets::primary_button_if(ui, can, "Import").clicked() && can {
+                let sample = self.sample();
+                let expiring =
+                    sample.and_then(|sample| expiring_retention_ms(&self.form, sample, view));
+                let preparation = self.form.setup_command(view.snapshot, expiring.is_some());
+                match preparation {
+                    Some(command) => view.send_from_dialog(command),
+                    None => self.start_import(view),
+                }
+            }
+            if widgets::button(ui, "Cancel").clicked() {
+                view.state.dialog = None;
+            }
+            if let Some(why) = blocker {
+                widgets::muted(ui, &why);
+            }
+        });
+    }
+
+    /// Why nothing can be imported yet.
+    fn blocking_reason(&self, view: &ViewContext<'_>) -> Option<String> {
+        if self.file.is_empty() {
+            return Some("Choose a file.".to_owned());
+        }
+        let Some(sample) = self.sample() else {
+            // The preview above already shows the problem.
+            return Some(String::new());
+        };
+        let is_invalid = sample.error.is_some() || self.encoding_check.mismatch.is_some();
+        let has_problem = is_invalid && !self.form.skip_invalid;
+        let problem = has_problem.then(|| "Fix the file, or skip the invalid records.".to_owned());
+        let problem = encoding::schema_problem(&self.form.subjects).or(problem);
+        problem
+            .or_else(|| self.form.validation_error(view.snapshot))
+            .or_else(|| self.form.skip_count().err())
+    }
+
+    /// Starts the import, once the topic is ready. The line above the view shows its progress.
+    pub fn start_import(&mut self, view: &mut ViewContext<'_>) {
+        // A field may have been edited while the topic was being created.
+        if self.blocking_reason(view).is_some() {
+            return;
+        }
+
+        let Some(reading) = self.sample().map(|sample| sample.reading.clone()) else {
+            return;
+        };
+        let Ok(plan) = self.form.plan(self.file.absolute(), reading) else {
+            return;
+        };
+
+        let subjects = encoding::subjects(&self.form.subjects);
+        if view
+            .send(with_encoding(subjects, Command::ImportRecords(plan)))
+            .is_some()
+        {
+            view.state.dialog = None;
+        }
+    }
+}
+
+/// The topic's retention time, if retention would soon delete some of these records.
+fn expiring_retention_ms(
+    form: &ImportForm,
+    sample: &FormatSample,
+    view: &ViewContext<'_>,
+) -> Option<u64> {
+    let times = sample
+        .records
+        .iter()
+        .filter_map(FileRecord::retention_timestamp_ms);
+    form.exceeded_retention_ms(view.snapshot, times.min()?, view.wall_time().as_ms())
+}
+
+/// Warns that retention, which goes by the records' timestamps, would delete them, and offers to keep them.
+fn draw_retention_warning(
+    ui: &mut Ui,
+    form: &mut ImportForm,
+    sample: &FormatSample,
+    view: &ViewContext<'_>,
+) {
+    let Some(kept_ms) = expiring_retention_ms(form, sample, view) else {
+        return;
+    };
+    let kept = format::duration_ms(kept_ms);
+    let message = format!(
+        "Retention will soon delete these records: their timestamps are older than {kept}."
+    );
+    ui.horizontal(|ui| {
+        let color = ColorTheme::of(ui).warning;
+        ui.add(Label::new(RichText::new(message).color(color)));
+        let mut keeps = form.should_retain_forever(view.snapshot);
+        let keep = ui.checkbox(&mut keeps, "Keep them forever");
+        if keep
+            .on_hover_text("Sets the topic's retention.ms to -1")
+            .changed()
+        {
+            form.retain_forever = Some(keeps);
+        }
+    });
+}
+
+/// Draws the options for skipping records of the file.
+fn draw_skip_options(ui: &mut Ui, form: &mut ImportForm) {
+    ui.horizontal(|ui| {
+        ui.checkbox(&mut form.skip_invalid, "invalid records");
+        ui.add_space(space::M);
+        widgets::muted(ui, "the first");
+        widgets::number_input(ui, &mut form.skip, "Records to skip at the start");
+        widgets::muted(ui, "records");
+    });
+}
+
+/// Shows why something in the file cannot become a record.
+fn draw_problem(ui: &mut Ui, problem: &RecordFormatError) {
+    let message = format!("{}.", format::capitalized(&problem.to_string()));
+    let color = ColorTheme::of(ui).warning;
+    let text = widgets::inline_code_job(&message, &theme::body(), color);
+    ui.add(Label::new(text).wrap().selectable(true));
+    ui.add_space(space::XS);
+}

@@ -1,0 +1,149 @@
+//! A line above the view for each import and export: its progress, then how it ended. In the past it shows the progress
+//! at that moment.
+
+use egui::{
+    Align, Button, Color32, CornerRadius, Frame, Label, Layout, Margin, Rect, Response, RichText,
+    Role, Sense, Stroke, Ui, WidgetInfo, vec2,
+};
+use klar_model::{TransferDirection, TransferSnapshot, TransferState};
+use klar_query::format;
+use klar_widgets as widgets;
+use klar_widgets::theme::{self, ColorTheme, radius, size, space};
+
+use super::actions::{cancel, copy_path, show_imported_records};
+use super::query::{file_name, fraction_done, progress, title, visible_transfers};
+use crate::context::ViewContext;
+
+const PROGRESS_BAR_SIZE: [f32; 2] = [140.0, 6.0];
+
+/// The button that was clicked on a transfer's line.
+enum TransferAction {
+    Cancel,
+    OpenTopic,
+    CopyPath,
+    Close,
+}
+
+pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
+    let snapshot = view.snapshot.clone();
+    let shown = visible_transfers(&snapshot.transfers, &view.state.dismissed_transfers);
+    for transfer in shown.lines {
+        let action = draw_transfer(ui, view, transfer);
+        match action {
+            Some(TransferAction::Cancel) => cancel(view, transfer),
+            Some(TransferAction::OpenTopic) => show_imported_records(view, transfer),
+            Some(TransferAction::CopyPath) => copy_path(view, transfer),
+            Some(TransferAction::Close) => _ = view.state.dismissed_transfers.insert(transfer.id),
+            None => {}
+        }
+        ui.add_space(space::S);
+    }
+    if shown.more > 0 {
+        widgets::small(ui, &format!("and {} more", shown.more));
+        ui.add_space(space::S);
+    }
+}
+
+fn draw_transfer(
+    ui: &mut Ui,
+    view: &ViewContext<'_>,
+    transfer: &TransferSnapshot,
+) -> Option<TransferAction> {
+    let theme = ColorTheme::of(ui);
+    let color = match &transfer.state {
+        TransferState::Running => theme.accent,
+        TransferState::Complete => theme.ok,
+        TransferState::Cancelled => theme.warning,
+        TransferState::Failed(_) => theme.bad,
+    };
+    let is_running = transfer.state == TransferState::Running;
+    let drawn = frame(ui, color).show(ui, |ui| {
+        let room = vec2(ui.available_width(), size::CONTROL);
+        let right_to_left = Layout::right_to_left(Align::Center);
+        let action = ui.allocate_ui_with_layout(room, right_to_left, |ui| {
+            // Lay out from the right, so that growing numbers do not move the buttons.
+            let action = draw_buttons(ui, transfer, view.present.is_some());
+            ui.with_layout(Layout::left_to_right(Align::Center), |ui| {
+                let heading = RichText::new(title(transfer)).font(theme::heading());
+                ui.add(Label::new(heading.color(color)));
+                if is_running {
+                    progress_bar(ui, fraction_done(transfer), &transfer.topic);
+                    let texts = progress(transfer, view.now);
+                    let room = ui.available_width() - space::S;
+                    let galley =
+                        widgets::first_that_fits(ui, &texts, theme::body(), theme.text, room);
+                    ui.add(Label::new(galley)).on_hover_text(&texts[0]);
+                }
+            });
+            action
+        });
+        if !is_running {
+            widgets::paragraph(ui, &format::capitalized(&transfer.outcome));
+            ui.add_space(space::XS);
+        }
+        action.inner
+    });
+    drawn.inner
+}
+
+/// Draws a transfer's buttons. While the past is shown, its line can only be closed.
+fn draw_buttons(ui: &mut Ui, transfer: &TransferSnapshot, is_past: bool) -> Option<TransferAction> {
+    if transfer.state == TransferState::Running {
+        if is_past {
+            return None;
+        }
+        let button = widgets::button(ui, "Cancel");
+        let name = match transfer.way {
+            TransferDirection::Import => format!("Cancel the import of {}", file_name(transfer)),
+            TransferDirection::Export => format!("Cancel the export of {}", transfer.topic),
+        };
+        return with_accessible_name(button, &name)
+            .clicked()
+            .then_some(TransferAction::Cancel);
+    }
+    let closed = close_button(ui, &title(transfer)).clicked();
+    let is_complete = transfer.state == TransferState::Complete;
+    let other = match transfer.way {
+        _ if is_past => None,
+        TransferDirection::Import if transfer.records > 0 => widgets::button(ui, "Open the topic")
+            .clicked()
+            .then_some(TransferAction::OpenTopic),
+        TransferDirection::Export if is_complete => widgets::button(ui, "Copy path")
+            .clicked()
+            .then_some(TransferAction::CopyPath),
+        _ => None,
+    };
+    closed.then_some(TransferAction::Close).or(other)
+}
+
+pub fn frame(ui: &Ui, color: Color32) -> Frame {
+    Frame::new()
+        .fill(ColorTheme::of(ui).card)
+        .stroke(Stroke::new(size::LINE, color))
+        .corner_radius(CornerRadius::same(radius::CONTROL))
+        .inner_margin(Margin::symmetric(space::M as i8, space::XS as i8))
+}
+
+pub fn close_button(ui: &mut Ui, title: &str) -> Response {
+    let close = Button::new(RichText::new("×").color(ColorTheme::of(ui).muted)).frame(false);
+    let close = ui.add(close.min_size(vec2(space::XL, size::CONTROL)));
+    with_accessible_name(close, &format!("Close: {title}"))
+}
+
+fn with_accessible_name(button: Response, name: &str) -> Response {
+    button.widget_info(|| WidgetInfo::labeled(Role::Button, true, name));
+    button
+}
+
+pub fn progress_bar(ui: &mut Ui, share: f32, of: &str) {
+    let theme = ColorTheme::of(ui);
+    let [width, height] = PROGRESS_BAR_SIZE;
+    let (rect, response) = ui.allocate_exact_size(vec2(width, size::CONTROL), Sense::hover());
+    let whole = Rect::from_center_size(rect.center(), vec2(width, height));
+    let corner = CornerRadius::same(radius::SMALL);
+    let done = whole.with_max_x(whole.left() + width * share);
+    ui.painter().rect_filled(whole, corner, theme.line);
+    ui.painter().rect_filled(done, corner, theme.accent);
+    let percent = format!("{:.0} % of {of}", share * 100.0);
+    response.widget_info(|| WidgetInfo::labeled(Role::ProgressIndicator, true, &percent));
+}

@@ -1,9 +1,0 @@
-//! Interprets keys, clicks and dropped files, and guards against accidental input.
-
-pub mod click_guard;
-pub mod enter_key;
-pub mod file_drop;
-pub mod focus;
-pub mod key_press;
-pub mod shortcut_scope;
-pub mod type_ahead;

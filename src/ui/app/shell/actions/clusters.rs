@@ -1,0 +1,52 @@
+//! Opening other clusters, and switching between the open ones.
+
+use egui::Key;
+
+use super::{UiAction, with_shortcut};
+use crate::context::ViewContext;
+use crate::context::shortcut::KeyShortcut;
+use crate::context::state::ClusterListRequest;
+
+const GROUP: &str = "Clusters";
+
+pub const ACTIONS: &[UiAction] = &[
+    with_shortcut(
+        GROUP,
+        "Open a cluster…",
+        KeyShortcut::command(Key::T),
+        |view| !view.state.clusters.is_empty(),
+        |view| view.state.cluster_request = Some(ClusterListRequest::List),
+    ),
+    with_shortcut(
+        GROUP,
+        "Next open cluster",
+        KeyShortcut::command(Key::J),
+        |view| view.state.clusters.len() > 1,
+        |view| view.state.cluster_request = Some(ClusterListRequest::Next),
+    ),
+    UiAction {
+        name: "Edit this cluster's connection…",
+        group: GROUP,
+        shortcut: None,
+        is_enabled: |view| shown_remote_cluster(view).is_some(),
+        run: |view| {
+            view.state.cluster_request = shown_remote_cluster(view).map(ClusterListRequest::Edit)
+        },
+    },
+    with_shortcut(
+        GROUP,
+        "Close this cluster",
+        KeyShortcut::command(Key::W),
+        |view| shown_remote_cluster(view).is_some(),
+        |view| {
+            view.state.cluster_request = shown_remote_cluster(view).map(ClusterListRequest::Close)
+        },
+    ),
+];
+
+/// The name of the shown cluster, unless it is klar's own.
+fn shown_remote_cluster(view: &ViewContext<'_>) -> Option<String> {
+    let mut open = view.state.clusters.iter();
+    let shown = open.find(|one| one.shown && !one.is_local)?;
+    Some(shown.name.clone())
+}

@@ -1,0 +1,305 @@
+//! Actions that work in every view.
+
+use egui::Key;
+use klar_model::Command;
+use klar_query::consumers::ConsumerAction;
+
+use super::{UiAction, without_shortcut};
+use crate::components::consumer_operations::{can_perform, perform_on_selected};
+use crate::context::ViewContext;
+use crate::context::shortcut::{KeyEffect, KeyShortcut};
+use crate::context::state::{DialogKind, ThemeChoice, TopicTab, ViewKey};
+use crate::features::timeline::replay_actions::can_go_back;
+
+/// Focuses the view's filter. The shell opens the palette instead if no filter takes the focus.
+pub const FIND_KEYS: KeyShortcut = KeyShortcut::command(Key::F);
+
+pub const ACTIONS: &[UiAction] = &[
+    UiAction {
+        name: "Search everything",
+        group: "Window",
+        shortcut: Some(KeyShortcut::command(Key::K)),
+        is_enabled: always,
+        run: |view| view.state.dialog = Some(DialogKind::Palette),
+    },
+    UiAction {
+        name: "Show all shortcuts",
+        group: "Window",
+        shortcut: Some(KeyShortcut::plain(Key::Questionmark)),
+        is_enabled: always,
+        run: |view| view.state.dialog = Some(DialogKind::Shortcuts),
+    },
+    without_shortcut(
+        "Window",
+        "Show problems",
+        |view| view.state.shows_problems() && !view.state.presenter.is_on,
+        |view| view.open_problems(),
+    ),
+    UiAction {
+        name: "Find",
+        group: "Window",
+        shortcut: Some(FIND_KEYS),
+        is_enabled: always,
+        run: |view| view.state.focus_filter = true,
+    },
+    UiAction {
+        name: "Filter this list",
+        group: "Window",
+        shortcut: Some(KeyShortcut::plain(Key::Slash)),
+        is_enabled: shows_filter,
+        run: |view| view.state.focus_filter = true,
+    },
+    UiAction {
+        name: "Up one level",
+        group: "Window",
+        shortcut: Some(KeyShortcut::plain(Key::Escape)),
+        is_enabled: |view| !can_go_back(view),
+        run: |view| view.state.navigate_up(),
+    },
+    UiAction {
+        name: "Switch between dark and light",
+        group: "Window",
+        shortcut: Some(KeyShortcut::plain(Key::T)),
+        is_enabled: always,
+        run: switch_theme,
+    },
+    UiAction {
+        name: "Show or hide the inspector",
+        group: "Window",
+        shortcut: Some(KeyShortcut::plain(Key::I)),
+        is_enabled: always,
+        run: |view| view.state.preferences.inspector_open ^= true,
+    },
+    UiAction {
+        name: "Expand or collapse the timeline",
+        group: "Window",
+        shortcut: Some(KeyShortcut::shift(Key::T)),
+        is_enabled: always,
+        run: |view| view.state.preferences.toggle_timeline(),
+    },
+    UiAction {
+        name: "Show or hide the timeline",
+        group: "Window",
+        shortcut: None,
+        is_enabled: always,
+        run: |view| view.state.preferences.timeline_open ^= true,
+    },
+    UiAction {
+        name: "Show or hide internal topics",
+        group: "Window",
+        shortcut: None,
+        is_enabled: |view| view.snapshot.topics.iter().any(|topic| topic.internal),
+        run: |view| view.state.preferences.internal_topics ^= true,
+    },
+    UiAction {
+        name: "Reduce motion",
+        group: "Window",
+        shortcut: None,
+        is_enabled: |view| !view.state.preferences.reduce_motion && view.profile().knows_requests,
+        run: |view| view.state.preferences.reduce_motion = true,
+    },
+    UiAction {
+        name: "Animate requests",
+        group: "Window",
+        shortcut: None,
+        is_enabled: |view| view.state.preferences.reduce_motion && view.profile().knows_requests,
+        run: |view| view.state.preferences.reduce_motion = false,
+    },
+    UiAction {
+        name: "Produce records",
+        group: "Topics",
+        shortcut: Some(KeyShortcut::plain(Key::P)),
+        is_enabled: |view| view.abilities.produce,
+        run: |view| view.state.open_produce_panel(),
+    },
+    UiAction {
+        name: "Consume records",
+        group: "Topics",
+        shortcut: Some(KeyShortcut::plain(Key::C)),
+        is_enabled: |view| view.abilities.produce,
+        run: |view| {
+            let snapshot = std::sync::Arc::clone(view.snapshot);
+            view.state.open_consume_panel(&snapshot);
+        },
+    },
+    without_shortcut(
+        "Clients",
+        "Pause this consumer",
+        |view| can_perform(view, ConsumerAction::Pause),
+        |view| perform_on_selected(view, ConsumerAction::Pause),
+    ),
+    without_shortcut(
+        "Clients",
+        "Resume this consumer",
+        |view| can_perform(view, ConsumerAction::Resume),
+        |view| perform_on_selected(view, ConsumerAction::Resume),
+    ),
+    without_shortcut(
+        "Clients",
+        "Crash this consumer",
+        |view| can_perform(view, ConsumerAction::Crash),
+        |view| perform_on_selected(view, ConsumerAction::Crash),
+    ),
+    without_shortcut(
+        "Clients",
+        "Remove this consumer",
+        |view| can_perform(view, ConsumerAction::Remove),
+        |view| perform_on_selected(view, ConsumerAction::Remove),
+    ),
+    without_shortcut(
+        "Clients",
+        "Restart this consumer",
+        |view| can_perform(view, ConsumerAction::StartAgain),
+        |view| perform_on_selected(view, ConsumerAction::StartAgain),
+    ),
+    UiAction {
+        name: "Create a topic",
+        group: "Topics",
+        shortcut: Some(KeyShortcut::command(Key::N)),
+        is_enabled: |view| view.abilities.change_topics,
+        run: |view| view.state.dialog = Some(DialogKind::CreateTopic),
+    },
+    UiAction {
+        name: "Edit this topic's config",
+        group: "Topics",
+        shortcut: Some(KeyShortcut::plain(Key::S)),
+        is_enabled: has_topic,
+        run: |view| {
+            if let Some(topic) = changeable_topic(view) {
+                view.state.open_tab(&topic, TopicTab::Config);
+            }
+        },
+    },
+    UiAction {
+        name: "Add partitions to this topic",
+        group: "Topics",
+        shortcut: Some(KeyShortcut::shift(Key::P).with_effect(KeyEffect::Reversible)),
+        is_enabled: has_topic,
+        run: |view| open_topic_dialog(view, DialogKind::AddPartitions),
+    },
+    UiAction {
+        name: "Empty this topic",
+        group: "Topics",
+        shortcut: Some(KeyShortcut::shift(Key::E).destructive()),
+        is_enabled: has_topic,
+        run: |view| open_topic_dialog(view, DialogKind::EmptyTopic),
+    },
+    UiAction {
+        name: "Delete this topic",
+        group: "Topics",
+        shortcut: Some(KeyShortcut::shift(Key::Delete).destructive()),
+        is_enabled: has_topic,
+        run: delete_topic,
+    },
+    UiAction {
+        name: "Show events for the selection",
+        group: "Timeline",
+        shortcut: Some(KeyShortcut::plain(Key::W)),
+        is_enabled: |view| view.state.selection.subject().is_some(),
+        run: |view| {
+            view.state.timeline.about = view.state.selection.subject();
+            view.state.go_to(ViewKey::Timeline);
+        },
+    },
+    UiAction {
+        name: "Export events",
+        group: "Timeline",
+        shortcut: Some(KeyShortcut::command(Key::S)),
+        is_enabled: |view| !view.snapshot.events.is_empty(),
+        run: |view| view.state.dialog = Some(DialogKind::ExportEvents),
+    },
+    timeline_span_action("Timeline: the last minute", |view| {
+        set_timeline_span(view, 60)
+    }),
+    timeline_span_action("Timeline: the last 5 minutes", |view| {
+        set_timeline_span(view, 300);
+    }),
+    timeline_span_action("Timeline: the last 15 minutes", |view| {
+        set_timeline_span(view, 900);
+    }),
+    timeline_span_action("Timeline: the last hour", |view| {
+        set_timeline_span(view, 3_600);
+    }),
+    UiAction {
+        name: "Connect a client",
+        group: "Clients",
+        shortcut: Some(KeyShortcut::shift(Key::B)),
+        is_enabled: |view| view.has_snippets(),
+        run: |view| view.state.dialog = Some(DialogKind::Connect),
+    },
+    UiAction {
+        name: "Copy the bootstrap servers",
+        group: "Clients",
+        shortcut: Some(KeyShortcut::plain(Key::B)),
+        is_enabled: |view| !view.is_recording(),
+        run: |view| {
+            let bootstrap = view.snapshot.bootstrap.clone();
+            view.copy(bootstrap, "Bootstrap servers copied");
+        },
+    },
+];
+
+/// The topic that is open or selected, if it can be changed.
+fn changeable_topic(view: &ViewContext<'_>) -> Option<String> {
+    let state = &view.state;
+    let name = state.open_topic.as_deref().or(state.selection.topic())?;
+    let topic = view.topic(name)?;
+    let free = !topic.internal && !view.is_deleting(name);
+    (view.abilities.change_topics && free).then(|| name.to_owned())
+}
+
+fn has_topic(view: &ViewContext<'_>) -> bool {
+    changeable_topic(view).is_some()
+}
+
+fn open_topic_dialog(view: &mut ViewContext<'_>, dialog: fn(String) -> DialogKind) {
+    view.state.dialog = changeable_topic(view).map(dialog);
+}
+
+fn delete_topic(view: &mut ViewContext<'_>) {
+    if let Some(name) = changeable_topic(view) {
+        view.send(Command::DeleteTopic { name, now: false });
+    }
+}
+
+fn always(_: &ViewContext<'_>) -> bool {
+    true
+}
+
+/// Whether the visible view has a filter field.
+fn shows_filter(view: &ViewContext<'_>) -> bool {
+    match view.state.view {
+        ViewKey::Start => false,
+        ViewKey::Groups => view.state.open_group.is_none(),
+        ViewKey::Schemas => view.ready_registry().is_some() && view.state.schemas.shows_list(),
+        ViewKey::Traffic => view.is_tracing() && view.state.traffic.tab.shows_requests(),
+        ViewKey::Topics => matches!(
+            view.state.tab(),
+            None | Some(TopicTab::Records | TopicTab::Config)
+        ),
+        _ => true,
+    }
+}
+
+const fn timeline_span_action(name: &'static str, run: fn(&mut ViewContext<'_>)) -> UiAction {
+    UiAction {
+        name,
+        group: "Window",
+        shortcut: None,
+        is_enabled: always,
+        run,
+    }
+}
+
+fn set_timeline_span(view: &mut ViewContext<'_>, seconds: u32) {
+    view.state.preferences.timeline_span_s = seconds;
+    view.state.preferences.timeline_open = true;
+}
+
+fn switch_theme(view: &mut ViewContext<'_>) {
+    view.state.preferences.theme = if view.is_dark {
+        ThemeChoice::Light
+    } else {
+        ThemeChoice::Dark
+    };
+}

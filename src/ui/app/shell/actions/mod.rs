@@ -1,0 +1,355 @@
+//! One table of everything that can be done with the keyboard or the command palette.
+//!
+//! The palette, the shortcut sheet, the manual and the keyboard handler all read [`ACTION_TABLE`], so they cannot
+//! disagree. Only `Ctrl K` and `Ctrl F` fire in a text field, and only `Ctrl K` in a dialog. Letter keys do nothing if
+//! the last interaction was with a form ([`ShortcutScope`]). A plain or shifted key changes the cluster only while the
+//! Cluster diagram has the focus, and in presenter mode ([`KeyEffect`]).
+
+mod clusters;
+pub mod global;
+pub mod images;
+mod presenter;
+pub mod time_control;
+
+use egui::Key;
+use klar_widgets::input::key_press::KeyPress;
+use klar_widgets::input::type_ahead;
+
+use crate::context::ViewContext;
+use crate::context::shortcut::{KeyEffect, KeyShortcut, VIEW_KEYS};
+use crate::context::shortcut_scope::ShortcutScope;
+use crate::context::state::{DialogKind, ViewKey};
+use crate::features::{
+    cluster, consume, copying, flow, groups, lessons, produce, records, remote, schemas, security,
+    start, timeline, topics, traffic, transactions, transfers,
+};
+
+/// An entry of the command palette, optionally with a keyboard shortcut.
+#[derive(Clone, Copy)]
+pub struct UiAction {
+    /// The label in the palette and the shortcut sheet.
+    pub name: &'static str,
+    /// The heading in the shortcut sheet.
+    pub group: &'static str,
+    pub shortcut: Option<KeyShortcut>,
+    /// Whether the action applies now. If not, it has neither a shortcut nor a palette entry.
+    pub is_enabled: fn(&ViewContext<'_>) -> bool,
+    pub run: fn(&mut ViewContext<'_>),
+}
+
+/// The actions of one view, or of every view.
+pub struct ActionSection {
+    /// `None` means every view.
+    pub view: Option<ViewKey>,
+    pub actions: &'static [UiAction],
+}
+
+/// All actions. If two enabled actions share a shortcut, the first one gets it.
+pub const ACTION_TABLE: &[ActionSection] = &[
+    // In presenter mode, the arrow keys step through the lesson.
+    for_all_views(presenter::ACTIONS),
+    // A lesson that waits for Enter gets it, whatever is selected.
+    for_all_views(lessons::actions::ACTIONS),
+    for_all_views(timeline::replay_actions::ACTIONS),
+    for_view(ViewKey::Cluster, cluster::actions::ACTIONS),
+    for_view(ViewKey::Topics, topics::actions::ACTIONS),
+    for_view(ViewKey::Groups, groups::actions::ACTIONS),
+    for_view(ViewKey::Timeline, timeline::actions::ACTIONS),
+    for_view(ViewKey::Traffic, traffic::actions::VIEW_ACTIONS),
+    for_view(ViewKey::Security, security::actions::VIEW_ACTIONS),
+    for_view(ViewKey::Flow, flow::actions::ACTIONS),
+    for_all_views(cluster::fault_actions::ACTIONS),
+    for_all_views(traffic::injection_actions::ACTIONS),
+    for_all_views(time_control::ACTIONS),
+    for_all_views(cluster::reassignment_actions::ACTIONS),
+    for_all_views(images::ACTIONS),
+    for_all_views(remote::actions::ACTIONS),
+    for_all_views(start::actions::ACTIONS),
+    for_all_views(transfers::actions::ACTIONS),
+    for_all_views(clusters::ACTIONS),
+    for_all_views(copying::actions::ACTIONS),
+    for_all_views(records::follow_key::ACTIONS),
+    for_all_views(records::actions::ACTIONS),
+    for_all_views(produce::actions::ACTIONS),
+    for_all_views(consume::actions::ACTIONS),
+    for_all_views(transactions::actions::ACTIONS),
+    for_all_views(schemas::actions::ACTIONS),
+    for_all_views(security::actions::ACTIONS),
+    for_all_views(traffic::actions::ACTIONS),
+    for_all_views(global::ACTIONS),
+];
+
+const fn for_view(view: ViewKey, actions: &'static [UiAction]) -> ActionSection {
+    ActionSection {
+        view: Some(view),
+        actions,
+    }
+}
+
+const fn for_all_views(actions: &'static [UiAction]) -> ActionSection {
+    ActionSection {
+        view: None,
+        actions,
+    }
+}
+
+/// Creates an action that has a shortcut.
+pub const fn with_shortcut(
+    group: &'static str,
+    name: &'static str,
+    keys: KeyShortcut,
+    is_enabled: fn(&ViewContext<'_>) -> bool,
+    run: fn(&mut ViewContext<'_>),
+) -> UiAction {
+    UiAction {
+        name,
+        group,
+        shortcut: Some(keys),
+        is_enabled,
+        run,
+    }
+}
+
+/// Creates an action that only the palette offers.
+pub const fn without_shortcut(
+    group: &'static str,
+    name: &'static str,
+    is_enabled: fn(&ViewContext<'_>) -> bool,
+    run: fn(&mut ViewContext<'_>),
+) -> UiAction {
+    UiAction {
+        name,
+        group,
+        shortcut: None,
+        is_enabled,
+        run,
+    }
+}
+
+/// The action that selects the next row of a view; see also [`previous_row`].
+pub const fn next_row(group: &'static str, is_enabled: fn(&ViewContext<'_>) -> bool) -> UiAction {
+    UiAction {
+        name: "Next row",
+        group,
+        shortcut: Some(KeyShortcut::plain(Key::ArrowDown)),
+        is_enabled,
+        run: |view| view.state.row_step = 1,
+    }
+}
+
+pub const fn previous_row(
+    group: &'static str,
+    is_enabled: fn(&ViewContext<'_>) -> bool,
+) -> UiAction {
+    UiAction {
+        name: "Previous row",
+        group,
+        shortcut: Some(KeyShortcut::plain(Key::ArrowUp)),
+        is_enabled,
+        run: |view| view.state.row_step = -1,
+    }
+}
+
+/// The currently enabled actions, in table order.
+pub fn available(context: &ViewContext<'_>) -> Vec<UiAction> {
+    let shown = context.state.view;
+    let sections = ACTION_TABLE.iter();
+    let sections = sections.filter(|section| section.view.is_none_or(|view| view == shown));
+    let actions = sections.flat_map(|section| section.actions);
+    actions
+        .filter(|action| (action.is_enabled)(context))
+        .copied()
+        .collect()
+}
+
+/// Runs the shortcuts pressed in this frame. `views` are in navigation order.
+///
+/// A slow frame may deliver several keys, so each key sees the state left by the keys before it.
+pub fn run_pressed_shortcuts(
+    ctx: &egui::Context,
+    views: impl Iterator<Item = ViewKey>,
+    view: &mut ViewContext<'_>,
+) {
+    let views: Vec<ViewKey> = views.collect();
+    view.state.palette_only_finds &= view.state.dialog == Some(DialogKind::Palette);
+    type_ahead::deliver(ctx);
+
+    // A click in this frame has not taken effect yet; it may select something else or lead into a field.
+    let is_clicking = ctx.input(|input| input.pointer.any_pressed());
+    if view.state.dialog.is_some()
+        || (is_clicking && view.state.shortcut_scope == ShortcutScope::View)
+    {
+        view.state.shortcut_scope = ShortcutScope::Elsewhere;
+    }
+
+    let mut next_event = 0;
+    while let Some(press) = KeyPress::first_from(ctx, next_event) {
+        next_event = press.events.end;
+        let allowed = KeyEffect::max_allowed(view.state);
+        if run_shortcut(&press, &views, view) {
+            next_event = press.events.start;
+            let replaces_text = global::FIND_KEYS.matches(&press);
+            press.consume(ctx);
+            if view.state.focus_filter {
+                type_ahead::hold(ctx, next_event, replaces_text);
+            }
+        }
+
+        // One letter of a typed word may hide a form or a lesson; the following letters must not gain by that.
+        if view.state.shortcut_scope == ShortcutScope::View
+            && (allowed == KeyEffect::ViewOnly || allowed < KeyEffect::max_allowed(view.state))
+        {
+            view.state.shortcut_scope = ShortcutScope::Elsewhere;
+        }
+    }
+
+    // Navigating the view with an arrow key counts like a click in it.
+    if view.state.row_step != 0 || view.state.lane_move.is_some() {
+        view.state.shortcut_scope = ShortcutScope::View;
+    }
+}
+
+/// Returns false if the key press is not a shortcut right now and is left to the widgets.
+fn run_shortcut(press: &KeyPress, views: &[ViewKey], context: &mut ViewContext<'_>) -> bool {
+    let (ctx, palette) = (context.ctx, KeyShortcut::command(Key::K));
+    // Only the two searches work inside a text field.
+    if palette.matches(press) {
+        show_key_press(context, palette, "search");
+        context.state.dialog = match context.state.dialog {
+            Some(DialogKind::Palette) => None,
+            _ => Some(DialogKind::Palette),
+        };
+        return true;
+    }
+    if global::FIND_KEYS.matches(press) && context.state.dialog.is_none() {
+        show_key_press(context, global::FIND_KEYS, "find");
+        egui::Popup::close_all(ctx);
+        context.state.focus_filter = true;
+        return true;
+    }
+
+    let state = &*context.state;
+    let is_typing = ctx.text_edit_focused() || state.focus_filter;
+    if is_typing || state.dialog.is_some() || egui::Popup::is_any_open(ctx) {
+        return false;
+    }
+    // Space and Enter belong to the focused button, if there is one.
+    let on_a_button = ctx.memory(|memory| memory.focused().is_some());
+    let is_free = !(on_a_button && matches!(press.key, Key::Space | Key::Enter));
+    let acts = |keys: KeyShortcut| is_free && keys.matches(press) && keys.may_fire(state);
+    let mut views = views.iter().zip(VIEW_KEYS.map(KeyShortcut::plain));
+    if let Some((view, keys)) = views.find(|(_, keys)| acts(*keys)) {
+        show_key_press(context, keys, &format!("show {view:?}"));
+        context.state.switch_view(*view);
+        context.state.shortcut_scope = ShortcutScope::Elsewhere;
+        return true;
+    }
+    let mut actions = available(context).into_iter();
+    let action = actions.find(|action| action.shortcut.is_some_and(acts));
+    let keys = KeyShortcut {
+        modifiers: press.modifiers,
+        ..KeyShortcut::plain(press.key)
+    };
+    match action {
+        Some(action) => {
+            show_key_press(context, keys, action.name);
+            (action.run)(context);
+        }
+        None if press.is_repeat => {}
+        // The key may still mean something to the focused widget.
+        None => show_key_press(context, keys, ""),
+    }
+    action.is_some()
+}
+
+/// Shows the pressed keys and their effect on the selection in presenter mode.
+fn show_key_press(view: &mut ViewContext<'_>, keys: KeyShortcut, description: &str) {
+    let mac = view.ctx.os().is_mac();
+    let now = view.ctx.input(|input| input.time);
+    let description = view.state.selection.substitute_into(description);
+    view.state
+        .presenter
+        .show_key_press(keys.label(mac), description, now);
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::context::state::UiState;
+
+    /// Shortcuts that are bound to more than one action, with those actions.
+    fn shared_shortcuts() -> Vec<(String, Vec<&'static str>)> {
+        let sections = ACTION_TABLE.iter().filter(|section| section.view.is_none());
+        let mut all: std::collections::BTreeMap<String, Vec<&str>> = Default::default();
+        for action in sections.flat_map(|section| section.actions) {
+            if let Some(keys) = action.shortcut {
+                all.entry(keys.label(false)).or_default().push(action.name);
+            }
+        }
+        all.into_iter()
+            .filter(|(_, names)| names.len() > 1)
+            .collect()
+    }
+
+    /// Actions that share a shortcut are never enabled together: one undoes the other, or needs a different selection.
+    #[test]
+    fn no_key_is_bound_twice() {
+        let expected = [
+            (
+                ".",
+                vec!["Next snapshot", "Deliver the next message between brokers"],
+            ),
+            ("Ctrl L", vec!["Unlock this cluster", "Lock this cluster"]),
+            ("Esc", vec!["Back to live", "Up one level"]),
+            ("Shift F", vec!["Freeze replication", "Resume replication"]),
+            (
+                "Shift I",
+                vec!["Isolate this broker", "Reconnect this broker"],
+            ),
+            (
+                "Space",
+                vec![
+                    "Play from here",
+                    "Pause the replay",
+                    "Pause time",
+                    "Resume time",
+                ],
+            ),
+            ("X", vec!["Cut this link", "Cancel this partition's move"]),
+            ("Z", vec!["Pause this broker", "Resume this broker"]),
+            ("[", vec!["Play slower", "Slower"]),
+            ("]", vec!["Play faster", "Faster"]),
+        ];
+        let expected = expected.map(|(keys, names)| (keys.to_owned(), names));
+        assert_eq!(shared_shortcuts(), expected);
+    }
+
+    #[test]
+    fn destructive_shortcuts_require_the_view_to_be_active() {
+        let harmless = ["Heal this link", "Heal all links and remove all rules"];
+        for action in cluster::fault_actions::ACTIONS {
+            let keys = action.shortcut.unwrap();
+            assert_eq!(
+                keys.effect == KeyEffect::Destructive,
+                !harmless.contains(&action.name),
+                "{}",
+                action.name
+            );
+        }
+        let after = |shortcut_scope| UiState {
+            shortcut_scope,
+            view: ViewKey::Cluster,
+            ..UiState::default()
+        };
+        let kill = KeyShortcut::plain(Key::K).destructive();
+        assert!(kill.may_fire(&after(ShortcutScope::View)));
+        assert!(
+            !kill.may_fire(&after(ShortcutScope::Elsewhere))
+                && !kill.may_fire(&after(ShortcutScope::Form))
+        );
+        // Typing "kiosk" next to a field neither hides the inspector nor opens a dialog.
+        assert!(KeyShortcut::plain(Key::I).may_fire(&after(ShortcutScope::Elsewhere)));
+        assert!(!KeyShortcut::plain(Key::I).may_fire(&after(ShortcutScope::Form)));
+        assert!(KeyShortcut::plain(Key::Escape).may_fire(&after(ShortcutScope::Form)));
+    }
+}

@@ -1,0 +1,64 @@
+//! Presenter mode: `F5` starts and ends it, and the arrow keys step through an experiment.
+
+use egui::Key;
+
+use super::UiAction;
+use crate::context::ViewContext;
+use crate::context::shortcut::KeyShortcut;
+use crate::features::lessons::actions::lesson_accepts;
+use crate::features::lessons::state::LessonInput;
+
+const GROUP: &str = "Present";
+
+pub const ACTIONS: &[UiAction] = &[
+    UiAction {
+        name: "Start or end presenter mode",
+        group: GROUP,
+        shortcut: Some(KeyShortcut::plain(Key::F5)),
+        is_enabled: |_| true,
+        run: |view| view.state.toggle_presenter_mode(),
+    },
+    UiAction {
+        name: "Choose the highlighted guess, or continue",
+        group: GROUP,
+        shortcut: Some(KeyShortcut::plain(Key::ArrowRight)),
+        is_enabled: |view| {
+            is_presenting_lesson(view)
+                && (lesson_accepts(view, LessonInput::Continue)
+                    || lesson_accepts(view, LessonInput::Guess(0)))
+        },
+        run: |view| {
+            let ask = if lesson_accepts(view, LessonInput::Continue) {
+                LessonInput::Continue
+            } else {
+                LessonInput::Guess(view.state.presenter.marked_answer)
+            };
+            view.state.send_lesson_input(ask);
+        },
+    },
+    UiAction {
+        name: "Highlight the next guess",
+        group: GROUP,
+        shortcut: Some(KeyShortcut::plain(Key::ArrowDown)),
+        is_enabled: |view| {
+            let next = view.state.presenter.marked_answer + 1;
+            is_presenting_lesson(view) && lesson_accepts(view, LessonInput::Guess(next))
+        },
+        run: |view| view.state.presenter.marked_answer += 1,
+    },
+    UiAction {
+        name: "Highlight the previous guess",
+        group: GROUP,
+        shortcut: Some(KeyShortcut::plain(Key::ArrowUp)),
+        is_enabled: |view| {
+            let is_first = view.state.presenter.marked_answer == 0;
+            is_presenting_lesson(view) && !is_first && lesson_accepts(view, LessonInput::Guess(0))
+        },
+        run: |view| view.state.presenter.marked_answer -= 1,
+    },
+];
+
+/// Whether a lesson is shown in presenter mode.
+fn is_presenting_lesson(view: &ViewContext<'_>) -> bool {
+    view.state.presenter.is_on && view.state.shows_lesson_or_review()
+}

@@ -1,0 +1,385 @@
+//! The modal dialogs: which one is open, their state, and the frame and buttons that they share.
+
+mod glossary_term;
+mod palette;
+mod save_image;
+mod shortcuts;
+
+use egui::{Align2, Context, CornerRadius, Frame, Id, Label, Margin, Modal, RichText, Ui, vec2};
+use klar_model::Failure;
+use klar_widgets as widgets;
+use klar_widgets::input::enter_key;
+use klar_widgets::theme::{self, ColorTheme, radius, size, space};
+
+use super::views::MainView;
+use crate::context::ViewContext;
+use crate::context::sent_command::SentCommand;
+use crate::context::state::DialogKind;
+use crate::context::state::notices::NoticePolicy;
+use crate::features::{
+    clients, cluster, copying, groups, lessons, records, remote, schemas, security, start,
+    timeline, topics, traffic, transactions, transfers,
+};
+
+/// What the dialogs remember while they are open.
+#[derive(Default)]
+pub struct DialogHost {
+    /// The dialog of the last frame.
+    last_dialog: Option<DialogKind>,
+    anchor: DialogAnchor,
+    palette: palette::CommandPalette,
+    create: topics::create_dialog::CreateTopicDialog,
+    topic: topics::dialogs::TopicDialogs,
+    topic_formats: records::formats_dialog::TopicFormatsDialog,
+    confirm_destructive: remote::confirm_dialog::ConfirmDestructiveDialog,
+    moves: cluster::dialogs::moves::ReassignDialogs,
+    spread: cluster::dialogs::spread_replicas::SpreadReplicasDialog,
+    replicate: cluster::dialogs::replicate_topics::ReplicateTopicsDialog,
+    import_records: transfers::import_dialog::ImportRecordsDialog,
+    export_records: transfers::export_dialog::ExportRecordsDialog,
+    copying: copying::dialogs::CopyDialogs,
+    export_events: timeline::export_dialog::ExportEventsDialog,
+    capture: traffic::capture_dialog::SaveCaptureDialog,
+    recording: timeline::recording_dialog::SaveRecordingDialog,
+    image: save_image::SaveImageDialog,
+    start_file: start::dialogs::StartFileDialogs,
+    security: security::dialogs::SecurityDialogs,
+}
+
+impl DialogHost {
+    /// Draws the open dialog, if any.
+    pub fn draw(&mut self, ctx: &Context, views: &[Box<dyn MainView>], view: &mut ViewContext<'_>) {
+        self.close_on_success(view);
+        remote::confirm_dialog::replace_simple_confirmation(view);
+        self.export_records.poll(view);
+        self.export_events.poll(view);
+        self.capture.poll(view);
+        self.recording.poll(view);
+        self.image.poll(view);
+        self.start_file.poll();
+        if view.state.dialog != self.last_dialog {
+            let before = std::mem::replace(&mut self.last_dialog, view.state.dialog.clone());
+            self.on_dialog_changed(view, before.as_ref());
+        }
+        self.import_records.poll(view);
+        let Some(dialog) = view.state.dialog.clone() else {
+            return;
+        };
+        let width = match dialog {
+            DialogKind::Clusters => return,
+            DialogKind::Shortcuts | DialogKind::Connect | DialogKind::LessonCode => {
+                size::DIALOG_WIDE
+            }
+            DialogKind::ImportRecords(..) => size::DIALOG_TABLE,
+            DialogKind::ConfirmDestructive(_) | DialogKind::Copy(_) => size::DIALOG_WIDE,
+            DialogKind::Glossary(_) => size::GLOSSARY_CARD,
+            _ => size::DIALOG,
+        };
+        let mut anchor = self.anchor;
+        let close_request = show_modal(ctx, view.is_dark, &dialog, width, &mut anchor, |ui| {
+            self.draw_content(ui, views, view, &dialog)
+        });
+        self.anchor = anchor;
+        let closed = match close_request {
+            DialogCloseRequest::KeepOpen => false,
+            // A click that missed a button must not cost what was typed.
+            DialogCloseRequest::BackdropClick => !self.has_unsaved_input(&dialog),
+            DialogCloseRequest::Escape => true,
+        };
+        // A dialog may have replaced itself with another one.
+        if closed && view.state.dialog.as_ref() == Some(&dialog) {
+            view.state.dialog = None;
+        }
+    }
+
+    fn draw_content(
+        &mut self,
+        ui: &mut Ui,
+        views: &[Box<dyn MainView>],
+        view: &mut ViewContext<'_>,
+        dialog: &DialogKind,
+    ) {
+        match dialog {
+            DialogKind::Palette => self.palette.draw(ui, views, view),
+            DialogKind::Clusters => {}
+            DialogKind::Shortcuts => shortcuts::draw(ui, views, view),
+            DialogKind::Connect => clients::connect_dialog::draw(ui, view),
+            DialogKind::LessonCode => lessons::code_dialog::draw(ui, view),
+            DialogKind::Glossary(term) => glossary_term::draw(ui, view, term),
+            DialogKind::CreateTopic => self.create.draw(ui, view),
+            DialogKind::AddPartitions(name) => self.topic.draw_add_partitions(ui, view, name),
+            DialogKind::TopicFormats(name) => self.topic_formats.draw(ui, view, name),
+            DialogKind::EmptyTopic(name) => topics::dialogs::draw_empty_topic(ui, view, name),
+            DialogKind::ApplyRetention(name) => {
+                topics::dialogs::draw_apply_retention(ui, view, name)
+            }
+            DialogKind::CompactNow(name) => topics::dialogs::draw_compact_now(ui, view, name),
+            DialogKind::Reassign(name, index, then) => {
+                self.moves.draw_reassign(ui, view, (name, *index), then);
+            }
+            DialogKind::MoveLeader(name, index) => {
+                cluster::dialogs::moves::draw_move_leader(ui, view, name, *index)
+            }
+            DialogKind::SpreadReplicas => self.spread.draw(ui, view),
+            DialogKind::ReplicateTopics => self.replicate.draw(ui, view),
+            DialogKind::ImportRecords(..) => self.import_records.draw(ui, view),
+            DialogKind::ExportRecords(..) => self.export_records.draw(ui, view),
+            DialogKind::Copy(start) => self.copying.draw(ui, view, start),
+            DialogKind::ExportEvents => self.export_events.draw(ui, view),
+            DialogKind::SaveCapture => self.capture.draw(ui, view),
+            DialogKind::SaveRecording => self.recording.draw(ui, view),
+            DialogKind::SaveImage(kind) => self.image.draw(ui, view, *kind),
+            DialogKind::OpenStartFile => self.start_file.draw_open(ui, view),
+            DialogKind::SaveStartFile => self.start_file.draw_save(ui, view),
+            DialogKind::Inject => traffic::injection_dialog::draw(ui, view),
+            DialogKind::PowerLoss => cluster::dialogs::power_loss::draw(ui, view),
+            DialogKind::ConfirmDestructive(_) => self.confirm_destructive.draw(ui, view),
+            DialogKind::AddAcl => self.security.draw_add_acl(ui, view),
+            DialogKind::AddUser => self.security.draw_add_user(ui, view),
+            DialogKind::AddQuota => self.security.draw_add_quota(ui, view),
+            DialogKind::DeleteUser(name) => security::dialogs::draw_delete_user(ui, view, name),
+            DialogKind::Unlock => remote::unlock_dialog::draw(ui, view),
+            DialogKind::RemoveBroker(broker) => {
+                cluster::dialogs::remove_broker::draw(ui, view, *broker)
+            }
+            DialogKind::DeleteGroup(name) => groups::dialogs::draw_delete_group(ui, view, name),
+            DialogKind::DeleteSchema(name, version) => {
+                schemas::delete_dialog::draw(ui, view, name, *version)
+            }
+            DialogKind::AbortTransaction(id) => transactions::dialogs::draw_abort(ui, view, id),
+            DialogKind::AbortHanging(producer) => {
+                transactions::dialogs::draw_abort_stray(ui, view, *producer)
+            }
+            DialogKind::DeleteShareOffsets(name, topic) => {
+                groups::dialogs::draw_delete_share_offsets(ui, view, name, topic);
+            }
+            DialogKind::DeleteOffset(name, topic, index) => {
+                groups::dialogs::draw_delete_offset(ui, view, name, topic, *index);
+            }
+        }
+    }
+
+    /// Closes a dialog whose command succeeded, and shows a confirmation.
+    fn close_on_success(&mut self, view: &mut ViewContext<'_>) {
+        let sent = view.state.dialog_sent.as_ref();
+        let Some(Ok(done)) = sent.and_then(|sent| sent.result.clone()) else {
+            return;
+        };
+        view.notices.confirm(view.wall, done.sentence);
+        view.state.dialog_sent = None;
+        if self.last_dialog == Some(DialogKind::CreateTopic) {
+            view.state.topic_to_open = Some(self.create.take_created());
+        }
+        if self.last_dialog == Some(DialogKind::OpenStartFile) {
+            view.state.leave_start();
+        }
+        view.ctx.request_repaint();
+        if view.state.dialog != self.last_dialog {
+            return;
+        }
+        match self.last_dialog {
+            // The topic is ready. The dialog closes once the import has begun.
+            Some(DialogKind::ImportRecords(..)) => self.import_records.start_import(view),
+            _ => view.state.dialog = None,
+        }
+    }
+
+    /// Runs when a dialog opens, closes or is replaced. It discards what was typed, but the result of a pending command
+    /// is still reported.
+    fn on_dialog_changed(&mut self, view: &mut ViewContext<'_>, before: Option<&DialogKind>) {
+        if let Some(sent) = view.state.dialog_sent.take()
+            && sent.is_pending()
+        {
+            view.notices.await_outcome(sent.id, NoticePolicy::Always);
+        }
+        self.anchor = DialogAnchor::default();
+        self.palette.reset();
+        self.confirm_destructive = remote::confirm_dialog::ConfirmDestructiveDialog::default();
+        self.topic = topics::dialogs::TopicDialogs::default();
+        self.moves = cluster::dialogs::moves::ReassignDialogs::default();
+        self.spread = cluster::dialogs::spread_replicas::SpreadReplicasDialog::default();
+        self.replicate = cluster::dialogs::replicate_topics::ReplicateTopicsDialog::default();
+        self.security = security::dialogs::SecurityDialogs::default();
+        self.create.request_focus();
+        self.start_file.on_open();
+        self.copying.on_close();
+        match &view.state.dialog.clone() {
+            Some(DialogKind::ExportEvents) => self.export_events.on_open(view.wall_time()),
+            Some(DialogKind::Copy(start)) => self.copying.on_open(view, start),
+            Some(DialogKind::SaveImage(kind)) => self.image.on_open(view.wall_time(), *kind),
+            Some(DialogKind::TopicFormats(name)) => self.topic_formats.on_open(view, name),
+            Some(DialogKind::Inject) => {
+                self.anchor = DialogAnchor::at(theme::injections::DIALOG_TOP)
+            }
+            Some(DialogKind::SaveCapture) => self.capture.on_open(view),
+            Some(DialogKind::SaveRecording) => self.recording.on_open(view.wall_time()),
+            Some(DialogKind::ImportRecords(file, topic)) => {
+                let was_open = matches!(before, Some(DialogKind::ImportRecords(..)));
+                let import = &mut self.import_records;
+                import.on_open(file.as_deref(), topic.as_deref(), was_open);
+            }
+            Some(DialogKind::ExportRecords(topic, search)) => {
+                let search = search.as_deref();
+                self.export_records.on_open(view, topic, search);
+            }
+            _ => {}
+        }
+    }
+
+    /// Whether closing the dialog would lose something that was typed.
+    fn has_unsaved_input(&self, dialog: &DialogKind) -> bool {
+        match dialog {
+            DialogKind::ConfirmDestructive(_) | DialogKind::Copy(_) => true,
+            DialogKind::AddAcl | DialogKind::AddUser | DialogKind::AddQuota => true,
+            DialogKind::CreateTopic => self.create.has_unsaved_input(),
+            DialogKind::SaveImage(_) => self.image.is_saving(),
+            DialogKind::Reassign(..) => self.moves.has_unsaved_input(),
+            DialogKind::ImportRecords(..) => self.import_records.has_unsaved_input(),
+            _ => false,
+        }
+    }
+}
+
+/// Whether the dialog's command is still running.
+pub fn is_command_pending(view: &ViewContext<'_>) -> bool {
+    view.state
+        .dialog_sent
+        .as_ref()
+        .is_some_and(SentCommand::is_pending)
+}
+
+/// Shows why the dialog's command failed, if it did. This goes below the buttons, so that they do not move.
+pub fn draw_command_failure(ui: &mut Ui, view: &ViewContext<'_>) {
+    let sent = view.state.dialog_sent.as_ref();
+    if let Some(failure) = sent.and_then(SentCommand::failure) {
+        let mut failure = failure.clone();
+        failure.what_to_do = view.with_data_dir(&failure.what_to_do);
+        show_failure(ui, &failure);
+    }
+}
+
+/// Shows a failure's name, what happened and what to do.
+pub fn show_failure(ui: &mut Ui, failure: &Failure) {
+    ui.add_space(space::S);
+    let name = RichText::new(&failure.name).font(theme::heading());
+    ui.add(Label::new(name.color(ColorTheme::of(ui).bad)).wrap());
+    widgets::paragraph(ui, &failure.sentence());
+}
+
+/// Draws the buttons that run the dialog's command or cancel it, and any failure.
+pub fn draw_confirm_buttons(
+    ui: &mut Ui,
+    view: &mut ViewContext<'_>,
+    text: &str,
+    is_destructive: bool,
+    run: impl FnOnce(&mut ViewContext<'_>),
+) {
+    draw_confirm_buttons_if(ui, view, true, text, is_destructive, run);
+}
+
+/// Like [`draw_confirm_buttons`], for a dialog whose fields may be invalid.
+pub fn draw_confirm_buttons_if(
+    ui: &mut Ui,
+    view: &mut ViewContext<'_>,
+    is_valid: bool,
+    text: &str,
+    is_destructive: bool,
+    run: impl FnOnce(&mut ViewContext<'_>),
+) {
+    ui.add_space(space::S);
+    ui.horizontal(|ui| {
+        let can = is_valid && !is_command_pending(view);
+        let clicked = if is_destructive {
+            enter_key::focus_on_enter(widgets::danger_button(ui, text)).clicked()
+        } else {
+            widgets::primary_button_if(ui, can, text).clicked()
+        };
+        if clicked && can {
+            run(view);
+        }
+        if widgets::button(ui, "Cancel").clicked() {
+            view.state.dialog = None;
+        }
+    });
+    draw_command_failure(ui, view);
+}
+
+/// Whether and how a dialog is being closed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum DialogCloseRequest {
+    KeepOpen,
+    Escape,
+    BackdropClick,
+}
+
+/// The position of a dialog's top edge. A dialog opens centred; after that its top is fixed, so that content added
+/// later moves nothing.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct DialogAnchor {
+    y: f32,
+    frames: u32,
+}
+
+impl DialogAnchor {
+    /// An anchor for a dialog that does not open centred.
+    pub fn at(y: f32) -> DialogAnchor {
+        DialogAnchor {
+            y,
+            frames: SIZING_FRAMES,
+        }
+    }
+}
+
+/// The number of frames that a dialog needs to settle on its size.
+const SIZING_FRAMES: u32 = 3;
+
+/// Draws a dialog over a dimmed backdrop.
+pub fn show_modal(
+    ctx: &Context,
+    dark: bool,
+    dialog: &DialogKind,
+    width: f32,
+    anchor: &mut DialogAnchor,
+    content: impl FnOnce(&mut Ui),
+) -> DialogCloseRequest {
+    let theme = ColorTheme::for_mode(dark);
+    let frame = Frame::new()
+        .fill(theme.panel)
+        .stroke(theme.hairline())
+        .corner_radius(CornerRadius::same(radius::CARD))
+        .inner_margin(Margin::same(space::L as i8));
+    let id = Id::unique(("dialog", format!("{dialog:?}")));
+    let area = if anchor.frames < SIZING_FRAMES {
+        Modal::default_area(id)
+    } else {
+        Modal::default_area(id).anchor(Align2::CENTER_TOP, vec2(0.0, anchor.y))
+    };
+    let shown = Modal::new(id)
+        .area(area)
+        .backdrop_color(theme.backdrop)
+        .frame(frame)
+        .show(ctx, |ui| {
+            ui.set_width(width);
+            enter_key::with_dialog(ctx, id, || content(ui));
+        });
+    keep_popups_above(ctx, shown.response.layer_id);
+    if anchor.frames < SIZING_FRAMES {
+        anchor.y = shown.response.rect.top();
+        anchor.frames += 1;
+    }
+    match (shown.backdrop_response.clicked(), shown.should_close()) {
+        (true, _) => DialogCloseRequest::BackdropClick,
+        (false, true) => DialogCloseRequest::Escape,
+        (false, false) => DialogCloseRequest::KeepOpen,
+    }
+}
+
+/// The click that opens a drop-down list also raises its dialog, and egui then keeps the two in their earlier order. In a
+/// dialog that is opened again, the list would be behind it.
+fn keep_popups_above(ctx: &Context, dialog: egui::LayerId) {
+    for layer in ctx.memory(|memory| memory.areas().visible_layer_ids()) {
+        if layer.order == dialog.order && egui::Popup::is_id_open(ctx, layer.id) {
+            ctx.set_sublayer(dialog, layer);
+        }
+    }
+}

@@ -1,0 +1,429 @@
+//! The command palette. Typing finds views, topics, groups, transactions, brokers, the currently available actions and
+//! Kafka's terms. Opened by `Ctrl F`, it leaves out the actions, so that a search word and `Enter` change nothing.
+
+use egui::{Key, Modifiers, ScrollArea, TextEdit, Ui, vec2};
+use klar_base::ids::BrokerId;
+use klar_query::faults::ClusterOperation;
+use klar_query::format;
+use klar_query::glossary::{self, GlossaryEntry};
+use klar_query::key_colours::RecordKey;
+use klar_widgets as widgets;
+use klar_widgets::theme::{size, space};
+
+use crate::context::ViewContext;
+use crate::context::shortcut::VIEW_KEYS;
+use crate::context::state::{DialogKind, SelectedItem, UiState, ViewKey};
+use crate::features::lessons::state::ALL_LESSONS;
+use crate::features::start::actions::supports_scenes;
+use crate::features::{cluster, records};
+use crate::shell::actions::{self, UiAction};
+use crate::shell::views::MainView;
+
+const MAX_LISTED_ENTRIES: usize = 50;
+const MAX_QUERY_CHARS: usize = 256;
+const LIST_HEIGHT: f32 = 360.0;
+
+/// The typed query and the selected entry.
+#[derive(Default)]
+pub struct CommandPalette {
+    query: String,
+    selected: usize,
+}
+
+enum PaletteEntry {
+    RunAction(UiAction),
+    View(ViewKey, &'static str, Key),
+    Topic(String),
+    Broker(BrokerId),
+    BrokerPage(BrokerId),
+    Group(String),
+    ShareGroup(String),
+    Subject(String),
+    /// A transaction, by its transactional id.
+    Transaction(String),
+    /// A lesson, by its index.
+    Lesson(usize),
+    /// Follows a key of the visible records.
+    FollowKey(RecordKey),
+    /// Injects or repairs a fault.
+    Fault(Box<ClusterOperation>),
+    GlossaryTerm(&'static GlossaryEntry),
+    /// Searches the records of all topics for the typed text.
+    FindText(String),
+}
+
+/// A match that may not end up in the list. It holds only an index, so that of ten thousand topics only the listed
+/// names are copied.
+enum PaletteMatch {
+    Entry(PaletteEntry),
+    Topic(usize),
+    Group(usize),
+    ShareGroup(usize),
+    Transaction(usize),
+    Subject(usize),
+}
+
+impl PaletteMatch {
+    fn into_entry(self, context: &ViewContext<'_>) -> PaletteEntry {
+        let snapshot = context.snapshot;
+        let subjects = context.registry().map_or(&[][..], |one| &one.subjects);
+        match self {
+            PaletteMatch::Entry(entry) => entry,
+            PaletteMatch::Topic(at) => PaletteEntry::Topic(snapshot.topics[at].name.clone()),
+            PaletteMatch::Group(at) => PaletteEntry::Group(snapshot.groups[at].group.clone()),
+            PaletteMatch::ShareGroup(at) => {
+                PaletteEntry::ShareGroup(snapshot.share_groups[at].group.clone())
+            }
+            PaletteMatch::Subject(at) => PaletteEntry::Subject(subjects[at].name.clone()),
+            PaletteMatch::Transaction(at) => {
+                PaletteEntry::Transaction(snapshot.transactions[at].id.clone())
+            }
+        }
+    }
+}
+
+/// The topics, groups, transactions and subjects that match, with their scores.
+fn name_matches(query: &str, context: &ViewContext<'_>) -> Vec<(i32, PaletteMatch)> {
+    let snapshot = context.snapshot;
+    let subjects = context.registry().map_or(&[][..], |one| &one.subjects);
+    let mut scored = Vec::new();
+    let mut add = |names: &mut dyn Iterator<Item = &String>, found: fn(usize) -> PaletteMatch| {
+        let matching = |(at, name): (usize, &String)| Some((score(name, query)?, found(at)));
+        scored.extend(names.enumerate().filter_map(matching));
+    };
+    let topics = &mut snapshot.topics.iter().map(|one| &one.name);
+    add(topics, PaletteMatch::Topic);
+    let groups = &mut snapshot.groups.iter().map(|one| &one.group);
+    add(groups, PaletteMatch::Group);
+    let share_groups = &mut snapshot.share_groups.iter().map(|one| &one.group);
+    add(share_groups, PaletteMatch::ShareGroup);
+    let transactions = &mut snapshot.transactions.iter().map(|one| &one.id);
+    add(transactions, PaletteMatch::Transaction);
+    let subjects = &mut subjects.iter().map(|one| &one.name);
+    add(subjects, PaletteMatch::Subject);
+    scored
+}
+
+impl PaletteEntry {
+    fn name(&self) -> String {
+        match self {
+            PaletteEntry::RunAction(action) => action.name.to_owned(),
+            PaletteEntry::View(_, name, _) => format!("Go to {name}"),
+            PaletteEntry::Topic(name) | PaletteEntry::Subject(name) => name.clone(),
+            PaletteEntry::Broker(id) => format!("Broker {id}"),
+            PaletteEntry::BrokerPage(id) => format!("Open broker {id}"),
+            PaletteEntry::Group(name)
+            | PaletteEntry::ShareGroup(name)
+            | PaletteEntry::Transaction(name) => name.clone(),
+            PaletteEntry::Lesson(nth) => ALL_LESSONS[*nth].title.clone(),
+            PaletteEntry::FollowKey(key) => format!("Follow key {}", key.name),
+            PaletteEntry::FindText(text) => format!("Find “{text}” in all topics"),
+            PaletteEntry::Fault(offer) => offer.label.clone(),
+            PaletteEntry::GlossaryTerm(word) => match word.aliases.first() {
+                Some(name) => format!("{} ({name})", word.term),
+                None => word.term.to_owned(),
+            },
+        }
+    }
+
+    fn may_change_cluster(&self) -> bool {
+        matches!(
+            self,
+            PaletteEntry::RunAction(_) | PaletteEntry::Fault(_) | PaletteEntry::Lesson(_)
+        )
+    }
+
+    fn note(&self, state: &UiState, mac: bool) -> String {
+        match self {
+            PaletteEntry::RunAction(action) => action
+                .shortcut
+                .filter(|keys| keys.is_offered(state))
+                .map_or(String::new(), |keys| keys.label(mac)),
+            PaletteEntry::View(_, _, key) => key.symbol_or_name().to_owned(),
+            PaletteEntry::Topic(_) => "topic".to_owned(),
+            PaletteEntry::Broker(_) => "broker".to_owned(),
+            PaletteEntry::BrokerPage(_) => "page".to_owned(),
+            PaletteEntry::Group(_) => "group".to_owned(),
+            PaletteEntry::ShareGroup(_) => "share group".to_owned(),
+            PaletteEntry::Subject(_) => "subject".to_owned(),
+            PaletteEntry::Transaction(_) => "transaction".to_owned(),
+            PaletteEntry::Lesson(_) => "experiment".to_owned(),
+            PaletteEntry::FollowKey(_) | PaletteEntry::FindText(_) => "records".to_owned(),
+            PaletteEntry::Fault(offer) if offer.is_destructive() => "destructive".to_owned(),
+            PaletteEntry::Fault(_) => String::new(),
+            PaletteEntry::GlossaryTerm(_) => "glossary".to_owned(),
+        }
+    }
+
+    fn run(&self, view: &mut ViewContext<'_>) {
+        match self {
+            PaletteEntry::RunAction(action) => (action.run)(view),
+            PaletteEntry::View(key, _, _) => view.state.switch_view(*key),
+            PaletteEntry::Topic(name) => view.state.open_topic(name),
+            PaletteEntry::Broker(id) => view.state.select(SelectedItem::Broker(*id)),
+            PaletteEntry::BrokerPage(id) => view.state.open_broker(*id),
+            PaletteEntry::Group(name) | PaletteEntry::ShareGroup(name) => {
+                view.state.open_group(name)
+            }
+            PaletteEntry::Subject(name) => view.state.open_subject(name, None),
+            PaletteEntry::Transaction(id) => {
+                view.state.select(SelectedItem::Transaction(id.clone()))
+            }
+            PaletteEntry::Lesson(nth) => view.state.begin_lesson(&ALL_LESSONS[*nth]),
+            PaletteEntry::FollowKey(key) => view.state.key_palette.follow(key.clone()),
+            PaletteEntry::FindText(text) => view.state.find_in_all_topics(text),
+            PaletteEntry::Fault(offer) => cluster::fault_actions::perform(view, offer),
+            PaletteEntry::GlossaryTerm(word) => {
+                view.state.dialog = Some(DialogKind::Glossary(word.term))
+            }
+        }
+    }
+}
+
+impl CommandPalette {
+    /// Clears the query.
+    pub fn reset(&mut self) {
+        self.query.clear();
+        self.selected = 0;
+    }
+
+    /// Draws the field and the entries that match.
+    pub fn draw(&mut self, ui: &mut Ui, views: &[Box<dyn MainView>], view: &mut ViewContext<'_>) {
+        let moved = self.handle_arrow_keys(ui);
+        let hint = if view.state.palette_only_finds {
+            "Find topics, groups, brokers and records"
+        } else {
+            "Search topics, groups, brokers and actions"
+        };
+        let field = ui
+            .add(
+                TextEdit::singleline(&mut self.query)
+                    .char_limit(MAX_QUERY_CHARS)
+                    .hint_text(hint)
+                    .desired_width(f32::INFINITY)
+                    .min_size(vec2(0.0, size::CONTROL + space::S))
+                    .align(egui::Align2::LEFT_CENTER),
+            )
+            .accessible_name(hint);
+        field.request_focus();
+        if field.changed() {
+            self.selected = 0;
+        }
+        let (mut entries, more) = self.matching_entries(views, view);
+        let text = self.query.trim();
+        if !text.is_empty() && records::actions::can_search_all_topics(view) {
+            entries.push(PaletteEntry::FindText(text.to_owned()));
+        }
+        self.selected = self.selected.min(entries.len().saturating_sub(1));
+        ui.add_space(space::XS);
+        let clicked = self.draw_list(ui, view.state, &entries, moved);
+        if entries.is_empty() {
+            widgets::muted(ui, "Nothing matches.");
+        } else if more > 0 {
+            widgets::small(
+                ui,
+                &format!(
+                    "and {} more: keep typing to narrow the list",
+                    format::count(more as u64)
+                ),
+            );
+        }
+        let entered = ui.input_mut(|input| input.consume_key(Modifiers::NONE, Key::Enter));
+        let run = clicked.or(entered.then_some(self.selected));
+        if let Some(entry) = run.and_then(|index| entries.get(index)) {
+            view.state.dialog = None;
+            entry.run(view);
+            self.reset();
+        }
+    }
+
+    fn handle_arrow_keys(&mut self, ui: &mut Ui) -> bool {
+        let (up, down) = ui.input_mut(|input| {
+            (
+                input.consume_key(Modifiers::NONE, Key::ArrowUp),
+                input.consume_key(Modifiers::NONE, Key::ArrowDown),
+            )
+        });
+        if up {
+            self.selected = self.selected.saturating_sub(1);
+        }
+        if down {
+            self.selected += 1;
+        }
+        up || down
+    }
+
+    /// The entries that match, best first, and how many more there are.
+    fn matching_entries(
+        &self,
+        views: &[Box<dyn MainView>],
+        context: &ViewContext<'_>,
+    ) -> (Vec<PaletteEntry>, usize) {
+        let actions = actions::available(context)
+            .into_iter()
+            .filter(|action| action.name != "Search everything")
+            .map(PaletteEntry::RunAction);
+        let shown_views = views
+            .iter()
+            .zip(VIEW_KEYS)
+            .map(|(view, key)| PaletteEntry::View(view.key(), view.name_for_cluster(context), key));
+        let brokers = context.snapshot.brokers.iter();
+        let brokers =
+            brokers.flat_map(|b| [PaletteEntry::Broker(b.id), PaletteEntry::BrokerPage(b.id)]);
+        let keys = context.state.key_palette.in_view();
+        let mut scored: Vec<(i32, PaletteMatch)> = shown_views
+            .chain(actions)
+            .chain(brokers)
+            .chain(keys.map(|key| PaletteEntry::FollowKey(key.clone())))
+            .filter_map(|entry| {
+                Some((
+                    score(&entry.name(), &self.query)?,
+                    PaletteMatch::Entry(entry),
+                ))
+            })
+            .collect();
+        scored.extend(name_matches(&self.query, context));
+        for offer in cluster::fault_actions::all_operations(context) {
+            if let Some(score) = score(&offer.label, &self.query) {
+                let entry = PaletteEntry::Fault(Box::new(offer));
+                scored.push((score, PaletteMatch::Entry(entry)));
+            }
+        }
+        scored.extend(learning_matches(&self.query, context));
+        if context.state.palette_only_finds {
+            scored.retain(|(_, found)| !matches!(found, PaletteMatch::Entry(entry) if entry.may_change_cluster()));
+        }
+
+        scored.sort_by_key(|(score, _)| -score);
+        let more = scored.len().saturating_sub(MAX_LISTED_ENTRIES);
+        scored.truncate(MAX_LISTED_ENTRIES);
+        let entry = |found: PaletteMatch| found.into_entry(context);
+        let entries = scored.into_iter().map(|(_, found)| entry(found));
+        (entries.collect(), more)
+    }
+
+    /// Draws the entries, and returns the index of the clicked one.
+    fn draw_list(
+        &mut self,
+        ui: &mut Ui,
+        state: &UiState,
+        entries: &[PaletteEntry],
+        moved: bool,
+    ) -> Option<usize> {
+        let mac = ui.ctx().os().is_mac();
+        let mut clicked = None;
+        ScrollArea::vertical()
+            .max_height(LIST_HEIGHT)
+            .min_scrolled_height(LIST_HEIGHT)
+            .auto_shrink([false, true])
+            .show(ui, |ui| {
+                ui.spacing_mut().item_spacing.y = 0.0;
+                for (index, entry) in entries.iter().enumerate() {
+                    let row = widgets::ListRow {
+                        name: &entry.name(),
+                        number: &entry.note(state, mac),
+                        selected: index == self.selected,
+                        height: size::NAV_ROW,
+                        dimmed: false,
+                    };
+                    let response = widgets::row(ui, &row);
+                    if moved && index == self.selected {
+                        response.scroll_to_me(None);
+                    }
+                    if response.clicked() {
+                        clicked = Some(index);
+                    }
+                }
+            });
+        clicked
+    }
+}
+
+/// The glossary terms and experiments that match. They come last among equal scores, because actions and pages are
+/// wanted more often. An experiment's title begins with a term, and whoever types just that wants the term.
+fn learning_matches(query: &str, view: &ViewContext<'_>) -> Vec<(i32, PaletteMatch)> {
+    let terms = glossary::all().filter_map(|entry| {
+        let names = entry.aliases.iter().chain([&entry.term]);
+        let best = names.filter_map(|name| score(name, query)).max()?;
+        Some((best, PaletteEntry::GlossaryTerm(entry)))
+    });
+    let lessons = ALL_LESSONS
+        .iter()
+        .enumerate()
+        .filter(|_| supports_scenes(view));
+    let lessons = lessons.filter_map(|(nth, lesson)| {
+        Some((score(&lesson.title, query)?, PaletteEntry::Lesson(nth)))
+    });
+    terms
+        .chain(lessons)
+        .map(|(score, entry)| (score, PaletteMatch::Entry(entry)))
+        .collect()
+}
+
+/// Scores how well `query` matches `name`. Its words must all occur in order; they score higher if they are contiguous
+/// and start a word. `None` if some word is missing.
+fn score(name: &str, query: &str) -> Option<i32> {
+    let name: Vec<char> = name.chars().flat_map(char::to_lowercase).collect();
+    let mut score = 0;
+    let mut at = 0;
+    for word in query.split_whitespace() {
+        let word: Vec<char> = word.chars().flat_map(char::to_lowercase).collect();
+        let starts = (at..name.len()).filter(|start| name[*start] == word[0]);
+        let (best, end) = starts
+            .filter_map(|start| word_score(&name, start, &word))
+            .max_by_key(|(score, end)| (*score, std::cmp::Reverse(*end)))?;
+        score += best - i32::try_from((end - word.len() - at).min(3)).unwrap_or(3);
+        at = end;
+    }
+    Some(score)
+}
+
+/// Scores how well a typed word matches from `start` on, and returns where it ends. Its letters must lie in one word or
+/// begin the following words, because letters from the middle of several words would not look like a match.
+fn word_score(name: &[char], start: usize, word: &[char]) -> Option<(i32, usize)> {
+    let begins = |at: usize| at == 0 || !name[at - 1].is_alphanumeric();
+    let mut score = 0;
+    let mut run_length = 0;
+    let mut at = start;
+    for wanted in word {
+        let mut same_word = true;
+        let found = (at..name.len()).find(|position| {
+            same_word &= *position == start || name[*position].is_alphanumeric();
+            // Punctuation such as an apostrophe matches at the current position.
+            name[*position] == *wanted && (same_word || begins(*position) || *position == at)
+        })?;
+        run_length = if found == at { run_length + 1 } else { 0 };
+        score += 1 + 2 * run_length + if begins(found) { 4 } else { 0 };
+        at = found + 1;
+    }
+    Some((score, at))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn letters_must_be_there_in_order() {
+        assert!(score("orders", "ords").is_some());
+        assert!(score("orders", "sdro").is_none());
+        assert!(score("orders", "").is_some());
+        assert!(score("Show all shortcuts", "show short").is_some());
+        assert!(score("Show orders", "ord").is_some());
+        assert!(score("Change this topic's settings", "topic's").is_some());
+        assert!(score("payments", "pmts").is_some());
+        assert!(score("", "").is_some() && score("", "a").is_none());
+    }
+
+    #[test]
+    fn letters_are_not_gathered_from_the_middle_of_several_words() {
+        assert!(score("Show or hide the timeline", "order").is_none());
+        assert!(score("Add partitions to this topic", "apt").is_some());
+    }
+
+    #[test]
+    fn a_match_at_the_start_scores_higher_than_one_in_the_middle() {
+        assert!(score("orders", "ord") > score("reorder-queue", "ord"));
+        assert!(score("page-views", "pv") > score("sapovnik", "pv"));
+    }
+}

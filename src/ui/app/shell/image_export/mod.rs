@@ -1,0 +1,204 @@
+//! Saves the cluster diagram as a PNG, and the last failover as an animated GIF.
+//!
+//! Both are drawn off screen in the presenter's layout, by the code that draws the window, so they do not depend on the
+//! window's size. They show only recorded snapshots. All the work happens in the returned [`ContentWriter`], which runs
+//! on the export thread.
+
+mod gif_writer;
+mod offscreen;
+mod raster;
+mod storyboard;
+
+use std::io::{self, Write};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+
+use klar_base::ids::Time;
+use klar_diagnosis::failover::Failover;
+use klar_model::ClusterSnapshot;
+use klar_query::format;
+use klar_source::recording::SnapshotRecording;
+
+use self::gif_writer::GifWriter;
+use self::offscreen::OffscreenWindow;
+pub use self::raster::{MeshRasterizer, RasterImage};
+use self::storyboard::StoryboardFrame;
+use super::playback::rate_snapshot_indices;
+use crate::context::ViewContext;
+use crate::context::state::{FaultCards, ThemeChoice, UiState, ViewKey};
+use crate::desktop::export::ContentWriter;
+
+/// The sizes of the images in pixels. Both fill a 16:9 slide.
+pub const DIAGRAM_SIZE: [u16; 2] = [1920, 1080];
+pub const ANIMATION_SIZE: [u16; 2] = [1280, 720];
+
+/// How far an export has come, and whether the user has cancelled it. The window and the export thread share it.
+#[derive(Debug, Default)]
+pub struct ExportProgress {
+    percent: AtomicUsize,
+    is_cancelled: AtomicBool,
+}
+
+impl ExportProgress {
+    /// From 0 to 1.
+    pub fn fraction(&self) -> f32 {
+        self.percent.load(Ordering::Relaxed) as f32 / 100.0
+    }
+
+    /// Makes the export fail after its current frame, which leaves no file behind.
+    pub fn cancel(&self) {
+        self.is_cancelled.store(true, Ordering::Relaxed);
+    }
+
+    fn advance(&self, done: usize, total: usize) -> io::Result<()> {
+        self.percent.store(done * 100 / total, Ordering::Relaxed);
+        if self.is_cancelled.load(Ordering::Relaxed) {
+            return Err(io::Error::other("cancelled"));
+        }
+        Ok(())
+    }
+}
+
+/// Writes the diagram of the moment that the window shows.
+pub fn diagram_png(view: &ViewContext<'_>, progress: Arc<ExportProgress>) -> ContentWriter {
+    let state = presenting_state(view);
+    let (recording, snapshot) = (view.recording.clone(), Arc::clone(view.snapshot));
+    let (now, rate_time) = (view.now, view.rate_time);
+    Box::new(move |file| {
+        let mut window = OffscreenWindow::new(state, DIAGRAM_SIZE);
+        if let Some(index) = recording.index_at(now) {
+            for (snapshot, seen) in rate_snapshots(&recording, index) {
+                window.observe_rates(&snapshot, seen);
+            }
+        }
+        progress.advance(1, 4)?;
+        let image = window.render(&snapshot, now, rate_time);
+        progress.advance(3, 4)?;
+        write_png(file, &image)?;
+        progress.advance(4, 4)?;
+        Ok("Diagram".to_owned())
+    })
+}
+
+/// Writes a failover in slow motion, pausing at each of its stages.
+pub fn failover_gif(
+    view: &ViewContext<'_>,
+    failover: &Failover,
+    progress: Arc<ExportProgress>,
+) -> ContentWriter {
+    let mut state = presenting_state(view);
+    // The report is built up again, even if it was dismissed, and without those of earlier faults.
+    state.fault_cards = FaultCards::default();
+    let recording = view.recording.clone();
+    let frames = storyboard::plan(&recording, failover);
+    Box::new(move |file| {
+        write_animation(file, state, &recording, &frames, &progress)?;
+        let duration_ms: u64 = frames.iter().map(|frame| u64::from(frame.hold_ms)).sum();
+        let seconds = format::count(duration_ms.div_ceil(1_000));
+        Ok(format!("Animation of {seconds} s"))
+    })
+}
+
+fn write_animation(
+    file: &mut dyn Write,
+    state: UiState,
+    recording: &SnapshotRecording,
+    frames: &[StoryboardFrame],
+    progress: &ExportProgress,
+) -> io::Result<()> {
+    let missing = || io::Error::other("the failover is no longer recorded");
+    let first = frames.first().ok_or_else(missing)?.index;
+    let mut window = OffscreenWindow::new(state, ANIMATION_SIZE);
+    for (snapshot, seen) in rate_snapshots(recording, first) {
+        window.observe_rates(&snapshot, seen);
+    }
+    let mut gif = GifWriter::new(file, ANIMATION_SIZE)?;
+    for (done, frame) in frames.iter().enumerate() {
+        progress.advance(done, frames.len())?;
+        let recorded = recording.frame(frame.index).ok_or_else(missing)?;
+        let snapshot = recording.snapshot(frame.index).ok_or_else(missing)?;
+        window.state.fault_cards.observe(&snapshot);
+        if done == 0 {
+            window.state.fault_cards.forget(|_| true);
+        }
+        let image = window.render(&snapshot, recorded.at, recorded.seen);
+        gif.add_frame(image, frame.hold_ms)?;
+    }
+    gif.finish()?;
+    progress.advance(frames.len(), frames.len())
+}
+
+/// The state of a window that presents the diagram, in the colours of this one.
+fn presenting_state(view: &ViewContext<'_>) -> UiState {
+    let mut state = UiState::new(view.state.preferences.clone());
+    state.preferences.theme = if view.is_dark {
+        ThemeChoice::Dark
+    } else {
+        ThemeChoice::Light
+    };
+    state.view = ViewKey::Cluster;
+    state.presenter.is_on = true;
+    state.presenter.is_exporting = true;
+    state.key_palette = view.state.key_palette.clone();
+    state.featured_topic = view.state.featured_topic.clone();
+    state.fault_cards = view.state.fault_cards.clone();
+    state.fault_cards.is_expanded = false;
+    state
+}
+
+/// The snapshots that the rates at `index` are computed from, oldest first, each with the time when it was seen.
+fn rate_snapshots(
+    recording: &SnapshotRecording,
+    index: usize,
+) -> impl Iterator<Item = (Arc<ClusterSnapshot>, Time)> {
+    let indices = rate_snapshot_indices(recording, index).into_iter().rev();
+    indices.filter_map(|index| Some((recording.snapshot(index)?, recording.frame(index)?.seen)))
+}
+
+fn write_png(file: &mut dyn Write, image: &RasterImage) -> io::Result<()> {
+    let mut encoder = png::Encoder::new(file, image.width as u32, image.height as u32);
+    encoder.set_color(png::ColorType::Rgba);
+    // Flat areas and repeating letters compress best without a filter.
+    encoder.set_filter(png::Filter::NoFilter);
+    let mut writer = encoder.write_header()?;
+    writer.write_image_data(image.pixels.as_flattened())?;
+    Ok(writer.finish()?)
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::desktop::export::{FileExportTarget, FileExportTask};
+    use klar_model::BrokerSnapshot;
+    use klar_source::recording::SnapshotRecorder;
+
+    use super::*;
+
+    #[test]
+    fn a_cancelled_animation_leaves_no_file() {
+        let snapshot = ClusterSnapshot {
+            brokers: vec![BrokerSnapshot::running(klar_base::ids::BrokerId(1))],
+            ..ClusterSnapshot::default()
+        };
+        let mut recorder = SnapshotRecorder::default();
+        recorder.observe(Time(0), 0, &Arc::new(snapshot), true);
+        let recording = recorder.recording().clone();
+        let progress = ExportProgress::default();
+        progress.cancel();
+        let contents: ContentWriter = Box::new(move |file| {
+            let (index, hold_ms) = (0, 100);
+            let frames = [StoryboardFrame { index, hold_ms }];
+            write_animation(file, UiState::default(), &recording, &frames, &progress)?;
+            Ok(String::new())
+        });
+        let dir = tempfile::tempdir().unwrap();
+        let target = FileExportTarget {
+            path: dir.path().join("failover.gif"),
+            replace: false,
+        };
+        let task = FileExportTask::spawn(&egui::Context::default(), target, contents);
+        let mut polls = std::iter::repeat_with(|| task.try_result());
+        let failure = polls.find_map(|result| result).unwrap().unwrap_err();
+        assert!(failure.what.ends_with("cancelled"), "{failure:?}");
+        assert_eq!(std::fs::read_dir(dir.path()).unwrap().count(), 0);
+    }
+}

@@ -1,0 +1,126 @@
+//! A group of any type, for the places that list consumer groups and share groups together.
+
+use klar_base::ids::BrokerId;
+use klar_model::{ClusterSnapshot, GroupSnapshot, ShareGroupSnapshot};
+
+use crate::groups::{can_join, group_type_label, total_lag};
+use crate::reported;
+use crate::share_groups::{is_share_group_described, share_lag_text};
+
+#[derive(Debug, Clone, Copy)]
+pub enum AnyGroup<'a> {
+    /// A classic or a KIP-848 group.
+    Consumer(&'a GroupSnapshot),
+    Share(&'a ShareGroupSnapshot),
+}
+
+impl<'a> AnyGroup<'a> {
+    pub fn find(snapshot: &'a ClusterSnapshot, name: &str) -> Option<AnyGroup<'a>> {
+        let share = snapshot.share_group(name).map(|one| AnyGroup::Share(one));
+        share.or_else(|| snapshot.group(name).map(|one| AnyGroup::Consumer(one)))
+    }
+
+    /// The consumer groups by name, then the share groups by name.
+    pub fn all(snapshot: &'a ClusterSnapshot) -> impl Iterator<Item = AnyGroup<'a>> {
+        let consumer = snapshot.groups.iter().map(|one| AnyGroup::Consumer(one));
+        consumer.chain(snapshot.share_groups.iter().map(|one| AnyGroup::Share(one)))
+    }
+
+    pub fn count(snapshot: &ClusterSnapshot) -> usize {
+        snapshot.groups.len() + snapshot.share_groups.len()
+    }
+
+    pub fn name(self) -> &'a str {
+        match self {
+            AnyGroup::Consumer(group) => &group.group,
+            AnyGroup::Share(group) => &group.group,
+        }
+    }
+
+    pub fn type_label(self) -> &'static str {
+        match self {
+            AnyGroup::Consumer(group) => group_type_label(group.kind),
+            AnyGroup::Share(_) => "share",
+        }
+    }
+
+    /// Kafka's name of its state.
+    pub fn state(self) -> &'a str {
+        match self {
+            AnyGroup::Consumer(group) => &group.state,
+            AnyGroup::Share(group) => &group.state,
+        }
+    }
+
+    pub fn assignor(self) -> &'a str {
+        match self {
+            AnyGroup::Consumer(group) => &group.assignor,
+            AnyGroup::Share(group) => &group.assignor,
+        }
+    }
+
+    pub fn coordinator(self) -> Option<BrokerId> {
+        match self {
+            AnyGroup::Consumer(group) => Some(group.coordinator),
+            AnyGroup::Share(group) => group.coordinator,
+        }
+    }
+
+    pub fn is_orphaned(self) -> bool {
+        match self {
+            AnyGroup::Consumer(group) => group.orphaned,
+            AnyGroup::Share(group) => group.orphaned,
+        }
+    }
+
+    /// Whether klar's own consumers can join it.
+    pub fn can_be_joined(self) -> bool {
+        match self {
+            AnyGroup::Consumer(group) => can_join(group),
+            AnyGroup::Share(_) => true,
+        }
+    }
+
+    pub fn member_count(self) -> usize {
+        match self {
+            AnyGroup::Consumer(group) => group.members.len(),
+            AnyGroup::Share(group) => group.members.len(),
+        }
+    }
+
+    /// Each member's id, client id and subscribed topics.
+    pub fn members(self) -> impl Iterator<Item = (&'a str, &'a str, &'a [String])> {
+        let (consumers, sharers) = match self {
+            AnyGroup::Consumer(group) => (&group.members[..], &[][..]),
+            AnyGroup::Share(group) => (&[][..], &group.members[..]),
+        };
+        let consumers = consumers.iter();
+        let consumers = consumers.map(|one| (&*one.id, &*one.client_id, &*one.subscribed));
+        let sharers = sharers.iter();
+        consumers.chain(sharers.map(|one| (&*one.id, &*one.client_id, &*one.subscribed)))
+    }
+
+    /// Whether its members and offsets are known.
+    pub fn is_described(self, snapshot: &ClusterSnapshot) -> bool {
+        match self {
+            AnyGroup::Consumer(group) => reported::is_described(snapshot, group),
+            AnyGroup::Share(group) => is_share_group_described(snapshot, group),
+        }
+    }
+
+    /// The sum of the lags that are known.
+    pub fn lag(self, snapshot: &ClusterSnapshot) -> i64 {
+        match self {
+            AnyGroup::Consumer(group) => total_lag(group, snapshot),
+            AnyGroup::Share(group) => group.lag(snapshot).unwrap_or(0),
+        }
+    }
+
+    /// Its lag, with `≥` while partitions are missing; `None` if nothing is known.
+    pub fn lag_text(self, snapshot: &ClusterSnapshot) -> Option<String> {
+        match self {
+            AnyGroup::Consumer(group) => reported::lag(snapshot, group),
+            AnyGroup::Share(group) => share_lag_text(snapshot, group),
+        }
+    }
+}

@@ -1,0 +1,292 @@
+//! Describes klar's built-in consumers and the actions available on them.
+
+use klar_base::ids::Time;
+use klar_model::{
+    ClusterSnapshot, Command, ConsumerMode, ConsumerPlan, ConsumerSnapshot, ConsumerState, Failure,
+    GroupLag, IsolatedPlan, Isolation, MemberProtocol, ShareCommand, ShareConsumerSnapshot,
+};
+
+use crate::format;
+use crate::reported::has_offsets;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ConsumerAction {
+    Pause,
+    Resume,
+    Crash,
+    Remove,
+    /// Starts another consumer with the same plan.
+    StartAgain,
+}
+
+impl ConsumerAction {
+    pub fn label(self) -> &'static str {
+        match self {
+            ConsumerAction::Pause => "Pause",
+            ConsumerAction::Resume => "Resume",
+            ConsumerAction::Crash => "Crash",
+            ConsumerAction::Remove => "Remove",
+            ConsumerAction::StartAgain => "Restart",
+        }
+    }
+
+    fn tooltip(self) -> &'static str {
+        match self {
+            ConsumerAction::Pause => {
+                "Stops fetching, but stays in its group and keeps its partitions."
+            }
+            ConsumerAction::Resume => "Continues where it left off.",
+            ConsumerAction::Crash => {
+                "Kills it, like kill -9: it neither commits nor leaves its group. The group finds out after the \
+                 session timeout."
+            }
+            ConsumerAction::Remove => "Commits what it has processed, leaves its group and stops.",
+            ConsumerAction::StartAgain => "Starts a new consumer with the same settings.",
+        }
+    }
+}
+
+/// One of klar's own consumers, of either kind.
+#[derive(Debug, Clone, Copy)]
+pub enum AnyConsumer<'a> {
+    Regular(&'a ConsumerSnapshot),
+    Share(&'a ShareConsumerSnapshot),
+}
+
+impl<'a> AnyConsumer<'a> {
+    pub fn all(snapshot: &'a ClusterSnapshot) -> impl Iterator<Item = AnyConsumer<'a>> {
+        let regular = snapshot.consumers.iter().map(AnyConsumer::Regular);
+        regular.chain(snapshot.share_consumers.iter().map(AnyConsumer::Share))
+    }
+
+    /// The consumer behind a member of a group.
+    pub fn of_member(
+        snapshot: &'a ClusterSnapshot,
+        group: &str,
+        member: &str,
+    ) -> Option<AnyConsumer<'a>> {
+        let share = snapshot.own_share_member(group, member);
+        let regular = || snapshot.own_member(group, member).map(AnyConsumer::Regular);
+        share.map(AnyConsumer::Share).or_else(regular)
+    }
+
+    pub fn id(self) -> u64 {
+        match self {
+            AnyConsumer::Regular(own) => own.id,
+            AnyConsumer::Share(own) => own.id,
+        }
+    }
+
+    pub fn state(self) -> ConsumerState {
+        match self {
+            AnyConsumer::Regular(own) => own.state,
+            AnyConsumer::Share(own) => own.state,
+        }
+    }
+
+    pub fn group(self) -> Option<&'a str> {
+        match self {
+            AnyConsumer::Regular(own) => own.plan.group(),
+            AnyConsumer::Share(own) => Some(&own.plan.group),
+        }
+    }
+
+    pub fn last_error(self) -> Option<&'a Failure> {
+        match self {
+            AnyConsumer::Regular(own) => own.last_error.as_ref(),
+            AnyConsumer::Share(own) => own.last_error.as_ref(),
+        }
+    }
+
+    /// The command that starts another consumer like it.
+    pub fn restart_command(self) -> Command {
+        match self {
+            AnyConsumer::Regular(own) => {
+                let plan = IsolatedPlan {
+                    consumer: own.plan.clone(),
+                    isolation: own.isolation,
+                };
+                plan.start_with_poll_interval(1, own.max_poll_interval_ms)
+            }
+            AnyConsumer::Share(own) => share_command(ShareCommand::StartConsumers {
+                plan: own.plan.clone(),
+                members: 1,
+            }),
+        }
+    }
+
+    /// What an action does to it.
+    pub fn tooltip(self, action: ConsumerAction) -> &'static str {
+        match (self, action) {
+            (AnyConsumer::Share(_), ConsumerAction::Pause) => {
+                "Stops fetching, but stays in its group. Its locks expire."
+            }
+            (AnyConsumer::Share(_), ConsumerAction::Crash) => {
+                "Kills it, like kill -9. Its connections close, so brokers release its records at once."
+            }
+            (AnyConsumer::Share(_), ConsumerAction::Remove) => {
+                "Releases its records, leaves its group and stops."
+            }
+            _ => action.tooltip(),
+        }
+    }
+}
+
+pub fn share_consumer(snapshot: &ClusterSnapshot, id: u64) -> Option<&ShareConsumerSnapshot> {
+    snapshot.share_consumers.iter().find(|own| own.id == id)
+}
+
+pub fn share_command(command: ShareCommand) -> Command {
+    Command::Share(Box::new(command))
+}
+
+/// The command that starts `members` consumers.
+pub fn start_command(plan: ConsumerPlan, isolation: Isolation, members: u32) -> Command {
+    let plan = IsolatedPlan {
+        consumer: plan,
+        isolation,
+    };
+    plan.start(members)
+}
+
+/// Explains which records a consumer with this isolation level receives.
+pub fn isolation_description(isolation: Isolation) -> &'static str {
+    match isolation {
+        Isolation::ReadUncommitted => {
+            "Receives every record, including those of open and aborted transactions."
+        }
+        Isolation::ReadCommitted => {
+            "Receives only committed records, and waits at the first open transaction."
+        }
+    }
+}
+
+/// What can be done to a consumer now.
+pub fn available_actions(state: ConsumerState) -> &'static [ConsumerAction] {
+    match state {
+        ConsumerState::Running => &[
+            ConsumerAction::Pause,
+            ConsumerAction::Crash,
+            ConsumerAction::Remove,
+        ],
+        ConsumerState::Paused => &[
+            ConsumerAction::Resume,
+            ConsumerAction::Crash,
+            ConsumerAction::Remove,
+        ],
+        ConsumerState::Stopping => &[ConsumerAction::Crash],
+        _ => &[ConsumerAction::StartAgain],
+    }
+}
+
+pub fn state_label(state: ConsumerState) -> &'static str {
+    match state {
+        ConsumerState::Running => "running",
+        ConsumerState::Paused => "paused",
+        ConsumerState::Stopping => "leaving",
+        ConsumerState::Stopped => "stopped",
+        ConsumerState::Crashed => "crashed",
+        ConsumerState::Failed => "failed",
+    }
+}
+
+/// The consumer's group and membership state, or how long ago it stopped: `billing · stable · generation 4`,
+/// `standalone`, `billing · 12 s ago, not missed yet`.
+pub fn membership_text(
+    snapshot: &ClusterSnapshot,
+    now: Time,
+    consumer: &ConsumerSnapshot,
+) -> String {
+    let group = consumer.plan.group().unwrap_or("standalone");
+    let isolation = match consumer.isolation {
+        Isolation::ReadUncommitted => "",
+        Isolation::ReadCommitted => " · read_committed",
+    };
+    if !consumer.state.is_alive() {
+        let ago = format::ago(now, consumer.since);
+        let missed = if is_stale_member(consumer, snapshot) {
+            ", session not expired yet"
+        } else {
+            ""
+        };
+        return format!("{group} · {ago}{missed}");
+    }
+    let (ConsumerMode::Group(plan), Some(member)) = (&consumer.plan.reads, &consumer.member) else {
+        return format!("{group}{isolation}");
+    };
+    let generation = match (&plan.protocol, member.generation) {
+        (_, -1) => String::new(),
+        (MemberProtocol::Consumer { .. }, epoch) => format!(" · epoch {epoch}"),
+        (_, generation) => format!(" · generation {generation}"),
+    };
+    format!("{group} · {}{generation}{isolation}", member.state)
+}
+
+/// Whether the consumer has crashed but its coordinator still lists it as a member.
+pub fn is_stale_member(consumer: &ConsumerSnapshot, snapshot: &ClusterSnapshot) -> bool {
+    let group = consumer.plan.group().and_then(|name| snapshot.group(name));
+    let (Some(group), Some(member)) = (group, &consumer.member) else {
+        return false;
+    };
+    consumer.state == ConsumerState::Crashed && group.members.iter().any(|m| m.id == member.id)
+}
+
+/// Its assigned partitions: `orders 0, 1; clicks 4`.
+pub fn assignment_text(consumer: &ConsumerSnapshot) -> String {
+    let mut words = String::new();
+    let mut before = "";
+    for shown in &consumer.partitions {
+        if before == shown.topic {
+            words.push_str(", ");
+        } else {
+            let gap = if before.is_empty() { "" } else { "; " };
+            words.push_str(&format!("{gap}{} ", shown.topic));
+            before = &shown.topic;
+        }
+        words.push_str(&shown.partition.to_string());
+    }
+    let hidden = (consumer.partition_count as usize).saturating_sub(consumer.partitions.len());
+    if hidden > 0 {
+        words.push_str(&format!(" and {} more", format::count(hidden as u64)));
+    }
+    if words.is_empty() {
+        "no partitions".to_owned()
+    } else {
+        words
+    }
+}
+
+/// Records between its positions and the high watermarks of its partitions; `None` if that is unknown for all of them.
+pub fn lag(consumer: &ConsumerSnapshot, snapshot: &ClusterSnapshot) -> Option<i64> {
+    let one = |shown: &klar_model::ConsumedPartition| {
+        let partition = snapshot.partition(&shown.topic, shown.partition);
+        let partition = partition.filter(|p| has_offsets(p))?;
+        GroupLag::new(&shown.topic, partition, shown.position).to_receive()
+    };
+    let known: Vec<i64> = consumer.partitions.iter().filter_map(one).collect();
+    (!known.is_empty()).then(|| known.iter().sum())
+}
+
+/// Its record count, rate and lag: `1,042 records · 9.8/s · lag 312`.
+pub fn stats_text(snapshot: &ClusterSnapshot, rate: f64, consumer: &ConsumerSnapshot) -> String {
+    let mut words = vec![format::pluralize(consumer.records, "record")];
+    if consumer.state == ConsumerState::Running {
+        words.push(format::rate(rate));
+    }
+    if consumer.state == ConsumerState::Crashed && consumer.in_hand > 0 {
+        words.push(format!("{} unprocessed", format::count(consumer.in_hand)));
+    }
+    if consumer.state.is_alive()
+        && let Some(lag) = lag(consumer, snapshot)
+    {
+        words.push(format!("lag {}", format::signed(lag)));
+    }
+    words.join(" · ")
+}
+
+/// Members of a group that klar runs and can stop.
+pub fn stoppable_members<'a>(group: &str, snapshot: &'a ClusterSnapshot) -> Vec<AnyConsumer<'a>> {
+    let of_group = AnyConsumer::all(snapshot).filter(|one| one.group() == Some(group));
+    let stays = |state| matches!(state, ConsumerState::Running | ConsumerState::Paused);
+    of_group.filter(|one| stays(one.state())).collect()
+}

@@ -1,0 +1,411 @@
+//! The current faults, and the commands that can inject or heal a fault on a broker, a link, a partition or the
+//! cluster.
+//!
+//! The cluster diagram, the inspector, the shortcuts and the palette all take their commands from here. Faults are read
+//! from the snapshot, so each is shown for exactly as long as it lasts, no matter who caused it.
+
+use klar_base::ids::{BrokerId, PartitionIndex};
+use klar_model::{BrokerSnapshot, BrokerState, ClusterSnapshot, Command, PartitionSnapshot};
+
+use crate::replicas::{ReplicaDisplayRole, is_up};
+use crate::{injections, reassignment};
+
+/// The link delays on offer.
+const DELAYS_MS: [u32; 3] = [50, 200, 1_000];
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum OperationKind {
+    Kill,
+    Stop,
+    Restart,
+    Pause,
+    Resume,
+    Isolate,
+    Reconnect,
+    Cut,
+    CutOneWay,
+    Slow,
+    RemoveDelay,
+    HealLink,
+    /// Heals all links and removes all injection rules.
+    HealAll,
+    RemoveRule,
+    Elect,
+    ElectUnclean,
+    CancelMove,
+    /// Removes a broker from the cluster, after confirmation.
+    Remove,
+    /// Controls the cluster's time.
+    Time,
+}
+
+/// A command that is currently applicable, with its labels.
+#[derive(Debug, Clone, PartialEq)]
+pub struct ClusterOperation {
+    pub kind: OperationKind,
+    /// The label on a button next to its subject: `Kill`.
+    pub short_label: String,
+    /// The stand-alone label: `Kill broker 2`.
+    pub label: String,
+    pub command: Command,
+}
+
+impl ClusterOperation {
+    fn new(kind: OperationKind, short: &str, subject: &str, command: Command) -> ClusterOperation {
+        ClusterOperation {
+            kind,
+            short_label: short.to_owned(),
+            label: format!("{short} {subject}"),
+            command,
+        }
+    }
+
+    /// It makes something stop working.
+    pub fn is_destructive(&self) -> bool {
+        use OperationKind::{Cut, CutOneWay, ElectUnclean, Isolate, Kill};
+        matches!(self.kind, Kill | Isolate | Cut | CutOneWay | ElectUnclean)
+    }
+}
+
+/// The operations on a broker. The one shown on its card comes first.
+pub fn on_broker(snapshot: &ClusterSnapshot, broker: BrokerId) -> Vec<ClusterOperation> {
+    let Some(found) = snapshot.broker(broker) else {
+        return Vec::new();
+    };
+    let subject = format!("broker {broker}");
+    let offer = |kind, label, command| ClusterOperation::new(kind, label, &subject, command);
+    let kill = offer(OperationKind::Kill, "Kill", Command::KillBroker { broker });
+    let stop = offer(OperationKind::Stop, "Stop", Command::StopBroker { broker });
+    let restart = Command::RestartBroker { broker };
+    let restart = offer(OperationKind::Restart, "Restart", restart);
+    let pause = Command::PauseBroker { broker };
+    let pause = offer(OperationKind::Pause, "Pause", pause);
+    let resume = Command::ResumeBroker { broker };
+    let resume = offer(OperationKind::Resume, "Resume", resume);
+    let mut offers = match found.state {
+        BrokerState::Running => vec![kill, pause, stop, restart],
+        BrokerState::Starting | BrokerState::Stopping => vec![kill],
+        BrokerState::Paused => vec![resume, kill],
+        BrokerState::Stopped | BrokerState::Killed | BrokerState::Crashed { .. } => vec![restart],
+    };
+    if snapshot.is_isolated(broker) {
+        let command = Command::ReconnectBroker { broker };
+        let kind = OperationKind::Reconnect;
+        // A broker that is down needs its restart first.
+        let position = usize::from(found.state != BrokerState::Running);
+        let reconnect = ClusterOperation::new(kind, "Reconnect", &subject, command);
+        offers.insert(position, reconnect);
+    } else if snapshot.brokers.len() > 1 && found.state == BrokerState::Running {
+        let (kind, command) = (OperationKind::Isolate, Command::IsolateBroker { broker });
+        offers.push(ClusterOperation::new(kind, "Isolate", &subject, command));
+    }
+    if snapshot.brokers.len() > 1 {
+        let remove = Command::RemoveBroker { broker };
+        offers.push(ClusterOperation::new(
+            OperationKind::Remove,
+            "Remove",
+            &subject,
+            remove,
+        ));
+    }
+    offers
+}
+
+/// What can be done to the link between two brokers.
+pub fn on_link(snapshot: &ClusterSnapshot, a: BrokerId, b: BrokerId) -> Vec<ClusterOperation> {
+    let subject = format!("link {a}–{b}");
+    let is_cut = |from, to| snapshot.link(from, to).is_some_and(|link| link.cut);
+    let delay = |from, to| snapshot.link(from, to).map_or(0, |link| link.delay_ms);
+    let cut = |from, to, both_ways| Command::CutLink {
+        from,
+        to,
+        both_ways,
+    };
+    let mut offers = Vec::new();
+    offers.extend(heal_link(snapshot, a, b));
+    if !is_cut(a, b) || !is_cut(b, a) {
+        offers.push(ClusterOperation::new(
+            OperationKind::Cut,
+            "Cut",
+            &subject,
+            cut(a, b, true),
+        ));
+    }
+    for (from, to) in [(a, b), (b, a)] {
+        if !is_cut(from, to) {
+            let short = format!("Cut {from}→{to}");
+            let name = format!("of {subject}");
+            offers.push(ClusterOperation::new(
+                OperationKind::CutOneWay,
+                &short,
+                &name,
+                cut(from, to, false),
+            ));
+        }
+    }
+    let slow = |delay_ms| Command::SlowLink { a, b, delay_ms };
+    for delay_ms in DELAYS_MS {
+        if delay(a, b) != u64::from(delay_ms) {
+            let short = format!("Slow by {delay_ms} ms:");
+            let mut offer =
+                ClusterOperation::new(OperationKind::Slow, &short, &subject, slow(delay_ms));
+            offer.short_label = format!("Slow by {delay_ms} ms");
+            offers.push(offer);
+        }
+    }
+    if delay(a, b) + delay(b, a) > 0 {
+        let kind = OperationKind::RemoveDelay;
+        let mut offer = ClusterOperation::new(kind, "Remove delay from", &subject, slow(0));
+        "Remove delay".clone_into(&mut offer.short_label);
+        offers.push(offer);
+    }
+    offers.extend(heal_all(snapshot).filter(|_| !snapshot.links.is_empty()));
+    offers
+}
+
+/// The operation that heals a link, if it has a fault.
+pub fn heal_link(snapshot: &ClusterSnapshot, a: BrokerId, b: BrokerId) -> Option<ClusterOperation> {
+    let directions = [(a, b), (b, a)];
+    let needed = snapshot
+        .links
+        .iter()
+        .any(|link| directions.contains(&(link.from, link.to)));
+    let subject = format!("link {a}–{b}");
+    needed.then(|| {
+        ClusterOperation::new(
+            OperationKind::HealLink,
+            "Heal",
+            &subject,
+            Command::HealLink { a, b },
+        )
+    })
+}
+
+/// The operation that heals all links and removes all injection rules, if a link has a fault or a rule is armed.
+pub fn heal_all(snapshot: &ClusterSnapshot) -> Option<ClusterOperation> {
+    let has_rules = injections::armed(snapshot).next().is_some();
+    let (short_label, label) = match (!snapshot.links.is_empty(), has_rules) {
+        (false, false) => return None,
+        (true, false) => ("Heal all links", "Heal all links"),
+        (false, true) => ("Remove all rules", "Remove all injection rules"),
+        (true, true) => (
+            "Heal links, remove rules",
+            "Heal links, remove injection rules",
+        ),
+    };
+    Some(ClusterOperation {
+        kind: OperationKind::HealAll,
+        short_label: short_label.to_owned(),
+        label: label.to_owned(),
+        command: Command::HealLinks,
+    })
+}
+
+/// The operation that removes the armed rule, or all rules if several are armed.
+pub fn remove_rules(snapshot: &ClusterSnapshot) -> Option<ClusterOperation> {
+    let mut armed = injections::armed(snapshot);
+    let (subject, id) = match (armed.next()?, armed.next()) {
+        (only, None) => ("rule", Some(only.id)),
+        _ => ("all rules", None),
+    };
+    let (kind, command) = (OperationKind::RemoveRule, Command::RemoveInjection { id });
+    Some(ClusterOperation::new(kind, "Remove", subject, command))
+}
+
+/// The possible leader elections of a partition, and the cancellation of its reassignment.
+pub fn on_partition(
+    snapshot: &ClusterSnapshot,
+    topic: &str,
+    index: PartitionIndex,
+) -> Vec<ClusterOperation> {
+    let Some(partition) = snapshot.partition(topic, index) else {
+        return Vec::new();
+    };
+    let elections = partition.replicas.iter().filter_map(|replica| {
+        let unclean = check_election(snapshot, partition, replica.broker).ok()?;
+        Some(elect(topic, index, replica.broker, unclean))
+    });
+    elections
+        .chain(reassignment::cancel(topic, partition))
+        .collect()
+}
+
+/// The operation that elects a broker as a partition's leader.
+pub fn elect(
+    topic: &str,
+    index: PartitionIndex,
+    broker: BrokerId,
+    unclean: bool,
+) -> ClusterOperation {
+    let subject = format!("as leader of {topic}-{index}");
+    let (kind, short) = if unclean {
+        (
+            OperationKind::ElectUnclean,
+            format!("Elect broker {broker} uncleanly"),
+        )
+    } else {
+        (OperationKind::Elect, format!("Elect broker {broker}"))
+    };
+    let command = Command::ElectLeader {
+        topic: topic.to_owned(),
+        partition: index,
+        broker,
+        unclean,
+    };
+    ClusterOperation::new(kind, &short, &subject, command)
+}
+
+/// Checks whether a broker can be elected leader. `Ok(true)` means the election would be unclean; the error says why it
+/// is impossible.
+pub fn check_election(
+    snapshot: &ClusterSnapshot,
+    partition: &PartitionSnapshot,
+    id: BrokerId,
+) -> Result<bool, String> {
+    reassignment::check_can_host(snapshot, id)?;
+    if partition.leader == Some(id) {
+        return Err(format!("broker {id} is already the leader"));
+    }
+    if reassignment::is_reassigning(partition) {
+        return Err("a reassignment is in progress: wait for it, or cancel it".to_owned());
+    }
+    let mut replicas = partition.replicas.iter();
+    let Some(replica) = replicas.find(|replica| replica.broker == id) else {
+        return Err(format!("broker {id} has no replica"));
+    };
+    match ReplicaDisplayRole::of(partition, replica) {
+        ReplicaDisplayRole::InSync => Ok(false),
+        _ if partition.leader.is_none() => Ok(true),
+        role => Err(format!(
+            "broker {id} is {}: records could be lost",
+            role.label()
+        )),
+    }
+}
+
+/// A current fault of a link.
+#[derive(Debug, Clone, PartialEq)]
+pub struct LinkFaultSummary {
+    /// `Link 1–2 cut`.
+    pub description: String,
+    /// True if nothing arrives at all, false if messages are only delayed.
+    pub is_severe: bool,
+}
+
+/// What is wrong with the links between brokers.
+pub fn faulty_links(snapshot: &ClusterSnapshot) -> Vec<LinkFaultSummary> {
+    let mut faults = Vec::new();
+    for link in &snapshot.links {
+        let back = snapshot.link(link.to, link.from);
+        let both = back.is_some_and(|back| (back.cut, back.delay_ms) == (link.cut, link.delay_ms));
+        if both && link.from > link.to {
+            continue;
+        }
+        let arrow = if both { "–" } else { "→" };
+        let description = if link.cut {
+            format!("link {}{arrow}{} cut", link.from, link.to)
+        } else {
+            format!(
+                "link {}{arrow}{} {} ms slower",
+                link.from, link.to, link.delay_ms
+            )
+        };
+        faults.push(LinkFaultSummary {
+            description,
+            is_severe: link.cut,
+        });
+    }
+    faults
+}
+
+/// Whether a power loss would affect this broker.
+pub fn can_lose_power(broker: &BrokerSnapshot) -> bool {
+    is_up(&broker.state) || broker.state == BrokerState::Paused
+}
+
+/// The operations that restart or resume the brokers that are down or paused.
+pub fn recovery_operations(snapshot: &ClusterSnapshot) -> Vec<ClusterOperation> {
+    let down = snapshot
+        .brokers
+        .iter()
+        .filter(|broker| !is_up(&broker.state));
+    let offers = down.filter_map(|broker| on_broker(snapshot, broker.id).into_iter().next());
+    let back = |offer: &ClusterOperation| {
+        matches!(offer.kind, OperationKind::Restart | OperationKind::Resume)
+    };
+    offers.filter(back).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use klar_model::LinkSnapshot;
+
+    use super::*;
+
+    fn link(from: i32, to: i32, cut: bool, delay_ms: u64) -> LinkSnapshot {
+        LinkSnapshot {
+            from: BrokerId(from),
+            to: BrokerId(to),
+            cut,
+            delay_ms,
+        }
+    }
+
+    #[test]
+    fn a_fault_in_both_directions_is_listed_once() {
+        let links = vec![
+            link(1, 2, true, 0),
+            link(2, 1, true, 0),
+            link(1, 3, true, 0),
+            link(2, 3, false, 200),
+            link(3, 2, false, 200),
+        ];
+        let told = |links| {
+            let snapshot = ClusterSnapshot {
+                links,
+                ..ClusterSnapshot::default()
+            };
+            let faults = faulty_links(&snapshot).into_iter();
+            faults.map(|fault| fault.description).collect::<Vec<_>>()
+        };
+        assert_eq!(
+            told(links),
+            ["link 1–2 cut", "link 1→3 cut", "link 2–3 200 ms slower"]
+        );
+        assert!(told(Vec::new()).is_empty());
+    }
+
+    #[test]
+    fn a_cut_direction_is_not_offered_again() {
+        let links = vec![link(1, 2, true, 0)];
+        let snapshot = ClusterSnapshot {
+            links,
+            ..ClusterSnapshot::default()
+        };
+        let names: Vec<String> = on_link(&snapshot, BrokerId(1), BrokerId(2))
+            .into_iter()
+            .filter(|offer| offer.kind != OperationKind::Slow)
+            .map(|offer| offer.label)
+            .collect();
+        let expected = [
+            "Heal link 1–2",
+            "Cut link 1–2",
+            "Cut 2→1 of link 1–2",
+            "Heal all links",
+        ];
+        assert_eq!(names, expected);
+    }
+
+    #[test]
+    fn healing_is_not_offered_for_a_healthy_link() {
+        let links = vec![link(2, 1, false, 200)];
+        let snapshot = ClusterSnapshot {
+            links,
+            ..ClusterSnapshot::default()
+        };
+        let healed = |a, b| heal_link(&snapshot, BrokerId(a), BrokerId(b)).map(|o| o.command);
+        let (a, b) = (BrokerId(1), BrokerId(2));
+        assert_eq!(healed(1, 2), Some(Command::HealLink { a, b }));
+        assert_eq!(healed(1, 3), None);
+    }
+}

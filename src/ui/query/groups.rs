@@ -1,0 +1,314 @@
+//! Descriptions and lag totals of consumer groups, shared by all views.
+
+use std::collections::BTreeMap;
+
+use klar_base::ids::ProducerId;
+use klar_model::{
+    ClusterSnapshot, ConsumerState, GroupLag, GroupMember, GroupSnapshot, GroupType,
+    TopicPartitions,
+};
+
+use crate::reported::{UNKNOWN, has_offsets};
+use crate::{consumers, format};
+
+/// The lag of every committed offset of an existing partition, ordered by topic and partition. Cheaper than
+/// [`GroupSnapshot::lags`]: each topic is looked up once, and owners are not resolved.
+pub fn committed_lags<'a>(
+    group: &'a GroupSnapshot,
+    snapshot: &'a ClusterSnapshot,
+) -> impl Iterator<Item = GroupLag<'a>> {
+    let by_topic = group.offsets.chunk_by(|a, b| a.topic == b.topic);
+    by_topic.flat_map(move |offsets| {
+        let topic = snapshot.topic(&offsets[0].topic);
+        offsets.iter().filter_map(move |offset| {
+            let partition = topic?
+                .partition(offset.partition)
+                .filter(|p| has_offsets(p))?;
+            Some(GroupLag::new(
+                &offset.topic,
+                partition,
+                Some(offset.committed),
+            ))
+        })
+    })
+}
+
+/// The transactional id of a producer, or its producer id if no coordinator has reported one.
+pub fn transactional_id_label(snapshot: &ClusterSnapshot, producer: ProducerId) -> String {
+    let mut known = snapshot.transactions.iter();
+    let found = known.find(|one| one.producer_id == producer);
+    found.map_or_else(|| format!("producer {producer}"), |one| one.id.clone())
+}
+
+/// A group's lag, summed over all partitions with a committed offset.
+pub fn total_lag(group: &GroupSnapshot, snapshot: &ClusterSnapshot) -> i64 {
+    let lags = committed_lags(group, snapshot);
+    lags.filter_map(|one| one.lag()).sum()
+}
+
+/// An upper bound on the records the group has yet to receive, over all partitions with a committed offset.
+pub fn total_to_receive(group: &GroupSnapshot, snapshot: &ClusterSnapshot) -> i64 {
+    let lags = committed_lags(group, snapshot);
+    lags.filter_map(|one| one.to_receive()).sum()
+}
+
+/// Every partition that a group consumes or has committed, plus the unassigned partitions of its subscribed topics.
+pub fn partitions<'a>(
+    group: &'a GroupSnapshot,
+    snapshot: &'a ClusterSnapshot,
+) -> Vec<GroupLag<'a>> {
+    let mut all = group.lags(snapshot);
+    let subscribed = group.members.iter().flat_map(|member| &member.subscribed);
+    let subscribed: std::collections::BTreeSet<&String> = subscribed.collect();
+    let known = all.len();
+    for name in subscribed {
+        let Some(topic) = snapshot.topic(name) else {
+            continue;
+        };
+        for p in topic.partitions.iter().filter(|p| has_offsets(p)) {
+            let key = (topic.name.as_str(), p.index);
+            let is_known = all[..known]
+                .binary_search_by(|lag| (lag.topic, lag.partition).cmp(&key))
+                .is_ok();
+            if !is_known {
+                all.push(GroupLag {
+                    topic: &topic.name,
+                    partition: p.index,
+                    owner: None,
+                    committed: None,
+                    log_start: p.log_start,
+                    end: p.high_watermark,
+                });
+            }
+        }
+    }
+    all.sort_by_key(|lag| (lag.topic, lag.partition));
+    all
+}
+
+/// The members' display names: the instance id or client id, followed by the end of the member id where names collide.
+pub fn member_names(group: &GroupSnapshot) -> Vec<String> {
+    distinct_member_names(group.members.iter().map(|member| {
+        let name = member.instance.as_ref().unwrap_or(&member.client_id);
+        (name.as_str(), member.id.as_str())
+    }))
+}
+
+/// Display names for members that are given by name and member id.
+pub fn distinct_member_names<'a>(
+    members: impl Iterator<Item = (&'a str, &'a str)> + Clone,
+) -> Vec<String> {
+    let mut times: BTreeMap<&str, usize> = BTreeMap::new();
+    for (name, _) in members.clone() {
+        *times.entry(name).or_default() += 1;
+    }
+    let display_name = |(name, id): (&str, &str)| {
+        let plain = if name.is_empty() {
+            "no client id"
+        } else {
+            name
+        };
+        match times.get(name) {
+            Some(1) | None => plain.to_owned(),
+            Some(_) => format!("{plain} …{}", member_id_suffix(id)),
+        }
+    };
+    members.map(display_name).collect()
+}
+
+/// The end of a member id, which tells members with the same client id apart.
+pub fn member_id_suffix(id: &str) -> &str {
+    let at = id.char_indices().rev().nth(3).map_or(0, |(at, _)| at);
+    &id[at..]
+}
+
+/// The client software of the connections with this client id, if they agree. The group protocols do not report it.
+pub fn client_software<'a>(snapshot: &'a ClusterSnapshot, client_id: &str) -> Option<&'a str> {
+    let mut same = snapshot.connections.iter();
+    let mut same = same.by_ref().filter(|c| c.client_id == client_id);
+    let first = same.next()?.software.as_str();
+    (!first.is_empty() && same.all(|c| c.software == first)).then_some(first)
+}
+
+/// The line below a member's name: its flags, client software and host.
+pub fn member_subtitle(
+    snapshot: &ClusterSnapshot,
+    group: &GroupSnapshot,
+    member: &GroupMember,
+    idle: bool,
+) -> String {
+    let mut facts = Vec::new();
+    if let Some(own) = snapshot.own_member(&group.group, &member.id) {
+        facts.push("klar's own".to_owned());
+        if own.state != ConsumerState::Running {
+            facts.push(consumers::state_label(own.state).to_owned());
+        }
+    }
+    if idle {
+        facts.push("idle".to_owned());
+    }
+    if member.instance.is_some() {
+        facts.push("static".to_owned());
+    }
+    if let Some(software) = client_software(snapshot, &member.client_id) {
+        facts.push(software.to_owned());
+    }
+    facts.push(host(member).to_owned());
+    facts.join(" · ")
+}
+
+/// Lists assigned partitions, such as `orders 0, 1; clicks-4`.
+pub fn assignment_summary<'a>(assigned: impl Iterator<Item = &'a TopicPartitions>) -> String {
+    let topic = |assigned: &TopicPartitions| {
+        let partitions = Vec::from_iter(assigned.partitions.iter().map(ToString::to_string));
+        let separator = if partitions.len() == 1 { '-' } else { ' ' };
+        format!("{}{separator}{}", assigned.topic, partitions.join(", "))
+    };
+    let topics = Vec::from_iter(assigned.filter(|one| !one.partitions.is_empty()).map(topic));
+    if topics.is_empty() {
+        "nothing".to_owned()
+    } else {
+        topics.join("; ")
+    }
+}
+
+/// A member's host without the leading slash.
+pub fn host(member: &GroupMember) -> &str {
+    member.host.trim_start_matches('/')
+}
+
+/// Kafka's name of a state, as words: `preparing rebalance`.
+pub fn state_label(state: &str) -> String {
+    if state.is_empty() {
+        return UNKNOWN.to_owned();
+    }
+    let mut words = String::new();
+    for c in state.chars() {
+        if c.is_uppercase() && !words.is_empty() {
+            words.push(' ');
+        }
+        words.extend(c.to_lowercase());
+    }
+    words
+}
+
+/// The name of the group's protocol.
+pub fn group_type_label(kind: GroupType) -> &'static str {
+    match kind {
+        GroupType::Classic => "classic",
+        GroupType::Consumer => "consumer",
+    }
+}
+
+/// The line beside a group's name.
+pub fn subtitle(group: &GroupSnapshot) -> String {
+    let mut facts = vec![state_label(&group.state)];
+    match group.kind {
+        _ if group.generation < 0 => {}
+        GroupType::Classic => facts.push(format!("generation {}", group.generation)),
+        GroupType::Consumer => facts.push(format!("epoch {}", group.generation)),
+    }
+    if !group.assignor.is_empty() {
+        facts.push(group.assignor.clone());
+    }
+    let classic = group.members.iter();
+    let classic = classic.filter(|m| m.protocol == GroupType::Classic).count();
+    if group.kind == GroupType::Consumer && classic > 0 {
+        facts.push(format!(
+            "{classic} of {} members use the classic protocol",
+            group.members.len()
+        ));
+    }
+    let at = match group.offsets_partition.0 {
+        ..0 => String::new(),
+        index => format!(" (__consumer_offsets-{index})"),
+    };
+    facts.push(if group.orphaned {
+        format!("no coordinator since broker {} died{at}", group.coordinator)
+    } else {
+        format!("coordinator broker {}{at}", group.coordinator)
+    });
+    facts.join(" · ")
+}
+
+/// Why members without partitions have none; `None` when all have some.
+pub fn idle_members_explanation(
+    group: &GroupSnapshot,
+    snapshot: &ClusterSnapshot,
+    names: &[String],
+) -> Option<String> {
+    let idle = group.members.iter().zip(names);
+    let idle: Vec<(&GroupMember, &String)> = idle
+        .filter(|(member, _)| member.owned().all(|a| a.partitions.is_empty()))
+        .collect();
+    let (first, name) = idle.first()?;
+    let who = match idle.len() {
+        1 => format!("{name} has no partitions"),
+        2 => format!("{name} and {} have no partitions", idle[1].1),
+        several => format!("{name} and {} others have no partitions", several - 1),
+    };
+    if group.state != "Stable" {
+        let state = state_label(&group.state);
+        return Some(format!(
+            "{who} yet: the group is {state}, and partitions are assigned when the rebalance completes."
+        ));
+    }
+    let topics = &first.subscribed;
+    let found = |name: &String| snapshot.topic(name);
+    let missing: Vec<&str> = topics
+        .iter()
+        .filter(|name| found(name).is_none())
+        .map(String::as_str)
+        .collect();
+    if topics.is_empty() {
+        return Some(format!("{who}: it is not subscribed to any topic."));
+    }
+    if missing.len() == topics.len() {
+        let missing = missing.join(", ");
+        return Some(format!("{who}: {missing} does not exist."));
+    }
+    let counts = topics.iter().filter_map(found).map(|topic| {
+        let partitions = topic.partitions.len() as u64;
+        format!(
+            "{} has {}",
+            topic.name,
+            format::pluralize(partitions, "partition")
+        )
+    });
+    let counts: Vec<String> = counts.collect();
+    let rule = "a partition has at most one owner in a group. Add partitions to give it work.";
+    let them = match idle.len() {
+        1 => rule.to_owned(),
+        _ => rule.replace("give it work", "give them work"),
+    };
+    Some(format!("{who}: {}, and {them}", counts.join(", ")))
+}
+
+/// Whether consumers can join the group, which they cannot if it has another protocol type.
+pub fn can_join(group: &GroupSnapshot) -> bool {
+    matches!(group.protocol_type.as_str(), "" | "consumer")
+}
+
+/// `group.initial.rebalance.delay.ms` of a group's coordinator.
+pub fn rebalance_delay<'a>(
+    group: &GroupSnapshot,
+    snapshot: &'a ClusterSnapshot,
+) -> Option<&'a str> {
+    let mut brokers = snapshot.brokers.iter();
+    let broker = brokers.find(|broker| broker.id == group.coordinator)?;
+    let mut settings = broker.settings.iter();
+    let found = settings.find(|(name, ..)| name == "group.initial.rebalance.delay.ms");
+    found.map(|(_, value, _)| value.as_str())
+}
+
+/// Formats an estimated number of seconds, marked as approximate.
+pub fn approx_seconds(seconds: f64) -> String {
+    match seconds {
+        s if s < 0.05 => "0 s".to_owned(),
+        s if s < 10.0 => format!("≈ {s:.1} s"),
+        s => {
+            let words = format::duration_ms(s.round() as u64 * 1_000);
+            format!("≈ {}", words.trim_start_matches("≈ "))
+        }
+    }
+}

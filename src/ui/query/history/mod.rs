@@ -1,0 +1,337 @@
+//! Metrics derived from past snapshots: rates and the throughput curve.
+//!
+//! Snapshots carry monotonic counters, and a rate is the difference between two of them. Only the counters of the last
+//! seconds are kept, not the snapshots, because dropping a snapshot with thousands of topics would delay a frame. This
+//! module has no clock; the time is passed in.
+
+mod groups;
+pub mod request_animations;
+mod write_rates;
+
+use std::collections::{HashMap, VecDeque};
+use std::sync::Arc;
+
+use klar_base::ids::{BrokerId, ConnectionId, Time, TopicId};
+use klar_model::{
+    ClusterSnapshot, ClusterTotals, ConnectionSnapshot, ConsumerSnapshot, ProducerSnapshot,
+    TopicSnapshot, VisibleRows,
+};
+
+pub use self::groups::{GroupLagHistory, LagSample, LagTrend, OwnershipSpan, RebalanceRecord};
+use crate::partition_stats::PartitionStats;
+use crate::reported;
+use crate::short_names::SnapshotNames;
+use crate::source_profile::SourceProfile;
+
+/// The interval between two counter samples.
+const SAMPLE_INTERVAL_US: u64 = 250_000;
+/// The number of counter samples kept for rates.
+const MAX_SAMPLES: usize = 8;
+/// The number of connections whose requests are counted.
+const MAX_COUNTED_CONNECTIONS: usize = 4_000;
+/// The window over which a rate is measured.
+const RATE_WINDOW_US: u64 = 1_000_000;
+/// The interval between two points of the throughput curve.
+const POINT_INTERVAL_US: u64 = 500_000;
+/// Points kept: one hour.
+const MAX_POINTS: usize = 7_200;
+
+/// One point of the throughput curve.
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub struct ThroughputPoint {
+    pub time: Time,
+    pub records_in_per_s: f64,
+    pub records_out_per_s: f64,
+}
+
+/// Cluster-wide rates, per second.
+#[derive(Debug, Clone, Copy, PartialEq, Default)]
+pub struct ClusterRates {
+    pub records_in: f64,
+    pub records_out: f64,
+    pub bytes_in: f64,
+    pub bytes_out: f64,
+    /// Client requests only; brokers send each other requests all the time.
+    pub requests: f64,
+}
+
+/// The counters of one past snapshot.
+#[derive(Debug)]
+struct CounterSample {
+    /// Wall-clock time: rates are per real second, however much the cluster's time is slowed.
+    wall: Time,
+    totals: ClusterTotals,
+    topics: HashMap<TopicId, TopicWriteTotals>,
+    /// Request counts of the first [`MAX_COUNTED_CONNECTIONS`] connections.
+    connections: HashMap<(BrokerId, ConnectionId), u64>,
+    /// Records processed by each built-in consumer.
+    consumers: HashMap<u64, u64>,
+    /// Acknowledged records of each built-in producer.
+    producers: HashMap<u64, u64>,
+}
+
+/// What was written to a topic, over all its partitions.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+struct TopicWriteTotals {
+    records: u64,
+    bytes: u64,
+}
+
+impl TopicWriteTotals {
+    fn from_topic(topic: &TopicSnapshot) -> TopicWriteTotals {
+        TopicWriteTotals {
+            records: topic.partitions.iter().map(|p| p.records_in).sum(),
+            bytes: topic.partitions.iter().map(|p| p.bytes_in).sum(),
+        }
+    }
+}
+
+/// Past counters and the curve made from them.
+#[derive(Debug, Default)]
+pub struct MetricsHistory {
+    samples: VecDeque<CounterSample>,
+    points: VecDeque<ThroughputPoint>,
+    last_point: Option<CurveBaseline>,
+    groups: GroupLagHistory,
+    partition_stats: PartitionStats,
+    names: SnapshotNames,
+    remote_write_rates: write_rates::RemoteWriteRates,
+    /// The remote topics in view; `None` for the past, where it is not known.
+    in_view: Option<Vec<String>>,
+}
+
+/// The totals from which the curve's next point is computed.
+#[derive(Debug, Clone, Copy)]
+struct CurveBaseline {
+    now: Time,
+    wall: Time,
+    totals: ClusterTotals,
+}
+
+impl MetricsHistory {
+    /// Records a snapshot of the past, or one that is drawn only once.
+    pub fn observe(&mut self, now: Time, wall: Time, snapshot: &Arc<ClusterSnapshot>) {
+        self.observe_live(now, wall, snapshot);
+        while self.partition_stats.is_behind() {
+            self.partition_stats.observe(snapshot);
+        }
+    }
+
+    /// Records the newest snapshot. Call once per frame, even if it is unchanged: rates decay to zero when nothing new
+    /// arrives, and the totals of many partitions take several frames.
+    pub fn observe_live(&mut self, now: Time, wall: Time, snapshot: &Arc<ClusterSnapshot>) {
+        let due = match self.samples.back() {
+            None => true,
+            Some(last) => wall.since_us(last.wall) >= SAMPLE_INTERVAL_US,
+        };
+        if due {
+            // Remote topics have no counters.
+            let topics = snapshot
+                .topics
+                .iter()
+                .take_while(|_| !SourceProfile::of(snapshot).is_polled);
+            self.samples.push_back(CounterSample {
+                wall,
+                totals: snapshot.totals,
+                topics: topics
+                    .map(|t| (t.id, TopicWriteTotals::from_topic(t)))
+                    .collect(),
+                connections: requests(snapshot),
+                consumers: snapshot
+                    .consumers
+                    .iter()
+                    .map(|c| (c.id, c.records))
+                    .collect(),
+                producers: snapshot.producers.iter().map(|p| (p.id, p.acked)).collect(),
+            });
+            if self.samples.len() > MAX_SAMPLES {
+                self.samples.pop_front();
+            }
+        }
+        if !SourceProfile::of(snapshot).is_polled {
+            self.extend_curve(now, wall, snapshot.totals);
+        }
+        self.groups.observe(now, snapshot);
+        let is_new = self.partition_stats.observe(snapshot);
+        if is_new {
+            self.names.observe(snapshot);
+        }
+        if SourceProfile::of(snapshot).is_polled && (is_new || due) {
+            let is_polled = |topic: &&Arc<TopicSnapshot>| {
+                reported::is_current(snapshot)
+                    && self
+                        .in_view
+                        .as_ref()
+                        .is_none_or(|names| names.contains(&topic.name))
+            };
+            let known = self
+                .partition_stats
+                .topics_with(|topic_stats| topic_stats.has_offsets);
+            self.remote_write_rates
+                .observe(wall, known.filter(is_polled));
+        }
+    }
+
+    /// Follows only these rows of a remote cluster. The others keep stale numbers, which must not count as samples.
+    pub fn set_visible_rows(&mut self, visible_rows: &VisibleRows) {
+        self.in_view = Some(visible_rows.topics.clone());
+        self.groups.in_view = Some(visible_rows.groups.clone());
+    }
+
+    /// The names in the newest snapshot.
+    pub fn names(&self) -> &SnapshotNames {
+        &self.names
+    }
+
+    /// Totals over all partitions of the newest snapshot.
+    pub fn partition_stats(&self) -> &PartitionStats {
+        &self.partition_stats
+    }
+
+    /// Records per second written to a remote topic; `None` until measured.
+    pub fn inferred_rate(&self, wall: Time, topic: &TopicSnapshot) -> Option<f64> {
+        self.remote_write_rates.rate(wall, &topic.name)
+    }
+
+    /// The history as it was at `time`, when the newest event had the number `event`. Rates start afresh.
+    pub fn as_of(&self, time: Time, event: u64) -> MetricsHistory {
+        let points = self.points.iter().filter(|point| point.time <= time);
+        MetricsHistory {
+            points: points.copied().collect(),
+            groups: self.groups.as_of(time, event),
+            ..MetricsHistory::default()
+        }
+    }
+
+    /// The history of consumer groups.
+    pub fn groups(&self) -> &GroupLagHistory {
+        &self.groups
+    }
+
+    fn extend_curve(&mut self, now: Time, wall: Time, totals: ClusterTotals) {
+        let next = CurveBaseline { now, wall, totals };
+        let Some(last) = self.last_point else {
+            self.last_point = Some(next);
+            return;
+        };
+        let (before, elapsed) = (last.totals, wall.since_us(last.wall));
+        if elapsed < POINT_INTERVAL_US {
+            return;
+        }
+        self.last_point = Some(next);
+        if now <= last.now {
+            // Cluster time is paused, so the curve cannot advance.
+            return;
+        }
+        let point = |time| ThroughputPoint {
+            time,
+            records_in_per_s: per_second(before.records_in, totals.records_in, elapsed),
+            records_out_per_s: per_second(before.records_out, totals.records_out, elapsed),
+        };
+        // After a pause in which nothing was published, the curve is flat up to here.
+        if elapsed > 4 * POINT_INTERVAL_US {
+            self.push(point(Time(last.now.0 + 1)));
+        }
+        self.push(point(now));
+    }
+
+    fn push(&mut self, point: ThroughputPoint) {
+        self.points.push_back(point);
+        if self.points.len() > MAX_POINTS {
+            self.points.pop_front();
+        }
+    }
+
+    /// The throughput curve, oldest first.
+    pub fn points(&self) -> impl DoubleEndedIterator<Item = &ThroughputPoint> + ExactSizeIterator {
+        self.points.iter()
+    }
+
+    /// Cluster-wide rates over about the last second.
+    pub fn rates(&self, wall: Time, newest: &ClusterSnapshot) -> ClusterRates {
+        let Some(before) = self.baseline_sample(wall) else {
+            return ClusterRates::default();
+        };
+        let elapsed = wall.since_us(before.wall);
+        let (previous, is) = (before.totals, newest.totals);
+        ClusterRates {
+            records_in: per_second(previous.records_in, is.records_in, elapsed),
+            records_out: per_second(previous.records_out, is.records_out, elapsed),
+            bytes_in: per_second(previous.bytes_in, is.bytes_in, elapsed),
+            bytes_out: per_second(previous.bytes_out, is.bytes_out, elapsed),
+            requests: per_second(previous.client_requests(), is.client_requests(), elapsed),
+        }
+    }
+
+    /// Records and bytes per second written to one topic, over about the last second.
+    pub fn topic_rate(&self, wall: Time, topic: &TopicSnapshot) -> (f64, f64) {
+        if let Some(records) = self.inferred_rate(wall, topic) {
+            return (records, 0.0);
+        }
+        let before = self.baseline_sample(wall);
+        let Some((then, previous)) = before.and_then(|b| Some((b.wall, b.topics.get(&topic.id)?)))
+        else {
+            return (0.0, 0.0);
+        };
+        let (is, elapsed) = (TopicWriteTotals::from_topic(topic), wall.since_us(then));
+        (
+            per_second(previous.records, is.records, elapsed),
+            per_second(previous.bytes, is.bytes, elapsed),
+        )
+    }
+
+    /// Requests per second on one connection, over about the last second; `None` if it is not counted.
+    pub fn connection_rate(&self, wall: Time, connection: &ConnectionSnapshot) -> Option<f64> {
+        let before = self.baseline_sample(wall)?;
+        let key = (connection.broker, connection.id);
+        let previous = *before.connections.get(&key)?;
+        let elapsed = wall.since_us(before.wall);
+        Some(per_second(previous, connection.requests, elapsed))
+    }
+
+    /// Records per second processed by a built-in consumer, over about the last second.
+    pub fn consumer_rate(&self, wall: Time, consumer: &ConsumerSnapshot) -> f64 {
+        let Some(before) = self.baseline_sample(wall) else {
+            return 0.0;
+        };
+        // A consumer that did not exist yet had processed nothing.
+        let previous = before.consumers.get(&consumer.id).copied().unwrap_or(0);
+        per_second(previous, consumer.records, wall.since_us(before.wall))
+    }
+
+    /// Acknowledged records per second of a built-in producer, over about the last second.
+    pub fn producer_rate(&self, wall: Time, producer: &ProducerSnapshot) -> f64 {
+        let Some(before) = self.baseline_sample(wall) else {
+            return 0.0;
+        };
+        let previous = before.producers.get(&producer.id).copied().unwrap_or(0);
+        per_second(previous, producer.acked, wall.since_us(before.wall))
+    }
+
+    /// True while any rate is above zero. Rates decay with time alone, so the window must keep repainting.
+    pub fn is_settling(&self, wall: Time, newest: &ClusterSnapshot) -> bool {
+        self.rates(wall, newest) != ClusterRates::default()
+    }
+
+    /// The sample that rates are measured against: the newest that is old enough, else the oldest.
+    fn baseline_sample(&self, wall: Time) -> Option<&CounterSample> {
+        let old_enough = |counters: &&CounterSample| wall.since_us(counters.wall) >= RATE_WINDOW_US;
+        let youngest = self.samples.iter().rev().find(old_enough);
+        youngest.or_else(|| self.samples.front())
+    }
+}
+
+fn requests(snapshot: &ClusterSnapshot) -> HashMap<(BrokerId, ConnectionId), u64> {
+    let counted = snapshot.connections.iter().take(MAX_COUNTED_CONNECTIONS);
+    counted.map(|c| ((c.broker, c.id), c.requests)).collect()
+}
+
+fn per_second(before: u64, after: u64, elapsed_us: u64) -> f64 {
+    if elapsed_us == 0 {
+        return 0.0;
+    }
+    after.saturating_sub(before) as f64 * 1e6 / elapsed_us as f64
+}
+
+#[cfg(test)]
+mod tests;

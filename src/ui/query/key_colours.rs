@@ -1,0 +1,550 @@
+//! Decides which records get a distinct colour: those of the most frequent keys, and of the followed key.
+//!
+//! Keys get no colours in a topic where they are unique, or that the user colours by something else.
+//!
+//! Guarantees: two keys never share a hue. A key keeps its hue while it is in view, even when others become more
+//! frequent. A key that is out of view loses its hue only when another key needs it. Records are counted once, however
+//! many frames show them. The colours themselves are in the theme.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use klar_base::ids::{Offset, PartitionIndex, murmur2};
+use klar_model::{
+    BrowseSnapshot, CellKind, ClusterSnapshot, ConsumedRecord, KEY_BYTES, KeyPrefix, RecordDetail,
+    RecordLabel, RecordLane, count_keys,
+};
+
+use crate::record_text::preview;
+use crate::value_colours::{HUES, ValuePalette, ValueRepetition, min_occurrences, value_name};
+
+/// Keys of this length or more are taken for generated ids, such as UUIDs, until they repeat.
+const MIN_ID_BYTES: u64 = 20;
+/// A label has room for this many characters of a unique key, which is enough to tell records apart.
+const UNIQUE_KEY_CHARS: usize = 6;
+/// The maximum number of keys without a hue that are listed by name.
+const MAX_OTHER_KEYS: usize = 32;
+/// Only this many rows of a search are counted, because that is repeated whenever rows arrive.
+pub const MAX_COUNTED_ROWS: usize = 500;
+const MAX_NAME_CHARS: usize = 32;
+
+/// A record key as the window displays it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct RecordKey {
+    /// The murmur2 hash of the key, which is all that lane cells store.
+    pub hash: u32,
+    /// The key on one line, escaped and truncated.
+    pub name: String,
+}
+
+impl RecordKey {
+    /// Builds it from the complete key.
+    pub fn from_bytes(key: &[u8]) -> RecordKey {
+        RecordKey::from_prefix(murmur2(key), key, key.len() as u64)
+    }
+
+    /// Builds it from the first bytes of a key of `len` bytes.
+    fn from_prefix(hash: u32, start: &[u8], len: u64) -> RecordKey {
+        let start = &start[..start.len().min(KEY_BYTES)];
+        let name = preview(start, len, MAX_NAME_CHARS);
+        // Quote an empty or blank key, which would otherwise be invisible.
+        let name = if name.trim().is_empty() {
+            format!("\"{name}\"")
+        } else {
+            name
+        };
+        RecordKey { hash, name }
+    }
+}
+
+impl From<&KeyPrefix> for RecordKey {
+    fn from(key: &KeyPrefix) -> RecordKey {
+        RecordKey::from_prefix(key.hash, &key.start, u64::from(key.len))
+    }
+}
+
+/// A record's key, if the detail holds all of it. The hash cannot be computed from a part.
+pub fn key_of(record: &RecordDetail) -> Option<RecordKey> {
+    let ordinary = matches!(record.kind, CellKind::Record | CellKind::Tombstone);
+    let key = record.key.as_deref().filter(|_| ordinary)?;
+    (key.len() as u64 == record.key_len).then(|| RecordKey::from_bytes(key))
+}
+
+/// How a record is drawn because of its key.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum KeyShade {
+    /// In the theme's hue with this number.
+    Hue(usize),
+    /// The shared colour of all keys without their own hue.
+    Other,
+    /// Colour says nothing about it: its topic's keys are unique, or its label has not been read yet.
+    Plain,
+    /// It has no key, or lacks what its topic is coloured by.
+    Null,
+    /// Dimmed, because another key is followed.
+    Dimmed,
+}
+
+/// What the colours of one topic's records mean.
+#[derive(Debug, Clone, Copy)]
+pub enum TopicColouring<'a> {
+    Keys,
+    UniqueKeys,
+    NoKeys,
+    Values(&'a ValuePalette),
+}
+
+impl TopicColouring<'_> {
+    pub fn is_by_key(self) -> bool {
+        matches!(self, TopicColouring::Keys)
+    }
+}
+
+/// How a record with this label is drawn.
+pub fn value_shade(values: &ValuePalette, label: Option<&RecordLabel>) -> KeyShade {
+    match label.map(|label| &label.value) {
+        Some(None) => KeyShade::Null,
+        Some(Some(_)) if values.is_unique() => KeyShade::Plain,
+        Some(Some(value)) => values.hue(value).map_or(KeyShade::Other, KeyShade::Hue),
+        None => KeyShade::Plain,
+    }
+}
+
+/// For each topic, the hashes of its keys with the number of their records, sorted by hash.
+type KeyCounts<'a> = BTreeMap<&'a str, Vec<(u32, usize)>>;
+
+/// Assigns hues to the keys in view and tracks the followed key.
+#[derive(Debug, Clone, Default)]
+pub struct KeyPalette {
+    by_hue: [Option<KeyWithHue>; HUES],
+    /// The most frequent keys without a hue, where their bytes are known.
+    others: Vec<RecordKey>,
+    /// The number of distinct keys in view.
+    count: usize,
+    followed: Option<RecordKey>,
+    /// The hash of the followed key, if it is out of view.
+    away: Option<u32>,
+    records: RecordsInView,
+    /// Whether the keys of each topic in view repeat; `None` if its records have no keys.
+    repetition: BTreeMap<String, Option<ValueRepetition>>,
+    colours_unique_keys: bool,
+    values: BTreeMap<String, ValuePalette>,
+}
+
+#[derive(Debug, Clone)]
+struct KeyWithHue {
+    key: RecordKey,
+    /// The number of its records in view.
+    occurrences: usize,
+}
+
+impl KeyPalette {
+    /// Counts the keys in view. Call once per frame, even if the snapshot is unchanged.
+    pub fn observe(&mut self, snapshot: &ClusterSnapshot) {
+        self.observe_records(RecordsInView::in_view(snapshot, true));
+    }
+
+    /// Like [`KeyPalette::observe`], while the results of the search are not shown.
+    pub fn observe_without_search(&mut self, snapshot: &ClusterSnapshot) {
+        self.observe_records(RecordsInView::in_view(snapshot, false));
+    }
+
+    fn observe_records(&mut self, records: RecordsInView) {
+        // A view without records has no use for hues, and the next one may show the same keys again.
+        if matches!(records, RecordsInView::None) || records.is_same_as(&self.records) {
+            return;
+        }
+        let by_topic = records.count_by_topic();
+        let mut named = records.known_keys();
+        self.judge_topics(&by_topic, &named);
+        let coloured = by_topic
+            .iter()
+            .filter(|(topic, _)| self.colouring(topic).is_by_key());
+        let coloured: Vec<&Vec<(u32, usize)>> = coloured.map(|(_, counted)| counted).collect();
+        let occurrences = |hash: u32| -> usize {
+            let in_topic = |counted: &&Vec<(u32, usize)>| {
+                let place = counted.binary_search_by_key(&hash, |(hash, _)| *hash);
+                place.map_or(0, |place| counted[place].1)
+            };
+            coloured.iter().map(in_topic).sum()
+        };
+        for hued in self.by_hue.iter_mut().flatten() {
+            hued.occurrences = occurrences(hued.key.hash);
+        }
+        let most = coloured.iter().map(|counted| counted.len()).max();
+        let least = min_occurrences(most.filter(|_| !self.colours_unique_keys).unwrap_or(0));
+        named.sort_by_cached_key(|named| (Reverse(occurrences(named.hash)), named.hash));
+        named.dedup_by_key(|named| named.hash);
+        self.others.clear();
+        for KeyPrefixRef {
+            hash, start, len, ..
+        } in named
+        {
+            let occurrences = occurrences(hash);
+            if self.hue(hash).is_some() && occurrences > 0 {
+                continue;
+            }
+            let key = RecordKey::from_prefix(hash, start, len);
+            match self.free_hue().filter(|_| occurrences >= least) {
+                Some(hue) => self.by_hue[hue] = Some(KeyWithHue { key, occurrences }),
+                None if self.is_followed(&key) => {}
+                None if self.others.len() < MAX_OTHER_KEYS => self.others.push(key),
+                None => break,
+            }
+        }
+        let distinct = by_topic.values().flatten().map(|(hash, _)| *hash);
+        let distinct = count_keys(distinct.collect());
+        let is_away = |key: &&RecordKey| {
+            distinct
+                .binary_search_by_key(&key.hash, |one| one.0)
+                .is_err()
+        };
+        self.away = self.followed.as_ref().filter(is_away).map(|key| key.hash);
+        self.count = distinct.len();
+        self.records = records;
+    }
+
+    /// Decides for each topic in view whether its keys repeat.
+    fn judge_topics(&mut self, by_topic: &KeyCounts<'_>, named: &[KeyPrefixRef<'_>]) {
+        let judge = |(topic, counted): (&&str, &Vec<(u32, usize)>)| {
+            let before = self.repetition.get(*topic).copied().flatten();
+            let records = counted.iter().map(|(_, times)| times).sum();
+            let lengths = named
+                .iter()
+                .filter(|key| key.topic == *topic)
+                .map(|key| key.len);
+            let look_like_ids = lengths.min().is_some_and(|len| len >= MIN_ID_BYTES);
+            let after = before
+                .unwrap_or_default()
+                .after(records, counted.len(), look_like_ids);
+            ((*topic).to_owned(), (records > 0).then_some(after))
+        };
+        self.repetition = by_topic.iter().map(judge).collect();
+    }
+
+    /// Lessons show that a key decides the partition, so they colour keys that occur only once, too.
+    pub fn set_colours_unique_keys(&mut self, colours_unique_keys: bool) {
+        if std::mem::replace(&mut self.colours_unique_keys, colours_unique_keys)
+            != colours_unique_keys
+        {
+            self.records = RecordsInView::None;
+        }
+    }
+
+    /// Replaces the palettes of the topics in view that are coloured by an attribute.
+    pub fn set_values(&mut self, values: BTreeMap<String, ValuePalette>) {
+        if !values.keys().eq(self.values.keys()) {
+            self.records = RecordsInView::None;
+        }
+        self.values = values;
+    }
+
+    pub fn values_of_mut(&mut self, topic: &str) -> Option<&mut ValuePalette> {
+        self.values.get_mut(topic)
+    }
+
+    /// What the colours of a topic's records mean.
+    pub fn colouring(&self, topic: &str) -> TopicColouring<'_> {
+        let values = self.values.get(topic);
+        values.map_or_else(|| self.key_colouring(topic), TopicColouring::Values)
+    }
+
+    /// What they would mean if no attribute were chosen.
+    pub fn key_colouring(&self, topic: &str) -> TopicColouring<'_> {
+        match self.repetition.get(topic) {
+            _ if self.colours_unique_keys => TopicColouring::Keys,
+            Some(Some(ValueRepetition::Unique)) => TopicColouring::UniqueKeys,
+            Some(None) => TopicColouring::NoKeys,
+            _ => TopicColouring::Keys,
+        }
+    }
+
+    /// Whether colour stands for the key in any topic in view.
+    pub fn colours_any_by_key(&self) -> bool {
+        let mut topics = self.repetition.keys();
+        self.repetition.is_empty() || topics.any(|topic| self.colouring(topic).is_by_key())
+    }
+
+    /// How a record of a topic is drawn. A followed key comes before whatever the topic is coloured by.
+    pub fn shade_of(
+        &self,
+        topic: &str,
+        place: (PartitionIndex, Offset),
+        hash: Option<u32>,
+    ) -> KeyShade {
+        match self.colouring(topic) {
+            _ if self.followed.is_some() => self.shade(hash),
+            TopicColouring::UniqueKeys if hash.is_some() => KeyShade::Plain,
+            TopicColouring::Values(values) => value_shade(values, values.label(place.0, place.1)),
+            _ => self.shade(hash),
+        }
+    }
+
+    /// The value that a record is coloured by, if its topic is coloured by an attribute.
+    pub fn value_of(
+        &self,
+        topic: &str,
+        partition: PartitionIndex,
+        offset: Offset,
+    ) -> Option<String> {
+        let label = self.values.get(topic)?.label(partition, offset)?;
+        label.value.as_ref().map(|value| value_name(&value.text))
+    }
+
+    /// The hue of the key with this hash.
+    fn hue(&self, hash: u32) -> Option<usize> {
+        let is_it =
+            |hued: &Option<KeyWithHue>| hued.as_ref().is_some_and(|hued| hued.key.hash == hash);
+        self.by_hue.iter().position(is_it)
+    }
+
+    /// A hue that is unused, or whose key is out of view.
+    fn free_hue(&self) -> Option<usize> {
+        let unused = self.by_hue.iter().position(Option::is_none);
+        let is_away = |hued: &KeyWithHue| hued.occurrences == 0 && !self.is_followed(&hued.key);
+        unused.or_else(|| {
+            let mut hued = self.by_hue.iter();
+            hued.position(|hued| hued.as_ref().is_some_and(is_away))
+        })
+    }
+
+    /// How a record with this hash of its key is drawn.
+    pub fn shade(&self, hash: Option<u32>) -> KeyShade {
+        let followed = self.followed.as_ref().map(|key| key.hash);
+        match hash {
+            _ if followed.is_some() && followed != hash => KeyShade::Dimmed,
+            None => KeyShade::Null,
+            Some(hash) => self.hue(hash).map_or(KeyShade::Other, KeyShade::Hue),
+        }
+    }
+
+    /// The keys that have a hue and are in view or followed, with their hues.
+    pub fn legend(&self) -> impl Iterator<Item = (usize, &RecordKey)> {
+        let hued = self.by_hue.iter().enumerate();
+        let hued = hued.filter_map(|(hue, hued)| Some((hue, hued.as_ref()?)));
+        let shown = hued.filter(|(_, hued)| hued.occurrences > 0 || self.is_followed(&hued.key));
+        shown.map(|(hue, hued)| (hue, &hued.key))
+    }
+
+    /// The length of the longest name of a key or value that has a hue, in characters. Keys that have just left the view
+    /// count, too, so that the result rarely changes.
+    pub fn longest_name_chars(&self) -> usize {
+        let names = self.by_hue.iter().flatten().map(|hued| &hued.key.name);
+        let has_key_colours = self.colours_any_by_key();
+        let values = self.values.values().flat_map(|values| &values.legend);
+        let values = values
+            .filter(|value| value.hue.is_some())
+            .map(|value| &value.name);
+        let names = names.filter(|_| has_key_colours).chain(values);
+        let longest = names.map(|name| name.chars().count()).max().unwrap_or(0);
+        let has_unique_keys = self
+            .repetition
+            .keys()
+            .any(|topic| matches!(self.key_colouring(topic), TopicColouring::UniqueKeys));
+        longest.max(if has_unique_keys { UNIQUE_KEY_CHARS } else { 0 })
+    }
+
+    /// All keys whose bytes are known, those with a hue first.
+    pub fn in_view(&self) -> impl Iterator<Item = &RecordKey> {
+        self.legend().map(|(_, key)| key).chain(&self.others)
+    }
+
+    /// The most frequent keys without a hue.
+    pub fn others(&self) -> &[RecordKey] {
+        &self.others
+    }
+
+    /// The number of distinct keys in view, plus the followed key if it is out of view.
+    pub fn count(&self) -> usize {
+        let is_away =
+            self.away.is_some() && self.away == self.followed.as_ref().map(|key| key.hash);
+        self.count + usize::from(is_away)
+    }
+
+    /// The key whose records stand out.
+    pub fn followed(&self) -> Option<&RecordKey> {
+        self.followed.as_ref()
+    }
+
+    pub fn is_followed(&self, key: &RecordKey) -> bool {
+        let followed = self.followed.as_ref();
+        followed.is_some_and(|followed| followed.hash == key.hash)
+    }
+
+    /// Follows the key, or unfollows it if it is already followed.
+    pub fn toggle(&mut self, key: RecordKey) {
+        if self.is_followed(&key) {
+            self.unfollow();
+        } else {
+            self.follow(key);
+        }
+    }
+
+    /// Highlights a key's records everywhere. The key gets a hue if it has none, if necessary that of the least
+    /// frequent key.
+    pub fn follow(&mut self, key: RecordKey) {
+        if self.hue(key.hash).is_none() {
+            let occurrences = |hue: &usize| {
+                self.by_hue[*hue]
+                    .as_ref()
+                    .map_or(0, |hued| hued.occurrences)
+            };
+            let least = (0..HUES).min_by_key(occurrences).unwrap_or(0);
+            let hue = self.free_hue().unwrap_or(least);
+            self.others.retain(|other| other.hash != key.hash);
+            let (key, occurrences) = (key.clone(), 0);
+            self.by_hue[hue] = Some(KeyWithHue { key, occurrences });
+        }
+        // Its records in view are counted with the next frame.
+        self.records = RecordsInView::None;
+        self.followed = Some(key);
+    }
+
+    /// The key after the followed one in the legend; `None` after the last.
+    pub fn next_key(&self) -> Option<RecordKey> {
+        if self.followed.is_none() {
+            return self.in_view().next().cloned();
+        }
+        let mut after = self.legend().skip_while(|(_, key)| !self.is_followed(key));
+        after.nth(1).map(|(_, key)| key.clone())
+    }
+
+    /// Stops following. Returns false if no key was followed.
+    pub fn unfollow(&mut self) -> bool {
+        self.followed.take().is_some()
+    }
+}
+
+/// The records of a snapshot whose keys are in view.
+#[derive(Debug, Clone, Default)]
+enum RecordsInView {
+    #[default]
+    None,
+    Lanes(Vec<Arc<RecordLane>>),
+    /// Search results, if no lanes are shown.
+    SearchResults(Arc<BrowseSnapshot>),
+    /// The newest records of the built-in consumers, if nothing else is shown.
+    Consumed(Vec<Arc<Vec<ConsumedRecord>>>),
+}
+
+/// A key whose first bytes are known.
+struct KeyPrefixRef<'a> {
+    topic: &'a str,
+    hash: u32,
+    start: &'a [u8],
+    len: u64,
+}
+
+impl RecordsInView {
+    fn in_view(snapshot: &ClusterSnapshot, shows_search: bool) -> RecordsInView {
+        if snapshot.lanes.iter().any(|lane| !lane.cells.is_empty()) {
+            return RecordsInView::Lanes(snapshot.lanes.clone());
+        }
+        let found = snapshot.browse.as_ref();
+        if let Some(found) = found.filter(|found| shows_search && !found.rows.is_empty()) {
+            return RecordsInView::SearchResults(Arc::clone(found));
+        }
+        let read = snapshot.consumers.iter().map(|consumer| &consumer.newest);
+        let read: Vec<_> = read.filter(|newest| !newest.is_empty()).cloned().collect();
+        if read.is_empty() {
+            RecordsInView::None
+        } else {
+            RecordsInView::Consumed(read)
+        }
+    }
+
+    /// Whether these are the same records as before, by pointer identity.
+    fn is_same_as(&self, before: &RecordsInView) -> bool {
+        fn same<T>(a: &[Arc<T>], b: &[Arc<T>]) -> bool {
+            a.len() == b.len() && a.iter().zip(b).all(|(a, b)| Arc::ptr_eq(a, b))
+        }
+        match (self, before) {
+            (RecordsInView::Lanes(a), RecordsInView::Lanes(b)) => same(a, b),
+            (RecordsInView::SearchResults(a), RecordsInView::SearchResults(b)) => Arc::ptr_eq(a, b),
+            (RecordsInView::Consumed(a), RecordsInView::Consumed(b)) => same(a, b),
+            _ => false,
+        }
+    }
+
+    /// How often each key occurs in each topic that has records in view.
+    fn count_by_topic(&self) -> KeyCounts<'_> {
+        let mut hashes: BTreeMap<&str, Vec<u32>> = BTreeMap::new();
+        match self {
+            RecordsInView::None => {}
+            RecordsInView::Lanes(lanes) => {
+                for lane in lanes.iter().filter(|lane| !lane.cells.is_empty()) {
+                    let keys = lane.cells.iter().filter_map(|cell| cell.key_hash);
+                    hashes.entry(&lane.topic).or_default().extend(keys);
+                }
+            }
+            RecordsInView::SearchResults(found) => {
+                for row in found.rows.iter().take(MAX_COUNTED_ROWS) {
+                    hashes
+                        .entry(&found.query.topic)
+                        .or_default()
+                        .extend(row.key_hash);
+                }
+            }
+            RecordsInView::Consumed(read) => {
+                for record in read.iter().flat_map(|newest| newest.iter()) {
+                    hashes
+                        .entry(&record.topic)
+                        .or_default()
+                        .extend(record.key_hash);
+                }
+            }
+        }
+        let topics = hashes.into_iter();
+        topics
+            .map(|(topic, hashes)| (topic, count_keys(hashes)))
+            .collect()
+    }
+
+    /// The keys whose bytes are known. A key may occur several times.
+    fn known_keys(&self) -> Vec<KeyPrefixRef<'_>> {
+        match self {
+            RecordsInView::None => Vec::new(),
+            RecordsInView::Lanes(lanes) => {
+                let keys = lanes
+                    .iter()
+                    .flat_map(|lane| lane.keys.iter().map(move |key| (lane, key)));
+                let named = keys.map(|(lane, key)| KeyPrefixRef {
+                    topic: &lane.topic,
+                    hash: key.hash,
+                    start: &key.start,
+                    len: u64::from(key.len),
+                });
+                named.collect()
+            }
+            RecordsInView::SearchResults(found) => {
+                let rows = found.rows.iter().take(MAX_COUNTED_ROWS);
+                let named = rows.filter_map(|row| {
+                    Some(KeyPrefixRef {
+                        topic: &found.query.topic,
+                        hash: row.key_hash?,
+                        start: row.key.as_deref()?,
+                        len: row.key_len,
+                    })
+                });
+                named.collect()
+            }
+            RecordsInView::Consumed(read) => {
+                let records = read.iter().flat_map(|newest| newest.iter());
+                let named = records.filter_map(|record| {
+                    let start = record.key.as_deref()?;
+                    Some(KeyPrefixRef {
+                        topic: &record.topic,
+                        hash: record.key_hash?,
+                        start,
+                        len: start.len() as u64,
+                    })
+                });
+                named.collect()
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,46 @@
+//! Pure functions that derive values from a snapshot, so that all views agree.
+//!
+//! The snapshot's own methods look up a topic, partition, broker or group. This module aggregates, evaluates and
+//! formats. It knows nothing of egui or of the user's selection.
+
+pub mod any_group;
+pub mod compaction;
+pub mod config_value;
+pub mod consumers;
+pub mod destructive;
+pub mod empty_state;
+pub mod faults;
+pub mod flow_edges;
+pub mod followed_id;
+pub mod format;
+pub mod glossary;
+pub mod groups;
+pub mod history;
+pub mod injections;
+pub mod internal_topics;
+pub mod isolation;
+pub mod key_colours;
+pub mod links;
+pub mod partition_stats;
+pub mod reassignment;
+pub mod record_columns;
+pub mod record_count;
+pub mod record_fields;
+pub mod record_search;
+pub mod record_text;
+pub mod replicas;
+pub mod reported;
+pub mod requests;
+pub mod scenes;
+pub mod security;
+pub mod share_groups;
+pub mod short_names;
+pub mod single_replicas;
+pub mod snippets;
+pub mod source_profile;
+pub mod time;
+pub mod time_control;
+pub mod transactions;
+pub mod typed_number;
+pub mod undo;
+pub mod value_colours;

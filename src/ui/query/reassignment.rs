@@ -1,0 +1,508 @@
+//! Reassignments and leader moves: what dropping a replica on another broker would do, what a reassignment copies and
+//! risks, its progress, and how to undo it afterwards.
+//!
+//! In a reassignment the new replicas are added, copy the leader's log and join the ISR. Only then are the old ones
+//! deleted.
+
+use klar_base::ids::{BrokerId, Offset, PartitionIndex, Time};
+use klar_model::{
+    BrokerState, ClusterSnapshot, Command, CommandId, PartitionSnapshot, TopicSnapshot,
+};
+
+use crate::faults::{self, ClusterOperation, OperationKind};
+use crate::replicas::brokers_text;
+use crate::undo::{MOVE_MS, UndoOffer};
+use crate::{format, internal_topics, reported};
+
+/// The maximum number of tracked reassignments; beyond it the oldest is forgotten.
+const MAX_TRACKED: usize = 64;
+
+/// What dropping a replica on a broker would do.
+#[derive(Debug, Clone, PartialEq)]
+pub enum ReplicaDropEffect {
+    /// That broker becomes the leader; nothing is copied.
+    ElectLeader(Box<ClusterOperation>),
+    /// The replica moves to that broker. Holds the new replica list, preferred leader first.
+    Reassign(Vec<BrokerId>),
+}
+
+/// What dropping the replica that broker `from` holds on broker `to` would do, or why it cannot be dropped there.
+pub fn drop_effect(
+    snapshot: &ClusterSnapshot,
+    (topic, index): (&str, PartitionIndex),
+    from: BrokerId,
+    to: BrokerId,
+) -> Result<ReplicaDropEffect, String> {
+    let name = format!("{topic}-{index}");
+    let Some(partition) = snapshot.partition(topic, index) else {
+        return Err(format!("{name} no longer exists"));
+    };
+    check_can_host(snapshot, to)?;
+    let held = partition.replica(to).is_some();
+    match held {
+        true if partition.leader == Some(from) => {
+            let unclean = faults::check_election(snapshot, partition, to)?;
+            let election = faults::elect(topic, index, to, unclean);
+            Ok(ReplicaDropEffect::ElectLeader(Box::new(election)))
+        }
+        true => Err(format!("broker {to} already has a replica of {name}")),
+        false if partition.removing.contains(&from) => Err(format!(
+            "the replica on broker {from} is already being removed"
+        )),
+        false => {
+            let there = |id: BrokerId| if id == from { to } else { id };
+            Ok(ReplicaDropEffect::Reassign(
+                target_replicas(partition).into_iter().map(there).collect(),
+            ))
+        }
+    }
+}
+
+/// Whether a broker could take a replica; if not, why.
+pub fn check_can_host(snapshot: &ClusterSnapshot, id: BrokerId) -> Result<(), String> {
+    let Some(broker) = snapshot.broker(id) else {
+        return Err(format!("broker {id} is not part of the cluster"));
+    };
+    match (&broker.state, broker.registration) {
+        (BrokerState::Running, Some(one)) if one.fenced => Err(format!("broker {id} is fenced")),
+        (BrokerState::Running, Some(_)) => Ok(()),
+        (BrokerState::Running, None) => Err(format!("broker {id} is not registered yet")),
+        _ => Err(format!(
+            "broker {id} is {}",
+            reported::broker_status_label(snapshot, broker)
+        )),
+    }
+}
+
+/// A partition's replicas once its reassignment has completed.
+pub fn target_replicas(partition: &PartitionSnapshot) -> Vec<BrokerId> {
+    replicas_without(partition, &partition.removing)
+}
+
+/// A partition's replicas if its reassignment were cancelled.
+fn original_replicas(partition: &PartitionSnapshot) -> Vec<BrokerId> {
+    replicas_without(partition, &partition.adding)
+}
+
+fn replicas_without(partition: &PartitionSnapshot, left_out: &[BrokerId]) -> Vec<BrokerId> {
+    let all = partition.replicas.iter().map(|replica| replica.broker);
+    all.filter(|id| !left_out.contains(id)).collect()
+}
+
+/// Whether the partition is being reassigned.
+pub fn is_reassigning(partition: &PartitionSnapshot) -> bool {
+    !partition.adding.is_empty() || !partition.removing.is_empty()
+}
+
+/// Whether a preferred leader election would change the partition's leader.
+pub fn can_elect_preferred(partition: &PartitionSnapshot) -> bool {
+    let preferred = partition.replicas.first();
+    let preferred = preferred.filter(|one| partition.isr.contains(&one.broker));
+    preferred.is_some_and(|one| partition.leader != Some(one.broker)) && !is_reassigning(partition)
+}
+
+/// Whether this broker is in use but holds no replica of a user topic, while another has one to spare.
+pub fn is_waiting_for_replicas(snapshot: &ClusterSnapshot, id: BrokerId) -> bool {
+    let holds = |id, at_least: usize| {
+        let partitions = internal_topics::partitions(snapshot, false);
+        let mut held = partitions.filter(|partition| partition.replica(id).is_some());
+        held.nth(at_least - 1).is_some()
+    };
+    let in_use = || snapshot.brokers.iter().filter(|broker| broker.is_in_use());
+    in_use().any(|one| one.id == id) && !holds(id, 1) && in_use().any(|one| holds(one.id, 2))
+}
+
+/// What a reassignment would do, shown before it is started.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ReassignmentPreview {
+    pub current: Vec<BrokerId>,
+    pub target: Vec<BrokerId>,
+    pub adding: Vec<BrokerId>,
+    pub removing: Vec<BrokerId>,
+    leader: Option<BrokerId>,
+    /// The leader after the reassignment.
+    leader_after: Option<BrokerId>,
+    /// The number of offsets in the leader's log, which equals its records unless it was compacted. `None` if a remote
+    /// cluster has not reported it.
+    records: Option<u64>,
+    bytes: Option<u64>,
+    compacted: bool,
+    min_isr: usize,
+    /// A remote cluster may withhold `min.insync.replicas`.
+    is_min_isr_known: bool,
+    in_sync: usize,
+    in_sync_after: usize,
+}
+
+/// One line of a preview.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ReassignmentPreviewLine {
+    pub label: &'static str,
+    pub text: String,
+    /// acks=all would be refused.
+    pub is_at_risk: bool,
+}
+
+impl ReassignmentPreview {
+    /// What moving a partition's replicas to `then`, the preferred leader first, would do.
+    pub fn new(
+        topic: &TopicSnapshot,
+        partition: &PartitionSnapshot,
+        then: &[BrokerId],
+    ) -> ReassignmentPreview {
+        let current = original_replicas(partition);
+        let adding: Vec<BrokerId> = difference(then, &current);
+        let removing = difference(&current, then);
+        let ends_in_sync = |id: &&BrokerId| partition.isr.contains(id) || adding.contains(id);
+        let stays = partition.leader.filter(|leader| then.contains(leader));
+        let mut configs = topic.configs.iter();
+        ReassignmentPreview {
+            leader: partition.leader,
+            leader_after: stays.or(then.iter().find(ends_in_sync).copied()),
+            records: reported::has_offsets(partition)
+                .then(|| (partition.log_end - partition.log_start).unsigned_abs()),
+            bytes: reported::bytes(partition),
+            compacted: configs.any(|c| c.name == "cleanup.policy" && c.value.contains("compact")),
+            min_isr: topic.min_insync_replicas(),
+            is_min_isr_known: partition.reported.is_everything() || !topic.configs.is_empty(),
+            in_sync: partition.isr.len(),
+            in_sync_after: then.iter().filter(ends_in_sync).count(),
+            target: then.to_vec(),
+            current,
+            adding,
+            removing,
+        }
+    }
+
+    /// Why the reassignment cannot be started, if so.
+    pub fn validation_error(
+        &self,
+        snapshot: &ClusterSnapshot,
+        partition: &PartitionSnapshot,
+    ) -> Option<String> {
+        if self.target.is_empty() {
+            return Some("Choose at least one broker.".to_owned());
+        }
+        if self.target == target_replicas(partition) {
+            return Some("Nothing has changed yet.".to_owned());
+        }
+        if let Some(why) = self
+            .adding
+            .iter()
+            .find_map(|id| check_can_host(snapshot, *id).err())
+        {
+            return Some(format!("Nothing can be copied: {why}."));
+        }
+        let copies = !self.adding.is_empty() && self.leader.is_none();
+        copies.then(|| "Nothing can be copied: the partition has no leader.".to_owned())
+    }
+
+    /// Why acks=all would be refused during or after the reassignment, if so.
+    pub fn risk(&self) -> Option<String> {
+        let ReassignmentPreview {
+            min_isr, in_sync, ..
+        } = self;
+        if in_sync < min_isr {
+            return Some(format!(
+                "rejected now: {in_sync} in sync, but min.insync.replicas is {min_isr}"
+            ));
+        }
+        let too_few = self.in_sync_after < *min_isr;
+        too_few.then(|| {
+            format!(
+                "rejected afterwards: {} in sync, but min.insync.replicas is {min_isr}",
+                self.in_sync_after
+            )
+        })
+    }
+
+    /// The preview as labelled lines.
+    pub fn lines(&self) -> Vec<ReassignmentPreviewLine> {
+        let line = |label, text| ReassignmentPreviewLine {
+            label,
+            text,
+            is_at_risk: false,
+        };
+        let mut lines = vec![
+            line("Replicas now", list(&self.current)),
+            line("Afterwards", list(&self.target)),
+            line("Copied", self.copy_text()),
+        ];
+        if !self.removing.is_empty() {
+            let when = if self.adding.is_empty() {
+                "immediately".to_owned()
+            } else {
+                format!("once {} in sync", is_or_are(&self.adding))
+            };
+            let text = format!("the copy on {}, {when}", brokers_text(&self.removing));
+            lines.push(line("Deleted", text));
+        }
+        lines.push(line("Leader", self.leader_text()));
+        let risk = self.risk();
+        lines.push(ReassignmentPreviewLine {
+            label: "acks=all",
+            is_at_risk: risk.is_some(),
+            text: risk.unwrap_or_else(|| {
+                if !self.is_min_isr_known {
+                    return "min.insync.replicas is not reported".to_owned();
+                }
+                format!(
+                    "keeps working: {} in sync now, {} afterwards, min.insync.replicas is {}",
+                    self.in_sync, self.in_sync_after, self.min_isr
+                )
+            }),
+        });
+        lines
+    }
+
+    /// Describes what is copied, from which broker to which.
+    pub fn copy_text(&self) -> String {
+        if self.adding.is_empty() {
+            return if self.removing.is_empty() {
+                "nothing: only the preferred leader changes".to_owned()
+            } else {
+                "nothing".to_owned()
+            };
+        }
+        let most = if self.compacted { "at most " } else { "" };
+        let each = if self.adding.len() > 1 { "each " } else { "" };
+        let from = match self.leader {
+            Some(leader) => format!(" from broker {leader}, the leader,"),
+            None => String::new(),
+        };
+        format!(
+            "{most}{}, {},{from} {each}to {}",
+            self.records
+                .map_or("all records".to_owned(), |records| format::pluralize(
+                    records, "record"
+                )),
+            self.bytes.map_or("size unknown".to_owned(), format::bytes),
+            brokers_text(&self.adding)
+        )
+    }
+
+    fn leader_text(&self) -> String {
+        match (self.leader, self.leader_after) {
+            (Some(now), Some(then)) if now == then => format!("broker {now} (unchanged)"),
+            (Some(now), Some(then)) => {
+                format!("broker {now}, then broker {then} in a new leader epoch")
+            }
+            (None, Some(then)) => format!("none now, then broker {then}"),
+            (_, None) => "none".to_owned(),
+        }
+    }
+}
+
+/// The brokers in `all` that are not in `others`.
+fn difference(all: &[BrokerId], others: &[BrokerId]) -> Vec<BrokerId> {
+    let new = all.iter().filter(|id| !others.contains(id));
+    new.copied().collect()
+}
+
+fn list(ids: &[BrokerId]) -> String {
+    let names: Vec<String> = ids.iter().map(BrokerId::to_string).collect();
+    names.join(", ")
+}
+
+fn is_or_are(ids: &[BrokerId]) -> String {
+    let verb = if ids.len() == 1 { "is" } else { "are" };
+    format!("{} {verb}", brokers_text(ids))
+}
+
+/// The catch-up progress of a replica that is being added.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct ReplicaCatchUp {
+    pub broker: BrokerId,
+    /// The number of offsets it has, out of `total` on the leader.
+    pub copied: u64,
+    pub total: u64,
+    pub in_sync: bool,
+}
+
+impl ReplicaCatchUp {
+    /// The progress of one replica of a partition, if it is being added.
+    pub fn for_replica(partition: &PartitionSnapshot, id: BrokerId) -> Option<ReplicaCatchUp> {
+        // A remote cluster does not report the log end of a replica that is catching up.
+        if !partition.reported.is_everything() {
+            return None;
+        }
+        let mut replicas = partition.replicas.iter();
+        let replica = replicas.find(|one| one.broker == id && partition.adding.contains(&id))?;
+        let begins = partition.log_start.max(Offset::ZERO);
+        let total = (partition.log_end - begins).max(0).unsigned_abs();
+        let has = (replica.log_end - begins).max(0).unsigned_abs();
+        Some(ReplicaCatchUp {
+            broker: id,
+            copied: has.min(total),
+            total,
+            in_sync: replica.in_sync,
+        })
+    }
+
+    /// Rounded down: 100 only where nothing is missing.
+    pub fn percent(&self) -> u64 {
+        match self.total {
+            0 => 100,
+            of => (u128::from(self.copied) * 100 / u128::from(of)) as u64,
+        }
+    }
+
+    /// `420 of 1,042 offsets (40 %)`.
+    pub fn label(&self) -> String {
+        if self.in_sync {
+            return "in sync".to_owned();
+        }
+        let of = format::pluralize(self.total, "offset");
+        format!(
+            "{} of {of} ({} %)",
+            format::count(self.copied),
+            self.percent()
+        )
+    }
+}
+
+/// How far each replica that is being added has come.
+pub fn progress(partition: &PartitionSnapshot) -> Vec<ReplicaCatchUp> {
+    let adding = partition.adding.iter();
+    adding
+        .filter_map(|id| ReplicaCatchUp::for_replica(partition, *id))
+        .collect()
+}
+
+/// Describes a running reassignment: from which brokers to which, and its progress.
+pub fn description(partition: &PartitionSnapshot) -> String {
+    let (adding, removing) = (&partition.adding, &partition.removing);
+    let what = match (adding.is_empty(), removing.is_empty()) {
+        (false, false) => format!(
+            "from {} to {}",
+            brokers_text(removing),
+            brokers_text(adding)
+        ),
+        (false, true) => format!("also to {}", brokers_text(adding)),
+        (true, _) => format!("away from {}", brokers_text(removing)),
+    };
+    let catch_up = progress(partition).into_iter();
+    let catch_up = catch_up.map(|one| format!("broker {}: {}", one.broker, one.label()));
+    let parts: Vec<String> = std::iter::once(what).chain(catch_up).collect();
+    parts.join(" · ")
+}
+
+/// The operation that cancels a partition's reassignment, if it has one.
+pub fn cancel(topic: &str, partition: &PartitionSnapshot) -> Option<ClusterOperation> {
+    let index = partition.index;
+    is_reassigning(partition).then(|| ClusterOperation {
+        kind: OperationKind::CancelMove,
+        short_label: "Cancel move".to_owned(),
+        label: format!("Cancel the move of {topic}-{index}"),
+        command: Command::CancelMove {
+            topic: topic.to_owned(),
+            partition: index,
+        },
+    })
+}
+
+/// A reassignment started in this window, tracked until it completes.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct TrackedReassignment {
+    topic: String,
+    partition: PartitionIndex,
+    before: Vec<BrokerId>,
+    target: Vec<BrokerId>,
+    command: CommandId,
+    /// A snapshot has shown it in progress.
+    has_started: bool,
+}
+
+enum ReassignmentStatus {
+    InProgress,
+    Completed,
+    /// Refused, cancelled or replaced, or its topic was deleted.
+    Abandoned,
+}
+
+impl TrackedReassignment {
+    /// Tracks the reassignment to `then` that this command requests.
+    pub fn new(
+        topic: &str,
+        partition: &PartitionSnapshot,
+        then: &[BrokerId],
+        command: CommandId,
+    ) -> TrackedReassignment {
+        TrackedReassignment {
+            topic: topic.to_owned(),
+            partition: partition.index,
+            before: original_replicas(partition),
+            target: then.to_vec(),
+            command,
+            has_started: false,
+        }
+    }
+
+    fn observe(&mut self, snapshot: &ClusterSnapshot) -> ReassignmentStatus {
+        let outcome = snapshot.outcome(self.command);
+        if outcome.is_some_and(|outcome| outcome.result.is_err()) {
+            return ReassignmentStatus::Abandoned;
+        }
+        let Some(partition) = snapshot.partition(&self.topic, self.partition) else {
+            return ReassignmentStatus::Abandoned;
+        };
+        match is_reassigning(partition) {
+            true if target_replicas(partition) == self.target => {
+                self.has_started = true;
+                ReassignmentStatus::InProgress
+            }
+            false if target_replicas(partition) == self.target => ReassignmentStatus::Completed,
+            _ if self.has_started => ReassignmentStatus::Abandoned,
+            _ => ReassignmentStatus::InProgress,
+        }
+    }
+
+    /// The reverse reassignment, which copies the deleted replicas again.
+    fn undo(&self, now: Time) -> UndoOffer {
+        UndoOffer {
+            description: format!(
+                "Moved {}-{} to {}",
+                self.topic,
+                self.partition,
+                brokers_text(&self.target)
+            ),
+            command: Command::MoveReplicas {
+                topic: self.topic.clone(),
+                partition: self.partition,
+                brokers: self.before.clone(),
+            },
+            expires_at: now.plus_ms(MOVE_MS),
+            reset_rows: Vec::new(),
+        }
+    }
+}
+
+/// Tracks another reassignment, replacing an earlier one of the same partition.
+pub fn track(tracked: &mut Vec<TrackedReassignment>, new: TrackedReassignment) {
+    tracked.retain(|one| (&one.topic, one.partition) != (&new.topic, new.partition));
+    if tracked.len() == MAX_TRACKED {
+        tracked.remove(0);
+    }
+    tracked.push(new);
+}
+
+/// Updates the tracked reassignments. Returns the undo of the last one that completed.
+pub fn observe_tracked(
+    tracked: &mut Vec<TrackedReassignment>,
+    now: Time,
+    snapshot: &ClusterSnapshot,
+) -> Option<UndoOffer> {
+    let mut undo = None;
+    tracked.retain_mut(|one| match one.observe(snapshot) {
+        ReassignmentStatus::InProgress => true,
+        ReassignmentStatus::Abandoned => false,
+        ReassignmentStatus::Completed => {
+            undo = Some(one.undo(now));
+            false
+        }
+    });
+    undo
+}
+
+#[cfg(test)]
+mod tests;

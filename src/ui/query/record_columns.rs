@@ -1,0 +1,422 @@
+//! The columns of a table of records: which fields its rows have, which of them are worth a column, and which columns
+//! fit.
+//!
+//! Widths are in characters of the fixed-width font.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use klar_model::{BrowseRow, DecodedPart, FieldPath, FieldTree, FieldValue, PathStep, RecordPart};
+use serde::{Deserialize, Serialize};
+
+use crate::record_fields::{short_text, subject_text, value_text};
+
+/// The number of rows from which columns and their widths are chosen.
+const SAMPLED_ROWS: usize = 50;
+const MAX_KNOWN_FIELDS: usize = 512;
+/// Fields that are nested more deeply are neither completed nor offered as columns.
+const MAX_FIELD_DEPTH: usize = 6;
+/// The most columns that a user can choose, and the most fields that are chosen automatically.
+pub const MAX_CHOSEN_COLUMNS: usize = 24;
+const MIN_FIELDS_WITHOUT_TIMESTAMPS: usize = 5;
+/// The most characters that a field's column asks for.
+const MAX_FIELD_CHARS: usize = 32;
+const MAX_HEADING_CHARS: usize = 60;
+/// How narrow a text may get to make room: in a column that was asked for, and in any other.
+const MIN_REQUESTED_CHARS: f32 = 9.0;
+const MIN_AUTOMATIC_CHARS: f32 = 16.0;
+/// The width of the coloured mark before a key.
+const KEY_MARK_CHARS: f32 = 2.5;
+/// The average width of a letter in a heading, whose font is smaller.
+const HEADING_LETTER_CHARS: f32 = 0.88;
+
+/// A column of the table, in the order of display. The names are stored in the settings file.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum RecordColumn {
+    Time,
+    Topic,
+    /// The partition and the offset.
+    Offset,
+    /// A field, or the whole key or value.
+    Field(FieldPath),
+    Schema,
+    Headers,
+    Size,
+}
+
+impl RecordColumn {
+    pub fn whole(part: RecordPart) -> RecordColumn {
+        let steps = Vec::new();
+        RecordColumn::Field(FieldPath { part, steps })
+    }
+
+    pub fn heading(&self) -> String {
+        match self {
+            RecordColumn::Time => "time".to_owned(),
+            RecordColumn::Topic => "topic".to_owned(),
+            RecordColumn::Offset => "offset".to_owned(),
+            RecordColumn::Field(path) => {
+                let path = path.to_string();
+                let name = path.strip_prefix("value.").unwrap_or(&path);
+                short_text(name, MAX_HEADING_CHARS)
+            }
+            RecordColumn::Schema => "schema".to_owned(),
+            RecordColumn::Headers => "headers".to_owned(),
+            RecordColumn::Size => "size".to_owned(),
+        }
+    }
+}
+
+/// What the sampled rows have in one field.
+#[derive(Debug, Clone)]
+struct FieldSummary {
+    /// The first value that is not null.
+    example: FieldValue,
+    chars: usize,
+    /// The number of rows in which the field is not null, and of those in which it repeats the record's key.
+    rows: usize,
+    rows_with_key: usize,
+}
+
+/// The fields of a search's rows, in the order in which they first appear.
+#[derive(Debug, Clone, Default)]
+pub struct FieldCatalog {
+    paths: Vec<FieldPath>,
+    summaries: Vec<FieldSummary>,
+    positions: BTreeMap<FieldPath, usize>,
+    /// The number of sampled rows with a decoded value, and of those in which it is an object.
+    decoded_rows: usize,
+    object_rows: usize,
+    offset_chars: usize,
+    schema_chars: usize,
+}
+
+/// A column and the width that it gets.
+#[derive(Debug, Clone, PartialEq)]
+pub struct PlacedColumn {
+    pub column: RecordColumn,
+    pub chars: f32,
+    pub is_number: bool,
+}
+
+/// The space that a table has.
+#[derive(Debug, Clone, Copy)]
+pub struct TableSpace {
+    pub chars: f32,
+    pub gap_chars: f32,
+    pub time_chars: f32,
+}
+
+impl FieldCatalog {
+    /// Samples the first rows.
+    pub fn of(topic: &str, rows: &[Arc<BrowseRow>]) -> FieldCatalog {
+        let mut catalog = FieldCatalog::default();
+        for row in rows.iter().take(SAMPLED_ROWS) {
+            catalog.visit(row, true);
+            catalog.offset_chars = catalog.offset_chars.max(offset_text(row).len());
+            let Some(value) = row.decoded.as_ref().and_then(|one| one.value.as_ref()) else {
+                continue;
+            };
+            let schema = schema_text(value, topic).len();
+            catalog.schema_chars = catalog.schema_chars.max(schema);
+            if let Some(root) = value.fields.as_ref().ok().and_then(|one| one.nodes.first()) {
+                catalog.decoded_rows += 1;
+                catalog.object_rows += usize::from(matches!(root.value, FieldValue::Object { .. }));
+            }
+        }
+        catalog
+    }
+
+    /// Adds the fields that only a later row has. They change neither the automatic columns nor any width.
+    pub fn add_new_fields(&mut self, row: &BrowseRow) {
+        self.visit(row, false);
+    }
+
+    /// Whether any sampled value could be decoded.
+    pub fn has_values(&self) -> bool {
+        self.decoded_rows > 0
+    }
+
+    /// Whether values were sampled and none has fields, as after their format was set to text or bytes.
+    pub fn has_only_plain_values(&self) -> bool {
+        self.has_values() && self.object_rows == 0
+    }
+
+    pub fn paths(&self) -> &[FieldPath] {
+        &self.paths
+    }
+
+    /// Each field of the value that is outside of lists and does not repeat the key, with a value that it has.
+    pub fn examples(&self) -> impl Iterator<Item = (&FieldPath, &FieldValue)> {
+        let fields = self.paths.iter().zip(&self.summaries);
+        fields
+            .filter(|(path, _)| path.part == RecordPart::Value && !is_in_list(path))
+            .filter(|(_, summary)| summary.rows_with_key == 0)
+            .map(|(path, summary)| (path, &summary.example))
+    }
+
+    fn visit(&mut self, row: &BrowseRow, is_sampled: bool) {
+        for part in [RecordPart::Key, RecordPart::Value] {
+            let decoded = row.decoded.as_ref().and_then(|record| record.part(part));
+            if let Some(Ok(tree)) = decoded.map(|decoded| &decoded.fields) {
+                for_each_field(part, tree, |path, value| {
+                    self.note(path, value, row, is_sampled);
+                });
+            }
+        }
+    }
+
+    fn note(&mut self, path: &FieldPath, value: &FieldValue, row: &BrowseRow, is_sampled: bool) {
+        let position = match self.positions.get(path) {
+            Some(position) if is_sampled => *position,
+            None if self.paths.len() < MAX_KNOWN_FIELDS => {
+                self.positions.insert(path.clone(), self.paths.len());
+                self.paths.push(path.clone());
+                self.summaries.push(FieldSummary {
+                    example: FieldValue::Null,
+                    chars: 0,
+                    rows: 0,
+                    rows_with_key: 0,
+                });
+                self.paths.len() - 1
+            }
+            _ => return,
+        };
+        let summary = &mut self.summaries[position];
+        summary.chars = summary.chars.max(match value {
+            FieldValue::Object { .. } => MAX_FIELD_CHARS,
+            FieldValue::List { len } => format!("[{len}]").len(),
+            value => value_text(value, MAX_FIELD_CHARS).chars().count(),
+        });
+        if summary.example == FieldValue::Null {
+            summary.example = value.clone();
+        }
+        if is_sampled && *value != FieldValue::Null {
+            let is_key = matches!(value, FieldValue::Text(text) | FieldValue::Number(text)
+                if row.key.as_deref() == Some(text.as_bytes()));
+            summary.rows += 1;
+            summary.rows_with_key += usize::from(is_key);
+        }
+    }
+
+    /// The columns to show unless the user has chosen others, the most useful first.
+    pub fn automatic_columns(&self) -> Vec<RecordColumn> {
+        let is_useful = |(path, summary): &(&FieldPath, &FieldSummary)| {
+            path.part == RecordPart::Value
+                && !path.steps.is_empty()
+                && !is_in_list(path)
+                && !matches!(summary.example, FieldValue::Object { .. })
+                && summary.rows * 4 >= self.object_rows
+                && summary.rows_with_key < summary.rows
+        };
+        let fields = self.paths.iter().zip(&self.summaries).filter(is_useful);
+        let mut fields: Vec<_> = fields.collect();
+        // A timestamp is wide and usually close to the record's own, so it is shown only if there is little else.
+        let is_timestamp =
+            |summary: &FieldSummary| matches!(summary.example, FieldValue::Timestamp { .. });
+        let others = fields.iter().filter(|(_, summary)| !is_timestamp(summary));
+        if others.count() >= MIN_FIELDS_WITHOUT_TIMESTAMPS {
+            fields.retain(|(_, summary)| !is_timestamp(summary));
+        }
+        fields.sort_by_key(|(_, summary)| is_timestamp(summary));
+        let fields = fields.into_iter().take(MAX_CHOSEN_COLUMNS);
+        let mut columns: Vec<_> = fields
+            .map(|(path, _)| RecordColumn::Field(path.clone()))
+            .collect();
+        if columns.is_empty() || self.object_rows * 2 < self.decoded_rows {
+            let value = RecordColumn::whole(RecordPart::Value);
+            columns = vec![value, RecordColumn::Size, RecordColumn::Headers];
+        }
+        if self.schema_chars > 0 {
+            columns.insert(columns.len().min(4), RecordColumn::Schema);
+        }
+        columns.insert(columns.len().min(2), RecordColumn::Offset);
+        columns.insert(0, RecordColumn::whole(RecordPart::Key));
+        columns
+    }
+
+    /// Every column that the user can choose, in the order of display.
+    pub fn choosable_columns(&self, chosen: &[RecordColumn]) -> Vec<RecordColumn> {
+        let fields = self.paths.iter().filter(|path| !is_in_list(path));
+        let mut columns: Vec<_> = fields.cloned().map(RecordColumn::Field).collect();
+        let schema = (self.schema_chars > 0).then_some(RecordColumn::Schema);
+        let always = [
+            RecordColumn::Offset,
+            RecordColumn::whole(RecordPart::Key),
+            RecordColumn::whole(RecordPart::Value),
+            RecordColumn::Headers,
+            RecordColumn::Size,
+        ];
+        for column in always.into_iter().chain(schema).chain(chosen.to_vec()) {
+            if !columns.contains(&column) {
+                columns.push(column);
+            }
+        }
+        columns.sort_by_cached_key(|column| self.display_rank(column));
+        columns
+    }
+
+    /// The columns that fit, in the order of display. The time always has a column. The others are given the most wanted
+    /// first, and those that were `requested` get narrower before they are left out.
+    pub fn place(
+        &self,
+        requested: &[RecordColumn],
+        automatic: &[RecordColumn],
+        space: TableSpace,
+    ) -> Vec<PlacedColumn> {
+        let requested = requested.iter().map(|one| (one, MIN_REQUESTED_CHARS));
+        let automatic = automatic.iter().map(|one| (one, MIN_AUTOMATIC_CHARS));
+        let mut placed = vec![PlacedColumn {
+            column: RecordColumn::Time,
+            chars: space.time_chars,
+            is_number: false,
+        }];
+        let (mut left, mut missing) = (space.chars - space.time_chars, vec![0.0]);
+        for (column, min_text_chars) in requested.chain(automatic) {
+            let (wanted, is_text) = self.wanted_chars(column);
+            let chars = if is_text {
+                wanted.min(min_text_chars)
+            } else {
+                wanted
+            };
+            if chars + space.gap_chars > left || placed.iter().any(|one| one.column == *column) {
+                continue;
+            }
+            left -= chars + space.gap_chars;
+            missing.push(wanted - chars);
+            placed.push(PlacedColumn {
+                column: column.clone(),
+                chars,
+                is_number: self.is_number(column),
+            });
+        }
+        let whole_value = RecordColumn::whole(RecordPart::Value);
+        for (one, missing) in placed.iter_mut().zip(missing) {
+            let extra = left.min(missing).max(0.0);
+            if one.column != whole_value {
+                one.chars += extra;
+                left -= extra;
+            }
+        }
+        // What is left goes to the whole value if that is shown, and otherwise to all columns alike.
+        let share = left.max(0.0) / placed.len() as f32;
+        match placed.iter_mut().find(|one| one.column == whole_value) {
+            Some(value) => value.chars += left,
+            None => placed.iter_mut().for_each(|one| one.chars += share),
+        }
+        placed.sort_by_cached_key(|one| self.display_rank(&one.column));
+        placed
+    }
+
+    fn summary(&self, path: &FieldPath) -> Option<&FieldSummary> {
+        Some(&self.summaries[*self.positions.get(path)?])
+    }
+
+    fn is_number(&self, column: &RecordColumn) -> bool {
+        match column {
+            RecordColumn::Field(path) if !path.steps.is_empty() => self
+                .summary(path)
+                .is_some_and(|summary| matches!(summary.example, FieldValue::Number(_))),
+            _ => matches!(column, RecordColumn::Headers | RecordColumn::Size),
+        }
+    }
+
+    /// The width that shows a column's heading and sampled values whole, and whether they may be shortened.
+    fn wanted_chars(&self, column: &RecordColumn) -> (f32, bool) {
+        let heading = column.heading().chars().count() as f32 * HEADING_LETTER_CHARS + 0.5;
+        let (chars, is_text) = match column {
+            RecordColumn::Time | RecordColumn::Headers => (0.0, false),
+            RecordColumn::Topic => (MIN_AUTOMATIC_CHARS, true),
+            RecordColumn::Offset => (self.offset_chars as f32 + 0.5, false),
+            RecordColumn::Schema => (self.schema_chars.min(MAX_FIELD_CHARS) as f32 + 0.5, true),
+            RecordColumn::Size => ("1023 KiB".len() as f32, false),
+            RecordColumn::Field(path) if path.steps.is_empty() => match path.part {
+                RecordPart::Key => {
+                    let chars = self.summary(path).map_or(0, |summary| summary.chars);
+                    (chars.max("null".len()) as f32 + KEY_MARK_CHARS + 0.5, true)
+                }
+                RecordPart::Value => (MAX_FIELD_CHARS as f32, true),
+            },
+            RecordColumn::Field(path) => match self.summary(path) {
+                Some(FieldSummary { example, chars, .. }) => {
+                    let is_exact = matches!(
+                        example,
+                        FieldValue::Number(_) | FieldValue::Timestamp { .. }
+                    );
+                    (*chars as f32 + 0.5, !is_exact)
+                }
+                None => (MIN_REQUESTED_CHARS, true),
+            },
+        };
+        (chars.max(heading), is_text)
+    }
+
+    fn display_rank(&self, column: &RecordColumn) -> (usize, usize) {
+        match column {
+            RecordColumn::Time => (0, 0),
+            RecordColumn::Topic => (1, 0),
+            RecordColumn::Offset => (2, 0),
+            RecordColumn::Field(path) => {
+                let part = 3 + usize::from(path.part == RecordPart::Value);
+                let position = self.positions.get(path).copied();
+                let unknown = if path.steps.is_empty() { 0 } else { usize::MAX };
+                (part, position.unwrap_or(unknown))
+            }
+            RecordColumn::Schema => (5, 0),
+            RecordColumn::Headers => (6, 0),
+            RecordColumn::Size => (7, 0),
+        }
+    }
+}
+
+fn is_in_list(path: &FieldPath) -> bool {
+    let mut steps = path.steps.iter();
+    steps.any(|step| matches!(step, PathStep::Index(_)))
+}
+
+/// Visits the root and every field of a tree. Of a list it visits only the first element.
+fn for_each_field(
+    part: RecordPart,
+    tree: &FieldTree,
+    mut visit: impl FnMut(&FieldPath, &FieldValue),
+) {
+    let steps = Vec::new();
+    let mut path = FieldPath { part, steps };
+    // The indexes of the nodes that contain the current one.
+    let (mut parents, mut index) = (Vec::<usize>::new(), 0);
+    while let Some(node) = tree.nodes.get(index) {
+        while parents.pop_if(|at| tree.end_of(*at) <= index).is_some() {}
+        if let Some(&parent) = parents.last() {
+            let is_element = matches!(tree.nodes[parent].value, FieldValue::List { .. });
+            if parents.len() > MAX_FIELD_DEPTH || is_element && index > parent + 1 {
+                index = tree.end_of(parent);
+                continue;
+            }
+            path.steps.truncate(parents.len() - 1);
+            path.steps.push(if is_element {
+                PathStep::Index(0)
+            } else {
+                PathStep::Field(node.name.to_string())
+            });
+        }
+        visit(&path, &node.value);
+        parents.push(index);
+        index += 1;
+    }
+}
+
+/// A record's partition and offset: `2:33477`.
+pub fn offset_text(row: &BrowseRow) -> String {
+    format!("{}:{}", row.partition, row.offset)
+}
+
+/// A value's schema: `v3` if it is a version of the topic's own subject, and empty if there is no schema.
+pub fn schema_text(value: &DecodedPart, topic: &str) -> String {
+    let is_own = |subject: &str| subject == RecordPart::Value.subject_of(topic);
+    match (&value.subject, value.schema_id) {
+        (Some((subject, version)), _) if is_own(subject) => format!("v{version}"),
+        (None, Some(id)) => format!("id {id}"),
+        _ => subject_text(value).unwrap_or_default(),
+    }
+}

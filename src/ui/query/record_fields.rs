@@ -1,0 +1,204 @@
+//! Decoded keys and values as text: one field on one line, the rows of a tree that folds, and indented JSON.
+//!
+//! Nothing here recurses, and every text is escaped and has a limit.
+
+use std::collections::BTreeSet;
+use std::hash::{DefaultHasher, Hash as _, Hasher as _};
+
+use klar_decode::node_json;
+use klar_model::{DecodedPart, FieldTree, FieldValue, RecordFormat};
+
+use crate::format;
+use crate::record_text::{
+    EscapeStyle, SyntaxStyle, WrappedText, WrappedTextWriter, hex_preview, preview,
+};
+
+/// An object with more nodes than this starts folded.
+const MAX_UNFOLDED_NODES: u32 = 50;
+const JSON_INDENT_CHARS: usize = 2;
+
+pub fn is_container(value: &FieldValue) -> bool {
+    matches!(value, FieldValue::Object { .. } | FieldValue::List { .. })
+}
+
+pub fn style_of(value: &FieldValue) -> SyntaxStyle {
+    match value {
+        FieldValue::Text(_) => SyntaxStyle::String,
+        FieldValue::Number(_) | FieldValue::Timestamp { .. } => SyntaxStyle::Number,
+        FieldValue::Bool(_) | FieldValue::Symbol(_) => SyntaxStyle::Keyword,
+        FieldValue::Bytes(_) => SyntaxStyle::Plain,
+        FieldValue::Null | FieldValue::Object { .. } | FieldValue::List { .. } => {
+            SyntaxStyle::Punctuation
+        }
+    }
+}
+
+/// Text on one line, in at most `max_chars` characters.
+pub fn short_text(text: &str, max_chars: usize) -> String {
+    // A character has at most four bytes, so the rest of a long text need not be looked at.
+    let start = &text[..text.floor_char_boundary(4 * (max_chars + 1))];
+    preview(start.as_bytes(), text.len() as u64, max_chars)
+}
+
+/// A value on one line, without quotes. Of an object or a list, this gives only the size.
+pub fn value_text(value: &FieldValue, max_chars: usize) -> String {
+    match value {
+        FieldValue::Null => "null".to_owned(),
+        FieldValue::Bool(value) => value.to_string(),
+        FieldValue::Number(text) | FieldValue::Text(text) | FieldValue::Symbol(text) => {
+            short_text(text, max_chars)
+        }
+        FieldValue::Bytes(bytes) => hex_preview(bytes, bytes.len() as u64, max_chars),
+        FieldValue::Timestamp { seconds, nanos } => format::instant(*seconds, *nanos),
+        FieldValue::Object { len } => format::pluralize(u64::from(*len), "field"),
+        FieldValue::List { len } => format::pluralize(u64::from(*len), "item"),
+    }
+}
+
+/// A node as a table shows it. An object, and a list that is the whole key or value, are compact JSON.
+pub fn cell_text(tree: &FieldTree, index: usize, max_chars: usize) -> String {
+    match &tree.nodes[index].value {
+        FieldValue::List { len } if index > 0 => format!("[{len}]"),
+        value if is_container(value) => short_text(&node_json(tree, index, false), max_chars),
+        value => value_text(value, max_chars),
+    }
+}
+
+/// A node for the clipboard: text as it is, and everything else as in JSON, without quotes around a single value.
+pub fn clipboard_text(tree: &FieldTree, index: usize) -> String {
+    match &tree.nodes[index].value {
+        FieldValue::Number(text) | FieldValue::Text(text) | FieldValue::Symbol(text) => {
+            text.clone()
+        }
+        _ => node_json(tree, index, true).trim_matches('"').to_owned(),
+    }
+}
+
+/// The subject and version of a schema: `orders-value v3`.
+pub fn subject_text(part: &DecodedPart) -> Option<String> {
+    let (subject, version) = part.subject.as_ref()?;
+    Some(format!("{subject} v{version}"))
+}
+
+/// Whether the stored bytes are the text that the window shows, so that they can be copied or edited as they are.
+pub fn is_stored_as_text(part: &DecodedPart) -> bool {
+    matches!(part.format, RecordFormat::Json | RecordFormat::Text)
+}
+
+/// One line of a tree.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct FieldTreeRow {
+    /// The node's index in the tree.
+    pub index: usize,
+    pub depth: usize,
+    /// The node's position, if it is an element of a list.
+    pub position: Option<usize>,
+    /// Identifies the node's path, so that the same field is folded in the next record.
+    pub path_hash: u64,
+    /// `None` if there is nothing inside the node.
+    pub is_unfolded: Option<bool>,
+}
+
+/// An object or a list whose nodes are being visited.
+struct OpenContainer {
+    end: usize,
+    is_list: bool,
+    visited: usize,
+    path_hash: u64,
+}
+
+impl OpenContainer {
+    fn at(tree: &FieldTree, index: usize, path_hash: u64) -> OpenContainer {
+        OpenContainer {
+            end: tree.end_of(index),
+            is_list: matches!(tree.nodes[index].value, FieldValue::List { .. }),
+            visited: 0,
+            path_hash,
+        }
+    }
+}
+
+/// The rows that are not folded away. Small objects start unfolded and everything else folded; `toggled` has the paths
+/// that are the other way round. The root has a row only if there is nothing inside it.
+pub fn tree_rows(tree: &FieldTree, toggled: &BTreeSet<u64>) -> Vec<FieldTreeRow> {
+    let (mut rows, mut open, mut index) = (Vec::new(), Vec::new(), 0);
+    if tree.nodes.len() > 1 {
+        open.push(OpenContainer::at(tree, 0, 0));
+        index = 1;
+    }
+    while let Some(node) = tree.nodes.get(index) {
+        while open.pop_if(|parent| parent.end <= index).is_some() {}
+        let (mut position, mut hasher) = (None, DefaultHasher::new());
+        if let Some(parent) = open.last_mut() {
+            position = parent.is_list.then_some(parent.visited);
+            parent.visited += 1;
+            (parent.path_hash, position, &node.name).hash(&mut hasher);
+        }
+        let path_hash = hasher.finish();
+        let starts_unfolded = matches!(node.value, FieldValue::Object { .. })
+            && node.descendants <= MAX_UNFOLDED_NODES;
+        let is_unfolded =
+            (node.descendants > 0).then(|| starts_unfolded != toggled.contains(&path_hash));
+        rows.push(FieldTreeRow {
+            index,
+            depth: open.len().saturating_sub(1),
+            position,
+            path_hash,
+            is_unfolded,
+        });
+        if is_unfolded == Some(true) {
+            open.push(OpenContainer::at(tree, index, path_hash));
+            index += 1;
+        } else {
+            index = tree.end_of(index);
+        }
+    }
+    rows
+}
+
+/// A tree as indented JSON in lines of at most `columns` characters. The flag is false if it stops early, after about
+/// `max_bytes` of names and values.
+pub fn json_lines(tree: &FieldTree, columns: usize, max_bytes: usize) -> (WrappedText, bool) {
+    let mut out = WrappedTextWriter::new(columns);
+    let (mut open, mut bytes_left) = (Vec::<OpenContainer>::new(), max_bytes);
+    for (index, node) in tree.nodes.iter().enumerate() {
+        let indent = open.len() * JSON_INDENT_CHARS;
+        let mut texts = Vec::new();
+        if let Some(parent) = open.last_mut() {
+            if parent.visited > 0 {
+                out.push_word(",", SyntaxStyle::Punctuation);
+            }
+            parent.visited += 1;
+            out.end_line(indent);
+            if !parent.is_list {
+                let name = serde_json::Value::from(&*node.name).to_string();
+                texts.push((name, SyntaxStyle::Name));
+                texts.push((": ".to_owned(), SyntaxStyle::Punctuation));
+            }
+        }
+        let text = match node.value {
+            FieldValue::Object { .. } if node.descendants > 0 => "{".to_owned(),
+            FieldValue::List { .. } if node.descendants > 0 => "[".to_owned(),
+            _ => node_json(tree, index, false),
+        };
+        texts.push((text, style_of(&node.value)));
+        for (text, style) in texts {
+            let start = &text[..text.floor_char_boundary(bytes_left)];
+            out.push_text(start, style, EscapeStyle::Json);
+            if start.len() < text.len() {
+                out.push_word("…", SyntaxStyle::Punctuation);
+                return (out.finish(), false);
+            }
+            bytes_left -= text.len();
+        }
+        if node.descendants > 0 {
+            open.push(OpenContainer::at(tree, index, 0));
+        }
+        while let Some(closed) = open.pop_if(|parent| parent.end <= index + 1) {
+            out.end_line(open.len() * JSON_INDENT_CHARS);
+            let bracket = if closed.is_list { "]" } else { "}" };
+            out.push_word(bracket, SyntaxStyle::Punctuation);
+        }
+    }
+    (out.finish(), true)
+}

@@ -1,0 +1,314 @@
+//! The search of the Records tab: what is typed and chosen, the query it becomes, and the query's progress.
+
+use klar_base::ids::{Offset, PartitionIndex};
+use klar_base::word_lists::join_at_most;
+use klar_decode::{FilterKind, RecordFilter, SearchScope, equality_filter, literal_filter};
+use klar_model::{BrowseFrom, BrowseQuery, BrowseSnapshot, BrowseState, FieldPath, FieldValue};
+use serde::{Deserialize, Serialize};
+
+use crate::record_columns::{FieldCatalog, RecordColumn};
+use crate::time::parse_time;
+use crate::{format, typed_number};
+
+/// The number of matches after which a search stops and offers to continue.
+pub const SEARCH_PAGE_SIZE: usize = 500;
+/// The most missing partitions that a search names.
+const MAX_NAMED_PARTITIONS: usize = 6;
+
+/// The search options of one topic's Records tab.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct RecordSearchOptions {
+    pub start: BrowseStart,
+    /// As typed, for [`BrowseStart::Offset`].
+    pub offset: String,
+    /// As typed, for [`BrowseStart::Time`].
+    pub time: String,
+    /// `None` is all partitions.
+    pub partition: Option<i32>,
+    pub in_key: bool,
+    pub in_value: bool,
+    pub in_headers: bool,
+    /// The columns that the user has chosen, the most wanted first; `None` chooses them automatically.
+    pub columns: Option<Vec<RecordColumn>>,
+}
+
+impl Default for RecordSearchOptions {
+    fn default() -> Self {
+        RecordSearchOptions {
+            start: BrowseStart::Newest,
+            offset: "0".to_owned(),
+            time: "00:00".to_owned(),
+            partition: None,
+            in_key: true,
+            in_value: true,
+            in_headers: true,
+            columns: None,
+        }
+    }
+}
+
+/// The hint for an offset that cannot be parsed.
+pub const INVALID_OFFSET_HINT: &str = "The offset must be a whole number, such as 1,042.";
+
+/// Where reading records begins.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum BrowseStart {
+    #[default]
+    Newest,
+    Earliest,
+    Offset,
+    Time,
+    LiveTail,
+}
+
+/// The query for a topic, or an error that names the invalid field.
+pub fn query(
+    topic: &str,
+    choices: &RecordSearchOptions,
+    filter: &str,
+    now_ms: i64,
+) -> Result<BrowseQuery, &'static str> {
+    let from = match choices.start {
+        BrowseStart::Newest => BrowseFrom::Newest,
+        BrowseStart::Earliest => BrowseFrom::Earliest,
+        BrowseStart::LiveTail => BrowseFrom::LiveTail,
+        BrowseStart::Offset => {
+            BrowseFrom::Offset(parse_offset(&choices.offset).ok_or(INVALID_OFFSET_HINT)?)
+        }
+        BrowseStart::Time => BrowseFrom::TimeMs(parse_time(&choices.time, now_ms)?),
+    };
+    Ok(BrowseQuery {
+        topic: topic.to_owned(),
+        partition: choices.partition.map(PartitionIndex),
+        from,
+        filter: filter.trim().to_owned(),
+        in_key: choices.in_key,
+        in_value: choices.in_value,
+        in_headers: choices.in_headers,
+        limit: SEARCH_PAGE_SIZE,
+    })
+}
+
+/// An offset, with or without separators.
+pub fn parse_offset(text: &str) -> Option<Offset> {
+    let offset: i64 = typed_number::without_separators(text)?.parse().ok()?;
+    (offset >= 0).then_some(Offset(offset))
+}
+
+/// Describes a search's progress. It always says how much was scanned, and never "none" before everything was read.
+pub fn progress_text(browse: &BrowseSnapshot) -> String {
+    let filtered = !browse.query.filter.is_empty();
+    let found = if filtered {
+        format::counted_as(browse.rows.len() as u64, "match", "matches")
+    } else {
+        format::pluralize(browse.rows.len() as u64, "record")
+    };
+    let found = match browse.missing_partitions.len() as u64 {
+        0 => found,
+        missing => format!(
+            "{found} · {} missing",
+            format::pluralize(missing, "partition")
+        ),
+    };
+
+    if browse.query.from == BrowseFrom::LiveTail {
+        let summary = format!("{} · {} scanned", found, format::count(browse.scanned));
+        return match browse.state {
+            BrowseState::Paused => format!("{summary} · paused"),
+            _ => format!("{summary} · live"),
+        };
+    }
+    let scanned = format!(
+        "{found} · scanned {} of {}",
+        format::count(browse.scanned),
+        format::count(browse.of)
+    );
+    match browse.state {
+        BrowseState::Running => format!("{scanned} …"),
+        BrowseState::Paused => format!("{scanned} · stopped"),
+        BrowseState::LimitReached => scanned,
+        BrowseState::Complete => {
+            let time = match browse.elapsed_ms {
+                ms @ 100..1_000 => format!("{:.1} s", ms as f64 / 1_000.0),
+                ms => format::duration_ms(ms),
+            };
+            let all = format::count(browse.scanned);
+            format!("{found} · all {all} scanned in {time}")
+        }
+        BrowseState::Failed(_) => format!("{scanned} · failed"),
+    }
+}
+
+/// Describes the records that a search could not check against its filter.
+pub fn unchecked_text(browse: &BrowseSnapshot) -> Option<String> {
+    let missing = (!browse.missing_partitions.is_empty()).then(|| {
+        let partitions = browse.missing_partitions.iter();
+        let names: Vec<String> = partitions
+            .map(|(topic, partition)| format!("{topic}-{partition}"))
+            .collect();
+        let listed = join_at_most(&names, MAX_NAMED_PARTITIONS);
+        match names.len() {
+            1 => format!("{listed} is unavailable. Its records are added when it returns."),
+            _ => format!("{listed} are unavailable. Their records are added when they return."),
+        }
+    });
+    let undecodable = (browse.undecodable > 0).then(|| {
+        let records = format::pluralize(browse.undecodable, "record");
+        format!("Skipped {records} that cannot be decoded.")
+    });
+    let failed = browse.filter_error.as_ref().map(|error| {
+        let error = error.trim_end_matches('.');
+        format!("The filter fails on some records: {error}.")
+    });
+
+    let sentences: Vec<String> = [missing, undecodable, failed]
+        .into_iter()
+        .flatten()
+        .collect();
+    (!sentences.is_empty()).then(|| sentences.join(" "))
+}
+
+/// Whether a valid filter looks like the start of an expression or a regex. Searching for it would empty the table
+/// while the user is still typing.
+pub fn looks_unfinished(filter: &str, known: &[FieldPath]) -> bool {
+    let filter = filter.trim();
+    let is_open_regex = filter.starts_with('/') && filter.matches('/').count() == 1;
+    let starts_path = |path: &FieldPath| path.to_string().starts_with(filter);
+    is_open_regex || !filter.is_empty() && known.iter().any(starts_path)
+}
+
+/// Narrows an expression by a condition. Any other filter is replaced.
+pub fn narrowed_filter(filter: &str, condition: &str) -> String {
+    let filter = filter.trim();
+    let kind = RecordFilter::parse(filter, SearchScope::default()).map(|filter| filter.kind());
+    if kind != Ok(FilterKind::Expression) {
+        condition.to_owned()
+    } else if filter.contains("||") || filter.contains('?') {
+        format!("({filter}) && {condition}")
+    } else if filter.split(" && ").any(|part| part == condition) {
+        filter.to_owned()
+    } else {
+        format!("{filter} && {condition}")
+    }
+}
+
+/// The longest value that an example filter quotes.
+const MAX_EXAMPLE_BYTES: usize = 24;
+
+/// Filters to learn from, each with what it finds. They use the topic's own fields and values where it has any.
+pub fn example_filters(fields: &FieldCatalog) -> Vec<(String, &'static str)> {
+    let is_plain = |c: char| c.is_alphanumeric() || " -_".contains(c);
+    let text = fields.examples().find_map(|(path, value)| match value {
+        FieldValue::Text(text) | FieldValue::Symbol(text)
+            if (1..=MAX_EXAMPLE_BYTES).contains(&text.len()) && text.chars().all(is_plain) =>
+        {
+            Some((text.as_str(), equality_filter(path, value)?))
+        }
+        _ => None,
+    });
+    let greater = fields.examples().find_map(|(path, value)| match value {
+        FieldValue::Number(digits) => {
+            Some(format!("{path} > {}", digits.parse::<f64>().ok()? as i64))
+        }
+        _ => None,
+    });
+    let (word, equal) = text.map_or(("error", None), |(word, equal)| (word, Some(equal)));
+    let both = equal.as_ref().zip(greater.as_ref());
+    let both = both.map(|(equal, greater)| format!("{greater} && {equal}"));
+    let examples = [
+        (Some(literal_filter(word)), "text, in upper or lower case"),
+        (Some(format!("/{word}|timeout/")), "a regular expression"),
+        (equal, "a field's exact value"),
+        (greater, "a comparison"),
+        (both, "&& is and, || is or, ! is not"),
+        (
+            Some("partition == 0 && offset >= 100".to_owned()),
+            "also key, headers and timestamp",
+        ),
+    ];
+    let examples = examples.into_iter();
+    examples
+        .filter_map(|(filter, meaning)| Some((filter?, meaning)))
+        .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn offsets_are_read_with_separators() {
+        for (text, expected) in [
+            ("1042", Some(1_042)),
+            (" 1,042 ", Some(1_042)),
+            ("9223372036854775807", Some(i64::MAX)),
+            ("-1", None),
+            ("", None),
+            ("ten", None),
+        ] {
+            assert_eq!(
+                parse_offset(text).map(|offset| offset.0),
+                expected,
+                "{text}"
+            );
+        }
+    }
+
+    #[test]
+    fn a_query_says_which_field_cannot_be_read() {
+        let mut choices = RecordSearchOptions {
+            start: BrowseStart::Offset,
+            offset: "x".into(),
+            ..RecordSearchOptions::default()
+        };
+        assert!(query("orders", &choices, "", 0).is_err());
+        choices.offset = "7".into();
+        choices.partition = Some(2);
+        let asked = query("orders", &choices, " bike ", 0).unwrap();
+        assert_eq!(asked.from, BrowseFrom::Offset(Offset(7)));
+        assert_eq!(asked.partition, Some(PartitionIndex(2)));
+        assert_eq!(asked.filter, "bike");
+        assert!(asked.in_key && asked.in_value && asked.in_headers);
+    }
+
+    #[test]
+    fn progress_always_says_how_much_was_scanned() {
+        let browse = |state, filter: &str, from| BrowseSnapshot {
+            query: BrowseQuery {
+                filter: filter.into(),
+                from,
+                ..BrowseQuery::default()
+            },
+            rows: Vec::new(),
+            scanned: 1_204,
+            of: 98_231,
+            elapsed_ms: 412,
+            state,
+            ..BrowseSnapshot::default()
+        };
+        for (state, filter, from, expected) in [
+            (
+                BrowseState::Running,
+                "bike",
+                BrowseFrom::Newest,
+                "0 matches · scanned 1,204 of 98,231 …",
+            ),
+            (
+                BrowseState::Complete,
+                "",
+                BrowseFrom::Newest,
+                "0 records · all 1,204 scanned in 0.4 s",
+            ),
+            (
+                BrowseState::Paused,
+                "",
+                BrowseFrom::LiveTail,
+                "0 records · 1,204 scanned · paused",
+            ),
+        ] {
+            assert_eq!(progress_text(&browse(state, filter, from)), expected);
+        }
+    }
+}

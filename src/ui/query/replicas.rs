@@ -1,0 +1,314 @@
+//! Replica roles, which the window shows by shape and label, and the problems of partitions.
+//!
+//! Everything comes from the snapshot; for a dead broker's replica it shows what the files hold.
+
+use std::sync::Arc;
+
+use klar_base::ids::{BrokerId, Offset, Time};
+use klar_base::word_lists::join_with_and;
+use klar_diagnosis::{AvailabilityCheck, PartitionAvailability};
+use klar_model::{
+    BrokerSnapshot, BrokerState, ClusterEvent, ClusterSnapshot, ConnectionSnapshot, EventKind,
+    PartitionSnapshot, ReplicaSnapshot, ReplicaState, TopicSnapshot,
+};
+
+use crate::format;
+
+/// A replica's role in its partition.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ReplicaDisplayRole {
+    Leader,
+    InSync,
+    OutOfSync,
+    /// It is being added by a reassignment and is catching up with the leader.
+    Adding,
+    /// Its broker is down.
+    Offline,
+    /// Its log cannot be used.
+    Failed,
+    /// Its broker has not reported it.
+    Unknown,
+}
+
+impl ReplicaDisplayRole {
+    pub const ALL: [ReplicaDisplayRole; 7] = [
+        ReplicaDisplayRole::Leader,
+        ReplicaDisplayRole::InSync,
+        ReplicaDisplayRole::OutOfSync,
+        ReplicaDisplayRole::Adding,
+        ReplicaDisplayRole::Offline,
+        ReplicaDisplayRole::Failed,
+        ReplicaDisplayRole::Unknown,
+    ];
+
+    pub fn of(partition: &PartitionSnapshot, replica: &ReplicaSnapshot) -> ReplicaDisplayRole {
+        match replica.state {
+            ReplicaState::Offline => ReplicaDisplayRole::Offline,
+            ReplicaState::Failed => ReplicaDisplayRole::Failed,
+            _ if partition.leader == Some(replica.broker) => ReplicaDisplayRole::Leader,
+            _ if partition.adding.contains(&replica.broker) && !replica.in_sync => {
+                ReplicaDisplayRole::Adding
+            }
+            ReplicaState::Unknown => ReplicaDisplayRole::Unknown,
+            _ if replica.in_sync => ReplicaDisplayRole::InSync,
+            _ => ReplicaDisplayRole::OutOfSync,
+        }
+    }
+
+    pub fn label(self) -> &'static str {
+        match self {
+            ReplicaDisplayRole::Leader => "leader",
+            ReplicaDisplayRole::InSync => "in-sync",
+            ReplicaDisplayRole::OutOfSync => "out of ISR",
+            ReplicaDisplayRole::Adding => "adding",
+            ReplicaDisplayRole::Offline => "offline",
+            ReplicaDisplayRole::Failed => "failed",
+            ReplicaDisplayRole::Unknown => "unknown",
+        }
+    }
+}
+
+/// Counts of partitions with problems.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub struct PartitionProblems {
+    /// Partitions without a working leader, which can be neither written nor read.
+    pub offline: usize,
+    /// Partitions that can be read, but where writes with acks=all wait or are rejected.
+    pub write_blocked: usize,
+    pub under_replicated: usize,
+    /// Partitions whose log is damaged or whose disk refuses writes.
+    pub damaged: usize,
+}
+
+impl PartitionProblems {
+    pub fn count(topic: &TopicSnapshot, check: &AvailabilityCheck) -> PartitionProblems {
+        let mut problems = PartitionProblems::default();
+        for (partition, availability) in check.partitions(topic) {
+            problems.offline += usize::from(availability == PartitionAvailability::Offline);
+            problems.write_blocked += usize::from(availability.blocks_writes());
+            problems.under_replicated += usize::from(is_under_replicated(partition));
+            problems.damaged += usize::from(partition.trouble.is_some());
+        }
+        problems
+    }
+
+    /// Each problem with its count; empty if there are none.
+    pub fn labels(&self) -> Vec<String> {
+        let problems = [
+            (self.offline, "offline"),
+            (self.under_replicated, "under-replicated"),
+            (self.damaged, "damaged"),
+        ];
+        let problems = problems.iter().filter(|(number, _)| *number > 0);
+        problems
+            .map(|(number, what)| format!("{} {what}", format::count(*number as u64)))
+            .collect()
+    }
+
+    /// Whether some partition is offline or damaged.
+    pub fn is_severe(&self) -> bool {
+        self.offline > 0 || self.damaged > 0
+    }
+}
+
+/// Why a produce with acks=all to this partition is refused, and what to do about it; `None` if it is accepted.
+pub fn not_enough_replicas_text(
+    topic: &TopicSnapshot,
+    partition: &PartitionSnapshot,
+) -> Option<String> {
+    let min_isr_size = topic.min_insync_replicas();
+    partition.leader?;
+    if partition.isr.len() >= min_isr_size {
+        return None;
+    }
+    let out_of_sync = partition.replicas.iter().filter(|replica| !replica.in_sync);
+    let out_of_sync: Vec<BrokerId> = out_of_sync.map(|replica| replica.broker).collect();
+    let (in_sync, verb) = (
+        brokers_text(&partition.isr),
+        if partition.isr.len() == 1 {
+            "is"
+        } else {
+            "are"
+        },
+    );
+    let advice = if out_of_sync.is_empty() {
+        "Lower min.insync.replicas, or add replicas".to_owned()
+    } else {
+        format!(
+            "Bring {} back, or lower min.insync.replicas",
+            brokers_text(&out_of_sync)
+        )
+    };
+    Some(format!(
+        "NOT_ENOUGH_REPLICAS (19): acks=all needs {min_isr_size} in-sync replicas, only {in_sync} {verb}. {advice}."
+    ))
+}
+
+/// Whether the ISR is smaller than the replication factor.
+pub fn is_under_replicated(partition: &PartitionSnapshot) -> bool {
+    partition.isr.len() < replication_factor(partition)
+}
+
+/// The number of replicas, without those that a reassignment is adding. Kafka measures under-replication against this.
+pub fn replication_factor(partition: &PartitionSnapshot) -> usize {
+    partition.replicas.len() - partition.adding.len().min(partition.replicas.len())
+}
+
+/// A topic's worst problem and, if it has one, whether it is severe.
+pub fn health_summary(topic: &TopicSnapshot, check: &AvailabilityCheck) -> (String, Option<bool>) {
+    let problems = PartitionProblems::count(topic, check);
+    match problems.labels().first() {
+        Some(worst) => (worst.clone(), Some(problems.is_severe())),
+        None if topic.replication_factor > 1 => ("all in sync".to_owned(), None),
+        None => ("1 replica".to_owned(), None),
+    }
+}
+
+/// How far a replica is behind its leader; negative where it has records that the leader has not.
+pub fn replica_lag(partition: &PartitionSnapshot, replica: &ReplicaSnapshot) -> Option<i64> {
+    let known = replica.log_end >= Offset::ZERO && partition.leader.is_some();
+    known.then(|| partition.log_end - replica.log_end)
+}
+
+/// Followers the high watermark waits for.
+pub fn lagging_isr_followers(partition: &PartitionSnapshot) -> Vec<BrokerId> {
+    let lags = |replica: &&ReplicaSnapshot| {
+        let counts = replica.in_sync || replica.in_maximal_isr;
+        let follows = partition.leader != Some(replica.broker);
+        counts && follows && replica.log_end < partition.log_end
+    };
+    let awaited = partition.replicas.iter().filter(lags);
+    awaited.map(|replica| replica.broker).collect()
+}
+
+/// Lists brokers in prose: `broker 2`, `brokers 2 and 3`.
+pub fn brokers_text(ids: &[BrokerId]) -> String {
+    match ids {
+        [] => "no broker".to_owned(),
+        [one] => format!("broker {one}"),
+        _ => format!("brokers {}", join_with_and(ids)),
+    }
+}
+
+pub fn broker_state_label(state: &BrokerState) -> &'static str {
+    match state {
+        BrokerState::Starting => "starting",
+        BrokerState::Running => "running",
+        BrokerState::Stopping => "stopping",
+        BrokerState::Paused => "paused",
+        BrokerState::Stopped => "stopped",
+        BrokerState::Killed => "killed",
+        BrokerState::Crashed { .. } => "crashed",
+    }
+}
+
+/// Whether a broker in this state is processing requests.
+pub fn is_up(state: &BrokerState) -> bool {
+    matches!(state, BrokerState::Running | BrokerState::Stopping)
+}
+
+/// When a broker stopped or was paused, if the snapshot still has the event.
+pub fn down_since(snapshot: &ClusterSnapshot, broker: BrokerId) -> Option<Time> {
+    use EventKind::{BrokerCrashed, BrokerKilled, BrokerPaused, BrokerStopped};
+    let ended = |event: &&Arc<ClusterEvent>| {
+        event.broker == Some(broker)
+            && matches!(
+                event.kind,
+                BrokerCrashed { .. }
+                    | BrokerKilled { .. }
+                    | BrokerPaused { .. }
+                    | BrokerStopped { .. }
+            )
+    };
+    snapshot
+        .events
+        .iter()
+        .rev()
+        .find(ended)
+        .map(|event| event.time)
+}
+
+/// Since when a broker has been in its current state, if the snapshot shows it.
+pub fn state_since(snapshot: &ClusterSnapshot, broker: &BrokerSnapshot) -> Option<Time> {
+    match broker.state {
+        BrokerState::Running => Some(broker.started),
+        BrokerState::Starting | BrokerState::Stopping => None,
+        _ => down_since(snapshot, broker.id),
+    }
+}
+
+/// Whether a follower is about to leave the ISR, so that its countdown changes with time alone.
+pub fn has_isr_countdown(partition: &PartitionSnapshot) -> bool {
+    let mut replicas = partition.replicas.iter();
+    replicas.any(|replica| replica.in_sync && replica.leaves_isr_ms.is_some_and(|ms| ms > 0))
+}
+
+/// Whether the controller is waiting for the session of a broker that is down to expire.
+pub fn has_session_countdown(snapshot: &ClusterSnapshot) -> bool {
+    let is_running = |id| snapshot.broker(id).is_some_and(|one| is_up(&one.state));
+    let mut sessions = snapshot.quorum.iter().flat_map(|quorum| &quorum.sessions);
+    snapshot.controller.is_some_and(is_running)
+        && sessions.any(|one| !is_running(one.broker) && one.expires_at > snapshot.time)
+}
+
+/// Whether a connection comes from another broker. Brokers use a characteristic client id and, unlike client libraries,
+/// send no software name and version.
+pub fn is_inter_broker(snapshot: &ClusterSnapshot, connection: &ConnectionSnapshot) -> bool {
+    // A connection that forwards client requests carries that client's id behind a prefix.
+    let forwards = connection.client_id.starts_with("klar-forwarded:");
+    // A connection whose first request is held back, for example while time is paused, has not sent its client id yet.
+    let may_be = snapshot.brokers.len() > 1;
+    let is_silent = may_be && connection.is_unidentified_peer();
+    (forwards || is_silent) && !connection.is_surely_a_client()
+        || peer_broker(snapshot, connection).is_some()
+}
+
+/// The broker that opened this connection, if a broker did.
+pub fn peer_broker(
+    snapshot: &ClusterSnapshot,
+    connection: &ConnectionSnapshot,
+) -> Option<BrokerId> {
+    let named = connection.client_id.strip_prefix("broker-");
+    let named = named.filter(|_| !connection.is_surely_a_client());
+    let id = named.and_then(|id| id.parse().ok()).map(BrokerId);
+    id.filter(|id| snapshot.broker(*id).is_some())
+}
+
+/// How many of these partitions a broker leads, and of how many it holds a replica.
+pub fn leader_and_replica_counts<'a>(
+    partitions: impl Iterator<Item = &'a PartitionSnapshot>,
+    broker: BrokerId,
+) -> (usize, usize) {
+    let mut held = (0, 0);
+    for p in partitions {
+        held.0 += usize::from(p.leader == Some(broker));
+        held.1 += usize::from(p.replica(broker).is_some());
+    }
+    held
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn brokers_are_listed_in_prose() {
+        let ids = [1, 2, 3].map(BrokerId);
+        assert_eq!(brokers_text(&ids[..1]), "broker 1");
+        assert_eq!(brokers_text(&ids[..2]), "brokers 1 and 2");
+        assert_eq!(brokers_text(&ids), "brokers 1, 2 and 3");
+    }
+
+    #[test]
+    fn the_worst_problem_is_listed_first() {
+        let problems = PartitionProblems {
+            offline: 1,
+            write_blocked: 0,
+            under_replicated: 4,
+            damaged: 0,
+        };
+        assert_eq!(problems.labels(), ["1 offline", "4 under-replicated"]);
+        assert!(problems.is_severe());
+        assert!(PartitionProblems::default().labels().is_empty());
+    }
+}

@@ -1,0 +1,356 @@
+//! Buttons, tabs, chips, the search field, and copying.
+
+use egui::text::{CCursorRange, LayoutJob, TextFormat};
+use egui::{
+    Button, Color32, CornerRadius, FontId, Frame, Margin, Response, RichText, Role, Sense, Stroke,
+    TextEdit, Ui, WidgetInfo, vec2,
+};
+use klar_query::empty_state::EmptyState;
+
+use crate::input::enter_key;
+use crate::theme::{self, ColorTheme, radius, size, space};
+
+/// A button.
+pub fn button(ui: &mut Ui, text: &str) -> Response {
+    ui.add(Button::new(text).min_size(vec2(0.0, size::CONTROL)))
+}
+
+/// A button that is disabled unless `enabled`, with a tooltip that says why.
+pub fn button_if(ui: &mut Ui, enabled: bool, text: &str, why_not: &str) -> Response {
+    ui.add_enabled(
+        enabled,
+        Button::new(text).min_size(vec2(0.0, size::CONTROL)),
+    )
+    .on_disabled_hover_text(why_not)
+}
+
+/// The main button of a panel or dialog. In a dialog, `Enter` presses it.
+pub fn primary_button(ui: &mut Ui, text: &str) -> Response {
+    primary_button_if(ui, true, text)
+}
+
+/// The main button of a panel or dialog, disabled unless `enabled`.
+pub fn primary_button_if(ui: &mut Ui, enabled: bool, text: &str) -> Response {
+    let text = RichText::new(text).color(ColorTheme::of(ui).on_primary);
+    filled_button(ui, Button::new(text), enabled)
+}
+
+/// A [`primary_button_if`] whose text contains a name, shortened to the available width.
+pub fn primary_name_button_if(ui: &mut Ui, enabled: bool, text: &str) -> Response {
+    let width = ui.available_width() - 2.0 * ui.spacing().button_padding.x;
+    let galley = crate::elided(
+        ui,
+        text,
+        theme::body(),
+        ColorTheme::of(ui).on_primary,
+        width,
+    );
+    let response = filled_button(ui, Button::new(galley.clone()), enabled);
+    crate::full_text_on_hover(response, &galley)
+}
+
+fn filled_button(ui: &mut Ui, button: Button<'_>, enabled: bool) -> Response {
+    let button = button
+        .fill(ColorTheme::of(ui).primary)
+        .stroke(Stroke::NONE)
+        .min_size(vec2(0.0, size::CONTROL));
+    enter_key::press_on_enter(ui.add_enabled(enabled, button))
+}
+
+/// A button for a destructive action.
+pub fn danger_button(ui: &mut Ui, text: &str) -> Response {
+    let theme = ColorTheme::of(ui);
+    ui.add(Button::new(RichText::new(text).color(theme.bad)).min_size(vec2(0.0, size::CONTROL)))
+}
+
+/// Text that can be clicked, without a frame.
+pub fn link(ui: &mut Ui, text: &str) -> Response {
+    let theme = ColorTheme::of(ui);
+    ui.add(Button::new(RichText::new(text).color(theme.accent)).frame(false))
+}
+
+/// A [`link`] of one line that shows a name, shortened to the available width.
+pub fn name_link(ui: &mut Ui, name: &str) -> Response {
+    let galley = crate::elided(
+        ui,
+        name,
+        theme::body(),
+        ColorTheme::of(ui).accent,
+        ui.available_width(),
+    );
+    let response = ui.add(Button::new(galley.clone()).frame(false).small());
+    crate::full_text_on_hover(response, &galley)
+}
+
+/// A [`link`] in a small font.
+pub fn small_link(ui: &mut Ui, text: &str) -> Response {
+    let text = RichText::new(text).font(theme::small());
+    let link = Button::new(text.color(ColorTheme::of(ui).accent));
+    ui.add(link.frame(false).small())
+}
+
+/// One of several choices, drawn filled when chosen.
+pub fn choice(ui: &mut Ui, chosen: bool, text: &str) -> Response {
+    let theme = ColorTheme::of(ui);
+    let (fill, text_color, line) = if chosen {
+        (theme.primary, theme.on_primary, Stroke::NONE)
+    } else {
+        (theme.card, theme.text, theme.hairline())
+    };
+    let response = ui.add(
+        Button::new(RichText::new(text).color(text_color))
+            .fill(fill)
+            .stroke(line)
+            .min_size(vec2(0.0, size::CONTROL)),
+    );
+    let enabled = ui.is_enabled();
+    response.widget_info(|| WidgetInfo::selected(Role::RadioButton, enabled, chosen, text));
+    response
+}
+
+/// A compact [`choice`] in a small font.
+pub fn small_choice(ui: &mut Ui, chosen: bool, text: &str) -> Response {
+    let theme = ColorTheme::of(ui);
+    let (fill, line) = if chosen {
+        (theme.selected, Stroke::new(size::LINE, theme.accent))
+    } else {
+        (theme.window, theme.hairline())
+    };
+    let words = RichText::new(text).font(theme::small()).color(theme.text);
+    let response = ui.scope(|ui| {
+        ui.spacing_mut().button_padding = vec2(space::S, space::XS / 2.0);
+        let button = Button::new(words).fill(fill).stroke(line);
+        ui.add(button.min_size(vec2(0.0, size::LINK_ROW)))
+    });
+    let (response, enabled) = (response.inner, ui.is_enabled());
+    response.widget_info(|| WidgetInfo::selected(Role::RadioButton, enabled, chosen, text));
+    response
+}
+
+/// A row of choices; true when another one was chosen.
+pub fn choices<T: PartialEq + Copy>(ui: &mut Ui, current: &mut T, all: &[(T, &str)]) -> bool {
+    let mut changed = false;
+    ui.horizontal_wrapped(|ui| {
+        for (value, text) in all {
+            if choice(ui, *current == *value, text).clicked() && *current != *value {
+                *current = *value;
+                changed = true;
+            }
+        }
+    });
+    changed
+}
+
+/// A toggle chip with a count; several can be on at once.
+pub fn chip(ui: &mut Ui, chosen: bool, text: &str, number: &str) -> Response {
+    let theme = ColorTheme::of(ui);
+    let (fill, line) = if chosen {
+        (theme.selected, Stroke::new(size::LINE, theme.accent))
+    } else {
+        (theme.card, theme.hairline())
+    };
+    let mut words = LayoutJob::default();
+    words.append(text, 0.0, TextFormat::simple(theme::body(), theme.text));
+    let quiet = TextFormat::simple(theme::mono_small(), theme.muted);
+    words.append(number, space::S, quiet);
+    let button = Button::new(words).fill(fill).stroke(line);
+    let response = ui.add(button.min_size(vec2(0.0, size::CONTROL)));
+    let enabled = ui.is_enabled();
+    let name = format!("{text}, {number}");
+    response.widget_info(|| WidgetInfo::selected(Role::CheckBox, enabled, chosen, &name));
+    response
+}
+
+/// Tabs with a line under the current one; true when another one was chosen.
+pub fn tabs<T: PartialEq + Copy>(ui: &mut Ui, current: &mut T, all: &[(T, String)]) -> bool {
+    let theme = ColorTheme::of(ui);
+    let mut changed = false;
+    ui.horizontal(|ui| {
+        ui.spacing_mut().item_spacing.x = space::L;
+        for (value, text) in all {
+            let chosen = *current == *value;
+            let galley =
+                ui.painter()
+                    .layout_no_wrap(text.clone(), theme::body(), Color32::PLACEHOLDER);
+            let (rect, response) =
+                ui.allocate_exact_size(vec2(galley.size().x, size::CONTROL), Sense::click());
+            let text_color = if chosen || response.hovered() || response.has_focus() {
+                theme.text
+            } else {
+                theme.muted
+            };
+            let at = egui::pos2(rect.left(), rect.center().y - galley.size().y / 2.0);
+            ui.painter().galley(at, galley, text_color);
+            if chosen {
+                ui.painter().hline(
+                    rect.x_range(),
+                    rect.bottom(),
+                    Stroke::new(size::LINE_STRONG, theme.accent),
+                );
+            }
+            let enabled = ui.is_enabled();
+            response.widget_info(|| WidgetInfo::selected(Role::Tab, enabled, chosen, text));
+            if response.clicked() && !chosen {
+                *current = *value;
+                changed = true;
+            }
+        }
+    });
+    changed
+}
+
+/// The character limit of a single-line field, which lays out all its text again on every keystroke.
+const MAX_FIELD_CHARS: usize = 16 * 1024;
+
+/// A field to type a filter or a search into. `name` is also its hint.
+pub fn search_field(ui: &mut Ui, text: &mut String, name: &str, width: f32) -> Response {
+    ui.add(
+        TextEdit::singleline(text)
+            .char_limit(MAX_FIELD_CHARS)
+            .hint_text(RichText::new(name).color(ColorTheme::of(ui).muted))
+            .desired_width(width)
+            .min_size(vec2(0.0, size::CONTROL))
+            .align(egui::Align2::LEFT_CENTER)
+            .margin(Margin::symmetric(space::S as i8, space::XS as i8)),
+    )
+    .accessible_name(name)
+}
+
+/// A field for one line of text with an accessible name.
+pub fn text_field(ui: &mut Ui, text: &mut String, name: &str, width: f32) -> Response {
+    ui.add(line_edit(text, width)).accessible_name(name)
+}
+
+/// A narrow field for a number. After `Tab`, typing replaces the number.
+///
+/// Forms do not use egui's `DragValue`, which clamps what is typed and keeps its old value if that is no number.
+pub fn number_input(ui: &mut Ui, text: &mut String, name: &str) -> Response {
+    let field = text_field(ui, text, name, size::COLUMN_MIN - 2.0 * space::S);
+
+    if field.gained_focus() && !field.is_pointer_button_down_on() && !field.changed() {
+        let mut state = TextEdit::load_state(ui.ctx(), field.id).unwrap_or_default();
+        let everything = CCursorRange::select_all_str(text);
+        state.cursor.set_char_range(Some(everything));
+        state.store(ui.ctx(), field.id);
+    }
+    field
+}
+
+/// A full-width text field with a hint while it is empty.
+pub fn hinted_field(ui: &mut Ui, text: &mut String, name: &str, hint: &str) -> Response {
+    ui.add(hinted_edit(ui, text, hint)).accessible_name(name)
+}
+
+/// A field that shows dots, also to screen readers, and cannot be copied from.
+pub fn password_field(ui: &mut Ui, text: &mut String, name: &str, hint: &str) -> Response {
+    let response = ui.add(hinted_edit(ui, text, hint).password(true));
+    // egui keeps the undo history by position, where an ordinary field may stand later.
+    if let Some(mut state) = TextEdit::load_state(ui.ctx(), response.id) {
+        state.clear_undoer();
+        state.store(ui.ctx(), response.id);
+    }
+    response.accessible_name(name)
+}
+
+fn hinted_edit<'a>(ui: &Ui, text: &'a mut String, hint: &str) -> TextEdit<'a> {
+    let hint = RichText::new(hint).color(ColorTheme::of(ui).muted);
+    line_edit(text, ui.available_width()).hint_text(hint)
+}
+
+fn line_edit(text: &mut String, width: f32) -> TextEdit<'_> {
+    TextEdit::singleline(text)
+        .char_limit(MAX_FIELD_CHARS)
+        .desired_width(width)
+        .min_size(vec2(0.0, size::CONTROL))
+        .align(egui::Align2::LEFT_CENTER)
+        .font(theme::mono())
+        .margin(Margin::symmetric(space::S as i8, space::XS as i8))
+}
+
+/// A card with its own background, a border and round corners.
+pub fn card<R>(ui: &mut Ui, content: impl FnOnce(&mut Ui) -> R) -> egui::InnerResponse<R> {
+    let theme = ColorTheme::of(ui);
+    Frame::new()
+        .fill(theme.card)
+        .stroke(theme.hairline())
+        .corner_radius(CornerRadius::same(radius::CARD))
+        .inner_margin(Margin::same(space::M as i8))
+        .show(ui, content)
+}
+
+/// A key as it looks on a keyboard.
+pub fn key_cap(ui: &mut Ui, key: &str, font: FontId) {
+    let theme = ColorTheme::of(ui);
+    Frame::new()
+        .fill(theme.card)
+        .stroke(theme.hairline())
+        .corner_radius(CornerRadius::same(radius::SMALL))
+        .inner_margin(Margin::symmetric(6, 1))
+        .show(ui, |ui| {
+            ui.label(RichText::new(key).font(font).color(theme.text));
+        });
+}
+
+/// A small label with a tinted background, such as a state.
+pub fn badge(ui: &mut Ui, text: &str, color: Color32) -> Response {
+    Frame::new()
+        .fill(color.gamma_multiply(0.16))
+        .stroke(Stroke::new(size::LINE, color.gamma_multiply(0.6)))
+        .corner_radius(CornerRadius::same(radius::CONTROL))
+        .inner_margin(Margin::symmetric(space::S as i8, 2))
+        .show(ui, |ui| {
+            ui.add(egui::Label::new(
+                RichText::new(text)
+                    .font(theme::small_heading())
+                    .color(color),
+            ))
+        })
+        .response
+}
+
+/// A placeholder for an empty view: one sentence and an optional button. True when the button was clicked.
+pub fn placeholder(ui: &mut Ui, sentence: &str, button_text: Option<&str>) -> bool {
+    let mut clicked = false;
+    ui.vertical_centered(|ui| {
+        ui.add_space((ui.available_height() * 0.3).min(160.0));
+        muted_centered(ui, sentence);
+        if let Some(text) = button_text {
+            ui.add_space(space::S);
+            clicked = primary_button(ui, text).clicked();
+        }
+    });
+    clicked
+}
+
+/// Shows an empty state centred, with its remedy if `enabled`. True when that was clicked.
+pub fn empty_state(ui: &mut Ui, state: &EmptyState, enabled: bool) -> bool {
+    placeholder(ui, &state.reason, enabled.then(|| state.remedy.label()))
+}
+
+/// Like [`empty_state`], in two lines.
+pub fn compact_empty_state(ui: &mut Ui, state: &EmptyState, enabled: bool) -> bool {
+    crate::paragraph(ui, &state.reason);
+    enabled && link(ui, state.remedy.label()).clicked()
+}
+
+fn muted_centered(ui: &mut Ui, text: &str) {
+    let color = ColorTheme::of(ui).muted;
+    ui.add(egui::Label::new(
+        RichText::new(text).font(theme::body()).color(color),
+    ));
+}
+
+/// Draws a button of any kind. With a reason it is disabled, and its tooltip gives the reason.
+pub fn button_unless(
+    ui: &mut Ui,
+    why_not: Option<&str>,
+    button: fn(&mut Ui, &str) -> Response,
+    text: &str,
+) -> Response {
+    match why_not {
+        None => button(ui, text),
+        Some(why) => ui
+            .add_enabled(false, |ui: &mut Ui| button(ui, text))
+            .on_disabled_hover_text(why),
+    }
+}

@@ -1,0 +1,52 @@
+//! A drop-down list with an accessible name, and the field for a topic setting, which is one if the setting has choices.
+
+use std::sync::Arc;
+
+use egui::{Color32, ComboBox, Galley, Response, Role, Ui, WidgetInfo};
+use klar_query::config_value::config_choices;
+
+use crate::theme::{self, size};
+
+/// A drop-down of this width that shows `current`. `entries` is called only while it is open.
+pub fn drop_down(
+    ui: &mut Ui,
+    name: &str,
+    current: &str,
+    width: f32,
+    entries: impl FnOnce(&mut Ui),
+) -> Response {
+    let list = ComboBox::from_id_salt(name).selected_text(text_within(ui, current, width));
+    let list = list.width(width).height(size::MENU).truncate();
+    let room = egui::vec2(width, size::CONTROL);
+    let shown = ui.allocate_ui(room, |ui| list.show_ui(ui, entries).response);
+    let (response, enabled) = (shown.inner, ui.is_enabled());
+    response.widget_info(|| WidgetInfo {
+        current_text_value: Some(current.to_owned()),
+        ..WidgetInfo::labeled(Role::ComboBox, enabled, name)
+    });
+    response
+}
+
+/// A name as the text of a closed drop-down that takes at most the available width.
+pub fn selected_name(ui: &Ui, name: &str) -> Arc<Galley> {
+    text_within(ui, name, ui.available_width())
+}
+
+fn text_within(ui: &Ui, text: &str, width: f32) -> Arc<Galley> {
+    let spacing = ui.spacing();
+    let frame = 2.0 * spacing.button_padding.x + spacing.icon_width + spacing.icon_spacing;
+    crate::elided(ui, text, theme::body(), Color32::PLACEHOLDER, width - frame)
+}
+
+/// The field for the value of the topic setting `name`.
+pub fn config_field(ui: &mut Ui, name: &str, value: &mut String, width: f32) -> Response {
+    let choices = config_choices(name);
+    if choices.is_empty() {
+        return crate::text_field(ui, value, name, width);
+    }
+    drop_down(ui, name, &value.clone(), width, |ui| {
+        for choice in choices {
+            ui.selectable_value(value, choice.clone(), choice);
+        }
+    })
+}

@@ -1,0 +1,185 @@
+//! Lays out one line of text within a width. Names lose what they share with others; other text is cut at its end.
+//!
+//! The names of the shown snapshot are kept in egui's memory, so that every widget shortens a name in the same way.
+
+use std::hash::{DefaultHasher, Hash, Hasher};
+use std::sync::Arc;
+
+use egui::cache::FramePublisher;
+use egui::text::{LayoutJob, TextWrapping};
+use egui::{Color32, Context, FontId, Galley, Id, Label, Response, Ui};
+use klar_model::one_line;
+use klar_query::short_names::{ShortNames, SnapshotNames, shorten_names_in};
+
+use crate::theme;
+
+/// The lines of the last frame with their names shortened, by a hash of all that they depend on.
+type ShortenedLines = FramePublisher<u64, Option<String>>;
+
+/// The widest name is sought among this many that are at most so many bytes shorter than the longest.
+const MAX_MEASURED_NAMES: usize = 32;
+const MAX_MEASURED_SHORTFALL_BYTES: usize = 3;
+/// Stands for a partition's number when a column is measured.
+pub const PARTITION_SUFFIX: &str = "-00";
+
+fn known_names_id() -> Id {
+    Id::unique("known names")
+}
+
+/// Sets the names that [`elided`] recognizes. Call in every frame, before drawing.
+pub fn set_known_names(ctx: &Context, names: &SnapshotNames) {
+    ctx.data_mut(|data| data.insert_temp(known_names_id(), names.clone()));
+}
+
+/// Lays out one line of text no wider than `width`, whatever characters are in it. Names are shortened by what they
+/// share, and keep their partition and offset. The galley's `text` stays complete, for tooltips, copying and screen
+/// readers.
+pub fn elided(ui: &Ui, text: &str, font: FontId, color: Color32, width: f32) -> Arc<Galley> {
+    elided_among(ui, text, &ShortNames::default(), font, color, width)
+}
+
+/// Like [`elided`], for a label that is no name of the snapshot and must be told apart from `peers`.
+pub fn elided_among(
+    ui: &Ui,
+    text: &str,
+    peers: &ShortNames,
+    font: FontId,
+    color: Color32,
+    width: f32,
+) -> Arc<Galley> {
+    let whole = cut_at_end(ui, text, font.clone(), color, width);
+    if !whole.elided {
+        return whole;
+    }
+    let Some(line) = shortened_line(ui, whole.text(), peers, &font, width) else {
+        return whole;
+    };
+    let uncut = ui.painter().layout_no_wrap(line, font.clone(), color);
+    let mut short = if uncut.size().x <= width {
+        Galley::clone(&uncut)
+    } else {
+        Galley::clone(&cut_at_end(ui, uncut.text(), font, color, width))
+    };
+    (short.job, short.elided) = (Arc::clone(&whole.job), true);
+    Arc::new(short)
+}
+
+/// Like [`elided`], for a sentence that may take two lines. Its names are shortened only if it needs more.
+pub fn elided_to_two_lines(
+    ui: &Ui,
+    text: &str,
+    font: FontId,
+    color: Color32,
+    width: f32,
+) -> Arc<Galley> {
+    let wrap = |text: String| {
+        let mut job = LayoutJob::simple(text, font.clone(), color, width.max(0.0));
+        job.wrap.max_rows = 2;
+        ui.painter().layout_job(job)
+    };
+    let whole = wrap(one_line(text).into_owned());
+    if !whole.elided {
+        return whole;
+    }
+    let Some(line) = shortened_line(ui, whole.text(), &ShortNames::default(), &font, width) else {
+        return whole;
+    };
+    let mut short = Galley::clone(&wrap(line));
+    (short.job, short.elided) = (Arc::clone(&whole.job), true);
+    Arc::new(short)
+}
+
+/// The width of a column that shows each of `names` whole, followed by `suffix`.
+pub fn name_column_width<'a>(
+    ui: &Ui,
+    names: impl Iterator<Item = &'a str> + Clone,
+    suffix: &str,
+    font: &FontId,
+) -> f32 {
+    let longest = names.clone().map(str::len).max().unwrap_or(0);
+    let long = names.filter(|name| name.len() + MAX_MEASURED_SHORTFALL_BYTES >= longest);
+    let widths = long.take(MAX_MEASURED_NAMES).map(|name| {
+        let (text, color) = (format!("{name}{suffix}"), Color32::PLACEHOLDER);
+        let galley = cut_at_end(ui, &text, font.clone(), color, f32::INFINITY);
+        galley.size().x
+    });
+    widths.fold(0.0, f32::max).ceil() + theme::size::LINE
+}
+
+fn shortened_line(
+    ui: &Ui,
+    text: &str,
+    peers: &ShortNames,
+    font: &FontId,
+    width: f32,
+) -> Option<String> {
+    let known = ui.data(|data| data.get_temp::<SnapshotNames>(known_names_id()));
+    let known = known.unwrap_or_default();
+    let sets: Vec<&ShortNames> = std::iter::once(peers).chain(known.sets()).collect();
+    let mut hasher = DefaultHasher::new();
+    (text, font, width.to_bits(), ui.pixels_per_point().to_bits()).hash(&mut hasher);
+    for set in &sets {
+        set.fingerprint().hash(&mut hasher);
+    }
+    let key = hasher.finish();
+    let cached = ui.memory_mut(|memory| memory.caches.cache::<ShortenedLines>().get(&key).cloned());
+    let measure = |text: &str| {
+        let painter = ui.painter();
+        let galley = painter.layout_no_wrap(text.to_owned(), font.clone(), Color32::PLACEHOLDER);
+        galley.size().x
+    };
+    let line = cached.unwrap_or_else(|| shorten_names_in(text, &sets, width, measure));
+    ui.memory_mut(|memory| {
+        memory
+            .caches
+            .cache::<ShortenedLines>()
+            .set(key, line.clone())
+    });
+    line
+}
+
+/// Lays out one line of text and cuts it at its end, so that every character that is shown keeps its position.
+pub(super) fn cut_at_end(
+    ui: &Ui,
+    text: &str,
+    font: FontId,
+    color: Color32,
+    width: f32,
+) -> Arc<Galley> {
+    let format = egui::TextFormat::simple(font, color);
+    let mut job = LayoutJob::single_section(one_line(text).into_owned(), format);
+    job.wrap = TextWrapping::truncate_at_width(width.max(0.0));
+    ui.painter().layout_job(job)
+}
+
+/// A label of one line that takes at most the available width. Its tooltip has the whole text if it is shortened.
+pub fn elided_label(ui: &mut Ui, text: &str, font: FontId, color: Color32) -> Response {
+    let galley = elided(ui, text, font, color, ui.available_width());
+    ui.add(Label::new(galley))
+}
+
+/// A name as the text of a button or check box that takes at most the available width.
+pub fn control_text(ui: &Ui, name: &str) -> Arc<Galley> {
+    let spacing = ui.spacing();
+    let icon = spacing.icon_width + spacing.icon_spacing;
+    let width = ui.available_width() - icon.max(2.0 * spacing.button_padding.x);
+    elided(ui, name, theme::body(), Color32::PLACEHOLDER, width)
+}
+
+/// Gives a widget that paints `galley` the whole text as its tooltip, if it is shortened.
+pub fn full_text_on_hover(response: Response, galley: &Galley) -> Response {
+    if galley.elided {
+        response.on_hover_text(galley.text())
+    } else {
+        response
+    }
+}
+
+/// Offers to copy the full name when a widget that shows it is clicked with the right button.
+pub fn copy_name_menu(response: &Response, name: &str) {
+    response.context_menu(|ui| {
+        if ui.button("Copy name").clicked() {
+            ui.ctx().copy_text(name.to_owned());
+        }
+    });
+}

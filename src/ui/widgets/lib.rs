@@ -1,0 +1,37 @@
+//! The small parts every view is made of, so that they look and read alike everywhere.
+//!
+//! Each takes its colours and sizes from the theme and gives its control an accessible name.
+
+mod button;
+mod cell_paint;
+mod drop_down;
+mod elision;
+pub mod field_row;
+pub mod filter_box;
+pub mod glossary_label;
+mod inline_code;
+pub mod input;
+mod key_legend;
+pub mod lane;
+mod list;
+mod properties;
+pub mod record_card;
+pub mod record_grid;
+mod scrolling_rows;
+pub mod share_diagram;
+mod table;
+mod text;
+pub mod theme;
+
+pub use self::button::*;
+pub use self::cell_paint::paint_cell_text;
+pub use self::drop_down::{config_field, drop_down, selected_name};
+pub use self::elision::*;
+pub use self::glossary_label::{glossary_card, muted_term, small_term, term_cell, term_heading};
+pub use self::inline_code::*;
+pub use self::key_legend::*;
+pub use self::list::*;
+pub use self::properties::*;
+pub use self::scrolling_rows::ScrollingRows;
+pub use self::table::*;
+pub use self::text::*;

@@ -1,0 +1,228 @@
+//! A record drawn large: a card in its key's colour, labelled with its key and, where that fits, its value.
+//!
+//! Every view that has space for it draws records with this. The caller decides where a card goes and how large it is.
+
+use egui::{Color32, FontId, Rect, Shape, Stroke, StrokeKind, Ui, pos2};
+use klar_model::{
+    CONSUMED_BYTES, CellKind, ConsumedRecord, RecordCell, RecordLane, TransactionOutcome,
+};
+use klar_query::key_colours::{KeyPalette, KeyShade, RecordKey};
+use klar_query::record_text::preview;
+
+use crate::elided;
+use crate::lane::paint::key_color;
+use crate::theme::{self, ColorTheme, radius, record, size};
+
+/// The most characters of a key or value that a card is given.
+const MAX_LABEL_CHARS: usize = 32;
+const NO_KEY: &str = "no key";
+const NO_VALUE: &str = "null";
+
+/// How a card shows the state of its record.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum CardStyle {
+    Solid,
+    /// Not committed yet, or on a broker that is down.
+    Faded,
+    /// In the log, but not given to the consumer: part of an open or aborted transaction.
+    Hollow,
+    /// Replaced by a newer record with the same key, or deleted.
+    StruckOut,
+    Lost,
+    /// An outline in the key's colour, for a record without a value.
+    Tombstone,
+    /// A control record that ends a transaction.
+    Marker(TransactionOutcome),
+}
+
+/// What one card shows.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct RecordCard {
+    /// Empty if the snapshot does not have the key's bytes.
+    pub key: String,
+    /// Empty if the snapshot does not have the value's bytes.
+    pub value: String,
+    pub shade: KeyShade,
+    pub style: CardStyle,
+}
+
+impl RecordCard {
+    /// The card of a committed record in a lane. Only a short lane has values, and all keys; see
+    /// [`klar_model::PREVIEWED_CELLS`]. A value that the record is coloured by takes the first line, above the key.
+    pub fn of_cell(lane: &RecordLane, cell: &RecordCell, keys: &KeyPalette) -> RecordCard {
+        let marker = |text: &str, style| RecordCard {
+            key: text.to_owned(),
+            value: String::new(),
+            shade: KeyShade::Null,
+            style,
+        };
+        let style = match cell.kind {
+            CellKind::Commit => {
+                return marker("COMMIT", CardStyle::Marker(TransactionOutcome::Committed));
+            }
+            CellKind::Abort => {
+                return marker("ABORT", CardStyle::Marker(TransactionOutcome::Aborted));
+            }
+            CellKind::OtherControl => return marker("control", CardStyle::Hollow),
+            CellKind::Tombstone => CardStyle::Tombstone,
+            CellKind::Record => CardStyle::Solid,
+        };
+        let known = lane.preview(cell.offset);
+        let key = match (cell.key_hash, known) {
+            (None, _) => NO_KEY.to_owned(),
+            (Some(_), Some(known)) => label(&known.key, known.key_len.into()),
+            (Some(hash), None) => {
+                let prefix = lane.keys.iter().find(|key| key.hash == hash);
+                prefix.map_or_else(String::new, |key| RecordKey::from(key).name)
+            }
+        };
+        let value = match known {
+            _ if cell.kind == CellKind::Tombstone => NO_VALUE.to_owned(),
+            Some(known) => label(&known.value, known.value_len.into()),
+            None => String::new(),
+        };
+        let shade = keys.shade_of(&lane.topic, (lane.partition, cell.offset), cell.key_hash);
+        let (key, value) = match keys.value_of(&lane.topic, lane.partition, cell.offset) {
+            Some(coloured_by) if cell.key_hash.is_some() => (coloured_by, key),
+            Some(coloured_by) => (coloured_by, value),
+            None => (key, value),
+        };
+        RecordCard {
+            key,
+            value,
+            shade,
+            style,
+        }
+    }
+
+    /// The card of a record that one of klar's own consumers received.
+    pub fn of_consumed(record: &ConsumedRecord, keys: &KeyPalette) -> RecordCard {
+        let text = |bytes: &Option<Vec<u8>>, null: &str| match bytes {
+            // Bytes that fill the limit may be only the beginning.
+            Some(bytes) if bytes.len() == CONSUMED_BYTES => label(bytes, u64::MAX),
+            Some(bytes) => label(bytes, bytes.len() as u64),
+            None => null.to_owned(),
+        };
+        RecordCard {
+            key: text(&record.key, NO_KEY),
+            value: text(&record.value, NO_VALUE),
+            shade: keys.shade_of(
+                &record.topic,
+                (record.partition, record.offset),
+                record.key_hash,
+            ),
+            style: match record.value {
+                Some(_) => CardStyle::Solid,
+                None => CardStyle::Tombstone,
+            },
+        }
+    }
+
+    /// The same card in another style. A marker stays a marker.
+    pub fn with_style(mut self, style: CardStyle) -> RecordCard {
+        if !matches!(self.style, CardStyle::Marker(_)) {
+            self.style = style;
+        }
+        self
+    }
+
+    /// Paints the card, with as much of its label as `rect` has space for.
+    pub fn paint(&self, ui: &Ui, rect: Rect) {
+        if !ui.is_rect_visible(rect) {
+            return;
+        }
+        let theme = ColorTheme::of(ui);
+        let ink = self.paint_shape(ui, rect, theme);
+        if rect.width() < record::KEY_MIN[0] || rect.height() < record::KEY_MIN[1] {
+            return;
+        }
+        let has_value = !self.value.is_empty()
+            && rect.width() >= record::VALUE_MIN[0]
+            && rect.height() >= record::VALUE_MIN[1];
+        let width = rect.width() - 2.0 * record::PADDING;
+        let line = rect.height() / if has_value { 2.0 } else { 1.0 };
+        let fitting = record::KEY_FONTS.iter().filter(|(_, least)| line >= *least);
+        let fonts = fitting.map(|(size, _)| FontId::new(*size, theme::semibold_family()));
+        let mut key = None;
+        for font in fonts {
+            let galley = key.insert(elided(ui, &self.key, font, ink, width));
+            if !galley.elided {
+                break;
+            }
+        }
+        let value = has_value.then(|| elided(ui, &self.value, theme::mono_small(), ink, width));
+        let lines = key.iter().chain(&value);
+        let height: f32 = lines.clone().map(|galley| galley.size().y).sum();
+        let mut top = rect.center().y - height / 2.0;
+        for galley in lines {
+            let at = pos2(rect.center().x - galley.size().x / 2.0, top);
+            top += galley.size().y;
+            ui.painter().galley(at.round(), galley.clone(), ink);
+        }
+    }
+
+    /// Paints the card without its label, and returns the colour for that.
+    fn paint_shape(&self, ui: &Ui, rect: Rect, theme: &ColorTheme) -> Color32 {
+        let (painter, color) = (ui.painter(), key_color(self.shade, theme));
+        let corners = if rect.height() >= record::VALUE_MIN[1] {
+            radius::CONTROL
+        } else {
+            radius::SMALL
+        };
+        let outline = |color| {
+            let stroke = Stroke::new(size::LINE_STRONG, color);
+            painter.rect_stroke(rect, corners, stroke, StrokeKind::Inside);
+        };
+        match self.style {
+            CardStyle::Solid => {
+                painter.rect_filled(rect, corners, color);
+                return theme.on_record(color);
+            }
+            CardStyle::Faded => {
+                painter.rect_filled(rect, corners, theme.not_committed(color));
+            }
+            CardStyle::Tombstone => outline(color),
+            CardStyle::Marker(outcome) => {
+                outline(theme.outcome(outcome));
+                return theme.outcome(outcome);
+            }
+            CardStyle::Hollow | CardStyle::StruckOut => {
+                dashed_outline(ui, rect, color);
+                if self.style == CardStyle::StruckOut {
+                    let stroke = Stroke::new(size::LINE, theme.muted);
+                    painter.line_segment([rect.left_bottom(), rect.right_top()], stroke);
+                }
+                return theme.muted;
+            }
+            CardStyle::Lost => {
+                dashed_outline(ui, rect, theme.bad);
+                return theme.bad;
+            }
+        }
+        theme.text
+    }
+}
+
+/// Draws a dashed line just inside a rectangle.
+pub fn dashed_outline(ui: &Ui, rect: Rect, color: Color32) {
+    let rect = rect.shrink(size::LINE / 2.0);
+    let (first, second) = (rect.left_top(), rect.right_top());
+    let corners = [
+        first,
+        second,
+        rect.right_bottom(),
+        rect.left_bottom(),
+        first,
+    ];
+    let (stroke, dash) = (Stroke::new(size::LINE, color), theme::lane::DASH);
+    ui.painter()
+        .extend(Shape::dashed_line(&corners, stroke, dash, dash));
+}
+
+/// The first bytes of a key or value of `len` bytes, as one line of text.
+fn label(start: &[u8], len: u64) -> String {
+    match len {
+        0 => "\"\"".to_owned(),
+        _ => preview(start, len, MAX_LABEL_CHARS),
+    }
+}
