@@ -8,8 +8,9 @@ use std::fs;
 use std::path::PathBuf;
 
 use clap::{Arg, ArgAction, Command};
+use klar_app::context::action::UiAction;
 use klar_app::context::shortcut::{KeyEffect, VIEW_KEYS};
-use klar_app::shell::actions::{ACTION_TABLE, UiAction};
+use klar_app::shell::actions::ACTION_TABLE;
 use klar_app::shell::views;
 use klar_protocol::apis::api;
 use regex::Regex;

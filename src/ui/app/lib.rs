@@ -53,6 +53,7 @@ use klar_source::recording::{SnapshotRecorder, SnapshotRecording};
 use klar_widgets::input::click_guard;
 use klar_widgets::share_diagram;
 
+use self::context::main_view::MainView;
 use self::context::state::notices::{NoticePolicy, NoticeQueue};
 use self::context::state::{DialogKind, PlaybackPosition, ThemeChoice, UiState, ViewKey};
 use self::context::{LatestState, ViewContext};
@@ -65,8 +66,7 @@ use self::features::transfers;
 pub use self::shell::clusters::MainWindow;
 pub use self::shell::clusters::saved::{ClusterConnectionConfig, SavedClusters};
 use self::shell::playback::SnapshotPlayer;
-use self::shell::views::{self, MainView};
-use self::shell::{actions, dialogs};
+use self::shell::{actions, dialogs, views};
 
 /// Repaint interval while rates decay or a notice is shown.
 const SLOW_REPAINT_MS: u64 = 250;

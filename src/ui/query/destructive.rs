@@ -2,7 +2,7 @@
 //!
 //! A destructive command that has no preview of its own gets a general one, so a new one cannot slip through.
 
-mod schemas;
+pub mod schemas;
 mod security;
 mod share_groups;
 

@@ -11,6 +11,7 @@ pub mod destructive;
 pub mod empty_state;
 pub mod faults;
 pub mod flow_edges;
+pub mod flow_nodes;
 pub mod followed_id;
 pub mod format;
 pub mod glossary;

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use klar_model::ProducerSnapshot;
 use klar_model::{
     FrameDetail, FrameField, RequestDetail, RequestStages, TracedRequest, TrafficPage,
     TrafficQuery, one_line,
@@ -148,4 +149,11 @@ pub fn unfolded_fields(fields: &[FrameField], toggled: &BTreeSet<usize>) -> Vec<
         }
     }
     shown
+}
+
+/// The number of records that a producer has sent and that are neither acknowledged nor failed yet.
+pub fn waiting_records(producer: &ProducerSnapshot) -> u64 {
+    producer
+        .sent
+        .saturating_sub(producer.acked + producer.failed)
 }

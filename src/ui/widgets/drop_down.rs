@@ -5,7 +5,7 @@ use std::sync::Arc;
 use egui::{Color32, ComboBox, Galley, Response, Role, Ui, WidgetInfo};
 use klar_query::config_value::config_choices;
 
-use crate::theme::{self, size};
+use crate::theme::{self, size, space};
 
 /// A drop-down of this width that shows `current`. `entries` is called only while it is open.
 pub fn drop_down(
@@ -49,4 +49,19 @@ pub fn config_field(ui: &mut Ui, name: &str, value: &mut String, width: f32) -> 
             ui.selectable_value(value, choice.clone(), choice);
         }
     })
+}
+
+/// Draws a drop-down that fills the rest of the line.
+pub fn combo<T: PartialEq + Copy>(ui: &mut Ui, label: &str, current: &mut T, all: &[(T, &str)]) {
+    let shown = all.iter().find(|(value, _)| value == current);
+    ComboBox::from_id_salt(label)
+        .selected_text(shown.map_or("", |(_, text)| text))
+        .width(ui.available_width() - space::XS)
+        .show_ui(ui, |ui| {
+            for (value, text) in all {
+                ui.selectable_value(current, *value, *text);
+            }
+        })
+        .response
+        .widget_info(|| WidgetInfo::labeled(Role::ComboBox, true, label));
 }

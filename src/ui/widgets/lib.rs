@@ -4,7 +4,7 @@
 
 mod button;
 mod cell_paint;
-mod drop_down;
+pub mod drop_down;
 mod elision;
 pub mod field_row;
 pub mod filter_box;
@@ -14,14 +14,18 @@ pub mod input;
 mod key_legend;
 pub mod lane;
 mod list;
+pub mod notice_card;
+pub mod playback_icon;
 mod properties;
 pub mod record_card;
 pub mod record_grid;
 mod scrolling_rows;
 pub mod share_diagram;
+pub mod status_line;
 mod table;
 mod text;
 pub mod theme;
+pub mod titled_card;
 
 pub use self::button::*;
 pub use self::cell_paint::paint_cell_text;

@@ -180,3 +180,13 @@ fn list_keys(ui: &Ui, len: usize, current: Option<usize>) -> ListNavigation {
         opened: current.is_some() && input.consume_key(Modifiers::NONE, Key::Enter),
     })
 }
+
+/// The row to select when the selection moves by `step` among `count` rows (at least one).
+pub fn step_index(selected: Option<usize>, step: i32, count: usize) -> usize {
+    let last = count.saturating_sub(1);
+    match selected {
+        None if step < 0 => last,
+        None => 0,
+        Some(at) => at.saturating_add_signed(step as isize).min(last),
+    }
+}

@@ -9,6 +9,7 @@ use klar_widgets as widgets;
 use klar_widgets::theme::{self, ColorTheme, injections, size, space};
 
 use crate::context::ViewContext;
+use crate::context::state::DialogKind;
 
 /// Draws the chip no wider than `max_width`. Returns false, and draws nothing, if no rule is armed.
 pub fn draw_chip(ui: &mut Ui, view: &mut ViewContext<'_>, max_width: f32) -> bool {
@@ -68,4 +69,11 @@ fn draw_rule(ui: &mut Ui, view: &mut ViewContext<'_>, rule: &InjectionSnapshot) 
             widgets::small(ui, &format!("{schedule} · {hits}"));
         });
     });
+}
+
+pub const MAKE_REQUESTS_FAIL: &str = "Make requests fail";
+
+/// Opens the dialog with what was entered last.
+pub fn open_dialog(view: &mut ViewContext<'_>) {
+    view.state.dialog = Some(DialogKind::Inject);
 }

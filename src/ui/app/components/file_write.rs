@@ -3,10 +3,10 @@
 use egui::Ui;
 use klar_model::Failure;
 
+use super::dialog_buttons::show_failure;
 use crate::context::ViewContext;
 use crate::context::state::DialogKind;
 use crate::desktop::export::FileExportTask;
-use crate::shell::dialogs::show_failure;
 
 /// The write in progress, or why the last one failed.
 #[derive(Default)]

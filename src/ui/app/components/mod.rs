@@ -1,16 +1,29 @@
 //! Parts of the window that several features draw. Unlike a widget, a component reads the context and sends commands.
 
 pub mod armed_rules;
+pub mod banner;
+pub mod cluster_operations;
 pub mod colour_legend;
 pub mod config_tab;
+pub mod connection_table;
 pub mod consumer_operations;
+pub mod dialog_buttons;
 pub mod file_field;
 pub mod file_write;
+pub mod flow_neighbours;
 pub mod forms;
+pub mod group_header;
+pub mod log_directories;
+pub mod own_consumer;
 pub mod partition_table;
 pub mod problem_cards;
+pub mod recent_events;
 pub mod record_search;
+pub mod registry_address;
 pub mod remedies;
+pub mod remote_connection;
 pub mod remote_facts;
+pub mod sample_program;
 pub mod sort_throttle;
 pub mod subject_choice;
+pub mod transfer_offers;

@@ -9,11 +9,10 @@ use klar_query::format;
 use klar_widgets as widgets;
 use klar_widgets::theme::{self, ColorTheme, size, space};
 
+use super::cluster_operations::perform;
 use crate::context::ViewContext;
+use crate::context::state::tabs::{SecurityTab, TrafficTab};
 use crate::context::state::{ClientsTab, SelectedItem, ViewKey};
-use crate::features::cluster::fault_actions::perform;
-use crate::features::security::state::SecurityTab;
-use crate::features::traffic::state::TrafficTab;
 
 /// Further cards appear as these are solved or dismissed.
 const MAX_CARDS: usize = 20;

@@ -20,7 +20,7 @@ use klar_widgets::theme::{self, ColorTheme, size, space};
 use klar_widgets::{elided, paragraph, placeholder, small_link};
 
 use crate::context::ViewContext;
-use crate::features::timeline::replay_actions::back_to_now;
+use crate::context::replay::back_to_now;
 
 /// How long the filter must stay unchanged before the search starts.
 const FILTER_DEBOUNCE_US: u64 = 300_000;

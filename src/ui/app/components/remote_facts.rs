@@ -16,7 +16,6 @@ use klar_widgets::{self as widgets, DataTable, PropertyList, TableCell, TableCol
 
 use crate::context::ViewContext;
 use crate::context::state::SelectedItem;
-use crate::features::topics;
 
 const REPLICA_COLUMNS: &[TableColumn] = &[
     TableColumn::fixed("broker", 48.0),
@@ -130,8 +129,7 @@ pub fn draw_replicas(ui: &mut Ui, view: &mut ViewContext<'_>, partition: &Partit
         let role = ReplicaDisplayRole::of(partition, replica);
         let cells = [
             TableCell::mono(replica.broker.to_string()),
-            TableCell::text(role.label())
-                .color(topics::partition_inspector::role_color(role, theme)),
+            TableCell::text(role.label()).color(role_color(role, theme)),
             TableCell::mono(or_dash(replica.size.map(|size| format::bytes(size.bytes)))),
         ];
         if DataTable::plain(REPLICA_COLUMNS)
@@ -179,5 +177,15 @@ pub fn add_group_facts(
     facts.mono("Coordinator", &format!("broker {}", group.coordinator));
     if !group.protocol_type.is_empty() {
         facts.one_line("Protocol type", &group.protocol_type);
+    }
+}
+
+/// The colour of a replica's role.
+pub fn role_color(role: ReplicaDisplayRole, theme: &ColorTheme) -> egui::Color32 {
+    match role {
+        ReplicaDisplayRole::Leader | ReplicaDisplayRole::InSync => theme.ok,
+        ReplicaDisplayRole::Adding => theme.muted,
+        ReplicaDisplayRole::OutOfSync | ReplicaDisplayRole::Unknown => theme.warning,
+        ReplicaDisplayRole::Offline | ReplicaDisplayRole::Failed => theme.bad,
     }
 }

@@ -1,11 +1,14 @@
 //! Everything a view needs to draw one frame: the snapshot, the shared state, and methods to send commands.
 
+pub mod action;
 mod colours;
 mod confirmation_gate;
 mod flow;
+pub mod main_view;
 mod problems;
 mod registry;
 mod remote;
+pub mod replay;
 pub mod sent_command;
 pub mod shortcut;
 pub mod shortcut_scope;

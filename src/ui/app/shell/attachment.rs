@@ -3,9 +3,8 @@
 use egui::{CentralPanel, Frame, Label, Margin, Panel, RichText, ScrollArea, Ui};
 use klar_source::attached::AttachStatus;
 use klar_widgets as widgets;
+use klar_widgets::status_line::frame;
 use klar_widgets::theme::{self, ColorTheme, space};
-
-use crate::features::transfers::status_lines::frame;
 
 /// The height, in points, beyond which the details scroll while the cluster is shown below them.
 const DETAILS_HEIGHT: f32 = 72.0;

@@ -3,10 +3,10 @@
 use egui::{Label, RichText, ScrollArea, Ui};
 use klar_model::{CheckPhase, one_line};
 use klar_widgets as widgets;
+use klar_widgets::status_line::frame;
 use klar_widgets::theme::{self, ColorTheme, space};
 
 use crate::context::ViewContext;
-use crate::features::transfers::status_lines::frame;
 
 /// The height, in points, beyond which the details scroll.
 const DETAILS_HEIGHT: f32 = 72.0;

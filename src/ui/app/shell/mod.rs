@@ -2,19 +2,19 @@
 
 pub mod actions;
 pub mod attachment;
-pub mod banner;
+mod banner;
 mod check_status;
 pub mod clusters;
 pub mod dialogs;
 mod followed_key;
 mod glossary_popup;
 pub mod image_export;
-pub mod inspector;
+mod inspector;
 mod nav;
-pub mod notices;
+mod notices;
 pub mod playback;
 mod presenter;
-pub mod time_controls;
+mod time_controls;
 mod topbar;
 pub mod views;
 
@@ -27,9 +27,9 @@ use klar_widgets::theme::{ColorTheme, size, space};
 pub use self::glossary_popup::draw_glossary_popup;
 pub use self::notices::draw_notices;
 pub use self::presenter::draw_keys_and_clicks;
-use self::views::MainView;
 use crate::context::ViewContext;
-use crate::context::shortcut::{KeyEffect, has_cluster_keys};
+use crate::context::main_view::MainView;
+use crate::context::shortcut::{KeyEffect, finish_key_requests, has_cluster_keys};
 use crate::context::shortcut_scope::ScopeRegions;
 use crate::context::state::{DialogKind, FormPanel, UiState};
 use crate::features::{consume, copying, groups, lessons, produce, remote, timeline, transfers};
@@ -148,15 +148,6 @@ fn draw_central_area(
     }
 
     finish_key_requests(context.state);
-}
-
-/// Opens the palette for a search that no filter has taken, and discards the other unhandled requests.
-pub fn finish_key_requests(state: &mut UiState) {
-    if state.focus_filter && state.dialog.is_none() {
-        state.dialog = Some(DialogKind::Palette);
-        state.palette_only_finds = true;
-    }
-    state.clear_key_requests();
 }
 
 /// Draws the panel beside the view: an open form, else the lesson, else the inspector.

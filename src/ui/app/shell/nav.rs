@@ -11,8 +11,8 @@ use klar_widgets::input::file_drop::register_drop_target;
 use klar_widgets::theme::{self, ColorTheme, size, space};
 
 use super::followed_key;
-use super::views::MainView;
 use crate::context::ViewContext;
+use crate::context::main_view::MainView;
 use crate::context::state::{ClusterListRequest, SelectedItem, ViewKey};
 
 /// The views under their headings. The number keys follow `views::all` instead.

@@ -5,6 +5,7 @@ use egui::{Align2, Area, Button, CornerRadius, Frame, Id, Margin, Order, RichTex
 use klar_model::{Command, EventSeverity};
 use klar_query::format;
 use klar_widgets as widgets;
+use klar_widgets::notice_card::frame;
 use klar_widgets::theme::{self, ColorTheme, radius, size, space};
 
 use super::presenter::TIMELINE_HEIGHT;
@@ -65,14 +66,6 @@ pub fn draw_notices(ctx: &egui::Context, view: &mut ViewContext<'_>) {
             }
             draw_notice_cards(ui, view, width);
         });
-}
-
-pub fn frame(theme: &ColorTheme, edge: egui::Color32) -> Frame {
-    Frame::new()
-        .fill(theme.card)
-        .stroke(egui::Stroke::new(size::LINE, edge))
-        .corner_radius(CornerRadius::same(radius::CARD))
-        .inner_margin(Margin::symmetric(space::M as i8, space::S as i8))
 }
 
 fn undo_chips(ui: &mut Ui, view: &mut ViewContext<'_>, width: f32) {

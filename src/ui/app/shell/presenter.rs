@@ -19,12 +19,13 @@ use klar_widgets::theme::injections::CHIP_SHARE;
 use klar_widgets::theme::{self, ColorTheme, size, space};
 
 use super::actions::time_control::toggle_pause;
-use super::views::MainView;
 use super::{draw_central_area, draw_side_panel, topbar};
 use crate::components::armed_rules;
 use crate::context::ViewContext;
-use crate::context::state::{PLAYBACK_SLOWDOWNS, ViewKey};
-use crate::features::timeline::replay_actions::{last_failover, replay_from};
+use crate::context::main_view::MainView;
+use crate::context::replay::replay_from;
+use crate::context::state::{PLAYBACK_SLOWDOWNS, UiState, ViewKey};
+use crate::features::timeline::replay_actions::last_failover;
 use crate::features::{lessons, timeline};
 
 /// Height of the enlarged window, points.
@@ -252,4 +253,21 @@ fn draw_key_cap(ui: &mut Ui, key: &str) {
     let text = RichText::new(key).font(theme::heading()).color(theme.text);
     let cap = Button::new(text).fill(theme.card).stroke(theme.hairline());
     ui.add(cap.sense(Sense::hover()));
+}
+
+impl UiState {
+    /// Turns presenter mode on or off. Turning it on shows the lesson, or leaves the Start view for the cluster
+    /// diagram.
+    pub fn toggle_presenter_mode(&mut self) {
+        self.presenter.is_on ^= true;
+        if self.presenter.is_on {
+            self.close_panels();
+            self.presenter.marked_answer = 0;
+            if self.lessons.visible().is_some() {
+                self.show_lesson();
+            } else if self.view == ViewKey::Start {
+                self.go_to(ViewKey::Cluster);
+            }
+        }
+    }
 }

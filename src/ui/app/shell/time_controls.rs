@@ -7,6 +7,7 @@ use egui::{
 use klar_model::Command;
 use klar_query::time_control::{self, SLOWDOWNS};
 use klar_widgets as widgets;
+use klar_widgets::playback_icon::{PlaybackIcon, paint_icon};
 use klar_widgets::theme::{self, ColorTheme, size, space};
 
 use super::actions::time_control::toggle_pause;
@@ -20,14 +21,6 @@ pub const FULL_WIDTH: f32 = NARROW_WIDTH + SLIDER_WIDTH + 16.0;
 
 const SLIDER_WIDTH: f32 = 96.0;
 const ICON_SIZE: [f32; 2] = [22.0, 24.0];
-
-#[derive(Clone, Copy)]
-pub enum PlaybackIcon {
-    Pause,
-    Play,
-    Step,
-    Back,
-}
 
 /// Draws as many of the controls as fit into `room`.
 pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, room: f32) {
@@ -156,39 +149,4 @@ fn icon_button(ui: &mut Ui, icon: PlaybackIcon, enabled: bool, name: &str, key: 
     response.on_hover_text(format!(
         "{name} ({key} after a click in the Cluster diagram)"
     ))
-}
-
-pub fn paint_icon(ui: &Ui, icon: PlaybackIcon, at: Rect, ink: Color32) {
-    let painter = ui.painter();
-    let bar = |left: f32| {
-        let bar = Rect::from_min_size(pos2(left, at.top()), vec2(3.0, at.height()));
-        painter.rect_filled(bar, CornerRadius::same(1), ink);
-    };
-    let triangle = |from: f32, to: f32| {
-        let corners = vec![
-            pos2(from, at.top()),
-            pos2(to, at.center().y),
-            pos2(from, at.bottom()),
-        ];
-        painter.add(egui::Shape::convex_polygon(
-            corners,
-            ink,
-            egui::Stroke::NONE,
-        ));
-    };
-    match icon {
-        PlaybackIcon::Pause => {
-            bar(at.left() + 0.5);
-            bar(at.right() - 3.5);
-        }
-        PlaybackIcon::Play => triangle(at.left(), at.right()),
-        PlaybackIcon::Step => {
-            triangle(at.left(), at.right() - 3.0);
-            bar(at.right() - 2.0);
-        }
-        PlaybackIcon::Back => {
-            bar(at.left() - 1.0);
-            triangle(at.right(), at.left() + 3.0);
-        }
-    }
 }

@@ -7,6 +7,7 @@ use klar_app::App;
 use klar_app::context::state::{DialogKind, SelectedItem, ViewKey};
 use klar_base::ids::{BrokerId, Offset, PartitionIndex, Time};
 use klar_model::*;
+use klar_query::format;
 use klar_source::SnapshotSource as _;
 
 use crate::failover_story::LiveWindow;
@@ -329,8 +330,8 @@ fn lanes_have_text_descriptions_and_a_click_selects() {
     let p = &snapshot.topics[3].partitions[1];
     let lane = format!(
         "orders-1 on broker 3: leader, log end {}, high watermark {}, leader epoch 5",
-        klar_query::format::signed(p.log_end.0),
-        klar_query::format::signed(p.high_watermark.0)
+        format::signed(p.log_end.0),
+        format::signed(p.high_watermark.0)
     );
     window.get_by_label(&lane);
     window.get_by_label_contains("orders-1 on broker 1: in-sync");

@@ -6,6 +6,7 @@ use klar_app::context::state::{SelectedItem, ViewKey};
 use klar_app::features::cluster::fault_text::text;
 use klar_base::ids::{BrokerId, Offset, PartitionIndex, Time};
 use klar_model::*;
+use klar_query::format;
 use klar_widgets::theme::{cluster, size as measure, space};
 
 use crate::cluster::{palette, show};
@@ -220,8 +221,8 @@ fn lost_records_are_gaps_in_their_lanes_until_the_card_is_dismissed() {
     let end = snapshot.topics[0].partitions[0].log_end.0;
     let words = format!(
         "Partition 0: {} to {} lost.",
-        klar_query::format::signed(end - 60),
-        klar_query::format::signed(end - 14)
+        format::signed(end - 60),
+        format::signed(end - 14)
     );
     log_of(&mut window, "orders", SelectedItem::Nothing);
     for (dark, size) in themes_and_sizes() {

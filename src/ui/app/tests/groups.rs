@@ -10,6 +10,7 @@ use klar_base::ids::*;
 use klar_base::wall_clock::WallTime;
 use klar_diagnosis::{ResetRow, ResetTo};
 use klar_model::*;
+use klar_query::{format, undo};
 use klar_source::SnapshotSource as _;
 
 use crate::cluster::palette;
@@ -400,7 +401,7 @@ fn bands_show_who_owned_a_partition_when() {
     window.run();
     let band = window.get_by_label_contains("orders-2: c2 since");
     let label = band.accesskit_node().label().unwrap();
-    let left = klar_query::format::time_of_day(WallTime::from_ms(NOW_MS - LEFT_MS));
+    let left = format::time_of_day(WallTime::from_ms(NOW_MS - LEFT_MS));
     let left = left.rsplit_once('.').unwrap().0.to_owned();
     assert!(label.contains(&format!("then c1 since {left}")), "{label}");
     assert!(label.matches("c2 since").count() == 2, "{label}");
@@ -423,7 +424,7 @@ fn flags_have_accessibility_text() {
     let committed = |group: &str| {
         let group = snapshot.group(group).unwrap();
         let offset = group.offset("orders", PartitionIndex(1)).unwrap();
-        klar_query::format::signed(offset.committed.0)
+        format::signed(offset.committed.0)
     };
     let said = format!(
         "Partition 1: committed by billing {}, audit {}.",
@@ -501,11 +502,11 @@ fn a_reset_is_previewed_and_can_be_undone() {
     let snapshot = fixture.latest();
     let billing = snapshot.group("billing").unwrap();
     let at = |index: i32| billing.offset("orders", PartitionIndex(index)).unwrap();
-    let now = klar_query::format::signed(at(1).committed.0);
+    let now = format::signed(at(1).committed.0);
     let row = format!("orders-1: now {now}, becomes 128");
     window.get_by_label(&row);
     // The first partition stays where it is.
-    let first = klar_query::format::signed(at(0).committed.0);
+    let first = format::signed(at(0).committed.0);
     window
         .get_by_label(&format!("orders-0: now {first}, becomes 128"))
         .click();
@@ -638,7 +639,7 @@ fn a_reset_is_not_undone_while_the_group_has_members() {
         ..ClusterSnapshot::default()
     };
     let mut state = klar_app::context::state::UiState {
-        undo: Some(klar_query::undo::UndoOffer {
+        undo: Some(undo::UndoOffer {
             description: "Moved".into(),
             command: Command::CommitOffsets {
                 group: "billing".into(),
@@ -675,7 +676,7 @@ fn a_reset_is_not_undone_after_a_later_commit() {
     };
     let place = ("orders".to_owned(), PartitionIndex(0));
     let row = ResetRow::new(place, Some(Offset(40)), Offset(0), Offset(90)).to(&ResetTo::Earliest);
-    let undo = klar_query::undo::UndoOffer {
+    let undo = undo::UndoOffer {
         description: "Moved".into(),
         command: klar_app::features::groups::reset_form::undo_command(
             "billing",

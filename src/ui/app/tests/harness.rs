@@ -8,6 +8,7 @@ use egui_kittest::kittest::Queryable as _;
 use klar_app::App;
 use klar_app::context::state::{ThemeChoice, UiState, ViewKey};
 use klar_base::ids::Time;
+use klar_query::format;
 use klar_widgets::theme;
 
 use crate::fixture::{Fixture, NOW_MS};
@@ -57,7 +58,7 @@ fn history_ages_ms(fixture: &Fixture) -> Vec<i64> {
 
 /// Opens a window on `fixture`, changed by `setup` before its first frame.
 pub fn open(fixture: &Fixture, size: Vec2, dark: bool, setup: impl FnOnce(&mut UiState)) -> Window {
-    klar_query::format::use_utc();
+    format::use_utc();
     let mut app = App::new(Box::new(fixture.clone()), None).with_frozen_clock();
     for age_ms in history_ages_ms(fixture) {
         let ms = NOW_MS - age_ms;
@@ -91,7 +92,7 @@ pub fn window_drawn_by(
     dark: bool,
     draw: impl FnMut(&mut Ui, &mut App) + 'static,
 ) -> Window {
-    klar_query::format::use_utc();
+    format::use_utc();
     Harness::builder()
         .with_size(size)
         .with_theme(if dark { Theme::Dark } else { Theme::Light })

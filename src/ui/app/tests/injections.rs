@@ -4,11 +4,11 @@ use std::time::Duration;
 
 use egui::{Key, Modifiers, OutputCommand};
 use egui_kittest::kittest::{NodeT as _, Queryable as _};
+use klar_app::context::state::tabs::TrafficTab;
 use klar_app::context::state::{DialogKind, UiState, ViewKey};
 use klar_app::features::traffic::injection_form::{
     CheckedRule, FrequencyChoice, InjectionForm, ctl_arguments,
 };
-use klar_app::features::traffic::state::TrafficTab;
 use klar_base::ids::{BrokerId, Time};
 use klar_model::{
     ClusterSnapshot, Command, DetailLevel, InjectionRule, InjectionSnapshot, LinkSnapshot,
@@ -16,6 +16,7 @@ use klar_model::{
 };
 use klar_query::injections::prediction;
 use klar_source::SnapshotSource as _;
+use klar_widgets::theme;
 
 use crate::failover_story::{LiveWindow, orders_gen};
 use crate::fixture::{Fixture, NOW_MS};
@@ -84,7 +85,7 @@ fn the_dialog_fits_every_theme_and_size() {
 
 #[test]
 fn the_buttons_stay_in_the_smallest_window() {
-    let size = klar_widgets::theme::size::WINDOW_MIN.into();
+    let size = theme::size::WINDOW_MIN.into();
     let window = open(&Fixture::shop(), size, true, |state| {
         state.open_inject_dialog(&InjectionRule::preset("disk-full").broker(1));
     });

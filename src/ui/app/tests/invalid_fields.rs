@@ -9,8 +9,9 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use egui::{Event, Key, Modifiers, Role};
 use egui_kittest::kittest::{NodeT as _, Queryable as _};
 use egui_kittest::{Harness, Node};
-use klar_app::context::state::{DialogKind, FormPanel, OpenCluster, TopicTab, UiState};
-use klar_app::features::copying::state::CopyDialogMode;
+use klar_app::context::state::{
+    CopyDialogMode, DialogKind, FormPanel, OpenCluster, TopicTab, UiState,
+};
 use klar_app::features::schemas::draft::SchemaDraft;
 use klar_base::ids::{Offset, PartitionIndex};
 use klar_connection::{ClusterAccess, parse_addresses};

@@ -6,8 +6,9 @@ use egui::{Event, Key, Modifiers};
 use egui_kittest::kittest::Queryable as _;
 use klar_app::App;
 use klar_app::context::shortcut_scope::ShortcutScope;
-use klar_app::context::state::{DialogKind, FormPanel, SelectedItem, TopicTab, UiState, ViewKey};
-use klar_app::features::copying::state::CopyDialogMode;
+use klar_app::context::state::{
+    CopyDialogMode, DialogKind, FormPanel, SelectedItem, TopicTab, UiState, ViewKey,
+};
 use klar_base::ids::{BrokerId, PartitionIndex, ProducerId};
 use klar_model::{Command, LinkSnapshot};
 

@@ -8,6 +8,7 @@ use egui_kittest::kittest::Queryable;
 use klar_app::context::state::{DialogKind, SelectedItem};
 use klar_base::ids::{BrokerId, Offset, PartitionIndex};
 use klar_model::*;
+use klar_query::{format, replicas};
 use klar_source::SnapshotSource as _;
 
 use crate::cluster::{healthy, palette, show};
@@ -124,7 +125,7 @@ fn a_replica_dropped_on_another_broker_is_moved_once_its_preview_is_confirmed() 
 fn fixture_end(fixture: &Fixture) -> String {
     let snapshot = fixture.latest();
     let p = &snapshot.topics[0].partitions[0];
-    klar_query::format::count((p.log_end - p.log_start).unsigned_abs())
+    format::count((p.log_end - p.log_start).unsigned_abs())
 }
 
 #[test]
@@ -310,7 +311,7 @@ fn a_real_replica_moves_and_comes_back() {
     stage.wait_for_text(&format!("orders-0 on broker {spare}: leader"));
     let acked = stage.source.latest().producers[0].acked;
     stage.wait_until("writes to the new leader", |p| p.producers[0].acked > acked);
-    let now = klar_query::replicas::brokers_text(&after);
+    let now = replicas::brokers_text(&after);
     stage.click(&format!("Undo: Moved orders-0 to {now}"));
     stage.wait_until("the way back", |p| held(p) == before && in_sync(p) == 3);
     assert_eq!(stage.source.latest().producers[0].failed, 0);

@@ -8,6 +8,7 @@ use klar_app::context::state::{ThemeChoice, UiPreferences};
 use klar_app::desktop::settings::SettingsFile;
 use klar_app::features::lessons::state::ALL_LESSONS;
 use klar_model::FormatChoice;
+use klar_widgets::theme;
 use serde_json::Value;
 
 fn settings_of(release: &str) -> PathBuf {
@@ -67,6 +68,6 @@ fn a_cluster_that_732e46f_saved_is_found() {
 #[test]
 fn settings_of_732e46f_get_the_collapsed_timeline() {
     let preferences = SettingsFile::open(Some(settings_of("732e46f"))).remembered();
-    let collapsed = klar_widgets::theme::size::TIMELINE_LINE;
+    let collapsed = theme::size::TIMELINE_LINE;
     assert_eq!(preferences.shown_timeline_height(), collapsed);
 }

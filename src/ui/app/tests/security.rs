@@ -4,9 +4,10 @@ use std::sync::Arc;
 
 use egui::Key;
 use egui_kittest::kittest::Queryable as _;
+use klar_app::context::state::selection::SecurityItem;
+use klar_app::context::state::tabs::SecurityTab;
 use klar_app::context::state::{ClientsTab, DialogKind, SelectedItem, ViewKey};
 use klar_app::features::security::forms::{AclForm, QuotaForm};
-use klar_app::features::security::state::{SecurityItem, SecurityTab};
 use klar_base::ids::*;
 use klar_model::*;
 use klar_query::security::{DenialRemedy, plaintext_bootstrap};

@@ -3,6 +3,7 @@
 use egui_kittest::kittest::Queryable;
 use klar_base::ids::BrokerId;
 use klar_model::{ClusterSnapshot, Command, HeldMessage, PaceSnapshot};
+use klar_query::time_control;
 use klar_source::SnapshotSource as _;
 
 use crate::cluster::{healthy, orders, palette, show};
@@ -52,7 +53,7 @@ fn the_speed_slider_is_there_in_every_size_whatever_the_clusters_health() {
         ..PaceSnapshot::default()
     };
     for fixture in [at_pace(slow), crate::three_brokers::shop()] {
-        let speed = klar_query::time_control::speed_label(fixture.latest().pace.slowdown);
+        let speed = time_control::speed_label(fixture.latest().pace.slowdown);
         for size in SIZES {
             let window = open(&fixture, size, true, |_| {});
             window.get_by_role_and_label(egui::accesskit::Role::Slider, &format!("Speed {speed}"));
@@ -97,7 +98,7 @@ fn the_banner_names_clients_unaffected_by_slow_time_while_it_fits() {
         ..PaceSnapshot::default()
     };
     let snapshot = at_pace(pace).latest();
-    let (_, [full, shorter]) = klar_query::time_control::status_text(&snapshot).unwrap();
+    let (_, [full, shorter]) = time_control::status_text(&snapshot).unwrap();
     assert_eq!(
         full,
         "2 messages waiting, next: Fetch v18 from broker 2 to broker 1 · 2 external clients run in real time and may \

@@ -9,6 +9,7 @@ use klar_base::ids::{BrokerId, PartitionIndex};
 use klar_base::wall_clock::WallTime;
 use klar_diagnosis::EventSubject;
 use klar_model::{ClusterEvent, ClusterSnapshot, EventCategory, EventKind};
+use klar_query::format;
 use klar_source::SnapshotSource as _;
 
 use crate::fixture::Fixture;
@@ -54,7 +55,7 @@ fn events_after_a_pause_are_dated_by_the_wall_clock() {
     window.run();
 
     let cluster_ms = fixture.latest().events.last().unwrap().time.as_ms();
-    let shown = |ms| klar_query::format::time_of_day(WallTime::from_ms(ms));
+    let shown = |ms| format::time_of_day(WallTime::from_ms(ms));
     assert_ne!(rows_containing(&window, &shown(cluster_ms + 61_234)), 0);
     assert_eq!(rows_containing(&window, &shown(cluster_ms)), 0);
 }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use egui::Rect;
 use egui_kittest::kittest::Queryable as _;
 use klar_app::context::state::UiState;
-use klar_app::features::traffic::state::TrafficTab;
+use klar_app::context::state::tabs::TrafficTab;
 use klar_base::ids::{BrokerId, Time};
 use klar_model::*;
 

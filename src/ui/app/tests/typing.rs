@@ -3,11 +3,10 @@
 use egui::{Event, Key, Modifiers, Role, Shape};
 use egui_kittest::kittest::Queryable as _;
 use klar_app::context::shortcut_scope::ShortcutScope;
+use klar_app::context::state::tabs::{SecurityTab, TrafficTab};
 use klar_app::context::state::{
     BrokerTab, ClientsTab, DialogKind, GroupTab, SelectedItem, TopicTab, UiState, ViewKey,
 };
-use klar_app::features::security::state::SecurityTab;
-use klar_app::features::traffic::state::TrafficTab;
 use klar_base::ids::{BrokerId, PartitionIndex};
 use klar_model::{Command, LinkSnapshot};
 use klar_widgets::theme::ColorTheme;

@@ -1,5 +1,6 @@
 //! Which commands for a remote cluster's schema registry need a typed name, and what they change.
 
+use klar_model::{Command, RegistryCommand};
 use klar_model::{CompatibilityLevel, RegistrySnapshot};
 
 use super::{ConfirmedResourceKind, DestructivePreview, row};
@@ -80,3 +81,12 @@ pub(super) fn delete(
 
 pub const SOFT_DELETE_WARNING: &str = "Existing records can still be decoded, because the registry keeps each schema under its id. \
 Producers that look up a deleted version will fail, unless they register it again.";
+
+/// The command that deletes this version, or all of them.
+pub fn command(subject: &str, version: Option<i32>) -> Command {
+    Command::Registry(RegistryCommand::Delete {
+        subject: subject.to_owned(),
+        version,
+        permanent: false,
+    })
+}

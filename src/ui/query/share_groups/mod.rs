@@ -12,6 +12,7 @@ use klar_model::{
     ClusterSnapshot, GroupMember, GroupOffset, GroupSnapshot, GroupType, ShareGroupSnapshot,
     ShareMemberSnapshot, SharePartitionSnapshot,
 };
+use klar_model::{Command, ShareCommand};
 
 pub use self::members::{
     BEHAVIOURS, MemberCondition, ShareMemberRow, behaviour_label, counts_text, has_lost_its_locks,
@@ -21,6 +22,7 @@ pub use self::records::{RecordLock, RecordPhase, ShareGroupRecord, seconds_text}
 pub use self::settings::{
     AUTO_OFFSET_RESET, DeadLetterProblem, config_values, dead_letter_problem, setting_choices,
 };
+use crate::consumers::share_command;
 use crate::empty_state::{EmptyState, EmptyStateRemedy};
 use crate::format;
 use crate::groups::state_label;
@@ -185,4 +187,11 @@ pub fn group_with_offsets(snapshot: &ClusterSnapshot, name: &str) -> Option<Arc<
         offsets: group.partitions.iter().filter_map(offset).collect(),
         pending: Vec::new(),
     }))
+}
+
+pub fn delete_share_offsets_command(group: &str, topic: &str) -> Command {
+    share_command(ShareCommand::DeleteOffsets {
+        group: group.to_owned(),
+        topics: vec![topic.to_owned()],
+    })
 }

@@ -2,6 +2,7 @@
 //!
 //! These are plain values without egui. Every validation error names the field and what is wrong with it.
 
+pub mod compression;
 pub mod create_topic;
 pub mod filter_check;
 pub mod subjects;

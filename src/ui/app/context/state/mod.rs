@@ -3,31 +3,40 @@
 //! Views change it through their `ViewContext`.
 
 mod clusters;
+mod dialog_kind;
 mod fault_cards;
+mod following;
+mod lesson_status;
+pub mod location;
+mod navigation;
 pub mod notices;
 mod playback_position;
 mod preferences;
 mod presenter;
 mod problems;
 mod record_colours;
-mod selection;
+pub mod selection;
 mod share_groups;
-mod tabs;
+mod subjects;
+pub mod tabs;
+mod traffic_filter;
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 use klar_base::ids::{BrokerId, PartitionIndex, ProducerId, Time};
 use klar_diagnosis::EventFilter;
+use klar_model::TopicFormats;
 use klar_model::{BrowseQuery, ClusterSnapshot, Command, CommandId, ProduceOne};
 use klar_query::any_group::AnyGroup;
 use klar_query::key_colours::KeyPalette;
 use klar_query::reassignment::{self, TrackedReassignment};
 use klar_query::scenes::DemoScene;
-use klar_query::undo::{self, UndoOffer};
+use klar_query::undo::UndoOffer;
 use klar_widgets::input::click_guard::DuplicateCommandFilter;
 
 pub use self::clusters::{ClusterListRequest, OpenCluster};
+pub use self::dialog_kind::{CopyDialogMode, DialogKind, ImageKind};
 pub use self::fault_cards::FaultCards;
 pub use self::playback_position::{PLAYBACK_SLOWDOWNS, PlaybackPosition};
 pub use self::preferences::*;
@@ -35,115 +44,23 @@ pub use self::presenter::PresenterState;
 pub use self::problems::ProblemListState;
 pub use self::record_colours::RecordColoursState;
 pub use self::selection::SelectedItem;
-pub use self::share_groups::{ShareGroupTab, ShareGroupViewState};
-pub use self::tabs::{BrokerTab, ClientsTab, ClusterTab, GroupTab};
+pub use self::share_groups::ShareGroupViewState;
+use self::subjects::SchemasState;
+pub use self::tabs::{BrokerTab, ClientsTab, ClusterTab, GroupTab, ShareGroupTab};
 use super::sent_command::SentCommand;
 use super::shortcut_scope::ShortcutScope;
 use crate::features::cluster::featured_topic::FeaturedTopic;
 use crate::features::consume::form::ConsumeForm;
-use crate::features::copying::state::{CopyDialogMode, CopyList};
+use crate::features::copying::state::CopyList;
 use crate::features::flow::state::FlowViewState;
 use crate::features::groups::reset_form::{OffsetResetForm, ResetStrategy};
 use crate::features::lessons;
 use crate::features::lessons::state::LessonController;
 use crate::features::produce::form::{ProduceForm, ProduceMode};
 use crate::features::records::state::RecordBrowserState;
-use crate::features::schemas::state::SchemasState;
 use crate::features::security::state::SecurityViewState;
 use crate::features::traffic::injection_form::InjectionForm;
 use crate::features::traffic::state::TrafficViewState;
-
-/// The dialog that is shown over the views.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum DialogKind {
-    /// Search over topics, brokers and every action.
-    Palette,
-    /// All shortcuts.
-    Shortcuts,
-    /// Bootstrap string and client snippets.
-    Connect,
-    /// The running lesson as programs for real clients.
-    LessonCode,
-    /// The list of clusters or one of its forms. The window draws it above this cluster's views.
-    Clusters,
-    /// The glossary entry of this term.
-    Glossary(&'static str),
-    /// A new topic's name, partitions and settings.
-    CreateTopic,
-    /// More partitions for this topic.
-    AddPartitions(String),
-    /// Confirms deleting every record of this topic.
-    EmptyTopic(String),
-    /// Confirms deleting this topic's expired segments now.
-    ApplyRetention(String),
-    /// Confirms compacting this topic now.
-    CompactNow(String),
-    /// This topic's configuration.
-    /// Chooses this partition's replicas, starting from these brokers.
-    Reassign(String, PartitionIndex, Vec<BrokerId>),
-    /// Chooses this partition's leader.
-    MoveLeader(String, PartitionIndex),
-    /// Previews the moves that spread the replicas evenly.
-    SpreadReplicas,
-    /// Previews more replicas for the partitions that have only one.
-    ReplicateTopics,
-    /// Imports a file into a topic; both can also be chosen in the dialog.
-    ImportRecords(Option<PathBuf>, Option<String>),
-    /// Exports this topic's records, or the matches of this search.
-    ExportRecords(String, Option<Box<BrowseQuery>>),
-    /// Chooses how this topic's keys and values are decoded.
-    TopicFormats(String),
-    /// A copy between two clusters.
-    Copy(CopyDialogMode),
-    /// Exports the events that the timeline shows.
-    ExportEvents,
-    /// Saves the requests that the Traffic view lists.
-    SaveCapture,
-    /// Saves the snapshots of the last minutes.
-    SaveRecording,
-    SaveImage(ImageKind),
-    /// A start file to apply.
-    OpenStartFile,
-    /// A start file to write.
-    SaveStartFile,
-    /// Arms the injection rule that [`UiState::injection_form`] describes.
-    Inject,
-    /// Confirms a power loss, which discards everything that is not synced.
-    PowerLoss,
-    /// Confirms removing this broker from the cluster.
-    RemoveBroker(BrokerId),
-    /// Confirms deleting this group with its offsets.
-    DeleteGroup(String),
-    /// Asks for a name before [`UiState::awaiting_confirmation`] is sent to the remote cluster with this bootstrap
-    /// string.
-    ConfirmDestructive(String),
-    /// Asks for how long a remote cluster may be changed.
-    Unlock,
-    /// Confirms deleting a group's committed offset for a partition.
-    DeleteOffset(String, String, PartitionIndex),
-    /// Confirms deleting this share group's state of this topic.
-    DeleteShareOffsets(String, String),
-    /// Confirms aborting the transaction of this transactional id.
-    AbortTransaction(String),
-    /// Confirms aborting this producer's hanging transaction.
-    AbortHanging(ProducerId),
-    /// Confirms deleting this version of a subject, or all of them.
-    DeleteSchema(String, Option<i32>),
-    AddAcl,
-    AddUser,
-    AddQuota,
-    /// Confirms deleting this user.
-    DeleteUser(String),
-}
-
-/// What is saved as an image.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum ImageKind {
-    /// The cluster diagram, as a PNG.
-    Diagram,
-    /// The last failover, as an animated GIF.
-    Failover,
-}
 
 /// A form that takes the inspector's place.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -274,30 +191,6 @@ impl UiState {
         (self.attachment.as_ref()).is_some_and(|status| status.detached.is_some())
     }
 
-    /// Shows a view.
-    pub fn go_to(&mut self, view: ViewKey) {
-        self.view = view;
-        if view != ViewKey::Traffic && self.selected_request().is_some() {
-            // Its details exist only while the traffic is watched, which makes the brokers trace at full rate.
-            self.selection = SelectedItem::Nothing;
-        }
-        if view != ViewKey::Start {
-            self.preferences.view = view;
-        }
-    }
-
-    /// Tracks the command that loads or removes a demo scene.
-    pub fn await_scene(&mut self, scene: &'static DemoScene, command: CommandId) {
-        self.scene_sent = Some((scene, SentCommand::new(command)));
-    }
-
-    /// Selects something without leaving the view. An open form panel closes, keeping its input, so that the inspector
-    /// shows the selection.
-    pub fn select(&mut self, selection: SelectedItem) {
-        self.selection = selection;
-        self.close_panels();
-    }
-
     /// Shows a moment of the past. Form panels close and keep their input.
     pub fn show_past(&mut self, position: PlaybackPosition) {
         self.close_panels();
@@ -339,86 +232,11 @@ impl UiState {
         }
     }
 
-    /// Once a demo scene has loaded, shows the cluster and offers to undo it.
-    fn observe_scene_command(&mut self, now: Time, snapshot: &ClusterSnapshot) {
-        let Some((scene, sent)) = &mut self.scene_sent else {
-            return;
-        };
-        sent.observe(snapshot);
-        if sent.is_pending() && !sent.is_missed(snapshot) {
-            return;
-        }
-        let is_filled_in = sent.failure().is_none() && scene.is_there(snapshot);
-        let undo = is_filled_in.then(|| UndoOffer {
-            description: format!("Loaded {}", scene.name),
-            command: scene.remove_command(),
-            expires_at: now.plus_ms(undo::SCENE_MS),
-            reset_rows: Vec::new(),
-        });
-        self.scene_sent = None;
-        if undo.is_some() {
-            self.undo = undo;
-            self.leave_start();
-        }
-    }
-
-    /// Switches from the Start view to the Cluster view, after the user has put something into the cluster.
-    pub fn leave_start(&mut self) {
-        if self.view == ViewKey::Start {
-            self.open_broker = None;
-            self.go_to(ViewKey::Cluster);
-        }
-    }
-
     /// Discards this frame's unhandled key requests, which would otherwise act on another view later.
     pub fn clear_key_requests(&mut self) {
         self.focus_filter = false;
         self.lane_move = None;
         self.row_step = 0;
-    }
-
-    /// Opens a topic's page and selects the topic, or keeps what is selected inside it.
-    pub fn open_topic(&mut self, topic: &str) {
-        self.go_to(ViewKey::Topics);
-        self.topic_to_open = None;
-        self.record_browser.shows_all_topics = false;
-        self.open_topic = Some(topic.to_owned());
-        if self.selection.topic() != Some(topic) {
-            self.selection = SelectedItem::Topic(topic.to_owned());
-        }
-    }
-
-    /// Opens a broker's page and selects the broker.
-    pub fn open_broker(&mut self, broker: BrokerId) {
-        self.go_to(ViewKey::Cluster);
-        self.open_broker = Some(broker);
-        self.select(SelectedItem::Broker(broker));
-    }
-
-    /// Opens a group's page and selects the group, or keeps what is selected inside it.
-    pub fn open_group(&mut self, group: &str) {
-        self.go_to(ViewKey::Groups);
-        self.open_group = Some(group.to_owned());
-        if self.selection.group() != Some(group) {
-            self.select(SelectedItem::Group(group.to_owned()));
-        }
-    }
-
-    /// Shows the transactions of the whole cluster.
-    pub fn open_transactions(&mut self) {
-        self.go_to(ViewKey::Clients);
-        self.clients_tab = ClientsTab::Transactions;
-    }
-
-    /// Opens a tab of a topic's page and keeps what is selected, wherever that is.
-    pub fn open_tab(&mut self, topic: &str, tab: TopicTab) {
-        self.go_to(ViewKey::Topics);
-        let selection = self.selection.clone();
-        self.open_topic(topic);
-        self.selection = selection;
-        let mut choices = self.topic_options(topic);
-        choices.tab = tab;
-        self.set_topic_options(topic, choices);
     }
 
     /// Whether something visible shows how long a transaction has been open.
@@ -434,50 +252,6 @@ impl UiState {
         }
     }
 
-    /// Opens the offset reset panel, with the last input if it is for the same group.
-    pub fn open_reset(&mut self, group: &str) {
-        if self.reset.group != group {
-            self.reset = OffsetResetForm::for_group(group);
-        }
-        self.show_form(FormPanel::Reset);
-    }
-
-    /// Opens the offset reset panel, set to the earliest offsets.
-    pub fn open_reset_to_start(&mut self, group: &str) {
-        self.open_reset(group);
-        self.reset.strategy = ResetStrategy::Earliest;
-    }
-
-    /// Opens the produce panel on the topic that is open or selected, with what is typed in it.
-    pub fn open_produce_panel(&mut self) {
-        let topic = self.open_topic.as_deref().or(self.selection.topic());
-        match topic.map(str::to_owned) {
-            Some(topic) => self.produce_into(&topic),
-            None => self.show_produce_panel(),
-        }
-    }
-
-    /// Opens the produce panel on this topic, with what is typed in it.
-    pub fn produce_into(&mut self, topic: &str) {
-        self.produce.set_topic(topic);
-        self.show_produce_panel();
-    }
-
-    /// Opens the produce panel for a stream of records in transactions.
-    pub fn write_in_transactions(&mut self, topic: Option<&str>) {
-        match topic {
-            Some(topic) => self.produce_into(topic),
-            None => self.open_produce_panel(),
-        }
-        self.produce.mode = ProduceMode::AtRate;
-        self.produce.transactions.enabled = true;
-    }
-
-    fn show_produce_panel(&mut self) {
-        self.show_form(FormPanel::Produce);
-        self.focus_produce = true;
-    }
-
     /// Opens a form panel and directs the following keys to it, wherever the last click was.
     fn show_form(&mut self, panel: FormPanel) {
         self.form_panel = Some(panel);
@@ -487,125 +261,6 @@ impl UiState {
 
     pub fn shows_form_panel(&self) -> bool {
         self.form_panel.is_some() && (self.preferences.inspector_open || self.presenter.is_on)
-    }
-
-    /// Opens the produce panel filled with this record.
-    pub fn open_produce(&mut self, record: ProduceOne) {
-        self.produce.load_record(record);
-        self.produce_sent = None;
-        self.show_produce_panel();
-    }
-
-    /// Opens the consume panel, prefilled with the open or selected group or topic if there is one.
-    pub fn open_consume_panel(&mut self, snapshot: &ClusterSnapshot) {
-        let group = self.open_group.as_deref().or(self.selection.group());
-        let group = group.filter(|_| self.view == ViewKey::Groups);
-        let topic = self.open_topic.as_deref().or(self.selection.topic());
-        if let Some(group) = group.and_then(|group| AnyGroup::find(snapshot, group)) {
-            self.consume.prefill_for_group(group);
-        } else if let Some(topic) = topic.map(str::to_owned) {
-            self.consume.prefill_for_topic(&topic);
-        }
-        self.show_consume_panel();
-    }
-
-    /// Opens the consume panel on this topic.
-    pub fn consume_from(&mut self, topic: &str) {
-        self.consume.prefill_for_topic(topic);
-        self.show_consume_panel();
-    }
-
-    /// Opens the consume panel for one more member of this group.
-    pub fn add_member(&mut self, snapshot: &ClusterSnapshot, group: &str) {
-        if let Some(group) = AnyGroup::find(snapshot, group) {
-            self.consume.prefill_for_group(group);
-        }
-        self.show_consume_panel();
-    }
-
-    fn show_consume_panel(&mut self) {
-        self.show_form(FormPanel::Consume);
-        self.consume_sent = None;
-    }
-
-    /// Turns presenter mode on or off. Turning it on shows the lesson, or leaves the Start view for the cluster
-    /// diagram.
-    pub fn toggle_presenter_mode(&mut self) {
-        self.presenter.is_on ^= true;
-        if self.presenter.is_on {
-            self.close_panels();
-            self.presenter.marked_answer = 0;
-            if self.lessons.visible().is_some() {
-                self.show_lesson();
-            } else if self.view == ViewKey::Start {
-                self.go_to(ViewKey::Cluster);
-            }
-        }
-    }
-
-    /// Handles `Esc`: stops following a key, else closes the dialog or form panel, else ends presenter mode, else goes
-    /// up one level.
-    pub fn navigate_up(&mut self) {
-        if self.go_up_in_flow() || self.key_palette.unfollow() {
-            return;
-        }
-        if self.dialog.take().is_some() | self.close_panels() {
-            return;
-        }
-        if std::mem::take(&mut self.presenter.is_on) {
-            return;
-        }
-        if self.view == ViewKey::Schemas && self.schemas.go_up() {
-            return;
-        }
-        if self.view == ViewKey::Topics && std::mem::take(&mut self.record_browser.shows_all_topics)
-        {
-            return;
-        }
-        if let Some(broker) = self.open_broker.filter(|_| self.view == ViewKey::Cluster) {
-            self.leave_broker(broker);
-            return;
-        }
-        if let Some(group) = self.open_group.clone()
-            && self.view == ViewKey::Groups
-        {
-            self.leave_group(group);
-            return;
-        }
-        if let Some(topic) = &self.open_topic
-            && self.view == ViewKey::Topics
-            && self.selection.is_transaction()
-        {
-            self.selection = SelectedItem::Topic(topic.clone());
-            return;
-        }
-        match self.selection.parent() {
-            SelectedItem::Nothing if self.open_topic.is_some() && self.view == ViewKey::Topics => {
-                self.open_topic = None;
-                self.selection = SelectedItem::Nothing;
-            }
-            above => self.selection = above,
-        }
-    }
-
-    /// Goes up from a selection on a broker's page to the broker, and from there to the diagram, where it stays
-    /// selected.
-    fn leave_broker(&mut self, broker: BrokerId) {
-        if self.selection == SelectedItem::Broker(broker) {
-            self.open_broker = None
-        } else {
-            self.selection = SelectedItem::Broker(broker)
-        }
-    }
-
-    /// Goes up from a selection on a group's page to the group, and from there to the list, where it stays selected.
-    fn leave_group(&mut self, group: String) {
-        let group_selection = SelectedItem::Group(group);
-        if self.selection == group_selection {
-            self.open_group = None
-        } else {
-            self.selection = group_selection
-        }
     }
 
     /// The saved view options of `topic`, or the defaults.
@@ -640,6 +295,25 @@ impl UiState {
             };
             kept.remove(&other);
         }
+    }
+}
+
+pub fn cluster_key(snapshot: &ClusterSnapshot) -> &str {
+    if snapshot.cluster_id.is_empty() {
+        &snapshot.bootstrap
+    } else {
+        &snapshot.cluster_id
+    }
+}
+
+impl UiState {
+    /// The formats that were chosen for a topic in this window, or else those that the cluster uses.
+    pub fn topic_formats(&self, snapshot: &ClusterSnapshot, topic: &str) -> TopicFormats {
+        let mut saved = self.preferences.topic_formats.iter();
+        let saved = saved.find(|one| one.topic == topic && one.cluster == cluster_key(snapshot));
+        let formats = saved.map(|saved| &saved.formats);
+        let formats = formats.or(snapshot.topic_formats.get(topic));
+        formats.cloned().unwrap_or_default()
     }
 }
 

@@ -10,7 +10,7 @@ use klar_widgets::lane::viewport::LaneAlignment;
 use klar_widgets::theme::size;
 use serde::{Deserialize, Serialize};
 
-use crate::features::lessons::leftovers::{LessonLeftovers, MAX_CLUSTERS_WITH_LEFTOVERS};
+use crate::features::lessons::leftovers::LessonLeftovers;
 use crate::features::lessons::progress::SavedAnswer;
 
 /// Identifies a view.
@@ -214,3 +214,6 @@ pub enum TopicTab {
     Schema,
     Config,
 }
+
+/// The maximum number of clusters whose leftovers are saved.
+pub const MAX_CLUSTERS_WITH_LEFTOVERS: usize = 8;

@@ -2,9 +2,12 @@
 
 use klar_base::ids::{BrokerId, ConnectionId, Offset, PartitionIndex, ProducerId, Time};
 use klar_diagnosis::EventSubject;
+use klar_diagnosis::flow::FlowGraph;
+use klar_model::{AclBinding, QuotaEntity};
 use klar_model::{ClusterEvent, ClusterSnapshot, EventCategory, RequestSelection};
 use klar_query::any_group::AnyGroup;
 use klar_query::consumers::AnyConsumer;
+use klar_query::flow_nodes::{FlowNodeId, GraphIndex};
 use klar_query::glossary::ExampleContext;
 
 use super::{UiState, ViewKey};
@@ -293,4 +296,51 @@ impl UiState {
             (None, _) => {}
         }
     }
+}
+
+impl SelectedItem {
+    pub fn of_flow_node(id: FlowNodeId) -> SelectedItem {
+        match id {
+            FlowNodeId::Application(id) => SelectedItem::Application(id),
+            FlowNodeId::Topic(name) => SelectedItem::Topic(name),
+        }
+    }
+
+    /// The node of the Flow view that this item is or belongs to.
+    pub fn flow_node(&self, graph: &FlowGraph) -> Option<FlowNodeId> {
+        let mut applications = graph.applications.iter();
+        let application = match self {
+            SelectedItem::Application(id) => graph.application_index(id),
+            SelectedItem::Group(group) | SelectedItem::Member(group, _) => {
+                graph.application_of_group(group)
+            }
+            SelectedItem::Connection(broker, id) => graph.application_of_connection(*broker, *id),
+            SelectedItem::Producer(id) => {
+                applications.position(|one| one.own_producers.contains(id))
+            }
+            SelectedItem::Consumer(id) => {
+                applications.position(|one| one.own_consumers.contains(id))
+            }
+            _ => return Some(FlowNodeId::Topic(self.topic()?.to_owned())),
+        };
+        Some(GraphIndex::Application(application?).id(graph))
+    }
+}
+
+impl UiState {
+    pub fn selected_request(&self) -> Option<&RequestSelection> {
+        match &self.selection {
+            SelectedItem::Request(request) => Some(request),
+            _ => None,
+        }
+    }
+}
+
+/// A row of the ACLs, users or quotas.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum SecurityItem {
+    Acl(AclBinding),
+    User(String),
+    /// The entity and the quota's key.
+    Quota(QuotaEntity, String),
 }

@@ -4,15 +4,7 @@ use std::collections::BTreeMap;
 
 use klar_model::{NamedPartition, ShareBehaviour};
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub enum ShareGroupTab {
-    #[default]
-    Records,
-    Partitions,
-    Members,
-    Archived,
-    Config,
-}
+use super::ShareGroupTab;
 
 #[derive(Debug, Clone, Default)]
 pub struct ShareGroupViewState {

@@ -38,3 +38,37 @@ pub enum GroupTab {
     Offsets,
     Rebalances,
 }
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum SecurityTab {
+    Denials,
+    Acls,
+    Users,
+    Quotas,
+    Listeners,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub enum TrafficTab {
+    #[default]
+    Requests,
+    Sequence,
+    Injections,
+}
+
+impl TrafficTab {
+    /// Whether the filter and the pause apply to it.
+    pub fn shows_requests(self) -> bool {
+        matches!(self, TrafficTab::Requests | TrafficTab::Sequence)
+    }
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub enum ShareGroupTab {
+    #[default]
+    Records,
+    Partitions,
+    Members,
+    Archived,
+    Config,
+}

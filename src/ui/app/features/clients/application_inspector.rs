@@ -1,13 +1,13 @@
 //! An application's facts: what it is, how it was recognised, its problems, and what it reads and writes.
 
 use egui::Ui;
+use klar_query::flow_nodes::GraphIndex;
 use klar_query::format;
 use klar_widgets::theme::{self, ColorTheme};
 use klar_widgets::{self as widgets, header, missing_item_panel};
 
+use crate::components::flow_neighbours;
 use crate::context::ViewContext;
-use crate::features::flow;
-use crate::features::flow::diagram::GraphIndex;
 
 /// The most ids or groups of one kind that are listed.
 const MAX_LISTED_IDS: usize = 5;
@@ -50,7 +50,7 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, id: &str) {
     if view.profile().knows_requests {
         widgets::small_wrapped(ui, application.joined_by.explanation());
     }
-    flow::inspector::draw_connections(ui, view, &graph, GraphIndex::Application(index));
+    flow_neighbours::draw_connections(ui, view, &graph, GraphIndex::Application(index));
 }
 
 fn listed(ids: &[String]) -> String {

@@ -12,14 +12,14 @@ use klar_query::snippets::{DEFAULT_TOPIC, SNIPPETS};
 use klar_widgets as widgets;
 use klar_widgets::theme::{self, ColorTheme, radius, space};
 
+use crate::components::registry_address::copy_address;
+use crate::components::sample_program::{draw_code, draw_install_hint, snippet_index};
 use crate::context::ViewContext;
-use crate::features::schemas::actions::copy_address;
 
 /// The height of two listeners, in points. A longer list scrolls.
 const LISTENERS_HEIGHT: f32 = 208.0;
 /// The height of everything in the window other than the program, in points.
 const CHROME_HEIGHT: f32 = 494.0;
-const CODE_MIN_HEIGHT: f32 = 120.0;
 const CODE_MAX_HEIGHT: f32 = 320.0;
 const LISTENER_CHOICE_WIDTH: f32 = 200.0;
 
@@ -198,45 +198,4 @@ fn draw_route(ui: &mut Ui, view: &mut ViewContext<'_>, route: Route, place: Clie
             widgets::muted(ui, why);
         }
     }
-}
-
-/// Says how to get the client with this name.
-pub fn draw_install_hint(ui: &mut Ui, client: &str) {
-    let install = SNIPPETS[snippet_index(client)].install;
-    ui.horizontal(|ui| {
-        widgets::muted(ui, "Install");
-        ui.add(Label::new(RichText::new(install).font(theme::mono())).selectable(true));
-    });
-}
-
-/// Draws a program, which scrolls if it needs more than `height`.
-pub fn draw_code(ui: &mut Ui, program: &str, height: f32) {
-    let theme = ColorTheme::of(ui);
-    Frame::new()
-        .fill(theme.window)
-        .stroke(theme.hairline())
-        .corner_radius(CornerRadius::same(radius::CONTROL))
-        .inner_margin(Margin::same(space::M as i8))
-        .show(ui, |ui| {
-            // Every language gets the same height, so that the buttons stay in place and inside the window.
-            let height = height.max(CODE_MIN_HEIGHT);
-            ScrollArea::vertical()
-                .max_height(height)
-                .min_scrolled_height(height)
-                .auto_shrink([false, false])
-                .show(ui, |ui| {
-                    ui.add(
-                        Label::new(RichText::new(program).font(theme::mono()).color(theme.text))
-                            .wrap()
-                            .selectable(true),
-                    );
-                });
-        });
-}
-
-fn snippet_index(name: &str) -> usize {
-    SNIPPETS
-        .iter()
-        .position(|snippet| snippet.name == name)
-        .unwrap_or(0)
 }

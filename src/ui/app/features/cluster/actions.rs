@@ -5,9 +5,9 @@ use egui::Key;
 use super::fault_text;
 use super::tile_focus::tiles_have_focus;
 use crate::context::ViewContext;
+use crate::context::action::UiAction;
 use crate::context::shortcut::KeyShortcut;
 use crate::context::state::{BrokerTab, ClusterTab, SelectedItem};
-use crate::shell::actions::UiAction;
 
 /// An action that shows a tab.
 macro_rules! tab {

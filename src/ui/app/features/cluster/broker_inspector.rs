@@ -9,10 +9,11 @@ use klar_widgets::input::click_guard;
 use klar_widgets::theme::{ColorTheme, space};
 use klar_widgets::{self as widgets, header, missing_item_panel};
 
+use super::fault_actions::draw_fault_actions;
+use crate::components::recent_events::draw_recent_events;
 use crate::components::remote_facts;
 use crate::context::ViewContext;
 use crate::context::state::ViewKey;
-use crate::shell::inspector::{draw_fault_actions, draw_recent_events};
 
 pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, id: BrokerId) {
     let name = format!("Broker {id}");

@@ -1,15 +1,19 @@
 //! Actions that inject faults into the selected broker, link or partition, and that heal them.
 
 use egui::Key;
+use egui::{Role, Ui, WidgetInfo};
 use klar_base::ids::BrokerId;
 use klar_model::Command;
 use klar_query::faults::{self, ClusterOperation, OperationKind};
 use klar_query::undo::UndoOffer;
+use klar_widgets as widgets;
+use klar_widgets::theme::space;
 
+use crate::components::cluster_operations::perform;
 use crate::context::ViewContext;
+use crate::context::action::UiAction;
 use crate::context::shortcut::{KeyEffect, KeyShortcut};
 use crate::context::state::{DialogKind, SelectedItem};
-use crate::shell::actions::UiAction;
 
 /// The fault operations available for the selection.
 pub fn on_selection(view: &ViewContext<'_>) -> Vec<ClusterOperation> {
@@ -45,19 +49,6 @@ pub fn all_operations(view: &ViewContext<'_>) -> Vec<ClusterOperation> {
         }
     }
     offers
-}
-
-/// Sends the operation's command. A leader election can be undone for a while; removing a broker, which cannot be
-/// undone, asks for confirmation first.
-pub fn perform(view: &mut ViewContext<'_>, offer: &ClusterOperation) {
-    if let Command::RemoveBroker { broker } = offer.command {
-        view.state.dialog = Some(DialogKind::RemoveBroker(broker));
-        return;
-    }
-    let undo = UndoOffer::for_election(view.snapshot, &offer.command, view.wall);
-    if view.send(offer.command.clone()).is_some() {
-        view.state.undo = undo;
-    }
 }
 
 fn find_operation(view: &ViewContext<'_>, kind: OperationKind) -> Option<ClusterOperation> {
@@ -184,3 +175,25 @@ pub const ACTIONS: &[UiAction] = &[
         },
     },
 ];
+
+/// Draws the buttons that inject or repair faults of the selection.
+pub fn draw_fault_actions(ui: &mut Ui, view: &mut ViewContext<'_>) {
+    let offers = on_selection(view);
+    if offers.is_empty() {
+        return;
+    }
+    ui.add_space(space::S);
+    ui.horizontal_wrapped(|ui| {
+        for offer in offers {
+            let button = if offer.is_destructive() {
+                widgets::danger_button(ui, &offer.short_label)
+            } else {
+                widgets::button(ui, &offer.short_label)
+            };
+            button.widget_info(|| WidgetInfo::labeled(Role::Button, true, &offer.label));
+            if button.clicked() {
+                perform(view, &offer);
+            }
+        }
+    });
+}

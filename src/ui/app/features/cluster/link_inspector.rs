@@ -8,8 +8,9 @@ use klar_query::links::{BrokerPairLink, LinkDirectionState, in_flight_groups};
 use klar_widgets::theme::ColorTheme;
 use klar_widgets::{self as widgets, header};
 
+use super::fault_actions::draw_fault_actions;
+use crate::components::recent_events::draw_recent_events;
 use crate::context::ViewContext;
-use crate::shell::inspector::{draw_fault_actions, draw_recent_events};
 
 pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, a: BrokerId, b: BrokerId) {
     view.focus.counters = true;

@@ -6,6 +6,7 @@ pub mod dialogs;
 pub mod fault_actions;
 pub mod fault_text;
 pub mod featured_topic;
+pub mod image_actions;
 pub mod link_inspector;
 pub mod reassignment_actions;
 mod tile_focus;

@@ -7,13 +7,15 @@ use klar_model::{ClusterSnapshot, Command, PartitionSnapshot};
 use klar_query::reassignment::{
     TrackedReassignment, cancel, is_reassigning, target_replicas, track,
 };
-use klar_query::single_replicas;
 
-use super::fault_actions::perform;
+use crate::components::cluster_operations::{
+    can_balance, can_replicate, open_move_leader, open_reassign, open_replicate_topics, perform,
+    selected,
+};
 use crate::context::ViewContext;
+use crate::context::action::UiAction;
 use crate::context::shortcut::{KeyEffect, KeyShortcut};
 use crate::context::state::DialogKind;
-use crate::shell::actions::UiAction;
 
 /// Starts a reassignment from the open dialog and tracks it until it completes.
 pub fn start_reassignment(
@@ -33,34 +35,8 @@ pub fn start_reassignment(
     }
 }
 
-/// The partition that is selected or contains the selection, if its replicas can be reassigned.
-fn selected<'a>(view: &'a ViewContext<'_>) -> Option<(&'a str, &'a PartitionSnapshot)> {
-    let selection = &view.state.selection;
-    let (topic, index) = (selection.topic()?, selection.partition()?);
-    let partition = view.snapshot.partition(topic, index)?;
-    view.can_reassign().then_some((topic, partition))
-}
-
-/// Opens the dialog that moves the replicas of the selected partition.
-pub fn open_reassign(view: &mut ViewContext<'_>) {
-    let dialog = selected(view)
-        .map(|(topic, p)| DialogKind::Reassign(topic.to_owned(), p.index, target_replicas(p)));
-    view.state.dialog = dialog.or(view.state.dialog.take());
-}
-
-/// Opens the dialog that moves the leader of the selected partition.
-pub fn open_move_leader(view: &mut ViewContext<'_>) {
-    let dialog = selected(view).map(|(topic, p)| DialogKind::MoveLeader(topic.to_owned(), p.index));
-    view.state.dialog = dialog.or(view.state.dialog.take());
-}
-
 pub const REBALANCE_LEADERS: &str = "Rebalance leaders";
 pub const SPREAD_REPLICAS: &str = "Spread replicas";
-
-/// Whether replicas and leaders of klar's own cluster can be balanced.
-pub fn can_balance(view: &ViewContext<'_>) -> bool {
-    view.abilities.break_things && view.snapshot.brokers.len() > 1
-}
 
 pub fn rebalance_leaders(view: &mut ViewContext<'_>) {
     view.send(Command::RebalanceLeaders);
@@ -68,23 +44,6 @@ pub fn rebalance_leaders(view: &mut ViewContext<'_>) {
 
 pub fn open_spread_replicas(view: &mut ViewContext<'_>) {
     view.state.dialog = Some(DialogKind::SpreadReplicas);
-}
-
-/// Whether there are partitions with only one replica, and other brokers to copy them to.
-pub fn can_replicate(view: &ViewContext<'_>) -> bool {
-    let mut topics = single_replicas::topics(view.partition_stats());
-    can_balance(view) && topics.next().is_some()
-}
-
-pub fn replicate_label(snapshot: &ClusterSnapshot) -> &'static str {
-    match ReplicationPlan::replication_factor(snapshot) {
-        2 => "Replicate to two brokers",
-        _ => "Replicate to three brokers",
-    }
-}
-
-pub fn open_replicate_topics(view: &mut ViewContext<'_>) {
-    view.state.dialog = Some(DialogKind::ReplicateTopics);
 }
 
 pub const ACTIONS: &[UiAction] = &[

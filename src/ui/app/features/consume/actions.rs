@@ -5,9 +5,10 @@ use klar_model::{
 };
 use klar_query::consumers::{share_command, share_consumer};
 
+use crate::components::own_consumer::{set_behaviour, takes_commands};
 use crate::context::ViewContext;
+use crate::context::action::{UiAction, without_shortcut};
 use crate::context::state::SelectedItem;
-use crate::shell::actions::{UiAction, without_shortcut};
 
 pub const ACTIONS: &[UiAction] = &[
     without_shortcut(
@@ -51,11 +52,6 @@ pub fn selected<'a>(view: &ViewContext<'a>) -> Option<&'a ShareConsumerSnapshot>
     }
 }
 
-/// Whether the consumer can acknowledge records and change its behaviour.
-pub fn takes_commands(own: &ShareConsumerSnapshot) -> bool {
-    matches!(own.state, ConsumerState::Running | ConsumerState::Paused)
-}
-
 fn controllable<'a>(view: &ViewContext<'a>) -> Option<&'a ShareConsumerSnapshot> {
     selected(view).filter(|own| view.abilities.produce && takes_commands(own))
 }
@@ -72,10 +68,6 @@ fn acknowledge_selected(view: &mut ViewContext<'_>, how: AcknowledgeType) {
 
 pub fn acknowledge_command(id: u64, how: AcknowledgeType) -> Command {
     share_command(ShareCommand::Acknowledge { id, how })
-}
-
-pub fn set_behaviour(view: &mut ViewContext<'_>, id: u64, behaviour: ShareBehaviour) {
-    view.send(share_command(ShareCommand::SetBehaviour { id, behaviour }));
 }
 
 fn toggle_hang_of_selected(view: &mut ViewContext<'_>) {

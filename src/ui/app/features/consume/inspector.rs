@@ -6,7 +6,8 @@ use klar_query::consumers::{assignment_text, lag, state_label};
 use klar_query::format;
 use klar_widgets::{self as widgets, header, missing_item_panel};
 
-use super::running::{draw_idle_reason, draw_records};
+use super::running::draw_idle_reason;
+use crate::components::own_consumer::draw_records;
 use crate::context::ViewContext;
 
 const MAX_LISTED_PARTITIONS: usize = 8;

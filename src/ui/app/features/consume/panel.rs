@@ -9,6 +9,7 @@ use klar_query::any_group::AnyGroup;
 use klar_query::consumers::{AnyConsumer, isolation_description};
 use klar_query::format;
 use klar_widgets as widgets;
+use klar_widgets::drop_down::combo;
 use klar_widgets::theme::{self, ColorTheme, size, space};
 
 use super::form::{CommitChoice, ConsumeForm, ConsumeFrom, ConsumePanelPage, ConsumerKind};
@@ -280,21 +281,6 @@ fn protocol_fields(ui: &mut Ui, form: &mut ConsumeForm) {
     });
     let text = "A crashed member is removed after this long. Kafka's default is 45,000.";
     hint(ui, text);
-}
-
-/// Draws a drop-down that fills the rest of the line.
-pub fn combo<T: PartialEq + Copy>(ui: &mut Ui, label: &str, current: &mut T, all: &[(T, &str)]) {
-    let shown = all.iter().find(|(value, _)| value == current);
-    ComboBox::from_id_salt(label)
-        .selected_text(shown.map_or("", |(_, text)| text))
-        .width(ui.available_width() - space::XS)
-        .show_ui(ui, |ui| {
-            for (value, text) in all {
-                ui.selectable_value(current, *value, *text);
-            }
-        })
-        .response
-        .widget_info(|| WidgetInfo::labeled(Role::ComboBox, true, label));
 }
 
 /// A field for a number, and its unit.

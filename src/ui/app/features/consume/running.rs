@@ -7,7 +7,6 @@ use klar_query::consumers::{
     stats_text,
 };
 use klar_query::empty_state::no_records_consumed;
-use klar_query::format;
 use klar_widgets as widgets;
 use klar_widgets::record_card::RecordCard;
 use klar_widgets::record_grid::record_grid;
@@ -15,6 +14,7 @@ use klar_widgets::theme::{self, ColorTheme, space};
 
 use super::share_consumers;
 use crate::components::consumer_operations::perform;
+use crate::components::own_consumer::{draw_records, state_badge};
 use crate::components::remedies;
 use crate::context::ViewContext;
 use crate::context::state::SelectedItem;
@@ -94,38 +94,6 @@ pub fn draw_idle_reason(ui: &mut Ui, view: &mut ViewContext<'_>, consumer: &Cons
     let can = remedies::is_available(view, &reason.remedy);
     if widgets::compact_empty_state(ui, &reason, can) && !remedies::apply(view, &reason.remedy) {
         remedies::read_from_the_start(view, consumer);
-    }
-}
-
-/// Draws a consumer's state as a coloured badge.
-pub fn state_badge(ui: &mut Ui, state: ConsumerState) {
-    let theme = ColorTheme::of(ui);
-    let color = match state {
-        ConsumerState::Running => theme.ok,
-        ConsumerState::Paused | ConsumerState::Stopping => theme.warning,
-        ConsumerState::Crashed | ConsumerState::Failed => theme.bad,
-        ConsumerState::Stopped => theme.muted,
-    };
-    widgets::badge(ui, state_label(state), color);
-}
-
-/// Draws records as cards, the newest first. A click selects one.
-pub fn draw_records(ui: &mut Ui, view: &mut ViewContext<'_>, records: &[ConsumedRecord]) {
-    let cards = records.iter().map(|record| {
-        let offset = format::signed(record.offset.0);
-        let captions = [
-            format!("{}-{} @ {offset}", record.topic, record.partition),
-            format!("P{} @ {offset}", record.partition),
-        ];
-        (
-            RecordCard::of_consumed(record, &view.state.key_palette),
-            captions,
-        )
-    });
-    if let Some(record) = record_grid(ui, records.len(), cards).map(|index| &records[index]) {
-        let topic = record.topic.clone();
-        view.state
-            .select(SelectedItem::Record(topic, record.partition, record.offset));
     }
 }
 

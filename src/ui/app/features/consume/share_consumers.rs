@@ -10,12 +10,14 @@ use klar_query::share_groups::{
     AUTO_OFFSET_RESET, BEHAVIOURS, behaviour_label, counts_text, has_lost_its_locks,
 };
 use klar_widgets as widgets;
+use klar_widgets::drop_down::combo;
 use klar_widgets::theme::{self, ColorTheme, space};
 
-use super::actions::{acknowledge_command, set_behaviour, takes_commands, toggle_hang};
+use super::actions::{acknowledge_command, toggle_hang};
 use super::form::ConsumeForm;
-use super::panel::{combo, hint, labeled_row, number_field};
-use super::running::{self, draw_records, state_badge};
+use super::panel::{hint, labeled_row, number_field};
+use super::running;
+use crate::components::own_consumer::{draw_records, set_behaviour, state_badge, takes_commands};
 use crate::context::ViewContext;
 use crate::context::sent_command::SentCommand;
 use crate::context::state::SelectedItem;
@@ -147,23 +149,6 @@ pub fn draw_card(ui: &mut Ui, view: &mut ViewContext<'_>, own: &ShareConsumerSna
         widgets::small_wrapped(ui, &format!("{}: {}", error.name, error.sentence()));
     }
     draw_buttons(ui, view, own);
-}
-
-/// Draws the records that a consumer holds, in the order in which it processes them.
-pub fn draw_held_records(ui: &mut Ui, view: &mut ViewContext<'_>, own: &ShareConsumerSnapshot) {
-    let held = Vec::from_iter(own.held.iter().map(|held| held.record.clone()));
-    draw_records(ui, view, &held);
-}
-
-/// Draws the choice of what a consumer does with each record.
-pub fn behaviour_field(ui: &mut Ui, view: &mut ViewContext<'_>, own: &ShareConsumerSnapshot) {
-    let mut behaviour = own.plan.behaviour;
-    ui.add_enabled_ui(view.abilities.produce && takes_commands(own), |ui| {
-        combo(ui, "Behaviour", &mut behaviour, &BEHAVIOURS);
-    });
-    if behaviour != own.plan.behaviour {
-        set_behaviour(view, own.id, behaviour);
-    }
 }
 
 /// Draws the buttons that act on a consumer's first record, and those that act on the consumer.

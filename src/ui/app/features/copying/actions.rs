@@ -2,15 +2,14 @@
 
 use klar_model::CopyState;
 
-use super::state::{CopyDialogMode, CopyStatusLine};
+use super::state::CopyStatusLine;
+use crate::components::transfer_offers::{SLICE, can_copy, current_topic};
 use crate::context::ViewContext;
-use crate::context::state::DialogKind;
-use crate::features::transfers::actions::current_topic;
-use crate::shell::actions::UiAction;
+use crate::context::action::UiAction;
+use crate::context::state::{CopyDialogMode, DialogKind};
 
 const GROUP: &str = "Copying between clusters";
 pub const MOVE: &str = "Move topics to another cluster";
-pub const SLICE: &str = "Copy records to the local cluster";
 
 pub const ACTIONS: &[UiAction] = &[
     UiAction {
@@ -61,11 +60,6 @@ pub const ACTIONS: &[UiAction] = &[
         run: |view| view.state.copies.lines.retain(CopyStatusLine::is_running),
     },
 ];
-
-pub fn can_copy(view: &ViewContext<'_>) -> bool {
-    let state = &view.state;
-    state.copies.data_dir.is_some() && view.present.is_none() && !state.presenter.is_on
-}
 
 pub fn open(view: &mut ViewContext<'_>, start: CopyDialogMode) {
     view.state.dialog = Some(DialogKind::Copy(start));

@@ -36,17 +36,6 @@ pub struct CopyStatusLine {
     pub is_locked_out: bool,
 }
 
-/// The initial content of the copy dialog.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum CopyDialogMode {
-    /// Topics of the shown cluster to another one, with this topic chosen.
-    Move(Option<String>),
-    /// Records of this topic to klar's own cluster.
-    Slice(String),
-    /// The plan of the line with this index.
-    Resume(usize),
-}
-
 impl CopyStatusLine {
     pub fn is_running(&self) -> bool {
         !self.copying.state().has_ended()

@@ -4,13 +4,14 @@ use egui::{Align, Color32, Layout, ScrollArea, Ui, vec2};
 use klar_model::{CopyProgress, CopyState, one_line};
 use klar_query::format;
 use klar_widgets as widgets;
+use klar_widgets::status_line::{close_button, frame, progress_bar};
 use klar_widgets::theme::{self, ColorTheme, size, space};
 
-use super::actions::{can_copy, is_unfinished, open};
-use super::state::{CopyDialogMode, CopyStatusLine};
+use super::actions::{is_unfinished, open};
+use super::state::CopyStatusLine;
+use crate::components::transfer_offers::can_copy;
 use crate::context::ViewContext;
-use crate::context::state::ClusterListRequest;
-use crate::features::transfers::status_lines::{close_button, frame, progress_bar};
+use crate::context::state::{ClusterListRequest, CopyDialogMode};
 
 /// The height, in points, beyond which the result text scrolls.
 const OUTCOME_HEIGHT: f32 = 72.0;

@@ -1,12 +1,13 @@
 //! Actions of the Flow view.
 
 use egui::Key;
+use klar_query::flow_nodes::FlowNodeId;
 
-use super::diagram::FlowNodeId;
+use crate::components::flow_neighbours::{selected_node, toggle_focus};
 use crate::context::ViewContext;
+use crate::context::action::{UiAction, with_shortcut};
 use crate::context::shortcut::KeyShortcut;
 use crate::context::state::{LaneMove, ViewKey};
-use crate::shell::actions::{UiAction, with_shortcut};
 
 const GROUP: &str = "Flow";
 
@@ -53,17 +54,6 @@ pub const ACTIONS: &[UiAction] = &[
         },
     ),
 ];
-
-pub fn selected_node(view: &ViewContext<'_>) -> Option<FlowNodeId> {
-    view.state.selection.flow_node(&view.flow())
-}
-
-/// Focuses on the selected node. If it has the focus already, or nothing is selected, shows everything again.
-pub fn toggle_focus(view: &mut ViewContext<'_>) {
-    let selected = selected_node(view);
-    let flow = &mut view.state.flow;
-    flow.focus = selected.filter(|node| flow.focus.as_ref() != Some(node));
-}
 
 /// Opens a topic's page, or the page of an application's group. An application without a group is listed in Clients.
 pub fn open(view: &mut ViewContext<'_>, node: &FlowNodeId) {

@@ -9,74 +9,12 @@ use std::sync::Arc;
 
 use klar_diagnosis::flow::{FlowDirection, FlowEdge, FlowGraph};
 use klar_diagnosis::problems::Problem;
+use klar_query::flow_nodes::{FlowNodeId, GraphIndex};
 
 use super::layout::{GridCell, GridLayout};
 
 pub const MAX_NODES: usize = 300;
 pub const MAX_LINKS: usize = 1_000;
-
-/// Identifies a node across snapshots: an application by its id, a topic by its name.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum FlowNodeId {
-    Application(String),
-    Topic(String),
-}
-
-/// A node by its index in one [`FlowGraph`].
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum GraphIndex {
-    Application(usize),
-    Topic(usize),
-}
-
-impl GraphIndex {
-    pub fn find(graph: &FlowGraph, id: &FlowNodeId) -> Option<GraphIndex> {
-        match id {
-            FlowNodeId::Application(id) => graph.application_index(id).map(GraphIndex::Application),
-            FlowNodeId::Topic(name) => graph.topic_index(name).map(GraphIndex::Topic),
-        }
-    }
-
-    /// The nodes on which a problem is shown: its application, or else its topics.
-    pub fn of_problem(graph: &FlowGraph, problem: &Problem) -> Vec<GraphIndex> {
-        let subject = &problem.subject;
-        let mut connections = subject.connections.iter();
-        let application = (subject.group.as_deref())
-            .and_then(|group| graph.application_of_group(group))
-            .or_else(|| connections.find_map(|(at, id)| graph.application_of_connection(*at, *id)))
-            .or_else(|| graph.application_of_client_id(subject.client_id.as_deref()?));
-        let topics = subject.topics().filter_map(|name| graph.topic_index(name));
-        match application {
-            Some(at) => vec![GraphIndex::Application(at)],
-            None => topics.map(GraphIndex::Topic).collect(),
-        }
-    }
-
-    /// The source and the target of an edge.
-    fn ends(edge: &FlowEdge) -> (GraphIndex, GraphIndex) {
-        let application = GraphIndex::Application(edge.application);
-        match edge.direction {
-            FlowDirection::Read => (GraphIndex::Topic(edge.topic), application),
-            FlowDirection::Write => (application, GraphIndex::Topic(edge.topic)),
-        }
-    }
-
-    pub fn id(self, graph: &FlowGraph) -> FlowNodeId {
-        match self {
-            GraphIndex::Application(at) => {
-                FlowNodeId::Application(graph.applications[at].id.clone())
-            }
-            GraphIndex::Topic(at) => FlowNodeId::Topic(graph.topics[at].name.clone()),
-        }
-    }
-
-    pub fn name(self, graph: &FlowGraph) -> &str {
-        match self {
-            GraphIndex::Application(at) => &graph.applications[at].name,
-            GraphIndex::Topic(at) => &graph.topics[at].name,
-        }
-    }
-}
 
 /// The part of the graph that the user wants to see.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]

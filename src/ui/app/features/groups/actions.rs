@@ -7,9 +7,9 @@ use klar_query::any_group::AnyGroup;
 use klar_query::consumers::stoppable_members;
 
 use crate::context::ViewContext;
+use crate::context::action::{UiAction, next_row, previous_row, without_shortcut};
 use crate::context::shortcut::KeyShortcut;
 use crate::context::state::{DialogKind, GroupTab, ShareGroupTab};
-use crate::shell::actions::{UiAction, next_row, previous_row, without_shortcut};
 
 const GROUP: &str = "Groups";
 

@@ -7,11 +7,11 @@ use klar_model::{Command, GroupSnapshot, ShareCommand};
 use klar_query::consumers::share_command;
 use klar_query::format;
 use klar_query::groups::member_names;
-use klar_query::share_groups::group_with_offsets;
+use klar_query::share_groups::{delete_share_offsets_command, group_with_offsets};
 use klar_widgets as widgets;
 
+use crate::components::dialog_buttons::draw_confirm_buttons;
 use crate::context::ViewContext;
-use crate::shell::dialogs::draw_confirm_buttons;
 
 /// The most members that a dialog names.
 const MAX_NAMED_MEMBERS: usize = 8;
@@ -93,13 +93,6 @@ pub fn draw_delete_share_offsets(ui: &mut Ui, view: &mut ViewContext<'_>, name: 
     draw_confirm_buttons(ui, view, "Delete offsets", true, |view| {
         view.send_from_dialog(delete_share_offsets_command(name, topic));
     });
-}
-
-pub fn delete_share_offsets_command(group: &str, topic: &str) -> Command {
-    share_command(ShareCommand::DeleteOffsets {
-        group: group.to_owned(),
-        topics: vec![topic.to_owned()],
-    })
 }
 
 fn draw_blocking_members(ui: &mut Ui, group: &GroupSnapshot) {

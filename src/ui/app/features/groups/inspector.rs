@@ -9,12 +9,12 @@ use klar_query::format;
 use klar_query::groups::{self, group_type_label, host, member_names, state_label, total_lag};
 use klar_widgets::{self as widgets, header, missing_item_panel, theme};
 
+use crate::components::own_consumer::state_badge;
 use crate::components::problem_cards::draw_cards;
+use crate::components::recent_events::draw_recent_events;
 use crate::components::remote_facts;
 use crate::context::ViewContext;
 use crate::context::state::SelectedItem;
-use crate::features::consume::running::state_badge;
-use crate::shell::inspector::draw_recent_events;
 
 /// The most pending transactional offsets that are listed.
 const MAX_LISTED_PENDING: usize = 4;

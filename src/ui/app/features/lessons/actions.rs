@@ -4,8 +4,8 @@ use egui::Key;
 
 use super::state::LessonInput;
 use crate::context::ViewContext;
+use crate::context::action::UiAction;
 use crate::context::shortcut::KeyShortcut;
-use crate::shell::actions::UiAction;
 
 const GROUP: &str = "Experiments";
 

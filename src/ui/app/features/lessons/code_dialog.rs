@@ -4,9 +4,8 @@ use egui::Ui;
 use klar_lessons::CONSOLE_TOOLS;
 use klar_widgets as widgets;
 
+use crate::components::sample_program::{self, draw_code};
 use crate::context::ViewContext;
-use crate::features::clients;
-use crate::features::clients::connect_dialog::draw_code;
 
 /// The height of everything in the window other than the program, in points.
 const CHROME_HEIGHT: f32 = 300.0;
@@ -54,7 +53,7 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
             )
         });
     } else {
-        clients::connect_dialog::draw_install_hint(ui, client);
+        sample_program::draw_install_hint(ui, client);
     }
     draw_code(
         ui,

@@ -10,11 +10,11 @@ use klar_lessons::Lesson;
 use klar_query::format;
 use klar_widgets as widgets;
 use klar_widgets::theme::{self, ColorTheme, radius, size, space};
+use klar_widgets::titled_card::{ROW_LAYOUT_MIN_WIDTH, draw_card_content};
 
 use super::progress::LessonProgress;
 use super::state::ALL_LESSONS;
 use crate::context::ViewContext;
-use crate::features::start::view::{ROW_LAYOUT_MIN_WIDTH, draw_card_content};
 
 const ROW_HEIGHT: f32 = 52.0;
 /// The radius of the mark that shows a lesson's progress.

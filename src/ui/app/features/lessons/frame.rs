@@ -12,7 +12,8 @@ use super::state::{self, LessonInput};
 use super::{stage, stage_measures};
 use crate::components::armed_rules;
 use crate::context::ViewContext;
-use crate::shell::{draw_side_panel, finish_key_requests};
+use crate::context::shortcut::finish_key_requests;
+use crate::shell::draw_side_panel;
 
 /// Draws the whole window except for dialogs and notices.
 pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {

@@ -13,8 +13,6 @@ use serde::{Deserialize, Serialize};
 use super::query::LessonObstacle;
 use crate::context::sent_command::SentCommand;
 
-/// The maximum number of clusters whose leftovers are saved.
-pub const MAX_CLUSTERS_WITH_LEFTOVERS: usize = 8;
 /// How often a group that cannot be removed is checked, two seconds apart, before it is left to its members. The
 /// sessions of members that died with klar expire after 45 seconds.
 pub const MAX_CLEANUP_ATTEMPTS: u32 = 30;

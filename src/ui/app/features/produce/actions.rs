@@ -3,8 +3,8 @@
 use klar_model::{Command, EndTransaction};
 
 use crate::context::ViewContext;
+use crate::context::action::UiAction;
 use crate::context::state::SelectedItem;
-use crate::shell::actions::UiAction;
 
 pub const ACTIONS: &[UiAction] = &[
     producer_action("Commit this producer's transaction", |view| {

@@ -554,15 +554,6 @@ impl ProduceForm {
     }
 }
 
-/// Compressions in the order they are offered.
-pub const COMPRESSIONS: &[(Compression, &str)] = &[
-    (Compression::None, "none"),
-    (Compression::Gzip, "gzip"),
-    (Compression::Snappy, "snappy"),
-    (Compression::Lz4, "lz4"),
-    (Compression::Zstd, "zstd"),
-];
-
 #[cfg(test)]
 mod tests {
     use super::*;

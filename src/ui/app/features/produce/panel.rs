@@ -9,10 +9,11 @@ use klar_widgets::input::click_guard;
 use klar_widgets::theme::{self, ColorTheme, size, space};
 
 use super::form::{
-    BytesField, COMPRESSIONS, FieldEncoding, HeaderInput, MAX_HEADER_ROWS, ProduceForm, ProduceMode,
+    BytesField, FieldEncoding, HeaderInput, MAX_HEADER_ROWS, ProduceForm, ProduceMode,
 };
 use super::templates::{PLACEHOLDERS, TEMPLATES};
 use super::{field, footer, schema_fields, transaction_fields};
+use crate::components::forms::compression::COMPRESSIONS;
 use crate::context::ViewContext;
 use crate::context::sent_command::SentCommand;
 

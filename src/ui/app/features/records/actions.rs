@@ -1,8 +1,8 @@
 //! Actions of the record browser.
 
 use crate::context::ViewContext;
+use crate::context::action::UiAction;
 use crate::context::state::DialogKind;
-use crate::shell::actions::UiAction;
 
 const GROUP: &str = "Topics";
 

@@ -10,9 +10,9 @@ use klar_widgets::theme::records::{HELP_WIDTH, MENU_WIDTH};
 use klar_widgets::theme::{ColorTheme, size, space};
 use klar_widgets::{self as widgets, button, choice, muted, small_link, text_field};
 
+use crate::components::transfer_offers::can_export;
 use crate::context::ViewContext;
 use crate::context::state::DialogKind;
-use crate::features::transfers::actions::can_export;
 
 const START_CHOICES: [(BrowseStart, &str); 4] = [
     (BrowseStart::Newest, "Newest"),

@@ -6,9 +6,9 @@ use klar_query::followed_id::FollowedId;
 use klar_query::key_colours::key_of;
 
 use crate::context::ViewContext;
+use crate::context::action::UiAction;
 use crate::context::shortcut::KeyShortcut;
 use crate::context::state::SelectedItem;
-use crate::shell::actions::UiAction;
 
 const GROUP: &str = "Topics";
 

@@ -5,7 +5,9 @@ use std::collections::BTreeMap;
 use klar_decode::literal_filter;
 use klar_model::{BrowseQuery, ClusterSnapshot, Command, CommandId, FieldPath, TopicFormats};
 
-use crate::context::state::{MAX_SAVED_TOPICS, SavedTopicFormats, TopicTab, UiState, ViewKey};
+use crate::context::state::{
+    MAX_SAVED_TOPICS, SavedTopicFormats, TopicTab, UiState, ViewKey, cluster_key,
+};
 
 #[derive(Debug, Clone, Default)]
 pub struct RecordBrowserState {
@@ -30,25 +32,11 @@ pub enum RecordsRequest {
     AddColumn(FieldPath),
 }
 
-fn cluster_key(snapshot: &ClusterSnapshot) -> &str {
-    if snapshot.cluster_id.is_empty() {
-        &snapshot.bootstrap
-    } else {
-        &snapshot.cluster_id
-    }
-}
-
 impl UiState {
     /// Opens a topic's Records tab and passes it a request.
     pub fn request_from_records(&mut self, topic: &str, request: RecordsRequest) {
         self.open_tab(topic, TopicTab::Records);
         self.record_browser.request = Some((topic.to_owned(), request));
-    }
-
-    /// Opens a topic on its Log tab, whichever tab was last used.
-    pub fn open_log(&mut self, topic: &str) {
-        self.open_topic(topic);
-        self.preferences.topic_tab = TopicTab::Log;
     }
 
     /// Shows the search of all topics, as it was left.
@@ -61,15 +49,6 @@ impl UiState {
     pub fn find_in_all_topics(&mut self, text: &str) {
         self.open_all_topics();
         self.record_browser.all_topics_filter = Some(literal_filter(text));
-    }
-
-    /// The formats that were chosen for a topic in this window, or else those that the cluster uses.
-    pub fn topic_formats(&self, snapshot: &ClusterSnapshot, topic: &str) -> TopicFormats {
-        let mut saved = self.preferences.topic_formats.iter();
-        let saved = saved.find(|one| one.topic == topic && one.cluster == cluster_key(snapshot));
-        let formats = saved.map(|saved| &saved.formats);
-        let formats = formats.or(snapshot.topic_formats.get(topic));
-        formats.cloned().unwrap_or_default()
     }
 
     /// Saves a topic's formats, evicting the oldest choice if there are too many.

@@ -24,8 +24,8 @@ use super::state::RecordsRequest;
 use super::table::RecordTable;
 use crate::components::record_search::{RecordSearch, draw_replay_notice};
 use crate::components::remedies;
+use crate::components::transfer_offers::can_export;
 use crate::context::ViewContext;
-use crate::features::transfers::actions::can_export;
 
 /// A filtered search that took longer than this is not repeated because of a send.
 const MAX_REPEATED_SEARCH_MS: u64 = 5_000;

@@ -19,7 +19,7 @@ use klar_widgets::theme::records::{COLUMNS_MENU_WIDTH, MONO_CHAR, WIDE_TABLE};
 use klar_widgets::theme::{self, ColorTheme, size, space};
 use klar_widgets::{
     DataTable, TableColumn, TableRows, button_if, focus_ring, glossary_label, paint_cell_text,
-    small_link,
+    small_link, step_index,
 };
 
 use super::cells::RowFormatter;
@@ -27,7 +27,6 @@ use super::controls::outline_checkboxes;
 use super::field_menu::{self, FieldMenuTarget};
 use crate::context::ViewContext;
 use crate::context::state::SelectedItem;
-use crate::features::topics::view::step_index;
 
 #[derive(Default)]
 pub struct RecordTable {

@@ -5,9 +5,9 @@ use klar_model::Command;
 use klar_query::reported::is_current;
 
 use crate::context::ViewContext;
+use crate::context::action::{UiAction, with_shortcut};
 use crate::context::shortcut::KeyShortcut;
 use crate::context::state::{ClusterTab, DialogKind, ViewKey};
-use crate::shell::actions::{UiAction, with_shortcut};
 
 const GROUP: &str = "Remote clusters";
 

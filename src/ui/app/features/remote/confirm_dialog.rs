@@ -3,16 +3,16 @@
 
 use egui::{Label, RichText, ScrollArea, Ui};
 use klar_model::{Command, SecurityCommand, one_line};
-use klar_query::destructive::{ConfirmedResourceKind, DestructivePreview};
+use klar_query::destructive::{ConfirmedResourceKind, DestructivePreview, schemas};
+use klar_query::share_groups;
 use klar_widgets::input::enter_key;
 use klar_widgets::theme::{self, ColorTheme, size, space};
 use klar_widgets::{self as widgets, DataTable, TableCell, TableColumn};
 
 use super::unlock_dialog;
+use crate::components::dialog_buttons::{draw_command_failure, is_command_pending};
 use crate::context::ViewContext;
 use crate::context::state::DialogKind;
-use crate::features::{groups, schemas};
-use crate::shell::dialogs::{draw_command_failure, is_command_pending};
 
 const COLUMNS: &[TableColumn] = &[
     TableColumn::text("what"),
@@ -41,14 +41,12 @@ pub fn replace_simple_confirmation(view: &mut ViewContext<'_>) {
             partitions: vec![(topic, index)],
         },
         Some(DialogKind::DeleteShareOffsets(name, topic)) => {
-            groups::dialogs::delete_share_offsets_command(&name, &topic)
+            share_groups::delete_share_offsets_command(&name, &topic)
         }
         Some(DialogKind::AbortTransaction(transactional_id)) => {
             Command::AbortTransaction { transactional_id }
         }
-        Some(DialogKind::DeleteSchema(name, version)) => {
-            schemas::delete_dialog::command(&name, version)
-        }
+        Some(DialogKind::DeleteSchema(name, version)) => schemas::command(&name, version),
         Some(DialogKind::DeleteUser(name)) => {
             Command::Security(Box::new(SecurityCommand::DeleteUser { name }))
         }

@@ -29,14 +29,6 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
         });
 }
 
-/// Stands in for the list of listeners.
-pub fn draw_listener(ui: &mut Ui, view: &ViewContext<'_>) {
-    if let Some(RemoteSnapshot { security, .. }) = view.remote() {
-        let text = format!("klar sees only the listener that it connects to:\n{security}");
-        widgets::placeholder(ui, &text, None);
-    }
-}
-
 fn draw_connection_problem(ui: &mut Ui, view: &mut ViewContext<'_>, remote: &RemoteSnapshot) {
     let theme = ColorTheme::of(ui);
     let (title, color, why, next) = match &remote.state {

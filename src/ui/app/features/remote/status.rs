@@ -9,9 +9,9 @@ use klar_query::reported::{has_never_connected, is_unreachable, remote_broker};
 use klar_widgets::theme::{self, ColorTheme, size, space};
 
 use super::actions::{self, can_unlock};
+use crate::components::banner::draw_banner;
 use crate::context::ViewContext;
 use crate::context::state::{ClusterTab, DialogKind, SelectedItem, ViewKey};
-use crate::shell::banner::draw_banner;
 
 /// With more brokers than this, a banner shows their number instead of their ids.
 const MAX_NAMED_BROKERS: usize = 3;
@@ -75,31 +75,6 @@ pub fn connection_health(
         message.to_owned(),
         why.map(|why| why.sentence()).unwrap_or_default(),
     ))
-}
-
-/// Draws the load that klar puts on the cluster, against its budget.
-pub fn draw_budget(ui: &mut Ui, view: &mut ViewContext<'_>) {
-    let Some(remote) = view.remote() else {
-        return;
-    };
-    let usage = remote.spent;
-    let text = format!(
-        "klar's load: {} of {} requests/s · {} of {}/s",
-        usage.requests_per_s,
-        usage.max_requests_per_s,
-        format::bytes(usage.bytes_per_s),
-        format::bytes(usage.max_bytes_per_s),
-    );
-    let text = RichText::new(text)
-        .font(theme::mono_small())
-        .color(ColorTheme::of(ui).muted);
-    let response = ui.add(Button::new(text).frame(false));
-    if response
-        .on_hover_text("Show the connection and its budget (0)")
-        .clicked()
-    {
-        view.state.go_to(ViewKey::Start);
-    }
 }
 
 /// Says in the top bar that the cluster throttles klar. That comes and goes within seconds, so a banner would make the

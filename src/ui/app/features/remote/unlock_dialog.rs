@@ -5,8 +5,8 @@ use klar_model::{Command, MAX_UNLOCKED_MIN};
 use klar_widgets as widgets;
 use klar_widgets::theme::{self, ColorTheme, space};
 
+use crate::components::dialog_buttons::draw_command_failure;
 use crate::context::ViewContext;
-use crate::shell::dialogs::draw_command_failure;
 
 const DURATION_CHOICES_MIN: [u32; 3] = [5, 15, MAX_UNLOCKED_MIN];
 

@@ -5,9 +5,10 @@ use std::sync::Arc;
 use klar_model::{Command, RegistryCommand, RegistryStatus, SubjectSnapshot};
 
 use super::draft::SchemaDraft;
+use crate::components::registry_address::copy_address;
 use crate::context::ViewContext;
+use crate::context::action::{UiAction, without_shortcut};
 use crate::context::state::{ClusterListRequest, DialogKind, ViewKey};
-use crate::shell::actions::{UiAction, without_shortcut};
 
 const GROUP: &str = "Schemas";
 
@@ -82,12 +83,6 @@ pub fn switch_registry(view: &mut ViewContext<'_>, is_on: bool) {
     }
 }
 
-pub fn copy_address(view: &mut ViewContext<'_>) {
-    if let Some(registry) = view.registry() {
-        view.copy(registry.url.clone(), "Registry address copied");
-    }
-}
-
 /// Whether there is a remote registry that klar may call.
 pub fn can_refresh(view: &ViewContext<'_>) -> bool {
     let status = view.registry().map(|registry| &registry.status);
@@ -98,12 +93,4 @@ pub fn can_refresh(view: &ViewContext<'_>) -> bool {
 pub fn refresh(view: &mut ViewContext<'_>) {
     view.state.schemas.loads.clear();
     view.send(Command::Registry(RegistryCommand::Refresh));
-}
-
-/// Allows klar to call a remote registry at this address, now and whenever this cluster is opened.
-pub fn confirm_address(view: &mut ViewContext<'_>, url: &str) {
-    let command = RegistryCommand::ConfirmAddress { url: url.into() };
-    if view.send(Command::Registry(command)).is_some() {
-        view.state.cluster_request = Some(ClusterListRequest::ConfirmRegistry(url.into()));
-    }
 }

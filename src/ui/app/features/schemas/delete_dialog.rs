@@ -3,20 +3,12 @@
 use egui::Ui;
 use klar_model::{Command, RegistryCommand, one_line};
 use klar_query::destructive::SOFT_DELETE_WARNING;
+use klar_query::destructive::schemas::command;
 use klar_query::format;
 use klar_widgets as widgets;
 
+use crate::components::dialog_buttons::draw_confirm_buttons;
 use crate::context::ViewContext;
-use crate::shell::dialogs::draw_confirm_buttons;
-
-/// The command that deletes this version, or all of them.
-pub fn command(subject: &str, version: Option<i32>) -> Command {
-    Command::Registry(RegistryCommand::Delete {
-        subject: subject.to_owned(),
-        version,
-        permanent: false,
-    })
-}
 
 pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, name: &str, version: Option<i32>) {
     let shown = one_line(name);

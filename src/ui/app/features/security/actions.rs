@@ -4,10 +4,11 @@ use klar_model::{AuthorizerSettings, Command, SecurityCommand};
 use klar_query::security::DenialRemedy;
 use klar_query::undo::{SECURITY_MS, UndoOffer};
 
-use super::state::{SecurityItem, SecurityTab};
 use crate::context::ViewContext;
+use crate::context::action::{UiAction, without_shortcut};
 use crate::context::state::DialogKind;
-use crate::shell::actions::{UiAction, without_shortcut};
+use crate::context::state::selection::SecurityItem;
+use crate::context::state::tabs::SecurityTab;
 
 const GROUP: &str = "Security";
 pub const TURN_ON: &str = "Turn on the authorizer";

@@ -9,8 +9,10 @@ use klar_widgets::theme::{ColorTheme, size, space};
 use klar_widgets::{self as widgets, PropertyList};
 
 use super::forms::{AclForm, DEFAULT_ENTITY, QUOTA_KEYS, QuotaForm, UserForm, operations_of};
+use crate::components::dialog_buttons::{
+    draw_command_failure, draw_confirm_buttons, is_command_pending,
+};
 use crate::context::ViewContext;
-use crate::shell::dialogs::{draw_command_failure, draw_confirm_buttons, is_command_pending};
 
 /// The resource types that the form offers. klar has no delegation tokens, which the other two are about.
 const RESOURCE_TYPES: [(AclResourceType, &str); 4] = [

@@ -2,25 +2,9 @@
 
 use klar_model::{AclBinding, ClusterEvent, ClusterSnapshot, EventKind, QuotaEntity};
 
+use crate::context::state::selection::SecurityItem;
+use crate::context::state::tabs::SecurityTab;
 use crate::context::state::{SelectedItem, UiState, ViewKey};
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum SecurityTab {
-    Denials,
-    Acls,
-    Users,
-    Quotas,
-    Listeners,
-}
-
-/// A row of the ACLs, users or quotas.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum SecurityItem {
-    Acl(AclBinding),
-    User(String),
-    /// The entity and the quota's key.
-    Quota(QuotaEntity, String),
-}
 
 #[derive(Debug, Clone, Default)]
 pub struct SecurityViewState {
@@ -28,21 +12,4 @@ pub struct SecurityViewState {
     pub tab: Option<SecurityTab>,
     /// A row of the open tab.
     pub selected: Option<SecurityItem>,
-}
-
-impl UiState {
-    pub fn open_security(&mut self, tab: SecurityTab) {
-        self.go_to(ViewKey::Security);
-        if self.security.tab.replace(tab) != Some(tab) {
-            self.security.selected = None;
-        }
-    }
-
-    /// Selects what an event is about. A denial is shown in the Security view, where it can be allowed.
-    pub fn follow_event(&mut self, snapshot: &ClusterSnapshot, event: &ClusterEvent) {
-        self.select(SelectedItem::for_event(snapshot, event));
-        if matches!(event.kind, EventKind::AccessDenied { .. }) {
-            self.open_security(SecurityTab::Denials);
-        }
-    }
 }

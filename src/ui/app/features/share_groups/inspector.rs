@@ -11,10 +11,9 @@ use klar_query::share_groups::{
 use klar_query::{consumers, format, reported};
 use klar_widgets::{self as widgets, header, missing_item_panel};
 
+use crate::components::own_consumer::{behaviour_field, draw_held_records, draw_records};
+use crate::components::recent_events::draw_recent_events;
 use crate::context::ViewContext;
-use crate::features::consume::running::draw_records;
-use crate::features::consume::share_consumers::{behaviour_field, draw_held_records};
-use crate::shell::inspector::draw_recent_events;
 
 const MAX_NEWEST_RECORDS: usize = 6;
 

@@ -5,10 +5,10 @@ use egui::Key;
 use klar_query::scenes::{DemoScene, SCENES};
 
 use crate::context::ViewContext;
+use crate::context::action::UiAction;
 use crate::context::shortcut::KeyShortcut;
 use crate::context::state::DialogKind;
 use crate::context::state::notices::NoticePolicy;
-use crate::shell::actions::UiAction;
 
 /// Creates what a demo scene describes.
 pub fn fill(view: &mut ViewContext<'_>, start: &'static DemoScene) {

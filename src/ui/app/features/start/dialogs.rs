@@ -5,9 +5,9 @@ use klar_model::{Command, StartFrom};
 use klar_widgets as widgets;
 use klar_widgets::theme::space;
 
+use crate::components::dialog_buttons::{draw_command_failure, is_command_pending};
 use crate::components::file_field::{FileField, FilePurpose, home_dir};
 use crate::context::ViewContext;
-use crate::shell::dialogs::{draw_command_failure, is_command_pending};
 
 const DEFAULT_FILE_NAME: &str = "cluster.toml";
 /// The choices for how many records of each topic are saved.

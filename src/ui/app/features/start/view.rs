@@ -11,17 +11,16 @@ use klar_query::scenes::SCENES;
 use klar_query::{format, internal_topics};
 use klar_widgets as widgets;
 use klar_widgets::theme::{self, ColorTheme, radius, size, space};
+use klar_widgets::titled_card::{ROW_LAYOUT_MIN_WIDTH, draw_card_content};
 
 use super::actions::{fill, is_idle, remove, supports_scenes};
 use crate::context::ViewContext;
+use crate::context::main_view::MainView;
+use crate::context::replay::play_all;
 use crate::context::state::{DialogKind, ViewKey};
 use crate::features::lessons::state::ALL_LESSONS;
-use crate::features::timeline::replay_actions::play_all;
 use crate::features::{lessons, remote};
-use crate::shell::views::MainView;
 
-/// The width, in points, from which cards are laid out in a row.
-pub const ROW_LAYOUT_MIN_WIDTH: f32 = 600.0;
 const CARD_HEIGHT_IN_ROW: f32 = 136.0;
 const CARD_HEIGHT_FULL_WIDTH: f32 = 112.0;
 
@@ -180,22 +179,6 @@ fn draw_card_grid(ui: &mut Ui, count: usize, mut draw: impl FnMut(&mut Ui, usize
         inside.spacing_mut().item_spacing.y = space::XS;
         draw(&mut inside, number);
     }
-}
-
-/// Draws a card's title and text. The buttons go at the bottom, so that they line up across cards.
-pub fn draw_card_content(
-    ui: &mut Ui,
-    name: &str,
-    description: &str,
-    buttons: impl FnOnce(&mut Ui),
-) {
-    let whole = ui.max_rect();
-    let footer = whole.with_min_y(whole.bottom() - size::CONTROL);
-    widgets::heading(ui, name);
-    widgets::small_wrapped(ui, description);
-    ui.scope_builder(UiBuilder::new().max_rect(footer), |ui| {
-        ui.horizontal(buttons)
-    });
 }
 
 /// Draws the card of a demo scene, with the button that adds or removes it.

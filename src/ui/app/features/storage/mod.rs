@@ -1,4 +1,4 @@
 //! The size of logs on disk.
 
-pub mod remote_view;
+mod remote_view;
 pub mod view;

@@ -13,8 +13,8 @@ use klar_widgets::theme::{self, ColorTheme, radius, size, space};
 
 use super::remote_view::{self, RemoteStorageView};
 use crate::context::ViewContext;
+use crate::context::main_view::MainView;
 use crate::context::state::{DialogKind, SelectedItem, ViewKey};
-use crate::shell::views::MainView;
 
 /// The columns right of the bar, with their widths in points.
 const COLUMNS: [(&str, f32); 3] = [("size", 72.0), ("offsets", 148.0), ("segments", 68.0)];

@@ -4,7 +4,7 @@ use klar_diagnosis::EventFilter;
 use klar_model::EventCategory;
 use klar_query::reported;
 
-use crate::shell::actions::UiAction;
+use crate::context::action::UiAction;
 
 /// An action that shows or hides a group.
 macro_rules! group {

@@ -5,8 +5,8 @@ use klar_query::format;
 use klar_widgets::theme::space;
 use klar_widgets::{self as widgets, header, missing_item_panel};
 
-use super::replay_actions::{can_replay_from, replay_from};
 use crate::context::ViewContext;
+use crate::context::replay::{can_replay_from, replay_from};
 use crate::context::state::{SelectedItem, ViewKey};
 
 pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, number: u64) {

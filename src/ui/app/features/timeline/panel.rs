@@ -21,8 +21,8 @@ use klar_widgets::theme::{self, ColorTheme, size, space};
 use super::event_labels::short_label;
 use super::playhead;
 use super::replay_actions::seek_to_event;
+use crate::components::remote_connection;
 use crate::context::{LatestState, ViewContext};
-use crate::features::remote;
 
 /// The selectable time spans in seconds, with their labels.
 const SPANS: [(u32, &str); 4] = [
@@ -177,7 +177,7 @@ fn draw_header(ui: &mut Ui, view: &mut ViewContext<'_>) {
         let rates = view.rates();
         ui.with_layout(Layout::right_to_left(Align::Center), |ui| {
             if view.profile().is_polled {
-                return remote::status::draw_budget(ui, view);
+                return remote_connection::draw_budget(ui, view);
             }
             let color = ColorTheme::of(ui).muted;
             let mut number = |text: String| {

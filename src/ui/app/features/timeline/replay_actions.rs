@@ -6,14 +6,10 @@ use klar_diagnosis::failover::Failover;
 use klar_model::ClusterEvent;
 
 use crate::context::ViewContext;
+use crate::context::action::{UiAction, with_shortcut};
+use crate::context::replay::{back_to_now, can_go_back, can_replay_from, replay_from};
 use crate::context::shortcut::KeyShortcut;
 use crate::context::state::{DialogKind, PLAYBACK_SLOWDOWNS, PlaybackPosition, ViewKey};
-use crate::shell::actions::{UiAction, with_shortcut};
-
-/// How long before an event its replay starts. At 1/50 speed this takes five seconds.
-const LEAD_IN_MS: i64 = 100;
-/// The slowdown factor at which an event is replayed.
-const REPLAY_SLOWDOWN: u32 = PLAYBACK_SLOWDOWNS[PLAYBACK_SLOWDOWNS.len() - 1];
 
 /// Shows the given moment, or the present if that moment is in the future.
 pub fn seek_to(view: &mut ViewContext<'_>, at: Time) {
@@ -34,48 +30,6 @@ pub fn seek_to(view: &mut ViewContext<'_>, at: Time) {
 pub fn seek_to_event(view: &mut ViewContext<'_>, event: &ClusterEvent) {
     let reported_at = view.recording.time_of_event(event.number);
     seek_to(view, reported_at.unwrap_or(event.time));
-}
-
-/// Replays everything that is recorded, from the beginning.
-pub fn play_all(view: &mut ViewContext<'_>) {
-    let Some((first, _)) = view.recording.span() else {
-        return;
-    };
-    view.state.open_broker = None;
-    view.state.go_to(ViewKey::Cluster);
-    view.state.show_past(PlaybackPosition {
-        is_playing: true,
-        ..PlaybackPosition::at(first)
-    });
-}
-
-/// Shows the present.
-pub fn back_to_now(view: &mut ViewContext<'_>) {
-    if can_go_back(view) {
-        view.state.playback = None;
-    }
-}
-
-/// Whether the past is shown and there is a running cluster to return to.
-pub fn can_go_back(view: &ViewContext<'_>) -> bool {
-    view.present.is_some_and(|present| present.is_live)
-}
-
-/// Whether the recording reaches back to this moment.
-pub fn can_replay_from(view: &ViewContext<'_>, began: Time) -> bool {
-    view.recording.index_at(began).is_some()
-}
-
-/// Replays from just before this moment, at 1/50 speed.
-pub fn replay_from(view: &mut ViewContext<'_>, began: Time) {
-    view.state.open_broker = None;
-    view.state.go_to(ViewKey::Cluster);
-    view.state.fault_cards.replay(began);
-    view.state.show_past(PlaybackPosition {
-        at: began.plus_ms(-LEAD_IN_MS),
-        is_playing: true,
-        slowdown: REPLAY_SLOWDOWN,
-    });
 }
 
 /// Starts or pauses the replay.
@@ -118,7 +72,7 @@ fn change_speed(view: &mut ViewContext<'_>, slower: bool) {
     *looking = looking.map(|looking| looking.with_next_speed(slower));
 }
 
-fn is_playing(view: &ViewContext<'_>) -> Option<bool> {
+pub fn is_playing(view: &ViewContext<'_>) -> Option<bool> {
     Some(view.state.playback?.is_playing)
 }
 

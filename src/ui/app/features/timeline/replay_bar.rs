@@ -8,12 +8,13 @@ use klar_base::ids::Time;
 use klar_query::format;
 use klar_query::time_control::speed_label;
 use klar_widgets as widgets;
+use klar_widgets::playback_icon::{PlaybackIcon, paint_icon};
 use klar_widgets::theme::{self, ColorTheme, size, space};
 
-use super::replay_actions::{adjacent_snapshot_time, back_to_now, step, toggle_playback};
+use super::replay_actions::{adjacent_snapshot_time, step, toggle_playback};
+use crate::context::replay::back_to_now;
 use crate::context::state::{DialogKind, PLAYBACK_SLOWDOWNS, PlaybackPosition};
 use crate::context::{LatestState, ViewContext};
-use crate::shell::time_controls::{PlaybackIcon, paint_icon};
 
 const ICON_SIZE: [f32; 2] = [24.0, 24.0];
 

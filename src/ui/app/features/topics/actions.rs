@@ -4,9 +4,9 @@ use egui::Key;
 use klar_query::transactions::has_transactions;
 
 use crate::context::ViewContext;
+use crate::context::action::{UiAction, next_row, previous_row};
 use crate::context::shortcut::KeyShortcut;
 use crate::context::state::{LaneMove, TopicTab};
-use crate::shell::actions::{UiAction, next_row, previous_row};
 
 const GROUP: &str = "Topics";
 

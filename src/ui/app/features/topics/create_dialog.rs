@@ -5,9 +5,9 @@ use klar_query::config_value::{unit_examples, value_to_send};
 use klar_widgets as widgets;
 use klar_widgets::theme::{self, ColorTheme, size, space};
 
+use crate::components::dialog_buttons::{draw_command_failure, is_command_pending};
 use crate::components::forms::create_topic::{CreateTopicForm, broker_count, fault_tolerance_text};
 use crate::context::ViewContext;
-use crate::shell::dialogs::{draw_command_failure, is_command_pending};
 
 const CONFIG_VALUE_WIDTH: f32 = 148.0;
 

@@ -8,9 +8,9 @@ use klar_query::typed_number::parse_within;
 use klar_widgets as widgets;
 use klar_widgets::theme::ColorTheme;
 
+use crate::components::dialog_buttons::{draw_confirm_buttons, draw_confirm_buttons_if};
 use crate::components::forms::create_topic::MAX_PARTITIONS;
 use crate::context::ViewContext;
-use crate::shell::dialogs::{draw_confirm_buttons, draw_confirm_buttons_if};
 
 /// What is typed in these dialogs.
 #[derive(Default)]

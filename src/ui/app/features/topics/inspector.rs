@@ -1,20 +1,19 @@
 //! A topic's facts.
 
 use egui::Ui;
+use klar_query::flow_nodes::GraphIndex;
 use klar_query::record_count::record_count_text;
 use klar_query::single_replicas::has_single_replica;
 use klar_query::{format, glossary};
 use klar_widgets::{self as widgets, header, missing_item_panel};
 
-use crate::components::remote_facts;
-use crate::context::ViewContext;
-use crate::context::state::ViewKey;
-use crate::features::cluster::reassignment_actions::{
+use crate::components::cluster_operations::{
     can_replicate, open_replicate_topics, replicate_label,
 };
-use crate::features::flow;
-use crate::features::flow::diagram::GraphIndex;
-use crate::shell::inspector::draw_recent_events;
+use crate::components::recent_events::draw_recent_events;
+use crate::components::{flow_neighbours, remote_facts};
+use crate::context::ViewContext;
+use crate::context::state::ViewKey;
 
 pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, name: &str) {
     let graph = (view.state.view == ViewKey::Flow).then(|| view.flow());
@@ -31,7 +30,7 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, name: &str) {
             "topic",
             "Clients ask for this topic, but it does not exist.",
         );
-        return flow::inspector::draw_connections(ui, view, graph, node);
+        return flow_neighbours::draw_connections(ui, view, graph, node);
     };
     header(ui, name, "topic");
     if let Some(entry) = glossary::by_term(name).filter(|_| name.starts_with('_')) {
@@ -63,7 +62,7 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, name: &str) {
         }
     });
     if let Some((graph, node)) = node {
-        flow::inspector::draw_connections(ui, view, graph, node);
+        flow_neighbours::draw_connections(ui, view, graph, node);
     }
     if can_replicate(view) && topic.partitions.iter().any(has_single_replica) {
         let risk = "With one replica, a partition is offline while its broker is down.";

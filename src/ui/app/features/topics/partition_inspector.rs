@@ -16,12 +16,11 @@ use klar_widgets::{
     self as widgets, DataTable, TableCell, TableColumn, header, missing_item_panel,
 };
 
-use crate::components::remote_facts;
+use crate::components::cluster_operations::{open_move_leader, open_reassign, perform};
+use crate::components::recent_events::draw_recent_events;
+use crate::components::remote_facts::{self, role_color};
 use crate::context::ViewContext;
 use crate::context::state::SelectedItem;
-use crate::features::cluster::fault_actions::perform;
-use crate::features::cluster::reassignment_actions::{open_move_leader, open_reassign};
-use crate::shell::inspector::draw_recent_events;
 
 const COLUMNS: &[TableColumn] = &[
     TableColumn::fixed("broker", 36.0),
@@ -294,14 +293,4 @@ fn draw_leader_epochs(ui: &mut Ui, partition: &PartitionSnapshot) {
             facts.mono(&format!("Epoch {epoch}"), &from);
         }
     });
-}
-
-/// The colour of a replica's role.
-pub fn role_color(role: ReplicaDisplayRole, theme: &ColorTheme) -> egui::Color32 {
-    match role {
-        ReplicaDisplayRole::Leader | ReplicaDisplayRole::InSync => theme.ok,
-        ReplicaDisplayRole::Adding => theme.muted,
-        ReplicaDisplayRole::OutOfSync | ReplicaDisplayRole::Unknown => theme.warning,
-        ReplicaDisplayRole::Offline | ReplicaDisplayRole::Failed => theme.bad,
-    }
 }

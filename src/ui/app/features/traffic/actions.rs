@@ -3,11 +3,11 @@
 use egui::Key;
 use klar_model::{Command, TracedRequest, TrafficCommand, TrafficFilter};
 
-use super::state::TrafficTab;
 use crate::context::ViewContext;
+use crate::context::action::{UiAction, next_row, previous_row, with_shortcut, without_shortcut};
 use crate::context::shortcut::KeyShortcut;
+use crate::context::state::tabs::TrafficTab;
 use crate::context::state::{DialogKind, SelectedItem};
-use crate::shell::actions::{UiAction, next_row, previous_row, with_shortcut, without_shortcut};
 
 const GROUP: &str = "Traffic";
 

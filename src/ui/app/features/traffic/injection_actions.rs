@@ -1,10 +1,9 @@
 //! The action that opens the dialog "Make requests fail".
 
+use crate::components::armed_rules::{MAKE_REQUESTS_FAIL, open_dialog};
 use crate::context::ViewContext;
+use crate::context::action::UiAction;
 use crate::context::state::DialogKind;
-use crate::shell::actions::UiAction;
-
-pub const MAKE_REQUESTS_FAIL: &str = "Make requests fail";
 
 pub const ACTIONS: &[UiAction] = &[UiAction {
     name: MAKE_REQUESTS_FAIL,
@@ -14,11 +13,6 @@ pub const ACTIONS: &[UiAction] = &[UiAction {
     is_enabled: |_| true,
     run: open_dialog,
 }];
-
-/// Opens the dialog with what was entered last.
-pub fn open_dialog(view: &mut ViewContext<'_>) {
-    view.state.dialog = Some(DialogKind::Inject);
-}
 
 /// Why rules can be neither armed nor removed; `None` if they can.
 pub fn why_unavailable(view: &ViewContext<'_>) -> Option<&'static str> {

@@ -7,10 +7,11 @@ use klar_query::injections::{connected_clients, prediction};
 use klar_widgets::theme::{ColorTheme, injections, size, space};
 use klar_widgets::{self as widgets, PropertyList};
 
-use super::injection_actions::{MAKE_REQUESTS_FAIL, why_unavailable};
+use super::injection_actions::why_unavailable;
 use super::injection_form::{FaultChoice, FrequencyChoice, InjectionForm, ctl_arguments};
+use crate::components::armed_rules::MAKE_REQUESTS_FAIL;
+use crate::components::dialog_buttons::{draw_command_failure, is_command_pending};
 use crate::context::ViewContext;
-use crate::shell::dialogs::{draw_command_failure, is_command_pending};
 
 /// The most names that a field suggests.
 const MAX_SUGGESTIONS: usize = 100;

@@ -5,7 +5,6 @@ pub mod capture_dialog;
 pub mod injection_actions;
 pub mod injection_dialog;
 pub mod injection_form;
-mod injection_state;
 pub mod inspector;
 mod request_bytes;
 mod sequence_measures;

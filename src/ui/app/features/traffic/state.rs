@@ -2,28 +2,16 @@
 //!
 //! The selected request is the window's selection, [`SelectedItem::Request`]. Leaving the view clears it.
 
+use klar_model::InjectionRule;
 use klar_model::{
     Command, CommandId, Failure, RequestSelection, TrafficCommand, TrafficFilter, TrafficQuery,
 };
 use klar_query::requests::FrameSide;
 use klar_traffic::{filter_text, parse_filter};
 
-use crate::context::state::{SelectedItem, UiState, ViewKey};
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub enum TrafficTab {
-    #[default]
-    Requests,
-    Sequence,
-    Injections,
-}
-
-impl TrafficTab {
-    /// Whether the filter and the pause apply to it.
-    pub fn shows_requests(self) -> bool {
-        matches!(self, TrafficTab::Requests | TrafficTab::Sequence)
-    }
-}
+use super::injection_form::InjectionForm;
+use crate::context::state::tabs::TrafficTab;
+use crate::context::state::{DialogKind, SelectedItem, UiState, ViewKey};
 
 /// The field of the selected request that the pointer is on. The tree and the bytes each set their own, and clear the
 /// other's once they have drawn it.
@@ -56,63 +44,13 @@ pub struct TrafficViewState {
 }
 
 impl TrafficViewState {
-    pub fn filter(&self) -> &TrafficFilter {
-        &self.filter
-    }
-
     /// The query of whatever needs requests outside the Traffic view. It is watched until a frame does not call this.
     pub fn query_outside_view(&mut self) -> &mut TrafficQuery {
         self.query_outside_view.get_or_insert_default()
     }
-
-    pub fn filter_text(&self) -> &str {
-        &self.filter_text
-    }
-
-    pub fn filter_error(&self) -> Option<&Failure> {
-        self.filter_error.as_ref()
-    }
-
-    pub fn set_filter(&mut self, filter: TrafficFilter) {
-        self.filter_text = filter_text(&filter);
-        self.filter = filter;
-        self.filter_error = None;
-    }
-
-    pub fn set_filter_text(&mut self, text: String) {
-        match parse_filter(&text) {
-            Ok(filter) => {
-                self.filter = TrafficFilter {
-                    includes_internal: self.filter.includes_internal,
-                    ..filter
-                };
-                self.filter_error = None;
-            }
-            Err(failure) => self.filter_error = Some(failure),
-        }
-        self.filter_text = text;
-    }
-
-    /// Shows or hides the requests between brokers and those of klar's administration.
-    pub fn toggle_internal(&mut self) {
-        self.filter.includes_internal ^= true;
-    }
-
-    pub fn toggle_only_failed(&mut self) {
-        self.set_filter(TrafficFilter {
-            only_failed: !self.filter.only_failed,
-            ..self.filter.clone()
-        });
-    }
 }
 
 impl UiState {
-    /// Shows a tab of the Traffic view, with its filter as it is.
-    pub fn open_traffic_tab(&mut self, tab: TrafficTab) {
-        self.go_to(ViewKey::Traffic);
-        self.traffic.tab = tab;
-    }
-
     /// Shows the newest requests that match a filter.
     pub fn open_traffic(&mut self, filter: TrafficFilter, tab: TrafficTab) {
         self.open_traffic_tab(tab);
@@ -136,13 +74,6 @@ impl UiState {
     pub fn select_request(&mut self, request: RequestSelection) {
         self.select(SelectedItem::Request(request));
         self.traffic.is_paused = true;
-    }
-
-    pub fn selected_request(&self) -> Option<&RequestSelection> {
-        match &self.selection {
-            SelectedItem::Request(request) => Some(request),
-            _ => None,
-        }
     }
 
     /// Sends the query if it has changed, or ends the watch if nothing has drawn requests since the last call. Call after
@@ -174,5 +105,13 @@ impl UiState {
                 traffic.watched = query;
             }
         }
+    }
+}
+
+impl UiState {
+    /// Opens the dialog "Make requests fail", filled in from this rule. A rule without a schedule fires once.
+    pub fn open_inject_dialog(&mut self, rule: &InjectionRule) {
+        self.injection_form = InjectionForm::from_rule(rule);
+        self.dialog = Some(DialogKind::Inject);
     }
 }

@@ -6,9 +6,9 @@ use klar_query::record_search::BrowseStart;
 use klar_query::transactions::OpenTransactionInfo;
 
 use crate::context::ViewContext;
+use crate::context::action::{UiAction, with_shortcut, without_shortcut};
 use crate::context::shortcut::KeyShortcut;
 use crate::context::state::{DialogKind, SelectedItem, TopicTab};
-use crate::shell::actions::{UiAction, with_shortcut, without_shortcut};
 
 const GROUP: &str = "Clients";
 

@@ -6,8 +6,8 @@ use klar_model::Command;
 use klar_query::transactions::OpenTransactionInfo;
 use klar_widgets as widgets;
 
+use crate::components::dialog_buttons::draw_confirm_buttons;
 use crate::context::ViewContext;
-use crate::shell::dialogs::draw_confirm_buttons;
 
 /// Asks before the transaction of a transactional id is aborted.
 pub fn draw_abort(ui: &mut Ui, view: &mut ViewContext<'_>, id: &str) {

@@ -15,9 +15,9 @@ use klar_widgets::theme::{ColorTheme, group, radius, space};
 use klar_widgets::{self as widgets, header, missing_item_panel};
 
 use super::actions::{can_abort, confirm_abort, first_record_position, is_abortable, open_records};
+use crate::components::recent_events::draw_recent_events;
 use crate::context::ViewContext;
 use crate::context::state::SelectedItem;
-use crate::shell::inspector::draw_recent_events;
 
 const MAX_LISTED_PARTITIONS: usize = 12;
 

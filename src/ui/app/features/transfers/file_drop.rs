@@ -6,12 +6,12 @@ use egui::{
 use klar_model::Failure;
 use klar_widgets as widgets;
 use klar_widgets::input::file_drop::{self, DraggedFiles, FileDropTarget};
+use klar_widgets::notice_card::frame;
 use klar_widgets::theme::{ColorTheme, radius, size, space};
 
-use super::actions::import_blocker;
+use crate::components::transfer_offers::import_blocker;
 use crate::context::ViewContext;
 use crate::context::state::DialogKind;
-use crate::shell::notices::frame;
 
 pub fn handle_file_drop(ctx: &Context, view: &mut ViewContext<'_>) {
     let target = file_drop::take_drop_target(ctx);

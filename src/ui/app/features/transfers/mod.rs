@@ -7,5 +7,5 @@ pub mod file_drop;
 mod file_sample;
 pub mod import_dialog;
 mod import_form;
-mod query;
+pub mod query;
 pub mod status_lines;

@@ -2,8 +2,8 @@
 
 use egui::Key;
 
-use super::{UiAction, with_shortcut};
 use crate::context::ViewContext;
+use crate::context::action::{UiAction, with_shortcut};
 use crate::context::shortcut::KeyShortcut;
 use crate::context::state::ClusterListRequest;
 

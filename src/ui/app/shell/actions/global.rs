@@ -4,12 +4,12 @@ use egui::Key;
 use klar_model::Command;
 use klar_query::consumers::ConsumerAction;
 
-use super::{UiAction, without_shortcut};
 use crate::components::consumer_operations::{can_perform, perform_on_selected};
 use crate::context::ViewContext;
+use crate::context::action::{UiAction, without_shortcut};
+use crate::context::replay::can_go_back;
 use crate::context::shortcut::{KeyEffect, KeyShortcut};
 use crate::context::state::{DialogKind, ThemeChoice, TopicTab, ViewKey};
-use crate::features::timeline::replay_actions::can_go_back;
 
 /// Focuses the view's filter. The shell opens the palette instead if no filter takes the focus.
 pub const FIND_KEYS: KeyShortcut = KeyShortcut::command(Key::F);

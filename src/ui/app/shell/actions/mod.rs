@@ -7,7 +7,6 @@
 
 mod clusters;
 pub mod global;
-pub mod images;
 mod presenter;
 pub mod time_control;
 
@@ -16,6 +15,7 @@ use klar_widgets::input::key_press::KeyPress;
 use klar_widgets::input::type_ahead;
 
 use crate::context::ViewContext;
+use crate::context::action::UiAction;
 use crate::context::shortcut::{KeyEffect, KeyShortcut, VIEW_KEYS};
 use crate::context::shortcut_scope::ShortcutScope;
 use crate::context::state::{DialogKind, ViewKey};
@@ -23,19 +23,6 @@ use crate::features::{
     cluster, consume, copying, flow, groups, lessons, produce, records, remote, schemas, security,
     start, timeline, topics, traffic, transactions, transfers,
 };
-
-/// An entry of the command palette, optionally with a keyboard shortcut.
-#[derive(Clone, Copy)]
-pub struct UiAction {
-    /// The label in the palette and the shortcut sheet.
-    pub name: &'static str,
-    /// The heading in the shortcut sheet.
-    pub group: &'static str,
-    pub shortcut: Option<KeyShortcut>,
-    /// Whether the action applies now. If not, it has neither a shortcut nor a palette entry.
-    pub is_enabled: fn(&ViewContext<'_>) -> bool,
-    pub run: fn(&mut ViewContext<'_>),
-}
 
 /// The actions of one view, or of every view.
 pub struct ActionSection {
@@ -62,7 +49,7 @@ pub const ACTION_TABLE: &[ActionSection] = &[
     for_all_views(traffic::injection_actions::ACTIONS),
     for_all_views(time_control::ACTIONS),
     for_all_views(cluster::reassignment_actions::ACTIONS),
-    for_all_views(images::ACTIONS),
+    for_all_views(cluster::image_actions::ACTIONS),
     for_all_views(remote::actions::ACTIONS),
     for_all_views(start::actions::ACTIONS),
     for_all_views(transfers::actions::ACTIONS),
@@ -90,63 +77,6 @@ const fn for_all_views(actions: &'static [UiAction]) -> ActionSection {
     ActionSection {
         view: None,
         actions,
-    }
-}
-
-/// Creates an action that has a shortcut.
-pub const fn with_shortcut(
-    group: &'static str,
-    name: &'static str,
-    keys: KeyShortcut,
-    is_enabled: fn(&ViewContext<'_>) -> bool,
-    run: fn(&mut ViewContext<'_>),
-) -> UiAction {
-    UiAction {
-        name,
-        group,
-        shortcut: Some(keys),
-        is_enabled,
-        run,
-    }
-}
-
-/// Creates an action that only the palette offers.
-pub const fn without_shortcut(
-    group: &'static str,
-    name: &'static str,
-    is_enabled: fn(&ViewContext<'_>) -> bool,
-    run: fn(&mut ViewContext<'_>),
-) -> UiAction {
-    UiAction {
-        name,
-        group,
-        shortcut: None,
-        is_enabled,
-        run,
-    }
-}
-
-/// The action that selects the next row of a view; see also [`previous_row`].
-pub const fn next_row(group: &'static str, is_enabled: fn(&ViewContext<'_>) -> bool) -> UiAction {
-    UiAction {
-        name: "Next row",
-        group,
-        shortcut: Some(KeyShortcut::plain(Key::ArrowDown)),
-        is_enabled,
-        run: |view| view.state.row_step = 1,
-    }
-}
-
-pub const fn previous_row(
-    group: &'static str,
-    is_enabled: fn(&ViewContext<'_>) -> bool,
-) -> UiAction {
-    UiAction {
-        name: "Previous row",
-        group,
-        shortcut: Some(KeyShortcut::plain(Key::ArrowUp)),
-        is_enabled,
-        run: |view| view.state.row_step = -1,
     }
 }
 

@@ -2,8 +2,8 @@
 
 use egui::Key;
 
-use super::UiAction;
 use crate::context::ViewContext;
+use crate::context::action::UiAction;
 use crate::context::shortcut::KeyShortcut;
 use crate::features::lessons::actions::lesson_accepts;
 use crate::features::lessons::state::LessonInput;

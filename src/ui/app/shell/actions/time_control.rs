@@ -4,8 +4,8 @@ use egui::Key;
 use klar_model::Command;
 use klar_query::time_control::{SLOWDOWNS, nearest_slowdown_index};
 
-use super::{UiAction, with_shortcut};
 use crate::context::ViewContext;
+use crate::context::action::{UiAction, with_shortcut};
 use crate::context::shortcut::{KeyEffect, KeyShortcut};
 
 fn set_slowdown(view: &mut ViewContext<'_>, nth: usize) {

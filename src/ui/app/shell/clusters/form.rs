@@ -10,8 +10,8 @@ use klar_widgets::{self as widgets, PropertyList};
 use super::attempt::{ConnectAttempt, ConnectAttemptResult, open_failure};
 use super::fields::{ConnectionFieldFocus, ConnectionFields};
 use super::saved::ClusterConnectionConfig;
+use crate::components::dialog_buttons::show_failure;
 use crate::desktop::background_task::BackgroundTask;
-use crate::shell::dialogs::show_failure;
 
 const MAX_NAME_CHARS: usize = 80;
 /// The heights, in points, reserved below the fields for the buttons and for a failure.

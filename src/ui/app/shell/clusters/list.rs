@@ -6,8 +6,8 @@ use klar_widgets as widgets;
 use klar_widgets::input::enter_key;
 use klar_widgets::theme::{self, ColorTheme, size, space};
 
+use crate::components::dialog_buttons::show_failure;
 use crate::context::state::ClusterListRequest;
-use crate::shell::dialogs::show_failure;
 
 /// The height, in points, that the list leaves for the rest of its dialog.
 const CHROME_HEIGHT: f32 = 240.0;

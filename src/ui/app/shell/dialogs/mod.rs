@@ -7,12 +7,11 @@ mod shortcuts;
 
 use egui::{Align2, Context, CornerRadius, Frame, Id, Label, Margin, Modal, RichText, Ui, vec2};
 use klar_model::Failure;
-use klar_widgets as widgets;
 use klar_widgets::input::enter_key;
 use klar_widgets::theme::{self, ColorTheme, radius, size, space};
 
-use super::views::MainView;
 use crate::context::ViewContext;
+use crate::context::main_view::MainView;
 use crate::context::sent_command::SentCommand;
 use crate::context::state::DialogKind;
 use crate::context::state::notices::NoticePolicy;
@@ -238,70 +237,6 @@ impl DialogHost {
             _ => false,
         }
     }
-}
-
-/// Whether the dialog's command is still running.
-pub fn is_command_pending(view: &ViewContext<'_>) -> bool {
-    view.state
-        .dialog_sent
-        .as_ref()
-        .is_some_and(SentCommand::is_pending)
-}
-
-/// Shows why the dialog's command failed, if it did. This goes below the buttons, so that they do not move.
-pub fn draw_command_failure(ui: &mut Ui, view: &ViewContext<'_>) {
-    let sent = view.state.dialog_sent.as_ref();
-    if let Some(failure) = sent.and_then(SentCommand::failure) {
-        let mut failure = failure.clone();
-        failure.what_to_do = view.with_data_dir(&failure.what_to_do);
-        show_failure(ui, &failure);
-    }
-}
-
-/// Shows a failure's name, what happened and what to do.
-pub fn show_failure(ui: &mut Ui, failure: &Failure) {
-    ui.add_space(space::S);
-    let name = RichText::new(&failure.name).font(theme::heading());
-    ui.add(Label::new(name.color(ColorTheme::of(ui).bad)).wrap());
-    widgets::paragraph(ui, &failure.sentence());
-}
-
-/// Draws the buttons that run the dialog's command or cancel it, and any failure.
-pub fn draw_confirm_buttons(
-    ui: &mut Ui,
-    view: &mut ViewContext<'_>,
-    text: &str,
-    is_destructive: bool,
-    run: impl FnOnce(&mut ViewContext<'_>),
-) {
-    draw_confirm_buttons_if(ui, view, true, text, is_destructive, run);
-}
-
-/// Like [`draw_confirm_buttons`], for a dialog whose fields may be invalid.
-pub fn draw_confirm_buttons_if(
-    ui: &mut Ui,
-    view: &mut ViewContext<'_>,
-    is_valid: bool,
-    text: &str,
-    is_destructive: bool,
-    run: impl FnOnce(&mut ViewContext<'_>),
-) {
-    ui.add_space(space::S);
-    ui.horizontal(|ui| {
-        let can = is_valid && !is_command_pending(view);
-        let clicked = if is_destructive {
-            enter_key::focus_on_enter(widgets::danger_button(ui, text)).clicked()
-        } else {
-            widgets::primary_button_if(ui, can, text).clicked()
-        };
-        if clicked && can {
-            run(view);
-        }
-        if widgets::button(ui, "Cancel").clicked() {
-            view.state.dialog = None;
-        }
-    });
-    draw_command_failure(ui, view);
 }
 
 /// Whether and how a dialog is being closed.

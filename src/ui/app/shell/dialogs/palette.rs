@@ -10,14 +10,16 @@ use klar_query::key_colours::RecordKey;
 use klar_widgets as widgets;
 use klar_widgets::theme::{size, space};
 
+use crate::components::cluster_operations;
 use crate::context::ViewContext;
+use crate::context::action::UiAction;
+use crate::context::main_view::MainView;
 use crate::context::shortcut::VIEW_KEYS;
 use crate::context::state::{DialogKind, SelectedItem, UiState, ViewKey};
 use crate::features::lessons::state::ALL_LESSONS;
 use crate::features::start::actions::supports_scenes;
 use crate::features::{cluster, records};
-use crate::shell::actions::{self, UiAction};
-use crate::shell::views::MainView;
+use crate::shell::actions;
 
 const MAX_LISTED_ENTRIES: usize = 50;
 const MAX_QUERY_CHARS: usize = 256;
@@ -172,7 +174,7 @@ impl PaletteEntry {
             PaletteEntry::Lesson(nth) => view.state.begin_lesson(&ALL_LESSONS[*nth]),
             PaletteEntry::FollowKey(key) => view.state.key_palette.follow(key.clone()),
             PaletteEntry::FindText(text) => view.state.find_in_all_topics(text),
-            PaletteEntry::Fault(offer) => cluster::fault_actions::perform(view, offer),
+            PaletteEntry::Fault(offer) => cluster_operations::perform(view, offer),
             PaletteEntry::GlossaryTerm(word) => {
                 view.state.dialog = Some(DialogKind::Glossary(word.term))
             }

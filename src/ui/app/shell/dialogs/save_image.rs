@@ -5,17 +5,18 @@ use std::time::Duration;
 
 use egui::Ui;
 use klar_base::wall_clock::WallTime;
+use klar_diagnosis::failover::Failover;
 use klar_query::format;
-use klar_widgets as widgets;
 use klar_widgets::theme::space;
+use klar_widgets::{self as widgets, status_line};
 
 use crate::components::file_field::{FileField, FilePurpose, timestamped_path};
 use crate::components::file_write::DialogFileWrite;
 use crate::context::ViewContext;
+use crate::context::replay::can_replay_from;
 use crate::context::state::{DialogKind, ImageKind};
 use crate::desktop::export::{FileExportTarget, FileExportTask};
-use crate::features::transfers;
-use crate::shell::actions::images::{SAVE_DIAGRAM, SAVE_FAILOVER, recorded_failover};
+use crate::features::cluster::image_actions::{SAVE_DIAGRAM, SAVE_FAILOVER};
 use crate::shell::image_export::{self, ANIMATION_SIZE, DIAGRAM_SIZE, ExportProgress};
 
 const PROGRESS_REPAINT_INTERVAL: Duration = Duration::from_millis(100);
@@ -82,7 +83,7 @@ impl SaveImageDialog {
                 view.state.dialog = None;
             }
             if let Some((_, progress)) = self.export.as_ref().filter(|_| self.is_saving()) {
-                transfers::status_lines::progress_bar(ui, progress.fraction(), "the image");
+                status_line::progress_bar(ui, progress.fraction(), "the image");
                 widgets::muted(ui, &format!("{:.0} %", progress.fraction() * 100.0));
                 ui.ctx().request_repaint_after(PROGRESS_REPAINT_INTERVAL);
             }
@@ -128,4 +129,10 @@ fn describe(view: &ViewContext<'_>, kind: ImageKind) -> Option<String> {
             )
         }
     })
+}
+
+/// The newest failover, if the recording reaches back to it.
+pub fn recorded_failover(view: &ViewContext<'_>) -> Option<Failover> {
+    let failover = Failover::newest(view.newest().snapshot)?;
+    can_replay_from(view, failover.began()).then_some(failover)
 }

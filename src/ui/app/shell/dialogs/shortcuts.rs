@@ -4,10 +4,10 @@ use egui::{ScrollArea, Ui};
 use klar_widgets as widgets;
 use klar_widgets::theme::{self, space};
 
-use crate::context::ViewContext;
+use crate::context::main_view::MainView;
 use crate::context::shortcut::VIEW_KEYS;
+use crate::context::{ViewContext, action};
 use crate::shell::actions;
-use crate::shell::views::MainView;
 
 pub fn draw(ui: &mut Ui, views: &[Box<dyn MainView>], view: &mut ViewContext<'_>) {
     widgets::title(ui, "Shortcuts");
@@ -70,7 +70,7 @@ fn shortcut_groups(
     }
     // If the view has its own actions for these keys, they are already listed above.
     let own = |key: egui::Key| {
-        let with = |action: &actions::UiAction| action.shortcut.is_some_and(|keys| keys.key == key);
+        let with = |action: &action::UiAction| action.shortcut.is_some_and(|keys| keys.key == key);
         available.iter().any(with)
     };
     if !own(egui::Key::ArrowDown) {

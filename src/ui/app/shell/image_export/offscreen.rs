@@ -14,11 +14,11 @@ use klar_source::recording::SnapshotRecording;
 use klar_widgets::theme;
 
 use super::{MeshRasterizer, RasterImage};
+use crate::context::main_view::MainView;
 use crate::context::state::notices::NoticeQueue;
 use crate::context::state::{ThemeChoice, UiState};
 use crate::context::{ConfirmationGate, ViewContext};
-use crate::shell;
-use crate::shell::views::{self, MainView};
+use crate::shell::{self, views};
 
 /// The passes before the first image, in which the zoom and the sizes of the panels settle.
 const WARM_UP_PASSES: usize = 3;

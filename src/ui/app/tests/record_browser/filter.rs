@@ -1,6 +1,7 @@
 //! The filter box: completion, errors, help, highlights and the status line.
 
 use egui::Shape;
+use klar_query::format;
 use klar_query::record_search::narrowed_filter;
 use klar_widgets::theme::DARK;
 
@@ -88,7 +89,7 @@ fn a_syntax_error_is_explained_and_never_sent() {
     let fixture = avro_shop();
     let mut window = open_records_in(&fixture, SIZES[2], false);
     search_for(&mut window, wrong);
-    window.get_by_label(&klar_query::format::capitalized(&error.message));
+    window.get_by_label(&format::capitalized(&error.message));
     save_and_check(&mut window, "records-error", false, SIZES[2]);
     assert_eq!(searches(&fixture).len(), 1);
 }

@@ -6,7 +6,7 @@ use klar_query::format;
 use klar_widgets::theme::{ColorTheme, size};
 use klar_widgets::{self as widgets, DataTable, TableCell, TableColumn};
 
-use super::CLIENT_ID_WIDTH;
+use crate::components::connection_table::CLIENT_ID_WIDTH;
 use crate::context::ViewContext;
 use crate::context::state::SelectedItem;
 

@@ -8,7 +8,7 @@ use klar_query::share_groups::{behaviour_label, has_lost_its_locks};
 use klar_widgets::theme::space;
 use klar_widgets::{DataTable, TableCell, TableColumn};
 
-use super::CLIENT_ID_WIDTH;
+use crate::components::connection_table::CLIENT_ID_WIDTH;
 use crate::context::ViewContext;
 use crate::context::state::SelectedItem;
 

@@ -10,10 +10,10 @@ use klar_query::{faults, reported};
 use klar_widgets as widgets;
 use klar_widgets::theme::{self, ColorTheme, size, space};
 
+use crate::components::cluster_operations::perform;
+use crate::components::dialog_buttons::{draw_command_failure, is_command_pending};
 use crate::context::ViewContext;
-use crate::features::cluster::fault_actions::perform;
 use crate::features::cluster::reassignment_actions::start_reassignment;
-use crate::shell::dialogs::{draw_command_failure, is_command_pending};
 
 /// A longer list of brokers scrolls.
 const MAX_VISIBLE_BROKERS: usize = 10;

@@ -4,8 +4,8 @@ use egui::Ui;
 use klar_model::{Command, Durability};
 use klar_widgets as widgets;
 
+use crate::components::dialog_buttons::draw_confirm_buttons;
 use crate::context::ViewContext;
-use crate::shell::dialogs::draw_confirm_buttons;
 
 pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
     widgets::title(ui, "Power cut");

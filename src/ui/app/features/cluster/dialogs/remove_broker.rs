@@ -7,8 +7,8 @@ use klar_query::format;
 use klar_query::replicas::is_up;
 use klar_widgets::{self as widgets, theme};
 
+use crate::components::dialog_buttons::draw_confirm_buttons;
 use crate::context::ViewContext;
-use crate::shell::dialogs::draw_confirm_buttons;
 
 const MAX_NAMED_PARTITIONS: usize = 4;
 

@@ -14,9 +14,9 @@ use klar_widgets as widgets;
 use klar_widgets::theme::{ColorTheme, size, space};
 
 use super::stable_plan::StablePlan;
+use crate::components::cluster_operations::replicate_label;
+use crate::components::dialog_buttons::draw_confirm_buttons;
 use crate::context::ViewContext;
-use crate::features::cluster::reassignment_actions::replicate_label;
-use crate::shell::dialogs::draw_confirm_buttons;
 
 #[derive(Default)]
 pub struct ReplicateTopicsDialog {

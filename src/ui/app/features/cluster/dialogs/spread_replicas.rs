@@ -7,8 +7,8 @@ use klar_widgets as widgets;
 use klar_widgets::theme::{self, ColorTheme, size, space};
 
 use super::stable_plan::StablePlan;
+use crate::components::dialog_buttons::draw_confirm_buttons;
 use crate::context::ViewContext;
-use crate::shell::dialogs::draw_confirm_buttons;
 
 #[derive(Default)]
 pub struct SpreadReplicasDialog {

@@ -8,11 +8,9 @@ use klar_widgets::theme::{ColorTheme, cluster as measure};
 
 use super::card::BrokerCard;
 use super::layout::card_body;
+use crate::components::cluster_operations::{can_balance, perform};
 use crate::context::ViewContext;
-use crate::features::cluster::fault_actions::perform;
-use crate::features::cluster::reassignment_actions::{
-    SPREAD_REPLICAS, can_balance, open_spread_replicas,
-};
+use crate::features::cluster::reassignment_actions::{SPREAD_REPLICAS, open_spread_replicas};
 
 impl BrokerCard<'_> {
     /// Draws the header's buttons from right to left. Reconnect takes the place of Isolate, so that a second click

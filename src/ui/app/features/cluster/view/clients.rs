@@ -13,6 +13,7 @@ use klar_model::{ClusterSnapshot, ConnectionSnapshot, ProducerSnapshot};
 use klar_query::format;
 use klar_query::links::wait_reason_text;
 use klar_query::replicas::{brokers_text, is_inter_broker, is_up};
+use klar_query::requests::waiting_records;
 use klar_widgets::theme::ColorTheme;
 
 use super::client_boxes::{
@@ -132,13 +133,6 @@ pub fn connections_to_broker<'a>(
 ) -> Vec<&'a ConnectionSnapshot> {
     let there = connections.iter().filter(|one| one.broker == broker);
     there.copied().collect()
-}
-
-/// The number of records that a producer has sent and that are neither acknowledged nor failed yet.
-pub fn waiting_records(producer: &ProducerSnapshot) -> u64 {
-    producer
-        .sent
-        .saturating_sub(producer.acked + producer.failed)
 }
 
 /// The box of one of klar's own producers, connected to the leaders of its topic.

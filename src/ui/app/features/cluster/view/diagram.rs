@@ -12,6 +12,7 @@ use klar_model::{ClusterSnapshot, TopicSnapshot};
 use klar_query::replicas::ReplicaDisplayRole;
 use klar_query::source_profile::SourceProfile;
 use klar_widgets::lane::paint;
+use klar_widgets::step_index;
 use klar_widgets::theme::{cluster as measure, size};
 
 use super::card::BrokerCard;
@@ -24,7 +25,6 @@ use super::rows::{self, ReplicaRow};
 use super::{drag, featured, heatmap};
 use crate::context::ViewContext;
 use crate::context::state::SelectedItem;
-use crate::features::topics::view::step_index;
 
 /// What the diagram shows.
 #[derive(Debug, Clone, Copy)]

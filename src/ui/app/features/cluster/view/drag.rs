@@ -15,10 +15,10 @@ use klar_query::reassignment::{self, ReassignmentPreview, ReplicaDropEffect};
 use klar_widgets::theme::{self, ColorTheme, radius, size, space};
 
 use super::layout::CardsLayout;
+use crate::components::cluster_operations::perform;
 use crate::context::ViewContext;
 use crate::context::state::DialogKind;
 use crate::context::state::notices::CornerNotice;
-use crate::features::cluster::fault_actions::perform;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DraggedReplica {

@@ -19,15 +19,14 @@ use klar_widgets as widgets;
 use klar_widgets::theme::{self, ColorTheme, cluster as measure, radius, size, space};
 
 use super::fault_steps;
+use crate::components::cluster_operations::{
+    can_replicate, open_replicate_topics, perform, replicate_label,
+};
 use crate::context::ViewContext;
+use crate::context::replay::{can_replay_from, replay_from};
 use crate::context::state::SelectedItem;
 use crate::features::cluster::actions::copy_fault;
-use crate::features::cluster::fault_actions::perform;
 use crate::features::cluster::fault_text;
-use crate::features::cluster::reassignment_actions::{
-    can_replicate, open_replicate_topics, replicate_label,
-};
-use crate::features::timeline::replay_actions::{can_replay_from, replay_from};
 
 /// The most rows of a paragraph in the details.
 const MAX_PARAGRAPH_ROWS: usize = 8;

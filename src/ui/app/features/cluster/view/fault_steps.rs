@@ -5,10 +5,10 @@ use klar_diagnosis::faults::{
     KILL_STEP_LABELS, ProgressState, ProgressStep, WRITES_RESUME, format_elapsed,
 };
 use klar_query::format;
+use klar_query::requests::waiting_records;
 use klar_widgets as widgets;
 use klar_widgets::theme::{self, ColorTheme, cluster as measure, radius, space};
 
-use super::waiting_records;
 use crate::context::ViewContext;
 
 /// How one step is drawn.

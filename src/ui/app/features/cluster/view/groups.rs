@@ -18,9 +18,9 @@ use klar_widgets::theme::ColorTheme;
 use super::client_boxes::{BrokerCards, BrokerConnector, ClientBox, ClientBoxLine};
 use super::clients::{connections_to_broker, describe_pending_requests, has_produced};
 use super::external_clients::{ExternalClient, application_of, live_rate, topic_activity};
+use crate::components::group_header::lag_color;
 use crate::context::ViewContext;
 use crate::context::state::SelectedItem;
-use crate::features::groups::view::lag_color;
 
 /// The most partitions whose leaders are looked up. Further partitions are led by the same few brokers.
 const MAX_PARTITIONS_CHECKED: usize = 1_000;

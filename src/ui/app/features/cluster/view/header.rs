@@ -9,12 +9,10 @@ use klar_widgets as widgets;
 use klar_widgets::theme::{self, ColorTheme, cluster as measure, size, space};
 
 use super::ClusterOverview;
-use crate::components::colour_legend;
+use crate::components::{armed_rules, cluster_operations, colour_legend};
 use crate::context::ViewContext;
 use crate::context::state::DialogKind;
-use crate::features::cluster::reassignment_actions;
-use crate::features::traffic;
-use crate::shell::actions::images;
+use crate::features::cluster::{image_actions, reassignment_actions};
 
 const MENU_LABEL: &str = "More";
 /// The most buttons beside the menu.
@@ -48,12 +46,12 @@ fn header_buttons(view: &ViewContext<'_>) -> Vec<HeaderButton> {
             run: |view| view.state.dialog = Some(DialogKind::PowerLoss),
         });
         buttons.push(HeaderButton {
-            label: traffic::injection_actions::MAKE_REQUESTS_FAIL,
+            label: armed_rules::MAKE_REQUESTS_FAIL,
             tooltip: "Answer chosen requests with an error, late or not at all",
-            run: traffic::injection_actions::open_dialog,
+            run: armed_rules::open_dialog,
         });
     }
-    if reassignment_actions::can_balance(view) {
+    if cluster_operations::can_balance(view) {
         buttons.push(HeaderButton {
             label: reassignment_actions::REBALANCE_LEADERS,
             tooltip: "Give every partition back to its preferred leader",
@@ -65,23 +63,23 @@ fn header_buttons(view: &ViewContext<'_>) -> Vec<HeaderButton> {
             run: reassignment_actions::open_spread_replicas,
         });
     }
-    if reassignment_actions::can_replicate(view) {
+    if cluster_operations::can_replicate(view) {
         buttons.push(HeaderButton {
-            label: reassignment_actions::replicate_label(view.snapshot),
+            label: cluster_operations::replicate_label(view.snapshot),
             tooltip: "Copy the partitions that have only one replica to other brokers",
-            run: reassignment_actions::open_replicate_topics,
+            run: cluster_operations::open_replicate_topics,
         });
     }
-    if images::can_save_images(view) {
+    if image_actions::can_save_images(view) {
         buttons.push(HeaderButton {
-            label: images::SAVE_DIAGRAM,
+            label: image_actions::SAVE_DIAGRAM,
             tooltip: "Save the diagram as an image for a slide",
-            run: images::open_save_diagram,
+            run: image_actions::open_save_diagram,
         });
         buttons.push(HeaderButton {
-            label: images::SAVE_FAILOVER,
+            label: image_actions::SAVE_FAILOVER,
             tooltip: "Save the last failover as an animation for a slide or a README",
-            run: images::open_save_failover,
+            run: image_actions::open_save_failover,
         });
     }
     buttons

@@ -14,9 +14,9 @@ use klar_widgets::theme::{self, ColorTheme, cluster as measure, size, space};
 
 use super::curve::LinkCurve;
 use super::layout::CardsLayout;
+use crate::components::cluster_operations::perform;
 use crate::context::ViewContext;
 use crate::context::state::SelectedItem;
-use crate::features::cluster::fault_actions::perform;
 
 /// The distance between two requests on a link, as a fraction of the curve.
 const REQUEST_SPACING: f32 = 0.055;

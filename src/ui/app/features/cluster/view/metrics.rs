@@ -7,10 +7,9 @@ use egui::{
 use klar_query::format;
 use klar_widgets::theme::{self, ColorTheme, size, space};
 
+use crate::components::cluster_operations::can_balance;
 use crate::context::ViewContext;
-use crate::features::cluster::reassignment_actions::{
-    REBALANCE_LEADERS, can_balance, rebalance_leaders,
-};
+use crate::features::cluster::reassignment_actions::{REBALANCE_LEADERS, rebalance_leaders};
 
 struct HealthMetric {
     name: &'static str,

@@ -43,12 +43,11 @@ use klar_widgets as widgets;
 use klar_widgets::theme::injections::CHIP_SHARE;
 use klar_widgets::theme::size;
 
-pub(crate) use self::clients::waiting_records;
 use self::diagram::{ClusterDiagram, DiagramScope};
 use crate::components::armed_rules;
 use crate::context::ViewContext;
+use crate::context::main_view::MainView;
 use crate::context::state::{DialogKind, ViewKey};
-use crate::shell::views::MainView;
 
 const LEGEND_HEIGHT: f32 = size::CONTROL;
 

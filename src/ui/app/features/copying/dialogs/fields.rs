@@ -6,13 +6,13 @@ use klar_query::format;
 use klar_widgets as widgets;
 use klar_widgets::theme::{size, space};
 
+use crate::components::forms::compression::COMPRESSIONS;
 use crate::components::forms::filter_check::FILTER_HINT;
 use crate::context::ViewContext;
 use crate::context::state::ClusterListRequest;
 use crate::features::copying::form::{
     FieldRuleKind, FieldRuleRow, MAX_RULES, MoveTopicsForm, SliceForm, TargetTopicOptions,
 };
-use crate::features::produce::form::COMPRESSIONS;
 
 /// Heights of the lists of topics and rules, points.
 const TOPICS_HEIGHT: f32 = 160.0;

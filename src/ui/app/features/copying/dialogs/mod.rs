@@ -19,12 +19,12 @@ use klar_widgets::theme::{self, ColorTheme, space};
 use self::plan::{CopyPlanReview, PlanReviewAction};
 use super::actions::MOVE;
 use super::form::{MoveTopicsForm, SliceForm};
-use super::state::{CopyDialogMode, CopyStatusLine};
+use super::state::CopyStatusLine;
 use crate::components::forms::filter_check::FilterSyntaxCheck;
+use crate::components::registry_address::draw_confirmation_request;
 use crate::context::ViewContext;
-use crate::context::state::OpenCluster;
+use crate::context::state::{CopyDialogMode, OpenCluster};
 use crate::desktop::background_task::BackgroundTask;
-use crate::features::schemas::view::draw_confirmation_request;
 
 /// Progress is drawn at most this often.
 const REPAINT_INTERVAL: Duration = Duration::from_millis(100);

@@ -7,10 +7,10 @@ use klar_widgets as widgets;
 use klar_widgets::theme::{self, ColorTheme, size, space};
 
 use super::colored_line;
+use crate::components::dialog_buttons::show_failure;
 use crate::context::ViewContext;
 use crate::context::state::{ClusterListRequest, DialogKind};
 use crate::features::copying::state::{CopyStatusLine, MAX_COPIES};
-use crate::shell::dialogs::show_failure;
 
 /// The plan's height in points. It is reserved from the start, so that no button moves when the plan arrives.
 const HEIGHT: f32 = 240.0;

@@ -2,6 +2,7 @@
 
 use egui::scroll_area::{DragScroll, ScrollSource};
 use egui::{Align, Rect, Role, ScrollArea, Sense, Ui, WidgetInfo, vec2};
+use klar_query::flow_nodes::FlowNodeId;
 use klar_widgets::input::file_drop::register_drop_target;
 use klar_widgets::theme::space;
 
@@ -11,7 +12,7 @@ use super::nodes::NodePainter;
 use crate::context::ViewContext;
 use crate::context::state::{LaneMove, SelectedItem};
 use crate::features::flow::actions::open;
-use crate::features::flow::diagram::{DiagramScope, FlowDiagram, FlowNodeId};
+use crate::features::flow::diagram::{DiagramScope, FlowDiagram};
 
 #[derive(Default)]
 pub struct FlowCanvas {

@@ -1,9 +1,10 @@
 //! Turns the cells of a layout into rectangles, and its links into curves that pass only through the gaps between nodes.
 
 use egui::{Pos2, Rect, Vec2, pos2, remap_clamp, vec2};
+use klar_query::flow_nodes::GraphIndex;
 use klar_widgets::theme::space;
 
-use crate::features::flow::diagram::{DiagramLink, FlowDiagram, GraphIndex};
+use crate::features::flow::diagram::{DiagramLink, FlowDiagram};
 use crate::features::flow::measures;
 
 /// The number of straight pieces in a bend.

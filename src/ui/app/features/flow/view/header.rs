@@ -1,13 +1,14 @@
 //! The lines above the diagram: what it shows, the field for a key, and the controls for a large or focused diagram.
 
 use egui::{Align, Key, Layout, Ui};
+use klar_query::flow_nodes::GraphIndex;
 use klar_query::followed_id::FollowedId;
 use klar_query::format;
 use klar_widgets::theme::{self, ColorTheme};
 use klar_widgets::{self as widgets, first_that_fits};
 
 use crate::context::ViewContext;
-use crate::features::flow::diagram::{FlowDiagram, GraphIndex};
+use crate::features::flow::diagram::FlowDiagram;
 use crate::features::flow::measures;
 
 /// A smaller diagram needs no filter.

@@ -14,14 +14,15 @@ mod path_search;
 use std::sync::Arc;
 
 use egui::Ui;
+use klar_query::flow_nodes::GraphIndex;
 use klar_query::reported;
 use klar_widgets::input::click_guard;
 use klar_widgets::placeholder;
 
-use super::diagram::{DiagramScope, FlowDiagram, GraphIndex};
+use super::diagram::{DiagramScope, FlowDiagram};
 use crate::context::ViewContext;
+use crate::context::main_view::MainView;
 use crate::context::state::{DialogKind, ViewKey};
-use crate::shell::views::MainView;
 
 #[derive(Default)]
 pub struct FlowView {

@@ -10,6 +10,7 @@ use egui::{
 };
 use klar_diagnosis::flow::{FlowApplication, FlowTopic};
 use klar_model::TopicSnapshot;
+use klar_query::flow_nodes::{FlowNodeId, GraphIndex};
 use klar_query::record_count::{record_count_text, with_record_noun};
 use klar_query::scenes::group_role;
 use klar_query::short_names::ShortNames;
@@ -19,7 +20,7 @@ use klar_widgets::{elided, fewer_phrases, first_that_fits};
 
 use crate::components::problem_cards::severity_color;
 use crate::context::ViewContext;
-use crate::features::flow::diagram::{DiagramNode, FlowDiagram, FlowNodeId, GraphIndex};
+use crate::features::flow::diagram::{DiagramNode, FlowDiagram};
 use crate::features::flow::measures;
 
 /// The most partitions that a topic's sketch has, and the most cells in each.

@@ -7,14 +7,13 @@ use klar_model::{GroupLag, GroupSnapshot};
 use klar_query::empty_state::{EmptyState, EmptyStateRemedy, caught_up, no_offsets};
 use klar_query::groups::{idle_members_explanation, member_names, partitions};
 use klar_query::reported;
-use klar_widgets as widgets;
 use klar_widgets::theme::{group, space};
+use klar_widgets::{self as widgets, step_index};
 
 use super::{lag_chart, matrix};
 use crate::components::remedies;
 use crate::context::ViewContext;
 use crate::context::state::SelectedItem;
-use crate::features::topics::view::step_index;
 
 /// The largest share of the tab's height that the members take above the chart.
 const MAX_MEMBERS_SHARE: f32 = 0.62;

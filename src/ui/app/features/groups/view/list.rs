@@ -16,13 +16,14 @@ use klar_query::{format, reported};
 use klar_widgets::theme::{self, ColorTheme, space};
 use klar_widgets::{
     DataTable, TableCell, TableColumn, TableRows, empty_state, fitting_columns, muted,
-    name_column_width, placeholder, search_field, small_wrapped, title, with_name_width,
+    name_column_width, placeholder, search_field, small_wrapped, step_index, title,
+    with_name_width,
 };
 
+use crate::components::group_header::lag_color;
 use crate::components::sort_throttle::SortThrottle;
 use crate::context::ViewContext;
 use crate::context::state::{DialogKind, SelectedItem};
-use crate::features::topics::view::step_index;
 
 const SPARKLINE_POINTS: usize = 48;
 
@@ -316,16 +317,6 @@ fn fill_row(
         TableCell::text(reported::or_dash(coordinator)).color(theme.muted),
     ]);
     cells
-}
-
-/// The colour of a lag: a warning if it is rising, healthy if it is falling.
-pub fn lag_color(theme: &ColorTheme, lag: i64, trend: Option<LagTrend>) -> egui::Color32 {
-    match (lag, trend) {
-        (0, _) => theme.muted,
-        (_, Some(LagTrend::Rising)) => theme.warning,
-        (_, Some(LagTrend::Falling)) => theme.ok,
-        _ => theme.text,
-    }
 }
 
 pub fn trend_label(trend: Option<LagTrend>) -> &'static str {

@@ -18,11 +18,10 @@ use klar_model::FactKind;
 use klar_query::any_group::AnyGroup;
 use klar_query::{format, reported};
 
-pub use self::list::lag_color;
 use crate::context::ViewContext;
+use crate::context::main_view::MainView;
 use crate::context::state::ViewKey;
 use crate::features::share_groups;
-use crate::shell::views::MainView;
 
 #[derive(Default)]
 pub struct GroupsView {

@@ -10,13 +10,12 @@ use klar_query::format;
 use klar_query::groups::{approx_seconds, member_names, partitions};
 use klar_widgets::theme::{self, ColorTheme};
 use klar_widgets::{
-    self as widgets, DataTable, TableCell, TableColumn, TableRows, fitting_columns,
+    self as widgets, DataTable, TableCell, TableColumn, TableRows, fitting_columns, step_index,
 };
 
-use crate::components::remedies;
+use crate::components::{group_header, remedies};
 use crate::context::ViewContext;
 use crate::context::state::SelectedItem;
-use crate::features::topics::view::step_index;
 
 const PARTITION: TableColumn = TableColumn::text("partition");
 const COMMITTED: TableColumn = TableColumn::number("committed", 72.0);
@@ -163,7 +162,7 @@ fn fill_row(
             theme.warning,
         ));
     }
-    let lag_color = super::lag_color(theme, lag.lag().unwrap_or(0), trend);
+    let lag_color = group_header::lag_color(theme, lag.lag().unwrap_or(0), trend);
     let behind = lag
         .committed
         .and_then(|_| history.time_lag_s(view.now, &group.group, lag.topic, lag.partition));

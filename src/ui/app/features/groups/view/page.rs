@@ -6,13 +6,14 @@ use egui::{Align, Layout, Ui};
 use klar_model::{FactKind, GroupSnapshot, GroupType};
 use klar_query::groups::{can_join, rebalance_delay, subtitle};
 use klar_query::reported;
-use klar_widgets::theme::{self, ColorTheme, space};
+use klar_widgets::theme::{ColorTheme, space};
 use klar_widgets::{
-    self as widgets, button, button_unless, danger_button, elided, fewer_phrases, first_that_fits,
-    placeholder, primary_button, small, small_wrapped, tabs,
+    button, button_unless, danger_button, elided, fewer_phrases, first_that_fits, placeholder,
+    primary_button, small, small_wrapped, tabs,
 };
 
 use super::{assignment, offsets, rebalances};
+use crate::components::group_header::draw_header;
 use crate::context::ViewContext;
 use crate::context::state::{DialogKind, GroupTab};
 use crate::features::groups::actions::selected_offset;
@@ -69,38 +70,8 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, group: &Arc<GroupSnapshot>)
     }
 }
 
-/// Draws a group's name and subtitle. `draw_actions` adds buttons from the right.
-pub fn draw_header(
-    ui: &mut Ui,
-    group: &str,
-    text: &str,
-    is_orphaned: bool,
-    draw_actions: impl FnOnce(&mut Ui),
-) {
-    ui.horizontal(|ui| {
-        let theme = ColorTheme::of(ui);
-        let available = (ui.available_width() * 0.4).max(theme::size::COLUMN_MIN);
-        let name = elided(ui, group, theme::title(), theme.text, available);
-        widgets::copy_name_menu(&ui.label(name), group);
-        ui.add_space(space::XS);
-        ui.with_layout(Layout::right_to_left(Align::Center), |ui| {
-            draw_actions(ui);
-            ui.with_layout(Layout::left_to_right(Align::Center), |ui| {
-                let color = if is_orphaned { theme.bad } else { theme.muted };
-                let (texts, available) = (fewer_phrases(text), ui.available_width());
-                let galley = first_that_fits(ui, &texts, theme::body(), color, available);
-                let is_truncated = galley.elided || galley.text() != text;
-                let response = ui.add(egui::Label::new(galley));
-                if is_truncated {
-                    response.on_hover_text(text);
-                }
-            });
-        });
-    });
-}
-
 /// Draws the page's buttons, from right to left.
-fn draw_actions(ui: &mut Ui, view: &mut ViewContext<'_>, group: &Arc<GroupSnapshot>) {
+pub fn draw_actions(ui: &mut Ui, view: &mut ViewContext<'_>, group: &Arc<GroupSnapshot>) {
     if !view.shows_write_controls() {
         return;
     }

@@ -6,6 +6,7 @@ use klar_lessons::{StageDetail, StageLayout, last_produce_error};
 use klar_model::{Acks, ProducerSnapshot};
 use klar_query::format;
 use klar_query::key_colours::KeyShade;
+use klar_query::requests::waiting_records;
 use klar_widgets as widgets;
 use klar_widgets::record_card::{CardStyle, RecordCard};
 use klar_widgets::theme::{self, size, space};
@@ -13,7 +14,6 @@ use klar_widgets::theme::{self, size, space};
 use super::canvas::{
     PanelEdge, StageCanvas, draw_arrow, draw_phrases, draw_text, draw_wire, take_top,
 };
-use crate::features::cluster::view::waiting_records;
 use crate::features::lessons::stage_measures;
 use crate::features::lessons::state::LessonInput;
 

@@ -7,13 +7,13 @@ use klar_base::ids::Offset;
 use klar_lessons::{ButtonPlace, StageDetail};
 use klar_model::{BrokerSnapshot, BrokerState, PartitionSnapshot, ReplicaSnapshot};
 use klar_query::replicas::{ReplicaDisplayRole, broker_state_label, is_up};
+use klar_query::requests::waiting_records;
 use klar_widgets::record_card::CardStyle;
 use klar_widgets::theme::{self, size, space};
 
 use super::canvas::{PanelEdge, StageCanvas, draw_arrow, draw_phrases, draw_text, take_top};
 use super::record_row::{OffsetColumns, draw_bracket, draw_offset};
 use super::{failover_times, producers};
-use crate::features::cluster::view::waiting_records;
 use crate::features::lessons::stage_measures;
 use crate::features::lessons::stage_memory::epoch_at;
 

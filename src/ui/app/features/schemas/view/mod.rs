@@ -16,11 +16,10 @@ use egui::Ui;
 use klar_query::format;
 use klar_widgets as widgets;
 
-pub use self::status::draw_confirmation_request;
 pub use self::topic_tab::SchemaTab;
 use crate::context::ViewContext;
+use crate::context::main_view::MainView;
 use crate::context::state::ViewKey;
-use crate::shell::views::MainView;
 
 #[derive(Default)]
 pub struct SchemasView {

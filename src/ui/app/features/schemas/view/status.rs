@@ -5,11 +5,12 @@ use klar_model::{Failure, RegistrySnapshot, RegistryStatus, one_line};
 use klar_widgets as widgets;
 use klar_widgets::theme::{self, ColorTheme, size, space};
 
+use crate::components::registry_address::{
+    confirm_address, copy_address, draw_confirmation_request,
+};
 use crate::context::ViewContext;
 use crate::context::state::ClusterListRequest;
-use crate::features::schemas::actions::{
-    can_refresh, can_switch, confirm_address, copy_address, refresh, switch_registry,
-};
+use crate::features::schemas::actions::{can_refresh, can_switch, refresh, switch_registry};
 
 const PURPOSE: &str = "A schema registry stores the Avro, Protobuf and JSON schemas of your records, so that \
 consumers and klar can decode them. It also rejects a new version of a schema that would break existing applications.";
@@ -67,30 +68,6 @@ fn draw_edit_connection_button(
     {
         view.state.cluster_request = Some(ClusterListRequest::Edit(cluster.name.clone()));
     }
-}
-
-/// Asks whether klar may call a remote cluster's registry. Draws nothing once that is confirmed.
-pub fn draw_confirmation_request(ui: &mut Ui, view: &mut ViewContext<'_>) {
-    let registry = view.registry().filter(|_| view.present.is_none());
-    let Some(registry) = registry.filter(|one| one.status == RegistryStatus::Unconfirmed) else {
-        return;
-    };
-    widgets::card(ui, |ui| {
-        ui.set_width(ui.available_width());
-        widgets::heading(ui, "Use this schema registry?");
-        // The address wraps instead of being shortened, because its end may decide where it leads.
-        let url = RichText::new(one_line(&registry.url)).font(theme::mono());
-        ui.add(Label::new(url).wrap().selectable(true));
-        widgets::paragraph(
-            ui,
-            "The connection's settings name this address. klar needs it to decode records, and will send it any \
-             credentials that they have for the registry.",
-        );
-        if widgets::primary_button(ui, "Use this registry").clicked() {
-            confirm_address(view, &registry.url);
-        }
-    });
-    ui.add_space(space::S);
 }
 
 /// Draws the address, with the switch of klar's own registry or the Refresh button of a remote one.

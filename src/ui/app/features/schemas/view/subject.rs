@@ -11,11 +11,11 @@ use klar_widgets::theme::{self, ColorTheme, size, space};
 use super::memo::RegistryMemo;
 use super::{level, listing, status};
 use crate::context::ViewContext;
+use crate::context::state::location::VersionSelection;
 use crate::context::state::{DialogKind, TopicTab};
 use crate::features::schemas::actions::{can_refresh, refresh};
 use crate::features::schemas::draft::SchemaDraft;
 use crate::features::schemas::query::{SchemaListing, list_version};
-use crate::features::schemas::state::VersionSelection;
 
 const VERSION_WIDTH: f32 = 84.0;
 /// The share of the height below the facts that the verdicts may take before they scroll.

@@ -8,8 +8,8 @@ use klar_widgets::theme::size;
 use super::status;
 use super::subject::{self, SubjectPage};
 use crate::context::ViewContext;
+use crate::context::state::location::VersionSelection;
 use crate::features::schemas::draft::SchemaDraft;
-use crate::features::schemas::state::VersionSelection;
 
 #[derive(Default)]
 pub struct SchemaTab {

@@ -5,13 +5,13 @@ use klar_model::{ListenerSnapshot, one_line};
 use klar_widgets as widgets;
 use klar_widgets::theme::space;
 
+use crate::components::remote_connection;
 use crate::context::ViewContext;
 use crate::context::state::DialogKind;
-use crate::features::remote;
 
 pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
     if !view.profile().knows_broker_state {
-        return remote::connection_page::draw_listener(ui, view);
+        return remote_connection::draw_listener(ui, view);
     }
     let listeners = &view.snapshot.listeners;
     ScrollArea::vertical().auto_shrink(false).show(ui, |ui| {

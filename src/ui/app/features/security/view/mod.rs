@@ -14,10 +14,10 @@ use klar_widgets as widgets;
 use klar_widgets::theme::{self, space};
 
 use super::actions;
-use super::state::SecurityTab;
 use crate::context::ViewContext;
+use crate::context::main_view::MainView;
 use crate::context::state::ViewKey;
-use crate::shell::views::MainView;
+use crate::context::state::tabs::SecurityTab;
 
 const FILTER_WIDTH: f32 = 160.0;
 

@@ -15,8 +15,9 @@ use klar_widgets::{self as widgets, DataTable, TableCell, TableColumn};
 
 use super::denials::draw_line;
 use crate::context::ViewContext;
+use crate::context::state::selection::SecurityItem;
+use crate::context::state::tabs::SecurityTab;
 use crate::features::security::actions::open_form;
-use crate::features::security::state::{SecurityItem, SecurityTab};
 
 /// The height, in points, beyond which the throttled clients scroll.
 const THROTTLED_HEIGHT: f32 = 140.0;

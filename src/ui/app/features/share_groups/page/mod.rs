@@ -13,9 +13,9 @@ use klar_widgets::theme::{ColorTheme, space};
 use klar_widgets::{self as widgets, button, button_unless, danger_button, primary_button};
 
 use crate::components::config_tab::{ConfigOwner, ConfigTab};
+use crate::components::group_header::draw_header;
 use crate::context::ViewContext;
 use crate::context::state::{DialogKind, ShareGroupTab};
-use crate::features::groups::view::page::draw_header;
 
 /// The most topics whose offsets the menu offers to delete.
 const MAX_MENU_TOPICS: usize = 12;

@@ -15,13 +15,12 @@ use klar_query::share_groups::{
 };
 use klar_query::{format, reported};
 use klar_widgets::theme::ColorTheme;
-use klar_widgets::{self as widgets, DataTable, TableCell, TableColumn, TableRows};
+use klar_widgets::{self as widgets, DataTable, TableCell, TableColumn, TableRows, step_index};
 
 use super::records::{choose, position_of_chosen};
 use crate::components::remedies;
 use crate::context::ViewContext;
 use crate::context::state::{SelectedItem, ShareGroupTab};
-use crate::features::topics::view::step_index;
 
 /// A remote cluster has all but the last.
 const PARTITION_COLUMNS: &[TableColumn] = &[

@@ -15,8 +15,8 @@ use klar_widgets as widgets;
 use klar_widgets::theme::{self, ColorTheme, radius, size, space};
 
 use crate::context::ViewContext;
+use crate::context::main_view::MainView;
 use crate::context::state::{DialogKind, SelectedItem, ViewKey};
-use crate::shell::views::MainView;
 
 /// The width of a row's time in points: with its date, and without it if all events are from today.
 const TIME_WIDTH: [f32; 2] = [168.0, 92.0];

@@ -15,14 +15,15 @@ use klar_query::replicas::{PartitionProblems, health_summary};
 use klar_query::{empty_state, reported};
 use klar_widgets::theme::{self, ColorTheme, space};
 use klar_widgets::{
-    DataTable, TableCell, TableColumn, TableRows, button, button_unless, empty_state,
-    fitting_columns, muted, placeholder, primary_button, search_field, small_wrapped, title,
+    self as widgets, DataTable, TableCell, TableColumn, TableRows, button, button_unless,
+    empty_state, fitting_columns, muted, placeholder, primary_button, search_field, small_wrapped,
+    title,
 };
 
 use crate::components::sort_throttle::SortThrottle;
+use crate::components::transfer_offers::can_import;
 use crate::context::ViewContext;
 use crate::context::state::{DialogKind, SelectedItem};
-use crate::features::transfers::actions::can_import;
 
 /// The last column is shown only if there are several brokers.
 static COLUMNS: [TableColumn; 8] = [
@@ -323,7 +324,7 @@ impl TopicList {
             .and_then(|topic| self.ordered.iter().position(|row| row.id == topic.id));
         let step = std::mem::take(&mut view.state.row_step);
         if step != 0 {
-            let next = super::step_index(selected, step, self.ordered.len());
+            let next = widgets::step_index(selected, step, self.ordered.len());
             selected = Some(next);
             if let Some(topic) = self.ordered[next].resolve(&view.snapshot.topics) {
                 view.state.select(SelectedItem::Topic(topic.name.clone()));

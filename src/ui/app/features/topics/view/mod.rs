@@ -17,11 +17,10 @@ mod segments;
 use egui::Ui;
 use klar_query::{format, reported};
 
-pub use self::page::step_index;
 use crate::context::ViewContext;
+use crate::context::main_view::MainView;
 use crate::context::state::ViewKey;
 use crate::features::records;
-use crate::shell::views::MainView;
 
 #[derive(Default)]
 pub struct TopicsView {

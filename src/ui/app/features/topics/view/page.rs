@@ -12,7 +12,7 @@ use klar_widgets::input::file_drop::register_drop_target;
 use klar_widgets::theme::{self, ColorTheme, space};
 use klar_widgets::{
     self as widgets, button, button_unless, danger_button, elided, fewer_phrases, first_that_fits,
-    primary_button, tabs,
+    primary_button, step_index, tabs,
 };
 
 use super::isolation_selector;
@@ -21,14 +21,13 @@ use super::segments::SegmentsTab;
 use crate::components::colour_legend;
 use crate::components::config_tab::ConfigTab;
 use crate::components::partition_table::{self, PartitionTableKind};
+use crate::components::registry_address::draw_confirmation_request;
+use crate::components::transfer_offers::{SLICE, can_copy, can_export, can_import};
 use crate::context::ViewContext;
-use crate::context::state::{DialogKind, SelectedItem, TopicTab};
-use crate::features::copying::actions::{SLICE, can_copy};
-use crate::features::copying::state::CopyDialogMode;
+use crate::context::state::{CopyDialogMode, DialogKind, SelectedItem, TopicTab};
 use crate::features::records::tab::RecordsTab;
-use crate::features::schemas::view::{SchemaTab, draw_confirmation_request};
+use crate::features::schemas::view::SchemaTab;
 use crate::features::transactions;
-use crate::features::transfers::actions::{can_export, can_import};
 
 /// The share of the line beside the tabs that the key legend may take.
 const LEGEND_SHARE: f32 = 0.6;
@@ -127,16 +126,6 @@ impl TopicPage {
                 ..TopicPage::default()
             };
         }
-    }
-}
-
-/// The row to select when the selection moves by `step` among `count` rows (at least one).
-pub fn step_index(selected: Option<usize>, step: i32, count: usize) -> usize {
-    let last = count.saturating_sub(1);
-    match selected {
-        None if step < 0 => last,
-        None => 0,
-        Some(at) => at.saturating_add_signed(step as isize).min(last),
     }
 }
 

@@ -14,10 +14,10 @@ use klar_query::format::{self, TimestampMs};
 use klar_widgets::theme::{self, ColorTheme, size, space};
 use klar_widgets::{
     self as widgets, DataTable, TableCell, TableColumn, TableRows, choices, heading, muted,
-    placeholder, small,
+    placeholder, small, step_index,
 };
 
-use super::{cleaning, segment_records, step_index};
+use super::{cleaning, segment_records};
 use crate::context::ViewContext;
 use crate::context::state::{SelectedItem, TopicTab};
 

@@ -8,8 +8,8 @@ use klar_widgets::theme::{self, ColorTheme, size, space};
 
 use crate::context::ViewContext;
 use crate::context::state::DialogKind;
+use crate::context::state::tabs::TrafficTab;
 use crate::features::traffic::actions::{clear, lists_requests};
-use crate::features::traffic::state::TrafficTab;
 
 const FILTER_HINT: &str = "api:Produce client:billing error:any >5ms";
 const FILTER_HELP: &str = "Words, or conditions that must all hold: api:, client:, topic:, group:, broker:, \

@@ -7,11 +7,10 @@ use klar_query::injections::{arm_again, requests_filter, rule_title};
 use klar_widgets as widgets;
 use klar_widgets::theme::{self, ColorTheme, size, space};
 
+use crate::components::armed_rules::{MAKE_REQUESTS_FAIL, open_dialog};
 use crate::context::ViewContext;
-use crate::features::traffic::injection_actions::{
-    MAKE_REQUESTS_FAIL, open_dialog, why_unavailable,
-};
-use crate::features::traffic::state::TrafficTab;
+use crate::context::state::tabs::TrafficTab;
+use crate::features::traffic::injection_actions::why_unavailable;
 
 pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
     let rules = &view.snapshot.injections;

@@ -13,10 +13,10 @@ use klar_query::format;
 use klar_widgets as widgets;
 use klar_widgets::theme::space;
 
-use super::state::TrafficTab;
 use crate::context::ViewContext;
+use crate::context::main_view::MainView;
 use crate::context::state::ViewKey;
-use crate::shell::views::MainView;
+use crate::context::state::tabs::TrafficTab;
 
 #[derive(Default)]
 pub struct TrafficView {

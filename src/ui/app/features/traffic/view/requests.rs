@@ -13,12 +13,11 @@ use klar_query::requests::{api_text, bar_length, client_name, duration_text};
 use klar_traffic::{result_text, subject_text};
 use klar_widgets::theme::requests::*;
 use klar_widgets::theme::{ColorTheme, size};
-use klar_widgets::{self as widgets, DataTable, TableCell, TableColumn};
+use klar_widgets::{self as widgets, DataTable, TableCell, TableColumn, step_index};
 
 use super::frame_fields::FrameFieldsPane;
 use crate::context::ViewContext;
 use crate::context::state::DialogKind;
-use crate::features::topics::view::step_index;
 use crate::features::traffic::stage_bar::{paint_stage_bar, stage_list};
 
 const FROM: TableColumn = TableColumn::text("from").at_least(CLIENT_COLUMN);

@@ -17,12 +17,12 @@ use klar_widgets::theme::{self, ColorTheme, size, space};
 
 use super::file_sample::{self, FileSample};
 use super::import_form::ImportForm;
+use crate::components::dialog_buttons::{draw_command_failure, is_command_pending};
 use crate::components::file_field::{FileField, FilePurpose};
 use crate::components::forms::create_topic::MAX_PARTITIONS;
 use crate::context::ViewContext;
 use crate::context::state::DialogKind;
 use crate::desktop::background_task::BackgroundTask;
-use crate::shell::dialogs::{draw_command_failure, is_command_pending};
 
 /// The most topics in the drop-down beside the name field; others can be typed.
 const MAX_OFFERED_TOPICS: usize = 200;

@@ -16,10 +16,10 @@ use klar_widgets as widgets;
 use klar_widgets::theme::{self, ColorTheme, space};
 
 use super::card_header;
+use crate::components::cluster_operations::perform;
+use crate::components::connection_table;
 use crate::context::ViewContext;
 use crate::context::state::{BrokerTab, DialogKind};
-use crate::features::clients;
-use crate::features::cluster::fault_actions::perform;
 
 /// What a broker's page keeps from frame to frame.
 #[derive(Default)]
@@ -177,7 +177,7 @@ fn draw_connections(
         .iter()
         .filter(|c| c.broker == broker.id);
     let shown: Vec<&ConnectionSnapshot> = own
-        .filter(|c| clients::view::matches_filter(c, wanted))
+        .filter(|c| connection_table::matches_filter(c, wanted))
         .collect();
     match shown.is_empty() {
         true if !wanted.is_empty() => {
@@ -191,7 +191,7 @@ fn draw_connections(
                 view.state.dialog = Some(DialogKind::Connect);
             }
         }
-        false => clients::view::draw_connections(ui, view, &shown),
+        false => connection_table::draw_connections(ui, view, &shown),
     }
     false
 }

@@ -9,11 +9,11 @@ use klar_query::{format, reported};
 use klar_widgets as widgets;
 
 use super::{BrokerPage, config, draw_page_header};
+use crate::components::log_directories;
 use crate::components::partition_table::{self, PartitionTableKind};
 use crate::components::remote_facts::draw_broker_problem;
 use crate::context::ViewContext;
 use crate::context::state::BrokerTab;
-use crate::features::storage;
 
 /// The positions of a broker's replicas in the snapshot. They are recomputed only when the placement or the filter
 /// changes.
@@ -98,7 +98,7 @@ fn draw_log_dirs(
             true,
         );
     }
-    storage::remote_view::draw_directories(ui, view, &shown);
+    log_directories::draw_directories(ui, view, &shown);
     false
 }
 

@@ -1,13 +1,11 @@
 //! Actions that save the cluster diagram or the last failover as an image.
 
-use klar_diagnosis::failover::Failover;
-
-use super::UiAction;
 use crate::context::ViewContext;
+use crate::context::action::UiAction;
 use crate::context::state::{DialogKind, ImageKind};
-use crate::features::timeline::replay_actions::can_replay_from;
 
 pub const SAVE_DIAGRAM: &str = "Save diagram as PNG";
+
 pub const SAVE_FAILOVER: &str = "Save failover as GIF";
 
 pub const ACTIONS: &[UiAction] = &[
@@ -38,10 +36,4 @@ pub fn open_save_diagram(view: &mut ViewContext<'_>) {
 
 pub fn open_save_failover(view: &mut ViewContext<'_>) {
     view.state.dialog = Some(DialogKind::SaveImage(ImageKind::Failover));
-}
-
-/// The newest failover, if the recording reaches back to it.
-pub fn recorded_failover(view: &ViewContext<'_>) -> Option<Failover> {
-    let failover = Failover::newest(view.newest().snapshot)?;
-    can_replay_from(view, failover.began()).then_some(failover)
 }

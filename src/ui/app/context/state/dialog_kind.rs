@@ -1,0 +1,109 @@
+//! The dialogs, by name. A feature opens one by name, without knowing which feature draws it.
+
+use std::path::PathBuf;
+
+use klar_base::ids::{BrokerId, PartitionIndex, ProducerId};
+use klar_model::BrowseQuery;
+
+/// The dialog that is shown over the views.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum DialogKind {
+    /// Search over topics, brokers and every action.
+    Palette,
+    /// All shortcuts.
+    Shortcuts,
+    /// Bootstrap string and client snippets.
+    Connect,
+    /// The running lesson as programs for real clients.
+    LessonCode,
+    /// The list of clusters or one of its forms. The window draws it above this cluster's views.
+    Clusters,
+    /// The glossary entry of this term.
+    Glossary(&'static str),
+    /// A new topic's name, partitions and settings.
+    CreateTopic,
+    /// More partitions for this topic.
+    AddPartitions(String),
+    /// Confirms deleting every record of this topic.
+    EmptyTopic(String),
+    /// Confirms deleting this topic's expired segments now.
+    ApplyRetention(String),
+    /// Confirms compacting this topic now.
+    CompactNow(String),
+    /// This topic's configuration.
+    /// Chooses this partition's replicas, starting from these brokers.
+    Reassign(String, PartitionIndex, Vec<BrokerId>),
+    /// Chooses this partition's leader.
+    MoveLeader(String, PartitionIndex),
+    /// Previews the moves that spread the replicas evenly.
+    SpreadReplicas,
+    /// Previews more replicas for the partitions that have only one.
+    ReplicateTopics,
+    /// Imports a file into a topic; both can also be chosen in the dialog.
+    ImportRecords(Option<PathBuf>, Option<String>),
+    /// Exports this topic's records, or the matches of this search.
+    ExportRecords(String, Option<Box<BrowseQuery>>),
+    /// Chooses how this topic's keys and values are decoded.
+    TopicFormats(String),
+    /// A copy between two clusters.
+    Copy(CopyDialogMode),
+    /// Exports the events that the timeline shows.
+    ExportEvents,
+    /// Saves the requests that the Traffic view lists.
+    SaveCapture,
+    /// Saves the snapshots of the last minutes.
+    SaveRecording,
+    SaveImage(ImageKind),
+    /// A start file to apply.
+    OpenStartFile,
+    /// A start file to write.
+    SaveStartFile,
+    /// Arms the injection rule that [`UiState::injection_form`] describes.
+    Inject,
+    /// Confirms a power loss, which discards everything that is not synced.
+    PowerLoss,
+    /// Confirms removing this broker from the cluster.
+    RemoveBroker(BrokerId),
+    /// Confirms deleting this group with its offsets.
+    DeleteGroup(String),
+    /// Asks for a name before [`UiState::awaiting_confirmation`] is sent to the remote cluster with this bootstrap
+    /// string.
+    ConfirmDestructive(String),
+    /// Asks for how long a remote cluster may be changed.
+    Unlock,
+    /// Confirms deleting a group's committed offset for a partition.
+    DeleteOffset(String, String, PartitionIndex),
+    /// Confirms deleting this share group's state of this topic.
+    DeleteShareOffsets(String, String),
+    /// Confirms aborting the transaction of this transactional id.
+    AbortTransaction(String),
+    /// Confirms aborting this producer's hanging transaction.
+    AbortHanging(ProducerId),
+    /// Confirms deleting this version of a subject, or all of them.
+    DeleteSchema(String, Option<i32>),
+    AddAcl,
+    AddUser,
+    AddQuota,
+    /// Confirms deleting this user.
+    DeleteUser(String),
+}
+
+/// What is saved as an image.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ImageKind {
+    /// The cluster diagram, as a PNG.
+    Diagram,
+    /// The last failover, as an animated GIF.
+    Failover,
+}
+
+/// The initial content of the copy dialog.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum CopyDialogMode {
+    /// Topics of the shown cluster to another one, with this topic chosen.
+    Move(Option<String>),
+    /// Records of this topic to klar's own cluster.
+    Slice(String),
+    /// The plan of the line with this index.
+    Resume(usize),
+}

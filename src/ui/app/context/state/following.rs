@@ -1,0 +1,42 @@
+//! The key or id that is followed through all views.
+
+use klar_query::followed_id::FollowedId;
+use klar_query::key_colours::RecordKey;
+
+use super::{SelectedItem, UiState};
+
+impl UiState {
+    /// What the Flow view follows: the key that is followed in every view, or else an id.
+    pub fn followed_id(&self) -> Option<FollowedId> {
+        let key = self.key_palette.followed();
+        let own = self.flow.followed.clone();
+        own.filter(|own| own.key_hash == key.map(|key| key.hash))
+            .or_else(|| key.map(FollowedId::of_key))
+    }
+
+    /// Follows an id, or with `key` a key, and shows its path. An experiment keeps its view.
+    pub fn follow(&mut self, id: FollowedId, key: Option<RecordKey>) {
+        match key {
+            Some(key) => self.key_palette.follow(key),
+            None => _ = self.key_palette.unfollow(),
+        }
+        self.flow.followed = Some(id);
+        self.flow.searches_again = true;
+        if self.lessons.visible().is_none() || self.open_incident().is_some() {
+            self.show_path();
+        }
+    }
+
+    pub fn show_path(&mut self) {
+        self.show_in_flow(SelectedItem::Nothing);
+        self.preferences.inspector_open = true;
+    }
+
+    /// Returns false if nothing was followed.
+    pub fn stop_following(&mut self) -> bool {
+        let was_following = self.followed_id().is_some();
+        self.key_palette.unfollow();
+        self.flow.followed = None;
+        was_following
+    }
+}

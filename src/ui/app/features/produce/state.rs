@@ -1,0 +1,54 @@
+//! The state of the produce panel, and the ways to open it.
+
+use klar_model::ProduceOne;
+use klar_model::RecordSubjects;
+
+use super::form::ProduceMode;
+use crate::context::state::{FormPanel, UiState};
+
+impl UiState {
+    /// Opens the produce panel on the topic that is open or selected, with what is typed in it.
+    pub fn open_produce_panel(&mut self) {
+        let topic = self.open_topic.as_deref().or(self.selection.topic());
+        match topic.map(str::to_owned) {
+            Some(topic) => self.produce_into(&topic),
+            None => self.show_produce_panel(),
+        }
+    }
+
+    /// Opens the produce panel on this topic, with what is typed in it.
+    pub fn produce_into(&mut self, topic: &str) {
+        self.produce.set_topic(topic);
+        self.show_produce_panel();
+    }
+
+    /// Opens the produce panel for a stream of records in transactions.
+    pub fn write_in_transactions(&mut self, topic: Option<&str>) {
+        match topic {
+            Some(topic) => self.produce_into(topic),
+            None => self.open_produce_panel(),
+        }
+        self.produce.mode = ProduceMode::AtRate;
+        self.produce.transactions.enabled = true;
+    }
+
+    fn show_produce_panel(&mut self) {
+        self.show_form(FormPanel::Produce);
+        self.focus_produce = true;
+    }
+
+    /// Opens the produce panel filled with this record.
+    pub fn open_produce(&mut self, record: ProduceOne) {
+        self.produce.load_record(record);
+        self.produce_sent = None;
+        self.show_produce_panel();
+    }
+}
+
+impl UiState {
+    /// Opens the produce panel filled with a record whose key or value is JSON, to be encoded with these subjects.
+    pub fn open_produce_encoded(&mut self, record: ProduceOne, subjects: RecordSubjects) {
+        self.open_produce(record);
+        self.produce.load_subjects(subjects);
+    }
+}

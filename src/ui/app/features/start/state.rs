@@ -1,0 +1,39 @@
+//! Tracks the demo scene that is being loaded or removed.
+
+use klar_base::ids::Time;
+use klar_model::{ClusterSnapshot, CommandId};
+use klar_query::scenes::DemoScene;
+use klar_query::undo::{self, UndoOffer};
+
+use crate::context::sent_command::SentCommand;
+use crate::context::state::UiState;
+
+impl UiState {
+    /// Tracks the command that loads or removes a demo scene.
+    pub fn await_scene(&mut self, scene: &'static DemoScene, command: CommandId) {
+        self.scene_sent = Some((scene, SentCommand::new(command)));
+    }
+
+    /// Once a demo scene has loaded, shows the cluster and offers to undo it.
+    fn observe_scene_command(&mut self, now: Time, snapshot: &ClusterSnapshot) {
+        let Some((scene, sent)) = &mut self.scene_sent else {
+            return;
+        };
+        sent.observe(snapshot);
+        if sent.is_pending() && !sent.is_missed(snapshot) {
+            return;
+        }
+        let is_filled_in = sent.failure().is_none() && scene.is_there(snapshot);
+        let undo = is_filled_in.then(|| UndoOffer {
+            description: format!("Loaded {}", scene.name),
+            command: scene.remove_command(),
+            expires_at: now.plus_ms(undo::SCENE_MS),
+            reset_rows: Vec::new(),
+        });
+        self.scene_sent = None;
+        if undo.is_some() {
+            self.undo = undo;
+            self.leave_start();
+        }
+    }
+}
