@@ -42,8 +42,20 @@ const INDEPENDENT_MODULES: &[(&str, &[&str])] = &[
     ("state", &["contents", "metadata", "quorum", "txn"]),
 ];
 
-/// Modules of the window that hold plain values, so that they can be tested without drawing.
-const WITHOUT_EGUI: &[&str] = &["app/format", "app/query", "app/forms", "app/history"];
+/// Parts of the paths of the window's files that hold plain values, so that they can be tested without drawing.
+const WITHOUT_EGUI: &[&str] = &[
+    "query/",
+    "/query.rs",
+    "/forms",
+    "/form.rs",
+    "_form.rs",
+    "/draft.rs",
+];
+
+const WINDOW_CRATES: &[&str] = &["app", "query", "widgets"];
+
+/// The modules of `app` from the bottom up. None imports a later one.
+const WINDOW_LAYERS: &[&str] = &["context", "desktop", "components", "features", "shell"];
 
 /// The files of the window that may see whether a cluster is remote: the two that turn this into what the source
 /// knows, and those about the connection, its lock and its budget.
@@ -55,6 +67,7 @@ const REMOTE_CONNECTION_FILES: &[&str] = &[
     "app/features/remote/status.rs",
     "app/features/copying/state.rs",
     "app/context/remote.rs",
+    "app/components/remote_connection.rs",
     "app/features/remote/connection_page.rs",
 ];
 
@@ -76,6 +89,10 @@ struct SourceFile {
     folder: String,
     text: String,
     code: String,
+}
+
+fn is_of_window(source: &SourceFile) -> bool {
+    WINDOW_CRATES.contains(&source.folder.as_str())
 }
 
 fn root() -> PathBuf {
@@ -274,36 +291,58 @@ fn fail_on(broken: Vec<String>, rule: &str) {
     assert!(broken.is_empty(), "{rule}\n  {}\n", broken.join("\n  "));
 }
 
-/// The module path of a source file within its crate: `query/lib.rs` is `query`.
+/// The module path of a source file within its crate: `app/shell/mod.rs` is `shell`.
 fn module_path(path: &str) -> Vec<&str> {
     let path = path.trim_end_matches(".rs").trim_end_matches("/mod");
     path.trim_end_matches("/lib").split('/').skip(1).collect()
 }
 
-/// The names at the top of its crate that a file refers to, through `crate::` or `super::`.
-fn imported_names(module: &[&str], code: &str) -> BTreeSet<String> {
-    let mut found = BTreeSet::new();
+/// The paths that the start of `text` spells, with `{…}` groups expanded.
+fn expand_path(text: &str) -> Vec<Vec<String>> {
+    if let Some(group) = text.strip_prefix('{') {
+        return items_of_group(group)
+            .iter()
+            .flat_map(|item| expand_path(item))
+            .collect();
+    }
+
+    let word = leading_word(text);
+    let rest = text[word.len()..].strip_prefix("::");
+    let mut paths = rest.map_or_else(|| vec![Vec::new()], expand_path);
+    for path in &mut paths {
+        path.insert(0, word.to_owned());
+    }
+    paths
+}
+
+/// What a file refers to through `crate::` or `super::`, as paths from the top of its crate.
+fn imported_paths(module: &[&str], code: &str) -> Vec<Vec<String>> {
+    let mut found = Vec::new();
     for at in words(code, "crate").into_iter().chain(words(code, "super")) {
-        let mut rest = &code[at..];
         // `super::super::x` is read from its first word, and `pub(crate)` is no path.
-        if code[..at].ends_with("super::") || !rest[5..].starts_with("::") {
+        if code[..at].ends_with("super::") || !code[at + 5..].starts_with("::") {
             continue;
         }
-        let mut depth = module.len();
-        if let Some(inside) = rest.strip_prefix("crate::") {
-            (rest, depth) = (inside, 0);
-        }
-        while let Some(outside) = rest.strip_prefix("super::") {
-            (rest, depth) = (outside, depth.saturating_sub(1));
-        }
-        if depth == 0 {
-            let items = rest
-                .strip_prefix('{')
-                .map_or_else(|| vec![leading_word(rest).to_owned()], items_of_group);
-            found.extend(items.iter().map(|item| leading_word(item).to_owned()));
+
+        for relative in expand_path(&code[at..]) {
+            let mut path: Vec<String> = module.iter().map(ToString::to_string).collect();
+            for word in relative {
+                match word.as_str() {
+                    "crate" => path.clear(),
+                    "super" => _ = path.pop(),
+                    _ => path.push(word),
+                }
+            }
+            found.push(path);
         }
     }
     found
+}
+
+/// The names at the top of its crate that a file refers to.
+fn imported_names(module: &[&str], code: &str) -> BTreeSet<String> {
+    let paths = imported_paths(module, code).into_iter();
+    paths.filter_map(|path| path.into_iter().next()).collect()
 }
 
 /// For each top-level module of a crate, the siblings that it imports.
@@ -374,6 +413,71 @@ fn cluster_time_is_not_formatted_as_a_date() {
     fail_on(broken, "use snapshot.wall_time_at(time).to_iso() in:");
 }
 
+/// Whether one module of `app` may use another. What `lib.rs` defines counts as the highest layer.
+fn may_use(user: &[&str], used: &[&str]) -> bool {
+    let layer = |path: &[&str]| {
+        let position = WINDOW_LAYERS
+            .iter()
+            .position(|name| path.first() == Some(name));
+        position.unwrap_or(WINDOW_LAYERS.len() - 1)
+    };
+    match (user, used) {
+        // The native window creates everything else.
+        (["desktop", "run"], _) => true,
+        (["features", own, ..], ["features", rest @ ..]) => rest.first() == Some(own),
+        _ => layer(user) >= layer(used),
+    }
+}
+
+#[test]
+fn a_feature_imports_neither_the_shell_nor_another_feature() {
+    let mut broken = Vec::new();
+    for source in sources().iter().filter(|source| source.folder == "app") {
+        let module = module_path(&source.path);
+        for path in imported_paths(&module, &source.code) {
+            let path: Vec<&str> = path.iter().map(String::as_str).collect();
+            if !may_use(&module, &path) {
+                broken.push(format!("{}: {}", source.path, path.join("::")));
+            }
+        }
+    }
+    fail_on(broken, "navigate there, or move the shared part down:");
+}
+
+/// A method that a feature adds to a shared type can be called without an import.
+#[test]
+fn a_feature_does_not_call_the_methods_of_another_feature() {
+    let block =
+        Regex::new(r"(?ms)^impl(?:<'a>)? (?:UiState|ViewContext|UiPreferences)[ <].*?^\}").unwrap();
+    let method = Regex::new(r"fn ([a-z_]+)").unwrap();
+    let call = Regex::new(r"(state|view|context|preferences|self)[ \n]*\.([a-z_]+)\(").unwrap();
+    let mut sources = sources();
+    sources.retain(|source| source.folder == "app");
+
+    let mut owners = BTreeMap::new();
+    for source in &sources {
+        let blocks = block.find_iter(&source.code);
+        for found in blocks.flat_map(|block| method.captures_iter(block.as_str())) {
+            owners.insert(found[1].to_owned(), module_path(&source.path));
+        }
+    }
+    assert_eq!(owners["produce_into"][..2], ["features", "produce"]);
+
+    let mut broken = Vec::new();
+    for source in &sources {
+        let extends_shared_type = block.is_match(&source.code);
+        for found in call.captures_iter(&source.code) {
+            if (extends_shared_type || &found[1] != "self")
+                && let Some(owner) = owners.get(&found[2])
+                && !may_use(&module_path(&source.path), owner)
+            {
+                broken.push(format!("{}: {}", source.path, &found[2]));
+            }
+        }
+    }
+    fail_on(broken, "use `UiState::navigate` instead of:");
+}
+
 #[test]
 fn independent_modules_do_not_import_each_other() {
     let graphs = import_graphs();
@@ -395,7 +499,7 @@ fn the_plain_modules_of_the_window_do_not_use_egui() {
     for module in WITHOUT_EGUI {
         let files = sources
             .iter()
-            .filter(|source| source.path.starts_with(module));
+            .filter(|source| is_of_window(source) && source.path.contains(module));
         assert_ne!(files.clone().count(), 0, "{module} does not exist");
         let users = files.filter(|source| !words(&source.code, "egui").is_empty());
         broken.extend(users.map(|source| source.path.clone()));
@@ -407,7 +511,7 @@ fn the_plain_modules_of_the_window_do_not_use_egui() {
 fn views_ask_what_their_source_can_do_and_not_whether_it_is_remote() {
     let kind = Regex::new(r"\.remote\b|\bis_remote\b|\bRemote(Snapshot|State)\b").unwrap();
     let mut broken = Vec::new();
-    for source in sources().iter().filter(|source| source.folder == "app") {
+    for source in sources().iter().filter(|source| is_of_window(source)) {
         let is_listed = REMOTE_CONNECTION_FILES.contains(&source.path.as_str());
         match (kind.find(&source.code), is_listed) {
             (Some(found), false) => broken.push(format!("{}: `{}`", source.path, found.as_str())),
@@ -562,8 +666,8 @@ fn threads_share_no_locks() {
 #[test]
 fn colours_are_defined_only_in_the_theme() {
     let mut broken = Vec::new();
-    for source in sources().iter().filter(|source| source.folder == "app") {
-        if source.path == "widgets/theme.rs" || source.path.starts_with("app/theme/") {
+    for source in sources().iter().filter(|source| is_of_window(source)) {
+        if source.path == "widgets/theme.rs" || source.path.starts_with("widgets/theme/") {
             continue;
         }
         for (number, line) in source.code.lines().enumerate() {
@@ -795,9 +899,18 @@ fn the_scanner_sees_code_and_nothing_else() {
     assert_eq!(found, ["ids", "storage", "wire"]);
     let code = "use super::super::context::{A, B};\nuse crate::{format, query::{x, y}};\n\
                 pub(crate) fn draw() { super::card::draw(); }\n";
-    let module = module_path("app/features/cluster/view/mod.rs");
+    let module = module_path("app/features/cluster/mod.rs");
     let found: Vec<_> = imported_names(&module, code).into_iter().collect();
-    assert_eq!(found, ["context", "format", "query"]);
+    assert_eq!(found, ["context", "features", "format", "query"]);
+    let paths = imported_paths(&module, code);
+    assert!(paths.iter().any(|path| path == &["query", "y"]));
+    assert!(
+        paths
+            .iter()
+            .any(|path| path == &["features", "card", "draw"])
+    );
+    assert!(may_use(&module, &["features", "cluster", "view"]) && may_use(&["shell"], &module));
+    assert!(!may_use(&module, &["features", "topics"]) && !may_use(&["context"], &module));
     let graph = [("a", "b"), ("b", "c"), ("c", "b"), ("d", "e")];
     let graph = graph.map(|(from, to)| (from.to_owned(), BTreeSet::from([to.to_owned()])));
     assert_eq!(

@@ -6,8 +6,11 @@ use std::fmt;
 use klar_base::ids::{BrokerId, PartitionIndex};
 use klar_model::{ClusterEvent, EventCategory, EventKind};
 
+use serde::{Deserialize, Serialize};
+
 /// One thing events are about.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
 pub enum EventSubject {
     Broker(BrokerId),
     /// A link in both directions, with the lower broker id first.
@@ -71,7 +74,8 @@ fn is_controller_decision(kind: &EventKind) -> bool {
 }
 
 /// Selects events by category, subject and text.
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(default)]
 pub struct EventFilter {
     /// The categories to include; empty means all.
     pub groups: BTreeSet<EventCategory>,

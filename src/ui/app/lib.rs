@@ -1,23 +1,19 @@
-//! The desktop window. This is the only crate that depends on egui.
+//! The desktop window.
 //!
 //! Each frame reads one immutable snapshot, draws it and sends commands. The window keeps no second copy of a broker's
 //! state, and never waits for a broker, a disk or a socket: exports, file samples and the file dialog run in the
 //! background. It repaints only on updates, on input, and once a second for the clock while the pointer is inside the
-//! window. It reaches clusters only through `klar-source`, and defines colours only in `theme`.
+//! window. It reaches clusters only through `klar-source`, and takes its colours from `klar-widgets`.
 //!
 //! The modules, from the bottom up:
 //!
-//! - `query` (values derived from a snapshot), `forms` (typed input, its validation and its command) and `history` (rates,
-//!   lags and rebalances, in bounded memory). They do not use egui. What several views show is decided once in `query`,
-//!   such as key colours, shortened names, active faults and what each isolation level can read.
-//! - `playback`: recorded snapshots, with the rates of their time.
-//! - `theme`, `input` and `widgets`: what every view is drawn with.
-//! - `state` (what is selected and open) and `view_context` (what a view gets for one frame).
-//! - `actions`: one table of everything that shortcuts and the palette can do.
+//! - `context`: what a feature gets for one frame. That is the snapshot, the location with its selection, the feature's
+//!   own state, and ways to navigate and to send a command.
 //! - `desktop`: the native window, the settings file and file dialogs.
-//! - `panels`, `inspector`, `views`, `stage`, `dialogs` and `shell`: what is drawn, from the parts to the frame around them.
-//! - `image_export`: the same drawing off screen, saved as PNG or GIF.
-//! - `clusters`: the whole window, with one [`App`] per open cluster.
+//! - `components`: the parts that several features draw.
+//! - `features`: one folder per feature.
+//! - `shell`: the top bar, sidebar, palette and presenter mode, and the lists of the features' views, inspectors,
+//!   dialogs and actions. `shell::clusters` is the whole window, with one [`App`] per open cluster.
 //!
 //! Every view follows these rules. Nothing moves or changes its meaning under the pointer within a second of a click.
 //! Plain keys change the cluster only in the focused Cluster diagram and in presenter mode, never beside a form.
@@ -25,7 +21,7 @@
 //! leader epochs prove that the follower has it. Internal topics are counted separately. A label that is a Kafka term
 //! explains itself, an empty list says why it is empty, and every widget that shows a topic accepts dropped files.
 //!
-//! Reading order: `query`, `state`, `view_context`, `actions`, one of the `views`, `shell`.
+//! Reading order: `context`, `features::storage`, `shell`.
 
 pub mod components;
 pub mod context;
@@ -38,6 +34,8 @@ use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use jiff::tz::TimeZone;
+use crate::features::traffic::state::TrafficViewState;
+use crate::features::lessons::state::LessonController;
 use klar_base::ids::Time;
 use klar_base::wall_clock::WallTime;
 use klar_model::{ClusterSnapshot, Command, Failure, RegistryCommand, SnapshotFocus, VisibleRows};
@@ -156,7 +154,7 @@ impl App {
 
     /// Opens the window on the Start view if the cluster is empty. Call before the first frame.
     pub fn show_start_view_if_empty(&mut self) {
-        self.initial_view = Some(self.state.view);
+        self.initial_view = Some(self.state.location.view);
         // The first snapshot may predate the first broker report. Reading it requests the next one.
         self.source.latest();
     }
@@ -206,7 +204,7 @@ impl App {
             self.notices.show_failure(Time(0), &failure);
         }
         // The view is chosen for this recording only and is not saved as a preference.
-        self.state.view = ViewKey::Cluster;
+        self.state.location.view = ViewKey::Cluster;
         // Only the last moment has all of the records that were read when the file was saved.
         let has_records = !recording.appendix().lanes.is_empty();
         let end = recording.span().filter(|_| has_records).map(|(_, end)| end);
@@ -269,7 +267,12 @@ impl App {
     /// The newest snapshot, as the window shows it.
     fn latest_snapshot(&mut self) -> Arc<ClusterSnapshot> {
         let snapshot = self.schemas_topic.mark(self.source.latest());
-        let run = self.state.lessons.active().map(|active| &active.run);
+        let run = self
+            .state
+            .features
+            .get::<LessonController>()
+            .active()
+            .map(|active| &active.run);
         self.lesson_clients.apply(snapshot, run)
     }
 
@@ -322,6 +325,7 @@ impl App {
         transfers::file_drop::handle_file_drop(&ctx, &mut context);
         shell::draw_glossary_popup(&ctx, &mut context);
         shell::draw_keys_and_clicks(&ctx, &mut context);
+        shell::routing::open_requested(&mut context);
         // While the past is shown, focus and visible rows are not sent, so that what is being recorded does not change.
         if past.is_none() {
             let send = |command| self.source.send(command);
@@ -349,7 +353,10 @@ impl App {
 
     fn send_traffic_query(&mut self) {
         // The past shows the requests that were recorded with it.
-        self.state.traffic.is_drawn_this_frame &= self.is_live && self.state.playback.is_none();
+        self.state
+            .features
+            .get_mut::<TrafficViewState>()
+            .is_drawn_this_frame &= self.is_live && self.state.playback.is_none();
         self.state
             .send_traffic_query(|command| self.source.send(command));
     }
@@ -376,7 +383,7 @@ impl App {
             self.advance_lesson(ctx, wall, snapshot);
         }
         self.notices.observe(wall, snapshot);
-        self.state.observe(wall, snapshot);
+        shell::routing::observe(&mut self.state, wall, snapshot);
         self.state
             .send_topic_formats(snapshot, |command| self.source.send(command));
         self.state.fault_cards.observe(snapshot);
@@ -413,10 +420,14 @@ impl App {
 
     /// Leaves the running lesson and waits up to [`CLOSE_TIMEOUT`] for its changes to be rolled back.
     fn roll_back_lesson(&mut self, cluster_id: &str) {
-        self.state.lessons.handle_input(LessonInput::Leave);
+        self.state
+            .features
+            .get_mut::<LessonController>()
+            .handle_input(LessonInput::Leave);
         let begun = Instant::now();
         let is_left = |state: &UiState| {
-            state.lessons.active().is_none() && !state.preferences.has_leftovers(cluster_id)
+            state.features.get::<LessonController>().active().is_none()
+                && !state.preferences.has_leftovers(cluster_id)
         };
         while !is_left(&self.state) && begun.elapsed() < CLOSE_TIMEOUT {
             let snapshot = self.source.latest();
@@ -434,15 +445,26 @@ impl App {
         if !SourceProfile::of(snapshot).controls_brokers {
             return;
         }
-        let is_guarded = self.state.lessons.visible().is_some() && click_guard::is_guarding(ctx);
+        let is_guarded = self
+            .state
+            .features
+            .get::<LessonController>()
+            .visible()
+            .is_some()
+            && click_guard::is_guarding(ctx);
         let source = &self.source;
         let mut send = |command| source.send(command);
         self.state
             .advance_lesson(wall, snapshot, is_guarded, &mut send);
-        let active = self.state.lessons.active();
+        let active = self.state.features.get::<LessonController>().active();
         let names = active.map(|active| &active.run.lesson().names);
         self.notices.mute(names);
-        if let Some(lesson) = self.state.lessons.take_elsewhere() {
+        if let Some(lesson) = self
+            .state
+            .features
+            .get_mut::<LessonController>()
+            .take_elsewhere()
+        {
             let path = lesson.path.as_deref().map(std::path::Path::as_os_str);
             self.other_instances
                 .open(ctx, path.unwrap_or(lesson.title.as_ref()));
@@ -463,7 +485,7 @@ impl App {
             return;
         }
         let opened_with = self.initial_view.take();
-        if opened_with == Some(self.state.view) && scenes::is_cluster_empty(snapshot) {
+        if opened_with == Some(self.state.location.view) && scenes::is_cluster_empty(snapshot) {
             self.state.go_to(ViewKey::Start);
         }
     }
@@ -527,7 +549,8 @@ impl App {
             return;
         }
         let snapshot = self.source.latest();
-        let wires_shown = self.state.view == ViewKey::Cluster && self.state.open_broker.is_none();
+        let wires_shown = self.state.location.view == ViewKey::Cluster
+            && self.state.location.open_broker.is_none();
         let flights = self
             .past
             .current()
@@ -551,7 +574,8 @@ impl App {
         if has_session_countdown(&snapshot) && time_advances {
             ctx.request_repaint_after(Duration::from_millis(ANIMATION_FRAME_MS));
         }
-        if self.state.lessons.is_busy() && self.state.playback.is_none() {
+        if self.state.features.get::<LessonController>().is_busy() && self.state.playback.is_none()
+        {
             ctx.request_repaint_after(Duration::from_millis(LESSON_FRAME_MS));
         }
         // Nothing counts down while time is paused.

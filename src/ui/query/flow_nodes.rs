@@ -2,9 +2,11 @@
 
 use klar_diagnosis::flow::{FlowDirection, FlowEdge, FlowGraph};
 use klar_diagnosis::problems::Problem;
+use serde::{Deserialize, Serialize};
 
 /// Identifies a node across snapshots: an application by its id, a topic by its name.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
 pub enum FlowNodeId {
     Application(String),
     Topic(String),

@@ -1,7 +1,8 @@
 //! Pure functions that derive values from a snapshot, so that all views agree.
 //!
-//! The snapshot's own methods look up a topic, partition, broker or group. This module aggregates, evaluates and
-//! formats. It knows nothing of egui or of the user's selection.
+//! The snapshot's own methods look up a topic, partition, broker or group. This crate aggregates, evaluates and
+//! formats. It knows nothing of egui or of the user's selection. A query that only one feature needs is in that
+//! feature's folder in `klar-app`.
 
 pub mod any_group;
 pub mod compaction;

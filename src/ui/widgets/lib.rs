@@ -1,6 +1,7 @@
 //! The small parts every view is made of, so that they look and read alike everywhere.
 //!
-//! Each takes its colours and sizes from the theme and gives its control an accessible name.
+//! Each takes its colours and sizes from the theme and gives its control an accessible name. A widget gets
+//! values and returns what was clicked; it knows no feature, and neither navigates nor sends commands.
 
 mod button;
 mod cell_paint;

@@ -2,8 +2,11 @@
 
 use crate::EventKind;
 
+use serde::{Deserialize, Serialize};
+
 /// A category of events, for filtering.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
 pub enum EventCategory {
     Topics,
     /// Controller and leader elections.

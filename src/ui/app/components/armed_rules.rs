@@ -74,6 +74,6 @@ fn draw_rule(ui: &mut Ui, view: &mut ViewContext<'_>, rule: &InjectionSnapshot) 
 pub const MAKE_REQUESTS_FAIL: &str = "Make requests fail";
 
 /// Opens the dialog with what was entered last.
-pub fn open_dialog(view: &mut ViewContext<'_>) {
+pub fn open_injection_dialog(view: &mut ViewContext<'_>) {
     view.state.dialog = Some(DialogKind::Inject);
 }

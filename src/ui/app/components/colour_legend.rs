@@ -61,7 +61,7 @@ pub fn draw_for_lanes(ui: &mut Ui, view: &mut ViewContext<'_>, max_width: f32) {
             TopicColouring::Keys => 1,
             TopicColouring::UniqueKeys | TopicColouring::NoKeys => 2,
         };
-        (view.state.selection.topic() != Some(topic), rank)
+        (view.state.location.selection.topic() != Some(topic), rank)
     });
     match topic.filter(|topic| !keys.colouring(topic).is_by_key()) {
         Some(topic) => draw(ui, view, topic, max_width),

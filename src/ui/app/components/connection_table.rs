@@ -44,7 +44,7 @@ pub fn draw_connections(ui: &mut Ui, view: &mut ViewContext<'_>, shown: &[&Conne
         columns.insert(1, PRINCIPAL_COLUMN);
     }
     DataTable::plain(&columns).header(ui);
-    let current = match view.state.selection {
+    let current = match view.state.location.selection {
         SelectedItem::Connection(broker, id) => {
             let is = |c: &&ConnectionSnapshot| (c.broker, c.id) == (broker, id);
             shown.iter().position(is)

@@ -32,7 +32,7 @@ pub fn perform(view: &mut ViewContext<'_>, consumer: AnyConsumer<'_>, act: Consu
 /// The selected consumer, whether selected directly or as a member of its group.
 pub fn selected<'a>(view: &ViewContext<'a>) -> Option<AnyConsumer<'a>> {
     let snapshot = view.snapshot;
-    match &view.state.selection {
+    match &view.state.location.selection {
         SelectedItem::Consumer(id) => AnyConsumer::all(snapshot).find(|own| own.id() == *id),
         SelectedItem::Member(group, member) => AnyConsumer::of_member(snapshot, group, member),
         _ => None,

@@ -54,12 +54,12 @@ pub fn draw_connections(
         );
     }
     ui.add_space(space::XS);
-    if view.state.view != ViewKey::Flow {
+    if view.state.location.view != ViewKey::Flow {
         if widgets::button(ui, "Show in Flow").clicked() {
             view.state
                 .show_in_flow(SelectedItem::of_flow_node(node.id(graph)));
         }
-    } else if view.state.flow.focus != selected_node(view)
+    } else if view.state.location.flow_focus != selected_node(view)
         && widgets::button(ui, "Show only its neighbours").clicked()
     {
         toggle_focus(view);
@@ -108,12 +108,12 @@ fn draw_neighbours(
 }
 
 pub fn selected_node(view: &ViewContext<'_>) -> Option<FlowNodeId> {
-    view.state.selection.flow_node(&view.flow())
+    view.state.location.selection.flow_node(&view.flow())
 }
 
 /// Focuses on the selected node. If it has the focus already, or nothing is selected, shows everything again.
 pub fn toggle_focus(view: &mut ViewContext<'_>) {
     let selected = selected_node(view);
-    let flow = &mut view.state.flow;
-    flow.focus = selected.filter(|node| flow.focus.as_ref() != Some(node));
+    let focus = &mut view.state.location.flow_focus;
+    *focus = selected.filter(|node| focus.as_ref() != Some(node));
 }

@@ -73,9 +73,10 @@ pub fn draw<'a>(
     };
     let selected = view
         .state
+        .location
         .selection
         .topic()
-        .zip(view.state.selection.partition());
+        .zip(view.state.location.selection.partition());
     let key = |index: usize| place(index).map(|(topic, p)| (topic, p.index));
     let current = selected.and_then(|_| (0..count).find(|index| key(*index) == selected));
     let theme = ColorTheme::of(ui);

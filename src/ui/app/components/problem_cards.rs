@@ -1,6 +1,7 @@
 //! The Problems list: a card for each problem, with what was seen, what to do, and links to the evidence.
 
 use egui::{Color32, Label, Popup, RichText, Ui};
+use crate::context::state::navigation::NavigationTarget;
 use klar_base::ids::BrokerId;
 use klar_diagnosis::problems::{Problem, ProblemLink, ProblemSeverity};
 use klar_model::{RequestSelection, one_line};
@@ -11,8 +12,7 @@ use klar_widgets::theme::{self, ColorTheme, size, space};
 
 use super::cluster_operations::perform;
 use crate::context::ViewContext;
-use crate::context::state::tabs::{SecurityTab, TrafficTab};
-use crate::context::state::{ClientsTab, SelectedItem, ViewKey};
+use crate::context::state::{ClientsTab, SecurityTab, SelectedItem, ViewKey};
 
 /// Further cards appear as these are solved or dismissed.
 const MAX_CARDS: usize = 20;
@@ -27,7 +27,7 @@ pub fn severity_color(theme: &ColorTheme, severity: ProblemSeverity) -> Color32 
 
 /// Draws the heading, the problems, and the advice behind a link. It has no scroll area of its own.
 pub fn draw_list(ui: &mut Ui, view: &mut ViewContext<'_>) {
-    if view.state.hides_diagnosis() {
+    if view.state.lesson.hides_diagnosis {
         let text = "Select an application or a topic to inspect it. Problems are hidden until the last hint.";
         widgets::paragraph(ui, text);
     }
@@ -44,7 +44,7 @@ pub fn draw_list(ui: &mut Ui, view: &mut ViewContext<'_>) {
             "klar finds problems in the requests that its own brokers receive.",
         );
     } else if counted == 0 && dismissed == 0 {
-        let text = if view.state.open_incident().is_some() {
+        let text = if view.state.lesson.is_incident_open {
             "None found. klar does not recognise every cause by itself."
         } else {
             "None found in your applications."
@@ -248,13 +248,13 @@ fn follow(view: &mut ViewContext<'_>, link: &ProblemLink) {
             state.select(SelectedItem::Transaction(id.clone()));
             state.preferences.inspector_open = true;
         }
-        ProblemLink::Request(id) => state.open_request(RequestSelection::Id(*id)),
-        ProblemLink::Requests(filter) => {
-            state.open_traffic((**filter).clone(), TrafficTab::Requests)
+        ProblemLink::Request(id) => {
+            state.navigate(NavigationTarget::Request(RequestSelection::Id(*id)))
         }
+        ProblemLink::Requests(filter) => state.navigate(NavigationTarget::Requests(filter.clone())),
         ProblemLink::Doctor(_) => {
             state.go_to(ViewKey::Clients);
-            state.clients_tab = ClientsTab::Doctor;
+            state.location.clients_tab = ClientsTab::Doctor;
         }
         ProblemLink::Denials => state.open_security(SecurityTab::Denials),
         ProblemLink::FailedBroker(broker) => {

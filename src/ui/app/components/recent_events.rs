@@ -7,7 +7,6 @@ use klar_model::{ClusterEvent, ClusterSnapshot, EventKind};
 use klar_query::{format, internal_topics, reported};
 use klar_widgets as widgets;
 
-use super::consumer_operations::selected;
 use crate::context::ViewContext;
 
 /// The most events listed under "Recent events".
@@ -28,7 +27,7 @@ pub fn draw_recent_events(
         return;
     }
     let snapshot = view.snapshot.clone();
-    let since = view.state.selection.topic();
+    let since = view.state.location.selection.topic();
     let since = since.map_or(0, |topic| topic_creation_event(&snapshot, topic));
     let concerning = snapshot.events.iter().rev();
     let concerning = concerning
@@ -36,7 +35,7 @@ pub fn draw_recent_events(
         .filter(|event| concerns(event))
         .map(AsRef::as_ref);
     // Events about internal topics are listed if one is selected or all are shown.
-    let selected = view.state.selection.topic();
+    let selected = view.state.location.selection.topic();
     let selected = selected.and_then(|name| view.topic(name));
     let wanted =
         view.state.preferences.internal_topics || selected.is_some_and(|topic| topic.internal);

@@ -22,6 +22,10 @@ use klar_widgets::{elided, paragraph, placeholder, small_link};
 use crate::context::ViewContext;
 use crate::context::replay::back_to_now;
 
+/// The search that this window started last, and which has replaced any other.
+#[derive(Debug, Clone, Default)]
+struct LastSearch(Option<BrowseQuery>);
+
 /// How long the filter must stay unchanged before the search starts.
 const FILTER_DEBOUNCE_US: u64 = 300_000;
 /// The most characters of a message about the filter, which may quote a record.
@@ -59,6 +63,13 @@ pub fn draw_replay_notice(ui: &mut Ui, view: &mut ViewContext<'_>) -> bool {
 impl RecordSearch {
     pub fn filter(&self) -> &str {
         &self.filter
+    }
+
+    /// Takes over the filter of the window's location, if that has been restored to another one.
+    pub fn adopt_filter(&mut self, filter: String) {
+        if filter != self.filter {
+            self.set_filter(filter);
+        }
     }
 
     pub fn set_filter(&mut self, filter: String) {
@@ -127,11 +138,11 @@ impl RecordSearch {
     ) -> bool {
         let was_paused = std::mem::take(&mut self.is_paused_while_hidden);
         let wanted = (query, formats);
-        let is_last = view.state.record_browser.last_search.as_ref() == Some(&wanted.0);
+        let is_last = view.state.features.get::<LastSearch>().0.as_ref() == Some(&wanted.0);
         if !is_last || self.sent.as_ref() != Some(&wanted) {
             let id = view.send_quietly(Command::SearchRecords(wanted.0.clone()));
             if id.is_some() {
-                view.state.record_browser.last_search = Some(wanted.0.clone());
+                view.state.features.get_mut::<LastSearch>().0 = Some(wanted.0.clone());
                 (self.sent, self.was_query_seen) = (Some(wanted), false);
             }
             return id.is_some();
@@ -180,7 +191,7 @@ impl RecordSearch {
     /// The snapshot's search, if it is this one and is running.
     fn running<'a>(&self, view: &ViewContext<'a>) -> Option<&'a BrowseSnapshot> {
         let (browse, (query, _)) = (view.snapshot.browse.as_deref()?, self.sent.as_ref()?);
-        let is_last = view.state.record_browser.last_search.as_ref() == Some(query);
+        let is_last = view.state.features.get::<LastSearch>().0.as_ref() == Some(query);
         let is_running = browse.query == *query && browse.state == BrowseState::Running;
         // No commands can be sent while the past is shown.
         (is_last && is_running && view.present.is_none()).then_some(browse)

@@ -1,5 +1,6 @@
 //! The remedies that an empty list offers below its explanation of why it is empty.
 
+use crate::context::state::navigation::NavigationTarget;
 use klar_model::{Command, ConsumerMode, ConsumerSnapshot, ReadFrom};
 use klar_query::any_group::AnyGroup;
 use klar_query::consumers::start_command;
@@ -30,15 +31,19 @@ pub fn is_available(view: &ViewContext<'_>, help: &EmptyStateRemedy) -> bool {
 /// Applies a remedy that works from any view. Returns `false` for those that only the empty view itself can apply.
 pub fn apply(view: &mut ViewContext<'_>, help: &EmptyStateRemedy) -> bool {
     match help {
-        EmptyStateRemedy::WriteRecord(topic) => view.state.produce_into(topic),
+        EmptyStateRemedy::WriteRecord(topic) => view
+            .state
+            .navigate(NavigationTarget::ProduceInto(topic.to_owned())),
         EmptyStateRemedy::CreateTopic => view.state.dialog = Some(DialogKind::CreateTopic),
         EmptyStateRemedy::AddPartitions(topic) => {
             view.state.dialog = Some(DialogKind::AddPartitions(topic.clone()));
         }
-        EmptyStateRemedy::AddMember(name) => view.state.add_member(view.snapshot, name),
+        EmptyStateRemedy::AddMember(name) => view
+            .state
+            .navigate(NavigationTarget::AddMember(name.to_owned())),
         EmptyStateRemedy::ShowGroup(group) => {
             view.state.open_group(group);
-            view.state.group_tab = GroupTab::Assignment;
+            view.state.location.group_tab = GroupTab::Assignment;
         }
         EmptyStateRemedy::ShowLog(topic) => {
             let mut choices = view.state.topic_options(topic);
@@ -47,7 +52,8 @@ pub fn apply(view: &mut ViewContext<'_>, help: &EmptyStateRemedy) -> bool {
             view.state.open_topic(topic);
         }
         EmptyStateRemedy::WriteInTransactions(topic) => {
-            view.state.write_in_transactions(topic.as_deref());
+            view.state
+                .navigate(NavigationTarget::ProduceInTransactions(topic.clone()));
         }
         EmptyStateRemedy::AllTransactions => view.state.open_transactions(),
         EmptyStateRemedy::ResumeTime => _ = view.send(Command::ResumeTime),
@@ -66,7 +72,9 @@ pub fn apply(view: &mut ViewContext<'_>, help: &EmptyStateRemedy) -> bool {
 pub fn read_from_the_start(view: &mut ViewContext<'_>, consumer: &ConsumerSnapshot) {
     let mut plan = consumer.plan.clone();
     match &mut plan.reads {
-        ConsumerMode::Group(member) => view.state.open_reset_to_start(&member.group),
+        ConsumerMode::Group(member) => view
+            .state
+            .navigate(NavigationTarget::ResetOffsetsToStart(member.group.clone())),
         ConsumerMode::Standalone { from, .. } => {
             *from = ReadFrom::Earliest;
             view.send(Command::StopConsumer { id: consumer.id });

@@ -56,7 +56,7 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, part: RecordPart, input: &m
     {
         widgets::colored_paragraph(ui, &failure.sentence(), ColorTheme::of(ui).bad);
         if widgets::link(ui, "Try again").clicked() {
-            view.state.schemas.loads.remove(name);
+            view.state.subjects.loads.remove(name);
         }
     }
     if chosen != before {

@@ -6,7 +6,7 @@ pub const SLICE: &str = "Copy records to the local cluster";
 
 pub fn can_copy(view: &ViewContext<'_>) -> bool {
     let state = &view.state;
-    state.copies.data_dir.is_some() && view.present.is_none() && !state.presenter.is_on
+    state.data_dir.is_some() && view.present.is_none() && !state.presenter.is_on
 }
 
 /// Why no file can be imported now.
@@ -36,6 +36,10 @@ pub fn can_export(view: &ViewContext<'_>) -> bool {
 /// The topic that is open or selected.
 pub fn current_topic(view: &ViewContext<'_>) -> Option<String> {
     let state = &view.state;
-    let name = state.open_topic.as_deref().or(state.selection.topic())?;
+    let name = state
+        .location
+        .open_topic
+        .as_deref()
+        .or(state.location.selection.topic())?;
     view.topic(name).map(|topic| topic.name.clone())
 }

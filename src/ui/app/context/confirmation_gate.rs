@@ -77,8 +77,8 @@ impl ViewContext<'_> {
             let Some(id) = self.source.0.send(command) else {
                 return self.notices.notify_queue_full();
             };
-            if moved.is_some() {
-                self.state.reset.sent = Some((SentCommand::new(id), moved));
+            if let Some(moved) = moved {
+                self.state.confirmed_reset = Some((SentCommand::new(id), moved));
             }
             if let Some(earlier) = self.state.dialog_sent.replace(SentCommand::new(id)) {
                 self.notices

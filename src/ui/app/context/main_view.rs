@@ -1,5 +1,7 @@
 //! What a feature implements to be shown in the central area.
 
+use klar_model::TopicSnapshot;
+use std::sync::Arc;
 use egui::Ui;
 
 use super::ViewContext;
@@ -27,3 +29,28 @@ pub trait MainView {
     /// Stops work that is only needed while the view is visible. Called in every frame that shows another view.
     fn on_hidden(&mut self, _scene: &mut ViewContext<'_>) {}
 }
+
+/// A page that takes the place of another feature's view while it is open.
+pub trait CoveringPage {
+    /// Draws the page and returns true, unless it is closed.
+    fn draw_if_open(&mut self, ui: &mut Ui, view: &mut ViewContext<'_>) -> bool;
+}
+
+/// A tab that a feature adds to a topic's page.
+pub trait TopicTabContent {
+    fn draw_tab(&mut self, ui: &mut Ui, view: &mut ViewContext<'_>, topic: &Arc<TopicSnapshot>);
+
+    /// Facts for the page's header.
+    fn header_phrases(&self, _view: &ViewContext<'_>, _topic: &TopicSnapshot) -> Vec<String> {
+        Vec::new()
+    }
+
+    /// Called in every frame that does not show the tab.
+    fn on_hidden(&mut self, _view: &mut ViewContext<'_>) {}
+
+    /// Called when the page closes or turns to another topic.
+    fn on_topic_closed(&mut self) {}
+}
+
+/// Draws a part of one feature inside another. The shell passes it from the one to the other.
+pub type DrawPart = fn(&mut Ui, &mut ViewContext<'_>);

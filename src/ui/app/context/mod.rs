@@ -186,7 +186,7 @@ impl ViewContext<'_> {
 
     /// The prefix of a `klar ctl` command for this window's local cluster.
     pub fn ctl_command(&self) -> String {
-        match &self.state.copies.data_dir {
+        match &self.state.data_dir {
             Some(dir) => format!("klar ctl --data-dir {}", shell_word(&dir.to_string_lossy())),
             None => "klar ctl".to_owned(),
         }

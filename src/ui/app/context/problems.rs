@@ -17,9 +17,10 @@ impl ViewContext<'_> {
     /// Call it once per frame, before anything is drawn.
     pub fn update_problems(&mut self) {
         let frame_s = self.ctx.input(|input| input.time);
-        let scope = match self.state.open_incident() {
-            Some(_) => DiagnosisScope::ExternalAndOwnConsumers,
-            None => DiagnosisScope::External,
+        let scope = if self.state.lesson.is_incident_open {
+            DiagnosisScope::ExternalAndOwnConsumers
+        } else {
+            DiagnosisScope::External
         };
         let problems = &mut self.state.problems;
         if let Some(seconds) = problems.update(

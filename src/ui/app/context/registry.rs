@@ -30,7 +30,7 @@ impl<'a> ViewContext<'a> {
         {
             return None;
         }
-        if let Some(sent) = self.state.schemas.loads.get(name) {
+        if let Some(sent) = self.state.subjects.loads.get(name) {
             let no_versions = || Failure {
                 name: "NO_VERSIONS".into(),
                 what: "The registry returned no versions of this subject".into(),
@@ -42,7 +42,7 @@ impl<'a> ViewContext<'a> {
         // This bypasses the double-click filter, which would answer a retry with the earlier command.
         let id =
             self.send_or_confirm(Command::Registry(RegistryCommand::LoadSubject { subject }))?;
-        let loads = &mut self.state.schemas.loads;
+        let loads = &mut self.state.subjects.loads;
         if loads.len() >= MAX_SUBJECT_LOADS {
             loads.pop_first();
         }

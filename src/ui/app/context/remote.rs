@@ -107,7 +107,10 @@ impl<'a> ViewContext<'a> {
 
     /// Asks for the selection, and for the topics that klar's own consumers read.
     pub fn mark_selection_visible(&mut self) {
-        let (selection, consumers) = (self.state.selection.clone(), &self.snapshot.consumers);
+        let (selection, consumers) = (
+            self.state.location.selection.clone(),
+            &self.snapshot.consumers,
+        );
         self.mark_visible(|rows| {
             let alive = consumers.iter().filter(|one| one.state.is_alive());
             let read = alive

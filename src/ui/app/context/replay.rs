@@ -16,7 +16,7 @@ pub fn play_all(view: &mut ViewContext<'_>) {
     let Some((first, _)) = view.recording.span() else {
         return;
     };
-    view.state.open_broker = None;
+    view.state.location.open_broker = None;
     view.state.go_to(ViewKey::Cluster);
     view.state.show_past(PlaybackPosition {
         is_playing: true,
@@ -43,7 +43,7 @@ pub fn can_replay_from(view: &ViewContext<'_>, began: Time) -> bool {
 
 /// Replays from just before this moment, at 1/50 speed.
 pub fn replay_from(view: &mut ViewContext<'_>, began: Time) {
-    view.state.open_broker = None;
+    view.state.location.open_broker = None;
     view.state.go_to(ViewKey::Cluster);
     view.state.fault_cards.replay(began);
     view.state.show_past(PlaybackPosition {

@@ -31,9 +31,12 @@ pub enum KeyEffect {
 
 /// Whether the window shows a place where plain keys can change the cluster: the Cluster diagram, or presenter mode.
 pub fn has_cluster_keys(state: &UiState) -> bool {
-    let shows_diagram = state.view == ViewKey::Cluster
-        && state.open_broker.is_none()
-        && state.cluster_tab.is_none_or(|tab| tab == ClusterTab::Map);
+    let shows_diagram = state.location.view == ViewKey::Cluster
+        && state.location.open_broker.is_none()
+        && state
+            .location
+            .cluster_tab
+            .is_none_or(|tab| tab == ClusterTab::Map);
     shows_diagram || state.presenter.is_on
 }
 

@@ -24,7 +24,7 @@ impl<'a> ViewContext<'a> {
     /// The name of the application that sent a request, if its client id is only a library's default. In an
     /// incident, klar's own clients play the applications, and are named as in the complaint.
     pub fn sending_application(&self, request: &TracedRequest) -> Option<String> {
-        let is_incident = self.state.open_incident().is_some();
+        let is_incident = self.state.lesson.is_incident_open;
         if !is_incident && chosen_name(&request.client_id).is_some() {
             return None;
         }

@@ -4,6 +4,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::PathBuf;
 use std::time::Duration;
 
+use crate::features::copying::state::CopyList;
 use klar_connection::ClusterAccess;
 use klar_model::CommandId;
 use klar_os::{DesktopKeyring, ScreenPointer};
@@ -153,8 +154,11 @@ pub fn run_with_quit_handler(
 ) -> Result<(), WindowOpenError> {
     let saved = SavedClusters::load_beside(options.settings.as_deref());
     let mut app = App::new(source, options.settings);
-    app.state_mut().copies.data_dir = options.data_dir;
-    app.state_mut().copies.remote_journal_dir = options.remote_journal_dir;
+    app.state_mut().data_dir = options.data_dir;
+    app.state_mut()
+        .features
+        .get_mut::<CopyList>()
+        .remote_journal_dir = options.remote_journal_dir;
     match (options.pending_command, options.recording) {
         (_, Some(recording)) => app.replay(recording),
         // The command fills the cluster, so the Start view is not needed.

@@ -4,16 +4,16 @@
 //! A banner about a fault has a button that repairs it. The cluster diagram shows faults itself and must not move, so
 //! it gets none of those.
 
-use egui::{Color32, CornerRadius, Frame, Label, Margin, RichText, Role, Stroke, Ui, WidgetInfo};
+use egui::Ui;
+use crate::features::lessons::state::LessonController;
 use klar_model::{BrokerSnapshot, BrokerState, PartitionSnapshot};
 use klar_query::compaction::percent;
 use klar_query::faults::{self, ClusterOperation, OperationKind};
 use klar_query::replicas::{self, is_up};
 use klar_query::{format, injections, reassignment, time_control};
-use klar_widgets::theme::{ColorTheme, radius, size, space};
+use klar_widgets::theme::{ColorTheme, space};
 
 use crate::components::banner::{MAX_UNDO_BUTTONS, draw_banner};
-use crate::components::cluster_operations::perform;
 use crate::context::ViewContext;
 use crate::context::state::{ClusterTab, SelectedItem, ViewKey};
 use crate::features::remote;
@@ -27,7 +27,7 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
     }
     hidden_lesson_banner(ui, view);
     reassignments_banner(ui, view);
-    if view.state.view == ViewKey::Cluster && view.state.open_broker.is_none() {
+    if view.state.location.view == ViewKey::Cluster && view.state.location.open_broker.is_none() {
         return;
     }
     time_scale_banner(ui, view);
@@ -86,7 +86,12 @@ fn loading_banner(ui: &mut Ui, view: &mut ViewContext<'_>) {
 
 /// Offers to return to a lesson whose panel is hidden.
 fn hidden_lesson_banner(ui: &mut Ui, view: &mut ViewContext<'_>) {
-    let hidden = view.state.lessons.visible().cloned();
+    let hidden = view
+        .state
+        .features
+        .get::<LessonController>()
+        .visible()
+        .cloned();
     let has_panel = view.state.has_lesson_panel() || view.state.open_incident().is_some();
     let Some(lesson) = hidden.filter(|_| !has_panel) else {
         return;
@@ -159,7 +164,7 @@ fn brokers_down_banner(ui: &mut Ui, view: &mut ViewContext<'_>) {
         true,
     );
     if shown {
-        view.state.open_broker = None;
+        view.state.location.open_broker = None;
         view.state.go_to(ViewKey::Cluster);
         view.state.select(SelectedItem::Broker(first.id));
     }

@@ -12,7 +12,7 @@ use crate::context::state::ViewKey;
 
 /// Draws the chip at the bottom of the navigation while a key is followed. A click on it stops following.
 pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
-    let offers_path = view.state.view != ViewKey::Flow && view.present.is_none();
+    let offers_path = view.state.location.view != ViewKey::Flow && view.present.is_none();
     let keys = &view.state.key_palette;
     let Some(key) = keys.followed().cloned() else {
         return;

@@ -13,6 +13,7 @@ use crate::context::ViewContext;
 pub fn draw_glossary_popup(ctx: &Context, view: &mut ViewContext<'_>) {
     let here = view
         .state
+        .location
         .selection
         .example_context(view.snapshot, view.now);
     if let Some(request) = glossary_label::take_hovered(ctx)

@@ -1,20 +1,16 @@
 //! The inspector, the window's right panel: the selection's facts, recent events and actions.
 
-use std::sync::Arc;
 
-use egui::{Role, ScrollArea, Ui, WidgetInfo};
-use klar_model::{ClusterEvent, ClusterSnapshot, EventKind};
+use egui::{ScrollArea, Ui};
 use klar_query::consumers::AnyConsumer;
 use klar_query::reported;
 use klar_widgets::theme::space;
 use klar_widgets::{self as widgets, header, missing_item_panel};
 
-use crate::components::cluster_operations::perform;
 use crate::components::consumer_operations::selected;
 use crate::components::recent_events::draw_recent_events;
 use crate::context::ViewContext;
 use crate::context::state::{SelectedItem, ViewKey};
-use crate::features::cluster::fault_actions::on_selection;
 use crate::features::{
     clients, cluster, consume, flow, groups, produce, records, share_groups, start, timeline,
     topics, traffic, transactions,
@@ -41,7 +37,7 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
                 return share_groups::inspector::draw_consumer(ui, view, own);
             }
             let snapshot = view.snapshot;
-            match view.state.selection.clone() {
+            match view.state.location.selection.clone() {
                 SelectedItem::Nothing => draw_no_selection(ui, view),
                 SelectedItem::Broker(id) => cluster::broker_inspector::draw(ui, view, id),
                 SelectedItem::Link(a, b) => cluster::link_inspector::draw(ui, view, a, b),
@@ -86,7 +82,7 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
 /// Draws the selection's buttons, if it has any.
 fn draw_footer(ui: &mut Ui, view: &mut ViewContext<'_>) {
     let can_produce = view.abilities.produce;
-    match view.state.selection.clone() {
+    match view.state.location.selection.clone() {
         SelectedItem::Record(name, index, offset) => {
             pinned_footer(ui, |ui| {
                 records::inspector::draw_actions(ui, view, &name, index, offset)
@@ -134,11 +130,11 @@ fn pinned_footer(ui: &mut Ui, actions: impl FnOnce(&mut Ui)) {
 }
 
 fn draw_no_selection(ui: &mut Ui, view: &mut ViewContext<'_>) {
-    if view.state.view == ViewKey::Start && view.profile().controls_brokers {
+    if view.state.location.view == ViewKey::Start && view.profile().controls_brokers {
         start::basic_terms::draw(ui);
         return;
     }
-    if view.state.view == ViewKey::Flow {
+    if view.state.location.view == ViewKey::Flow {
         return flow::inspector::draw_overview(ui, view);
     }
     header(ui, "Inspector", "");

@@ -14,6 +14,7 @@ mod nav;
 mod notices;
 pub mod playback;
 mod presenter;
+pub mod routing;
 mod time_controls;
 mod topbar;
 pub mod views;
@@ -31,8 +32,10 @@ use crate::context::ViewContext;
 use crate::context::main_view::MainView;
 use crate::context::shortcut::{KeyEffect, finish_key_requests, has_cluster_keys};
 use crate::context::shortcut_scope::ScopeRegions;
-use crate::context::state::{DialogKind, FormPanel, UiState};
-use crate::features::{consume, copying, groups, lessons, produce, remote, timeline, transfers};
+use crate::context::state::FormPanel;
+use crate::features::{
+    cluster, consume, copying, groups, lessons, produce, remote, timeline, transfers,
+};
 
 /// Draws the whole window except for dialogs and notices.
 pub fn draw(ui: &mut Ui, views: &mut [Box<dyn MainView>], view: &mut ViewContext<'_>) {
@@ -47,7 +50,7 @@ pub fn draw(ui: &mut Ui, views: &mut [Box<dyn MainView>], view: &mut ViewContext
     }
     if view.state.shows_stage() {
         presenter::sync_window_state(ui.ctx(), view.state.presenter.is_on);
-        return lessons::frame::draw(ui, view);
+        return lessons::frame::draw(ui, view, draw_side_panel, cluster::view::draw_presentation);
     }
     if presenter::draw(ui, views, view) {
         return;
@@ -122,7 +125,7 @@ fn draw_central_area(
         if reported::has_never_connected(context.snapshot) {
             return remote::connection_page::draw(ui, context);
         }
-        let shown = context.state.view;
+        let shown = context.state.location.view;
         for view in views {
             if view.key() == shown {
                 view.draw(ui, context)

@@ -87,7 +87,7 @@ fn draw_view_row(ui: &mut Ui, view: &dyn MainView, context: &mut ViewContext<'_>
     let row = widgets::ListRow {
         name: view.name_for_cluster(context),
         number: &number,
-        selected: context.state.view == view.key(),
+        selected: context.state.location.view == view.key(),
         height: size::NAV_TOPIC_ROW,
         dimmed: false,
     };
@@ -120,17 +120,17 @@ fn section_heading(ui: &mut Ui, name: &str) {
 
 /// Switches to a view. A click on the current view's name closes its open page.
 fn go_to(view: &mut ViewContext<'_>, key: ViewKey) {
-    if key == ViewKey::Topics && view.state.view == ViewKey::Topics {
-        view.state.open_topic = None;
+    if key == ViewKey::Topics && view.state.location.view == ViewKey::Topics {
+        view.state.location.open_topic = None;
     }
-    if key == ViewKey::Groups && view.state.view == ViewKey::Groups {
-        view.state.open_group = None;
+    if key == ViewKey::Groups && view.state.location.view == ViewKey::Groups {
+        view.state.location.open_group = None;
     }
-    if key == ViewKey::Cluster && view.state.view == ViewKey::Cluster {
-        view.state.open_broker = None;
+    if key == ViewKey::Cluster && view.state.location.view == ViewKey::Cluster {
+        view.state.location.open_broker = None;
     }
-    if key == ViewKey::Schemas && view.state.view == ViewKey::Schemas {
-        while view.state.schemas.go_up() {}
+    if key == ViewKey::Schemas && view.state.location.view == ViewKey::Schemas {
+        while view.state.location.go_up_in_schemas() {}
     }
     view.state.switch_view(key);
 }
@@ -234,12 +234,12 @@ fn draw_topic_row(
 }
 
 fn is_current(view: &ViewContext<'_>, topic: &str) -> bool {
-    match view.state.view {
-        ViewKey::Topics if view.state.open_topic.is_some() => {
-            view.state.open_topic.as_deref() == Some(topic)
+    match view.state.location.view {
+        ViewKey::Topics if view.state.location.open_topic.is_some() => {
+            view.state.location.open_topic.as_deref() == Some(topic)
         }
         _ => {
-            matches!(&view.state.selection, selection if SelectedItem::topic(selection) == Some(topic))
+            matches!(&view.state.location.selection, selection if SelectedItem::topic(selection) == Some(topic))
         }
     }
 }

@@ -1,12 +1,12 @@
 //! Notices in the lower right corner of the central area, and an undo chip for each topic that is about to be deleted.
 //! They cover neither the inspector's buttons nor those below the log lanes.
 
-use egui::{Align2, Area, Button, CornerRadius, Frame, Id, Margin, Order, RichText, Ui, vec2};
+use egui::{Align2, Area, Button, Id, Order, RichText, Ui, vec2};
 use klar_model::{Command, EventSeverity};
 use klar_query::format;
 use klar_widgets as widgets;
 use klar_widgets::notice_card::frame;
-use klar_widgets::theme::{self, ColorTheme, radius, size, space};
+use klar_widgets::theme::{self, ColorTheme, size, space};
 
 use super::presenter::TIMELINE_HEIGHT;
 use crate::context::ViewContext;
@@ -34,12 +34,13 @@ pub fn draw_notices(ctx: &egui::Context, view: &mut ViewContext<'_>) {
         return;
     }
     let remembered = &view.state.preferences;
-    let timeline = match (is_presenting, view.state.view) {
+    let timeline = match (is_presenting, view.state.location.view) {
         (true, ViewKey::Cluster) => 0.0,
         (true, _) => TIMELINE_HEIGHT,
         (false, _) => remembered.shown_timeline_height(),
     };
-    let has_fault_card = view.state.view == ViewKey::Cluster && view.profile().knows_events;
+    let has_fault_card =
+        view.state.location.view == ViewKey::Cluster && view.profile().knows_events;
     let footer = if has_fault_card {
         theme::cluster::FAULT + space::S
     } else {

@@ -12,6 +12,7 @@ use egui::{
     Align, Button, Context, Frame, Id, LayerId, Layout, Margin, Order, Panel, RichText, Sense,
     Stroke, Ui, ViewportCommand, vec2,
 };
+use crate::features::lessons::state::LessonController;
 use klar_model::Command;
 use klar_query::time_control::speed_label;
 use klar_widgets as widgets;
@@ -105,7 +106,7 @@ pub fn draw(ui: &mut Ui, views: &mut [Box<dyn MainView>], view: &mut ViewContext
     if !view.state.presenter.is_exporting {
         lessons::incident_panel::draw(ui, view);
     }
-    if view.state.view != ViewKey::Cluster {
+    if view.state.location.view != ViewKey::Cluster {
         Panel::bottom("presenter timeline")
             .exact_size(TIMELINE_HEIGHT)
             .frame(panel(space::M, space::XS))
@@ -263,9 +264,9 @@ impl UiState {
         if self.presenter.is_on {
             self.close_panels();
             self.presenter.marked_answer = 0;
-            if self.lessons.visible().is_some() {
+            if self.features.get::<LessonController>().visible().is_some() {
                 self.show_lesson();
-            } else if self.view == ViewKey::Start {
+            } else if self.location.view == ViewKey::Start {
                 self.go_to(ViewKey::Cluster);
             }
         }

@@ -1,8 +1,8 @@
 //! The top bar's time controls: pause or resume, single step, and speed.
 
 use egui::{
-    Align, Color32, CornerRadius, Layout, Rect, Response, RichText, Role, Sense, Slider, Ui,
-    WidgetInfo, pos2, vec2,
+    Align, Layout, Rect, Response, RichText, Role, Sense, Slider, Ui,
+    WidgetInfo, vec2,
 };
 use klar_model::Command;
 use klar_query::time_control::{self, SLOWDOWNS};

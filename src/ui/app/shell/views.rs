@@ -1,22 +1,46 @@
-//! The views of the window's central area: the trait that they implement, and the list that registers them.
+//! The list of views, and the parts that features add to one another's views.
 
+use crate::context::main_view::CoveringPage;
 use egui::Ui;
 
 use crate::context::ViewContext;
 use crate::context::main_view::MainView;
 use crate::context::state::ViewKey;
 use crate::features::{
-    clients, cluster, flow, groups, schemas, security, start, storage, timeline, topics, traffic,
+    clients, cluster, flow, groups, lessons, records, remote, schemas, security, share_groups,
+    start, storage, timeline, topics, traffic, transactions,
 };
 
 /// All views, in the order of the number keys, starting at `0`. `shell::nav` arranges them in the sidebar.
 pub fn all() -> Vec<Box<dyn MainView>> {
+    let start = start::view::StartView {
+        course_progress: lessons::course::progress_text,
+        draw_next_lesson: lessons::course::draw_suggested,
+        draw_chapters: lessons::course::draw_chapters,
+    };
+    let start = covered(Box::new(start), lessons::review_page::ReviewPage);
+    let topics = topics::view::TopicsView::new(topics::view::page::AddedTopicTabs {
+        records: Box::new(records::tab::RecordsTab::default()),
+        transactions: Box::new(transactions::topic_tab::TopicTransactionsTab),
+        schema: Box::new(schemas::view::SchemaTab::default()),
+    });
+    let clients = clients::view::ClientsView::new(clients::view::AddedTransactionsTab {
+        draw: transactions::cluster_tab::draw,
+        hanging_count: transactions::cluster_tab::hanging_count,
+    });
+
     vec![
-        Box::new(start::view::StartView),
+        covered(start, remote::connection_page::ConnectionPage),
         Box::new(cluster::view::ClusterOverview::default()),
-        Box::new(topics::view::TopicsView::default()),
-        Box::new(groups::view::GroupsView::default()),
-        Box::new(clients::view::ClientsView::default()),
+        covered(
+            Box::new(topics),
+            records::all_topics::AllTopicsPage::default(),
+        ),
+        covered(
+            Box::new(groups::view::GroupsView::default()),
+            share_groups::page::ShareGroupPage::default(),
+        ),
+        Box::new(clients),
         Box::new(storage::view::StorageView::default()),
         Box::new(timeline::view::TimelineView::default()),
         Box::new(schemas::view::SchemasView::default()),
@@ -24,4 +48,47 @@ pub fn all() -> Vec<Box<dyn MainView>> {
         Box::new(security::view::SecurityView::default()),
         Box::new(flow::view::FlowView::default()),
     ]
+}
+
+/// A view that gives way to another feature's page while that is open.
+struct CoveredView {
+    base: Box<dyn MainView>,
+    page: Box<dyn CoveringPage>,
+}
+
+fn covered(base: Box<dyn MainView>, page: impl CoveringPage + 'static) -> Box<dyn MainView> {
+    Box::new(CoveredView {
+        base,
+        page: Box::new(page),
+    })
+}
+
+impl MainView for CoveredView {
+    fn key(&self) -> ViewKey {
+        self.base.key()
+    }
+
+    fn name(&self) -> &'static str {
+        self.base.name()
+    }
+
+    fn name_for_cluster(&self, view: &ViewContext<'_>) -> &'static str {
+        self.base.name_for_cluster(view)
+    }
+
+    fn nav_count(&self, view: &ViewContext<'_>) -> String {
+        self.base.nav_count(view)
+    }
+
+    fn draw(&mut self, ui: &mut Ui, view: &mut ViewContext<'_>) {
+        if self.page.draw_if_open(ui, view) {
+            self.base.on_hidden(view);
+        } else {
+            self.base.draw(ui, view);
+        }
+    }
+
+    fn on_hidden(&mut self, view: &mut ViewContext<'_>) {
+        self.base.on_hidden(view);
+    }
 }

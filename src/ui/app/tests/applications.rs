@@ -82,7 +82,7 @@ fn the_users_applications_have_one_row_each_and_the_others_are_folded() {
     window.get_by_label(billing).click();
     window.run();
     assert_eq!(
-        window.state_mut().state_mut().selection,
+        window.state_mut().state_mut().location.selection,
         SelectedItem::Application("group:billing".into())
     );
     type_over(&mut window, "Filter by client or group", "import");

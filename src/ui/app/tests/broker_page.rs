@@ -18,11 +18,11 @@ fn page(fixture: &Fixture, broker: BrokerId) -> Window {
 }
 
 fn open_page(window: &mut Window) -> Option<BrokerId> {
-    window.state_mut().state_mut().open_broker
+    window.state_mut().state_mut().location.open_broker
 }
 
 fn selected(window: &mut Window) -> SelectedItem {
-    window.state_mut().state_mut().selection.clone()
+    window.state_mut().state_mut().location.selection.clone()
 }
 
 #[test]
@@ -46,7 +46,7 @@ fn settings_across_themes_and_sizes() {
     check_themes_and_sizes("broker-page-settings", &healthy(orders(), 3, 3), |window| {
         let state = window.state_mut().state_mut();
         state.open_broker(BrokerId(2));
-        state.broker_tab = BrokerTab::Config;
+        state.location.broker_tab = BrokerTab::Config;
     });
 }
 
@@ -55,7 +55,7 @@ fn connections_of_a_broker_with_faulty_links_across_themes_and_sizes() {
     check_themes_and_sizes("broker-page-connections", &troubled(), |window| {
         let state = window.state_mut().state_mut();
         state.open_broker(BrokerId(1));
-        state.broker_tab = BrokerTab::Connections;
+        state.location.broker_tab = BrokerTab::Connections;
     });
 }
 
@@ -256,7 +256,7 @@ fn files() -> BrokerFiles {
 fn show_files(window: &mut Window) {
     let state = window.state_mut().state_mut();
     state.open_broker(DEAD);
-    state.broker_tab = BrokerTab::Files;
+    state.location.broker_tab = BrokerTab::Files;
     window.run();
 }
 
@@ -339,7 +339,7 @@ fn files_are_listed_when_a_broker_stops_and_cleared_when_it_starts() {
     let page = |watched: &mut CheckedWindow| {
         let state = watched.window.state_mut().state_mut();
         state.open_broker(broker);
-        state.broker_tab = BrokerTab::Files;
+        state.location.broker_tab = BrokerTab::Files;
     };
     page(&mut watched);
     watched.wait_for_text("__cluster_metadata-0/00000000000000000000.log, segment, ");

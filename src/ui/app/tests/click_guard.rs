@@ -8,6 +8,7 @@ use klar_app::context::shortcut_scope::ShortcutScope;
 use klar_app::context::state::{
     DialogKind, FormPanel, SelectedItem, ThemeChoice, UiState, ViewKey,
 };
+use klar_app::features::produce::state::ProducePanelState;
 use klar_base::ids::{BrokerId, Offset, PartitionIndex};
 use klar_model::*;
 
@@ -32,7 +33,7 @@ const SCREENS: &[ScreenSetup] = &[
     ("topics", |state| state.go_to(ViewKey::Topics)),
     ("a partition", |state| {
         state.open_topic("orders");
-        state.selection = SelectedItem::Partition("orders".into(), PartitionIndex(0));
+        state.location.selection = SelectedItem::Partition("orders".into(), PartitionIndex(0));
     }),
     ("the produce panel", |state| {
         state.open_topic("orders");
@@ -203,7 +204,12 @@ fn send_record_clicked_three_times_sends_three() {
     let mut window = open_without_history(&fixture, |state| {
         state.open_topic("orders");
         state.open_produce_panel();
-        state.produce.value.text = "hello".into();
+        state
+            .features
+            .get_mut::<ProducePanelState>()
+            .form
+            .value
+            .text = "hello".into();
     });
     let at = window.get_by_label("Send to orders").rect().center();
     for _ in 0..3 {

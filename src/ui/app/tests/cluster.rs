@@ -149,7 +149,7 @@ pub fn orders() -> Vec<crate::fixture::FakeTopic> {
 fn the_window_opens_with_the_cluster() {
     let app = App::new(Box::new(Fixture::shop()), None);
     let mut app = app.with_frozen_clock();
-    assert_eq!(app.state_mut().view, ViewKey::Cluster);
+    assert_eq!(app.state_mut().location.view, ViewKey::Cluster);
 }
 
 #[test]
@@ -345,7 +345,7 @@ fn lanes_have_text_descriptions_and_a_click_selects() {
     window.get_by_label(&lane).click();
     window.run();
     let selected = SelectedItem::Partition("orders".into(), PartitionIndex(1));
-    assert_eq!(window.state_mut().state_mut().selection, selected);
+    assert_eq!(window.state_mut().state_mut().location.selection, selected);
 }
 
 #[test]
@@ -360,7 +360,7 @@ fn requests_between_brokers_match_the_snapshot() {
         .get_by_label_contains("Link between broker 1 and broker 2: healthy")
         .click();
     window.run();
-    let selected = window.state_mut().state_mut().selection.clone();
+    let selected = window.state_mut().state_mut().location.selection.clone();
     assert_eq!(selected, SelectedItem::Link(BrokerId(1), BrokerId(2)));
     window.get_by_label("Requests in flight");
 }
@@ -372,7 +372,7 @@ fn clients_are_drawn_beside_the_brokers_if_they_fit() {
     let said = "Client kcat, connected to brokers 1, 2 and 3, idle";
     window.get_by_label_contains(said).click();
     window.run();
-    let selected = window.state_mut().state_mut().selection.clone();
+    let selected = window.state_mut().state_mut().location.selection.clone();
     assert_eq!(
         selected,
         SelectedItem::Connection(BrokerId(1), klar_base::ids::ConnectionId(2))

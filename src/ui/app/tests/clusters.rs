@@ -243,18 +243,18 @@ fn each_cluster_keeps_its_view_and_the_theme_follows_the_user() {
     user.state().open_topic("orders");
     user.connect("a", false, &guarded());
     user.connect("b", true, &guarded());
-    assert_eq!(user.state().open_topic, None);
+    assert_eq!(user.state().location.open_topic, None);
     let locks = user.state().clusters.iter().map(|one| one.locked);
     assert_eq!(locks.collect::<Vec<_>>(), [false, true, true]);
     user.state().preferences.theme = ThemeChoice::Light;
     user.click("Close a");
     assert_eq!(user.0.state().title(), "b · PRODUCTION – klar");
     user.press(Modifiers::COMMAND, Key::J);
-    assert_eq!(user.state().open_topic.as_deref(), Some("orders"));
+    assert_eq!(user.state().location.open_topic.as_deref(), Some("orders"));
     // Shortcuts are disabled while the list is open.
     user.click("Open a cluster…");
     user.press(Modifiers::NONE, Key::Num3);
-    assert_eq!(user.state().view, ViewKey::Topics);
+    assert_eq!(user.state().location.view, ViewKey::Topics);
     user.click("Show: b");
     user.0.state_mut().close();
     let theme = WindowDriver::at(home.path(), ABSENT)

@@ -12,7 +12,7 @@ use crate::harness::{SIZES, Window, check_themes_and_sizes, open};
 const DATA_DIR: &str = "/srv/team's data";
 
 fn in_data_dir(state: &mut UiState) {
-    state.copies.data_dir = Some(DATA_DIR.into());
+    state.data_dir = Some(DATA_DIR.into());
 }
 
 #[test]

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use egui::Key;
 use egui_kittest::kittest::Queryable;
+use klar_app::features::consume::state::ConsumePanelState;
 use klar_app::context::state::{ClientsTab, FormPanel, SelectedItem, ViewKey};
 use klar_app::features::consume::form::ConsumePanelPage;
 use klar_base::ids::*;
@@ -129,7 +130,7 @@ pub fn running() -> Fixture {
 fn panel(fixture: &Fixture) -> Window {
     open(fixture, SIZES[0], true, |state| {
         state.form_panel = Some(FormPanel::Consume);
-        state.consume.page = ConsumePanelPage::Running;
+        state.features.get_mut::<ConsumePanelState>().form.page = ConsumePanelPage::Running;
     })
 }
 
@@ -137,7 +138,7 @@ fn open_running(window: &mut Window) {
     let state = window.state_mut().state_mut();
     state.open_group("billing");
     state.form_panel = Some(FormPanel::Consume);
-    state.consume.page = ConsumePanelPage::Running;
+    state.features.get_mut::<ConsumePanelState>().form.page = ConsumePanelPage::Running;
 }
 
 #[test]
@@ -170,7 +171,7 @@ fn a_consumer_in_the_inspector_across_themes_and_sizes() {
     check_themes_and_sizes("consumer", &running(), |window| {
         let state = window.state_mut().state_mut();
         state.go_to(ViewKey::Clients);
-        state.clients_tab = ClientsTab::Connections;
+        state.location.clients_tab = ClientsTab::Connections;
         state.select(SelectedItem::Consumer(2));
     });
 }
@@ -222,7 +223,11 @@ fn members_are_started_from_the_keyboard() {
     window.run();
     let state = window.state_mut().state_mut();
     assert_eq!(state.form_panel, None);
-    assert_eq!(state.consume.group, "billing", "what is typed is kept");
+    assert_eq!(
+        state.features.get::<ConsumePanelState>().form.group,
+        "billing",
+        "what is typed is kept"
+    );
 }
 
 #[test]
@@ -286,7 +291,7 @@ fn a_consumer_can_be_removed_without_scrolling() {
     for size in SIZES {
         let mut window = open(&fixture, size, true, |state| {
             state.form_panel = Some(FormPanel::Consume);
-            state.consume.page = ConsumePanelPage::Running;
+            state.features.get_mut::<ConsumePanelState>().form.page = ConsumePanelPage::Running;
         });
         assert!(is_fully_visible(&window, "Remove"), "panel, {size:?}");
         let member = SelectedItem::Member("billing".into(), member_id(2));
@@ -359,7 +364,20 @@ fn a_member_of_klars_own_is_marked_and_can_be_crashed_where_it_is() {
     let state = window.state_mut().state_mut();
     assert_eq!(state.form_panel, Some(FormPanel::Consume));
     assert_eq!(
-        (state.consume.group.as_str(), state.consume.topics.as_str()),
+        (
+            state
+                .features
+                .get::<ConsumePanelState>()
+                .form
+                .group
+                .as_str(),
+            state
+                .features
+                .get::<ConsumePanelState>()
+                .form
+                .topics
+                .as_str()
+        ),
         ("billing", "orders")
     );
 }
@@ -423,10 +441,14 @@ fn members_share_crash_and_make_way_for_a_reset() {
     let state = stage.window.state_mut().state_mut();
     state.open_topic("orders");
     state.consume_from("orders");
-    state.consume.group = "billing".into();
-    state.consume.members = "2".into();
+    state.features.get_mut::<ConsumePanelState>().form.group = "billing".into();
+    state.features.get_mut::<ConsumePanelState>().form.members = "2".into();
     // This is the shortest timeout that a coordinator accepts.
-    state.consume.session_timeout = "6000".into();
+    state
+        .features
+        .get_mut::<ConsumePanelState>()
+        .form
+        .session_timeout = "6000".into();
     stage.click("Start 2 members");
     // The first member to join may have read both partitions before the rebalance.
     stage.wait_until("a partition each, and both records read", |p| {

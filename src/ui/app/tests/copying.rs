@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 use std::num::NonZeroU32;
 
 use egui_kittest::kittest::Queryable as _;
+use klar_app::features::copying::state::CopyList;
 use klar_app::context::state::{CopyDialogMode, DialogKind, OpenCluster, ThemeChoice, UiState};
 use klar_app::features::copying::state::CopyStatusLine;
 use klar_base::ids::{Offset, PartitionIndex};
@@ -52,13 +53,18 @@ impl CopyTestSetup {
             open("laptop", &laptop, true),
             open("production", &production, false),
         ];
-        state.copies.data_dir = Some(dir.path().into());
-        state.copies.backend = Some(klar_copy::REMOTE_BACKEND);
+        state.data_dir = Some(dir.path().into());
+        state.features.get_mut::<CopyList>().backend = Some(klar_copy::REMOTE_BACKEND);
         state.topic_to_open = Some("orders".into());
         let mut window = source.open_window(app, SIZES[2]);
         // Until the topic opens, the window shows the Cluster view, which has a More button too.
         assert_eq!(
-            window.state_mut().state_mut().open_topic.as_deref(),
+            window
+                .state_mut()
+                .state_mut()
+                .location
+                .open_topic
+                .as_deref(),
             Some("orders")
         );
         CopyTestSetup {
@@ -126,11 +132,14 @@ impl CopyTestSetup {
             compression: None,
         };
         let copying = plan_copy(order.clone(), Box::new(|| {}));
-        self.state().copies.begin(CopyStatusLine {
-            order,
-            copying,
-            is_locked_out: false,
-        });
+        self.state()
+            .features
+            .get_mut::<CopyList>()
+            .begin(CopyStatusLine {
+                order,
+                copying,
+                is_locked_out: false,
+            });
         let begun = self
             .production
             .wait_until("it begins", |snapshot| snapshot.topic("orders").is_some());
@@ -169,13 +178,13 @@ fn a_move_to_production_needs_the_unlock_and_the_name() {
     desk.state().clusters[1].is_production = true;
     desk.click("Start the copy");
     desk.screenshots("copy-plan");
-    assert!(desk.state().copies.lines.is_empty());
+    assert!(desk.state().features.get::<CopyList>().lines.is_empty());
     assert!(desk.production.snapshot().unwrap().topics.is_empty());
     desk.type_over("Target cluster name", "production");
     desk.click("Start the copy");
     desk.wait_for_text("Copied 3 records and 1 group offset. Count and digest match in 4 of 4");
     desk.screenshots("copy-done");
-    let order = &desk.state().copies.lines[0].order;
+    let order = &desk.state().features.get::<CopyList>().lines[0].order;
     assert_eq!(order.compression, Some(Compression::Gzip));
     desk.assert_moved();
 }
@@ -206,7 +215,13 @@ fn a_slice_begins_only_when_its_rules_fit() {
     desk.click("Open the topic");
     // The topic opens once a snapshot has it.
     step_until(&mut desk.window, "the page of orders-slice", |window| {
-        window.state_mut().state_mut().open_topic.as_deref() == Some("orders-slice")
+        window
+            .state_mut()
+            .state_mut()
+            .location
+            .open_topic
+            .as_deref()
+            == Some("orders-slice")
     });
     assert_eq!(
         desk.laptop.records("orders-slice").unwrap()[0].value_text(),
@@ -243,7 +258,10 @@ fn a_copy_stops_on_cancel_or_lock_and_resumes_from_its_line_or_its_journal() {
 fn only_a_copy_between_remote_clusters_keeps_its_journal_outside_a_temporary_cluster() {
     for is_own in [true, false] {
         let (mut desk, lasting) = (CopyTestSetup::new(1), tempfile::tempdir().unwrap());
-        desk.state().copies.remote_journal_dir = Some(lasting.path().into());
+        desk.state()
+            .features
+            .get_mut::<CopyList>()
+            .remote_journal_dir = Some(lasting.path().into());
         desk.state().clusters[0].is_local = is_own;
         desk.state().dialog = Some(DialogKind::Copy(CopyDialogMode::Move(Some(
             "orders".into(),

@@ -93,7 +93,7 @@ fn clients_with_problems() -> Fixture {
 fn show(window: &mut Window) {
     let state = window.state_mut().state_mut();
     state.go_to(ViewKey::Clients);
-    state.clients_tab = ClientsTab::Doctor;
+    state.location.clients_tab = ClientsTab::Doctor;
 }
 
 #[test]

@@ -4,6 +4,8 @@ use std::sync::Arc;
 
 use egui::Key;
 use egui_kittest::kittest::Queryable;
+use klar_app::features::consume::state::ConsumePanelState;
+use klar_app::features::groups::reset_form::OffsetResetForm;
 use klar_app::context::state::{FormPanel, TopicTab, TopicViewOptions, ViewKey};
 use klar_app::features::consume::form::ConsumePanelPage;
 use klar_app::features::groups::reset_form::ResetStrategy;
@@ -152,7 +154,7 @@ fn idle(change: impl Fn(&mut ConsumerSnapshot) + 'static) -> Fixture {
 fn running(fixture: &Fixture) -> Window {
     open(fixture, SIZES[0], true, |state| {
         state.form_panel = Some(FormPanel::Consume);
-        state.consume.page = ConsumePanelPage::Running;
+        state.features.get_mut::<ConsumePanelState>().form.page = ConsumePanelPage::Running;
     })
 }
 
@@ -165,7 +167,10 @@ fn a_consumer_that_reads_nothing_says_why() {
     let state = window.state_mut().state_mut();
     assert_eq!(state.form_panel, Some(FormPanel::Reset));
     assert_eq!(
-        (state.reset.group.as_str(), state.reset.strategy),
+        (
+            state.features.get::<OffsetResetForm>().group.as_str(),
+            state.features.get::<OffsetResetForm>().strategy
+        ),
         ("billing", ResetStrategy::Earliest)
     );
 
@@ -203,7 +208,7 @@ fn a_read_committed_consumer_says_which_transaction_it_waits_for() {
     window.get_by_label("Show the log").click();
     window.run();
     let state = window.state_mut().state_mut();
-    assert_eq!(state.open_topic.as_deref(), Some("orders"));
+    assert_eq!(state.location.open_topic.as_deref(), Some("orders"));
 }
 
 #[test]
@@ -230,6 +235,6 @@ fn reasons_across_themes_and_sizes() {
         let state = window.state_mut().state_mut();
         state.open_group("billing");
         state.form_panel = Some(FormPanel::Consume);
-        state.consume.page = ConsumePanelPage::Running;
+        state.features.get_mut::<ConsumePanelState>().form.page = ConsumePanelPage::Running;
     });
 }

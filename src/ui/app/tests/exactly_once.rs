@@ -4,9 +4,11 @@
 use std::sync::Arc;
 
 use egui_kittest::kittest::Queryable;
+use klar_app::features::consume::state::ConsumePanelState;
 use klar_app::context::state::{GroupTab, SelectedItem, UiState, ViewKey};
 use klar_app::features::consume::form::ConsumerKind;
 use klar_app::features::produce::form::{BytesField, ProduceMode};
+use klar_app::features::produce::state::ProducePanelState;
 use klar_app::features::produce::transaction_form::TransactionEndMode;
 use klar_base::ids::*;
 use klar_model::*;
@@ -65,9 +67,10 @@ fn shop() -> Fixture {
 fn at_a_rate(state: &mut UiState) {
     state.open_topic("orders");
     state.open_produce_panel();
-    state.produce.mode = ProduceMode::AtRate;
-    state.produce.key = BytesField::from_text("bike-{int 1 20}");
-    state.produce.value = BytesField::from_text("{n}");
+    state.features.get_mut::<ProducePanelState>().form.mode = ProduceMode::AtRate;
+    state.features.get_mut::<ProducePanelState>().form.key =
+        BytesField::from_text("bike-{int 1 20}");
+    state.features.get_mut::<ProducePanelState>().form.value = BytesField::from_text("{n}");
 }
 
 fn scroll_to(window: &mut Window, label: &str) {
@@ -79,15 +82,32 @@ fn scroll_to(window: &mut Window, label: &str) {
 fn transactions_across_themes_and_sizes() {
     check_themes_and_sizes("produce-transactions", &Fixture::shop(), |window| {
         at_a_rate(window.state_mut().state_mut());
-        window.state_mut().state_mut().produce.transactions.enabled = true;
+        window
+            .state_mut()
+            .state_mut()
+            .features
+            .get_mut::<ProducePanelState>()
+            .form
+            .transactions
+            .enabled = true;
         window.run();
         scroll_to(window, "Aborted transactions");
     });
     check_themes_and_sizes("produce-by-hand", &shop(), |window| {
         let state = window.state_mut().state_mut();
         at_a_rate(state);
-        state.produce.transactions.enabled = true;
-        state.produce.transactions.end_mode = TransactionEndMode::Manual;
+        state
+            .features
+            .get_mut::<ProducePanelState>()
+            .form
+            .transactions
+            .enabled = true;
+        state
+            .features
+            .get_mut::<ProducePanelState>()
+            .form
+            .transactions
+            .end_mode = TransactionEndMode::Manual;
         window.run();
         scroll_to(window, "manual");
     });
@@ -99,8 +119,8 @@ fn transactions_across_themes_and_sizes() {
     check_themes_and_sizes("consume-committed", &shop(), |window| {
         let state = window.state_mut().state_mut();
         state.consume_from("orders");
-        state.consume.group = "ledger".into();
-        state.consume.isolation = Isolation::ReadCommitted;
+        state.features.get_mut::<ConsumePanelState>().form.group = "ledger".into();
+        state.features.get_mut::<ConsumePanelState>().form.isolation = Isolation::ReadCommitted;
     });
 }
 
@@ -170,7 +190,7 @@ fn consumers_are_started_with_read_committed() {
     let fixture = Fixture::shop();
     let mut window = open(&fixture, SIZES[0], true, |state| {
         state.consume_from("orders");
-        state.consume.kind = ConsumerKind::Standalone;
+        state.features.get_mut::<ConsumePanelState>().form.kind = ConsumerKind::Standalone;
     });
     window.get_by_label_contains("Receives every record");
     window.get_by_label("Isolation level").click();
@@ -218,7 +238,7 @@ fn ledger(snapshot: &mut ClusterSnapshot) {
 fn offsets(state: &mut UiState) {
     state.go_to(ViewKey::Groups);
     state.open_group("ledger");
-    state.group_tab = GroupTab::Offsets;
+    state.location.group_tab = GroupTab::Offsets;
 }
 
 #[test]

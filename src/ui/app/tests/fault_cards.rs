@@ -156,7 +156,7 @@ fn a_fault_card_is_copied_and_dismissed_by_key_button_and_palette() {
     show(&mut window);
     window.get_by_label(HEADLINE).click();
     window.run();
-    let selected = window.state_mut().state_mut().selection.clone();
+    let selected = window.state_mut().state_mut().location.selection.clone();
     assert_eq!(selected, SelectedItem::Broker(BrokerId(2)));
     window.get_by_label("Declared dead: 3.0 s");
     a_second_later(&mut window);

@@ -180,8 +180,9 @@ fn every_label_is_explained_or_an_everyday_word() {
     let root = root.map_or_else(|| env!("CARGO_MANIFEST_DIR").into(), PathBuf::from);
     let mut sources = Vec::new();
     files(&root, &mut sources);
+files(&root.join("../widgets"), &mut sources);
     sources.retain(|path| {
-        !path.starts_with(root.join("tests")) && !path.starts_with(root.join("assets"))
+        !path.starts_with(root.join("tests")) && !path.iter().any(|part| part == "assets")
     });
     let label = Regex::new(
         r#"(?:facts\s*\.\s*(?:mono|text|coloured|one_line|path|custom)|Column::\w+|\b(?:labeled_)?row)\(\s*(?:ui,\s*)?"([^"]+)""#,
@@ -241,7 +242,7 @@ fn a_label_is_reached_and_its_card_closed_with_the_keyboard() {
             .is_none()
     );
     // It closed the card and nothing else.
-    let selected = window.state_mut().state_mut().selection.clone();
+    let selected = window.state_mut().state_mut().location.selection.clone();
     assert_eq!(
         selected,
         SelectedItem::Partition("orders".into(), PartitionIndex(1))
@@ -323,7 +324,7 @@ fn terms_have_examples_in_a_cluster_that_is_used() {
     });
     window.run();
     let snapshot = klar_source::SnapshotSource::latest(&fixture);
-    let selection = window.state_mut().state_mut().selection.clone();
+    let selection = window.state_mut().state_mut().location.selection.clone();
     let here = selection.example_context(&snapshot, snapshot.time);
     let mut without = Vec::new();
     for word in glossary::all() {

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use egui::Key;
 use egui_kittest::kittest::{NodeT as _, Queryable};
+use klar_app::features::groups::reset_form::OffsetResetForm;
 use klar_app::context::state::{ClientsTab, GroupTab, SelectedItem, ViewKey};
 use klar_app::features::groups::reset_form::ResetStrategy;
 use klar_base::ids::*;
@@ -210,12 +211,12 @@ fn show(window: &mut Window) {
 fn page(fixture: &Fixture, tab: GroupTab) -> Window {
     open(fixture, SIZES[0], true, |state| {
         state.open_group("billing");
-        state.group_tab = tab;
+        state.location.group_tab = tab;
     })
 }
 
 fn selected(window: &mut Window) -> SelectedItem {
-    window.state_mut().state_mut().selection.clone()
+    window.state_mut().state_mut().location.selection.clone()
 }
 
 #[test]
@@ -239,7 +240,7 @@ fn offsets_across_themes_and_sizes() {
     check_themes_and_sizes("group-offsets", &shop(), |window| {
         let state = window.state_mut().state_mut();
         state.open_group("billing");
-        state.group_tab = GroupTab::Offsets;
+        state.location.group_tab = GroupTab::Offsets;
         state.select(SelectedItem::Partition("orders".into(), PartitionIndex(1)));
     });
 }
@@ -249,7 +250,7 @@ fn rebalances_across_themes_and_sizes() {
     check_themes_and_sizes("group-rebalances", &shop(), |window| {
         let state = window.state_mut().state_mut();
         state.open_group("billing");
-        state.group_tab = GroupTab::Rebalances;
+        state.location.group_tab = GroupTab::Rebalances;
     });
 }
 
@@ -304,7 +305,7 @@ fn arrows_enter_and_escape_walk_through_groups() {
     window.key_press(Key::Enter);
     window.run();
     let state = window.state_mut().state_mut();
-    assert_eq!(state.open_group.as_deref(), Some("billing"));
+    assert_eq!(state.location.open_group.as_deref(), Some("billing"));
     window.key_press(Key::ArrowDown);
     window.run();
     assert!(matches!(selected(&mut window), SelectedItem::Member(group, _) if group == "billing"));
@@ -312,7 +313,7 @@ fn arrows_enter_and_escape_walk_through_groups() {
         window.key_press(Key::Escape);
         window.run();
     }
-    assert_eq!(window.state_mut().state_mut().open_group, None);
+    assert_eq!(window.state_mut().state_mut().location.open_group, None);
     assert_eq!(selected(&mut window), SelectedItem::Group("billing".into()));
 }
 
@@ -321,11 +322,14 @@ fn the_palette_opens_a_group_and_a_click_on_the_name_shows_the_list() {
     let mut window = open(&shop(), SIZES[0], true, |_| {});
     palette(&mut window, "nightly");
     let state = window.state_mut().state_mut();
-    assert_eq!(state.open_group.as_deref(), Some("nightly-reports"));
+    assert_eq!(
+        state.location.open_group.as_deref(),
+        Some("nightly-reports")
+    );
     window.get_by_label_contains("This group has no members.");
     window.get_by_label("Groups, 3").click();
     window.run();
-    assert_eq!(window.state_mut().state_mut().open_group, None);
+    assert_eq!(window.state_mut().state_mut().location.open_group, None);
 }
 
 #[test]
@@ -472,7 +476,7 @@ fn reset_of_an_empty_group_across_themes_and_sizes() {
         let state = window.state_mut().state_mut();
         state.open_group("billing");
         state.open_reset("billing");
-        state.reset.strategy = ResetStrategy::Shift;
+        state.features.get_mut::<OffsetResetForm>().strategy = ResetStrategy::Shift;
     });
 }
 
@@ -544,8 +548,8 @@ fn a_time_is_looked_up_before_anything_is_moved() {
     let mut window = open(&fixture, SIZES[0], true, |state| {
         state.open_group("billing");
         state.open_reset("billing");
-        state.reset.strategy = ResetStrategy::Time;
-        state.reset.time = "22:15".into();
+        state.features.get_mut::<OffsetResetForm>().strategy = ResetStrategy::Time;
+        state.features.get_mut::<OffsetResetForm>().time = "22:15".into();
     });
     window.run();
     let all = (0..3).map(|p| ("orders".to_owned(), PartitionIndex(p)));
@@ -576,7 +580,12 @@ fn a_time_is_looked_up_before_anything_is_moved() {
 
     // The offsets belong neither to an invalid time nor to one whose lookup is still running.
     for time in ["10 min ago", "22:16"] {
-        window.state_mut().state_mut().reset.time = time.into();
+        window
+            .state_mut()
+            .state_mut()
+            .features
+            .get_mut::<OffsetResetForm>()
+            .time = time.into();
         window.run();
         window.get_by_label("Apply to 0 partitions").click();
         window.run();
@@ -608,7 +617,7 @@ fn clients_with_their_groups_across_themes_and_sizes() {
     check_themes_and_sizes("clients-groups", &shop(), |window| {
         let state = window.state_mut().state_mut();
         state.go_to(ViewKey::Clients);
-        state.clients_tab = ClientsTab::Connections;
+        state.location.clients_tab = ClientsTab::Connections;
     });
 }
 
@@ -617,7 +626,7 @@ fn clients_are_found_by_group_and_the_empty_list_says_where_to_connect() {
     let fixture = shop();
     let mut window = open(&fixture, SIZES[0], true, |state| {
         state.go_to(ViewKey::Clients);
-        state.clients_tab = ClientsTab::Connections;
+        state.location.clients_tab = ClientsTab::Connections;
     });
     window.get_by_label("python app from 127.0.0.1:51823, in billing");
     let field = window.get_by_label("Filter by client or group");
@@ -638,8 +647,8 @@ fn a_reset_is_not_undone_while_the_group_has_members() {
         groups: vec![std::sync::Arc::new(group("billing", members))],
         ..ClusterSnapshot::default()
     };
-    let mut state = klar_app::context::state::UiState {
-        undo: Some(undo::UndoOffer {
+    let mut state = klar_app::context::state::UiState::default();
+state.undo = Some(undo::UndoOffer {
             description: "Moved".into(),
             command: Command::CommitOffsets {
                 group: "billing".into(),
@@ -647,9 +656,7 @@ fn a_reset_is_not_undone_while_the_group_has_members() {
             },
             expires_at: Time::from_ms(20_000),
             reset_rows: Vec::new(),
-        }),
-        ..Default::default()
-    };
+        });
     state.observe(Time(0), &with(Vec::new()));
     assert!(state.undo.is_some());
     state.observe(Time(1), &with(vec![member("c1", &["orders"], &[])]));

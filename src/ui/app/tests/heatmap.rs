@@ -144,7 +144,7 @@ fn a_tile_is_selected_by_a_click_and_by_the_arrow_keys() {
     show(&mut window);
     let heatmap = heatmap_of(&window, 1);
     click_at(&mut window, heatmap.left_top() + egui::vec2(2.0, 2.0));
-    let selected = window.state_mut().state_mut().selection.clone();
+    let selected = window.state_mut().state_mut().location.selection.clone();
     let first = SelectedItem::Partition("clicks".into(), PartitionIndex(0));
     assert_eq!(selected, first, "the first tile");
 
@@ -161,7 +161,7 @@ fn a_tile_is_selected_by_a_click_and_by_the_arrow_keys() {
     ] {
         window.key_press(key);
         window.run();
-        seen.push(window.state_mut().state_mut().selection.clone());
+        seen.push(window.state_mut().state_mut().location.selection.clone());
     }
     assert_eq!(seen[4], first, "around and back: {seen:?}");
     seen.pop();
@@ -171,7 +171,7 @@ fn a_tile_is_selected_by_a_click_and_by_the_arrow_keys() {
     window.run();
     let state = window.state_mut().state_mut();
     assert_eq!(
-        (state.view, state.open_topic.as_deref()),
+        (state.location.view, state.location.open_topic.as_deref()),
         (ViewKey::Topics, Some("clicks"))
     );
 }

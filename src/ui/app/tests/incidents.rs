@@ -145,7 +145,7 @@ fn the_last_hint_shows_the_problems_of_the_incidents_consumers() {
 #[test]
 fn a_wrong_repair_is_refused_and_one_from_outside_the_panel_solves_it() {
     let mut live = open_example();
-    assert_eq!(state(&mut live).view, ViewKey::Flow);
+    assert_eq!(state(&mut live).location.view, ViewKey::Flow);
     live.wait_for_text("box-office");
     live.wait_for_text("printing");
     assert!(!shows(&live, "Start another consumer"));

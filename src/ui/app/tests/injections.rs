@@ -4,8 +4,7 @@ use std::time::Duration;
 
 use egui::{Key, Modifiers, OutputCommand};
 use egui_kittest::kittest::{NodeT as _, Queryable as _};
-use klar_app::context::state::tabs::TrafficTab;
-use klar_app::context::state::{DialogKind, UiState, ViewKey};
+use klar_app::context::state::{DialogKind, TrafficTab, UiState, ViewKey};
 use klar_app::features::traffic::injection_form::{
     CheckedRule, FrequencyChoice, InjectionForm, ctl_arguments,
 };
@@ -371,7 +370,10 @@ fn an_ended_rule_is_armed_again_and_leads_to_its_requests() {
         [inject(again), Command::RemoveInjection { id: None }]
     );
     click(&mut window, "Show the requests of rule 1");
-    assert_eq!(state(&mut window).traffic.tab, TrafficTab::Requests);
+    assert_eq!(
+        state(&mut window).location.traffic_tab,
+        TrafficTab::Requests
+    );
     let filter = fixture.watched_traffic().unwrap().filter;
     assert_eq!(filter.apis, ["Produce"]);
     assert_eq!(

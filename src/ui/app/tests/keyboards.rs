@@ -129,7 +129,10 @@ fn symbols_and_digits_reach_the_window_on_every_layout() {
             ]
         );
         assert!(is_expected, "{layout}: {sent:?}");
-        assert_eq!(window.state_mut().state_mut().view, ViewKey::Clients);
+        assert_eq!(
+            window.state_mut().state_mut().location.view,
+            ViewKey::Clients
+        );
     }
 }
 

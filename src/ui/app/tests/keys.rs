@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use egui::{Color32, Key, Modifiers, Rect, Shape, pos2};
 use egui_kittest::kittest::{NodeT as _, Queryable};
+use klar_app::features::consume::state::ConsumePanelState;
 use klar_app::context::state::{FormPanel, SelectedItem, TopicTab, TopicViewOptions, ViewKey};
 use klar_app::features::consume::form::ConsumePanelPage;
 use klar_base::ids::*;
@@ -185,7 +186,7 @@ fn a_key_is_followed_through_every_view_until_escape() {
     window.key_press(Key::Escape);
     window.run();
     assert_eq!(followed(&mut window), None);
-    let open = window.state_mut().state_mut().open_topic.clone();
+    let open = window.state_mut().state_mut().location.open_topic.clone();
     assert_eq!(open.as_deref(), Some("cars"));
     assert!(hues(&window, rows).len() > 4);
 }
@@ -195,7 +196,7 @@ fn a_key_is_followed_among_the_records_a_consumer_read_last() {
     let mut window = open(&consumers::running(), SIZES[0], true, |state| {
         state.go_to(ViewKey::Groups);
         state.form_panel = Some(FormPanel::Consume);
-        state.consume.page = ConsumePanelPage::Running;
+        state.features.get_mut::<ConsumePanelState>().form.page = ConsumePanelPage::Running;
     });
     let panel = Rect::everything_right_of(SIZES[0].x - size::INSPECTOR);
     assert!(hues(&window, panel).len() > 1);
@@ -308,11 +309,11 @@ fn producers_are_left_and_groups_right_of_the_brokers() {
     );
     window.get_by_label_contains(writes).click();
     window.run();
-    let selected = window.state_mut().state_mut().selection.clone();
+    let selected = window.state_mut().state_mut().location.selection.clone();
     assert_eq!(selected, SelectedItem::Producer(1));
     window.get_by_label_contains(reads).click();
     window.run();
-    let selected = window.state_mut().state_mut().selection.clone();
+    let selected = window.state_mut().state_mut().location.selection.clone();
     assert_eq!(selected, SelectedItem::Group("archive".into()));
     let mut window = open(&cars(), SIZES[1], true, |_| {});
     show(&mut window);

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use klar_app::features::lessons::state::LessonController;
 use klar_app::context::state::{ClientsTab, ViewKey};
 use klar_app::features::lessons;
 use klar_app::features::lessons::state::LessonInput;
@@ -45,7 +46,12 @@ fn with_topic(name: &str) -> LiveWindow {
 
 fn wait_for_phase(live: &mut LiveWindow, phase: Option<LessonPhase>) {
     live.wait_for_window("the lesson's phase", |window| {
-        let active = window.state_mut().state_mut().lessons.active();
+        let active = window
+            .state_mut()
+            .state_mut()
+            .features
+            .get::<LessonController>()
+            .active();
         active.map(|active| active.run.phase()) == phase
     });
 }
@@ -67,7 +73,7 @@ fn a_topic_in_the_way_is_deleted_only_on_request() {
 fn show_own_clients(live: &mut LiveWindow) {
     let state = live.window.state_mut().state_mut();
     state.go_to(ViewKey::Clients);
-    state.clients_tab = ClientsTab::Connections;
+    state.location.clients_tab = ClientsTab::Connections;
 }
 
 const WITH_CLIENTS: &str = r#"

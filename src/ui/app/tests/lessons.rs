@@ -8,9 +8,10 @@ use std::rc::Rc;
 use egui::accesskit::Role;
 use egui::{Key, Modifiers, Vec2};
 use egui_kittest::kittest::Queryable;
+use klar_app::features::lessons::state::LessonController;
+use klar_app::context::state::saved_lessons::LessonLeftovers;
 use klar_app::context::state::{SelectedItem, UiState, ViewKey};
 use klar_app::features::lessons;
-use klar_app::features::lessons::leftovers::LessonLeftovers;
 use klar_app::features::lessons::state::ActiveLesson;
 use klar_base::ids::{BrokerId, Offset};
 use klar_cluster::ClusterConfig;
@@ -163,12 +164,16 @@ fn state(window: &mut Window) -> &mut UiState {
 }
 
 fn shown(window: &mut Window) -> Option<LessonPhase> {
-    let active = state(window).lessons.active();
+    let active = state(window).features.get::<LessonController>().active();
     active.map(|active| active.shown_phase)
 }
 
 fn guess(window: &mut Window, nth: usize) {
-    let active = state(window).lessons.active().unwrap();
+    let active = state(window)
+        .features
+        .get::<LessonController>()
+        .active()
+        .unwrap();
     let text = active.run.text(&active.run.step().guesses[nth]);
     window.get_by_role_and_label(Role::Button, &text).click();
     window.run();
@@ -357,7 +362,11 @@ fn a_stalled_lesson_says_what_blocks_it() {
     let mut window = open(&scripted.fixture, SIZES[0], true, |_| {});
     let (_, ask, _) = PHASE_SETUPS[0];
     ask(&scripted, &mut window);
-    let active = state(&mut window).lessons.active().unwrap();
+    let active = state(&mut window)
+        .features
+        .get::<LessonController>()
+        .active()
+        .unwrap();
     let answer = first_answer(active);
     scripted.advance(&mut window, FakeClusterStage::Killed);
     window.get_by_label("The experiment continues when this broker is back.");
@@ -384,7 +393,10 @@ fn a_lesson_stays_until_it_is_left() {
     assert!(state(&mut window).shows_stage());
     window.get_by_label("Show everything").click();
     a_second_later(&mut window);
-    assert_eq!(state(&mut window).open_topic.as_deref(), Some("cars"));
+    assert_eq!(
+        state(&mut window).location.open_topic.as_deref(),
+        Some("cars")
+    );
     state(&mut window).select(SelectedItem::Broker(BrokerId(2)));
     window.run();
     window.get_by_label("Step 1 of 3");
@@ -419,7 +431,11 @@ fn a_lesson_is_found_and_taken_with_the_keyboard() {
     assert_eq!(shown(&mut window), Some(LessonPhase::Asking));
     window.key_press_modifiers(Modifiers::COMMAND, Key::Num1);
     window.run();
-    let active = state(&mut window).lessons.active().unwrap();
+    let active = state(&mut window)
+        .features
+        .get::<LessonController>()
+        .active()
+        .unwrap();
     assert_eq!(
         active.run.guessed(),
         Some(active.transcript().guess_order()[0])
@@ -465,7 +481,13 @@ fn a_lesson_leaves_user_data_alone() {
     step_until_text(&mut window, "The other klar exited");
     a_second_later(&mut window);
     assert_eq!(fixture.commands(), []);
-    assert_eq!(state(&mut window).lessons.visible(), None);
+    assert_eq!(
+        state(&mut window)
+            .features
+            .get::<LessonController>()
+            .visible(),
+        None
+    );
 }
 
 #[test]

@@ -24,7 +24,9 @@ const PAGES: [PageSetup; 7] = [
         state.open_tab(REQUESTED, TopicTab::Segments)
     }),
     ("assignment", |state| state.open_group(shop::GROUPS[2].0)),
-    ("offsets", |state| state.group_tab = GroupTab::Offsets),
+    ("offsets", |state| {
+        state.location.group_tab = GroupTab::Offsets
+    }),
     ("reset", |state| state.open_reset(shop::GROUPS[2].0)),
     ("broker", |state| state.open_broker(BrokerId(1))),
 ];
@@ -159,14 +161,17 @@ fn another_view_keeps_only_a_selection_that_it_shows() {
     ] {
         window.key_press(key);
         window.run();
-        assert_eq!(state(&mut window).selection, expected, "{key:?}");
+        assert_eq!(state(&mut window).location.selection, expected, "{key:?}");
     }
     window.get_by_label("Groups, 6").click();
     window.run();
-    assert_eq!(state(&mut window).selection, SelectedItem::Nothing);
+    assert_eq!(state(&mut window).location.selection, SelectedItem::Nothing);
     state(&mut window).select(SelectedItem::Topic(REQUESTED.into()));
     state(&mut window).switch_view(ViewKey::Topics);
-    assert_eq!(state(&mut window).open_topic.as_deref(), Some(REQUESTED));
+    assert_eq!(
+        state(&mut window).location.open_topic.as_deref(),
+        Some(REQUESTED)
+    );
 }
 
 #[test]
@@ -175,7 +180,7 @@ fn names_are_whole_where_there_is_room() {
         ("storage", |state| state.go_to(ViewKey::Storage)),
         ("rebalances", |state| {
             state.open_group(shop::GROUPS[3].0);
-            state.group_tab = GroupTab::Rebalances;
+            state.location.group_tab = GroupTab::Rebalances;
         }),
     ];
     for (page, setup) in pages {

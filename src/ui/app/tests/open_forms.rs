@@ -4,6 +4,7 @@
 
 use egui::{Event, Key, Modifiers};
 use egui_kittest::kittest::Queryable as _;
+use klar_app::features::produce::state::ProducePanelState;
 use klar_app::App;
 use klar_app::context::shortcut_scope::ShortcutScope;
 use klar_app::context::state::{
@@ -133,11 +134,9 @@ impl KeyTestSetup {
         let (begin, mut sent) = (self.state().clone(), Vec::new());
         for selection in selections() {
             for stroke in strokes {
-                *self.state() = UiState {
-                    selection: selection.clone(),
-                    shortcut_scope: ShortcutScope::View,
-                    ..begin.clone()
-                };
+                self.state().clone_from(&begin);
+self.state().shortcut_scope = ShortcutScope::View;
+                self.state().location.selection = selection.clone();
                 self.window.ctx.memory_mut(egui::Memory::stop_text_input);
                 sent.extend(self.send(stroke.clone()));
             }
@@ -246,7 +245,17 @@ fn a_word_typed_after_p_is_the_records_key_however_slow_the_frames_are() {
         for text in frames {
             assert_eq!(setup.send(typed(text)), [], "{frames:?}");
         }
-        assert_eq!(setup.state().produce.key.text, "key", "{frames:?}");
+        assert_eq!(
+            setup
+                .state()
+                .features
+                .get::<ProducePanelState>()
+                .form
+                .key
+                .text,
+            "key",
+            "{frames:?}"
+        );
         setup.window.key_press(Key::Escape);
         setup.window.run();
         assert_eq!(setup.state().form_panel, None, "{frames:?}");

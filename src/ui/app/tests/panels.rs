@@ -2,6 +2,7 @@
 
 use egui::{Key, Role};
 use egui_kittest::kittest::Queryable;
+use klar_app::features::produce::state::ProducePanelState;
 use klar_app::context::state::{DialogKind, SelectedItem};
 use klar_app::features::produce::form::{BytesField, FieldEncoding, HeaderInput, ProduceMode};
 use klar_base::ids::{Offset, PartitionIndex, ProducerId};
@@ -37,8 +38,13 @@ fn produce_panel_across_themes_and_sizes() {
         let state = window.state_mut().state_mut();
         state.open_topic("orders");
         state.open_produce_panel();
-        state.produce.key.text = "bike-17".into();
-        state.produce.value.text = "{\n  \"order\": 80118,\n  \"sku\": \"bike-17\"\n}".into();
+        state.features.get_mut::<ProducePanelState>().form.key.text = "bike-17".into();
+        state
+            .features
+            .get_mut::<ProducePanelState>()
+            .form
+            .value
+            .text = "{\n  \"order\": 80118,\n  \"sku\": \"bike-17\"\n}".into();
     });
 }
 
@@ -48,7 +54,7 @@ fn producing_at_a_rate_across_themes_and_sizes() {
         let state = window.state_mut().state_mut();
         state.open_topic("orders");
         state.open_produce_panel();
-        state.produce.mode = ProduceMode::AtRate;
+        state.features.get_mut::<ProducePanelState>().form.mode = ProduceMode::AtRate;
         window.run();
         window.get_by_label("Orders").click();
     });
@@ -91,11 +97,11 @@ fn a_topic_is_created_by_typing_its_name_and_pressing_enter() {
     });
     window.run();
     assert_eq!(window.state_mut().state_mut().dialog, None);
-    assert_eq!(window.state_mut().state_mut().open_topic, None);
+    assert_eq!(window.state_mut().state_mut().location.open_topic, None);
     let returns = Fixture::new(vec![fake_topic("returns", 3, 0, 0.0)]).latest();
     fixture.edit(move |snapshot| snapshot.topics = returns.topics.clone());
     window.run();
-    let opened = window.state_mut().state_mut().open_topic.clone();
+    let opened = window.state_mut().state_mut().location.open_topic.clone();
     assert_eq!(opened.as_deref(), Some("returns"));
 }
 
@@ -204,7 +210,15 @@ fn a_tombstone_is_sent_from_the_panel() {
         sent => panic!("{sent:?}"),
     }
     let state = window.state_mut().state_mut();
-    assert_eq!(state.produce.value.encoding, FieldEncoding::Null);
+    assert_eq!(
+        state
+            .features
+            .get::<ProducePanelState>()
+            .form
+            .value
+            .encoding,
+        FieldEncoding::Null
+    );
 }
 
 /// Clicks *Send to orders*, and returns the record that was sent.
@@ -225,9 +239,10 @@ fn one_record_has_its_placeholders_filled_in() {
     let mut window = open(&fixture, SIZES[0], true, |state| {
         state.open_topic("orders");
         state.open_produce_panel();
-        state.produce.key = BytesField::from_text("bike-{n}");
-        state.produce.value = BytesField::from_text(r#"{"at": {now_ms}, "tags": {}}"#);
-        state.produce.headers = vec![HeaderInput {
+        state.features.get_mut::<ProducePanelState>().form.key = BytesField::from_text("bike-{n}");
+        state.features.get_mut::<ProducePanelState>().form.value =
+            BytesField::from_text(r#"{"at": {now_ms}, "tags": {}}"#);
+        state.features.get_mut::<ProducePanelState>().form.headers = vec![HeaderInput {
             key: BytesField::from_text("try"),
             value: BytesField::from_text("no. {n}"),
         }];
@@ -253,7 +268,7 @@ fn a_blank_key_is_sent_as_null_or_empty_as_the_form_says() {
     let mut window = open(&fixture, SIZES[0], true, |state| {
         state.open_topic("orders");
         state.open_produce_panel();
-        state.produce.key = BytesField::from_text("bike-17");
+        state.features.get_mut::<ProducePanelState>().form.key = BytesField::from_text("bike-17");
     });
     assert_eq!(send(&mut window, &fixture).key, Some(b"bike-17".to_vec()));
     window.get_by_label("Record key").focus();
@@ -279,7 +294,7 @@ fn a_running_producer_can_be_stopped_without_scrolling() {
         let mut window = open(&fixture, size, true, |state| {
             state.open_topic("orders");
             state.open_produce_panel();
-            state.produce.mode = ProduceMode::AtRate;
+            state.features.get_mut::<ProducePanelState>().form.mode = ProduceMode::AtRate;
         });
         assert!(is_fully_visible(&window, "Stop"), "panel, {size:?}");
         let state = window.state_mut().state_mut();
@@ -330,8 +345,8 @@ fn the_produce_button_keeps_what_is_typed_and_takes_the_topic() {
     let fixture = Fixture::shop();
     let mut window = open(&fixture, SIZES[0], true, |state| {
         state.open_topic("orders");
-        state.produce.topic = "payments".into();
-        state.produce.value = BytesField::from_text("typed");
+        state.features.get_mut::<ProducePanelState>().form.topic = "payments".into();
+        state.features.get_mut::<ProducePanelState>().form.value = BytesField::from_text("typed");
     });
     window
         .get_by_role_and_label(Role::Button, "Produce")
@@ -396,15 +411,18 @@ fn selecting_something_shows_it_in_place_of_the_produce_panel() {
     let mut window = open(&Fixture::shop(), SIZES[0], true, |state| {
         state.open_topic("orders");
         state.open_produce_panel();
-        state.produce.value = BytesField::from_text("typed");
+        state.features.get_mut::<ProducePanelState>().form.value = BytesField::from_text("typed");
     });
     window.get_by_label("Send to orders");
     let canvas = window.get_by_label_contains("Log lanes of orders").rect();
     click_at(&mut window, canvas.min + egui::vec2(400.0, 90.0));
     let state = window.state_mut().state_mut();
-    assert!(matches!(state.selection, SelectedItem::Record(..)));
+    assert!(matches!(state.location.selection, SelectedItem::Record(..)));
     assert_eq!(state.form_panel, None);
-    assert_eq!(state.produce.value.text, "typed");
+    assert_eq!(
+        state.features.get::<ProducePanelState>().form.value.text,
+        "typed"
+    );
     assert!(window.query_by_label("Send to orders").is_none());
 }
 
@@ -489,7 +507,7 @@ fn a_producer_that_has_ended_does_not_send_any_more() {
     let mut window = open(&fixture, SIZES[0], true, |state| {
         state.open_topic("orders");
         state.open_produce_panel();
-        state.produce.mode = ProduceMode::AtRate;
+        state.features.get_mut::<ProducePanelState>().form.mode = ProduceMode::AtRate;
     });
     window.get_by_label("Start sending to orders").click();
     window.run();

@@ -2,6 +2,7 @@
 
 use egui::{Key, Modifiers, Shape, Vec2, pos2};
 use egui_kittest::kittest::Queryable;
+use klar_app::features::lessons::state::LessonController;
 use klar_app::context::state::{SelectedItem, ViewKey};
 use klar_base::ids::BrokerId;
 use klar_model::Command;
@@ -123,7 +124,13 @@ fn keys_are_shown_with_what_they_do_and_nothing_that_is_typed() {
 fn arrow_keys_go_through_a_lesson() {
     let mut window = at_a_question(PROJECTORS[0], true);
     let guessed = |window: &mut Window| {
-        let course = window.state_mut().state_mut().lessons.active().unwrap();
+        let course = window
+            .state_mut()
+            .state_mut()
+            .features
+            .get::<LessonController>()
+            .active()
+            .unwrap();
         let order = course.transcript().guess_order();
         order
             .iter()

@@ -101,7 +101,10 @@ fn a_problem_of_a_stuck_consumer_leads_to_its_record() {
     click(&mut window, "Show the record: analytics is stuck");
     let state = window.state_mut().state_mut();
     let record = SelectedItem::Record("orders".into(), PartitionIndex(2), Offset(811));
-    assert_eq!((state.view, &state.selection), (ViewKey::Topics, &record));
+    assert_eq!(
+        (state.location.view, &state.location.selection),
+        (ViewKey::Topics, &record)
+    );
     assert!(window.query_by_label("analytics is stuck").is_none());
 }
 

@@ -95,7 +95,7 @@ fn imported_records_are_a_click_away() {
     window.get_by_label("Open the topic").click();
     window.run();
     let state = window.state_mut().state_mut();
-    assert_eq!(state.open_topic.as_deref(), Some("orders"));
+    assert_eq!(state.location.open_topic.as_deref(), Some("orders"));
     assert_eq!(state.tab(), Some(TopicTab::Records));
     let sent = fixture.commands();
     assert!(matches!(&sent[..], [Command::SearchRecords(query)] if query.topic == "orders"));

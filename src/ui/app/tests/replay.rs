@@ -167,7 +167,7 @@ fn the_timeline_is_dragged_to_a_moment_and_escape_leads_back() {
         a_second_later(&mut window);
         window.key_press(key);
         window.run();
-        assert_eq!(window.state_mut().state_mut().view, view);
+        assert_eq!(window.state_mut().state_mut().location.view, view);
         window.get_by_label_contains("Replay at 22:17:0");
     }
     let told = window.query_all_by_label_contains("Killed (connections reset");
@@ -189,7 +189,7 @@ fn a_click_on_an_event_still_selects_it() {
     let killed = timeline_position(&window, NOW_MS + WATCHED_MS - KILLED_MS);
     click_at(&mut window, killed);
     assert_eq!(looking(&mut window), None);
-    let selected = window.state_mut().state_mut().selection.clone();
+    let selected = window.state_mut().state_mut().location.selection.clone();
     assert_eq!(selected, SelectedItem::Broker(DEAD));
     // A click between events does nothing in the present, but moves the playhead in the past.
     a_second_later(&mut window);
@@ -205,7 +205,7 @@ fn a_click_on_an_event_still_selects_it() {
     a_second_later(&mut window);
     click_at(&mut window, killed);
     assert_eq!(looking(&mut window).unwrap().at, Time::from_ms(KILLED_MS));
-    let selected = window.state_mut().state_mut().selection.clone();
+    let selected = window.state_mut().state_mut().location.selection.clone();
     assert_eq!(selected, SelectedItem::Broker(DEAD));
 }
 
@@ -411,7 +411,10 @@ fn the_last_minutes_are_saved_and_another_window_shows_them() {
     let mut window = replay(recording);
     // The replay begins at the fault, whatever was viewed last, and there is no present to return to.
     window.get_by_label_contains("Recording at 2026-11-21 22:17:11.4");
-    assert_eq!(window.state_mut().state_mut().view, ViewKey::Cluster);
+    assert_eq!(
+        window.state_mut().state_mut().location.view,
+        ViewKey::Cluster
+    );
     assert!(window.query_by_label("Back to live").is_none());
     window.key_press(Key::Escape);
     window.run();
@@ -435,7 +438,7 @@ fn the_last_minutes_are_saved_and_another_window_shows_them() {
     window.get_by_label("Play").click();
     window.run();
     let state = window.state_mut().state_mut();
-    assert_eq!(state.view, ViewKey::Cluster);
+    assert_eq!(state.location.view, ViewKey::Cluster);
     let shown = state.playback.unwrap();
     assert_eq!((shown.at, shown.is_playing), (Time::from_ms(NOW_MS), true));
 

@@ -1,6 +1,7 @@
 //! *Edit and send again* writes the record that the form shows, to the topic and partition that it shows.
 
 use egui_kittest::kittest::Queryable as _;
+use klar_app::features::produce::state::ProducePanelState;
 use klar_app::context::state::SelectedItem;
 use klar_base::ids::{Offset, PartitionIndex};
 use klar_model::{Command, PartitionBy, ProduceOne};
@@ -81,7 +82,13 @@ fn a_record_leaves_its_partition_only_with_another_key_or_topic() {
     ] {
         type_over(&mut window, "Record key", key);
         type_over(&mut window, "Record value", "edited");
-        window.state_mut().state_mut().produce.edit_topic(topic);
+        window
+            .state_mut()
+            .state_mut()
+            .features
+            .get_mut::<ProducePanelState>()
+            .form
+            .edit_topic(topic);
 
         let sent = send_to(&mut window, &fixture, topic);
         assert_eq!(sent.settings.partition, partition, "{key} in {topic}");

@@ -5,8 +5,7 @@ use std::sync::Arc;
 use egui::Key;
 use egui_kittest::kittest::Queryable as _;
 use klar_app::context::state::selection::SecurityItem;
-use klar_app::context::state::tabs::SecurityTab;
-use klar_app::context::state::{ClientsTab, DialogKind, SelectedItem, ViewKey};
+use klar_app::context::state::{ClientsTab, DialogKind, SecurityTab, SelectedItem, ViewKey};
 use klar_app::features::security::forms::{AclForm, QuotaForm};
 use klar_base::ids::*;
 use klar_model::*;
@@ -269,10 +268,12 @@ fn every_screen_is_legible() {
         ("clients", |state| {
             state.dialog = None;
             state.go_to(ViewKey::Clients);
-            state.clients_tab = ClientsTab::Connections;
+            state.location.clients_tab = ClientsTab::Connections;
             state.select(SelectedItem::Connection(BrokerId(1), ConnectionId(1_060)));
         }),
-        ("doctor", |state| state.clients_tab = ClientsTab::Doctor),
+        ("doctor", |state| {
+            state.location.clients_tab = ClientsTab::Doctor
+        }),
         ("rack", |state| state.open_broker(BrokerId(1))),
     ];
     for (dark, size) in themes_and_sizes() {
@@ -485,7 +486,7 @@ fn only_a_listed_row_can_be_deleted_and_a_user_only_after_a_question() {
     let fixture = secured_shop();
     let mut window = on_tab(&fixture, SecurityTab::Acls);
     let select = |window: &mut Window, item| {
-        window.state_mut().state_mut().security.selected = Some(item);
+        window.state_mut().state_mut().location.security_row = Some(item);
         window.run();
         a_second_later(window);
         window.get_by_label("Delete").click();

@@ -80,7 +80,7 @@ fn clients_across_themes_and_sizes() {
     check_themes_and_sizes("clients", &Fixture::shop(), |window| {
         let state = window.state_mut().state_mut();
         state.go_to(ViewKey::Clients);
-        state.clients_tab = ClientsTab::Connections;
+        state.location.clients_tab = ClientsTab::Connections;
         state.select(SelectedItem::Connection(BrokerId(1), ConnectionId(1)));
     });
 }
@@ -166,7 +166,7 @@ fn no_shortcut_fires_while_typing() {
     let state = window.state_mut().state_mut();
     assert_eq!(state.preferences.theme, ThemeChoice::Dark);
     assert!(state.preferences.inspector_open);
-    assert_eq!(state.view, ViewKey::Storage);
+    assert_eq!(state.location.view, ViewKey::Storage);
     assert_eq!(state.dialog, None);
 }
 
@@ -178,7 +178,10 @@ fn keys_switch_views_theme_and_panels() {
         window.run();
     };
     press(&mut window, Modifiers::NONE, Key::Num5);
-    assert_eq!(window.state_mut().state_mut().view, ViewKey::Storage);
+    assert_eq!(
+        window.state_mut().state_mut().location.view,
+        ViewKey::Storage
+    );
     press(&mut window, Modifiers::SHIFT, Key::T);
     let remembered = window.state_mut().state_mut().preferences.clone();
     assert!(remembered.timeline_expanded);
@@ -203,12 +206,12 @@ fn arrows_walk_through_a_list_and_enter_opens() {
         window.run();
     }
     let selected = SelectedItem::Partition("clicks".into(), PartitionIndex(1));
-    assert_eq!(window.state_mut().state_mut().selection, selected);
+    assert_eq!(window.state_mut().state_mut().location.selection, selected);
     window.key_press(Key::Enter);
     window.run();
     let state = window.state_mut().state_mut();
-    assert_eq!(state.open_topic.as_deref(), Some("clicks"));
-    assert_eq!(state.selection, selected);
+    assert_eq!(state.location.open_topic.as_deref(), Some("clicks"));
+    assert_eq!(state.location.selection, selected);
 }
 
 #[test]
@@ -221,7 +224,7 @@ fn the_palette_finds_a_topic_by_a_few_letters() {
     window.key_press(Key::Enter);
     window.run();
     let state = window.state_mut().state_mut();
-    assert_eq!(state.open_topic.as_deref(), Some("payments"));
+    assert_eq!(state.location.open_topic.as_deref(), Some("payments"));
     assert_eq!(state.dialog, None);
 }
 
@@ -274,7 +277,7 @@ fn shift_with_a_letter_is_not_the_letter() {
     let state = window.state_mut().state_mut();
     assert!(state.preferences.inspector_open);
     assert_eq!(state.dialog, None);
-    assert_eq!(state.open_topic.as_deref(), Some("orders"));
+    assert_eq!(state.location.open_topic.as_deref(), Some("orders"));
     // A symbol needs Shift on some keyboards.
     window.key_press_modifiers(Modifiers::SHIFT, Key::Questionmark);
     window.run();
@@ -297,9 +300,9 @@ fn an_unhandled_key_is_dropped_after_its_frame() {
     window.run();
     window.key_press(Key::Escape);
     window.run();
-    assert_eq!(window.state_mut().state_mut().open_topic, None);
+    assert_eq!(window.state_mut().state_mut().location.open_topic, None);
     assert_eq!(
-        window.state_mut().state_mut().selection,
+        window.state_mut().state_mut().location.selection,
         SelectedItem::Nothing
     );
     // Nothing has keyboard focus, so a letter is a shortcut.

@@ -7,10 +7,11 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use egui::{Event, MouseWheelUnit, Pos2, RawInput, Rect, Vec2};
+use klar_app::features::flow::state::FlowViewState;
+use klar_app::features::traffic::state::TrafficViewState;
 use klar_app::App;
-use klar_app::context::state::tabs::SecurityTab;
 use klar_app::context::state::{
-    GroupTab, SelectedItem, ShareGroupTab, TopicTab, UiState, ValueFormat, ViewKey,
+    GroupTab, SecurityTab, SelectedItem, ShareGroupTab, TopicTab, UiState, ValueFormat, ViewKey,
 };
 use klar_app::features::records::state::RecordsRequest;
 use klar_base::ids::{Offset, PartitionIndex};
@@ -159,7 +160,7 @@ fn frame_cost_of_a_full_page_of_requests_that_is_new_in_every_frame() {
     });
     measure("2,000 new requests, one selected", &fixture, |state| {
         state.open_request(klar_model::RequestSelection::Id(FAILED));
-        state.traffic.is_paused = false;
+        state.features.get_mut::<TrafficViewState>().is_paused = false;
     });
 }
 
@@ -213,7 +214,7 @@ fn frame_cost_of_a_share_group() {
         let name = format!("share group, {size}, {tab:?}");
         measure(&name, &fixture, |state| {
             state.open_group(share_fake::GROUP);
-            state.share.tab = tab;
+            state.location.share_group_tab = tab;
         });
     }
 }
@@ -252,7 +253,7 @@ fn frame_cost_of_flow() {
             let name = format!("Flow, {applications} applications, {topics} topics, {zoom}");
             measure(&name, &crate::flow::fake::large(applications), |state| {
                 state.go_to(ViewKey::Flow);
-                state.flow.fits_window = fits_window;
+                state.features.get_mut::<FlowViewState>().fits_window = fits_window;
             });
         }
     }
@@ -275,7 +276,7 @@ fn frame_cost_of_100_groups_that_read_100_partitions_each() {
     for tab in [Assignment, Offsets, Rebalances] {
         measure(&format!("one of them, {tab:?}"), &fixture, |state| {
             state.open_group("group-042");
-            state.group_tab = tab;
+            state.location.group_tab = tab;
         });
     }
 }

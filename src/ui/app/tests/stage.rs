@@ -7,6 +7,7 @@ use std::time::Duration;
 use egui::accesskit::Role;
 use egui::{Key, Modifiers};
 use egui_kittest::kittest::{NodeT as _, Queryable};
+use klar_app::features::lessons::state::LessonController;
 use klar_app::context::state::{ThemeChoice, UiState, ViewKey};
 use klar_app::features::lessons;
 use klar_app::features::lessons::state::{ALL_LESSONS, ActiveLesson};
@@ -102,7 +103,11 @@ impl LessonTaker {
     }
 
     fn active(&mut self) -> &ActiveLesson {
-        self.state().lessons.active().unwrap()
+        self.state()
+            .features
+            .get::<LessonController>()
+            .active()
+            .unwrap()
     }
 
     fn wait(&mut self, what: &str, mut is_there: impl FnMut(&mut LessonTaker) -> bool) {
@@ -110,7 +115,8 @@ impl LessonTaker {
             self.live.window.step();
             let failure = self
                 .state()
-                .lessons
+                .features
+                .get::<LessonController>()
                 .active()
                 .and_then(|active| active.run.failure());
             assert_eq!(failure, None);
@@ -125,7 +131,8 @@ impl LessonTaker {
         self.wait(&format!("{phase:?}"), |learner| {
             learner
                 .state()
-                .lessons
+                .features
+                .get::<LessonController>()
                 .active()
                 .is_some_and(|active| active.shown_phase == phase)
         });
@@ -520,7 +527,8 @@ fn the_share_group_of_an_interrupted_lesson_is_removed_with_its_settings() {
     let mut learner = LessonTaker::at("Share groups");
     learner.wait_for_phase(LessonPhase::Asking);
     // As after a crash, the window knows only its saved settings, and the consumers are gone.
-    learner.state().lessons = lessons::state::LessonController::default();
+    *learner.state().features.get_mut::<LessonController>() =
+        lessons::state::LessonController::default();
     for consumer in &learner.live.source.latest().share_consumers {
         learner.live.send(Command::StopConsumer { id: consumer.id });
     }
@@ -621,7 +629,8 @@ fn the_acls_of_an_interrupted_lesson_are_removed_before_the_next_one() {
     learner.wait_for_phase(LessonPhase::Asking);
     learner.sees("to Write");
     // As after a crash, the window knows only its saved settings, and the authorizer is off again.
-    learner.state().lessons = lessons::state::LessonController::default();
+    *learner.state().features.get_mut::<LessonController>() =
+        lessons::state::LessonController::default();
     let off = SecurityCommand::SetAuthorizer { settings: None };
     learner.live.send(Command::Security(Box::new(off)));
     learner.live.wait_until("a clean cluster", |now| {

@@ -47,7 +47,7 @@ fn click(window: &mut Window, label: &str) {
 }
 
 fn view(window: &mut Window) -> ViewKey {
-    window.state_mut().state_mut().view
+    window.state_mut().state_mut().location.view
 }
 
 /// The outcome of the first command.

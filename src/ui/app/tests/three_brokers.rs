@@ -337,7 +337,7 @@ fn problems_are_described_in_text() {
     window.run();
     window.get_by_label("Health: 2 of 3 brokers").click();
     window.run();
-    let selected = window.state_mut().state_mut().selection.clone();
+    let selected = window.state_mut().state_mut().location.selection.clone();
     assert_eq!(selected, SelectedItem::Broker(DEAD));
     log_of(&mut window, "orders", orders_1());
     let end = snapshot.topics[3].partitions[1].log_end.0;

@@ -37,13 +37,13 @@ fn a_narrowed_timeline_across_themes_and_sizes() {
     check_themes_and_sizes("timeline-narrowed", &three_brokers::shop(), |window| {
         let state = window.state_mut().state_mut();
         state.go_to(ViewKey::Timeline);
-        state.timeline.groups = [
+        state.location.filters.timeline.groups = [
             EventCategory::Elections,
             EventCategory::Brokers,
             EventCategory::Faults,
         ]
         .into();
-        state.timeline.about = Some(EventSubject::Broker(DEAD));
+        state.location.filters.timeline.about = Some(EventSubject::Broker(DEAD));
     });
 }
 
@@ -65,7 +65,7 @@ fn exporting_across_themes_and_sizes() {
     check_themes_and_sizes("timeline-export", &three_brokers::shop(), |window| {
         let state = window.state_mut().state_mut();
         state.go_to(ViewKey::Timeline);
-        state.timeline.groups = [EventCategory::Elections].into();
+        state.location.filters.timeline.groups = [EventCategory::Elections].into();
         state.dialog = Some(DialogKind::ExportEvents);
         window.run();
         name_file(window, "/home/ada/klar-events-2026-11-21-221705.txt");
@@ -102,7 +102,10 @@ fn a_key_filters_the_timeline_to_the_selection() {
     });
     window.key_press(Key::W);
     window.run();
-    assert_eq!(window.state_mut().state_mut().view, ViewKey::Timeline);
+    assert_eq!(
+        window.state_mut().state_mut().location.view,
+        ViewKey::Timeline
+    );
     window.get_by_label("About broker 3");
     assert_eq!(rows_containing(&window, "leads orders-1"), 1);
     assert_eq!(rows_containing(&window, "Killed"), 0);
@@ -168,7 +171,7 @@ fn a_double_click_selects_what_an_event_is_about() {
         let name = format!(": {said}");
         let row = window.get_by_label_contains(&name).rect();
         double_click(&mut window, row.center());
-        assert_eq!(window.state_mut().state_mut().selection, selected);
+        assert_eq!(window.state_mut().state_mut().location.selection, selected);
     }
 }
 

@@ -183,21 +183,21 @@ fn a_click_in_the_list_opens_the_topic_and_escape_goes_back() {
     window.run();
     window.key_press(Key::ArrowDown);
     window.run();
-    let selected = window.state_mut().state_mut().selection.clone();
+    let selected = window.state_mut().state_mut().location.selection.clone();
     assert_eq!(
         selected,
         SelectedItem::Topic("inventory-changes-from-all-warehouses".into())
     );
     window.key_press(Key::Enter);
     window.run();
-    let open = window.state_mut().state_mut().open_topic.clone();
+    let open = window.state_mut().state_mut().location.open_topic.clone();
     assert_eq!(
         open.as_deref(),
         Some("inventory-changes-from-all-warehouses")
     );
     window.key_press(Key::Escape);
     window.run();
-    assert_eq!(window.state_mut().state_mut().open_topic, None);
+    assert_eq!(window.state_mut().state_mut().location.open_topic, None);
 }
 
 #[test]
@@ -217,7 +217,7 @@ fn lanes_request_only_what_they_draw_and_a_click_selects_a_record() {
     window.drag_at(at);
     window.drop_at(at);
     window.run();
-    let selection = window.state_mut().state_mut().selection.clone();
+    let selection = window.state_mut().state_mut().location.selection.clone();
     assert!(
         matches!(&selection, SelectedItem::Record(topic, PartitionIndex(0), _) if topic == "orders"),
         "{selection:?}"
@@ -411,7 +411,7 @@ fn a_few_records_are_cards_with_key_and_value() {
             window.get_by_label_contains("offset 2 ").click();
             window.run();
             assert_eq!(
-                window.state_mut().state_mut().selection,
+                window.state_mut().state_mut().location.selection,
                 record("orders", 0, 2)
             );
         },

@@ -5,8 +5,7 @@ use std::sync::Arc;
 
 use egui::Rect;
 use egui_kittest::kittest::Queryable as _;
-use klar_app::context::state::UiState;
-use klar_app::context::state::tabs::TrafficTab;
+use klar_app::context::state::{TrafficTab, UiState};
 use klar_base::ids::{BrokerId, Time};
 use klar_model::*;
 

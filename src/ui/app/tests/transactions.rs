@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use egui::{Key, Modifiers, Vec2};
 use egui_kittest::kittest::{NodeT as _, Queryable};
+use klar_app::features::produce::state::ProducePanelState;
 use klar_app::context::state::{
     ClientsTab, DialogKind, FormPanel, PlaybackPosition, SelectedItem, TopicTab, TopicViewOptions,
     UiState, ViewKey,
@@ -468,7 +469,7 @@ fn a_click_on_a_span_selects_its_transaction() {
             &mut window,
             lanes.min + Vec2::new(right - lanes.left(), y as f32),
         );
-        found = window.state_mut().state_mut().selection.clone();
+        found = window.state_mut().state_mut().location.selection.clone();
         if found.is_transaction() {
             break;
         }
@@ -482,8 +483,11 @@ fn a_click_on_a_span_selects_its_transaction() {
     window.key_press(Key::Escape);
     settle(&mut window);
     let state = window.state_mut().state_mut();
-    assert_eq!(state.selection, SelectedItem::Topic("payments".into()));
-    assert_eq!(state.open_topic.as_deref(), Some("payments"));
+    assert_eq!(
+        state.location.selection,
+        SelectedItem::Topic("payments".into())
+    );
+    assert_eq!(state.location.open_topic.as_deref(), Some("payments"));
 }
 
 #[test]
@@ -501,7 +505,7 @@ fn its_records_are_a_click_away() {
         (Some(TopicTab::Records), BrowseStart::Offset)
     );
     assert_eq!(records.partition, Some(0));
-    assert_eq!(state.selection, shop_3());
+    assert_eq!(state.location.selection, shop_3());
     let asked = fixture
         .commands()
         .into_iter()
@@ -542,7 +546,7 @@ fn a_hanging_transaction_stands_out_and_is_aborted_everywhere() {
         .click();
     settle(&mut window);
     assert_eq!(
-        window.state_mut().state_mut().selection,
+        window.state_mut().state_mut().location.selection,
         SelectedItem::OrphanedTransaction(ProducerId(4_002))
     );
     window.get_by_label_contains("No coordinator knows about this open transaction");
@@ -571,12 +575,12 @@ fn the_palette_and_the_filter_find_a_transaction() {
     window.run();
     window.key_press(Key::Enter);
     window.run();
-    assert_eq!(window.state_mut().state_mut().selection, shop_3());
+    assert_eq!(window.state_mut().state_mut().location.selection, shop_3());
     window.key_press(Key::G);
     settle(&mut window);
     let state = window.state_mut().state_mut();
     assert_eq!(
-        (state.view, state.clients_tab),
+        (state.location.view, state.location.clients_tab),
         (ViewKey::Clients, ClientsTab::Transactions)
     );
     crate::harness::type_over(&mut window, "Filter by client or group", "shop-2");
@@ -597,7 +601,14 @@ fn views_without_transactions_say_why() {
     window.get_by_label("Produce in transactions").click();
     settle(&mut window);
     let state = window.state_mut().state_mut();
-    assert!(state.form_panel == Some(FormPanel::Produce) && state.produce.is_transactional());
+    assert!(
+        state.form_panel == Some(FormPanel::Produce)
+            && state
+                .features
+                .get::<ProducePanelState>()
+                .form
+                .is_transactional()
+    );
     let mut window = open(&store(), SIZES[0], true, |state| {
         state.open_tab("orders", TopicTab::Transactions);
     });
@@ -605,7 +616,10 @@ fn views_without_transactions_say_why() {
     window.get_by_label_contains("No transaction is open in orders");
     window.get_by_label("Show all topics").click();
     settle(&mut window);
-    assert_eq!(window.state_mut().state_mut().view, ViewKey::Clients);
+    assert_eq!(
+        window.state_mut().state_mut().location.view,
+        ViewKey::Clients
+    );
 }
 
 #[test]

@@ -2,10 +2,11 @@
 
 use egui::{Event, Key, Modifiers, Role, Shape};
 use egui_kittest::kittest::Queryable as _;
+use klar_app::features::produce::state::ProducePanelState;
 use klar_app::context::shortcut_scope::ShortcutScope;
-use klar_app::context::state::tabs::{SecurityTab, TrafficTab};
 use klar_app::context::state::{
-    BrokerTab, ClientsTab, DialogKind, GroupTab, SelectedItem, TopicTab, UiState, ViewKey,
+    BrokerTab, ClientsTab, DialogKind, GroupTab, SecurityTab, SelectedItem, TopicTab, TrafficTab,
+    UiState, ViewKey,
 };
 use klar_base::ids::{BrokerId, PartitionIndex};
 use klar_model::{Command, LinkSnapshot};
@@ -131,7 +132,7 @@ fn pages(window: &mut Window) -> Vec<(String, UiState)> {
     ] {
         add(format!("broker {tab:?}"), &|page| {
             page.open_broker(BROKER);
-            page.broker_tab = tab;
+            page.location.broker_tab = tab;
         });
     }
     for tab in [
@@ -141,7 +142,7 @@ fn pages(window: &mut Window) -> Vec<(String, UiState)> {
     ] {
         add(format!("group {tab:?}"), &|page| {
             page.open_group("billing");
-            page.group_tab = tab;
+            page.location.group_tab = tab;
         });
     }
     for tab in [
@@ -151,7 +152,7 @@ fn pages(window: &mut Window) -> Vec<(String, UiState)> {
     ] {
         add(format!("clients {tab:?}"), &|page| {
             page.go_to(ViewKey::Clients);
-            page.clients_tab = tab;
+            page.location.clients_tab = tab;
         });
     }
     add("listeners".into(), &|page| {
@@ -159,7 +160,7 @@ fn pages(window: &mut Window) -> Vec<(String, UiState)> {
     });
     add("injections".into(), &|page| {
         page.go_to(ViewKey::Traffic);
-        page.traffic.tab = TrafficTab::Injections;
+        page.location.traffic_tab = TrafficTab::Injections;
     });
     pages
 }
@@ -266,7 +267,15 @@ fn ctrl_f_leaves_another_field_and_replaces_the_last_search() {
         let filter = window.get_by_label("Filter records");
         assert_eq!(filter.value().as_deref(), Some(word));
     }
-    assert_eq!(state(&mut window).produce.key.text, "key");
+    assert_eq!(
+        state(&mut window)
+            .features
+            .get::<ProducePanelState>()
+            .form
+            .key
+            .text,
+        "key"
+    );
 }
 
 #[test]

@@ -53,7 +53,7 @@ fn clients_show_their_names() {
     check_whole("whole-clients", &fixture, |window| {
         let state = window.state_mut().state_mut();
         state.go_to(ViewKey::Clients);
-        state.clients_tab = ClientsTab::Connections;
+        state.location.clients_tab = ClientsTab::Connections;
     });
 }
 

@@ -83,7 +83,7 @@ pub const SOFT_DELETE_WARNING: &str = "Existing records can still be decoded, be
 Producers that look up a deleted version will fail, unless they register it again.";
 
 /// The command that deletes this version, or all of them.
-pub fn command(subject: &str, version: Option<i32>) -> Command {
+pub fn delete_schema_command(subject: &str, version: Option<i32>) -> Command {
     Command::Registry(RegistryCommand::Delete {
         subject: subject.to_owned(),
         version,

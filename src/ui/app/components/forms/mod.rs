@@ -1,4 +1,4 @@
-//! The models behind the forms in panels and dialogs: the input, its validation, and the command it becomes.
+//! The models of the forms that several features use: the input, its validation, and the command it becomes.
 //!
 //! These are plain values without egui. Every validation error names the field and what is wrong with it.
 

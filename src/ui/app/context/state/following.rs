@@ -1,5 +1,6 @@
 //! The key or id that is followed through all views.
 
+use crate::context::state::navigation::NavigationTarget;
 use klar_query::followed_id::FollowedId;
 use klar_query::key_colours::RecordKey;
 
@@ -9,7 +10,7 @@ impl UiState {
     /// What the Flow view follows: the key that is followed in every view, or else an id.
     pub fn followed_id(&self) -> Option<FollowedId> {
         let key = self.key_palette.followed();
-        let own = self.flow.followed.clone();
+        let own = self.followed.clone();
         own.filter(|own| own.key_hash == key.map(|key| key.hash))
             .or_else(|| key.map(FollowedId::of_key))
     }
@@ -20,9 +21,9 @@ impl UiState {
             Some(key) => self.key_palette.follow(key),
             None => _ = self.key_palette.unfollow(),
         }
-        self.flow.followed = Some(id);
-        self.flow.searches_again = true;
-        if self.lessons.visible().is_none() || self.open_incident().is_some() {
+        self.followed = Some(id);
+        self.navigate(NavigationTarget::FreshPathSearch);
+        if !self.lesson.is_visible || self.lesson.is_incident_open {
             self.show_path();
         }
     }
@@ -36,7 +37,7 @@ impl UiState {
     pub fn stop_following(&mut self) -> bool {
         let was_following = self.followed_id().is_some();
         self.key_palette.unfollow();
-        self.flow.followed = None;
+        self.followed = None;
         was_following
     }
 }

@@ -2,12 +2,23 @@
 
 use super::{UiState, ViewKey};
 
+#[derive(Debug, Clone, Copy, Default)]
+pub struct LessonStatus {
+    /// A lesson is running or waits to start.
+    pub is_visible: bool,
+    pub is_running: bool,
+    /// The learner is investigating an incident, or has just solved it.
+    pub is_incident_open: bool,
+    /// Problems, fault banners and fault cards are hidden, because they would give an incident's cause away.
+    pub hides_diagnosis: bool,
+}
+
 impl UiState {
     /// Whether a lesson's stage fills the window. It takes the Start view's place while there is a lesson.
     pub fn shows_stage(&self) -> bool {
-        self.view == ViewKey::Start
-            && self.open_incident().is_none()
-            && self.lessons.visible().is_some()
+        self.location.view == ViewKey::Start
+            && !self.lesson.is_incident_open
+            && self.lesson.is_visible
             && self.playback.is_none()
     }
 
@@ -15,11 +26,11 @@ impl UiState {
     pub fn has_lesson_panel(&self) -> bool {
         let is_covered = self.form_panel.is_some() || self.playback.is_some();
         let is_open = self.preferences.inspector_open || self.shows_stage();
-        self.lessons.visible().is_some() && is_open && !is_covered && self.open_incident().is_none()
+        self.lesson.is_visible && is_open && !is_covered && !self.lesson.is_incident_open
     }
 
     /// Whether the side panel shows a lesson's text.
     pub fn shows_lesson(&self) -> bool {
-        self.has_lesson_panel() && !self.selection.covers_lesson()
+        self.has_lesson_panel() && !self.location.selection.covers_lesson()
     }
 }

@@ -1,7 +1,98 @@
 //! Where the user is: view, subject, tab, filter and selection, as one value that can be stored and restored.
 
+use crate::context::state::tabs::BrokerTab;
+use crate::context::state::tabs::ShareGroupTab;
+use crate::context::state::tabs::ClusterTab;
+use crate::context::state::tabs::TrafficTab;
+use crate::context::state::traffic_filter::TrafficFilterInput;
+use crate::context::state::tabs::SecurityTab;
+use klar_diagnosis::EventFilter;
+use klar_base::ids::BrokerId;
+use crate::context::state::selection::SecurityItem;
+use crate::context::state::tabs::GroupTab;
+use crate::context::state::selection::SelectedItem;
+use crate::context::state::preferences::TopicTab;
+use crate::context::state::tabs::ClientsTab;
+use klar_query::flow_nodes::FlowNodeId;
+use crate::context::state::preferences::ViewKey;
+use klar_model::NamedPartition;
+use serde::{Deserialize, Serialize};
+
+/// A place in the window. It includes the page, tab and filter on which each of the other views was left.
+///
+/// It holds names and no references, so it may name something that does not exist. The view then shows its list.
+#[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct WindowLocation {
+    pub view: ViewKey,
+    pub selection: SelectedItem,
+    /// The topic whose page is open in the Topics view; `None` is the list.
+    pub open_topic: Option<String>,
+    /// The broker whose page is open in the Cluster view; `None` is the diagram of all brokers.
+    pub open_broker: Option<BrokerId>,
+    /// The group whose page is open in the Groups view; `None` is the list.
+    pub open_group: Option<String>,
+    pub broker_tab: BrokerTab,
+    /// The tab of a remote cluster; `None` until the user or the cluster's size has selected one.
+    pub cluster_tab: Option<ClusterTab>,
+    pub clients_tab: ClientsTab,
+    pub group_tab: GroupTab,
+    /// The listener that the programs of the Connect dialog use, once the user has chosen one.
+    pub connect_listener: Option<String>,
+    pub topic_tab: TopicTab,
+    /// Whether the Topics view shows the search of all topics, in front of the list or the open topic.
+    pub shows_all_topics: bool,
+    pub share_group_tab: ShareGroupTab,
+    /// A share group, and the partition that its diagram shows.
+    pub share_partition: Option<(String, NamedPartition)>,
+    /// The subject whose page is open in the Schemas view; `None` is the list.
+    pub open_subject: Option<String>,
+    pub subject_versions: VersionSelection,
+    pub shows_schema_editor: bool,
+    pub traffic_tab: TrafficTab,
+    /// `None` until the Security view is first shown: it opens on the denials if there are any.
+    pub security_tab: Option<SecurityTab>,
+    /// The selected row of that tab.
+    pub security_row: Option<SecurityItem>,
+    /// The node whose neighbours the Flow view shows instead of the whole graph.
+    pub flow_focus: Option<FlowNodeId>,
+    pub filters: ViewFilters,
+}
+
+/// The filter of each view and page.
+#[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct ViewFilters {
+    pub cluster: String,
+    pub broker: String,
+    pub topics: String,
+    /// The topic that was last searched, and its filter.
+    pub records: Option<(String, String)>,
+    pub all_topics: String,
+    pub groups: String,
+    pub clients: String,
+    pub storage: String,
+    pub schemas: String,
+    pub security: String,
+    pub flow: String,
+    pub traffic: TrafficFilterInput,
+    #[serde(skip)]
+    pub timeline: EventFilter,
+}
+
+impl WindowLocation {
+    pub fn shows_subject_list(&self) -> bool {
+        self.open_subject.is_none() && !self.shows_schema_editor
+    }
+
+    /// Hides the schema editor, or else returns from a subject to the list. Returns false if the list is already shown.
+    pub fn go_up_in_schemas(&mut self) -> bool {
+        std::mem::take(&mut self.shows_schema_editor) || self.open_subject.take().is_some()
+    }
+}
+
 /// The version of a subject that is shown, and the one that it is compared with.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct VersionSelection {
     /// `None` is the latest version.
     pub shown: Option<i32>,

@@ -5,62 +5,54 @@
 mod clusters;
 mod dialog_kind;
 mod fault_cards;
+mod feature_states;
 mod following;
-mod lesson_status;
+pub mod lesson_status;
 pub mod location;
-mod navigation;
+pub mod navigation;
 pub mod notices;
 mod playback_position;
-mod preferences;
+pub mod preferences;
 mod presenter;
 mod problems;
 mod record_colours;
+pub mod saved_lessons;
 pub mod selection;
-mod share_groups;
 mod subjects;
 pub mod tabs;
 mod traffic_filter;
 
-use std::collections::BTreeSet;
 use std::path::PathBuf;
 
-use klar_base::ids::{BrokerId, PartitionIndex, ProducerId, Time};
-use klar_diagnosis::EventFilter;
+use crate::context::state::subjects::SubjectTracker;
+use klar_query::followed_id::FollowedId;
+use klar_diagnosis::ResetRow;
+use klar_model::TrafficQuery;
+use klar_base::ids::Time;
 use klar_model::TopicFormats;
-use klar_model::{BrowseQuery, ClusterSnapshot, Command, CommandId, ProduceOne};
-use klar_query::any_group::AnyGroup;
+use klar_model::{ClusterSnapshot, Command};
 use klar_query::key_colours::KeyPalette;
-use klar_query::reassignment::{self, TrackedReassignment};
-use klar_query::scenes::DemoScene;
 use klar_query::undo::UndoOffer;
 use klar_widgets::input::click_guard::DuplicateCommandFilter;
 
 pub use self::clusters::{ClusterListRequest, OpenCluster};
 pub use self::dialog_kind::{CopyDialogMode, DialogKind, ImageKind};
 pub use self::fault_cards::FaultCards;
+pub use self::feature_states::FeatureStates;
+pub use self::lesson_status::LessonStatus;
+pub use self::location::WindowLocation;
+pub use self::navigation::NavigationTarget;
 pub use self::playback_position::{PLAYBACK_SLOWDOWNS, PlaybackPosition};
 pub use self::preferences::*;
 pub use self::presenter::PresenterState;
 pub use self::problems::ProblemListState;
 pub use self::record_colours::RecordColoursState;
 pub use self::selection::SelectedItem;
-pub use self::share_groups::ShareGroupViewState;
-use self::subjects::SchemasState;
-pub use self::tabs::{BrokerTab, ClientsTab, ClusterTab, GroupTab, ShareGroupTab};
+pub use self::tabs::{
+    BrokerTab, ClientsTab, ClusterTab, GroupTab, SecurityTab, ShareGroupTab, TrafficTab,
+};
 use super::sent_command::SentCommand;
 use super::shortcut_scope::ShortcutScope;
-use crate::features::cluster::featured_topic::FeaturedTopic;
-use crate::features::consume::form::ConsumeForm;
-use crate::features::copying::state::CopyList;
-use crate::features::flow::state::FlowViewState;
-use crate::features::groups::reset_form::{OffsetResetForm, ResetStrategy};
-use crate::features::lessons;
-use crate::features::lessons::state::LessonController;
-use crate::features::produce::form::{ProduceForm, ProduceMode};
-use crate::features::records::state::RecordBrowserState;
-use crate::features::security::state::SecurityViewState;
-use crate::features::traffic::injection_form::InjectionForm;
-use crate::features::traffic::state::TrafficViewState;
 
 /// A form that takes the inspector's place.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -82,84 +74,52 @@ pub enum LaneMove {
     Later,
 }
 
-/// Everything the views share.
+/// What the features share. Whatever only one of them needs belongs in `features`.
 #[derive(Debug, Clone, Default)]
 pub struct UiState {
+    pub location: WindowLocation,
+    pub features: FeatureStates,
+    /// Where features have asked to go, until the shell has opened it.
+    navigation_targets: Vec<NavigationTarget>,
+    pub lesson: LessonStatus,
+    pub subjects: SubjectTracker,
+    /// The id that is followed, unless `key_palette` has since begun to follow a key.
+    followed: Option<FollowedId>,
+    /// What is needed of traced requests in this frame, outside the Traffic view.
+    pub wanted_traffic: Option<TrafficQuery>,
+    /// An offset reset that was sent after its confirmation, with its group and the offsets that it overwrites.
+    pub confirmed_reset: Option<(SentCommand, (String, Vec<ResetRow>))>,
+    /// The data directory of klar's own cluster. Copies keep their journals there; without it nothing can be copied.
+    pub data_dir: Option<PathBuf>,
+
     /// Set if the cluster is a klar in another process.
     pub attachment: Option<klar_source::attached::AttachStatus>,
-    pub view: ViewKey,
-    pub selection: SelectedItem,
-    /// The topic whose page is open in the Topics view; `None` is the list.
-    pub open_topic: Option<String>,
-    /// The broker whose page is open in the Cluster view; `None` is the diagram of all brokers.
-    pub open_broker: Option<BrokerId>,
-    pub broker_tab: BrokerTab,
-    /// The topic that the cluster diagram draws when it has no room for all.
-    pub featured_topic: FeaturedTopic,
-    /// The tab of a remote cluster; `None` until the user or the cluster's size has selected one.
-    pub cluster_tab: Option<ClusterTab>,
     /// Destructive commands that wait for [`DialogKind::ConfirmDestructive`].
     pub awaiting_confirmation: Vec<Command>,
-    pub clients_tab: ClientsTab,
-    /// The group whose page is open in the Groups view; `None` is the list.
-    pub open_group: Option<String>,
-    pub group_tab: GroupTab,
-    pub share: ShareGroupViewState,
-    pub flow: FlowViewState,
-    pub schemas: SchemasState,
-    pub traffic: TrafficViewState,
-    pub security: SecurityViewState,
     pub problems: ProblemListState,
-    pub incident: lessons::incident::IncidentState,
-    /// The listener that the programs of the Connect dialog use, once the user has chosen one.
-    pub connect_listener: Option<String>,
     pub dialog: Option<DialogKind>,
     /// The moment of the past that is shown; `None` is the present.
     pub playback: Option<PlaybackPosition>,
-    /// Which events the Timeline view shows.
-    pub timeline: EventFilter,
     pub form_panel: Option<FormPanel>,
     /// The view has drawn a form in the last frame, such as the field of a setting that is being changed.
     pub has_inline_form: bool,
-    /// What is typed in the produce panel; kept while it is closed.
-    pub produce: ProduceForm,
-    /// What is typed in the consume panel; kept while it is closed.
-    pub consume: ConsumeForm,
-    /// The newest command sent from the consume panel, whose outcome it shows.
-    pub consume_sent: Option<SentCommand>,
-    /// What is chosen in the reset panel; kept while it is closed.
-    pub reset: OffsetResetForm,
-    /// What is entered in the dialog "Make requests fail"; kept while it is closed.
-    pub injection_form: InjectionForm,
-    /// The newest command sent from the produce panel, whose outcome it shows.
+    /// The newest command sent from the produce panel. The panel shows its outcome, and the Records tab its record.
     pub produce_sent: Option<SentCommand>,
     /// The command the open dialog sent: it closes when that succeeds, and shows why it did not.
     pub dialog_sent: Option<SentCommand>,
-    /// The demo scene that is being loaded or removed, and the command that does it.
-    pub scene_sent: Option<(&'static DemoScene, SentCommand)>,
-    /// The running lesson, and the one that waits to start.
-    pub lessons: LessonController,
     /// The undo of the last operation.
     pub undo: Option<UndoOffer>,
     /// The reports of faults that have not been dismissed.
     pub fault_cards: FaultCards,
-    /// Reassignments started in this window that have not completed.
-    pub reassignments: Vec<TrackedReassignment>,
     /// Which keys have a colour of their own, and the one that is followed.
     pub key_palette: KeyPalette,
     pub record_colours: RecordColoursState,
     /// A topic created in this window. Its page opens with the first snapshot that contains it.
     pub topic_to_open: Option<String>,
-    pub copies: CopyList,
-    /// Imports and exports whose status lines were dismissed.
-    pub dismissed_transfers: BTreeSet<u64>,
-    pub record_browser: RecordBrowserState,
     /// Set by `/`: the view's filter field gets the keyboard focus in this frame.
     pub focus_filter: bool,
     /// The open palette stands in for a view's filter, so it offers nothing that changes the cluster.
     pub palette_only_finds: bool,
-    /// The produce panel was just opened; its first field gets the keyboard focus when it is drawn.
-    pub focus_produce: bool,
     /// Set by the keys that move the log lanes, or the selection in Flow sideways, for this frame.
     pub lane_move: Option<LaneMove>,
     /// Set by the arrow keys: the visible list moves its selection by this many rows in this frame.
@@ -180,7 +140,11 @@ impl UiState {
     /// The initial state of a window with these preferences.
     pub fn new(preferences: UiPreferences) -> UiState {
         UiState {
-            view: preferences.view,
+            location: WindowLocation {
+                view: preferences.view,
+                topic_tab: preferences.topic_tab,
+                ..WindowLocation::default()
+            },
             preferences,
             ..UiState::default()
         }
@@ -204,26 +168,16 @@ impl UiState {
 
     /// Picks up awaited results from the snapshot. Call once per frame, before drawing.
     pub fn observe(&mut self, now: Time, snapshot: &ClusterSnapshot) {
-        let undo = self.undo.take().filter(|undo| now < undo.expires_at);
-        self.undo = reassignment::observe_tracked(&mut self.reassignments, now, snapshot).or(undo);
-        self.undo = self.reset.observe(now, snapshot).or(self.undo.take());
-        self.undo = self
-            .undo
-            .take()
-            .filter(|undo| undo.is_still_valid(snapshot));
-        let sent = [
-            &mut self.produce_sent,
-            &mut self.consume_sent,
-            &mut self.dialog_sent,
-        ];
-        for sent in sent.into_iter().flatten() {
+        self.undo
+            .take_if(|undo| now >= undo.expires_at || !undo.is_still_valid(snapshot));
+        for sent in [&mut self.produce_sent, &mut self.dialog_sent]
+            .into_iter()
+            .flatten()
+        {
             sent.observe(snapshot);
         }
-        self.observe_scene_command(now, snapshot);
-        self.schemas.observe(snapshot);
-        self.copies.observe(&self.clusters, snapshot);
-        let has_transfer = |id: &u64| snapshot.transfers.iter().any(|one| one.id == *id);
-        self.dismissed_transfers.retain(has_transfer);
+        self.subjects.observe(snapshot);
+
         if let Some(topic) = &self.topic_to_open
             && snapshot.topic(topic).is_some()
         {
@@ -242,18 +196,18 @@ impl UiState {
     /// Whether something visible shows how long a transaction has been open.
     pub fn shows_transactions(&self) -> bool {
         let in_topic = matches!(self.tab(), Some(TopicTab::Log | TopicTab::Transactions));
-        match self.view {
+        match self.location.view {
             _ if self.form_panel == Some(FormPanel::Produce) => true,
-            _ if self.selection.is_transaction() => true,
-            _ if matches!(self.selection, SelectedItem::Producer(_)) => true,
+            _ if self.location.selection.is_transaction() => true,
+            _ if matches!(self.location.selection, SelectedItem::Producer(_)) => true,
             ViewKey::Topics => in_topic,
-            ViewKey::Clients => self.clients_tab == ClientsTab::Transactions,
+            ViewKey::Clients => self.location.clients_tab == ClientsTab::Transactions,
             _ => false,
         }
     }
 
     /// Opens a form panel and directs the following keys to it, wherever the last click was.
-    fn show_form(&mut self, panel: FormPanel) {
+    pub fn show_form(&mut self, panel: FormPanel) {
         self.form_panel = Some(panel);
         self.preferences.inspector_open = true;
         self.shortcut_scope = ShortcutScope::Form;
@@ -267,22 +221,25 @@ impl UiState {
     pub fn topic_options(&self, topic: &str) -> TopicViewOptions {
         let saved = self.preferences.topics.get(topic).cloned();
         TopicViewOptions {
-            tab: self.preferences.topic_tab,
+            tab: self.location.topic_tab,
             ..saved.unwrap_or_default()
         }
     }
 
     /// The tab of the open topic; `None` while no topic is open. A search of all topics counts as a Records tab.
     pub fn tab(&self) -> Option<TopicTab> {
-        if self.record_browser.shows_all_topics {
+        if self.location.shows_all_topics {
             return Some(TopicTab::Records);
         }
-        self.open_topic.as_ref().map(|_| self.preferences.topic_tab)
+        self.location
+            .open_topic
+            .as_ref()
+            .map(|_| self.location.topic_tab)
     }
 
     /// Saves the view options of `topic`, evicting another topic's if there are too many.
     pub fn set_topic_options(&mut self, topic: &str, mut choices: TopicViewOptions) {
-        self.preferences.topic_tab = std::mem::take(&mut choices.tab);
+        self.set_topic_tab(std::mem::take(&mut choices.tab));
         let kept = &mut self.preferences.topics;
         if choices == TopicViewOptions::default() {
             kept.remove(topic);
@@ -342,15 +299,18 @@ mod tests {
         assert_eq!(state.dialog, None);
         state.navigate_up();
         assert_eq!(
-            state.selection,
+            state.location.selection,
             SelectedItem::Partition("orders".into(), PartitionIndex(1))
         );
         state.navigate_up();
-        assert_eq!(state.selection, SelectedItem::Topic("orders".into()));
-        assert_eq!(state.open_topic.as_deref(), Some("orders"));
+        assert_eq!(
+            state.location.selection,
+            SelectedItem::Topic("orders".into())
+        );
+        assert_eq!(state.location.open_topic.as_deref(), Some("orders"));
         state.navigate_up();
-        assert_eq!(state.selection, SelectedItem::Nothing);
-        assert_eq!(state.open_topic, None);
+        assert_eq!(state.location.selection, SelectedItem::Nothing);
+        assert_eq!(state.location.open_topic, None);
         state.navigate_up();
     }
 
@@ -359,7 +319,7 @@ mod tests {
         let mut state = UiState::default();
         state.go_to(ViewKey::Groups);
         state.go_to(ViewKey::Start);
-        assert_eq!(state.view, ViewKey::Start);
+        assert_eq!(state.location.view, ViewKey::Start);
         assert_eq!(UiState::new(state.preferences).view, ViewKey::Groups);
     }
 
@@ -367,14 +327,14 @@ mod tests {
     fn escape_selects_the_broker_before_closing_its_page() {
         let mut state = UiState::default();
         state.open_broker(BrokerId(2));
-        assert_eq!(state.view, ViewKey::Cluster);
+        assert_eq!(state.location.view, ViewKey::Cluster);
         state.select(SelectedItem::Partition("orders".into(), PartitionIndex(1)));
         state.navigate_up();
-        assert_eq!(state.selection, SelectedItem::Broker(BrokerId(2)));
-        assert_eq!(state.open_broker, Some(BrokerId(2)));
+        assert_eq!(state.location.selection, SelectedItem::Broker(BrokerId(2)));
+        assert_eq!(state.location.open_broker, Some(BrokerId(2)));
         state.navigate_up();
-        assert_eq!(state.open_broker, None);
-        assert_eq!(state.selection, SelectedItem::Broker(BrokerId(2)));
+        assert_eq!(state.location.open_broker, None);
+        assert_eq!(state.location.selection, SelectedItem::Broker(BrokerId(2)));
     }
 
     #[test]
@@ -383,9 +343,12 @@ mod tests {
         let record = SelectedItem::Record("orders".into(), PartitionIndex(1), Offset(9));
         state.select(record.clone());
         state.open_topic("orders");
-        assert_eq!(state.selection, record);
+        assert_eq!(state.location.selection, record);
         state.open_topic("clicks");
-        assert_eq!(state.selection, SelectedItem::Topic("clicks".into()));
+        assert_eq!(
+            state.location.selection,
+            SelectedItem::Topic("clicks".into())
+        );
     }
 
     #[test]

@@ -1,19 +1,80 @@
 //! The ways from one place in the window to another.
 
+use crate::context::state::location::WindowLocation;
+use klar_model::RequestSelection;
+use klar_model::TrafficFilter;
+use klar_model::ProduceOne;
+use klar_model::RecordSubjects;
 use klar_base::ids::BrokerId;
 use klar_model::{ClusterEvent, ClusterSnapshot, EventKind};
 
 use super::location::VersionSelection;
-use super::tabs::{SecurityTab, TrafficTab};
-use super::{ClientsTab, SelectedItem, TopicTab, UiState, ViewKey};
+use super::{ClientsTab, SecurityTab, SelectedItem, TopicTab, TrafficTab, UiState, ViewKey};
+
+/// The most targets that can wait for the shell, which opens them at least once per frame.
+const MAX_WAITING_TARGETS: usize = 16;
+
+/// A place that another feature must prepare before it is shown, such as a prefilled form.
+#[derive(Debug, Clone)]
+pub enum NavigationTarget {
+    /// The produce panel, on the topic that is open or selected.
+    Produce,
+    ProduceInto(String),
+    /// The produce panel, set to a stream of records in transactions.
+    ProduceInTransactions(Option<String>),
+    /// The produce panel, filled with a record and the subjects that encode it.
+    ResendRecord(Box<(ProduceOne, RecordSubjects)>),
+    /// The consume panel, on the topic or group that is open or selected.
+    Consume,
+    ConsumeFrom(String),
+    /// The consume panel, for one more member of this group.
+    AddMember(String),
+    ResetOffsets(String),
+    ResetOffsetsToStart(String),
+    /// This topic's Records tab, without a filter.
+    FreshRecords(String),
+    /// A new search for the followed key, when Flow is next shown.
+    FreshPathSearch,
+    Request(RequestSelection),
+    Requests(Box<TrafficFilter>),
+    /// Presenter mode, or the ordinary window if that mode is on.
+    PresenterMode,
+}
 
 impl UiState {
+    /// Asks the shell to open a part of another feature.
+    pub fn navigate(&mut self, target: NavigationTarget) {
+        if self.navigation_targets.len() < MAX_WAITING_TARGETS {
+            self.navigation_targets.push(target);
+        }
+    }
+
+    pub fn take_navigation_targets(&mut self) -> Vec<NavigationTarget> {
+        std::mem::take(&mut self.navigation_targets)
+    }
+
+    /// Returns to a stored location.
+    pub fn restore(&mut self, location: WindowLocation) {
+        let (view, tab) = (location.view, location.topic_tab);
+        self.location = location;
+
+        self.close_panels();
+        self.go_to(view);
+        self.set_topic_tab(tab);
+    }
+
+    /// Chooses the tab on which every topic opens.
+    pub(super) fn set_topic_tab(&mut self, tab: TopicTab) {
+        self.location.topic_tab = tab;
+        self.preferences.topic_tab = tab;
+    }
+
     /// Shows a view.
     pub fn go_to(&mut self, view: ViewKey) {
-        self.view = view;
+        self.location.view = view;
         if view != ViewKey::Traffic && self.selected_request().is_some() {
             // Its details exist only while the traffic is watched, which makes the brokers trace at full rate.
-            self.selection = SelectedItem::Nothing;
+            self.location.selection = SelectedItem::Nothing;
         }
         if view != ViewKey::Start {
             self.preferences.view = view;
@@ -23,14 +84,14 @@ impl UiState {
     /// Selects something without leaving the view. An open form panel closes, keeping its input, so that the inspector
     /// shows the selection.
     pub fn select(&mut self, selection: SelectedItem) {
-        self.selection = selection;
+        self.location.selection = selection;
         self.close_panels();
     }
 
     /// Switches from the Start view to the Cluster view, after the user has put something into the cluster.
     pub fn leave_start(&mut self) {
-        if self.view == ViewKey::Start {
-            self.open_broker = None;
+        if self.location.view == ViewKey::Start {
+            self.location.open_broker = None;
             self.go_to(ViewKey::Cluster);
         }
     }
@@ -39,25 +100,25 @@ impl UiState {
     pub fn open_topic(&mut self, topic: &str) {
         self.go_to(ViewKey::Topics);
         self.topic_to_open = None;
-        self.record_browser.shows_all_topics = false;
-        self.open_topic = Some(topic.to_owned());
-        if self.selection.topic() != Some(topic) {
-            self.selection = SelectedItem::Topic(topic.to_owned());
+        self.location.shows_all_topics = false;
+        self.location.open_topic = Some(topic.to_owned());
+        if self.location.selection.topic() != Some(topic) {
+            self.location.selection = SelectedItem::Topic(topic.to_owned());
         }
     }
 
     /// Opens a broker's page and selects the broker.
     pub fn open_broker(&mut self, broker: BrokerId) {
         self.go_to(ViewKey::Cluster);
-        self.open_broker = Some(broker);
+        self.location.open_broker = Some(broker);
         self.select(SelectedItem::Broker(broker));
     }
 
     /// Opens a group's page and selects the group, or keeps what is selected inside it.
     pub fn open_group(&mut self, group: &str) {
         self.go_to(ViewKey::Groups);
-        self.open_group = Some(group.to_owned());
-        if self.selection.group() != Some(group) {
+        self.location.open_group = Some(group.to_owned());
+        if self.location.selection.group() != Some(group) {
             self.select(SelectedItem::Group(group.to_owned()));
         }
     }
@@ -65,15 +126,15 @@ impl UiState {
     /// Shows the transactions of the whole cluster.
     pub fn open_transactions(&mut self) {
         self.go_to(ViewKey::Clients);
-        self.clients_tab = ClientsTab::Transactions;
+        self.location.clients_tab = ClientsTab::Transactions;
     }
 
     /// Opens a tab of a topic's page and keeps what is selected, wherever that is.
     pub fn open_tab(&mut self, topic: &str, tab: TopicTab) {
         self.go_to(ViewKey::Topics);
-        let selection = self.selection.clone();
+        let selection = self.location.selection.clone();
         self.open_topic(topic);
-        self.selection = selection;
+        self.location.selection = selection;
         let mut choices = self.topic_options(topic);
         choices.tab = tab;
         self.set_topic_options(topic, choices);
@@ -82,20 +143,20 @@ impl UiState {
     /// Goes up from a selection on a broker's page to the broker, and from there to the diagram, where it stays
     /// selected.
     fn leave_broker(&mut self, broker: BrokerId) {
-        if self.selection == SelectedItem::Broker(broker) {
-            self.open_broker = None
+        if self.location.selection == SelectedItem::Broker(broker) {
+            self.location.open_broker = None
         } else {
-            self.selection = SelectedItem::Broker(broker)
+            self.location.selection = SelectedItem::Broker(broker)
         }
     }
 
     /// Goes up from a selection on a group's page to the group, and from there to the list, where it stays selected.
     fn leave_group(&mut self, group: String) {
         let group_selection = SelectedItem::Group(group);
-        if self.selection == group_selection {
-            self.open_group = None
+        if self.location.selection == group_selection {
+            self.location.open_group = None
         } else {
-            self.selection = group_selection
+            self.location.selection = group_selection
         }
     }
 }
@@ -110,16 +171,15 @@ impl UiState {
     /// Handles `Esc` in the Flow view: clears the selection, else stops following, else shows the whole graph. Returns
     /// false if it is for something else.
     pub fn go_up_in_flow(&mut self) -> bool {
-        if self.view != ViewKey::Flow || self.dialog.is_some() || self.form_panel.is_some() {
+        if self.location.view != ViewKey::Flow || self.dialog.is_some() || self.form_panel.is_some()
+        {
             return false;
         }
-        std::mem::take(&mut self.selection) != SelectedItem::Nothing
+        std::mem::take(&mut self.location.selection) != SelectedItem::Nothing
             || self.stop_following()
-            || self.flow.focus.take().is_some()
+            || self.location.flow_focus.take().is_some()
     }
-}
 
-impl UiState {
     /// Handles `Esc`: stops following a key, else closes the dialog or form panel, else ends presenter mode, else goes
     /// up one level.
     pub fn navigate_up(&mut self) {
@@ -132,66 +192,67 @@ impl UiState {
         if std::mem::take(&mut self.presenter.is_on) {
             return;
         }
-        if self.view == ViewKey::Schemas && self.schemas.go_up() {
+        if self.location.view == ViewKey::Schemas && self.location.go_up_in_schemas() {
             return;
         }
-        if self.view == ViewKey::Topics && std::mem::take(&mut self.record_browser.shows_all_topics)
+        if self.location.view == ViewKey::Topics
+            && std::mem::take(&mut self.location.shows_all_topics)
         {
             return;
         }
-        if let Some(broker) = self.open_broker.filter(|_| self.view == ViewKey::Cluster) {
+        if let Some(broker) = self
+            .location
+            .open_broker
+            .filter(|_| self.location.view == ViewKey::Cluster)
+        {
             self.leave_broker(broker);
             return;
         }
-        if let Some(group) = self.open_group.clone()
-            && self.view == ViewKey::Groups
+        if let Some(group) = self.location.open_group.clone()
+            && self.location.view == ViewKey::Groups
         {
             self.leave_group(group);
             return;
         }
-        if let Some(topic) = &self.open_topic
-            && self.view == ViewKey::Topics
-            && self.selection.is_transaction()
+        if let Some(topic) = &self.location.open_topic
+            && self.location.view == ViewKey::Topics
+            && self.location.selection.is_transaction()
         {
-            self.selection = SelectedItem::Topic(topic.clone());
+            self.location.selection = SelectedItem::Topic(topic.clone());
             return;
         }
-        match self.selection.parent() {
-            SelectedItem::Nothing if self.open_topic.is_some() && self.view == ViewKey::Topics => {
-                self.open_topic = None;
-                self.selection = SelectedItem::Nothing;
+        match self.location.selection.parent() {
+            SelectedItem::Nothing
+                if self.location.open_topic.is_some() && self.location.view == ViewKey::Topics =>
+            {
+                self.location.open_topic = None;
+                self.location.selection = SelectedItem::Nothing;
             }
-            above => self.selection = above,
+            above => self.location.selection = above,
         }
     }
-}
 
-impl UiState {
     /// Opens a topic on its Log tab, whichever tab was last used.
     pub fn open_log(&mut self, topic: &str) {
         self.open_topic(topic);
-        self.preferences.topic_tab = TopicTab::Log;
+        self.set_topic_tab(TopicTab::Log);
     }
-}
 
-impl UiState {
     /// Opens a subject's page in the Schemas view at this version; `None` is the latest.
     pub fn open_subject(&mut self, subject: &str, version: Option<i32>) {
         self.go_to(ViewKey::Schemas);
-        self.schemas.open_subject = Some(subject.to_owned());
-        self.schemas.shows_editor = false;
-        self.schemas.versions = VersionSelection {
+        self.location.open_subject = Some(subject.to_owned());
+        self.location.shows_schema_editor = false;
+        self.location.subject_versions = VersionSelection {
             shown: version,
             compared: None,
         };
     }
-}
 
-impl UiState {
     pub fn open_security(&mut self, tab: SecurityTab) {
         self.go_to(ViewKey::Security);
-        if self.security.tab.replace(tab) != Some(tab) {
-            self.security.selected = None;
+        if self.location.security_tab.replace(tab) != Some(tab) {
+            self.location.security_row = None;
         }
     }
 
@@ -202,17 +263,13 @@ impl UiState {
             self.open_security(SecurityTab::Denials);
         }
     }
-}
 
-impl UiState {
     /// Shows a tab of the Traffic view, with its filter as it is.
     pub fn open_traffic_tab(&mut self, tab: TrafficTab) {
         self.go_to(ViewKey::Traffic);
-        self.traffic.tab = tab;
+        self.location.traffic_tab = tab;
     }
-}
 
-impl UiState {
     pub fn open_injections(&mut self) {
         self.open_traffic_tab(TrafficTab::Injections);
     }

@@ -10,8 +10,7 @@ use klar_widgets::lane::viewport::LaneAlignment;
 use klar_widgets::theme::size;
 use serde::{Deserialize, Serialize};
 
-use crate::features::lessons::leftovers::LessonLeftovers;
-use crate::features::lessons::progress::SavedAnswer;
+use super::saved_lessons::{LessonLeftovers, SavedAnswer};
 
 /// Identifies a view.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default, Serialize, Deserialize)]

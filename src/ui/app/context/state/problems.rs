@@ -89,7 +89,7 @@ impl ProblemListState {
 impl UiState {
     /// The one place that decides whether problems are shown: in the top bar, in the list and on nodes.
     pub fn shows_problems(&self) -> bool {
-        !self.shows_stage() && !self.hides_diagnosis()
+        !self.shows_stage() && !self.lesson.hides_diagnosis
     }
 
     /// The problems that have not been dismissed; none while problems are not shown.

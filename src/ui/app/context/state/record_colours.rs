@@ -31,7 +31,7 @@ impl UiState {
     }
 
     pub fn can_choose_colours(&self) -> bool {
-        self.playback.is_none() && self.lessons.active().is_none()
+        self.playback.is_none() && !self.lesson.is_running
     }
 
     /// Colours a topic's records by an attribute, or by their keys.
@@ -55,9 +55,10 @@ impl UiState {
 
     /// Gives colours to the keys and values in view. A search outlives its tab, but counts only while that is shown.
     pub fn observe_colours(&mut self, snapshot: &Arc<ClusterSnapshot>, flow: Option<&FlowGraph>) {
-        let shows_search = self.view == ViewKey::Topics && self.tab() == Some(TopicTab::Records);
+        let shows_search =
+            self.location.view == ViewKey::Topics && self.tab() == Some(TopicTab::Records);
         self.observe_values(snapshot, shows_search, flow);
-        let is_lesson = self.lessons.active().is_some();
+        let is_lesson = self.lesson.is_running;
         self.key_palette.set_colours_unique_keys(is_lesson);
         if shows_search {
             self.key_palette.observe(snapshot);

@@ -9,11 +9,13 @@ use klar_query::any_group::AnyGroup;
 use klar_query::consumers::AnyConsumer;
 use klar_query::flow_nodes::{FlowNodeId, GraphIndex};
 use klar_query::glossary::ExampleContext;
+use serde::{Deserialize, Serialize};
 
 use super::{UiState, ViewKey};
 
 /// The one selected item.
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
 pub enum SelectedItem {
     #[default]
     Nothing,
@@ -269,30 +271,32 @@ impl UiState {
     ///
     /// Links use [`UiState::go_to`] instead, because they lead to something about the selection.
     pub fn switch_view(&mut self, view: ViewKey) {
-        let is_other = view != self.view;
+        let is_other = view != self.location.view;
         self.go_to(view);
         if !is_other {
             return;
         }
-        while self.selection != SelectedItem::Nothing && !self.selection.is_shown_in(view) {
-            self.selection = self.selection.parent();
+        while self.location.selection != SelectedItem::Nothing
+            && !self.location.selection.is_shown_in(view)
+        {
+            self.location.selection = self.location.selection.parent();
         }
         let (page, selected, item): (_, _, fn(String) -> SelectedItem) = match view {
             ViewKey::Topics => (
-                &mut self.open_topic,
-                self.selection.topic(),
+                &mut self.location.open_topic,
+                self.location.selection.topic(),
                 SelectedItem::Topic,
             ),
             ViewKey::Groups => (
-                &mut self.open_group,
-                self.selection.group(),
+                &mut self.location.open_group,
+                self.location.selection.group(),
                 SelectedItem::Group,
             ),
             _ => return,
         };
         match (page, selected) {
             (Some(open), Some(selected)) => selected.clone_into(open),
-            (Some(open), None) => self.selection = item(open.clone()),
+            (Some(open), None) => self.location.selection = item(open.clone()),
             (None, _) => {}
         }
     }
@@ -329,7 +333,7 @@ impl SelectedItem {
 
 impl UiState {
     pub fn selected_request(&self) -> Option<&RequestSelection> {
-        match &self.selection {
+        match &self.location.selection {
             SelectedItem::Request(request) => Some(request),
             _ => None,
         }
@@ -337,7 +341,8 @@ impl UiState {
 }
 
 /// A row of the ACLs, users or quotas.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
 pub enum SecurityItem {
     Acl(AclBinding),
     User(String),

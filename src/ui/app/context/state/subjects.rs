@@ -5,9 +5,7 @@ use std::sync::{Arc, Weak};
 
 use klar_model::{BrowseSnapshot, ClusterSnapshot, DecodedRecord, RecordPart};
 
-use super::location::VersionSelection;
 use crate::context::sent_command::SentCommand;
-use crate::features::schemas::draft::SchemaDraft;
 
 /// The most subjects whose topics are remembered, and the most topics of each.
 const MAX_SEEN_SUBJECTS: usize = 1_000;
@@ -15,13 +13,7 @@ const MAX_SEEN_SUBJECTS: usize = 1_000;
 const MAX_SEEN_TOPICS: usize = 32;
 
 #[derive(Debug, Clone, Default)]
-pub struct SchemasState {
-    /// The subject whose page is open in the Schemas view; `None` is the list.
-    pub open_subject: Option<String>,
-    pub versions: VersionSelection,
-    /// What is typed in the editor; kept while the editor is hidden.
-    pub draft: Option<SchemaDraft>,
-    pub shows_editor: bool,
+pub struct SubjectTracker {
     /// The requests for remote subjects whose versions have not arrived.
     pub loads: BTreeMap<String, SentCommand>,
     /// The topics in which decoded records had a subject, by subject.
@@ -30,7 +22,7 @@ pub struct SchemasState {
     scanned: Weak<BrowseSnapshot>,
 }
 
-impl SchemasState {
+impl SubjectTracker {
     /// Picks up awaited results, and the subjects of decoded records. Call once per frame.
     pub fn observe(&mut self, snapshot: &ClusterSnapshot) {
         let Some(registry) = &snapshot.registry else {
@@ -41,9 +33,7 @@ impl SchemasState {
             let is_empty = registry.subject(name).map(|one| one.versions.is_empty());
             is_empty == Some(true) && !sent.is_missed(snapshot)
         });
-        if let Some(sent) = self.draft.as_mut().and_then(|draft| draft.sent.as_mut()) {
-            sent.observe(snapshot);
-        }
+
         if let Some(focused) = &snapshot.record_fields {
             self.note_subjects(&focused.topic, &focused.record);
         }
@@ -98,14 +88,5 @@ impl SchemasState {
         let all = named.iter().cloned().chain(others);
         all.filter(|name| registry.subject(name).is_some())
             .collect()
-    }
-
-    pub fn shows_list(&self) -> bool {
-        self.open_subject.is_none() && !self.shows_editor
-    }
-
-    /// Hides the editor, or else returns from a subject to the list. Returns false if the list is already shown.
-    pub fn go_up(&mut self) -> bool {
-        std::mem::take(&mut self.shows_editor) || self.open_subject.take().is_some()
     }
 }

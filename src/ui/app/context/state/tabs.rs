@@ -1,7 +1,10 @@
-//! The tabs of the pages whose choice is not saved.
+//! The tabs of the pages. A topic's tab is also a preference, and is defined there.
+
+use serde::{Deserialize, Serialize};
 
 /// The tabs of a broker.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
 pub enum BrokerTab {
     #[default]
     Replicas,
@@ -11,7 +14,8 @@ pub enum BrokerTab {
 }
 
 /// The tabs of a remote cluster's Cluster view.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
 pub enum ClusterTab {
     Map,
     Brokers,
@@ -21,7 +25,8 @@ pub enum ClusterTab {
 }
 
 /// The tabs of the clients.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
 pub enum ClientsTab {
     #[default]
     Applications,
@@ -31,7 +36,8 @@ pub enum ClientsTab {
 }
 
 /// The tabs of a group.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
 pub enum GroupTab {
     #[default]
     Assignment,
@@ -39,7 +45,8 @@ pub enum GroupTab {
     Rebalances,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
 pub enum SecurityTab {
     Denials,
     Acls,
@@ -48,7 +55,8 @@ pub enum SecurityTab {
     Listeners,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
 pub enum TrafficTab {
     #[default]
     Requests,
@@ -63,7 +71,8 @@ impl TrafficTab {
     }
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
 pub enum ShareGroupTab {
     #[default]
     Records,

@@ -1,11 +1,21 @@
 //! The filter of the Traffic view, as it was typed and as it is applied.
 
+use serde::Deserialize;
+use serde::Serialize;
 use klar_model::{Failure, TrafficFilter};
 use klar_traffic::{filter_text, parse_filter};
 
-use crate::features::traffic::state::TrafficViewState;
 
-impl TrafficViewState {
+#[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct TrafficFilterInput {
+    filter_text: String,
+    /// The last filter that was valid. It stays in effect while the text has an error.
+    filter: TrafficFilter,
+    filter_error: Option<Failure>,
+}
+
+impl TrafficFilterInput {
     pub fn filter(&self) -> &TrafficFilter {
         &self.filter
     }

@@ -4,13 +4,13 @@
 use std::sync::Arc;
 
 use egui::{
-    Align, CornerRadius, Frame, Label, Layout, Margin, RichText, Role, ScrollArea, Ui, WidgetInfo,
+    Align, Label, Layout, RichText, Role, ScrollArea, Ui, WidgetInfo,
 };
 use klar_model::{ClientLocation, ClusterSnapshot, ListenerSnapshot, Route};
 use klar_query::security::{is_bootstrap_listener, open_without_login};
 use klar_query::snippets::{DEFAULT_TOPIC, SNIPPETS};
 use klar_widgets as widgets;
-use klar_widgets::theme::{self, ColorTheme, radius, space};
+use klar_widgets::theme::{self, ColorTheme, space};
 
 use crate::components::registry_address::copy_address;
 use crate::components::sample_program::{draw_code, draw_install_hint, snippet_index};
@@ -45,7 +45,12 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
     let snippet = &SNIPPETS[chosen];
     ui.add_space(space::XS);
     draw_install_hint(ui, snippet.name);
-    let topic = view.state.selection.topic().unwrap_or(DEFAULT_TOPIC);
+    let topic = view
+        .state
+        .location
+        .selection
+        .topic()
+        .unwrap_or(DEFAULT_TOPIC);
     let listener = chosen_listener(view);
     let bootstrap = listener.and_then(|listener| bootstrap_of(view.snapshot, listener));
     let bootstrap = bootstrap.unwrap_or_else(|| view.snapshot.bootstrap.clone());
@@ -71,7 +76,7 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
 fn chosen_listener<'a>(view: &ViewContext<'a>) -> Option<&'a ListenerSnapshot> {
     let snapshot = view.snapshot;
     let all = || snapshot.listeners.iter();
-    let chosen = all().find(|one| Some(&one.name) == view.state.connect_listener.as_ref());
+    let chosen = all().find(|one| Some(&one.name) == view.state.location.connect_listener.as_ref());
     chosen
         .or_else(|| all().find(|one| one.security.client_files.is_some()))
         .or_else(|| all().find(|one| is_bootstrap_listener(snapshot, one)))
@@ -105,7 +110,7 @@ fn draw_listener_choice(ui: &mut Ui, view: &mut ViewContext<'_>) {
             |ui| {
                 for ListenerSnapshot { name, .. } in listeners {
                     if ui.selectable_label(*name == chosen.name, name).clicked() {
-                        view.state.connect_listener = Some(name.clone());
+                        view.state.location.connect_listener = Some(name.clone());
                     }
                 }
             },

@@ -4,19 +4,17 @@ mod applications;
 mod doctor;
 mod share_consumers;
 
-use std::collections::{BTreeMap, BTreeSet};
 
 use egui::Ui;
 use klar_diagnosis::flow::FlowApplication;
 use klar_model::{
-    ClusterSnapshot, ConnectionSnapshot, ConsumerSnapshot, ConsumerState, ProducerSnapshot,
+    ConnectionSnapshot, ConsumerSnapshot, ConsumerState, ProducerSnapshot,
 };
-use klar_query::any_group::AnyGroup;
 use klar_query::empty_state::no_filter_match;
 use klar_query::replicas::is_inter_broker;
 use klar_query::{consumers, format};
-use klar_widgets::theme::{ColorTheme, size, space};
-use klar_widgets::{self as widgets, DataTable, ListNavigation, TableCell, TableColumn};
+use klar_widgets::theme::{ColorTheme, space};
+use klar_widgets::{self as widgets, DataTable, TableCell, TableColumn};
 
 use crate::components::connection_table::{
     CLIENT_ID_WIDTH, draw_connections, groups_by_client_id, matches_filter,
@@ -24,7 +22,6 @@ use crate::components::connection_table::{
 use crate::context::ViewContext;
 use crate::context::main_view::MainView;
 use crate::context::state::{ClientsTab, DialogKind, SelectedItem, ViewKey};
-use crate::features::transactions;
 
 const PRODUCER_COLUMNS: &[TableColumn] = &[
     TableColumn::text("klar's producers").at_least(CLIENT_ID_WIDTH),
@@ -44,11 +41,25 @@ const CONSUMER_COLUMNS: &[TableColumn] = &[
     TableColumn::number("lag", 64.0),
 ];
 
-/// The Clients view. Its only state is the filter text, and what is unfolded.
-#[derive(Default)]
+/// The tab that the transactions feature adds to the view.
+pub struct AddedTransactionsTab {
+    /// Draws the transactions that match a filter. Returns true if the user asks to clear it.
+    pub draw: fn(&mut Ui, &mut ViewContext<'_>, &str) -> bool,
+    pub hanging_count: fn(&ViewContext<'_>) -> usize,
+}
+
 pub struct ClientsView {
-    filter: String,
     applications: applications::ApplicationTable,
+    transactions: AddedTransactionsTab,
+}
+
+impl ClientsView {
+    pub fn new(transactions: AddedTransactionsTab) -> ClientsView {
+        ClientsView {
+            applications: applications::ApplicationTable::default(),
+            transactions,
+        }
+    }
 }
 
 impl MainView for ClientsView {
@@ -79,33 +90,38 @@ impl MainView for ClientsView {
         ui.horizontal(|ui| {
             widgets::title(ui, "Clients");
             ui.add_space(space::S);
-            let field =
-                widgets::search_field(ui, &mut self.filter, "Filter by client or group", 240.0);
+            let field = widgets::search_field(
+                ui,
+                &mut view.state.location.filters.clients,
+                "Filter by client or group",
+                240.0,
+            );
             if std::mem::take(&mut view.state.focus_filter) {
                 field.request_focus();
             }
         });
         ui.add_space(space::XS);
-        let wanted = self.filter.to_lowercase();
-        draw_tabs(ui, view);
+        let filter = view.state.location.filters.clients.clone();
+        let wanted = filter.to_lowercase();
+        draw_tabs(ui, view, (self.transactions.hanging_count)(view));
         ui.add_space(space::S);
-        if view.state.clients_tab == ClientsTab::Applications {
+        if view.state.location.clients_tab == ClientsTab::Applications {
             if !self.applications.draw(ui, view, wanted.trim())
-                && draw_no_applications(ui, view, &self.filter)
+                && draw_no_applications(ui, view, &filter)
             {
-                self.filter.clear();
+                view.state.location.filters.clients.clear();
             }
             return;
         }
-        if view.state.clients_tab == ClientsTab::Doctor {
+        if view.state.location.clients_tab == ClientsTab::Doctor {
             if doctor::draw(ui, view, wanted.trim()) {
-                self.filter.clear();
+                view.state.location.filters.clients.clear();
             }
             return;
         }
-        if view.state.clients_tab == ClientsTab::Transactions {
-            if transactions::cluster_tab::draw(ui, view, wanted.trim()) {
-                self.filter.clear();
+        if view.state.location.clients_tab == ClientsTab::Transactions {
+            if (self.transactions.draw)(ui, view, wanted.trim()) {
+                view.state.location.filters.clients.clear();
             }
             return;
         }
@@ -138,8 +154,8 @@ impl MainView for ClientsView {
         // Keep the connections of each client together.
         shown.sort_by_key(|connection| (&connection.client_id, connection.broker, connection.id));
         if shown.is_empty() {
-            if draw_empty_state(ui, view, &self.filter) {
-                self.filter.clear();
+            if draw_empty_state(ui, view, &filter) {
+                view.state.location.filters.clients.clear();
             }
             return;
         }
@@ -147,12 +163,12 @@ impl MainView for ClientsView {
     }
 }
 
-fn draw_tabs(ui: &mut Ui, view: &mut ViewContext<'_>) {
+fn draw_tabs(ui: &mut Ui, view: &mut ViewContext<'_>, hanging_count: usize) {
     let doctor = match doctor::problem_count(view) {
         0 => "Connection doctor".to_owned(),
         troubled => format!("Connection doctor {troubled}"),
     };
-    let transactions = match transactions::cluster_tab::hanging_count(view) {
+    let transactions = match hanging_count {
         0 => "Transactions".to_owned(),
         hanging => format!("Transactions {hanging}"),
     };
@@ -168,10 +184,13 @@ fn draw_tabs(ui: &mut Ui, view: &mut ViewContext<'_>) {
     } else {
         &all[1..3]
     };
-    if !all.iter().any(|(tab, _)| *tab == view.state.clients_tab) {
-        view.state.clients_tab = ClientsTab::Connections;
+    if !all
+        .iter()
+        .any(|(tab, _)| *tab == view.state.location.clients_tab)
+    {
+        view.state.location.clients_tab = ClientsTab::Connections;
     }
-    widgets::tabs(ui, &mut view.state.clients_tab, all);
+    widgets::tabs(ui, &mut view.state.location.clients_tab, all);
 }
 
 /// Draws the empty state of the table. Returns true if the filter should be cleared.
@@ -253,7 +272,7 @@ fn draw_own_consumers(ui: &mut Ui, view: &mut ViewContext<'_>) {
 }
 
 fn consumer_row(ui: &mut Ui, view: &mut ViewContext<'_>, consumer: &ConsumerSnapshot) {
-    let selected = view.state.selection == SelectedItem::Consumer(consumer.id);
+    let selected = view.state.location.selection == SelectedItem::Consumer(consumer.id);
     let rate = match consumer.state {
         ConsumerState::Running => format::rate(view.consumer_rate(consumer)),
         state => consumers::state_label(state).to_owned(),
@@ -287,7 +306,7 @@ fn consumer_row(ui: &mut Ui, view: &mut ViewContext<'_>, consumer: &ConsumerSnap
 
 fn producer_row(ui: &mut Ui, view: &mut ViewContext<'_>, producer: &ProducerSnapshot) {
     let theme = ColorTheme::of(ui);
-    let selected = view.state.selection == SelectedItem::Producer(producer.id);
+    let selected = view.state.location.selection == SelectedItem::Producer(producer.id);
     let rate = if producer.running {
         format::rate(producer.plan.rate)
     } else {

@@ -17,7 +17,7 @@ macro_rules! tab {
             group: "Cluster",
             shortcut: None,
             is_enabled: |view| has_tab(view, $tab),
-            run: |view| view.state.broker_tab = $tab,
+            run: |view| view.state.location.broker_tab = $tab,
         }
     };
 }
@@ -28,13 +28,13 @@ pub const ACTIONS: &[UiAction] = &[
         group: "Cluster",
         shortcut: Some(KeyShortcut::plain(Key::Enter)),
         is_enabled: |view| {
-            let selected = matches!(view.state.selection, SelectedItem::Broker(_));
+            let selected = matches!(view.state.location.selection, SelectedItem::Broker(_));
             // A focused widget, above all a Kill button, handles Enter itself.
             let free = view.ctx.memory(|memory| memory.focused().is_none());
             shows_broker_diagram(view) && selected && free
         },
         run: |view| {
-            if let SelectedItem::Broker(id) = view.state.selection {
+            if let SelectedItem::Broker(id) = view.state.location.selection {
                 view.state.open_broker(id);
             }
         },
@@ -89,14 +89,14 @@ pub const ACTIONS: &[UiAction] = &[
         name: "Log directories tab",
         group: "Cluster",
         shortcut: None,
-        is_enabled: |view| !view.profile().knows_logs && view.state.open_broker.is_some(),
-        run: |view| view.state.broker_tab = BrokerTab::Files,
+        is_enabled: |view| !view.profile().knows_logs && view.state.location.open_broker.is_some(),
+        run: |view| view.state.location.broker_tab = BrokerTab::Files,
     },
 ];
 
 /// Whether a fault card is visible.
 fn shows_fault(view: &ViewContext<'_>) -> bool {
-    view.state.open_broker.is_none() && view.state.fault_cards.fault().is_some()
+    view.state.location.open_broker.is_none() && view.state.fault_cards.fault().is_some()
 }
 
 /// Copies the text of the visible fault card.
@@ -110,8 +110,9 @@ pub fn copy_fault(view: &mut ViewContext<'_>) {
 /// Whether the diagram of all brokers is visible and has at least one broker.
 fn shows_broker_diagram(view: &ViewContext<'_>) -> bool {
     // A remote cluster's tables handle the keys themselves.
-    let is_map = !view.profile().may_be_large || view.state.cluster_tab == Some(ClusterTab::Map);
-    is_map && view.state.open_broker.is_none() && !view.snapshot.brokers.is_empty()
+    let is_map =
+        !view.profile().may_be_large || view.state.location.cluster_tab == Some(ClusterTab::Map);
+    is_map && view.state.location.open_broker.is_none() && !view.snapshot.brokers.is_empty()
 }
 
 /// Whether the arrow keys move between brokers rather than between replica tiles.
@@ -122,5 +123,5 @@ fn arrows_select_brokers(view: &ViewContext<'_>) -> bool {
 fn has_tab(view: &ViewContext<'_>, tab: BrokerTab) -> bool {
     let is_there =
         view.profile().knows_logs || matches!(tab, BrokerTab::Replicas | BrokerTab::Config);
-    view.state.open_broker.is_some() && is_there
+    view.state.location.open_broker.is_some() && is_there
 }

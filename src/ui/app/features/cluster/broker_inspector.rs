@@ -52,7 +52,8 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, id: BrokerId) {
             }
         });
     });
-    let is_open = view.state.view == ViewKey::Cluster && view.state.open_broker == Some(id);
+    let is_open =
+        view.state.location.view == ViewKey::Cluster && view.state.location.open_broker == Some(id);
     if !is_open {
         ui.add_space(space::S);
         let open = widgets::primary_button(ui, "Open");

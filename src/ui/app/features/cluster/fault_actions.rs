@@ -5,7 +5,6 @@ use egui::{Role, Ui, WidgetInfo};
 use klar_base::ids::BrokerId;
 use klar_model::Command;
 use klar_query::faults::{self, ClusterOperation, OperationKind};
-use klar_query::undo::UndoOffer;
 use klar_widgets as widgets;
 use klar_widgets::theme::space;
 
@@ -21,7 +20,7 @@ pub fn on_selection(view: &ViewContext<'_>) -> Vec<ClusterOperation> {
         return Vec::new();
     }
     let snapshot = view.snapshot;
-    match &view.state.selection {
+    match &view.state.location.selection {
         SelectedItem::Broker(id) => faults::on_broker(snapshot, *id),
         SelectedItem::Link(a, b) => faults::on_link(snapshot, *a, *b),
         SelectedItem::Partition(topic, index) => faults::on_partition(snapshot, topic, *index),
@@ -38,7 +37,7 @@ pub fn all_operations(view: &ViewContext<'_>) -> Vec<ClusterOperation> {
     let snapshot = view.snapshot;
     let ids: Vec<BrokerId> = snapshot.brokers.iter().map(|broker| broker.id).collect();
     let mut offers = Vec::new();
-    if let SelectedItem::Partition(..) = view.state.selection {
+    if let SelectedItem::Partition(..) = view.state.location.selection {
         offers.extend(on_selection(view));
     }
     offers.extend(ids.iter().flat_map(|id| faults::on_broker(snapshot, *id)));

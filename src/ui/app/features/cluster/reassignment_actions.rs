@@ -1,21 +1,32 @@
 //! Actions that reassign the replicas or move the leader of the selected partition, or of all partitions.
 
 use egui::Key;
+use crate::context::state::UiState;
+use klar_base::ids::Time;
 use klar_base::ids::BrokerId;
-use klar_diagnosis::ReplicationPlan;
 use klar_model::{ClusterSnapshot, Command, PartitionSnapshot};
 use klar_query::reassignment::{
-    TrackedReassignment, cancel, is_reassigning, target_replicas, track,
+    self, TrackedReassignment, cancel, is_reassigning, track,
 };
 
 use crate::components::cluster_operations::{
     can_balance, can_replicate, open_move_leader, open_reassign, open_replicate_topics, perform,
-    selected,
+    reassignable_partition,
 };
 use crate::context::ViewContext;
 use crate::context::action::UiAction;
 use crate::context::shortcut::{KeyEffect, KeyShortcut};
 use crate::context::state::DialogKind;
+
+/// Reassignments started in this window that have not completed.
+#[derive(Debug, Clone, Default)]
+struct StartedReassignments(Vec<TrackedReassignment>);
+
+/// Offers to undo a reassignment once it has completed.
+pub fn observe(state: &mut UiState, now: Time, snapshot: &ClusterSnapshot) {
+    let started = &mut state.features.get_mut::<StartedReassignments>().0;
+    state.undo = reassignment::observe_tracked(started, now, snapshot).or(state.undo.take());
+}
 
 /// Starts a reassignment from the open dialog and tracks it until it completes.
 pub fn start_reassignment(
@@ -31,7 +42,10 @@ pub fn start_reassignment(
     });
     if let Some(sent) = &view.state.dialog_sent {
         let begun = TrackedReassignment::new(topic, partition, new_replicas, sent.id);
-        track(&mut view.state.reassignments, begun);
+        track(
+            &mut view.state.features.get_mut::<StartedReassignments>().0,
+            begun,
+        );
     }
 }
 
@@ -72,23 +86,23 @@ pub const ACTIONS: &[UiAction] = &[
         name: "Reassign this partition's replicas",
         group: "Replicas",
         shortcut: Some(KeyShortcut::plain(Key::M).with_effect(KeyEffect::Reversible)),
-        is_enabled: |view| selected(view).is_some(),
+        is_enabled: |view| reassignable_partition(view).is_some(),
         run: open_reassign,
     },
     UiAction {
         name: "Move this partition's leader",
         group: "Replicas",
         shortcut: Some(KeyShortcut::shift(Key::M).with_effect(KeyEffect::Reversible)),
-        is_enabled: |view| selected(view).is_some_and(|(_, p)| p.replicas.len() > 1),
+        is_enabled: |view| reassignable_partition(view).is_some_and(|(_, p)| p.replicas.len() > 1),
         run: open_move_leader,
     },
     UiAction {
         name: "Cancel this partition's move",
         group: "Replicas",
         shortcut: Some(KeyShortcut::plain(Key::X).destructive()),
-        is_enabled: |view| selected(view).is_some_and(|(_, p)| is_reassigning(p)),
+        is_enabled: |view| reassignable_partition(view).is_some_and(|(_, p)| is_reassigning(p)),
         run: |view| {
-            let offer = selected(view).and_then(|(topic, p)| cancel(topic, p));
+            let offer = reassignable_partition(view).and_then(|(topic, p)| cancel(topic, p));
             if let Some(offer) = offer {
                 perform(view, &offer);
             }

@@ -1,7 +1,8 @@
 //! Actions on one of klar's own share consumers. `consumers` has those that pause, crash and remove it.
 
+use crate::features::consume::state::ConsumePanelState;
 use klar_model::{
-    AcknowledgeType, Command, ConsumerState, ShareBehaviour, ShareCommand, ShareConsumerSnapshot,
+    AcknowledgeType, Command, ShareBehaviour, ShareCommand, ShareConsumerSnapshot,
 };
 use klar_query::consumers::{share_command, share_consumer};
 
@@ -45,7 +46,7 @@ pub const ACTIONS: &[UiAction] = &[
 
 /// The selected share consumer, whether selected directly or as a member of its group.
 pub fn selected<'a>(view: &ViewContext<'a>) -> Option<&'a ShareConsumerSnapshot> {
-    match &view.state.selection {
+    match &view.state.location.selection {
         SelectedItem::Consumer(id) => share_consumer(view.snapshot, *id),
         SelectedItem::Member(group, member) => view.snapshot.own_share_member(group, member),
         _ => None,
@@ -78,7 +79,11 @@ fn toggle_hang_of_selected(view: &mut ViewContext<'_>) {
 
 /// Makes a consumer hang, or lets it continue with what it did before.
 pub fn toggle_hang(view: &mut ViewContext<'_>, own: &ShareConsumerSnapshot) {
-    let before = &mut view.state.share.behaviour_before_hang;
+    let before = &mut view
+        .state
+        .features
+        .get_mut::<ConsumePanelState>()
+        .behaviour_before_hang;
     before.retain(|id, _| share_consumer(view.snapshot, *id).is_some());
     let behaviour = match own.plan.behaviour {
         ShareBehaviour::Hang => before.get(&own.id).copied().unwrap_or_default(),

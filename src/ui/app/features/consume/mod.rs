@@ -6,4 +6,4 @@ pub mod inspector;
 pub mod panel;
 pub mod running;
 pub mod share_consumers;
-mod state;
+pub mod state;

@@ -4,6 +4,7 @@ use egui::{
     Color32, ComboBox, Frame, Label, Panel, Response, RichText, Role, ScrollArea, Ui, WidgetInfo,
     vec2,
 };
+use crate::features::consume::state::ConsumePanelState;
 use klar_model::{AutoOffsetReset, ClassicAssignor, Isolation};
 use klar_query::any_group::AnyGroup;
 use klar_query::consumers::{AnyConsumer, isolation_description};
@@ -24,7 +25,7 @@ const MAX_OFFERED_NAMES: usize = 200;
 /// Draws the panel in the inspector's place.
 pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
     // The form is taken out while it is drawn, so that the rest of the context can still be borrowed.
-    let mut form = std::mem::take(&mut view.state.consume);
+    let mut form = std::mem::take(&mut view.state.features.get_mut::<ConsumePanelState>().form);
     Panel::bottom("consume buttons")
         .frame(Frame::new())
         .show_separator_line(false)
@@ -51,11 +52,19 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
             }
             let ended = |sent: &SentCommand| !sent.is_pending();
             // The form has changed since it was sent, so the result no longer applies.
-            if form != before && view.state.consume_sent.as_ref().is_some_and(ended) {
-                view.state.consume_sent = None;
+            if form != before
+                && view
+                    .state
+                    .features
+                    .get::<ConsumePanelState>()
+                    .sent
+                    .as_ref()
+                    .is_some_and(ended)
+            {
+                view.state.features.get_mut::<ConsumePanelState>().sent = None;
             }
         });
-    view.state.consume = form;
+    view.state.features.get_mut::<ConsumePanelState>().form = form;
 }
 
 fn draw_header(ui: &mut Ui, view: &ViewContext<'_>, form: &mut ConsumeForm) {
@@ -425,8 +434,9 @@ fn draw_buttons(ui: &mut Ui, view: &mut ViewContext<'_>, form: &mut ConsumeForm)
             if widgets::primary_button_if(ui, command.is_ok(), &text).clicked()
                 && let Ok(command) = command
             {
-                view.state.consume_sent = view.send_quietly(command).map(SentCommand::new);
-                match view.state.consume_sent {
+                view.state.features.get_mut::<ConsumePanelState>().sent =
+                    view.send_quietly(command).map(SentCommand::new);
+                match view.state.features.get::<ConsumePanelState>().sent {
                     Some(_) => form.page = ConsumePanelPage::Running,
                     None if view.is_awaiting_confirmation() => {}
                     None => view.notices.notify_queue_full(),
@@ -441,7 +451,7 @@ fn draw_buttons(ui: &mut Ui, view: &mut ViewContext<'_>, form: &mut ConsumeForm)
 
 /// Shows the result of the last start from this panel.
 fn draw_last_result(ui: &mut Ui, view: &mut ViewContext<'_>) {
-    let sent = view.state.consume_sent.clone();
+    let sent = view.state.features.get::<ConsumePanelState>().sent.clone();
     match sent.map(|sent| sent.result) {
         None => {}
         Some(None) => _ = widgets::muted(ui, "Starting…"),

@@ -1,15 +1,13 @@
 //! klar's own consumers as the consume panel lists them: each one's state, last records and actions.
 
 use egui::{Align, Layout, Role, Ui, WidgetInfo};
-use klar_model::{ConsumedRecord, ConsumerSnapshot, ConsumerState};
+use klar_model::ConsumerSnapshot;
 use klar_query::consumers::{
-    AnyConsumer, ConsumerAction, assignment_text, available_actions, membership_text, state_label,
+    AnyConsumer, ConsumerAction, assignment_text, available_actions, membership_text,
     stats_text,
 };
 use klar_query::empty_state::no_records_consumed;
 use klar_widgets as widgets;
-use klar_widgets::record_card::RecordCard;
-use klar_widgets::record_grid::record_grid;
 use klar_widgets::theme::{self, ColorTheme, space};
 
 use super::share_consumers;
@@ -88,7 +86,7 @@ fn draw_card(ui: &mut Ui, view: &mut ViewContext<'_>, consumer: &ConsumerSnapsho
 /// If a consumer has read nothing, explains why and offers a remedy.
 pub fn draw_idle_reason(ui: &mut Ui, view: &mut ViewContext<'_>, consumer: &ConsumerSnapshot) {
     let reason = no_records_consumed(view.snapshot, consumer);
-    let Some(reason) = reason.filter(|_| !view.state.hides_diagnosis()) else {
+    let Some(reason) = reason.filter(|_| !view.state.lesson.hides_diagnosis) else {
         return;
     };
     let can = remedies::is_available(view, &reason.remedy);

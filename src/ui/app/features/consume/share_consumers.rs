@@ -17,7 +17,7 @@ use super::actions::{acknowledge_command, toggle_hang};
 use super::form::ConsumeForm;
 use super::panel::{hint, labeled_row, number_field};
 use super::running;
-use crate::components::own_consumer::{draw_records, set_behaviour, state_badge, takes_commands};
+use crate::components::own_consumer::{state_badge, takes_commands};
 use crate::context::ViewContext;
 use crate::context::sent_command::SentCommand;
 use crate::context::state::SelectedItem;

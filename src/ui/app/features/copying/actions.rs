@@ -1,5 +1,6 @@
 //! Actions that start, cancel and resume copies between clusters.
 
+use crate::features::copying::state::CopyList;
 use klar_model::CopyState;
 
 use super::state::CopyStatusLine;
@@ -37,7 +38,9 @@ pub const ACTIONS: &[UiAction] = &[
         is_enabled: |view| newest_copy_where(view, CopyStatusLine::is_running).is_some(),
         run: |view| {
             if let Some(index) = newest_copy_where(view, CopyStatusLine::is_running) {
-                view.state.copies.lines[index].copying.cancel();
+                view.state.features.get::<CopyList>().lines[index]
+                    .copying
+                    .cancel();
             }
         },
     },
@@ -57,7 +60,13 @@ pub const ACTIONS: &[UiAction] = &[
         group: GROUP,
         shortcut: None,
         is_enabled: |view| newest_copy_where(view, |line| !line.is_running()).is_some(),
-        run: |view| view.state.copies.lines.retain(CopyStatusLine::is_running),
+        run: |view| {
+            view.state
+                .features
+                .get_mut::<CopyList>()
+                .lines
+                .retain(CopyStatusLine::is_running)
+        },
     },
 ];
 
@@ -78,5 +87,10 @@ fn user_topic(view: &ViewContext<'_>) -> Option<String> {
 }
 
 fn newest_copy_where(view: &ViewContext<'_>, is: fn(&CopyStatusLine) -> bool) -> Option<usize> {
-    view.state.copies.lines.iter().rposition(is)
+    view.state
+        .features
+        .get::<CopyList>()
+        .lines
+        .iter()
+        .rposition(is)
 }

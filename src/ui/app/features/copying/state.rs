@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
+use crate::context::state::UiState;
 use klar_base::ids::Time;
 use klar_model::ClusterSnapshot;
 use klar_source::copying::{CopyHandle, CopyRequest};
@@ -16,8 +17,6 @@ pub const MAX_COPIES: usize = 3;
 
 #[derive(Debug, Clone, Default)]
 pub struct CopyList {
-    /// The data directory of klar's own cluster. Journals are kept there; without it nothing can be copied.
-    pub data_dir: Option<PathBuf>,
     /// Holds the journals of copies between two remote clusters, which must outlive a temporary `data_dir`.
     pub remote_journal_dir: Option<PathBuf>,
     /// Plans copies and lists unfinished ones. The real window sets it; an `App` that is created on its own has none.
@@ -49,14 +48,6 @@ impl CopyStatusLine {
 }
 
 impl CopyList {
-    /// Where a copy keeps its journal.
-    pub fn journal_dir(&self, uses_own_cluster: bool) -> Option<PathBuf> {
-        let lasting = self.remote_journal_dir.clone();
-        lasting
-            .filter(|_| !uses_own_cluster)
-            .or_else(|| self.data_dir.clone())
-    }
-
     pub fn has_capacity(&self) -> bool {
         self.lines.iter().filter(|line| line.is_running()).count() < MAX_COPIES
     }
@@ -111,5 +102,15 @@ impl CopyList {
     pub fn uses(&self, name: &str) -> bool {
         let mut running = self.lines.iter().filter(|line| line.is_running());
         running.any(|line| line.order.from.name == name || line.order.to.name == name)
+    }
+}
+
+impl UiState {
+    /// Where a copy keeps its journal.
+    pub fn journal_dir(&self, uses_own_cluster: bool) -> Option<PathBuf> {
+        let lasting = self.features.get::<CopyList>().remote_journal_dir.clone();
+        lasting
+            .filter(|_| !uses_own_cluster)
+            .or_else(|| self.data_dir.clone())
     }
 }

@@ -1,6 +1,7 @@
 //! A line above the view for each copy between clusters: its progress, then how it ended.
 
 use egui::{Align, Color32, Layout, ScrollArea, Ui, vec2};
+use crate::features::copying::state::CopyList;
 use klar_model::{CopyProgress, CopyState, one_line};
 use klar_query::format;
 use klar_widgets as widgets;
@@ -18,7 +19,15 @@ const OUTCOME_HEIGHT: f32 = 72.0;
 
 pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
     let mut closed = None;
-    for (index, line) in view.state.copies.lines.clone().iter().enumerate() {
+    for (index, line) in view
+        .state
+        .features
+        .get::<CopyList>()
+        .lines
+        .clone()
+        .iter()
+        .enumerate()
+    {
         let state = line.copying.state();
         let (prefix, color) = title_prefix_and_color(ui, &state);
         let title = format!(
@@ -42,7 +51,7 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
         ui.add_space(space::S);
     }
     if let Some(index) = closed {
-        view.state.copies.lines.remove(index);
+        view.state.features.get_mut::<CopyList>().lines.remove(index);
     }
 }
 

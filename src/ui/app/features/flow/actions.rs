@@ -1,6 +1,7 @@
 //! Actions of the Flow view.
 
 use egui::Key;
+use crate::features::flow::state::FlowViewState;
 use klar_query::flow_nodes::FlowNodeId;
 
 use crate::components::flow_neighbours::{selected_node, toggle_focus};
@@ -43,14 +44,14 @@ pub const ACTIONS: &[UiAction] = &[
         GROUP,
         "Show only the neighbours, or everything",
         KeyShortcut::plain(Key::F),
-        |view| view.state.flow.focus.is_some() || selected_node(view).is_some(),
+        |view| view.state.location.flow_focus.is_some() || selected_node(view).is_some(),
         toggle_focus,
     ),
     on_key(
         "Fit the diagram into the window, or scroll it",
         Key::A,
         |view| {
-            view.state.flow.fits_window ^= true;
+            view.state.features.get_mut::<FlowViewState>().fits_window ^= true;
         },
     ),
 ];

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 
-use klar_diagnosis::flow::{FlowDirection, FlowEdge, FlowGraph};
+use klar_diagnosis::flow::FlowGraph;
 use klar_diagnosis::problems::Problem;
 use klar_query::flow_nodes::{FlowNodeId, GraphIndex};
 

@@ -1,17 +1,14 @@
 //! The inspector beside the Flow view: the path of the followed key, the problems, and a node's neighbours.
 
 use egui::{Align, Label, Layout, RichText, Role, Sense, Ui, WidgetInfo, vec2};
-use klar_diagnosis::flow::{FlowDirection, FlowEdge, FlowGraph};
-use klar_query::flow_edges::edge_text;
-use klar_query::flow_nodes::GraphIndex;
+use crate::features::flow::state::FlowViewState;
 use klar_query::followed_id::FollowedId;
 use klar_query::format::{self, TimestampMs};
 use klar_widgets::theme::{self, ColorTheme, size, space};
-use klar_widgets::{self as widgets, ListRow};
+use klar_widgets::{self as widgets};
 
 use super::measures;
 use super::path::{KeyPath, PathStep};
-use crate::components::flow_neighbours::{selected_node, toggle_focus};
 use crate::components::problem_cards;
 use crate::context::ViewContext;
 use crate::context::state::{SelectedItem, ViewKey};
@@ -27,8 +24,8 @@ pub fn draw_overview(ui: &mut Ui, view: &mut ViewContext<'_>) {
 
 /// Draws the link from a selection back to the path, if there is one.
 pub fn draw_link_to_path(ui: &mut Ui, view: &mut ViewContext<'_>) {
-    if view.state.view == ViewKey::Flow
-        && view.state.selection != SelectedItem::Nothing
+    if view.state.location.view == ViewKey::Flow
+        && view.state.location.selection != SelectedItem::Nothing
         && view.state.followed_id().is_some()
         && widgets::link(ui, "← Back to the path").clicked()
     {
@@ -59,7 +56,7 @@ fn draw_following(ui: &mut Ui, view: &mut ViewContext<'_>, followed: &FollowedId
             .wrap()
             .selectable(true),
     );
-    let report = view.state.flow.report.clone();
+    let report = view.state.features.get::<FlowViewState>().report.clone();
     draw_path(ui, view, &report.path);
     if report.path.steps.is_empty() && report.is_complete {
         widgets::paragraph(ui, "No record in any topic has it.");
@@ -71,7 +68,10 @@ fn draw_following(ui: &mut Ui, view: &mut ViewContext<'_>, followed: &FollowedId
     widgets::small_wrapped(ui, &report.status);
     if view.present.is_none() && followed.query().is_some() {
         ui.horizontal_wrapped(|ui| {
-            view.state.flow.searches_again |= widgets::small_link(ui, "Search again").clicked();
+            view.state
+                .features
+                .get_mut::<FlowViewState>()
+                .searches_again |= widgets::small_link(ui, "Search again").clicked();
             if is_key && widgets::small_link(ui, "Also in values and headers").clicked() {
                 view.state.follow(followed.anywhere(), None);
             }

@@ -1,6 +1,7 @@
 //! Actions of the Groups view.
 
 use egui::Key;
+use crate::context::state::navigation::NavigationTarget;
 use klar_base::ids::PartitionIndex;
 use klar_model::{Command, GroupSnapshot};
 use klar_query::any_group::AnyGroup;
@@ -21,10 +22,11 @@ pub const ACTIONS: &[UiAction] = &[
         group: GROUP,
         shortcut: Some(KeyShortcut::plain(Key::Enter)),
         is_enabled: |view| {
-            view.state.open_group.is_none() && view.state.selection.group().is_some()
+            view.state.location.open_group.is_none()
+                && view.state.location.selection.group().is_some()
         },
         run: |view| {
-            if let Some(group) = view.state.selection.group().map(str::to_owned) {
+            if let Some(group) = view.state.location.selection.group().map(str::to_owned) {
                 view.state.open_group(&group);
             }
         },
@@ -47,7 +49,8 @@ pub const ACTIONS: &[UiAction] = &[
         is_enabled: |view| can_change(view) && joinable_group(view).is_some(),
         run: |view| {
             if let Some(group) = joinable_group(view) {
-                view.state.add_member(view.snapshot, &group);
+                view.state
+                    .navigate(NavigationTarget::AddMember(group.clone()));
             }
         },
     },
@@ -81,36 +84,36 @@ pub const ACTIONS: &[UiAction] = &[
         group: GROUP,
         shortcut: None,
         is_enabled: shows_group,
-        run: |view| view.state.group_tab = GroupTab::Assignment,
+        run: |view| view.state.location.group_tab = GroupTab::Assignment,
     },
     UiAction {
         name: "Offsets tab",
         group: GROUP,
         shortcut: None,
         is_enabled: shows_group,
-        run: |view| view.state.group_tab = GroupTab::Offsets,
+        run: |view| view.state.location.group_tab = GroupTab::Offsets,
     },
     UiAction {
         name: "Rebalances tab",
         group: GROUP,
         shortcut: None,
         is_enabled: shows_group,
-        run: |view| view.state.group_tab = GroupTab::Rebalances,
+        run: |view| view.state.location.group_tab = GroupTab::Rebalances,
     },
     without_shortcut(GROUP, "Records tab", shows_own_share_group, |view| {
-        view.state.share.tab = ShareGroupTab::Records
+        view.state.location.share_group_tab = ShareGroupTab::Records
     }),
     without_shortcut(GROUP, "Partitions tab", shows_share_group, |view| {
-        view.state.share.tab = ShareGroupTab::Partitions
+        view.state.location.share_group_tab = ShareGroupTab::Partitions
     }),
     without_shortcut(GROUP, "Members tab", shows_share_group, |view| {
-        view.state.share.tab = ShareGroupTab::Members
+        view.state.location.share_group_tab = ShareGroupTab::Members
     }),
     without_shortcut(GROUP, "Archived tab", shows_own_share_group, |view| {
-        view.state.share.tab = ShareGroupTab::Archived
+        view.state.location.share_group_tab = ShareGroupTab::Archived
     }),
     without_shortcut(GROUP, "Config tab", shows_share_group, |view| {
-        view.state.share.tab = ShareGroupTab::Config
+        view.state.location.share_group_tab = ShareGroupTab::Config
     }),
 ];
 
@@ -118,18 +121,22 @@ pub const ACTIONS: &[UiAction] = &[
 fn shows_rows(view: &ViewContext<'_>) -> bool {
     if shows_share_group(view) {
         return !matches!(
-            view.state.share.tab,
+            view.state.location.share_group_tab,
             ShareGroupTab::Records | ShareGroupTab::Config
         );
     }
-    let tab = view.state.group_tab;
-    view.state.open_group.is_none() || tab != GroupTab::Rebalances
+    let tab = view.state.location.group_tab;
+    view.state.location.open_group.is_none() || tab != GroupTab::Rebalances
 }
 
 /// The group that is open or selected.
 fn current_group(view: &ViewContext<'_>) -> Option<String> {
     let state = &view.state;
-    let name = state.open_group.as_deref().or(state.selection.group())?;
+    let name = state
+        .location
+        .open_group
+        .as_deref()
+        .or(state.location.selection.group())?;
     AnyGroup::find(view.snapshot, name).map(|group| group.name().to_owned())
 }
 
@@ -151,17 +158,19 @@ fn can_change(view: &ViewContext<'_>) -> bool {
 
 /// The dialog that deletes the open group's committed offset for the selected partition.
 fn delete_offset_dialog(view: &ViewContext<'_>) -> Option<DialogKind> {
-    let group = view.snapshot.group(view.state.open_group.as_deref()?)?;
+    let group = view
+        .snapshot
+        .group(view.state.location.open_group.as_deref()?)?;
     let (topic, index) = selected_offset(view, group)?;
     Some(DialogKind::DeleteOffset(group.group.clone(), topic, index))
 }
 
 fn shows_group(view: &ViewContext<'_>) -> bool {
-    view.state.open_group.is_some() && !shows_share_group(view)
+    view.state.location.open_group.is_some() && !shows_share_group(view)
 }
 
 fn shows_share_group(view: &ViewContext<'_>) -> bool {
-    let open = view.state.open_group.as_deref();
+    let open = view.state.location.open_group.as_deref();
     open.is_some_and(|name| view.snapshot.share_group(name).is_some())
 }
 
@@ -174,7 +183,7 @@ pub fn selected_offset(
     view: &ViewContext<'_>,
     group: &GroupSnapshot,
 ) -> Option<(String, PartitionIndex)> {
-    let selection = &view.state.selection;
+    let selection = &view.state.location.selection;
     let (topic, index) = (selection.topic()?, selection.partition()?);
     group.offset(topic, index)?;
     Some((topic.to_owned(), index))

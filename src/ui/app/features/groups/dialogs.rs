@@ -3,8 +3,7 @@
 use egui::Ui;
 use klar_base::ids::PartitionIndex;
 use klar_base::word_lists::comma_list_at_most;
-use klar_model::{Command, GroupSnapshot, ShareCommand};
-use klar_query::consumers::share_command;
+use klar_model::{Command, GroupSnapshot};
 use klar_query::format;
 use klar_query::groups::member_names;
 use klar_query::share_groups::{delete_share_offsets_command, group_with_offsets};

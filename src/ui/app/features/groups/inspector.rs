@@ -60,7 +60,7 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, name: &str) {
     });
     draw_pending_offsets(ui, view.snapshot, &group);
     draw_recent_events(ui, view, |event| event.kind.group_id() == Some(name));
-    if view.state.open_group.as_deref() != Some(name) {
+    if view.state.location.open_group.as_deref() != Some(name) {
         widgets::divider(ui);
         if widgets::primary_button(ui, "Open group").clicked() {
             view.state.open_group(name);

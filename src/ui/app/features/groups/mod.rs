@@ -5,5 +5,5 @@ pub mod dialogs;
 pub mod inspector;
 pub mod reset_form;
 pub mod reset_panel;
-mod state;
+pub mod state;
 pub mod view;

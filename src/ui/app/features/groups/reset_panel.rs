@@ -29,7 +29,7 @@ const MAX_NAMED_MEMBERS: usize = 4;
 
 /// Draws the panel in the inspector's place.
 pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
-    let mut form = std::mem::take(&mut view.state.reset);
+    let mut form = std::mem::take(view.state.features.get_mut::<OffsetResetForm>());
     match group_with_offsets(view.snapshot, &form.group) {
         Some(group) => draw_form(ui, view, &mut form, &group),
         None => {
@@ -37,7 +37,7 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
             widgets::missing_item_panel(ui, &name, "reset offsets", "This group no longer exists.");
         }
     }
-    view.state.reset = form;
+    *view.state.features.get_mut::<OffsetResetForm>() = form;
 }
 
 fn draw_form(

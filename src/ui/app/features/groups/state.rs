@@ -1,13 +1,15 @@
-//! Opens the panel that resets offsets.
+//! Opens the panel that resets offsets, and follows its command.
 
+use klar_model::ClusterSnapshot;
+use klar_base::ids::Time;
 use super::reset_form::{OffsetResetForm, ResetStrategy};
 use crate::context::state::{FormPanel, UiState};
 
 impl UiState {
     /// Opens the offset reset panel, with the last input if it is for the same group.
     pub fn open_reset(&mut self, group: &str) {
-        if self.reset.group != group {
-            self.reset = OffsetResetForm::for_group(group);
+        if self.features.get::<OffsetResetForm>().group != group {
+            *self.features.get_mut::<OffsetResetForm>() = OffsetResetForm::for_group(group);
         }
         self.show_form(FormPanel::Reset);
     }
@@ -15,6 +17,16 @@ impl UiState {
     /// Opens the offset reset panel, set to the earliest offsets.
     pub fn open_reset_to_start(&mut self, group: &str) {
         self.open_reset(group);
-        self.reset.strategy = ResetStrategy::Earliest;
+        self.features.get_mut::<OffsetResetForm>().strategy = ResetStrategy::Earliest;
     }
+}
+
+/// Offers to undo a reset once it has completed.
+pub fn observe(state: &mut UiState, now: Time, snapshot: &ClusterSnapshot) {
+    let form = state.features.get_mut::<OffsetResetForm>();
+    if let Some((sent, moved)) = state.confirmed_reset.take() {
+        form.sent = Some((sent, Some(moved)));
+    }
+
+    state.undo = form.observe(now, snapshot).or(state.undo.take());
 }

@@ -1,5 +1,6 @@
 //! Actions on the lesson in view.
 
+use crate::features::lessons::state::LessonController;
 use egui::Key;
 
 use super::state::LessonInput;
@@ -88,7 +89,14 @@ pub const ACTIONS: &[UiAction] = &[
         name: "Go back to the experiment",
         group: GROUP,
         shortcut: None,
-        is_enabled: |view| view.state.lessons.visible().is_some() && !view.state.shows_stage(),
+        is_enabled: |view| {
+            view.state
+                .features
+                .get::<LessonController>()
+                .visible()
+                .is_some()
+                && !view.state.shows_stage()
+        },
         run: |view| view.state.show_lesson(),
     },
     UiAction {
@@ -106,5 +114,6 @@ pub fn lesson_accepts(view: &ViewContext<'_>, input: LessonInput) -> bool {
         .state
         .shown_review()
         .is_some_and(|review| review.accepts(input));
-    view.present.is_none() && (in_review || view.state.lessons.accepts(input))
+    view.present.is_none()
+        && (in_review || view.state.features.get::<LessonController>().accepts(input))
 }

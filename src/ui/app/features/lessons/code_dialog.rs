@@ -1,6 +1,7 @@
 //! The dialog that shows the running experiment as a few lines for a real client.
 
 use egui::Ui;
+use crate::features::lessons::state::LessonController;
 use klar_lessons::CONSOLE_TOOLS;
 use klar_widgets as widgets;
 
@@ -11,7 +12,13 @@ use crate::context::ViewContext;
 const CHROME_HEIGHT: f32 = 300.0;
 
 pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
-    let Some(lesson) = view.state.lessons.visible().cloned() else {
+    let Some(lesson) = view
+        .state
+        .features
+        .get::<LessonController>()
+        .visible()
+        .cloned()
+    else {
         widgets::paragraph(ui, "The experiment has ended.");
         if widgets::button(ui, "Close").clicked() {
             view.state.dialog = None;

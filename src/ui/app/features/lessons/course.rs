@@ -188,3 +188,9 @@ fn draw_row(ui: &Ui, lesson: &Lesson, progress: LessonProgress, rect: Rect) -> b
     }
     response.clicked()
 }
+
+/// How many of the lessons were passed.
+pub fn progress_text(view: &ViewContext<'_>) -> String {
+    let (_, passed) = view.state.preferences.seen_and_passed(&ALL_LESSONS);
+    format!("{passed} of {}", ALL_LESSONS.len())
+}

@@ -2,6 +2,8 @@
 //! The navigation, the timeline and the cluster's health are left out.
 
 use egui::{Align, CentralPanel, Frame, Label, Layout, Margin, Panel, RichText, Ui};
+use crate::context::main_view::DrawPart;
+use crate::features::lessons::state::LessonController;
 use klar_lessons::StageLayout;
 use klar_query::time_control;
 use klar_widgets as widgets;
@@ -13,10 +15,14 @@ use super::{stage, stage_measures};
 use crate::components::armed_rules;
 use crate::context::ViewContext;
 use crate::context::shortcut::finish_key_requests;
-use crate::shell::draw_side_panel;
 
 /// Draws the whole window except for dialogs and notices.
-pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
+pub fn draw(
+    ui: &mut Ui,
+    view: &mut ViewContext<'_>,
+    draw_side_panel: DrawPart,
+    draw_cluster: stage::DrawClusterDiagram,
+) {
     let theme = ColorTheme::of(ui);
     let frame = |fill, x: f32, y: f32| {
         Frame::new()
@@ -46,7 +52,8 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
     // The cluster diagram needs the whole width of a small window to show its clients.
     let has_diagram = view
         .state
-        .lessons
+        .features
+        .get::<LessonController>()
         .visible()
         .is_some_and(|lesson| lesson.stage.layout == StageLayout::Cluster);
     let side = if has_diagram && width < stage_measures::WIDE_WINDOW {
@@ -56,24 +63,34 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
     };
     CentralPanel::no_frame()
         .frame(frame(theme.window, side, top))
-        .show(ui, |ui| match view.state.lessons.visible() {
+        .show(ui, |ui| match view.state.features.get::<LessonController>().visible() {
             Some(lesson) if lesson.is_incident() => {
                 let text = "An incident is a broken system. You find the cause in klar's ordinary views, and repair it.";
                 widgets::placeholder(ui, text, None);
             }
-            _ => stage::draw(ui, view),
+            _ => stage::draw(ui, view, draw_cluster),
         });
     view.state.has_inline_form = false;
     finish_key_requests(view.state);
 }
 
 fn draw_bar(ui: &mut Ui, view: &mut ViewContext<'_>) {
-    let Some(lesson) = view.state.lessons.visible().cloned() else {
+    let Some(lesson) = view
+        .state
+        .features
+        .get::<LessonController>()
+        .visible()
+        .cloned()
+    else {
         return;
     };
     let theme = ColorTheme::of(ui);
     ui.with_layout(Layout::left_to_right(Align::Center), |ui| {
-        let can_leave = view.state.lessons.accepts(LessonInput::Leave);
+        let can_leave = view
+            .state
+            .features
+            .get::<LessonController>()
+            .accepts(LessonInput::Leave);
         if ui
             .add_enabled(can_leave, |ui: &mut Ui| {
                 widgets::link(ui, "← All experiments")

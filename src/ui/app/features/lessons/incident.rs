@@ -2,6 +2,8 @@
 //!
 //! An incident is set up and cleaned up behind the stage, like any lesson. In between it is open, in the ordinary views.
 
+use crate::features::lessons::state::LessonController;
+use crate::context::state::lesson_status::LessonStatus;
 use klar_lessons::LessonPhase;
 
 use super::state::ActiveLesson;
@@ -20,40 +22,50 @@ pub struct IncidentState {
 impl UiState {
     /// The incident that the learner is investigating or has just solved.
     pub fn open_incident(&self) -> Option<&ActiveLesson> {
-        self.lessons.active().filter(|active| {
-            use LessonPhase::{Answered, Asking};
-            active.run.lesson().is_incident() && matches!(active.shown_phase, Asking | Answered)
-        })
+        self.features
+            .get::<LessonController>()
+            .active()
+            .filter(|active| {
+                use LessonPhase::{Answered, Asking};
+                active.run.lesson().is_incident() && matches!(active.shown_phase, Asking | Answered)
+            })
     }
 
     /// Whether an unsolved incident has a hint that the learner has not requested.
     pub fn has_next_hint(&self) -> bool {
         self.open_incident().is_some_and(|active| {
             active.shown_phase == LessonPhase::Asking
-                && self.incident.requested_hints < active.run.step().hints.len()
+                && self.features.get::<IncidentState>().requested_hints
+                    < active.run.step().hints.len()
         })
     }
 
     pub fn show_next_hint(&mut self) {
         if self.has_next_hint() {
-            self.incident.shown_hint = Some(self.incident.requested_hints);
-            self.incident.requested_hints += 1;
+            self.features.get_mut::<IncidentState>().shown_hint =
+                Some(self.features.get::<IncidentState>().requested_hints);
+            self.features.get_mut::<IncidentState>().requested_hints += 1;
+            self.publish_lesson_status();
         }
     }
 
     /// Whether problems, fault banners and fault cards are hidden, because they would give an incident's cause away.
     pub fn hides_diagnosis(&self) -> bool {
-        let is_preparing = self.lessons.active().is_some_and(|active| {
-            active.run.lesson().is_incident() && active.shown_phase == LessonPhase::Preparing
-        });
+        let is_preparing = self
+            .features
+            .get::<LessonController>()
+            .active()
+            .is_some_and(|active| {
+                active.run.lesson().is_incident() && active.shown_phase == LessonPhase::Preparing
+            });
         is_preparing || self.has_next_hint()
     }
 
     /// Switches to the ordinary views when an incident opens, and back to the stage when it closes. Call once per frame.
     pub fn track_incident(&mut self) {
         let is_open = self.open_incident().is_some();
-        if is_open != self.incident.was_open {
-            self.incident = IncidentState {
+        if is_open != self.features.get::<IncidentState>().was_open {
+            *self.features.get_mut::<IncidentState>() = IncidentState {
                 was_open: is_open,
                 ..IncidentState::default()
             };
@@ -64,6 +76,17 @@ impl UiState {
                 self.show_lesson();
             }
         }
-        self.fault_cards.is_hidden = self.hides_diagnosis();
+        self.publish_lesson_status();
+    }
+
+    /// Updates what other features know about the lesson. Call after each change of it.
+    pub(super) fn publish_lesson_status(&mut self) {
+        self.lesson = LessonStatus {
+            is_visible: self.features.get::<LessonController>().visible().is_some(),
+            is_running: self.features.get::<LessonController>().active().is_some(),
+            is_incident_open: self.open_incident().is_some(),
+            hides_diagnosis: self.hides_diagnosis(),
+        };
+        self.fault_cards.is_hidden = self.lesson.hides_diagnosis;
     }
 }

@@ -5,6 +5,7 @@ use egui::{
     Align, Button, Color32, Frame, Layout, Margin, Panel, Popup, Rect, ScrollArea, Ui, UiBuilder,
     vec2,
 };
+use crate::features::lessons::incident::IncidentState;
 use klar_lessons::{LessonPhase, LessonRun};
 use klar_widgets::theme::{self, ColorTheme, size, space};
 use klar_widgets::{self as widgets, inline_code_paragraph};
@@ -79,7 +80,7 @@ fn investigation_columns(
     let step = run.step();
     let complaint = run.text(format!("{} {}", step.intro, step.task).trim());
     let mut columns = vec![column("Complaint", theme.muted, complaint)];
-    if let Some(nth) = view.state.incident.shown_hint
+    if let Some(nth) = view.state.features.get::<IncidentState>().shown_hint
         && let Some(hint) = step.hints.get(nth)
     {
         let heading = format!("Hint {} of {}", nth + 1, step.hints.len());
@@ -116,7 +117,10 @@ fn repair_status(
     if let Some(reason) = run.refusal().filter(|_| !run.has_pending_actions()) {
         return Some(column("Not solved", theme.warning, reason));
     }
-    let button = run.step().buttons.get(view.state.incident.last_change?)?;
+    let button = run
+        .step()
+        .buttons
+        .get(view.state.features.get::<IncidentState>().last_change?)?;
     if run.has_pending_actions() {
         let change = run.text(&button.label);
         return Some(column("Applying your change…", theme.muted, change));
@@ -190,7 +194,7 @@ fn draw_change_menu(ui: &mut Ui, view: &mut ViewContext<'_>, run: &LessonRun) {
             let why_not = "This change does not apply at the moment";
             if entry.on_disabled_hover_text(why_not).clicked() {
                 view.state.send_lesson_input(input);
-                view.state.incident.last_change = Some(nth);
+                view.state.features.get_mut::<IncidentState>().last_change = Some(nth);
                 ui.close();
             }
         }
@@ -205,7 +209,7 @@ fn draw_hint_buttons(ui: &mut Ui, view: &mut ViewContext<'_>) {
     if widgets::button_if(ui, has_next, "Show a hint", "There are no more hints").clicked() {
         view.state.show_next_hint();
     }
-    let incident = &mut view.state.incident;
+    let incident = view.state.features.get_mut::<IncidentState>();
     for nth in (0..incident.requested_hints).rev() {
         let is_shown = incident.shown_hint == Some(nth);
         if widgets::small_choice(ui, is_shown, &format!("Hint {}", nth + 1)).clicked() {

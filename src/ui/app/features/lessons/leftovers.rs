@@ -3,15 +3,14 @@
 //! A lesson removes what it created when the user leaves it. If klar exited in the middle of a lesson, the next window
 //! on that cluster cleans up.
 
-use std::collections::{BTreeMap, BTreeSet};
 
 use klar_base::ids::Time;
 use klar_lessons::{Lesson, SendCommand};
-use klar_model::{AclBinding, ClusterSnapshot, Command, SecurityCommand, ShareCommand};
-use serde::{Deserialize, Serialize};
+use klar_model::{ClusterSnapshot, Command, SecurityCommand, ShareCommand};
 
 use super::query::LessonObstacle;
 use crate::context::sent_command::SentCommand;
+use crate::context::state::saved_lessons::LessonLeftovers;
 
 /// How often a group that cannot be removed is checked, two seconds apart, before it is left to its members. The
 /// sessions of members that died with klar expire after 45 seconds.
@@ -75,26 +74,7 @@ impl ConfirmedDeletions {
     }
 }
 
-/// The topics, groups and ACLs that lessons created in one cluster.
-#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
-#[serde(default)]
-pub struct LessonLeftovers {
-    pub cluster_id: String,
-    /// Topic names with their ids, so that a later topic of the same name is not mistaken for the lesson's.
-    pub topics: BTreeMap<String, String>,
-    pub groups: BTreeSet<String>,
-    /// The names of the settings of each share group in `groups`. Deleting a group does not reset them.
-    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
-    pub group_settings: BTreeMap<String, BTreeSet<String>>,
-    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
-    pub acls: BTreeSet<AclBinding>,
-}
-
 impl LessonLeftovers {
-    pub fn is_empty(&self) -> bool {
-        self.topics.is_empty() && self.groups.is_empty() && self.acls.is_empty()
-    }
-
     /// Whether only groups are left that this lesson does not use, so that they can be removed after it.
     pub fn can_outlast(&self, lesson: &Lesson) -> bool {
         self.topics.is_empty() && self.acls.is_empty() && self.groups.is_disjoint(&lesson.names)
@@ -382,7 +362,7 @@ mod tests {
         for second in 0..i64::from(3 * MAX_CLEANUP_ATTEMPTS) {
             let now = Time(0).plus_ms(1_000 * second);
             state.advance_lesson(now, &snapshot, false, &mut |_| Some(CommandId(1)));
-            if state.lessons.active().is_some() {
+            if state.features.get::<LessonController>().active().is_some() {
                 begun = begun.or(Some(second));
             }
         }
@@ -396,7 +376,15 @@ mod tests {
             .find_map(|second| {
                 let now = Time(0).plus_ms(1_000 * second);
                 state.advance_lesson(now, &snapshot, false, &mut |_| Some(CommandId(1)));
-                Some((second, state.lessons.pending()?.obstacle.clone()?))
+                Some((
+                    second,
+                    state
+                        .features
+                        .get::<LessonController>()
+                        .pending()?
+                        .obstacle
+                        .clone()?,
+                ))
             })
             .unwrap();
         assert_eq!(second, i64::from(2 * (MAX_CLEANUP_ATTEMPTS - 1)));
@@ -416,7 +404,7 @@ mod tests {
         let mut state = UiState::default();
         state.begin_lesson(&state::ALL_LESSONS[0]);
         state.advance_lesson(Time(0), &empty, false, &mut |_| None);
-        assert!(state.lessons.active().is_some());
+        assert!(state.features.get::<LessonController>().active().is_some());
         let created = klar_model::ClusterEvent {
             number: 1,
             time: Time(0),
@@ -436,7 +424,14 @@ mod tests {
             let now = Time(0).plus_ms(1_000 * second);
             state.advance_lesson(now, &taken, false, &mut |sent| panic!("{sent:?}"));
         }
-        let obstacle = state.lessons.pending().unwrap().obstacle.as_ref().unwrap();
+        let obstacle = state
+            .features
+            .get::<LessonController>()
+            .pending()
+            .unwrap()
+            .obstacle
+            .as_ref()
+            .unwrap();
         assert!(obstacle.message.starts_with("`cars` already exists"));
     }
 

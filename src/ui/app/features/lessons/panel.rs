@@ -25,7 +25,7 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
     if !view.state.shows_stage() && widgets::link(ui, "← Back to the stage").clicked() {
         view.state.show_lesson();
     }
-    let lessons = &view.state.lessons;
+    let lessons = view.state.features.get::<LessonController>();
     let presenter = &view.state.presenter;
     let marked = presenter.is_on.then_some(presenter.marked_answer);
     let mut input = draw_footer(ui, lessons, view.state.is_review_next());
@@ -125,7 +125,12 @@ fn draw_current_step(
     marked: Option<usize>,
 ) -> Option<LessonInput> {
     let (run, phase) = (&active.run, active.shown_phase);
-    let is_stalled = view.state.lessons.stall().is_some();
+    let is_stalled = view
+        .state
+        .features
+        .get::<LessonController>()
+        .stall()
+        .is_some();
     if let Some(earlier) = active.reread_step() {
         step::draw_earlier(ui, earlier);
         return None;
@@ -280,7 +285,10 @@ fn draw_failure(ui: &mut Ui, view: &ViewContext<'_>, failure: &Failure) -> bool 
             return false;
         }
         // During a task, the learner's own controls try again.
-        view.state.lessons.accepts(LessonInput::TryAgain)
+        view.state
+            .features
+            .get::<LessonController>()
+            .accepts(LessonInput::TryAgain)
             && widgets::button(ui, "Try again").clicked()
     })
 }

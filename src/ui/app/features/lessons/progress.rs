@@ -3,24 +3,11 @@
 use std::sync::Arc;
 
 use klar_lessons::{Lesson, LessonFacts, LessonPhase};
-use serde::{Deserialize, Serialize};
 
 use super::state::ALL_LESSONS;
 use super::transcript::StepTranscript;
 use crate::context::state::UiPreferences;
-
-/// The latest result of one step. There is at most one for each step of the course.
-#[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
-#[serde(default)]
-pub struct SavedAnswer {
-    /// The lesson's number.
-    lesson: u32,
-    step: usize,
-    /// The result is ignored if a later release asks something else in this step.
-    question: String,
-    is_right: bool,
-    facts: LessonFacts,
-}
+use crate::context::state::saved_lessons::SavedAnswer;
 
 /// How far the learner has got with a lesson.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use crate::features::lessons::state::LessonController;
 use klar_lessons::{Lesson, LessonPhase};
 
 use super::state::{LessonInput, next_in_course};
@@ -43,10 +44,14 @@ impl ChapterReview {
 impl UiState {
     /// The review, if it is in view. It takes the place of the Start view's contents.
     pub fn shown_review(&self) -> Option<&ChapterReview> {
-        let is_shown = self.view == ViewKey::Start
-            && self.lessons.visible().is_none()
+        let is_shown = self.location.view == ViewKey::Start
+            && self.features.get::<LessonController>().visible().is_none()
             && self.playback.is_none();
-        self.lessons.review.as_ref().filter(|_| is_shown)
+        self.features
+            .get::<LessonController>()
+            .review
+            .as_ref()
+            .filter(|_| is_shown)
     }
 
     /// Whether the keys that guess and continue have something to act on.
@@ -60,16 +65,22 @@ impl UiState {
         for question in &mut questions {
             question.seed = seed;
         }
-        self.lessons.review = (!questions.is_empty()).then_some(ChapterReview {
-            questions,
-            index: 0,
-            next_lesson,
-        });
+        self.features.get_mut::<LessonController>().review =
+            (!questions.is_empty()).then_some(ChapterReview {
+                questions,
+                index: 0,
+                next_lesson,
+            });
     }
 
     /// Whether a review follows the shown step: it ends the last experiment of a chapter that has missed questions.
     pub fn is_review_next(&self) -> bool {
-        let Some(active) = self.lessons.active().filter(|one| one.is_last_step()) else {
+        let Some(active) = self
+            .features
+            .get::<LessonController>()
+            .active()
+            .filter(|one| one.is_last_step())
+        else {
             return false;
         };
         let lesson = active.run.lesson();
@@ -90,21 +101,24 @@ impl UiState {
             return self.handle_review_input(input);
         }
         let continues = matches!(input, LessonInput::Continue | LessonInput::Skip)
-            && self.lessons.accepts(input);
-        match self.lessons.active() {
+            && self.features.get::<LessonController>().accepts(input);
+        match self.features.get::<LessonController>().active() {
             Some(active) if continues && self.is_review_next() => {
                 let StepTranscript { lesson, seed, .. } = active.transcript();
                 // With the run's own seed, its guesses would be in the same places again.
                 self.begin_review(&lesson.chapter, !seed, next_in_course(&lesson).cloned());
-                self.lessons.handle_input(LessonInput::Leave);
+                self.features
+                    .get_mut::<LessonController>()
+                    .handle_input(LessonInput::Leave);
             }
-            _ => self.lessons.handle_input(input),
+            _ => self.features.get_mut::<LessonController>().handle_input(input),
         }
     }
 
     fn handle_review_input(&mut self, input: LessonInput) {
         let Some(review) = self
-            .lessons
+            .features
+            .get_mut::<LessonController>()
             .review
             .as_mut()
             .filter(|one| one.accepts(input))
@@ -121,11 +135,17 @@ impl UiState {
             LessonInput::Back => review.index -= 1,
             LessonInput::Continue if !review.is_last_question() => review.index += 1,
             LessonInput::Continue => {
-                if let Some(next) = self.lessons.review.take().and_then(|one| one.next_lesson) {
+                if let Some(next) = self
+                    .features
+                    .get_mut::<LessonController>()
+                    .review
+                    .take()
+                    .and_then(|one| one.next_lesson)
+                {
                     self.begin_lesson(&next);
                 }
             }
-            _ => self.lessons.review = None,
+            _ => self.features.get_mut::<LessonController>().review = None,
         }
     }
 }

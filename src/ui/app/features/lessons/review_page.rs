@@ -1,6 +1,8 @@
 //! A chapter's review in the Start view: one missed question at a time, after a reminder of its experiment.
 
 use egui::{Align, Frame, Layout, Margin, Panel, ScrollArea, Ui};
+use crate::context::main_view::CoveringPage;
+use crate::context::ViewContext;
 use klar_widgets::theme::{self, ColorTheme, space};
 use klar_widgets::{self as widgets, inline_code_paragraph};
 
@@ -9,6 +11,21 @@ use super::state::LessonInput;
 use super::step;
 use super::transcript::StepTranscript;
 use crate::context::state::{UiPreferences, UiState};
+
+pub struct ReviewPage;
+
+impl CoveringPage for ReviewPage {
+    fn draw_if_open(&mut self, ui: &mut Ui, view: &mut ViewContext<'_>) -> bool {
+        let Some(shown) = view.state.shown_review() else {
+            return false;
+        };
+
+        if let Some(input) = draw(ui, view.state, shown) {
+            view.state.send_lesson_input(input);
+        }
+        true
+    }
+}
 
 pub fn draw(ui: &mut Ui, state: &UiState, review: &ChapterReview) -> Option<LessonInput> {
     let question = review.current();

@@ -10,12 +10,13 @@ use klar_lessons::{Lesson, LessonPhase, LessonRecord, LessonRun, SendCommand, St
 use klar_model::{ClusterSnapshot, Command};
 
 use super::conflicts::client_took_topic;
-use super::leftovers::{ConfirmedDeletions, LessonLeftovers, MAX_CLEANUP_ATTEMPTS};
+use super::leftovers::{ConfirmedDeletions, MAX_CLEANUP_ATTEMPTS};
 use super::query::{LessonObstacle, LessonStall, lacks_brokers};
 use super::review::ChapterReview;
 use super::stage_memory::StageMemory;
 use super::transcript::StepTranscript;
 use crate::context::sent_command::SentCommand;
+use crate::context::state::saved_lessons::LessonLeftovers;
 use crate::context::state::{UiState, ViewKey};
 
 /// The built-in lessons, in the order of the course.
@@ -427,15 +428,17 @@ impl LessonController {
 impl UiState {
     /// Starts a lesson, after leaving the running one. If that is the same lesson, it is just shown again.
     pub fn begin_lesson(&mut self, lesson: &Arc<Lesson>) {
-        self.lessons.review = None;
+        self.features.get_mut::<LessonController>().review = None;
         self.show_lesson();
-        if let Some(active) = &mut self.lessons.active {
+        if let Some(active) = &mut self.features.get_mut::<LessonController>().active {
             if Arc::ptr_eq(active.run.lesson(), lesson) && !active.is_leaving() {
                 return;
             }
             active.run.leave();
         }
-        self.lessons.pending = Some(PendingLesson::new(Arc::clone(lesson)));
+        self.features.get_mut::<LessonController>().pending =
+            Some(PendingLesson::new(Arc::clone(lesson)));
+        self.publish_lesson_status();
     }
 
     /// Returns to the present and to the lesson's stage.
@@ -453,18 +456,23 @@ impl UiState {
 
     /// Closes a record or request that was opened during a lesson, which uncovers the lesson's text.
     pub fn close_record(&mut self) {
-        if self.selection.covers_lesson() {
-            self.selection = self.selection.parent();
+        if self.location.selection.covers_lesson() {
+            self.location.selection = self.location.selection.parent();
         }
     }
 
     /// Switches from the stage to the ordinary view that shows the same subject. The lesson's text stays beside it.
     pub fn leave_stage(&mut self) {
-        let Some(stage) = self.lessons.visible().map(|lesson| lesson.stage.clone()) else {
+        let Some(stage) = self
+            .features
+            .get::<LessonController>()
+            .visible()
+            .map(|lesson| lesson.stage.clone())
+        else {
             return;
         };
         self.preferences.inspector_open = true;
-        (self.open_broker, self.open_group) = (None, None);
+        (self.location.open_broker, self.location.open_group) = (None, None);
         match stage.layout {
             StageLayout::Log => self.open_log(&stage.topic),
             StageLayout::Views => self.go_to(ViewKey::Flow),
@@ -481,6 +489,7 @@ impl UiState {
     pub fn send_lesson_input(&mut self, input: LessonInput) {
         self.presenter.marked_answer = 0;
         self.route_lesson_input(input);
+        self.publish_lesson_status();
     }
 
     /// Advances the running lesson. Call once per frame; `is_guarded` is true within a second of a click.
@@ -492,10 +501,11 @@ impl UiState {
         send: SendCommand<'_>,
     ) {
         let mut leftovers = self.preferences.take_leftovers(&snapshot.cluster_id);
-        if let Some(active) = &mut self.lessons.active {
+        let lessons = self.features.get_mut::<LessonController>();
+        if let Some(active) = &mut lessons.active {
             if client_took_topic(&active.run, snapshot) {
                 leftovers.topics.remove(&active.run.lesson().stage.topic);
-                self.lessons.pending = Some(PendingLesson::new(Arc::clone(active.run.lesson())));
+                lessons.pending = Some(PendingLesson::new(Arc::clone(active.run.lesson())));
                 active.run.leave();
             }
             active.observe(snapshot, is_guarded, send);
@@ -514,43 +524,44 @@ impl UiState {
             self.track_lesson_end(now, is_guarded);
         } else if snapshot.controller.is_some() {
             // By the second attempt, all groups have been loaded.
-            let saw_groups = self.lessons.has_run || self.lessons.cleanup_attempts > 1;
+            let saw_groups = lessons.has_run || lessons.cleanup_attempts > 1;
             leftovers.forget_deleted(snapshot, saw_groups);
             // Nothing can be removed while time is paused.
-            if now >= self.lessons.settled_at && !snapshot.pace.paused {
-                self.lessons
-                    .remove_leftovers(now, &mut leftovers, snapshot, send);
+            if now >= lessons.settled_at && !snapshot.pace.paused {
+                lessons.remove_leftovers(now, &mut leftovers, snapshot, send);
             }
             if leftovers.is_empty() {
-                self.lessons.cleanup_attempts = 0;
+                lessons.cleanup_attempts = 0;
             }
             // Give brokers that were just restarted time to come back before counting them as missing.
-            let brokers_are_returning = now < self.lessons.settled_at && lacks_brokers(snapshot);
-            let was_tried = self.lessons.cleanup_attempts > 0 && self.lessons.removal.is_none();
-            if let Some(next) = &mut self.lessons.pending
+            let brokers_are_returning = now < lessons.settled_at && lacks_brokers(snapshot);
+            let was_tried = lessons.cleanup_attempts > 0 && lessons.removal.is_none();
+            if let Some(next) = &mut lessons.pending
                 && (leftovers.is_empty() || was_tried && leftovers.can_outlast(&next.lesson))
                 && !brokers_are_returning
                 && (next.is_dismissed || next.deletions.advance(now, &next.lesson, snapshot, send))
             {
-                self.lessons.start_pending(snapshot, is_guarded);
+                lessons.start_pending(snapshot, is_guarded);
             }
         }
         self.preferences.put_leftovers(leftovers);
         self.track_incident();
-        if self.lessons.selection_may_be_stale && self.lessons.active.is_none() {
-            while !self.selection.exists_in(snapshot) {
-                self.selection = self.selection.parent();
+
+        let lessons = self.features.get_mut::<LessonController>();
+        if lessons.selection_may_be_stale && lessons.active.is_none() {
+            while !self.location.selection.exists_in(snapshot) {
+                self.location.selection = self.location.selection.parent();
             }
-            self.lessons.selection_may_be_stale = now < self.lessons.settled_at;
+            lessons.selection_may_be_stale = now < lessons.settled_at;
         }
         if !is_guarded {
-            self.lessons.stall = self.lessons.find_stall(snapshot);
+            lessons.stall = lessons.find_stall(snapshot);
         }
     }
 
     /// Saves the learner's progress, and closes the lesson once it is left.
     fn track_lesson_end(&mut self, now: Time, is_guarded: bool) {
-        let Some(active) = &self.lessons.active else {
+        let Some(active) = &self.features.get::<LessonController>().active else {
             return;
         };
         if active.run.phase() == LessonPhase::Left {
@@ -558,11 +569,13 @@ impl UiState {
             for name in &active.run.lesson().names {
                 self.preferences.topics.remove(name);
             }
-            let has_next = self.lessons.pending.is_some();
+            let has_next = self.features.get::<LessonController>().pending.is_some();
             if has_next || !is_guarded {
-                self.lessons.active = None;
-                self.lessons.settled_at = now.plus_ms(SETTLE_MS);
-                self.lessons.selection_may_be_stale = true;
+                self.features.get_mut::<LessonController>().active = None;
+                self.features.get_mut::<LessonController>().settled_at = now.plus_ms(SETTLE_MS);
+                self.features
+                    .get_mut::<LessonController>()
+                    .selection_may_be_stale = true;
             }
             if !has_next && !is_guarded {
                 self.go_to(ViewKey::Start);

@@ -45,7 +45,7 @@ pub fn end_transaction(view: &mut ViewContext<'_>, producer: u64, how: EndTransa
 
 /// The selected producer, if it is running and transactional.
 fn selected(view: &ViewContext<'_>) -> Option<u64> {
-    let SelectedItem::Producer(id) = view.state.selection else {
+    let SelectedItem::Producer(id) = view.state.location.selection else {
         return None;
     };
     let producer = view.snapshot.producer(id)?;

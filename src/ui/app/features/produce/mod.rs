@@ -9,7 +9,7 @@ mod open_transaction;
 pub mod panel;
 mod resend;
 mod schema_fields;
-mod state;
+pub mod state;
 mod templates;
 mod transaction_fields;
 pub mod transaction_form;

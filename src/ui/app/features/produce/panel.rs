@@ -1,6 +1,7 @@
 //! The produce panel: one record or a stream of them, sent by klar's own producer.
 
 use egui::{ComboBox, Frame, Label, Panel, RichText, ScrollArea, Ui};
+use crate::features::produce::state::ProducePanelState;
 use klar_base::ids::{PartitionIndex, partition_by_librdkafka, partition_for_key};
 use klar_model::{Acks, PartitionBy, RecordPart, TopicSnapshot};
 use klar_query::format::{self, TimestampMs};
@@ -23,7 +24,7 @@ const VALUE_LINES: usize = 7;
 /// Draws the panel in the inspector's place.
 pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
     // The form is taken out while it is drawn, so that the rest of the context can still be borrowed.
-    let mut form = std::mem::take(&mut view.state.produce);
+    let mut form = std::mem::take(&mut view.state.features.get_mut::<ProducePanelState>().form);
     let registry = view.registry().map(AsRef::as_ref);
     form.subjects.update(registry, &form.topic);
     // The buttons and the last result stay visible while the fields scroll.
@@ -50,7 +51,7 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
                 ui.ctx().request_repaint();
             }
         });
-    view.state.produce = form;
+    view.state.features.get_mut::<ProducePanelState>().form = form;
 }
 
 fn draw_form(ui: &mut Ui, view: &mut ViewContext<'_>, form: &mut ProduceForm) {
@@ -67,7 +68,13 @@ fn draw_form(ui: &mut Ui, view: &mut ViewContext<'_>, form: &mut ProduceForm) {
     if form.mode == ProduceMode::AtRate {
         draw_templates(ui, form);
     }
-    if std::mem::take(&mut view.state.focus_produce) {
+    if std::mem::take(
+        &mut view
+            .state
+            .features
+            .get_mut::<ProducePanelState>()
+            .wants_focus,
+    ) {
         field::focus_first(ui, [("Key", &form.key), ("Value", &form.value)]);
     }
     field::draw(ui, "Key", &mut form.key, 1, "Null key");

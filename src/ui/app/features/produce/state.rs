@@ -1,15 +1,28 @@
 //! The state of the produce panel, and the ways to open it.
 
+use crate::features::produce::form::ProduceForm;
 use klar_model::ProduceOne;
 use klar_model::RecordSubjects;
 
 use super::form::ProduceMode;
 use crate::context::state::{FormPanel, UiState};
 
+#[derive(Debug, Clone, Default)]
+pub struct ProducePanelState {
+    /// What is typed in the produce panel; kept while it is closed.
+    pub form: ProduceForm,
+    /// The produce panel was just opened; its first field gets the keyboard focus when it is drawn.
+    pub wants_focus: bool,
+}
+
 impl UiState {
     /// Opens the produce panel on the topic that is open or selected, with what is typed in it.
     pub fn open_produce_panel(&mut self) {
-        let topic = self.open_topic.as_deref().or(self.selection.topic());
+        let topic = self
+            .location
+            .open_topic
+            .as_deref()
+            .or(self.location.selection.topic());
         match topic.map(str::to_owned) {
             Some(topic) => self.produce_into(&topic),
             None => self.show_produce_panel(),
@@ -18,7 +31,10 @@ impl UiState {
 
     /// Opens the produce panel on this topic, with what is typed in it.
     pub fn produce_into(&mut self, topic: &str) {
-        self.produce.set_topic(topic);
+        self.features
+            .get_mut::<ProducePanelState>()
+            .form
+            .set_topic(topic);
         self.show_produce_panel();
     }
 
@@ -28,27 +44,35 @@ impl UiState {
             Some(topic) => self.produce_into(topic),
             None => self.open_produce_panel(),
         }
-        self.produce.mode = ProduceMode::AtRate;
-        self.produce.transactions.enabled = true;
+        self.features.get_mut::<ProducePanelState>().form.mode = ProduceMode::AtRate;
+        self.features
+            .get_mut::<ProducePanelState>()
+            .form
+            .transactions
+            .enabled = true;
     }
 
     fn show_produce_panel(&mut self) {
         self.show_form(FormPanel::Produce);
-        self.focus_produce = true;
+        self.features.get_mut::<ProducePanelState>().wants_focus = true;
     }
 
     /// Opens the produce panel filled with this record.
     pub fn open_produce(&mut self, record: ProduceOne) {
-        self.produce.load_record(record);
+        self.features
+            .get_mut::<ProducePanelState>()
+            .form
+            .load_record(record);
         self.produce_sent = None;
         self.show_produce_panel();
     }
-}
 
-impl UiState {
     /// Opens the produce panel filled with a record whose key or value is JSON, to be encoded with these subjects.
     pub fn open_produce_encoded(&mut self, record: ProduceOne, subjects: RecordSubjects) {
         self.open_produce(record);
-        self.produce.load_subjects(subjects);
+        self.features
+            .get_mut::<ProducePanelState>()
+            .form
+            .load_subjects(subjects);
     }
 }

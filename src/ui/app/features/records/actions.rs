@@ -42,6 +42,7 @@ pub fn can_search_all_topics(view: &ViewContext<'_>) -> bool {
 }
 
 fn current_topic(view: &ViewContext<'_>) -> Option<String> {
-    let open = view.state.open_topic.as_deref();
-    open.or(view.state.selection.topic()).map(str::to_owned)
+    let open = view.state.location.open_topic.as_deref();
+    open.or(view.state.location.selection.topic())
+        .map(str::to_owned)
 }

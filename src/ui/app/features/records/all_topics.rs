@@ -3,6 +3,8 @@
 //! It reads every record of the cluster, so it starts only on `Enter`, and ends when its page is closed.
 
 use egui::{Align, Layout, Ui};
+use crate::features::records::state::RecordBrowserState;
+use crate::context::main_view::CoveringPage;
 use klar_model::{BrowseState, RecordPart, TopicFormats};
 use klar_query::record_columns::RecordColumn;
 use klar_query::record_search::{BrowseStart, RecordSearchOptions, query};
@@ -27,7 +29,7 @@ impl AllTopicsPage {
             title(ui, "Find in all topics");
             ui.with_layout(Layout::right_to_left(Align::Center), |ui| {
                 if button(ui, "Close").clicked() {
-                    view.state.record_browser.shows_all_topics = false;
+                    view.state.location.shows_all_topics = false;
                 }
             });
         });
@@ -35,7 +37,13 @@ impl AllTopicsPage {
             return;
         }
         let was_open = std::mem::replace(&mut self.is_open, true);
-        match view.state.record_browser.all_topics_filter.take() {
+        match view
+            .state
+            .features
+            .get_mut::<RecordBrowserState>()
+            .all_topics_filter
+            .take()
+        {
             Some(filter) => {
                 self.search.set_filter(filter);
                 self.search.restart();
@@ -90,5 +98,20 @@ impl AllTopicsPage {
             self.search.stop(view);
             *self = AllTopicsPage::default();
         }
+    }
+}
+
+impl CoveringPage for AllTopicsPage {
+    fn draw_if_open(&mut self, ui: &mut Ui, view: &mut ViewContext<'_>) -> bool {
+        let filter = std::mem::take(&mut view.state.location.filters.all_topics);
+        if !view.state.location.shows_all_topics {
+            self.close(view);
+            return false;
+        }
+
+        self.search.adopt_filter(filter);
+        self.draw(ui, view);
+        view.state.location.filters.all_topics = self.search.filter().to_owned();
+        true
     }
 }

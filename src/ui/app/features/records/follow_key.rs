@@ -76,7 +76,7 @@ pub fn follow_record(view: &mut ViewContext<'_>, record: &RecordDetail) {
 
 /// The selected record, once a snapshot contains it.
 fn selected_record<'a>(view: &ViewContext<'a>) -> Option<&'a RecordDetail> {
-    let SelectedItem::Record(topic, partition, offset) = &view.state.selection else {
+    let SelectedItem::Record(topic, partition, offset) = &view.state.location.selection else {
         return None;
     };
     let Some(RecordLookup::Found(record)) = view.snapshot.record.as_deref() else {

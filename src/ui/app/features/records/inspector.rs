@@ -1,6 +1,7 @@
 //! The inspector for a record: its contents, who wrote and read it, its batch and position on disk, and its actions.
 
 use egui::{Id, RichText, Ui};
+use crate::context::state::navigation::NavigationTarget;
 use klar_base::ids::{Offset, PartitionIndex};
 use klar_model::{
     CellKind, DecodedPart, FocusedRecordFields, PartitionBy, ProduceOne, ProducerSettings,
@@ -221,14 +222,15 @@ pub fn draw_actions(
                 let why_not = "Too large: only its beginning was loaded.";
                 if widgets::button_if(ui, whole, "Edit and send again", why_not).clicked() {
                     let (record, subjects) = editable_copy(record, fields.as_deref());
-                    view.state.open_produce_encoded(record, subjects);
+                    view.state
+                        .navigate(NavigationTarget::ResendRecord(Box::new((record, subjects))));
                 }
             }
             draw_follow_button(ui, view, record);
             copy_menu(ui, view, record, fields.as_deref());
         }
-        let is_open = view.state.open_topic.as_deref() == Some(topic)
-            && !view.state.record_browser.shows_all_topics;
+        let is_open = view.state.location.open_topic.as_deref() == Some(topic)
+            && !view.state.location.shows_all_topics;
         if !is_open && widgets::button(ui, "Open log").clicked() {
             view.state.open_log(topic);
         }

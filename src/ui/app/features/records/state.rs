@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use klar_decode::literal_filter;
-use klar_model::{BrowseQuery, ClusterSnapshot, Command, CommandId, FieldPath, TopicFormats};
+use klar_model::{ClusterSnapshot, Command, CommandId, FieldPath, TopicFormats};
 
 use crate::context::state::{
     MAX_SAVED_TOPICS, SavedTopicFormats, TopicTab, UiState, ViewKey, cluster_key,
@@ -11,14 +11,10 @@ use crate::context::state::{
 
 #[derive(Debug, Clone, Default)]
 pub struct RecordBrowserState {
-    /// Whether the Topics view shows the search of all topics, in front of the list or the open topic.
-    pub shows_all_topics: bool,
     /// The filter that the search of all topics takes over when it is next drawn.
     pub all_topics_filter: Option<String>,
     /// What this topic's Records tab does when it is next drawn.
     pub request: Option<(String, RecordsRequest)>,
-    /// The search that this window started last, and which has replaced any other.
-    pub last_search: Option<BrowseQuery>,
     /// The formats that were sent to the cluster, by topic, until a snapshot has them.
     sent_formats: BTreeMap<String, TopicFormats>,
 }
@@ -36,19 +32,21 @@ impl UiState {
     /// Opens a topic's Records tab and passes it a request.
     pub fn request_from_records(&mut self, topic: &str, request: RecordsRequest) {
         self.open_tab(topic, TopicTab::Records);
-        self.record_browser.request = Some((topic.to_owned(), request));
+        self.features.get_mut::<RecordBrowserState>().request = Some((topic.to_owned(), request));
     }
 
     /// Shows the search of all topics, as it was left.
     pub fn open_all_topics(&mut self) {
         self.go_to(ViewKey::Topics);
-        self.record_browser.shows_all_topics = true;
+        self.location.shows_all_topics = true;
     }
 
     /// Searches the records of all topics for exactly this text.
     pub fn find_in_all_topics(&mut self, text: &str) {
         self.open_all_topics();
-        self.record_browser.all_topics_filter = Some(literal_filter(text));
+        self.features
+            .get_mut::<RecordBrowserState>()
+            .all_topics_filter = Some(literal_filter(text));
     }
 
     /// Saves a topic's formats, evicting the oldest choice if there are too many.
@@ -78,7 +76,7 @@ impl UiState {
         mut send: impl FnMut(Command) -> Option<CommandId>,
     ) {
         let (sent, automatic) = (
-            &mut self.record_browser.sent_formats,
+            &mut self.features.get_mut::<RecordBrowserState>().sent_formats,
             TopicFormats::default(),
         );
         let saved = self.preferences.topic_formats.iter();

@@ -4,6 +4,11 @@
 //! remembered per topic. The inspector shows a record in full.
 
 use egui::{Align, Layout, Ui};
+use crate::features::records::state::RecordBrowserState;
+use crate::components::registry_address::draw_confirmation_request;
+use std::sync::Arc;
+use crate::context::state::navigation::NavigationTarget;
+use crate::context::main_view::TopicTabContent;
 use klar_base::ids::TopicId;
 use klar_decode::FilterKind;
 use klar_model::{
@@ -72,6 +77,16 @@ fn high_watermarks(topic: &TopicSnapshot, chosen: &RecordSearchOptions) -> Optio
 }
 
 impl RecordsTab {
+    /// Forgets the search of another topic.
+    fn turn_to(&mut self, topic: &TopicSnapshot) {
+        if !self.shows(topic) {
+            *self = RecordsTab {
+                topic: Some((topic.name.clone(), topic.id)),
+                ..RecordsTab::default()
+            };
+        }
+    }
+
     fn shows(&self, topic: &TopicSnapshot) -> bool {
         let is_it = |(name, id): &(String, TopicId)| *name == topic.name && *id == topic.id;
         self.topic.as_ref().is_some_and(is_it)
@@ -109,12 +124,7 @@ impl RecordsTab {
         if draw_replay_notice(ui, view) {
             return;
         }
-        if !self.shows(topic) {
-            *self = RecordsTab {
-                topic: Some((topic.name.clone(), topic.id)),
-                ..RecordsTab::default()
-            };
-        }
+
         let before = view.state.topic_options(&topic.name).records;
         let mut chosen = before.clone();
         self.handle_request(view, topic, &mut chosen);
@@ -156,11 +166,6 @@ impl RecordsTab {
         }
     }
 
-    /// Call in every frame that does not show the tab.
-    pub fn on_hidden(&mut self, view: &mut ViewContext<'_>) {
-        self.search.on_hidden(view);
-    }
-
     /// Drops deleted records, and searches again after the topic was emptied or the user has sent to it.
     fn follow_changes(&mut self, view: &ViewContext<'_>, topic: &TopicSnapshot) {
         let are_all_deleted = self.search.drop_deleted_rows(topic);
@@ -199,7 +204,13 @@ impl RecordsTab {
             let is_column = matches!(request, RecordsRequest::AddColumn(_));
             *name == topic.name && (!is_column || self.table.has_columns())
         };
-        let Some((_, request)) = view.state.record_browser.request.take_if(is_ready) else {
+        let Some((_, request)) = view
+            .state
+            .features
+            .get_mut::<RecordBrowserState>()
+            .request
+            .take_if(is_ready)
+        else {
             return;
         };
         match request {
@@ -294,7 +305,8 @@ impl RecordsTab {
                 let can = view.abilities.produce.then_some("Produce a record");
                 let sentence = "Waiting for records. They appear here as they are written.";
                 if placeholder(ui, sentence, can) {
-                    view.state.produce_into(&topic.name);
+                    view.state
+                        .navigate(NavigationTarget::ProduceInto(topic.name.clone()));
                 }
                 return;
             }
@@ -331,5 +343,29 @@ impl RecordsTab {
             _ => self.search.restart(),
         }
         view.ctx.request_repaint();
+    }
+}
+
+impl TopicTabContent for RecordsTab {
+    fn draw_tab(&mut self, ui: &mut Ui, view: &mut ViewContext<'_>, topic: &Arc<TopicSnapshot>) {
+        draw_confirmation_request(ui, view);
+
+        let stored = view.state.location.filters.records.take();
+        let stored = stored.filter(|(name, _)| *name == topic.name);
+        self.turn_to(topic);
+        self.search
+            .adopt_filter(stored.map(|(_, filter)| filter).unwrap_or_default());
+
+        self.draw(ui, view, topic);
+        view.state.location.filters.records =
+            Some((topic.name.clone(), self.search.filter().to_owned()));
+    }
+
+    fn header_phrases(&self, view: &ViewContext<'_>, topic: &TopicSnapshot) -> Vec<String> {
+        self.format_phrases(topic, &view.state.topic_formats(view.snapshot, &topic.name))
+    }
+
+    fn on_hidden(&mut self, view: &mut ViewContext<'_>) {
+        self.search.on_hidden(view);
     }
 }

@@ -310,13 +310,13 @@ impl RecordTable {
     ) -> TableRows {
         let step = std::mem::take(&mut view.state.row_step);
         if step != 0 {
-            let from = self.find_row(&view.state.selection);
+            let from = self.find_row(&view.state.location.selection);
             let row = &results.rows[step_index(from, step, results.rows.len())];
             select(view, &results.query, row);
         }
-        let has_changed = self.selection != view.state.selection;
+        let has_changed = self.selection != view.state.location.selection;
         if has_changed {
-            self.selection = view.state.selection.clone();
+            self.selection = view.state.location.selection.clone();
             self.selected_row = self.find_row(&self.selection);
         }
         TableRows {

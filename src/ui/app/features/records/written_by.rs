@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use egui::{Id, Ui};
+use crate::context::state::navigation::NavigationTarget;
 use klar_model::{CellKind, RecordDetail, RequestSelection, one_line};
 use klar_widgets as widgets;
 use klar_widgets::theme::{size, space};
@@ -76,7 +77,7 @@ fn draw_client(ui: &mut Ui, view: &mut ViewContext<'_>, name: &str, request: Req
         widgets::muted(ui, "·");
     }
     if widgets::link(ui, "show the request").clicked() {
-        view.state.open_request(request);
+        view.state.navigate(NavigationTarget::Request(request));
     }
 }
 
@@ -111,7 +112,7 @@ fn find_writer(ui: &Ui, view: &mut ViewContext<'_>, record: &RecordDetail) -> Wr
         ui.data_mut(|data| data.insert_temp(id, search.clone()));
     }
     if !search.has_ended {
-        view.state.traffic.query_outside_view().selected = Some(search.request.clone());
+        view.state.wanted_traffic.get_or_insert_default().selected = Some(search.request.clone());
     }
     search
 }

@@ -71,7 +71,7 @@ const fn tab_action(name: &'static str, run: fn(&mut ViewContext<'_>)) -> UiActi
 
 /// Opens a tab of the Cluster view.
 pub fn show_tab(view: &mut ViewContext<'_>, tab: ClusterTab) {
-    view.state.open_broker = None;
-    view.state.cluster_tab = Some(tab);
+    view.state.location.open_broker = None;
+    view.state.location.cluster_tab = Some(tab);
     view.state.go_to(ViewKey::Cluster);
 }

@@ -1,6 +1,7 @@
 //! The first view of a remote cluster: how klar is connected, the load it causes, and what it cannot see.
 
 use egui::{Label, RichText, ScrollArea, Ui};
+use crate::context::main_view::CoveringPage;
 use klar_model::{FactKind, RemoteSnapshot, RemoteState, one_line};
 use klar_query::format;
 use klar_query::reported::{fact_name, has_never_connected};
@@ -9,6 +10,19 @@ use klar_widgets::theme::{self, ColorTheme, size, space};
 
 use crate::context::ViewContext;
 use crate::context::state::ClusterListRequest;
+
+/// Takes the place of the Start view on a remote cluster.
+pub struct ConnectionPage;
+
+impl CoveringPage for ConnectionPage {
+    fn draw_if_open(&mut self, ui: &mut Ui, view: &mut ViewContext<'_>) -> bool {
+        let is_open = !view.profile().controls_brokers;
+        if is_open {
+            draw(ui, view);
+        }
+        is_open
+    }
+}
 
 /// Draws the view. It also stands in for every other view until the cluster has answered.
 pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {

@@ -101,7 +101,7 @@ pub fn draw_banners(ui: &mut Ui, view: &mut ViewContext<'_>) {
             return unreachable_banner(ui, view);
         }
         // The Connection view has the whole sentence.
-        _ if view.state.view == ViewKey::Start => return,
+        _ if view.state.location.view == ViewKey::Start => return,
         RemoteState::Lost { since, why } => {
             let ago = format::ago(view.now, *since);
             (

@@ -8,7 +8,7 @@ use super::draft::SchemaDraft;
 use crate::components::registry_address::copy_address;
 use crate::context::ViewContext;
 use crate::context::action::{UiAction, without_shortcut};
-use crate::context::state::{ClusterListRequest, DialogKind, ViewKey};
+use crate::context::state::{DialogKind, ViewKey};
 
 const GROUP: &str = "Schemas";
 
@@ -57,8 +57,8 @@ pub const ACTIONS: &[UiAction] = &[
 ];
 
 fn open_subject<'a>(view: &ViewContext<'a>) -> Option<&'a Arc<SubjectSnapshot>> {
-    let name = view.state.schemas.open_subject.as_ref();
-    let name = name.filter(|_| view.state.view == ViewKey::Schemas)?;
+    let name = view.state.location.open_subject.as_ref();
+    let name = name.filter(|_| view.state.location.view == ViewKey::Schemas)?;
     view.registry()?.subject(name)
 }
 
@@ -91,6 +91,6 @@ pub fn can_refresh(view: &ViewContext<'_>) -> bool {
 }
 
 pub fn refresh(view: &mut ViewContext<'_>) {
-    view.state.schemas.loads.clear();
+    view.state.subjects.loads.clear();
     view.send(Command::Registry(RegistryCommand::Refresh));
 }

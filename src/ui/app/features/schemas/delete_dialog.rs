@@ -1,9 +1,9 @@
 //! The dialog that confirms deleting a subject, or one of its versions.
 
 use egui::Ui;
-use klar_model::{Command, RegistryCommand, one_line};
+use klar_model::one_line;
 use klar_query::destructive::SOFT_DELETE_WARNING;
-use klar_query::destructive::schemas::command;
+use klar_query::destructive::schemas::delete_schema_command;
 use klar_query::format;
 use klar_widgets as widgets;
 
@@ -29,6 +29,6 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, name: &str, version: Option
     widgets::title(ui, &title);
     widgets::paragraph(ui, SOFT_DELETE_WARNING);
     draw_confirm_buttons(ui, view, button, true, |view| {
-        view.send_from_dialog(command(name, version));
+        view.send_from_dialog(delete_schema_command(name, version));
     });
 }

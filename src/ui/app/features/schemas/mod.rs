@@ -4,5 +4,5 @@ pub mod actions;
 pub mod delete_dialog;
 pub mod draft;
 pub mod query;
-mod state;
+pub mod state;
 pub mod view;

@@ -1,24 +1,32 @@
-//! What the window keeps about the schema registry: the open subject, a schema that is being written, and which topics
-//! were seen to use which subjects.
+//! The schema that is being written in the editor.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Weak};
 
-use klar_model::{
-    BrowseSnapshot, ClusterSnapshot, DecodedRecord, ProduceOne, RecordPart, RecordSubjects,
-};
+use klar_model::ClusterSnapshot;
 
 use super::draft::SchemaDraft;
-use crate::context::sent_command::SentCommand;
 use crate::context::state::{UiState, ViewKey};
+
+#[derive(Debug, Clone, Default)]
+pub struct SchemaEditorState {
+    /// What is typed in the editor; kept while the editor is hidden.
+    pub draft: Option<SchemaDraft>,
+}
+
+/// Picks up the outcome of registering the draft.
+pub fn observe(state: &mut UiState, snapshot: &ClusterSnapshot) {
+    let draft = state.features.get_mut::<SchemaEditorState>().draft.as_mut();
+    if let Some(sent) = draft.and_then(|draft| draft.sent.as_mut()) {
+        sent.observe(snapshot);
+    }
+}
 
 impl UiState {
     /// Opens the schema editor on `draft`, or on an unfinished draft that began in the same way.
     pub fn edit_schema(&mut self, draft: SchemaDraft) {
         self.go_to(ViewKey::Schemas);
-        self.schemas.shows_editor = true;
-        let unfinished = self.schemas.draft.take();
+        self.location.shows_schema_editor = true;
+        let unfinished = self.features.get_mut::<SchemaEditorState>().draft.take();
         let unfinished = unfinished.filter(|before| before.has_same_origin(&draft));
-        self.schemas.draft = Some(unfinished.unwrap_or(draft));
+        self.features.get_mut::<SchemaEditorState>().draft = Some(unfinished.unwrap_or(draft));
     }
 }

@@ -6,9 +6,8 @@ use klar_query::undo::{SECURITY_MS, UndoOffer};
 
 use crate::context::ViewContext;
 use crate::context::action::{UiAction, without_shortcut};
-use crate::context::state::DialogKind;
 use crate::context::state::selection::SecurityItem;
-use crate::context::state::tabs::SecurityTab;
+use crate::context::state::{DialogKind, SecurityTab};
 
 const GROUP: &str = "Security";
 pub const TURN_ON: &str = "Turn on the authorizer";
@@ -104,7 +103,7 @@ pub fn why_not_deletable(view: &ViewContext<'_>) -> Option<&'static str> {
     if !view.abilities.change_topics {
         return view.read_only_reason().or(Some("This cannot be changed."));
     }
-    let Some(selected) = &view.state.security.selected else {
+    let Some(selected) = &view.state.location.security_row else {
         return Some("Select a row first.");
     };
     let mut users = view.snapshot.security.users.iter();
@@ -115,7 +114,7 @@ pub fn why_not_deletable(view: &ViewContext<'_>) -> Option<&'static str> {
 }
 
 pub fn delete_selected(view: &mut ViewContext<'_>) {
-    match view.state.security.selected.clone() {
+    match view.state.location.security_row.clone() {
         Some(SecurityItem::Acl(acl)) => {
             let (description, acls) = ("Deleted an ACL".to_owned(), vec![acl]);
             let undo = SecurityCommand::CreateAcls { acls: acls.clone() };

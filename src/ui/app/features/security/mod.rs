@@ -3,5 +3,4 @@
 pub mod actions;
 pub mod dialogs;
 pub mod forms;
-pub mod state;
 pub mod view;

@@ -2,6 +2,7 @@
 //! created.
 
 use egui::Key;
+use crate::features::start::state::DemoSceneState;
 use klar_query::scenes::{DemoScene, SCENES};
 
 use crate::context::ViewContext;
@@ -33,7 +34,7 @@ pub fn supports_scenes(view: &ViewContext<'_>) -> bool {
 
 /// Whether no demo scene is being loaded or removed.
 pub fn is_idle(view: &ViewContext<'_>) -> bool {
-    view.state.scene_sent.is_none()
+    view.state.features.get::<DemoSceneState>().sent.is_none()
 }
 
 /// An action that loads the demo scene with the given index.

@@ -8,15 +8,21 @@ use klar_query::undo::{self, UndoOffer};
 use crate::context::sent_command::SentCommand;
 use crate::context::state::UiState;
 
+#[derive(Debug, Clone, Default)]
+pub struct DemoSceneState {
+    /// The demo scene that is being loaded or removed, and the command that does it.
+    pub sent: Option<(&'static DemoScene, SentCommand)>,
+}
+
 impl UiState {
     /// Tracks the command that loads or removes a demo scene.
     pub fn await_scene(&mut self, scene: &'static DemoScene, command: CommandId) {
-        self.scene_sent = Some((scene, SentCommand::new(command)));
+        self.features.get_mut::<DemoSceneState>().sent = Some((scene, SentCommand::new(command)));
     }
 
     /// Once a demo scene has loaded, shows the cluster and offers to undo it.
-    fn observe_scene_command(&mut self, now: Time, snapshot: &ClusterSnapshot) {
-        let Some((scene, sent)) = &mut self.scene_sent else {
+    pub fn observe_scene_command(&mut self, now: Time, snapshot: &ClusterSnapshot) {
+        let Some((scene, sent)) = &mut self.features.get_mut::<DemoSceneState>().sent else {
             return;
         };
         sent.observe(snapshot);
@@ -30,7 +36,7 @@ impl UiState {
             expires_at: now.plus_ms(undo::SCENE_MS),
             reset_rows: Vec::new(),
         });
-        self.scene_sent = None;
+        self.features.get_mut::<DemoSceneState>().sent = None;
         if undo.is_some() {
             self.undo = undo;
             self.leave_start();

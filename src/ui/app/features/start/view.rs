@@ -5,12 +5,14 @@
 use egui::{
     Align, CornerRadius, Layout, Rect, ScrollArea, Sense, StrokeKind, Ui, UiBuilder, Vec2, vec2,
 };
+use crate::context::main_view::DrawPart;
+use crate::features::start::state::DemoSceneState;
 use klar_base::ids::Time;
 use klar_model::{BrokerState, ClusterSnapshot};
 use klar_query::scenes::SCENES;
 use klar_query::{format, internal_topics};
 use klar_widgets as widgets;
-use klar_widgets::theme::{self, ColorTheme, radius, size, space};
+use klar_widgets::theme::{self, ColorTheme, radius, space};
 use klar_widgets::titled_card::{ROW_LAYOUT_MIN_WIDTH, draw_card_content};
 
 use super::actions::{fill, is_idle, remove, supports_scenes};
@@ -18,13 +20,16 @@ use crate::context::ViewContext;
 use crate::context::main_view::MainView;
 use crate::context::replay::play_all;
 use crate::context::state::{DialogKind, ViewKey};
-use crate::features::lessons::state::ALL_LESSONS;
-use crate::features::{lessons, remote};
 
 const CARD_HEIGHT_IN_ROW: f32 = 136.0;
 const CARD_HEIGHT_FULL_WIDTH: f32 = 112.0;
 
-pub struct StartView;
+/// The lessons feature draws the course.
+pub struct StartView {
+    pub course_progress: fn(&ViewContext<'_>) -> String,
+    pub draw_next_lesson: DrawPart,
+    pub draw_chapters: DrawPart,
+}
 
 impl MainView for StartView {
     fn key(&self) -> ViewKey {
@@ -50,24 +55,15 @@ impl MainView for StartView {
         if view.is_recording() {
             return "recording".to_owned();
         }
-        let (_, passed) = view.state.preferences.seen_and_passed(&ALL_LESSONS);
-        format!("{passed} of {}", ALL_LESSONS.len())
+        (self.course_progress)(view)
     }
 
     fn draw(&mut self, ui: &mut Ui, view: &mut ViewContext<'_>) {
-        if !view.profile().controls_brokers {
-            return remote::connection_page::draw(ui, view);
-        }
         if view.is_recording() {
             draw_recording_intro(ui, view);
             return;
         }
-        if let Some(shown) = view.state.shown_review() {
-            if let Some(input) = lessons::review_page::draw(ui, view.state, shown) {
-                view.state.send_lesson_input(input);
-            }
-            return;
-        }
+
         widgets::title(ui, &greeting(view.snapshot));
         ui.add_space(space::S);
         ScrollArea::vertical()
@@ -86,12 +82,12 @@ impl MainView for StartView {
                     return;
                 }
                 draw_card_grid(ui, 3, |ui, number| match number {
-                    0 => lessons::course::draw_suggested(ui, view),
+                    0 => (self.draw_next_lesson)(ui, view),
                     1 => draw_scene_card(ui, view, 0),
                     _ => draw_connect_card(ui, view),
                 });
                 ui.add_space(space::S);
-                lessons::course::draw_chapters(ui, view);
+                (self.draw_chapters)(ui, view);
                 ui.add_space(space::S);
                 section_heading(ui, "More demo data", "Remove it with one click");
                 draw_card_grid(ui, SCENES.len(), |ui, number| match number + 1 {
@@ -186,7 +182,7 @@ fn draw_scene_card(ui: &mut Ui, view: &mut ViewContext<'_>, number: usize) {
     let start = &SCENES[number];
     let is_there = start.is_there(view.snapshot);
     let can = is_idle(view);
-    let sent = view.state.scene_sent.as_ref();
+    let sent = view.state.features.get::<DemoSceneState>().sent.as_ref();
     let is_sent = sent.is_some_and(|(sent, _)| sent.name == start.name);
     // The first scene is offered in the top row, beside the other ways to begin.
     let (name, description) = match number {

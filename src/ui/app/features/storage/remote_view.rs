@@ -3,12 +3,11 @@
 use std::cmp::Reverse;
 
 use egui::{Ui, vec2};
-use klar_base::ids::BrokerId;
-use klar_model::{ClusterSnapshot, FactKind, LogDir, TopicSnapshot};
+use klar_model::{ClusterSnapshot, FactKind, TopicSnapshot};
 use klar_query::empty_state::no_filter_match;
 use klar_query::format;
 use klar_query::reported::{self, at_least, or_dash};
-use klar_widgets::theme::{ColorTheme, size, space};
+use klar_widgets::theme::space;
 use klar_widgets::{self as widgets, DataTable, TableCell, TableColumn};
 
 use crate::components::log_directories::draw_directories;
@@ -121,7 +120,7 @@ impl RemoteStorageView {
     fn draw_topics(&self, ui: &mut Ui, view: &mut ViewContext<'_>) {
         let topics = &view.snapshot.topics;
         let topic = |index: usize| topics.get(self.ordered[index].1);
-        let selected = view.state.selection.topic();
+        let selected = view.state.location.selection.topic();
         let selected = selected.and_then(|name| {
             topics
                 .binary_search_by(|one| one.name.as_str().cmp(name))

@@ -27,7 +27,6 @@ const BAR_MIN_WIDTH: f32 = 56.0;
 
 #[derive(Default)]
 pub struct StorageView {
-    filter: String,
     log_dirs: RemoteStorageView,
 }
 
@@ -61,7 +60,7 @@ impl MainView for StorageView {
         if !view.profile().knows_logs {
             // Sizes are read only while this view is open.
             let total = remote_view::total_size_text(view.snapshot)
-                .filter(|_| view.state.view == self.key());
+                .filter(|_| view.state.location.view == self.key());
             return total.unwrap_or_default();
         }
         format::bytes(total_log_bytes(view.snapshot))
@@ -76,14 +75,16 @@ impl MainView for StorageView {
         ui.horizontal(|ui| {
             widgets::title(ui, "Storage");
             ui.add_space(space::S);
-            let field = widgets::search_field(ui, &mut self.filter, hint, 240.0);
+            let field =
+                widgets::search_field(ui, &mut view.state.location.filters.storage, hint, 240.0);
             if std::mem::take(&mut view.state.focus_filter) {
                 field.request_focus();
             }
         });
         if !view.profile().knows_logs {
-            if self.log_dirs.draw(ui, view, &self.filter) {
-                self.filter.clear();
+            let filter = view.state.location.filters.storage.clone();
+            if self.log_dirs.draw(ui, view, &filter) {
+                view.state.location.filters.storage.clear();
             }
             return;
         }
@@ -91,7 +92,7 @@ impl MainView for StorageView {
         ui.add_space(space::S);
         let snapshot = view.snapshot.clone();
         let internal = view.state.preferences.internal_topics;
-        let logs = self.logs(&snapshot, internal);
+        let logs = Self::logs(&snapshot, &view.state.location.filters.storage, internal);
         if logs.is_empty() {
             self.draw_empty_state(ui, view);
             return;
@@ -108,7 +109,7 @@ impl MainView for StorageView {
         draw_header(ui, name_width);
         let current = logs
             .iter()
-            .position(|log| log.is_selected_by(&view.state.selection));
+            .position(|log| log.is_selected_by(&view.state.location.selection));
         let keyed = widgets::rows(ui, "logs", logs.len(), size::ROW, current, |ui, index| {
             draw_row(ui, view, &logs[index], largest, name_width);
         });
@@ -124,17 +125,22 @@ impl MainView for StorageView {
 impl StorageView {
     /// Draws the empty state: there are no logs, or no visible one matches the filter.
     fn draw_empty_state(&mut self, ui: &mut Ui, view: &mut ViewContext<'_>) {
-        let wanted = !self.filter.is_empty();
-        let hidden = wanted && !self.logs(view.snapshot, true).is_empty();
+        let wanted = !view.state.location.filters.storage.is_empty();
+        let filter = &view.state.location.filters.storage;
+        let hidden = wanted && !Self::logs(view.snapshot, filter, true).is_empty();
         if hidden {
             let sentence = "The filter matches only partitions of internal topics.";
             if widgets::placeholder(ui, sentence, Some("Show internal topics")) {
                 view.state.preferences.internal_topics = true;
             }
         } else if wanted {
-            let reason = no_filter_match("partition", &self.filter, "its name");
+            let reason = no_filter_match(
+                "partition",
+                &view.state.location.filters.storage,
+                "its name",
+            );
             if widgets::empty_state(ui, &reason, true) {
-                self.filter.clear();
+                view.state.location.filters.storage.clear();
             }
         } else {
             let can = view.abilities.change_topics.then_some("Create a topic");
@@ -146,8 +152,12 @@ impl StorageView {
     }
 
     /// Partitions that match the filter, largest first; those of internal topics only where they are shown.
-    fn logs<'a>(&self, snapshot: &'a ClusterSnapshot, internal: bool) -> Vec<StorageRow<'a>> {
-        let wanted = self.filter.to_lowercase();
+    fn logs<'a>(
+        snapshot: &'a ClusterSnapshot,
+        filter: &str,
+        internal: bool,
+    ) -> Vec<StorageRow<'a>> {
+        let wanted = filter.to_lowercase();
         let mut logs: Vec<StorageRow<'a>> = snapshot
             .topics
             .iter()
@@ -249,7 +259,7 @@ fn draw_row(
 ) {
     let theme = ColorTheme::of(ui);
     let name = format!("{}-{}", log.topic.name, log.partition.index);
-    let selected = log.is_selected_by(&view.state.selection);
+    let selected = log.is_selected_by(&view.state.location.selection);
     let (rect, response) =
         ui.allocate_exact_size(vec2(ui.available_width(), size::ROW), Sense::click());
     let bytes = format::bytes(log.partition.bytes);

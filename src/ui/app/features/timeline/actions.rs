@@ -17,7 +17,7 @@ macro_rules! group {
                 let snapshot = view.snapshot;
                 !snapshot.events.is_empty() && reported::can_detect(snapshot, $group)
             },
-            run: |view| view.state.timeline.turn($group),
+            run: |view| view.state.location.filters.timeline.turn($group),
         }
     };
 }
@@ -38,7 +38,7 @@ pub const ACTIONS: &[UiAction] = &[
         name: "Events: show all",
         group: "Timeline",
         shortcut: None,
-        is_enabled: |scene| !scene.state.timeline.is_open(),
-        run: |scene| scene.state.timeline = EventFilter::default(),
+        is_enabled: |scene| !scene.state.location.filters.timeline.is_open(),
+        run: |scene| scene.state.location.filters.timeline = EventFilter::default(),
     },
 ];

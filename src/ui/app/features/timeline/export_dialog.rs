@@ -105,7 +105,7 @@ impl ExportEventsDialog {
 /// The events the timeline shows, oldest first.
 fn events_to_export(view: &ViewContext<'_>) -> Vec<Arc<ClusterEvent>> {
     let events = view.snapshot.events.iter();
-    let filter = &view.state.timeline;
+    let filter = &view.state.location.filters.timeline;
     events
         .filter(|event| filter.matches(event))
         .cloned()
@@ -114,7 +114,7 @@ fn events_to_export(view: &ViewContext<'_>) -> Vec<Arc<ClusterEvent>> {
 
 /// Describes which events will be exported.
 fn describe_selection(view: &ViewContext<'_>, count: usize) -> String {
-    let filter = &view.state.timeline;
+    let filter = &view.state.location.filters.timeline;
     let events = format::pluralize(count as u64, "event");
     if filter.is_open() {
         return format!("All {events}, oldest first.");

@@ -44,7 +44,7 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, number: u64) {
     }
     let is_denial = matches!(event.kind, klar_model::EventKind::AccessDenied { .. });
     if is_denial
-        && view.state.view != ViewKey::Security
+        && view.state.location.view != ViewKey::Security
         && widgets::button(ui, "Show the denial").clicked()
     {
         view.state.follow_event(newest, event);

@@ -9,7 +9,7 @@ use crate::context::ViewContext;
 use crate::context::action::{UiAction, with_shortcut};
 use crate::context::replay::{back_to_now, can_go_back, can_replay_from, replay_from};
 use crate::context::shortcut::KeyShortcut;
-use crate::context::state::{DialogKind, PLAYBACK_SLOWDOWNS, PlaybackPosition, ViewKey};
+use crate::context::state::{DialogKind, PlaybackPosition};
 
 /// Shows the given moment, or the present if that moment is in the future.
 pub fn seek_to(view: &mut ViewContext<'_>, at: Time) {

@@ -59,7 +59,7 @@ pub const ACTIONS: &[UiAction] = &[
         shortcut: Some(KeyShortcut::plain(Key::U)),
         is_enabled: |view| shows_log(view) && topic_has_transactions(view),
         run: |view| {
-            if let Some(topic) = view.state.open_topic.clone() {
+            if let Some(topic) = view.state.location.open_topic.clone() {
                 let mut choices = view.state.topic_options(&topic);
                 choices.seen_by = choices.seen_by.next();
                 view.state.set_topic_options(&topic, choices);
@@ -73,10 +73,11 @@ pub const ACTIONS: &[UiAction] = &[
         group: GROUP,
         shortcut: Some(KeyShortcut::plain(Key::Enter)),
         is_enabled: |view| {
-            view.state.open_topic.is_none() && view.state.selection.topic().is_some()
+            view.state.location.open_topic.is_none()
+                && view.state.location.selection.topic().is_some()
         },
         run: |view| {
-            if let Some(topic) = view.state.selection.topic().map(str::to_owned) {
+            if let Some(topic) = view.state.location.selection.topic().map(str::to_owned) {
                 view.state.open_topic(&topic);
             }
         },
@@ -143,7 +144,7 @@ fn shows_rows(view: &ViewContext<'_>) -> bool {
 }
 
 fn shows_topic(view: &ViewContext<'_>) -> bool {
-    view.state.open_topic.is_some()
+    view.state.location.open_topic.is_some()
 }
 
 fn shows_log(view: &ViewContext<'_>) -> bool {
@@ -152,14 +153,14 @@ fn shows_log(view: &ViewContext<'_>) -> bool {
 
 /// Whether the open topic has transactions, so that the isolation level matters to its consumers.
 fn topic_has_transactions(view: &ViewContext<'_>) -> bool {
-    let open = view.state.open_topic.as_deref();
+    let open = view.state.location.open_topic.as_deref();
     let topic = open.and_then(|name| view.snapshot.topic(name));
     topic.is_some_and(|topic| has_transactions(view.snapshot, topic))
 }
 
 /// Opens another tab of the open topic.
 fn show_tab(view: &mut ViewContext<'_>, tab: TopicTab) {
-    if let Some(topic) = view.state.open_topic.clone() {
+    if let Some(topic) = view.state.location.open_topic.clone() {
         let mut choices = view.state.topic_options(&topic);
         choices.tab = tab;
         view.state.set_topic_options(&topic, choices);

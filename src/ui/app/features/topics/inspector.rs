@@ -16,7 +16,7 @@ use crate::context::ViewContext;
 use crate::context::state::ViewKey;
 
 pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, name: &str) {
-    let graph = (view.state.view == ViewKey::Flow).then(|| view.flow());
+    let graph = (view.state.location.view == ViewKey::Flow).then(|| view.flow());
     let node = graph
         .as_ref()
         .and_then(|graph| Some((graph, GraphIndex::Topic(graph.topic_index(name)?))));
@@ -74,7 +74,7 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, name: &str) {
     draw_recent_events(ui, view, |event| {
         event.kind.topic().is_some_and(|(about, _)| about == name)
     });
-    if view.state.open_topic.as_deref() != Some(name) {
+    if view.state.location.open_topic.as_deref() != Some(name) {
         widgets::divider(ui);
         if widgets::primary_button(ui, "Open log").clicked() {
             view.state.open_log(name);

@@ -75,7 +75,7 @@ pub fn draw_actions(ui: &mut Ui, view: &mut ViewContext<'_>, topic: &str, index:
         return;
     };
     ui.horizontal_wrapped(|ui| {
-        if view.state.open_topic.as_deref() != Some(topic)
+        if view.state.location.open_topic.as_deref() != Some(topic)
             && widgets::primary_button(ui, "Open log").clicked()
         {
             view.state.open_log(topic);

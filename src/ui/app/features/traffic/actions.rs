@@ -1,13 +1,13 @@
 //! Actions of the Traffic view and of a selected request.
 
 use egui::Key;
+use crate::features::traffic::state::TrafficViewState;
 use klar_model::{Command, TracedRequest, TrafficCommand, TrafficFilter};
 
 use crate::context::ViewContext;
 use crate::context::action::{UiAction, next_row, previous_row, with_shortcut, without_shortcut};
 use crate::context::shortcut::KeyShortcut;
-use crate::context::state::tabs::TrafficTab;
-use crate::context::state::{DialogKind, SelectedItem};
+use crate::context::state::{DialogKind, SelectedItem, TrafficTab};
 
 const GROUP: &str = "Traffic";
 
@@ -19,19 +19,19 @@ pub const VIEW_ACTIONS: &[UiAction] = &[
         "Pause or resume the list of requests",
         KeyShortcut::plain(Key::F),
         |view| view.is_tracing(),
-        |view| view.state.traffic.is_paused ^= true,
+        |view| view.state.features.get_mut::<TrafficViewState>().is_paused ^= true,
     ),
     without_shortcut(
         GROUP,
         "Requests: only errors, or all",
         |view| view.is_tracing(),
-        |view| view.state.traffic.toggle_only_failed(),
+        |view| view.state.location.filters.traffic.toggle_only_failed(),
     ),
     without_shortcut(
         GROUP,
         "Requests: show or hide internal ones",
         |view| view.is_tracing(),
-        |view| view.state.traffic.toggle_internal(),
+        |view| view.state.location.filters.traffic.toggle_internal(),
     ),
     without_shortcut(GROUP, "Clear the traffic", |view| view.is_tracing(), clear),
     with_shortcut(
@@ -82,19 +82,20 @@ pub const ACTIONS: &[UiAction] = &[
 
 pub fn lists_requests(view: &ViewContext<'_>) -> bool {
     let page = view.traffic_page();
-    view.state.traffic.tab.shows_requests() && page.is_some_and(|page| !page.requests.is_empty())
+    view.state.location.traffic_tab.shows_requests()
+        && page.is_some_and(|page| !page.requests.is_empty())
 }
 
 fn shows_table(view: &ViewContext<'_>) -> bool {
-    view.state.traffic.tab == TrafficTab::Requests && lists_requests(view)
+    view.state.location.traffic_tab == TrafficTab::Requests && lists_requests(view)
 }
 
 /// Forgets all requests and findings, and shows the new ones as they arrive.
 pub fn clear(view: &mut ViewContext<'_>) {
     view.send(Command::Traffic(TrafficCommand::Clear));
-    view.state.traffic.is_paused = false;
+    view.state.features.get_mut::<TrafficViewState>().is_paused = false;
     if view.state.selected_request().is_some() {
-        view.state.selection = SelectedItem::Nothing;
+        view.state.location.selection = SelectedItem::Nothing;
     }
 }
 
@@ -122,7 +123,7 @@ pub fn inject_like_selected(view: &mut ViewContext<'_>) {
 
 /// The filter for the requests that concern the selected topic, group, broker or client.
 fn selection_filter(view: &ViewContext<'_>) -> Option<TrafficFilter> {
-    let (selection, mut filter) = (&view.state.selection, TrafficFilter::default());
+    let (selection, mut filter) = (&view.state.location.selection, TrafficFilter::default());
     match selection {
         SelectedItem::Broker(id) => filter.broker = Some(*id),
         SelectedItem::Producer(id) => {

@@ -1,9 +1,8 @@
 //! The action that opens the dialog "Make requests fail".
 
-use crate::components::armed_rules::{MAKE_REQUESTS_FAIL, open_dialog};
+use crate::components::armed_rules::{MAKE_REQUESTS_FAIL, open_injection_dialog};
 use crate::context::ViewContext;
 use crate::context::action::UiAction;
-use crate::context::state::DialogKind;
 
 pub const ACTIONS: &[UiAction] = &[UiAction {
     name: MAKE_REQUESTS_FAIL,
@@ -11,7 +10,7 @@ pub const ACTIONS: &[UiAction] = &[UiAction {
     shortcut: None,
     // Where no rule can be armed, the dialog says why.
     is_enabled: |_| true,
-    run: open_dialog,
+    run: open_injection_dialog,
 }];
 
 /// Why rules can be neither armed nor removed; `None` if they can.

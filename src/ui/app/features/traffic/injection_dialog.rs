@@ -1,6 +1,7 @@
 //! The dialog "Make requests fail". It arms one injection rule, and says in a sentence what that rule will do.
 
 use egui::{Popup, ScrollArea, Ui};
+use crate::features::traffic::state::TrafficViewState;
 use klar_model::{ClusterSnapshot, Command};
 use klar_query::any_group::AnyGroup;
 use klar_query::injections::{connected_clients, prediction};
@@ -46,7 +47,7 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
         return;
     }
     widgets::paragraph(ui, "See what your application does when Kafka misbehaves.");
-    let form = &mut view.state.injection_form;
+    let form = view.state.features.get_mut::<InjectionForm>();
     let mut uses_preset = form.uses_preset;
     let tabs = [(true, "Presets".to_owned()), (false, "Custom".to_owned())];
     if widgets::tabs(ui, &mut uses_preset, &tabs) {
@@ -287,7 +288,7 @@ fn number_field(ui: &mut Ui, text: &mut String, name: &str, unit: &str) {
 
 fn draw_prediction_and_buttons(ui: &mut Ui, view: &mut ViewContext<'_>) {
     let theme = ColorTheme::of(ui);
-    let (rule, text, color) = match view.state.injection_form.checked_rule() {
+    let (rule, text, color) = match view.state.features.get::<InjectionForm>().checked_rule() {
         Ok(rule) => (Some(rule.sent), prediction(&rule.resolved), theme.text),
         Err(problem) => (None, problem, theme.warning),
     };
@@ -326,7 +327,7 @@ fn draw_prediction_and_buttons(ui: &mut Ui, view: &mut ViewContext<'_>) {
         if arm.clicked() {
             view.send_from_dialog(Command::Inject(Box::new(rule)));
             // A paused list would not show the hit.
-            view.state.traffic.is_paused = false;
+            view.state.features.get_mut::<TrafficViewState>().is_paused = false;
         }
     });
     draw_command_failure(ui, view);

@@ -1,6 +1,7 @@
 //! The inspector for a traced request: its bytes, why it failed, where it spent its time, and what it concerns.
 
 use egui::{Button, Label, RichText, Sense, Ui, vec2};
+use crate::features::traffic::state::TrafficViewState;
 use klar_model::{ErrorExplanation, RequestSelection, TracedPartition, TracedRequest, one_line};
 use klar_query::any_group::AnyGroup;
 use klar_query::format;
@@ -21,7 +22,11 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, selected: &RequestSelection
         Err(why) => return draw_without_detail(ui, view, selected, why),
     };
     draw_heading(ui, &detail.summary);
-    request_bytes::draw(ui, detail, &mut view.state.traffic.pointer);
+    request_bytes::draw(
+        ui,
+        detail,
+        &mut view.state.features.get_mut::<TrafficViewState>().pointer,
+    );
     if let Some(explanation) = &detail.explanation {
         draw_explanation(ui, view, &detail.summary, explanation);
     }
@@ -108,7 +113,7 @@ fn draw_explanation(
     widgets::heading(ui, heading);
     widgets::paragraph(ui, &explanation.cause);
     if explanation.reactions.is_empty() {
-        if view.state.traffic.is_paused && view.is_tracing() {
+        if view.state.features.get::<TrafficViewState>().is_paused && view.is_tracing() {
             widgets::small_wrapped(
                 ui,
                 "The client had not reacted when the list was paused. Resume it to see what followed.",
@@ -192,7 +197,7 @@ fn draw_client_link(ui: &mut Ui, view: &mut ViewContext<'_>, request: &TracedReq
     });
     if link_if(ui, is_open, &client_name(&request.client_id)) {
         view.state.go_to(ViewKey::Clients);
-        view.state.clients_tab = ClientsTab::Connections;
+        view.state.location.clients_tab = ClientsTab::Connections;
         view.state
             .select(SelectedItem::Connection(request.broker, request.connection));
     }

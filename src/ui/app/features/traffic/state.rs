@@ -4,14 +4,12 @@
 
 use klar_model::InjectionRule;
 use klar_model::{
-    Command, CommandId, Failure, RequestSelection, TrafficCommand, TrafficFilter, TrafficQuery,
+    Command, CommandId, RequestSelection, TrafficCommand, TrafficFilter, TrafficQuery,
 };
 use klar_query::requests::FrameSide;
-use klar_traffic::{filter_text, parse_filter};
 
 use super::injection_form::InjectionForm;
-use crate::context::state::tabs::TrafficTab;
-use crate::context::state::{DialogKind, SelectedItem, UiState, ViewKey};
+use crate::context::state::{DialogKind, SelectedItem, TrafficTab, UiState};
 
 /// The field of the selected request that the pointer is on. The tree and the bytes each set their own, and clear the
 /// other's once they have drawn it.
@@ -26,46 +24,34 @@ pub struct FieldPointer {
 #[derive(Debug, Clone, Default)]
 pub struct TrafficViewState {
     pub pointer: FieldPointer,
-    pub tab: TrafficTab,
     /// While this is set, the listed requests stay as they are.
     pub is_paused: bool,
     /// The Traffic view sets this in every frame that it draws.
     pub is_drawn_this_frame: bool,
-    filter_text: String,
-    /// The last filter that was valid. It stays in effect while the text has an error.
-    filter: TrafficFilter,
-    filter_error: Option<Failure>,
-    /// What a lesson's stage and the record inspector need in this frame.
-    query_outside_view: Option<TrafficQuery>,
     /// The query that the cluster was last sent.
     watched: Option<TrafficQuery>,
     /// The selected request may be newer than the paused rows, so the pause must begin again.
     needs_fresh_pause: bool,
 }
 
-impl TrafficViewState {
-    /// The query of whatever needs requests outside the Traffic view. It is watched until a frame does not call this.
-    pub fn query_outside_view(&mut self) -> &mut TrafficQuery {
-        self.query_outside_view.get_or_insert_default()
-    }
-}
-
 impl UiState {
     /// Shows the newest requests that match a filter.
     pub fn open_traffic(&mut self, filter: TrafficFilter, tab: TrafficTab) {
         self.open_traffic_tab(tab);
-        self.traffic.set_filter(filter);
-        self.traffic.is_paused = false;
+        self.location.filters.traffic.set_filter(filter);
+        self.features.get_mut::<TrafficViewState>().is_paused = false;
     }
 
     /// Shows a request among all others, and its details.
     pub fn open_request(&mut self, request: RequestSelection) {
         let everything = TrafficFilter {
-            includes_internal: self.traffic.filter.includes_internal,
+            includes_internal: self.location.filters.traffic.filter().includes_internal,
             ..TrafficFilter::default()
         };
         self.open_traffic(everything, TrafficTab::Requests);
-        self.traffic.needs_fresh_pause = true;
+        self.features
+            .get_mut::<TrafficViewState>()
+            .needs_fresh_pause = true;
         self.preferences.inspector_open = true;
         self.select_request(request);
     }
@@ -73,22 +59,22 @@ impl UiState {
     /// Selects a request without leaving the tab, and pauses, so that it stays in view.
     pub fn select_request(&mut self, request: RequestSelection) {
         self.select(SelectedItem::Request(request));
-        self.traffic.is_paused = true;
+        self.features.get_mut::<TrafficViewState>().is_paused = true;
     }
 
     /// Sends the query if it has changed, or ends the watch if nothing has drawn requests since the last call. Call after
     /// each frame, and when the window stops drawing this cluster.
     pub fn send_traffic_query(&mut self, mut send: impl FnMut(Command) -> Option<CommandId>) {
         let selected = self.selected_request().cloned();
-        let traffic = &mut self.traffic;
+        let traffic = self.features.get_mut::<TrafficViewState>();
         let is_drawn_this_frame = std::mem::take(&mut traffic.is_drawn_this_frame);
         if !is_drawn_this_frame && traffic.watched.is_some() {
             // The cluster forgets the paused rows. Only a selected request is a reason to pause again on return.
             traffic.is_paused &= selected.is_some();
         }
-        let query_outside_view = traffic.query_outside_view.take();
+        let query_outside_view = self.wanted_traffic.take();
         let shown = is_drawn_this_frame.then(|| TrafficQuery {
-            filter: traffic.filter.clone(),
+            filter: self.location.filters.traffic.filter().clone(),
             is_paused: traffic.is_paused,
             selected: selected.or_else(|| query_outside_view.as_ref()?.selected.clone()),
         });
@@ -106,12 +92,10 @@ impl UiState {
             }
         }
     }
-}
 
-impl UiState {
     /// Opens the dialog "Make requests fail", filled in from this rule. A rule without a schedule fires once.
     pub fn open_inject_dialog(&mut self, rule: &InjectionRule) {
-        self.injection_form = InjectionForm::from_rule(rule);
+        *self.features.get_mut::<InjectionForm>() = InjectionForm::from_rule(rule);
         self.dialog = Some(DialogKind::Inject);
     }
 }

@@ -35,11 +35,11 @@ fn with_selected<T>(
     view: &ViewContext<'_>,
     take: impl FnOnce(&OpenTransactionInfo<'_>) -> T,
 ) -> Option<T> {
-    if !view.state.selection.is_transaction() {
+    if !view.state.location.selection.is_transaction() {
         return None;
     }
     let all = view.open_transactions();
-    let is_it = |one: &&OpenTransactionInfo<'_>| match &view.state.selection {
+    let is_it = |one: &&OpenTransactionInfo<'_>| match &view.state.location.selection {
         SelectedItem::OrphanedTransaction(producer) => {
             one.is_orphaned() && one.producer_id == *producer
         }
@@ -61,7 +61,7 @@ pub fn is_abortable(view: &ViewContext<'_>) -> bool {
 
 /// Opens the dialog that asks before the selected transaction is aborted.
 pub fn confirm_abort(view: &mut ViewContext<'_>) {
-    view.state.dialog = match &view.state.selection {
+    view.state.dialog = match &view.state.location.selection {
         SelectedItem::OrphanedTransaction(producer) => Some(DialogKind::AbortHanging(*producer)),
         SelectedItem::Transaction(id) => Some(DialogKind::AbortTransaction(id.clone())),
         _ => None,
@@ -70,7 +70,7 @@ pub fn confirm_abort(view: &mut ViewContext<'_>) {
 
 /// The position of the selected transaction's first record, preferring the open topic if it wrote there.
 pub fn first_record_position(view: &ViewContext<'_>) -> Option<(String, PartitionIndex, Offset)> {
-    let open = view.state.open_topic.as_deref();
+    let open = view.state.location.open_topic.as_deref();
     with_selected(view, |one| {
         let written = one.partitions.iter();
         let written = written.filter_map(|place| Some((place.topic, place.partition, place.open?)));

@@ -88,7 +88,7 @@ pub fn draw_table(
     draw_hanging_warning(ui, lines);
     DataTable::plain(COLUMNS).header(ui);
     let producers = TransactionsByProducer::new(snapshot);
-    let chosen = view.state.selection.clone();
+    let chosen = view.state.location.selection.clone();
     let is_current = |line: &TransactionTableRow<'_>| line.selection() == chosen;
     let current = match chosen {
         SelectedItem::Nothing => None,

@@ -1,6 +1,8 @@
 //! The Transactions tab: a topic's open transactions, and those that ended recently.
 
 use egui::Ui;
+use std::sync::Arc;
+use crate::context::main_view::TopicTabContent;
 use klar_base::ids::Offset;
 use klar_model::{FactKind, LaneFocus, TopicSnapshot};
 use klar_query::empty_state::no_transactions;
@@ -11,6 +13,14 @@ use klar_widgets::{empty_state, placeholder};
 use super::table::{TransactionTableRow, draw_table};
 use crate::components::remedies;
 use crate::context::ViewContext;
+
+pub struct TopicTransactionsTab;
+
+impl TopicTabContent for TopicTransactionsTab {
+    fn draw_tab(&mut self, ui: &mut Ui, view: &mut ViewContext<'_>, topic: &Arc<TopicSnapshot>) {
+        draw(ui, view, topic);
+    }
+}
 
 /// The most partitions that are scanned for ended transactions.
 const MAX_SCANNED_PARTITIONS: usize = 32;

@@ -1,6 +1,8 @@
 //! Actions that start, end and show imports and exports of records.
 
 use egui::Key;
+use crate::features::transfers::state::DismissedTransfers;
+use crate::context::state::navigation::NavigationTarget;
 use klar_model::{Command, TransferDirection, TransferSnapshot, TransferState};
 use klar_query::record_search::BrowseStart;
 
@@ -10,7 +12,6 @@ use crate::context::ViewContext;
 use crate::context::action::{UiAction, with_shortcut};
 use crate::context::shortcut::KeyShortcut;
 use crate::context::state::DialogKind;
-use crate::features::records::state::RecordsRequest;
 
 const GROUP: &str = "Import and export";
 
@@ -65,7 +66,11 @@ pub const ACTIONS: &[UiAction] = &[
         run: |view| {
             let ended = view.snapshot.transfers.iter();
             let ended = ended.filter(|one| !is_running(one)).map(|one| one.id);
-            view.state.dismissed_transfers.extend(ended);
+            view.state
+                .features
+                .get_mut::<DismissedTransfers>()
+                .ids
+                .extend(ended);
         },
     },
 ];
@@ -88,7 +93,10 @@ fn newest_transfer_where(
     view: &ViewContext<'_>,
     is: fn(&TransferSnapshot) -> bool,
 ) -> Option<TransferSnapshot> {
-    let shown = visible_transfers(&view.snapshot.transfers, &view.state.dismissed_transfers);
+    let shown = visible_transfers(
+        &view.snapshot.transfers,
+        &view.state.features.get::<DismissedTransfers>().ids,
+    );
     let mut lines = shown.lines.into_iter().rev();
     let found = lines.find(|one| is(one));
     found.filter(|_| view.present.is_none()).cloned()
@@ -107,8 +115,12 @@ pub fn show_imported_records(view: &mut ViewContext<'_>, transfer: &TransferSnap
     view.state.set_topic_options(topic, choices);
     view.state.open_topic(topic);
     view.state
-        .request_from_records(topic, RecordsRequest::Restart);
-    view.state.dismissed_transfers.insert(transfer.id);
+        .navigate(NavigationTarget::FreshRecords(topic.to_owned()));
+    view.state
+        .features
+        .get_mut::<DismissedTransfers>()
+        .ids
+        .insert(transfer.id);
 }
 
 /// Copies the path of the exported file.

@@ -32,8 +32,8 @@ pub struct ExportRecordsDialog {
 impl ExportRecordsDialog {
     /// Proposes the whole topic, or what a search finds. Call when the dialog opens.
     pub fn on_open(&mut self, view: &ViewContext<'_>, topic: &str, search: Option<&BrowseQuery>) {
-        let shows_records =
-            view.state.view == ViewKey::Topics && view.state.tab() == Some(TopicTab::Records);
+        let shows_records = view.state.location.view == ViewKey::Topics
+            && view.state.tab() == Some(TopicTab::Records);
         let shown = view.snapshot.browse.as_ref().map(|browse| &browse.query);
         let shown =
             shown.filter(|query| shows_records && query.topic == topic && !query.filter.is_empty());
@@ -44,7 +44,7 @@ impl ExportRecordsDialog {
         // Without decoding, Avro and Protobuf would be exported as base64.
         form.decode = !view
             .state
-            .schemas
+            .subjects
             .subjects_of(view.snapshot, topic)
             .is_empty();
         *self = ExportRecordsDialog {

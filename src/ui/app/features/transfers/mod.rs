@@ -7,5 +7,6 @@ pub mod file_drop;
 mod file_sample;
 pub mod import_dialog;
 mod import_form;
-pub mod query;
+mod query;
+pub mod state;
 pub mod status_lines;

@@ -2,14 +2,14 @@
 //! at that moment.
 
 use egui::{
-    Align, Button, Color32, CornerRadius, Frame, Label, Layout, Margin, Rect, Response, RichText,
-    Role, Sense, Stroke, Ui, WidgetInfo, vec2,
+    Align, Label, Layout, RichText, Ui, vec2,
 };
+use crate::features::transfers::state::DismissedTransfers;
 use klar_model::{TransferDirection, TransferSnapshot, TransferState};
 use klar_query::format;
 use klar_widgets as widgets;
 use klar_widgets::status_line::{close_button, frame, progress_bar, with_accessible_name};
-use klar_widgets::theme::{self, ColorTheme, radius, size, space};
+use klar_widgets::theme::{self, ColorTheme, size, space};
 
 use super::actions::{cancel, copy_path, show_imported_records};
 use super::query::{file_name, fraction_done, progress, title, visible_transfers};
@@ -25,14 +25,24 @@ enum TransferAction {
 
 pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
     let snapshot = view.snapshot.clone();
-    let shown = visible_transfers(&snapshot.transfers, &view.state.dismissed_transfers);
+    let shown = visible_transfers(
+        &snapshot.transfers,
+        &view.state.features.get::<DismissedTransfers>().ids,
+    );
     for transfer in shown.lines {
         let action = draw_transfer(ui, view, transfer);
         match action {
             Some(TransferAction::Cancel) => cancel(view, transfer),
             Some(TransferAction::OpenTopic) => show_imported_records(view, transfer),
             Some(TransferAction::CopyPath) => copy_path(view, transfer),
-            Some(TransferAction::Close) => _ = view.state.dismissed_transfers.insert(transfer.id),
+            Some(TransferAction::Close) => {
+                _ = view
+                    .state
+                    .features
+                    .get_mut::<DismissedTransfers>()
+                    .ids
+                    .insert(transfer.id)
+            }
             None => {}
         }
         ui.add_space(space::S);

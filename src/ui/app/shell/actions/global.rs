@@ -195,9 +195,9 @@ pub const ACTIONS: &[UiAction] = &[
         name: "Show events for the selection",
         group: "Timeline",
         shortcut: Some(KeyShortcut::plain(Key::W)),
-        is_enabled: |view| view.state.selection.subject().is_some(),
+        is_enabled: |view| view.state.location.selection.subject().is_some(),
         run: |view| {
-            view.state.timeline.about = view.state.selection.subject();
+            view.state.location.filters.timeline.about = view.state.location.selection.subject();
             view.state.go_to(ViewKey::Timeline);
         },
     },
@@ -242,7 +242,11 @@ pub const ACTIONS: &[UiAction] = &[
 /// The topic that is open or selected, if it can be changed.
 fn changeable_topic(view: &ViewContext<'_>) -> Option<String> {
     let state = &view.state;
-    let name = state.open_topic.as_deref().or(state.selection.topic())?;
+    let name = state
+        .location
+        .open_topic
+        .as_deref()
+        .or(state.location.selection.topic())?;
     let topic = view.topic(name)?;
     let free = !topic.internal && !view.is_deleting(name);
     (view.abilities.change_topics && free).then(|| name.to_owned())
@@ -268,11 +272,13 @@ fn always(_: &ViewContext<'_>) -> bool {
 
 /// Whether the visible view has a filter field.
 fn shows_filter(view: &ViewContext<'_>) -> bool {
-    match view.state.view {
+    match view.state.location.view {
         ViewKey::Start => false,
-        ViewKey::Groups => view.state.open_group.is_none(),
-        ViewKey::Schemas => view.ready_registry().is_some() && view.state.schemas.shows_list(),
-        ViewKey::Traffic => view.is_tracing() && view.state.traffic.tab.shows_requests(),
+        ViewKey::Groups => view.state.location.open_group.is_none(),
+        ViewKey::Schemas => {
+            view.ready_registry().is_some() && view.state.location.shows_subject_list()
+        }
+        ViewKey::Traffic => view.is_tracing() && view.state.location.traffic_tab.shows_requests(),
         ViewKey::Topics => matches!(
             view.state.tab(),
             None | Some(TopicTab::Records | TopicTab::Config)

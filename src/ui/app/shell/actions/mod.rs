@@ -14,6 +14,7 @@ use egui::Key;
 use klar_widgets::input::key_press::KeyPress;
 use klar_widgets::input::type_ahead;
 
+use super::routing;
 use crate::context::ViewContext;
 use crate::context::action::UiAction;
 use crate::context::shortcut::{KeyEffect, KeyShortcut, VIEW_KEYS};
@@ -82,7 +83,7 @@ const fn for_all_views(actions: &'static [UiAction]) -> ActionSection {
 
 /// The currently enabled actions, in table order.
 pub fn available(context: &ViewContext<'_>) -> Vec<UiAction> {
-    let shown = context.state.view;
+    let shown = context.state.location.view;
     let sections = ACTION_TABLE.iter();
     let sections = sections.filter(|section| section.view.is_none_or(|view| view == shown));
     let actions = sections.flat_map(|section| section.actions);
@@ -184,6 +185,7 @@ fn run_shortcut(press: &KeyPress, views: &[ViewKey], context: &mut ViewContext<'
         Some(action) => {
             show_key_press(context, keys, action.name);
             (action.run)(context);
+            routing::open_requested(context);
         }
         None if press.is_repeat => {}
         // The key may still mean something to the focused widget.
@@ -196,7 +198,7 @@ fn run_shortcut(press: &KeyPress, views: &[ViewKey], context: &mut ViewContext<'
 fn show_key_press(view: &mut ViewContext<'_>, keys: KeyShortcut, description: &str) {
     let mac = view.ctx.os().is_mac();
     let now = view.ctx.input(|input| input.time);
-    let description = view.state.selection.substitute_into(description);
+    let description = view.state.location.selection.substitute_into(description);
     view.state
         .presenter
         .show_key_press(keys.label(mac), description, now);

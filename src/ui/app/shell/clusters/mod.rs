@@ -15,6 +15,7 @@ mod tabs;
 use std::time::Duration;
 
 use egui::{Context, Ui, ViewportCommand};
+use crate::features::copying::state::CopyList;
 use klar_base::ids::Time;
 use klar_connection::{ClusterAccess, Passwords, RegistryAccess, parse_addresses};
 use klar_model::{Command, EventSeverity, Failure, RegistryCommand, TransferState};
@@ -83,7 +84,7 @@ impl MainWindow {
         keyring: DesktopKeyring,
         backend: RemoteBackend,
     ) -> MainWindow {
-        own.state.copies.backend = Some(backend);
+        own.state.features.get_mut::<CopyList>().backend = Some(backend);
         let name = match own.source.latest().data_dir {
             _ if own.source.attachment().is_some() => "klar (attached)",
             Some(_) => "klar's own",
@@ -237,7 +238,12 @@ impl MainWindow {
             ClusterListRequest::Close(name) => match self.tab_index(&name) {
                 Some(at)
                     if self.tabs[at].is_busy()
-                        || self.tabs[self.shown].app.state.copies.uses(&name) =>
+                        || self.tabs[self.shown]
+                            .app
+                            .state
+                            .features
+                            .get::<CopyList>()
+                            .uses(&name) =>
                 {
                     self.set_dialog(Some(ClusterDialog::Close(name)))
                 }
@@ -364,7 +370,12 @@ fn move_window_state(from: &mut App, to: &mut App) {
     use std::mem::swap;
     swap(&mut from.settings, &mut to.settings);
     swap(&mut from.state.preferences, &mut to.state.preferences);
-    swap(&mut from.state.copies, &mut to.state.copies);
+    swap(
+        from.state.features.get_mut::<CopyList>(),
+        to.state.features.get_mut::<CopyList>(),
+    );
+    swap(&mut from.state.data_dir, &mut to.state.data_dir);
+    to.state.location.topic_tab = to.state.preferences.topic_tab;
     swap(&mut from.state.presenter, &mut to.state.presenter);
     // Destructive shortcuts need a click in this cluster's view first.
     to.state.shortcut_scope = ShortcutScope::Elsewhere;

@@ -10,6 +10,7 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, term: &str) {
     if let Some(word) = glossary::by_term(term) {
         let here = view
             .state
+            .location
             .selection
             .example_context(view.snapshot, view.now);
         widgets::glossary_card(ui, word, &here);

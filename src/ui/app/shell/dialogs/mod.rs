@@ -1,18 +1,16 @@
-//! The modal dialogs: which one is open, their state, and the frame and buttons that they share.
+//! The modal dialogs: which one is open, their state, and the frame that they share.
 
 mod glossary_term;
 mod palette;
 mod save_image;
 mod shortcuts;
 
-use egui::{Align2, Context, CornerRadius, Frame, Id, Label, Margin, Modal, RichText, Ui, vec2};
-use klar_model::Failure;
+use egui::{Align2, Context, CornerRadius, Frame, Id, Margin, Modal, Ui, vec2};
 use klar_widgets::input::enter_key;
 use klar_widgets::theme::{self, ColorTheme, radius, size, space};
 
 use crate::context::ViewContext;
 use crate::context::main_view::MainView;
-use crate::context::sent_command::SentCommand;
 use crate::context::state::DialogKind;
 use crate::context::state::notices::NoticePolicy;
 use crate::features::{

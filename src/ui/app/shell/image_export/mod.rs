@@ -13,6 +13,7 @@ use std::io::{self, Write};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
+use crate::features::cluster::featured_topic::FeaturedTopic;
 use klar_base::ids::Time;
 use klar_diagnosis::failover::Failover;
 use klar_model::ClusterSnapshot;
@@ -136,11 +137,11 @@ fn presenting_state(view: &ViewContext<'_>) -> UiState {
     } else {
         ThemeChoice::Light
     };
-    state.view = ViewKey::Cluster;
+    state.location.view = ViewKey::Cluster;
     state.presenter.is_on = true;
     state.presenter.is_exporting = true;
     state.key_palette = view.state.key_palette.clone();
-    state.featured_topic = view.state.featured_topic.clone();
+    *state.features.get_mut::<FeaturedTopic>() = view.state.features.get::<FeaturedTopic>().clone();
     state.fault_cards = view.state.fault_cards.clone();
     state.fault_cards.is_expanded = false;
     state

@@ -7,6 +7,7 @@ use std::rc::Rc;
 
 use egui::{Key, Rect, Shape, Vec2};
 use egui_kittest::kittest::{NodeT as _, Queryable};
+use klar_app::features::flow::state::FlowViewState;
 use klar_app::context::state::{DialogKind, SelectedItem, UiState, ViewKey};
 use klar_app::features::flow::diagram::MAX_NODES;
 use klar_model::{BrowseQuery, Command, CreatedResources};
@@ -145,7 +146,7 @@ fn flow_is_used_with_the_keyboard_and_explains_the_selection() {
         press(&mut window, key);
     }
     assert_eq!(
-        state(&mut window).selection,
+        state(&mut window).location.selection,
         SelectedItem::Topic(ORDERS.into())
     );
     window.get_by_label_contains("analytics, lag 1,686");
@@ -160,7 +161,10 @@ fn flow_is_used_with_the_keyboard_and_explains_the_selection() {
     window.get_by_label_contains("Application catalog.").click();
     window.run();
     press(&mut window, Key::Enter);
-    assert_eq!(state(&mut window).open_group.as_deref(), Some("catalog"));
+    assert_eq!(
+        state(&mut window).location.open_group.as_deref(),
+        Some("catalog")
+    );
 }
 
 #[test]
@@ -187,7 +191,16 @@ fn flow_follows_a_key_to_where_it_waits() {
         ] {
             window.get_by_label_contains(step);
         }
-        assert_eq!(state(window).flow.report.path.waits.len(), 2);
+        assert_eq!(
+            state(window)
+                .features
+                .get::<FlowViewState>()
+                .report
+                .path
+                .waits
+                .len(),
+            2
+        );
     });
 }
 
@@ -219,7 +232,10 @@ fn flow_searches_once_for_a_trace_id_and_again_when_the_record_has_moved_on() {
     );
     window.get_by_label_contains("+14 ms: ").click();
     window.run();
-    assert_eq!(state(&mut window).selection.topic(), Some(REQUESTED));
+    assert_eq!(
+        state(&mut window).location.selection.topic(),
+        Some(REQUESTED)
+    );
     press(&mut window, Key::Escape);
     window.get_by_label("Following an id");
     press(&mut window, Key::Escape);
@@ -238,11 +254,14 @@ fn flow_draws_only_what_is_visible_and_no_more_than_its_limit() {
 
     let app = klar_app::App::new(Box::new(fake::large(500).frozen()), None);
     let mut window = crate::harness::window_on(app.with_frozen_clock(), SIZES[0], true);
-    state(&mut window).flow.fits_window = true;
+    state(&mut window)
+        .features
+        .get_mut::<FlowViewState>()
+        .fits_window = true;
     show(&mut window);
     assert_eq!(nodes(&window).len(), MAX_NODES);
     window.get_by_label_contains("Showing 300 of 2,500 nodes.");
-    state(&mut window).flow.filter = "service-499".into();
+    state(&mut window).location.filters.flow = "service-499".into();
     window.run();
     window.get_by_label_contains("Application service-499.");
     assert!(nodes(&window).len() <= 8);

@@ -46,8 +46,8 @@ use crate::pinned_source::PinnedSource;
 
 /// Makes the window show a screen.
 fn show(state: &mut UiState, screen: TestScreen) {
-    state.open_broker = None;
-    state.open_topic = None;
+    state.location.open_broker = None;
+    state.location.open_topic = None;
     let partition = |index| SelectedItem::Partition(TOPIC.into(), PartitionIndex(index));
     let id = |number: i64| i32::try_from(number).unwrap();
     let broker = |number| SelectedItem::Broker(BrokerId(id(number)));

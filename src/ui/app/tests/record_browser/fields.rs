@@ -56,7 +56,7 @@ fn an_undecodable_record_shows_its_bytes() {
     let mut window = open_records_in(&avro_shop(), SIZES[1], true);
     window.get_by_label_contains("Cannot decode: ").click();
     a_second_later(&mut window);
-    assert_eq!(state(&mut window).selection, order(UNDECODABLE));
+    assert_eq!(state(&mut window).location.selection, order(UNDECODABLE));
     window.get_by_label_contains("0000 00 00 00 00 29");
     save_and_check(&mut window, "records-undecodable", true, SIZES[1]);
 }
@@ -157,8 +157,8 @@ fn a_record_leads_to_its_subject_and_is_edited_as_json() {
     );
     select_order(&mut window, 2);
     click(&mut window, "orders-value v3");
-    let schemas = &state(&mut window).schemas;
-    assert_eq!(schemas.open_subject.as_deref(), Some("orders-value"));
+    let location = &state(&mut window).location;
+    assert_eq!(location.open_subject.as_deref(), Some("orders-value"));
 }
 
 #[test]

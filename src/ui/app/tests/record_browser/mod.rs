@@ -5,6 +5,7 @@ mod changes;
 mod fields;
 mod filter;
 mod live;
+mod location;
 pub mod shop;
 mod table;
 mod writer;

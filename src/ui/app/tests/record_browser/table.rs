@@ -136,7 +136,7 @@ fn leaving_keeps_the_search_the_scroll_position_and_the_selection() {
     let ways: [fn(&mut UiState); 3] = [
         |state| state.open_tab("orders", TopicTab::Log),
         |state| state.go_to(ViewKey::Groups),
-        |state| state.open_topic = None,
+        |state| state.location.open_topic = None,
     ];
     for leave in ways {
         leave(state(&mut window));
@@ -144,7 +144,7 @@ fn leaving_keeps_the_search_the_scroll_position_and_the_selection() {
         state(&mut window).open_tab("orders", TopicTab::Records);
         a_second_later(&mut window);
         assert_eq!(window.get_by_label_contains(&row).rect(), place);
-        assert_eq!(state(&mut window).selection, order(100));
+        assert_eq!(state(&mut window).location.selection, order(100));
         assert_eq!(fixture.commands(), sent);
     }
 }
@@ -276,7 +276,7 @@ fn an_id_is_followed_through_all_topics() {
         window.get_by_label_contains(", payments, ").click();
         a_second_later(window);
         window.get_by_label("provider, \"visa\", string");
-        let selection = &state(window).selection;
+        let selection = &state(window).location.selection;
         assert!(matches!(selection, SelectedItem::Record(topic, ..) if topic == "payments"));
     });
 }

@@ -87,7 +87,7 @@ fn a_record_names_its_client_and_leads_to_its_request_while_that_is_kept() {
     live.wait_until("the end of the watch", |now| watched_page(now).is_none());
     save_screenshot(&mut live.window, "record-writer", true, SIZES[0]);
     live.click("show the request");
-    assert_eq!(state(&mut live.window).view, ViewKey::Traffic);
+    assert_eq!(state(&mut live.window).location.view, ViewKey::Traffic);
     live.wait_until("the request", |now| {
         let selected = watched_page(now).and_then(|page| page.selected.as_ref());
         selected.is_some_and(|detail| has_written(&detail.summary, 1))

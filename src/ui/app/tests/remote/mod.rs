@@ -64,13 +64,13 @@ pub const PAGES: [(&str, Show); 27] = [
 
 fn cluster(state: &mut UiState, tab: ClusterTab) {
     state.go_to(ViewKey::Cluster);
-    state.cluster_tab = Some(tab);
+    state.location.cluster_tab = Some(tab);
     state.select(SelectedItem::Broker(BrokerId(FIRST + 1)));
 }
 
 fn broker(state: &mut UiState, tab: BrokerTab) {
     state.open_broker(BrokerId(FIRST));
-    state.broker_tab = tab;
+    state.location.broker_tab = tab;
 }
 
 fn topic(state: &mut UiState, tab: TopicTab) {
@@ -80,7 +80,7 @@ fn topic(state: &mut UiState, tab: TopicTab) {
 
 fn group(state: &mut UiState, tab: GroupTab) {
     state.open_group("billing");
-    state.group_tab = tab;
+    state.location.group_tab = tab;
 }
 
 fn open_as(fixture: &Fixture, size: Vec2, dark: bool, show: Show) -> Window {
@@ -251,7 +251,12 @@ fn a_cluster_that_does_not_answer_says_why() {
     let mut window = open(&connecting, "log");
     assert_shows(&window, "Connecting…");
     assert_eq!(
-        window.state_mut().state_mut().open_topic.as_deref(),
+        window
+            .state_mut()
+            .state_mut()
+            .location
+            .open_topic
+            .as_deref(),
         Some("orders")
     );
 

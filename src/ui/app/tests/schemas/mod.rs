@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use egui::{Key, Role};
 use egui_kittest::kittest::{NodeT as _, Queryable as _};
+use klar_app::features::schemas::state::SchemaEditorState;
 use klar_app::App;
 use klar_app::context::state::{DialogKind, TopicTab, UiState, ViewKey};
 use klar_app::features::schemas::query::{SchemaLineKind, check_new_version, list_version};
@@ -177,13 +178,16 @@ fn the_list_leads_to_a_subject_its_references_and_its_topic() {
     assert!(shows(&window, "Avro · id 3"));
     window.key_press(Key::Escape);
     window.run();
-    assert!(state(&mut window).schemas.shows_list());
+    assert!(state(&mut window).location.shows_subject_list());
     on_orders(state(&mut window));
     window.run();
     let link = window.get_by_role_and_label(Role::Button, "orders");
     link.click_accesskit();
     window.run();
-    assert_eq!(state(&mut window).open_topic.as_deref(), Some("orders"));
+    assert_eq!(
+        state(&mut window).location.open_topic.as_deref(),
+        Some("orders")
+    );
 }
 
 #[test]
@@ -418,7 +422,13 @@ fn only_visible_subjects_and_lines_are_laid_out() {
     window.event(egui::Event::Paste("\"int\"".into()));
     window.step();
     assert_eq!(
-        state(&mut window).schemas.draft.as_ref().unwrap().text,
+        state(&mut window)
+            .features
+            .get::<SchemaEditorState>()
+            .draft
+            .as_ref()
+            .unwrap()
+            .text,
         "\"int\""
     );
 }
@@ -457,7 +467,7 @@ fn the_view_across_themes_and_sizes() {
     check_themes_and_sizes("schemas-list", &shop(), |one| on_list(state(one)));
     check_themes_and_sizes("schemas-diff", &shop(), |window| {
         on_orders(state(window));
-        state(window).schemas.versions.compared = Some(1);
+        state(window).location.subject_versions.compared = Some(1);
     });
 }
 

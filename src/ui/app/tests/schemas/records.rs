@@ -1,5 +1,6 @@
 //! Producing, importing and exporting records with schemas.
 
+use klar_app::features::produce::state::ProducePanelState;
 use klar_app::components::forms::subjects::latest_of;
 use klar_app::features::produce::form::{FieldEncoding, ProduceMode};
 
@@ -47,7 +48,7 @@ fn the_topics_subject_is_preselected_and_a_mismatch_is_named() {
         "Record value",
         r#"{"id": "o-{n}", "total": {int 1 9}}"#,
     );
-    let form = &mut state(&mut window).produce;
+    let form = &mut state(&mut window).features.get_mut::<ProducePanelState>().form;
     (form.mode, form.transactions.enabled) = (ProduceMode::AtRate, true);
     window.run();
     click(&mut window, "Start sending to orders");
@@ -65,7 +66,15 @@ fn a_protobuf_message_or_no_schema_can_be_chosen() {
     });
     choose(&mut window, "Value message", "Refund");
     click(&mut window, "Insert example value");
-    assert!(state(&mut window).produce.value.text.contains("reason"));
+    assert!(
+        state(&mut window)
+            .features
+            .get::<ProducePanelState>()
+            .form
+            .value
+            .text
+            .contains("reason")
+    );
     click(&mut window, "Send to payments");
     let message = last_encoded(&fixture).0.value.unwrap().message;
     assert_eq!(message.as_deref(), Some("Refund"));
@@ -97,7 +106,12 @@ fn a_loaded_record_is_encoded_only_if_it_is_json_for_a_subject() {
     window.run();
     click(&mut window, "Send to orders");
     assert_eq!(last_encoded(&fixture).0, subjects);
-    state(&mut window).produce.value.encoding = FieldEncoding::Null;
+    state(&mut window)
+        .features
+        .get_mut::<ProducePanelState>()
+        .form
+        .value
+        .encoding = FieldEncoding::Null;
     window.run();
     click(&mut window, "Send to orders");
     let sent = fixture.commands();

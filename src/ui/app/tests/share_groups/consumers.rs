@@ -1,6 +1,7 @@
 //! Starting klar's own share consumers, and telling them what to do.
 
 use egui_kittest::kittest::{NodeT, Queryable};
+use klar_app::features::consume::state::ConsumePanelState;
 use klar_app::context::state::{ClientsTab, SelectedItem, ShareGroupTab, UiState, ViewKey};
 use klar_app::features::consume::form::{ConsumePanelPage, ConsumerKind};
 use klar_model::*;
@@ -11,7 +12,7 @@ use crate::harness::type_over;
 
 fn new_share_group(state: &mut UiState) {
     state.consume_from(TOPIC);
-    state.consume.kind = ConsumerKind::Share;
+    state.features.get_mut::<ConsumePanelState>().form.kind = ConsumerKind::Share;
 }
 
 #[test]
@@ -21,7 +22,7 @@ fn the_panel_and_the_inspector_are_legible_across_themes_and_sizes() {
     check_screen("share-running", &fixture, |state| {
         state.consume_from(TOPIC);
         state.go_to(ViewKey::Clients);
-        state.consume.page = ConsumePanelPage::Running;
+        state.features.get_mut::<ConsumePanelState>().form.page = ConsumePanelPage::Running;
     });
     check_screen("share-consumer", &fixture, |state| {
         state.open_group(GROUP);
@@ -106,7 +107,7 @@ fn clients_lists_share_consumers_and_a_crashed_one_can_be_restarted() {
     fixture.edit(|snapshot| snapshot.share_consumers[1].state = ConsumerState::Crashed);
     let mut window = open(&fixture, |state| {
         state.go_to(ViewKey::Clients);
-        state.clients_tab = ClientsTab::Connections;
+        state.location.clients_tab = ClientsTab::Connections;
     });
     click(&mut window, "Consumer 2");
     assert!(window.query_by_label("Accept, consumer 2").is_none());

@@ -49,7 +49,7 @@ fn check_screen(name: &str, fixture: &Fixture, setup: impl Fn(&mut UiState)) {
 fn on_tab(tab: ShareGroupTab) -> impl Fn(&mut UiState) {
     move |state| {
         state.open_group(fake::GROUP);
-        state.share.tab = tab;
+        state.location.share_group_tab = tab;
     }
 }
 

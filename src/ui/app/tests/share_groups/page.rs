@@ -92,15 +92,18 @@ fn a_click_opens_a_record_or_its_dead_letter() {
     let mut window = open(&fake::mailers(), on_tab(ShareGroupTab::Records));
     let record = |topic: &str, offset| SelectedItem::Record(topic.into(), FIRST, Offset(offset));
     click_containing(&mut window, "offset 47: mail-47");
-    assert_eq!(state(&mut window).selection, record(TOPIC, 47));
+    assert_eq!(state(&mut window).location.selection, record(TOPIC, 47));
     window.run_steps(2);
     window.get_by_label("(share group): released");
     click(&mut window, "Dead letter for offset 44: rejected");
-    assert_eq!(state(&mut window).selection, record(DEAD_LETTERS, 0));
+    assert_eq!(
+        state(&mut window).location.selection,
+        record(DEAD_LETTERS, 0)
+    );
     click(&mut window, "Archived");
     let row = "emails-0 @ 44, rejected, 1, dlq.emails-0 @ 0, python app";
     click_containing(&mut window, row);
-    assert_eq!(state(&mut window).selection, record(TOPIC, 44));
+    assert_eq!(state(&mut window).location.selection, record(TOPIC, 44));
 }
 
 #[test]
@@ -109,7 +112,7 @@ fn members_are_listed_with_what_they_hold() {
     window.get_by_label_contains("klar-consumer-2, silent, emails-0 @ 45, 14");
     click_containing(&mut window, "python app, working, emails-0 @ 46, 15");
     let member = SelectedItem::Member(GROUP.into(), "python".into());
-    assert_eq!(state(&mut window).selection, member);
+    assert_eq!(state(&mut window).location.selection, member);
     window.get_by_label("15 accepted");
 }
 
@@ -229,7 +232,10 @@ fn share_groups_appear_wherever_groups_do() {
     type_over(&mut window, field, GROUP);
     window.key_press(Key::Enter);
     window.run();
-    assert_eq!(state(&mut window).open_group.as_deref(), Some(GROUP));
+    assert_eq!(
+        state(&mut window).location.open_group.as_deref(),
+        Some(GROUP)
+    );
 
     let snapshot = fixture.latest();
     let event = ClusterEvent {

@@ -7,8 +7,8 @@ mod writer;
 use egui::accesskit::Role;
 use egui::{Event, Key, Modifiers, Pos2, Rect, Shape, vec2};
 use egui_kittest::kittest::{NodeT as _, Queryable};
-use klar_app::context::state::tabs::TrafficTab;
-use klar_app::context::state::{DialogKind, SelectedItem, UiState, ViewKey};
+use klar_app::features::traffic::state::TrafficViewState;
+use klar_app::context::state::{DialogKind, SelectedItem, TrafficTab, UiState, ViewKey};
 use klar_base::ids::{BrokerId, ConnectionId, Offset, PartitionIndex};
 use klar_model::*;
 use klar_query::format;
@@ -104,7 +104,7 @@ fn the_cluster_is_watched_only_while_requests_are_drawn() {
     );
     state(&mut window).open_tab("orders", klar_app::context::state::TopicTab::Records);
     settle(&mut window);
-    assert_eq!(state(&mut window).selection, SelectedItem::Nothing);
+    assert_eq!(state(&mut window).location.selection, SelectedItem::Nothing);
     assert_eq!(fixture.watched_traffic(), None);
     window.key_press(Key::Num8);
     settle(&mut window);
@@ -219,7 +219,10 @@ fn a_filter_with_an_error_says_so_and_the_last_valid_one_stays() {
     assert_eq!(fixture.watched_traffic().unwrap().filter, expected);
     click(&mut window, "Clear the filter");
     assert!(is_fully_visible(&window, &time_of(60)));
-    assert_eq!(state(&mut window).traffic.filter_text(), "");
+    assert_eq!(
+        state(&mut window).location.filters.traffic.filter_text(),
+        ""
+    );
 }
 
 /// The bytes that have the colour of a match behind them, in hex digits and as text.
@@ -319,7 +322,10 @@ fn an_error_leads_to_the_retry_and_that_to_its_records_and_client() {
             .click_accesskit();
         settle(&mut window);
         let state = state(&mut window);
-        assert_eq!((state.view, &state.selection), (view, &item));
+        assert_eq!(
+            (state.location.view, &state.location.selection),
+            (view, &item)
+        );
     }
 }
 
@@ -329,8 +335,16 @@ fn a_request_leads_to_its_clients_sequence_and_to_a_rule() {
     let mut window = traffic(&fixture);
     show(&mut window, FAILED);
     click(&mut window, "Follow client");
-    assert_eq!(state(&mut window).traffic.tab, TrafficTab::Sequence);
-    assert!(!state(&mut window).traffic.is_paused);
+    assert_eq!(
+        state(&mut window).location.traffic_tab,
+        TrafficTab::Sequence
+    );
+    assert!(
+        !state(&mut window)
+            .features
+            .get::<TrafficViewState>()
+            .is_paused
+    );
     assert_eq!(
         fixture.watched_traffic().unwrap().filter.client.unwrap(),
         "python app"
@@ -365,7 +379,7 @@ fn a_records_writer_is_selected_or_said_to_be_missing() {
     assert!(why.count() > 0);
     click(&mut window, "Back to the record");
     assert_eq!(
-        state(&mut window).selection.partition(),
+        state(&mut window).location.selection.partition(),
         Some(PartitionIndex(1))
     );
 }

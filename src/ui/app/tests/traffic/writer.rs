@@ -5,6 +5,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use egui_kittest::kittest::Queryable;
+use klar_app::features::traffic::state::TrafficViewState;
 use klar_app::context::state::{SelectedItem, ViewKey};
 use klar_base::ids::{Offset, PartitionIndex};
 use klar_model::TracedRequest;
@@ -57,7 +58,10 @@ fn a_miss_in_a_paused_list_is_not_remembered() {
     click(&mut window, "Pause the list");
     inspect_record(&mut window);
     window.get_by_label("Unknown while the list is paused.");
-    state(&mut window).traffic.is_paused = false;
+    state(&mut window)
+        .features
+        .get_mut::<TrafficViewState>()
+        .is_paused = false;
     serve_ids(&fixture, 1..=60);
     settle(&mut window);
     window.get_by_label("show the request");

@@ -60,8 +60,8 @@ impl ApplicationTable {
         }
         view.focus.counters = true;
         DataTable::plain(COLUMNS).header(ui);
-        let selected =
-            selected_application(&graph, &view.state.selection).map(ApplicationRow::Application);
+        let selected = selected_application(&graph, &view.state.location.selection)
+            .map(ApplicationRow::Application);
         let current = rows.iter().position(|row| Some(*row) == selected);
         let mut clicked = None;
         let navigation = widgets::rows(

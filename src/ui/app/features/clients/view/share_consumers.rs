@@ -48,7 +48,7 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
                 TableCell::mono(format::count(own.counts.accepted)),
             ];
             let selection = SelectedItem::Consumer(own.id);
-            let is_selected = view.state.selection == selection;
+            let is_selected = view.state.location.selection == selection;
             let label = format!("Consumer {}", own.id);
             if table.row(ui, &cells, is_selected, &label).clicked() {
                 view.state.select(selection);

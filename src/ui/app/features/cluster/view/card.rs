@@ -73,7 +73,7 @@ impl BrokerCard<'_> {
         let theme = ColorTheme::of(ui);
         let corner = CornerRadius::same(radius::CARD);
         let painter = ui.painter();
-        let selected = view.state.selection == SelectedItem::Broker(self.broker.id);
+        let selected = view.state.location.selection == SelectedItem::Broker(self.broker.id);
         if is_up(&self.broker.state) {
             let edge = if selected { theme.accent } else { theme.line };
             let stroke = Stroke::new(size::LINE, edge);
@@ -294,7 +294,7 @@ impl BrokerCard<'_> {
     ) {
         register_drop_target(ui, rect, row.topic_name());
         let theme = ColorTheme::of(ui);
-        let selection = &view.state.selection;
+        let selection = &view.state.location.selection;
         // The featured topic is the only one, so its rows need not stand out.
         let selected = selection.topic() == Some(row.topic_name())
             && selection
@@ -322,7 +322,7 @@ impl BrokerCard<'_> {
     ) -> Response {
         let salt = (self.broker.id.0, row.topic_name(), row.partition.index.0);
         let response = ui.interact(rect, ui.scope_id().with(salt), Sense::click_and_drag());
-        let selected = view.state.selection
+        let selected = view.state.location.selection
             == SelectedItem::Partition(row.topic_name().to_owned(), row.partition.index);
         let sentence = row.describe(self.elapsed_ms);
         response

@@ -31,7 +31,7 @@ impl BrokerCard<'_> {
             [self.rows, self.other_rows],
             view.now,
         );
-        let selected = view.state.selection == SelectedItem::Broker(self.broker.id);
+        let selected = view.state.location.selection == SelectedItem::Broker(self.broker.id);
         response.widget_info(|| {
             WidgetInfo::selected(Role::ListBoxOption, true, selected, &description)
         });
@@ -168,7 +168,7 @@ fn state_text_variants(
         }
         // The broker's page has the address on its own line.
         let address = reported::address(broker)
-            .filter(|_| view.state.open_broker.is_none())
+            .filter(|_| view.state.location.open_broker.is_none())
             .unwrap_or_default();
         return ([address.clone(), address.clone(), address], theme.muted);
     }

@@ -311,7 +311,7 @@ fn box_id(ui: &Ui, client_box: &str) -> Id {
 impl ClientBox<'_> {
     fn draw(&self, ui: &Ui, view: &mut ViewContext<'_>, rect: Rect) {
         let theme = ColorTheme::of(ui);
-        let is_selected = view.state.selection == self.selection;
+        let is_selected = view.state.location.selection == self.selection;
         let response = ui.interact(rect, box_id(ui, &self.id), Sense::click());
         response.widget_info(|| {
             WidgetInfo::selected(Role::ListBoxOption, true, is_selected, &self.description)

@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use egui::{Rect, Ui};
+use crate::context::state::navigation::NavigationTarget;
 use klar_base::ids::BrokerId;
 use klar_diagnosis::flow::{FlowDirection, FlowGraph};
 use klar_diagnosis::{AvailabilityCheck, PartitionAvailability};
@@ -99,8 +100,10 @@ pub fn draw(ui: &Ui, view: &mut ViewContext<'_>, side: Rect, cards: &BrokerCards
     let all = left_side_clients(&snapshot, &flow, cards.scope);
     if all.is_empty() && cards.offer_client(ui, view, side, "Add a producer") {
         match cards.scope.topic {
-            Some(topic) => view.state.produce_into(topic),
-            None => view.state.open_produce_panel(),
+            Some(topic) => view
+                .state
+                .navigate(NavigationTarget::ProduceInto(topic.to_owned())),
+            None => view.state.navigate(NavigationTarget::Produce),
         }
     }
     let places = cards.layout.side_boxes(side, all.len());

@@ -237,7 +237,7 @@ fn step_selection(view: &mut ViewContext<'_>) -> Option<usize> {
     if by == 0 || brokers.is_empty() {
         return None;
     }
-    let selected = match view.state.selection {
+    let selected = match view.state.location.selection {
         SelectedItem::Broker(id) => brokers.iter().position(|broker| broker.id == id),
         _ => None,
     };

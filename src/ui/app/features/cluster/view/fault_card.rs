@@ -82,13 +82,13 @@ fn offers_replication(view: &ViewContext<'_>) -> bool {
 
 /// Whether faults are up to the user, rather than to a lesson or a check.
 fn invites_faults(view: &ViewContext<'_>) -> bool {
-    let is_lesson = view.state.shows_stage() || view.state.open_incident().is_some();
+    let is_lesson = view.state.shows_stage() || view.state.lesson.is_incident_open;
     view.abilities.break_things && !is_lesson && view.snapshot.check.is_none()
 }
 
 /// What the card says while it has no fault to report.
 fn idle_sentence(view: &ViewContext<'_>) -> String {
-    if view.state.hides_diagnosis() {
+    if view.state.lesson.hides_diagnosis {
         return "Fault reports are hidden until the last hint.".to_owned();
     }
     let brokers = &view.snapshot.brokers;

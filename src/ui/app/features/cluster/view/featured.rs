@@ -5,6 +5,7 @@
 //! the choice, so that the row never disappears under the pointer, nor on a fault.
 
 use egui::{Align, Layout, Rect, Role, Sense, Stroke, StrokeKind, Ui, UiBuilder, WidgetInfo, vec2};
+use crate::features::cluster::featured_topic::FeaturedTopic;
 use klar_diagnosis::AvailabilityCheck;
 use klar_model::{ClusterSnapshot, TopicSnapshot};
 use klar_query::replicas::PartitionProblems;
@@ -61,14 +62,15 @@ pub fn choose<'a>(
     view: &mut ViewContext<'_>,
     topics: &[&'a TopicSnapshot],
 ) -> Option<&'a TopicSnapshot> {
-    if view.state.featured_topic.choice == FeaturedChoice::AllTopics {
+    if view.state.features.get::<FeaturedTopic>().choice == FeaturedChoice::AllTopics {
         return None;
     }
     let find = |name: &str| topics.iter().copied().find(|topic| topic.name == name);
-    if let Some(selected) = view.state.selection.topic().and_then(find) {
-        view.state.featured_topic.choice = FeaturedChoice::Topic(selected.name.clone());
+    if let Some(selected) = view.state.location.selection.topic().and_then(find) {
+        view.state.features.get_mut::<FeaturedTopic>().choice =
+            FeaturedChoice::Topic(selected.name.clone());
     }
-    if let Some(chosen) = view.state.featured_topic.chosen(topics) {
+    if let Some(chosen) = view.state.features.get::<FeaturedTopic>().chosen(topics) {
         return Some(chosen);
     }
     let is_past = view.present.is_some() || view.state.presenter.is_exporting;
@@ -82,7 +84,7 @@ pub fn choose<'a>(
     }
     let is_held = is_past || has_fault(view) || click_guard::is_guarding(view.ctx);
     let (history, rate_time) = (view.history, view.rate_time);
-    let state = &mut view.state.featured_topic;
+    let state = view.state.features.get_mut::<FeaturedTopic>();
     state.sample(view.wall, topics, |topic| {
         history.topic_rate(rate_time, topic).0
     });
@@ -99,7 +101,7 @@ fn has_fault(view: &ViewContext<'_>) -> bool {
 }
 
 fn feature(view: &mut ViewContext<'_>, name: &str) {
-    view.state.featured_topic.choice = FeaturedChoice::Topic(name.to_owned());
+    view.state.features.get_mut::<FeaturedTopic>().choice = FeaturedChoice::Topic(name.to_owned());
     view.state.select(SelectedItem::Topic(name.to_owned()));
 }
 
@@ -113,7 +115,12 @@ pub fn draw_chooser(
 ) {
     let layout = Layout::left_to_right(Align::Center);
     let ui = &mut ui.new_child(UiBuilder::new().max_rect(row).layout(layout));
-    let is_chosen = view.state.featured_topic.chosen(topics).is_some();
+    let is_chosen = view
+        .state
+        .features
+        .get::<FeaturedTopic>()
+        .chosen(topics)
+        .is_some();
     let current = match featured {
         None => "All topics",
         Some(_) if is_chosen => "Selected topic",
@@ -125,9 +132,9 @@ pub fn draw_chooser(
             (FeaturedChoice::AllTopics, "All topics"),
         ] {
             if ui.selectable_label(current == label, label).clicked() {
-                view.state.featured_topic.choice = choice;
-                if view.state.selection.topic().is_some() {
-                    view.state.selection = SelectedItem::Nothing;
+                view.state.features.get_mut::<FeaturedTopic>().choice = choice;
+                if view.state.location.selection.topic().is_some() {
+                    view.state.location.selection = SelectedItem::Nothing;
                 }
             }
         }

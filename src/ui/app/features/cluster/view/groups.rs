@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use egui::{Rect, Ui};
+use crate::context::state::navigation::NavigationTarget;
 use klar_base::ids::{BrokerId, PartitionIndex};
 use klar_diagnosis::AvailabilityCheck;
 use klar_diagnosis::flow::{FlowDirection, FlowGraph};
@@ -126,8 +127,10 @@ pub fn draw(ui: &Ui, view: &mut ViewContext<'_>, side: Rect, cards: &BrokerCards
     let count = all.len() + external.len();
     if count == 0 && cards.offer_client(ui, view, side, "Add a consumer") {
         match cards.scope.topic {
-            Some(topic) => view.state.consume_from(topic),
-            None => view.state.open_consume_panel(&snapshot),
+            Some(topic) => view
+                .state
+                .navigate(NavigationTarget::ConsumeFrom(topic.to_owned())),
+            None => view.state.navigate(NavigationTarget::Consume),
         }
     }
     let places = cards.layout.side_boxes(side, count);

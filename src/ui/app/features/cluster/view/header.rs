@@ -3,6 +3,7 @@
 //! [`header_buttons`] lists the buttons. Those that do not fit go into a *More* menu, so the header is always one row.
 
 use egui::{Align, Layout, Ui, UiBuilder, vec2};
+use crate::context::state::navigation::NavigationTarget;
 use klar_model::Command;
 use klar_query::format;
 use klar_widgets as widgets;
@@ -30,7 +31,7 @@ fn header_buttons(view: &ViewContext<'_>) -> Vec<HeaderButton> {
     let mut buttons = vec![HeaderButton {
         label: "Present",
         tooltip: "Show the diagram alone and large, for a projector (F5)",
-        run: |view| view.state.toggle_presenter_mode(),
+        run: |view| view.state.navigate(NavigationTarget::PresenterMode),
     }];
     if view.abilities.break_things {
         buttons.push(HeaderButton {
@@ -48,7 +49,7 @@ fn header_buttons(view: &ViewContext<'_>) -> Vec<HeaderButton> {
         buttons.push(HeaderButton {
             label: armed_rules::MAKE_REQUESTS_FAIL,
             tooltip: "Answer chosen requests with an error, late or not at all",
-            run: armed_rules::open_dialog,
+            run: armed_rules::open_injection_dialog,
         });
     }
     if cluster_operations::can_balance(view) {
@@ -95,11 +96,13 @@ impl ClusterOverview {
             ui.add_space(space::S);
             let [least, most] = measure::FILTER;
             let width = (ui.available_width() / 5.0).clamp(least, most);
-            let field = widgets::search_field(ui, &mut self.filter, hint, width);
+            let field =
+                widgets::search_field(ui, &mut view.state.location.filters.cluster, hint, width);
             if std::mem::take(&mut view.state.focus_filter) {
                 field.request_focus();
             }
-            self.is_filtering = field.has_focus() || !self.filter.is_empty();
+            self.is_filtering =
+                field.has_focus() || !view.state.location.filters.cluster.is_empty();
             ui.with_layout(Layout::right_to_left(Align::Center), |ui| {
                 draw_buttons(ui, view);
                 draw_key_legend_and_summary(ui, view);

@@ -64,9 +64,9 @@ pub fn draw(card: &BrokerCard<'_>, ui: &Ui, view: &mut ViewContext<'_>, grid: &T
     draw_topic_names(card, ui, view, grid, &topics);
     let mut quads = Vec::with_capacity(tiles.len() * 2);
     let mut marked = Vec::new();
-    let selected = view.state.selection.partition();
+    let selected = view.state.location.selection.partition();
     for (row, tile) in card.rows.iter().zip(&tiles) {
-        if view.state.selection.topic() == Some(row.topic_name()) {
+        if view.state.location.selection.topic() == Some(row.topic_name()) {
             match selected {
                 None => quads.push(quad(
                     tile.expand(1.0),
@@ -133,7 +133,7 @@ fn draw_topic_names(
     let named = card.rows.chunk_by(ReplicaRow::has_same_topic);
     for (block, rows) in blocks.iter().zip(named) {
         let topic = rows[0].topic_name();
-        let chosen = view.state.selection.topic() == Some(topic);
+        let chosen = view.state.location.selection.topic() == Some(topic);
         let ink = if chosen { theme.text } else { theme.muted };
         if block.width() >= measure::TILE_NAME {
             let name = widgets::elided(ui, topic, theme::small(), ink, block.width());
@@ -225,7 +225,7 @@ fn handle_keys(
         ..EventFilter::default()
     };
     ui.memory_mut(|memory| memory.set_focus_lock_filter(response.id, filter));
-    let SelectedItem::Partition(topic, index) = &view.state.selection else {
+    let SelectedItem::Partition(topic, index) = &view.state.location.selection else {
         if let Some(first) = card.rows.first().filter(|_| pressed_arrow(ui).is_some()) {
             select(view, first);
         }

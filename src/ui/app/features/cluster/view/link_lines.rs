@@ -76,7 +76,7 @@ pub fn draw(
     let gutter = ui.interact(layout.gutter, ui.scope_id().with("links"), Sense::click());
     let pointed = gutter.hover_pos().and_then(|at| nearest_link(&drawn, at));
     for (nth, (link, curve)) in drawn.iter().enumerate() {
-        let is_selected = view.state.selection == SelectedItem::Link(link.a, link.b);
+        let is_selected = view.state.location.selection == SelectedItem::Link(link.a, link.b);
         draw_link(
             ui,
             link,

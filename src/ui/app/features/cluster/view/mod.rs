@@ -53,7 +53,6 @@ const LEGEND_HEIGHT: f32 = size::CONTROL;
 
 #[derive(Default)]
 pub struct ClusterOverview {
-    filter: String,
     /// Whether the filter has text or the keyboard focus.
     is_filtering: bool,
     page: broker_page::BrokerPage,
@@ -83,10 +82,10 @@ impl MainView for ClusterOverview {
 
 /// The broker whose page is open, as long as it belongs to the cluster.
 fn open_broker(view: &mut ViewContext<'_>) -> Option<BrokerSnapshot> {
-    let open = view.state.open_broker?;
+    let open = view.state.location.open_broker?;
     let found = view.snapshot.broker(open);
     if found.is_none() && view.present.is_none() {
-        view.state.open_broker = None;
+        view.state.location.open_broker = None;
     }
     found.cloned()
 }
@@ -142,7 +141,10 @@ impl ClusterOverview {
         if !is_presenting {
             available.max.y = legend.top();
         }
-        let (snapshot, filter) = (view.snapshot.clone(), self.filter.trim().to_lowercase());
+        let (snapshot, filter) = (
+            view.snapshot.clone(),
+            view.state.location.filters.cluster.trim().to_lowercase(),
+        );
         let scope = DiagramScope {
             filter: &filter,
             topic: None,
@@ -168,10 +170,10 @@ impl ClusterOverview {
 
     /// Draws the empty state for when no broker has a replica to show.
     fn draw_empty_state(&mut self, ui: &mut Ui, view: &mut ViewContext<'_>) {
-        if !self.filter.trim().is_empty() {
-            let reason = no_filter_match("topic", &self.filter, "its name");
+        if !view.state.location.filters.cluster.trim().is_empty() {
+            let reason = no_filter_match("topic", &view.state.location.filters.cluster, "its name");
             if widgets::empty_state(ui, &reason, true) {
-                self.filter.clear();
+                view.state.location.filters.cluster.clear();
             }
             return;
         }

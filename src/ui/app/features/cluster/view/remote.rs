@@ -50,7 +50,7 @@ impl ClusterOverview {
                 ClusterTab::Map
             }
         };
-        let mut tab = view.state.cluster_tab.unwrap_or_else(first);
+        let mut tab = view.state.location.cluster_tab.unwrap_or_else(first);
         let hint = match tab {
             ClusterTab::Brokers => "Filter brokers",
             ClusterTab::Quorum => "Filter nodes",
@@ -59,13 +59,13 @@ impl ClusterOverview {
         self.draw_header(ui, view, hint);
         let is_chosen = draw_tabs(ui, view, &mut tab);
         if is_chosen {
-            self.filter.clear();
+            view.state.location.filters.cluster.clear();
         }
         // The first tab depends on the cluster's size, which is known once its topics are listed.
         if is_chosen || reported::has_topic_list(view.snapshot) {
-            view.state.cluster_tab = Some(tab);
+            view.state.location.cluster_tab = Some(tab);
         }
-        let wanted = self.filter.trim().to_lowercase();
+        let wanted = view.state.location.filters.cluster.trim().to_lowercase();
         let clear = match tab {
             ClusterTab::Map => match map_too_large_reason(view, &wanted) {
                 Some(why) => widgets::placeholder(ui, &why, None),
@@ -77,7 +77,7 @@ impl ClusterOverview {
             ClusterTab::Moves => draw_reassignments_tab(ui, view, &wanted),
         };
         if clear {
-            self.filter.clear();
+            view.state.location.filters.cluster.clear();
         }
     }
 }
@@ -150,7 +150,7 @@ fn draw_brokers_tab(ui: &mut Ui, view: &mut ViewContext<'_>, wanted: &str) -> bo
     }
     let current = shown
         .iter()
-        .position(|one| view.state.selection == SelectedItem::Broker(one.id));
+        .position(|one| view.state.location.selection == SelectedItem::Broker(one.id));
     let keyed = DataTable::plain(BROKER_COLUMNS).show_as_list(
         ui,
         "brokers",
@@ -318,7 +318,7 @@ fn draw_quorum_tab(ui: &mut Ui, view: &mut ViewContext<'_>, wanted: &str) -> boo
     };
     let current = shown
         .iter()
-        .position(|one| view.state.selection == SelectedItem::Broker(one.broker));
+        .position(|one| view.state.location.selection == SelectedItem::Broker(one.broker));
     let keyed = DataTable::plain(QUORUM_COLUMNS).show_as_list(
         ui,
         "quorum",

@@ -11,6 +11,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use egui::{Color32, Label, RichText, ScrollArea, Ui};
+use crate::features::copying::state::CopyList;
 use klar_model::{Compression, CopyPlan, Failure, UnfinishedCopy, one_line};
 use klar_source::copying::{CopyEndpoint, CopyRequest};
 use klar_widgets as widgets;
@@ -52,13 +53,18 @@ impl CopyDialogs {
 
     /// Call when the dialog opens. The slice form keeps its rules while the topic stays the same.
     pub fn on_open(&mut self, view: &mut ViewContext<'_>, start: &CopyDialogMode) {
-        let dirs = [true, false].map(|uses_own| view.state.copies.journal_dir(uses_own));
+        let dirs = [true, false].map(|uses_own| view.state.journal_dir(uses_own));
         let dirs: BTreeSet<PathBuf> = dirs.into_iter().flatten().collect();
-        self.pending_listing = view.state.copies.backend.and_then(|backend| {
-            let unfinished = backend.unfinished_copies;
-            let list = move || dirs.iter().flat_map(|dir| unfinished(dir)).collect();
-            BackgroundTask::spawn(view.ctx, list).ok()
-        });
+        self.pending_listing = view
+            .state
+            .features
+            .get::<CopyList>()
+            .backend
+            .and_then(|backend| {
+                let unfinished = backend.unfinished_copies;
+                let list = move || dirs.iter().flat_map(|dir| unfinished(dir)).collect();
+                BackgroundTask::spawn(view.ctx, list).ok()
+            });
         match start {
             CopyDialogMode::Move(topic) => self.move_form = MoveTopicsForm::new(topic.as_deref()),
             CopyDialogMode::Slice(topic) if self.slice_form.topic.from == *topic => {}
@@ -81,7 +87,7 @@ impl CopyDialogs {
                 }
             }
             CopyDialogMode::Resume(index) => {
-                if let Some(line) = view.state.copies.lines.get(*index) {
+                if let Some(line) = view.state.features.get::<CopyList>().lines.get(*index) {
                     // The clusters' settings may have been corrected since.
                     let old = &line.order;
                     self.compression = old.compression;
@@ -107,7 +113,7 @@ impl CopyDialogs {
                     self.start_planning(view, planned.line.order, true)
                 }
                 Some(PlanReviewAction::Start) => {
-                    view.state.copies.begin(planned.line);
+                    view.state.features.get_mut::<CopyList>().begin(planned.line);
                     view.state.dialog = None;
                 }
             }
@@ -185,7 +191,7 @@ impl CopyDialogs {
             .and_then(BackgroundTask::try_result)
         {
             let shown = find_cluster_name(view, |one| one.shown);
-            let lines = &view.state.copies.lines;
+            let lines = &view.state.features.get::<CopyList>().lines;
             let listed = listed.into_iter().filter(|copy| {
                 let has_line = lines.iter().any(|line| line.order.plan == copy.plan);
                 shown.as_ref() == Some(&copy.from) && !has_line
@@ -214,7 +220,7 @@ impl CopyDialogs {
     }
 
     fn start_planning(&mut self, view: &ViewContext<'_>, mut order: CopyRequest, start_over: bool) {
-        let Some(backend) = view.state.copies.backend else {
+        let Some(backend) = view.state.features.get::<CopyList>().backend else {
             return;
         };
         order.start_over = start_over;
@@ -266,7 +272,7 @@ fn build_copy_order(
         name: cluster.name.clone(),
         access: cluster.access.clone(),
     };
-    let data_dir = view.state.copies.journal_dir(from.is_local || to.is_local);
+    let data_dir = view.state.journal_dir(from.is_local || to.is_local);
     Ok(CopyRequest {
         from: end(from),
         to: end(to),

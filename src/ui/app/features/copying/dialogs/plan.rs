@@ -1,6 +1,7 @@
 //! The plan of a copy, and the button that confirms it.
 
 use egui::{Button, Label, RichText, ScrollArea, Ui, vec2};
+use crate::features::copying::state::CopyList;
 use klar_model::{CopyForecast, CopyState, one_line};
 use klar_query::format;
 use klar_widgets as widgets;
@@ -63,7 +64,7 @@ impl CopyPlanReview {
     ) -> Option<PlanReviewAction> {
         let target = &self.line.order.to.name;
         let may_write = self.line.may_write(&view.state.clusters);
-        let has_room = view.state.copies.has_capacity();
+        let has_room = view.state.features.get::<CopyList>().has_capacity();
         let unobstructed = forecast.filter(|forecast| forecast.obstacles.is_empty());
         let needs_name =
             unobstructed.is_some_and(|forecast| needs_typed_name(view, target, forecast));

@@ -2,6 +2,7 @@
 
 use egui::scroll_area::{DragScroll, ScrollSource};
 use egui::{Align, Rect, Role, ScrollArea, Sense, Ui, WidgetInfo, vec2};
+use crate::features::flow::state::FlowViewState;
 use klar_query::flow_nodes::FlowNodeId;
 use klar_widgets::input::file_drop::register_drop_target;
 use klar_widgets::theme::space;
@@ -26,7 +27,11 @@ impl FlowCanvas {
     pub fn draw(&mut self, ui: &mut Ui, view: &mut ViewContext<'_>, diagram: &FlowDiagram) {
         move_selection(view, diagram);
         let space = ui.available_size();
-        let geometry = DiagramGeometry::new(diagram, space, view.state.flow.fits_window);
+        let geometry = DiagramGeometry::new(
+            diagram,
+            space,
+            view.state.features.get::<FlowViewState>().fits_window,
+        );
         let size = geometry.size();
         let whole = (size + vec2(0.0, 2.0 * space::XS)).floor().max(space);
         if self.overflows != (whole != space) {
@@ -64,7 +69,7 @@ impl FlowCanvas {
         diagram: &FlowDiagram,
         geometry: &DiagramGeometry<'_>,
     ) {
-        let flow = &view.state.flow;
+        let flow = view.state.features.get::<FlowViewState>();
         let start = flow.report.path.steps.first();
         let start = start.and_then(|step| diagram.position(&FlowNodeId::Topic(step.topic.clone())));
         let is_same_diagram = (self.revealed.as_ref())
@@ -88,7 +93,7 @@ impl FlowCanvas {
 }
 
 fn selected(view: &ViewContext<'_>, diagram: &FlowDiagram) -> Option<usize> {
-    diagram.position(&view.state.selection.flow_node(&diagram.graph)?)
+    diagram.position(&view.state.location.selection.flow_node(&diagram.graph)?)
 }
 
 fn top_node(diagram: &FlowDiagram) -> Option<usize> {

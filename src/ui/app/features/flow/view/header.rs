@@ -1,6 +1,7 @@
 //! The lines above the diagram: what it shows, the field for a key, and the controls for a large or focused diagram.
 
 use egui::{Align, Key, Layout, Ui};
+use crate::features::flow::state::FlowViewState;
 use klar_query::flow_nodes::GraphIndex;
 use klar_query::followed_id::FollowedId;
 use klar_query::format;
@@ -39,7 +40,7 @@ impl FlowHeader {
                 if view.present.is_none() && !diagram.graph.topics.is_empty() {
                     self.draw_follow_field(ui, view, width, !has_filter);
                 }
-                let fits_window = &mut view.state.flow.fits_window;
+                let fits_window = &mut view.state.features.get_mut::<FlowViewState>().fits_window;
                 if (overflows || *fits_window) && !diagram.nodes.is_empty() {
                     *fits_window ^= widgets::choice(ui, *fits_window, "Fit").clicked();
                 }
@@ -51,7 +52,7 @@ impl FlowHeader {
             let name = GraphIndex::find(graph, focus).map_or("", |index| index.name(graph));
             ui.horizontal(|ui| {
                 if widgets::button(ui, "Show everything").clicked() {
-                    view.state.flow.focus = None;
+                    view.state.location.flow_focus = None;
                 }
                 draw_text(
                     ui,
@@ -85,10 +86,9 @@ impl FlowHeader {
 }
 
 fn draw_filter_row(ui: &mut Ui, view: &mut ViewContext<'_>, diagram: &FlowDiagram) {
-    let flow = &mut view.state.flow;
     let field = widgets::search_field(
         ui,
-        &mut flow.filter,
+        &mut view.state.location.filters.flow,
         "Filter by name",
         measures::FILTER_FIELD,
     );

@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 
 use egui::{Align2, Color32, Rangef, Rect, Shape, Stroke, Ui, vec2};
+use crate::features::flow::state::FlowViewState;
 use klar_diagnosis::flow::{FlowDirection, FlowEdge};
 use klar_diagnosis::problems::Problem;
 use klar_query::flow_edges::edge_text;
@@ -107,7 +108,10 @@ impl LinkPainter<'_, '_> {
     }
 
     fn emphasis(&self, link: &DiagramLink) -> LinkEmphasis {
-        let (path, (topic, application)) = (&self.view.state.flow.report.path, self.ends(link));
+        let (path, (topic, application)) = (
+            &self.view.state.features.get::<FlowViewState>().report.path,
+            self.ends(link),
+        );
         let is_on_path = match self.edge(link).direction {
             FlowDirection::Read => (path.reads.iter()).any(|(t, a)| t == topic && a == application),
             FlowDirection::Write => (path.steps.iter())

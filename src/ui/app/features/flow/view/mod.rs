@@ -14,6 +14,7 @@ mod path_search;
 use std::sync::Arc;
 
 use egui::Ui;
+use crate::features::flow::state::FlowViewState;
 use klar_query::flow_nodes::GraphIndex;
 use klar_query::reported;
 use klar_widgets::input::click_guard;
@@ -73,9 +74,16 @@ impl MainView for FlowView {
 impl FlowView {
     fn current_diagram(&mut self, view: &mut ViewContext<'_>) -> Arc<FlowDiagram> {
         let (graph, problems) = (view.flow(), view.problems());
-        (view.state.flow.focus).take_if(|id| GraphIndex::find(&graph, id).is_none());
+        (view.state.location.flow_focus).take_if(|id| GraphIndex::find(&graph, id).is_none());
         let scope = scope(view);
-        let steps = view.state.flow.report.path.steps.iter();
+        let steps = view
+            .state
+            .features
+            .get::<FlowViewState>()
+            .report
+            .path
+            .steps
+            .iter();
         let topics = steps.filter_map(|step| graph.topic_index(&step.topic));
         let preferred: Vec<GraphIndex> = topics.map(GraphIndex::Topic).collect();
         let old = self.diagram.as_ref().filter(|old| old.scope == scope);
@@ -100,8 +108,8 @@ impl FlowView {
 
 fn scope(view: &ViewContext<'_>) -> DiagramScope {
     DiagramScope {
-        focus: view.state.flow.focus.clone(),
-        filter: view.state.flow.filter.clone(),
+        focus: view.state.location.flow_focus.clone(),
+        filter: view.state.location.filters.flow.clone(),
         shows_internal_topics: view.state.preferences.internal_topics,
     }
 }
@@ -110,7 +118,7 @@ fn scope(view: &ViewContext<'_>) -> DiagramScope {
 fn mark_groups_visible(view: &mut ViewContext<'_>) {
     let groups = view.snapshot.groups.iter().map(|group| &group.group);
     let share_groups = view.snapshot.share_groups.iter().map(|group| &group.group);
-    let filter = view.state.flow.filter.trim().to_lowercase();
+    let filter = view.state.location.filters.flow.trim().to_lowercase();
     if view.profile().is_polled {
         let groups = groups.chain(share_groups);
         let wanted =
@@ -122,10 +130,10 @@ fn mark_groups_visible(view: &mut ViewContext<'_>) {
 }
 
 fn draw_empty(ui: &mut Ui, view: &mut ViewContext<'_>) {
-    if !view.state.flow.filter.trim().is_empty() {
+    if !view.state.location.filters.flow.trim().is_empty() {
         let sentence = "No application or topic matches the filter.";
         if placeholder(ui, sentence, Some("Clear the filter")) {
-            view.state.flow.filter.clear();
+            view.state.location.filters.flow.clear();
         }
     } else if view.profile().is_polled {
         placeholder(ui, &reported::no_topics(view.snapshot), None);

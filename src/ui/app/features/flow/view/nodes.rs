@@ -8,6 +8,7 @@ use egui::{
     Color32, Galley, Id, Rect, Response, Role, Sense, Shape, Stroke, StrokeKind, Ui, WidgetInfo,
     pos2, vec2,
 };
+use crate::features::flow::state::FlowViewState;
 use klar_diagnosis::flow::{FlowApplication, FlowTopic};
 use klar_model::TopicSnapshot;
 use klar_query::flow_nodes::{FlowNodeId, GraphIndex};
@@ -90,7 +91,7 @@ impl<'a, 'b> NodePainter<'a, 'b> {
     }
 
     fn is_on_path(&self, node: &DiagramNode) -> bool {
-        let path = &self.view.state.flow.report.path;
+        let path = &self.view.state.features.get::<FlowViewState>().report.path;
         match &node.id {
             FlowNodeId::Topic(name) => path.steps.iter().any(|step| step.topic == *name),
             FlowNodeId::Application(id) => {
@@ -235,7 +236,15 @@ impl<'a, 'b> NodePainter<'a, 'b> {
     /// of a longer log. The cell with the followed record is lit, and its partition always has a row.
     fn paint_sketch(&self, ui: &Ui, topic: &TopicSnapshot, inner: Rect) -> f32 {
         let theme = ColorTheme::of(ui);
-        let mut steps = self.view.state.flow.report.path.steps.iter();
+        let mut steps = self
+            .view
+            .state
+            .features
+            .get::<FlowViewState>()
+            .report
+            .path
+            .steps
+            .iter();
         let step = steps.rfind(|step| step.topic == topic.name);
         let mut rows: Vec<_> = topic.partitions.iter().take(SKETCH_ROWS).collect();
         if let Some(own) = step.and_then(|step| topic.partition(step.partition))

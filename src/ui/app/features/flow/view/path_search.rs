@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use crate::features::flow::state::FlowViewState;
 use klar_diagnosis::flow::FlowGraph;
 use klar_model::{BrowseSnapshot, BrowseState, TopicFormats};
 use klar_query::followed_id::FollowedId;
@@ -49,7 +50,13 @@ impl PathSearch {
             };
             return publish(view, note(reason));
         };
-        if std::mem::take(&mut view.state.flow.searches_again) {
+        if std::mem::take(
+            &mut view
+                .state
+                .features
+                .get_mut::<FlowViewState>()
+                .searches_again,
+        ) {
             self.search.restart();
         }
         self.search.update(view, query, TopicFormats::default());
@@ -73,10 +80,20 @@ impl PathSearch {
         }
         let path = KeyPath::new(&followed, &results, &graph, view.snapshot);
         // An application that has read the record may have written the next one.
-        let mut waits = view.state.flow.report.path.waits.iter();
+        let mut waits = view
+            .state
+            .features
+            .get::<FlowViewState>()
+            .report
+            .path
+            .waits
+            .iter();
         let has_moved_on = waits.any(|wait| !path.waits_for(&wait.topic, &wait.application_id));
         let is_cheap = results.elapsed_ms <= MAX_REPEATED_SEARCH_MS && !view.profile().is_polled;
-        view.state.flow.searches_again = has_moved_on && is_cheap && has_finished;
+        view.state
+            .features
+            .get_mut::<FlowViewState>()
+            .searches_again = has_moved_on && is_cheap && has_finished;
         let report = PathReport {
             path,
             status: status_text(view, &results),
@@ -115,8 +132,8 @@ fn status_text(view: &ViewContext<'_>, results: &BrowseSnapshot) -> String {
 
 /// The inspector is drawn before the view, so it needs another frame to show a new report.
 fn publish(view: &mut ViewContext<'_>, report: PathReport) {
-    if view.state.flow.report != report {
-        view.state.flow.report = report;
+    if view.state.features.get::<FlowViewState>().report != report {
+        view.state.features.get_mut::<FlowViewState>().report = report;
         view.ctx.request_repaint();
     }
 }

@@ -102,7 +102,7 @@ fn step_selection(view: &mut ViewContext<'_>, group: &GroupSnapshot) {
     if step == 0 || group.members.is_empty() {
         return;
     }
-    let selected = match &view.state.selection {
+    let selected = match &view.state.location.selection {
         SelectedItem::Member(_, id) => group.members.iter().position(|m| m.id == *id),
         _ => None,
     };

@@ -73,7 +73,6 @@ const BY_TREND: usize = 6;
 /// The list and how it is sorted and filtered.
 #[derive(Default)]
 pub struct GroupList {
-    filter: String,
     sort: usize,
     descending: bool,
     sorted_names: Vec<String>,
@@ -143,10 +142,14 @@ impl GroupList {
             let searched_fields = "its name, its state or its members' client ids";
             if empty_state(
                 ui,
-                &no_filter_match("group", &self.filter, searched_fields),
+                &no_filter_match(
+                    "group",
+                    &view.state.location.filters.groups,
+                    searched_fields,
+                ),
                 true,
             ) {
-                self.filter.clear();
+                view.state.location.filters.groups.clear();
             }
             return;
         }
@@ -167,7 +170,12 @@ impl GroupList {
             muted(ui, &count);
             ui.with_layout(egui::Layout::right_to_left(egui::Align::Center), |ui| {
                 let width = (ui.available_width() - space::L).clamp(0.0, theme::size::FILTER);
-                let field = search_field(ui, &mut self.filter, "Filter groups", width);
+                let field = search_field(
+                    ui,
+                    &mut view.state.location.filters.groups,
+                    "Filter groups",
+                    width,
+                );
                 if std::mem::take(&mut view.state.focus_filter) {
                     field.request_focus();
                 }
@@ -177,7 +185,7 @@ impl GroupList {
     }
 
     fn draw_rows(&mut self, ui: &mut Ui, view: &mut ViewContext<'_>, table: DataTable<'_>) {
-        let name = view.state.selection.group();
+        let name = view.state.location.selection.group();
         let place = |name: &str| self.sorted_names.iter().position(|row| row == name);
         let mut selected = name.and_then(place);
         let step = std::mem::take(&mut view.state.row_step);
@@ -211,7 +219,7 @@ impl GroupList {
 
     fn reorder(&mut self, ui: &Ui, view: &ViewContext<'_>) {
         let query = GroupListQuery {
-            filter: self.filter.clone(),
+            filter: view.state.location.filters.groups.clone(),
             sort: self.sort,
             descending: self.descending,
         };

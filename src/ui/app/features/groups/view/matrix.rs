@@ -221,7 +221,7 @@ impl AssignmentMatrix<'_> {
         };
         let selection =
             member.map(|member| SelectedItem::Member(self.group.group.clone(), member.id.clone()));
-        let selected = selection.as_ref() == Some(&view.state.selection);
+        let selected = selection.as_ref() == Some(&view.state.location.selection);
         let id = ui
             .scope_id()
             .with(("member", member.map(|member| &member.id)));
@@ -309,7 +309,7 @@ impl AssignmentMatrix<'_> {
         let theme = ColorTheme::of(ui);
         let lag = &self.partitions[column];
         let selection = SelectedItem::Partition(lag.topic.to_owned(), lag.partition);
-        let selected = view.state.selection == selection;
+        let selected = view.state.location.selection == selection;
         let id = ui.scope_id().with(("cell", lag.topic, lag.partition.0));
         let response = ui.interact(rect, id, Sense::click());
         let history = view.history.groups();

@@ -1,5 +1,5 @@
-//! The Groups view: the list of groups, a consumer group's page with its assignment, its offsets and its
-//! rebalances, and a share group's page.
+//! The Groups view: the list of groups, and a consumer group's page with its assignment, its offsets and its
+//! rebalances.
 //!
 //! Guarantees: a frame's cost depends on what is visible, not on how many groups or partitions there are.
 
@@ -21,12 +21,10 @@ use klar_query::{format, reported};
 use crate::context::ViewContext;
 use crate::context::main_view::MainView;
 use crate::context::state::ViewKey;
-use crate::features::share_groups;
 
 #[derive(Default)]
 pub struct GroupsView {
     list: list::GroupList,
-    share_page: share_groups::page::ShareGroupPage,
 }
 
 impl MainView for GroupsView {
@@ -47,17 +45,14 @@ impl MainView for GroupsView {
     }
 
     fn draw(&mut self, ui: &mut Ui, view: &mut ViewContext<'_>) {
-        let open = view.state.open_group.clone();
-        let snapshot = view.snapshot;
-        if let Some(group) = open.as_ref().and_then(|name| snapshot.share_group(name)) {
-            return self.share_page.draw(ui, view, group);
-        }
+        let open = view.state.location.open_group.clone();
+
         match open.and_then(|name| view.snapshot.group(&name).cloned()) {
             Some(group) => page::draw(ui, view, &group),
             None => {
                 // If the open group was deleted, go back to the list.
                 if view.present.is_none() {
-                    view.state.open_group = None;
+                    view.state.location.open_group = None;
                 }
                 self.list.draw(ui, view);
             }

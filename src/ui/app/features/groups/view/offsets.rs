@@ -128,7 +128,7 @@ fn commits_in_transactions(ui: &Ui, group: &GroupSnapshot) -> bool {
 }
 
 fn is_selected(view: &ViewContext<'_>, lag: &GroupLag<'_>) -> bool {
-    let selection = &view.state.selection;
+    let selection = &view.state.location.selection;
     selection.topic() == Some(lag.topic) && selection.partition() == Some(lag.partition)
 }
 

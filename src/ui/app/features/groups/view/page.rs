@@ -3,12 +3,13 @@
 use std::sync::Arc;
 
 use egui::{Align, Layout, Ui};
+use crate::context::state::navigation::NavigationTarget;
 use klar_model::{FactKind, GroupSnapshot, GroupType};
 use klar_query::groups::{can_join, rebalance_delay, subtitle};
 use klar_query::reported;
 use klar_widgets::theme::{ColorTheme, space};
 use klar_widgets::{
-    button, button_unless, danger_button, elided, fewer_phrases, first_that_fits, placeholder,
+    button, button_unless, danger_button, placeholder,
     primary_button, small, small_wrapped, tabs,
 };
 
@@ -38,7 +39,7 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, group: &Arc<GroupSnapshot>)
         (GroupTab::Rebalances, rebalances),
     ];
     let line = ui.horizontal(|ui| {
-        tabs(ui, &mut view.state.group_tab, &all);
+        tabs(ui, &mut view.state.location.group_tab, &all);
         ui.with_layout(Layout::right_to_left(Align::Center), |ui| {
             draw_delay_note(ui, view, group);
         });
@@ -63,7 +64,7 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, group: &Arc<GroupSnapshot>)
             return;
         }
     }
-    match view.state.group_tab {
+    match view.state.location.group_tab {
         GroupTab::Assignment => assignment::draw(ui, view, group),
         GroupTab::Offsets => offsets::draw(ui, view, group),
         GroupTab::Rebalances => rebalances::draw(ui, view, group),
@@ -81,7 +82,8 @@ pub fn draw_actions(ui: &mut Ui, view: &mut ViewContext<'_>, group: &Arc<GroupSn
     if can_join(group)
         && button_unless(ui, view.read_only_reason(), button, "Add a member").clicked()
     {
-        view.state.add_member(view.snapshot, &group.group);
+        view.state
+            .navigate(NavigationTarget::AddMember(group.group.clone()));
     }
     ui.menu_button("More", |ui| {
         if let Some((topic, index)) = selected_offset(view, group)

@@ -4,6 +4,7 @@
 use std::sync::Arc;
 
 use egui::Ui;
+use crate::context::state::navigation::NavigationTarget;
 use klar_model::GroupSnapshot;
 use klar_query::groups::can_join;
 use klar_query::history::RebalanceRecord;
@@ -36,7 +37,8 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, group: &Arc<GroupSnapshot>)
         };
         let can = view.abilities.produce && can_join(group);
         if widgets::placeholder(ui, sentence, can.then_some("Add a member to this group")) {
-            view.state.add_member(view.snapshot, &group.group);
+            view.state
+                .navigate(NavigationTarget::AddMember(group.group.clone()));
         }
         return;
     }

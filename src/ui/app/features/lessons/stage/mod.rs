@@ -21,6 +21,7 @@ mod schemas;
 use std::sync::Arc;
 
 use egui::Ui;
+use crate::features::lessons::state::LessonController;
 use klar_base::ids::Offset;
 use klar_lessons::{StageDetail, StageLayout};
 use klar_model::{LaneFocus, PREVIEWED_CELLS, TopicSnapshot};
@@ -32,7 +33,9 @@ use super::stage_measures;
 use super::stage_memory::MAX_STAGE_PARTITIONS;
 use crate::context::ViewContext;
 use crate::context::state::SelectedItem;
-use crate::features::cluster::view::draw_presentation;
+
+/// Draws the cluster feature's diagram, limited to a topic.
+pub type DrawClusterDiagram = fn(&mut Ui, &mut ViewContext<'_>, Option<&str>);
 
 /// Requested ranges begin at multiples of this, so that most new records need no new request.
 const REQUEST_STEP: i64 = 16;
@@ -40,10 +43,11 @@ const REQUEST_STEP: i64 = 16;
 const REQUESTED_BEFORE_END: i64 = 32;
 
 /// Draws the running lesson's stage into all of `ui`.
-pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
+pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, draw_cluster: DrawClusterDiagram) {
     let Some(active) = view
         .state
-        .lessons
+        .features
+        .get::<LessonController>()
         .active()
         .filter(|active| !active.is_leaving())
     else {
@@ -55,7 +59,7 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
         return;
     };
     if lesson.stage.layout == StageLayout::Cluster {
-        return draw_presentation(ui, view, Some(&topic.name));
+        return draw_cluster(ui, view, Some(&topic.name));
     }
     let all = ui.available_rect_before_wrap();
     let spare = (all.width() - stage_measures::MAX_WIDTH).max(0.0);
@@ -67,7 +71,7 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
         run: &active.run,
         memory: &active.memory,
         keys: &view.state.key_palette,
-        selection: &view.state.selection,
+        selection: &view.state.location.selection,
         now: view.now,
         form: active.form.clone(),
         clicked_record: None,
@@ -88,7 +92,8 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
     let shows_requests = canvas.shows(StageDetail::ProduceRequests);
     let (form, clicked_record, input) = (canvas.form, canvas.clicked_record, canvas.input);
     if shows_requests {
-        view.state.traffic.query_outside_view().filter = produce_requests::filter(&topic.name);
+        view.state.wanted_traffic.get_or_insert_default().filter =
+            produce_requests::filter(&topic.name);
         // A record that the learner has opened comes first.
         view.focus.record = view.focus.record.take().or(record_to_read);
     }
@@ -96,7 +101,7 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
         Some(diagram) => apply_diagram_output(view, diagram),
         None => view.focus.lanes.push(lane_request(topic)),
     }
-    view.state.lessons.set_form(form);
+    view.state.features.get_mut::<LessonController>().set_form(form);
     if let Some((partition, offset)) = clicked_record {
         view.state
             .select(SelectedItem::Record(topic.name.clone(), partition, offset));

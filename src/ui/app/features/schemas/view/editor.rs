@@ -4,6 +4,7 @@
 use std::sync::Arc;
 
 use egui::{Align, Event, Frame, Id, Label, Layout, Panel, ScrollArea, TextEdit, Ui};
+use crate::features::schemas::state::SchemaEditorState;
 use klar_model::{
     Command, MAX_SCHEMA_REFERENCES, RegistryCommand, RegistrySnapshot, SchemaSource, SchemaType,
 };
@@ -34,7 +35,7 @@ pub struct SchemaEditor {
 
 /// Shows the new version once it is registered and the snapshot has its subject.
 pub fn close_if_registered(view: &mut ViewContext<'_>, registry: &RegistrySnapshot) {
-    let Some(draft) = &view.state.schemas.draft else {
+    let Some(draft) = &view.state.features.get::<SchemaEditorState>().draft else {
         return;
     };
     let result = draft.sent.as_ref().and_then(|sent| sent.result.as_ref());
@@ -42,8 +43,8 @@ pub fn close_if_registered(view: &mut ViewContext<'_>, registry: &RegistrySnapsh
     let subject = subject.and_then(|name| registry.subject(name));
     if let (Some(Ok(done)), Some(subject)) = (result, subject) {
         view.notices.confirm(view.wall, done.sentence.clone());
-        view.state.schemas.draft = None;
-        if view.state.schemas.shows_editor {
+        view.state.features.get_mut::<SchemaEditorState>().draft = None;
+        if view.state.location.shows_schema_editor {
             view.state.open_subject(&subject.name, None);
         }
     }
@@ -57,7 +58,7 @@ impl SchemaEditor {
         registry: &Arc<RegistrySnapshot>,
     ) {
         // The draft is taken out while it is drawn, so that the rest of the context can still be borrowed.
-        let Some(mut draft) = view.state.schemas.draft.take() else {
+        let Some(mut draft) = view.state.features.get_mut::<SchemaEditorState>().draft.take() else {
             return;
         };
         view.state.has_inline_form = true;
@@ -84,8 +85,8 @@ impl SchemaEditor {
             draft.sent.take_if(|sent| sent.failure().is_some());
             ui.ctx().request_repaint();
         }
-        view.state.schemas.shows_editor &= is_kept;
-        view.state.schemas.draft = is_kept.then_some(draft);
+        view.state.location.shows_schema_editor &= is_kept;
+        view.state.features.get_mut::<SchemaEditorState>().draft = is_kept.then_some(draft);
     }
 
     /// `None` while the check is running, or a remote subject that it needs is being loaded.

@@ -24,7 +24,6 @@ const COLUMNS: &[TableColumn] = &[
 
 #[derive(Default)]
 pub struct SubjectList {
-    filter: String,
     /// The indexes of the subjects that match the filter, with the registry and the filter that they were found for.
     matches: Vec<usize>,
     matched_for: Option<(Arc<RegistrySnapshot>, String)>,
@@ -50,11 +49,12 @@ impl SubjectList {
             widgets::placeholder(ui, sentence, None);
             return;
         }
-        self.update_matches(registry);
+        self.update_matches(registry, &view.state.location.filters.schemas);
         if self.matches.is_empty() {
-            let reason = no_filter_match("subject", &self.filter, "its name");
+            let reason =
+                no_filter_match("subject", &view.state.location.filters.schemas, "its name");
             if widgets::empty_state(ui, &reason, true) {
-                self.filter.clear();
+                view.state.location.filters.schemas.clear();
             }
             return;
         }
@@ -76,8 +76,8 @@ impl SubjectList {
         }
     }
 
-    fn update_matches(&mut self, registry: &Arc<RegistrySnapshot>) {
-        let filter = self.filter.trim().to_lowercase();
+    fn update_matches(&mut self, registry: &Arc<RegistrySnapshot>, filter: &str) {
+        let filter = filter.trim().to_lowercase();
         let is_current = |(of, text): &(Arc<RegistrySnapshot>, String)| {
             Arc::ptr_eq(of, registry) && *text == filter
         };
@@ -105,7 +105,12 @@ impl SubjectList {
                     view.state.edit_schema(SchemaDraft::new_subject(""));
                 }
                 let width = (ui.available_width() - space::L).clamp(0.0, size::FILTER);
-                let field = widgets::search_field(ui, &mut self.filter, "Filter subjects", width);
+                let field = widgets::search_field(
+                    ui,
+                    &mut view.state.location.filters.schemas,
+                    "Filter subjects",
+                    width,
+                );
                 if std::mem::take(&mut view.state.focus_filter) {
                     field.request_focus();
                 }
@@ -132,7 +137,7 @@ fn cells(
     let schema_type = latest.map(|one| one.schema.schema_type.label().to_owned());
     let topics = view
         .state
-        .schemas
+        .subjects
         .topics_using(view.snapshot, &subject.name);
     vec![
         TableCell::text(&subject.name),

@@ -13,6 +13,7 @@ mod subject;
 mod topic_tab;
 
 use egui::Ui;
+use crate::features::schemas::state::SchemaEditorState;
 use klar_query::format;
 use klar_widgets as widgets;
 
@@ -48,24 +49,30 @@ impl MainView for SchemasView {
             return status::draw_unavailable(ui, view);
         };
         editor::close_if_registered(view, registry);
-        let state = &view.state.schemas;
-        if state.shows_editor && state.draft.is_some() && view.present.is_none() {
+        let location = &view.state.location;
+        let has_draft = view
+            .state
+            .features
+            .get::<SchemaEditorState>()
+            .draft
+            .is_some();
+        if location.shows_schema_editor && has_draft && view.present.is_none() {
             return self.editor.draw(ui, view, registry);
         }
-        let open = state.open_subject.as_ref();
+        let open = location.open_subject.as_ref();
         let Some(subject) = open.and_then(|name| registry.subject(name)) else {
             // In a past snapshot the subject may not exist yet, so its page stays open.
             if view.present.is_none() {
-                view.state.schemas.open_subject = None;
+                view.state.location.open_subject = None;
             }
             return self.list.draw(ui, view, registry);
         };
-        let mut versions = state.versions;
+        let mut versions = location.subject_versions;
         subject::draw_header(ui, view, subject, versions);
         self.page.draw(ui, view, registry, subject, &mut versions);
         // A link on the page may have opened another subject.
-        if view.state.schemas.open_subject.as_ref() == Some(&subject.name) {
-            view.state.schemas.versions = versions;
+        if view.state.location.open_subject.as_ref() == Some(&subject.name) {
+            view.state.location.subject_versions = versions;
         }
     }
 }

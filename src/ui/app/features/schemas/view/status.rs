@@ -6,7 +6,7 @@ use klar_widgets as widgets;
 use klar_widgets::theme::{self, ColorTheme, size, space};
 
 use crate::components::registry_address::{
-    confirm_address, copy_address, draw_confirmation_request,
+    copy_address, draw_confirmation_request,
 };
 use crate::context::ViewContext;
 use crate::context::state::ClusterListRequest;

@@ -98,7 +98,7 @@ impl SubjectPage {
                 Some(failure) => {
                     status::draw_failure(ui, view, &failure);
                     if widgets::button(ui, "Try again").clicked() {
-                        view.state.schemas.loads.remove(&subject.name);
+                        view.state.subjects.loads.remove(&subject.name);
                     }
                 }
                 None => _ = widgets::placeholder(ui, "Reading the versions…", None),
@@ -169,7 +169,7 @@ fn draw_links(ui: &mut Ui, salt: &str, names: &[String]) -> Option<usize> {
 }
 
 fn draw_topics(ui: &mut Ui, view: &mut ViewContext<'_>, subject: &str) {
-    let topics = view.state.schemas.topics_using(view.snapshot, subject);
+    let topics = view.state.subjects.topics_using(view.snapshot, subject);
     let topics: Vec<String> = topics.into_iter().map(str::to_owned).collect();
     if topics.is_empty() {
         ui.horizontal(|ui| widgets::muted(ui, "no topic that klar has seen"))

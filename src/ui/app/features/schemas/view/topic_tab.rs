@@ -1,6 +1,9 @@
 //! The Schema tab of a topic: the subjects that its keys and values use.
 
 use egui::{Align, Layout, Ui};
+use crate::context::main_view::TopicTabContent;
+use std::sync::Arc;
+use klar_model::TopicSnapshot;
 use klar_model::{RecordPart, one_line};
 use klar_widgets as widgets;
 use klar_widgets::theme::size;
@@ -25,7 +28,7 @@ impl SchemaTab {
         let Some(registry) = view.ready_registry() else {
             return status::draw_unavailable(ui, view);
         };
-        let names = view.state.schemas.subjects_of(view.snapshot, topic);
+        let names = view.state.subjects.subjects_of(view.snapshot, topic);
         let name = names.iter().find(|name| **name == self.chosen);
         let name = name.or(names.first());
         let Some(subject) = name.and_then(|name| registry.subject(name)) else {
@@ -68,5 +71,15 @@ fn draw_no_subject(ui: &mut Ui, view: &mut ViewContext<'_>, topic: &str) {
     let button = view.abilities.change_topics.then_some("New subject");
     if widgets::placeholder(ui, &sentence, button) {
         view.state.edit_schema(SchemaDraft::new_subject(&value));
+    }
+}
+
+impl TopicTabContent for SchemaTab {
+    fn draw_tab(&mut self, ui: &mut Ui, view: &mut ViewContext<'_>, topic: &Arc<TopicSnapshot>) {
+        self.draw(ui, view, &topic.name);
+    }
+
+    fn on_topic_closed(&mut self) {
+        *self = SchemaTab::default();
     }
 }

@@ -40,7 +40,7 @@ fn draw_listener(ui: &mut Ui, view: &mut ViewContext<'_>, listener: &ListenerSna
                 .accessible_name(name)
                 .clicked()
         {
-            view.state.connect_listener = Some(listener.name.clone());
+            view.state.location.connect_listener = Some(listener.name.clone());
             view.state.dialog = Some(DialogKind::Connect);
         }
     });

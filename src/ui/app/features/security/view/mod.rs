@@ -16,14 +16,12 @@ use klar_widgets::theme::{self, space};
 use super::actions;
 use crate::context::ViewContext;
 use crate::context::main_view::MainView;
-use crate::context::state::ViewKey;
-use crate::context::state::tabs::SecurityTab;
+use crate::context::state::{SecurityTab, ViewKey};
 
 const FILTER_WIDTH: f32 = 160.0;
 
 #[derive(Default)]
 pub struct SecurityView {
-    filter: String,
     denials: denials::DenialList,
     tables: tables::SecurityTables,
 }
@@ -52,14 +50,14 @@ impl MainView for SecurityView {
             0 => SecurityTab::Acls,
             _ => SecurityTab::Denials,
         };
-        let mut tab = *view.state.security.tab.get_or_insert(first);
+        let mut tab = *view.state.location.security_tab.get_or_insert(first);
         self.draw_header(ui, view, tab);
         ui.add_space(space::XS);
         if widgets::tabs(ui, &mut tab, &self.tabs(view)) {
             view.state.open_security(tab);
         }
         ui.add_space(space::S);
-        let wanted = self.filter.trim().to_lowercase();
+        let wanted = view.state.location.filters.security.trim().to_lowercase();
         let clears_filter = match tab {
             SecurityTab::Denials | SecurityTab::Acls if !actions::has_authorizer(view) => {
                 draw_no_authorizer(ui, view);
@@ -75,7 +73,7 @@ impl MainView for SecurityView {
             }
         };
         if clears_filter {
-            self.filter.clear();
+            view.state.location.filters.security.clear();
         }
     }
 }
@@ -96,11 +94,16 @@ impl SecurityView {
             ui.set_min_height(theme::size::CONTROL);
             widgets::title(ui, "Security");
             if !has_rows {
-                view.state.security.selected = None;
+                view.state.location.security_row = None;
                 return;
             }
             ui.add_space(space::S);
-            let field = widgets::search_field(ui, &mut self.filter, "Filter", FILTER_WIDTH);
+            let field = widgets::search_field(
+                ui,
+                &mut view.state.location.filters.security,
+                "Filter",
+                FILTER_WIDTH,
+            );
             if std::mem::take(&mut view.state.focus_filter) {
                 field.request_focus();
             }

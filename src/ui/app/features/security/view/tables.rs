@@ -15,8 +15,8 @@ use klar_widgets::{self as widgets, DataTable, TableCell, TableColumn};
 
 use super::denials::draw_line;
 use crate::context::ViewContext;
+use crate::context::state::SecurityTab;
 use crate::context::state::selection::SecurityItem;
-use crate::context::state::tabs::SecurityTab;
 use crate::features::security::actions::open_form;
 
 /// The height, in points, beyond which the throttled clients scroll.
@@ -153,7 +153,7 @@ impl<T: SecurityRow + PartialEq> FilteredTable<T> {
             self.matches = (0..all.len()).filter(is_match).collect();
         }
         let row = |place: usize| &all[self.matches[place]];
-        let selected = &mut view.state.security.selected;
+        let selected = &mut view.state.location.security_row;
         let mut places = self.current.into_iter().chain(0..self.matches.len());
         self.current = selected.as_ref().and_then(|selected| {
             places.find(|place| *place < self.matches.len() && row(*place).item() == *selected)

@@ -4,6 +4,8 @@ mod records;
 mod tables;
 
 use egui::Ui;
+use crate::context::state::navigation::NavigationTarget;
+use crate::context::main_view::CoveringPage;
 use klar_model::{FactKind, ShareGroupSnapshot};
 use klar_query::reported;
 use klar_query::share_groups::{
@@ -47,7 +49,7 @@ impl ShareGroupPage {
             widgets::placeholder(ui, &reason, None);
             return;
         }
-        match view.state.share.tab {
+        match view.state.location.share_group_tab {
             ShareGroupTab::Records => records::draw(ui, view, group),
             ShareGroupTab::Partitions => tables::draw_partitions(ui, view, group),
             ShareGroupTab::Members => tables::draw_members(ui, view, group),
@@ -74,7 +76,7 @@ fn draw_tabs(ui: &mut Ui, view: &mut ViewContext<'_>, group: &ShareGroupSnapshot
     ];
     let shown = all.iter().filter(|(.., is_shown)| *is_shown);
     let shown = Vec::from_iter(shown.map(|(tab, name, _)| (*tab, (*name).to_owned())));
-    let current = &mut view.state.share.tab;
+    let current = &mut view.state.location.share_group_tab;
     if !shown.iter().any(|(tab, _)| tab == current) {
         *current = ShareGroupTab::Partitions;
     }
@@ -92,10 +94,12 @@ fn draw_actions(ui: &mut Ui, view: &mut ViewContext<'_>, group: &ShareGroupSnaps
     }
     let (name, why_not) = (&group.group, view.read_only_reason());
     if button_unless(ui, why_not, button, "Reset offsets").clicked() {
-        view.state.open_reset(name);
+        view.state
+            .navigate(NavigationTarget::ResetOffsets(name.to_owned()));
     }
     if button_unless(ui, why_not, primary_button, "Add a member").clicked() {
-        view.state.add_member(view.snapshot, name);
+        view.state
+            .navigate(NavigationTarget::AddMember(name.to_owned()));
     }
     ui.menu_button("More", |ui| {
         let topics = group.partitions.chunk_by(|a, b| a.topic == b.topic);
@@ -112,4 +116,17 @@ fn draw_actions(ui: &mut Ui, view: &mut ViewContext<'_>, group: &ShareGroupSnaps
             ui.close();
         }
     });
+}
+
+impl CoveringPage for ShareGroupPage {
+    fn draw_if_open(&mut self, ui: &mut Ui, view: &mut ViewContext<'_>) -> bool {
+        let snapshot = view.snapshot;
+        let open = view.state.location.open_group.as_ref();
+        let Some(group) = open.and_then(|name| snapshot.share_group(name)) else {
+            return false;
+        };
+
+        self.draw(ui, view, group);
+        true
+    }
 }

@@ -1,6 +1,7 @@
 //! The Records tab of a share group: the choice of a partition, and its diagram.
 
 use egui::{ScrollArea, Sense, Ui};
+use crate::context::state::navigation::NavigationTarget;
 use klar_model::{ClusterSnapshot, ShareGroupSnapshot};
 use klar_query::format;
 use klar_query::reported::or_dash;
@@ -64,7 +65,7 @@ pub(super) fn position_of_chosen(
     group: &ShareGroupSnapshot,
     partitions: &[ShareGroupPartition<'_>],
 ) -> Option<usize> {
-    let chosen = view.state.share.partition.as_ref();
+    let chosen = view.state.location.share_partition.as_ref();
     let (_, (topic, index)) = chosen.filter(|(name, _)| *name == group.group)?;
     let place = (topic.as_str(), *index);
     let found = partitions.binary_search_by(|one| (one.topic, one.index).cmp(&place));
@@ -77,7 +78,7 @@ pub(super) fn choose(
     partition: ShareGroupPartition<'_>,
 ) {
     let place = (partition.topic.to_owned(), partition.index);
-    view.state.share.partition = Some((group.group.clone(), place));
+    view.state.location.share_partition = Some((group.group.clone(), place));
 }
 
 /// A partition's progress: `start offset 42 · lag 6`.
@@ -123,7 +124,7 @@ fn draw_choice(
             }
             let all = format!("All {} partitions", format::count(partitions.len() as u64));
             if partitions.len() > MAX_OFFERED_PARTITIONS && widgets::link(ui, &all).clicked() {
-                view.state.share.tab = ShareGroupTab::Partitions;
+                view.state.location.share_group_tab = ShareGroupTab::Partitions;
             }
         });
         widgets::muted(ui, &progress_text(snapshot, &chosen));
@@ -137,7 +138,7 @@ fn draw_diagram(
     chosen: ShareGroupPartition<'_>,
 ) {
     let (mut selected_record, mut selected_member) = (None, None);
-    match &view.state.selection {
+    match &view.state.location.selection {
         SelectedItem::Record(topic, index, offset)
             if (topic.as_str(), *index) == (chosen.topic, chosen.index) =>
         {
@@ -202,7 +203,8 @@ fn draw_sentence(
     if let Some(reason) = skipped_records(view.snapshot, group, partitions) {
         widgets::colored_paragraph(ui, &reason.reason, ColorTheme::of(ui).text);
         if view.abilities.change_topics && widgets::link(ui, reason.remedy.label()).clicked() {
-            view.state.open_reset_to_start(&group.group);
+            view.state
+                .navigate(NavigationTarget::ResetOffsetsToStart(group.group.clone()));
         }
         return;
     }

@@ -157,7 +157,7 @@ pub fn draw_partitions(ui: &mut Ui, view: &mut ViewContext<'_>, group: &ShareGro
     let one = partitions[index];
     choose(view, group, one);
     if is_clicked && view.profile().knows_share_locks {
-        view.state.share.tab = ShareGroupTab::Records;
+        view.state.location.share_group_tab = ShareGroupTab::Records;
     } else {
         let selection = SelectedItem::Partition(one.topic.to_owned(), one.index);
         view.state.select(selection);
@@ -173,7 +173,7 @@ pub fn draw_members(ui: &mut Ui, view: &mut ViewContext<'_>, group: &ShareGroupS
         };
         return draw_empty_state(ui, view, &state);
     }
-    let selected = match &view.state.selection {
+    let selected = match &view.state.location.selection {
         SelectedItem::Member(_, id) => members.iter().position(|member| member.id == id),
         _ => None,
     };
@@ -268,7 +268,7 @@ pub fn draw_archived(ui: &mut Ui, view: &mut ViewContext<'_>, group: &ShareGroup
     let selection_of = |(state, record): &(&SharePartitionSnapshot, &ArchivedRecord)| {
         SelectedItem::Record(state.topic.clone(), state.partition, record.offset)
     };
-    let selected = match &view.state.selection {
+    let selected = match &view.state.location.selection {
         SelectedItem::Record(topic, index, offset) => records.iter().position(|(state, one)| {
             (one.offset, state.partition, &state.topic) == (*offset, *index, topic)
         }),

@@ -17,7 +17,7 @@ const MAX_LISTED_SUBJECTS: usize = 200;
 /// Draws a chip for each event group with its event count, and one for events about internal topics.
 pub fn draw_group_chips(ui: &mut Ui, view: &mut ViewContext<'_>, current: &FilteredEvents) {
     let internal = &mut view.state.preferences.internal_topics;
-    let filter = &mut view.state.timeline;
+    let filter = &mut view.state.location.filters.timeline;
     ui.horizontal_wrapped(|ui| {
         ui.spacing_mut().item_spacing.x = space::XS;
         for group in EventCategory::ALL {
@@ -50,7 +50,7 @@ pub fn draw_group_chips(ui: &mut Ui, view: &mut ViewContext<'_>, current: &Filte
 /// Draws the drop-down that limits the events to one subject.
 pub fn draw_subject_selector(ui: &mut Ui, view: &mut ViewContext<'_>) {
     let snapshot = view.snapshot.clone();
-    let chosen = &mut view.state.timeline.about;
+    let chosen = &mut view.state.location.filters.timeline.about;
     let current = match chosen {
         None => "About everything".to_owned(),
         Some(subject) => format!("About {subject}"),

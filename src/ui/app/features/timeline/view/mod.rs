@@ -102,7 +102,7 @@ impl MainView for TimelineView {
         let snapshot = view.snapshot.clone();
         let internal = view.state.preferences.internal_topics;
         self.filtered
-            .refresh(&snapshot, &view.state.timeline, internal);
+            .refresh(&snapshot, &view.state.location.filters.timeline, internal);
         draw_header(ui, view, self.filtered.events.len());
         ui.add_space(space::XS);
         filter::draw_group_chips(ui, view, &self.filtered);
@@ -120,7 +120,7 @@ fn draw_header(ui: &mut Ui, view: &mut ViewContext<'_>, shown: usize) {
     ui.horizontal(|ui| {
         widgets::title(ui, "Timeline");
         ui.add_space(space::S);
-        let text = &mut view.state.timeline.text;
+        let text = &mut view.state.location.filters.timeline.text;
         let width = (ui.available_width() * 0.35).min(200.0);
         let field = widgets::search_field(ui, text, "Filter events", width);
         if std::mem::take(&mut view.state.focus_filter) {
@@ -162,7 +162,7 @@ fn event_count_text(shown: usize, snapshot: &ClusterSnapshot) -> String {
 impl TimelineView {
     /// Explains why no event is listed.
     fn draw_empty_state(&self, ui: &mut Ui, view: &mut ViewContext<'_>) {
-        let filter = &view.state.timeline;
+        let filter = &view.state.location.filters.timeline;
         let all = format::pluralize(view.snapshot.events.len() as u64, "event");
         if view.snapshot.events.is_empty() && !view.profile().knows_events {
             widgets::placeholder(ui, "No changes since this cluster was opened.", None);
@@ -195,13 +195,13 @@ impl TimelineView {
             text => format!("No event{kinds}{about} has “{text}” in its description."),
         };
         if widgets::placeholder(ui, &sentence, Some("Clear the filter")) {
-            view.state.timeline = EventFilter::default();
+            view.state.location.filters.timeline = EventFilter::default();
         }
     }
 }
 
 fn draw_rows(ui: &mut Ui, view: &mut ViewContext<'_>, shown: &[Arc<ClusterEvent>]) {
-    let current = match view.state.selection {
+    let current = match view.state.location.selection {
         SelectedItem::Event(number) => shown.iter().position(|event| event.number == number),
         _ => None,
     };

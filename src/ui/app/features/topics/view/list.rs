@@ -71,7 +71,6 @@ const BY_NAME: usize = 0;
 /// The list and how it is sorted and filtered.
 #[derive(Default)]
 pub struct TopicList {
-    filter: String,
     sort: usize,
     descending: bool,
     ordered: Vec<TopicListRow>,
@@ -254,7 +253,12 @@ impl TopicList {
 
     /// Draws the empty state: no topic matches the filter, or only hidden internal ones do.
     fn draw_empty_state(&mut self, ui: &mut Ui, view: &mut ViewContext<'_>) {
-        let hidden = matching_rows(&view.snapshot.topics, &self.filter, true).len() as u64;
+        let hidden = matching_rows(
+            &view.snapshot.topics,
+            &view.state.location.filters.topics,
+            true,
+        )
+        .len() as u64;
         if hidden > 0 {
             let hidden = format::pluralize(hidden, "internal topic");
             let sentence = format!("The filter matches only {hidden}.");
@@ -263,10 +267,10 @@ impl TopicList {
             }
         } else if empty_state(
             ui,
-            &empty_state::no_filter_match("topic", &self.filter, "its name"),
+            &empty_state::no_filter_match("topic", &view.state.location.filters.topics, "its name"),
             true,
         ) {
-            self.filter.clear();
+            view.state.location.filters.topics.clear();
         }
     }
 
@@ -305,7 +309,12 @@ impl TopicList {
                 let internal = &mut view.state.preferences.internal_topics;
                 ui.checkbox(internal, "Internal topics");
                 let width = (ui.available_width() - space::L).clamp(0.0, theme::size::FILTER);
-                let field = search_field(ui, &mut self.filter, "Filter topics", width);
+                let field = search_field(
+                    ui,
+                    &mut view.state.location.filters.topics,
+                    "Filter topics",
+                    width,
+                );
                 if std::mem::take(&mut view.state.focus_filter) {
                     field.request_focus();
                 }
@@ -318,6 +327,7 @@ impl TopicList {
         let theme = ColorTheme::of(ui);
         let mut selected = view
             .state
+            .location
             .selection
             .topic()
             .and_then(|name| view.snapshot.topic(name))
@@ -353,7 +363,7 @@ impl TopicList {
 
     fn reorder(&mut self, ui: &Ui, view: &ViewContext<'_>) {
         let query = TopicListQuery {
-            filter: self.filter.clone(),
+            filter: view.state.location.filters.topics.clone(),
             sort: self.sort_column(view),
             descending: self.descending,
             internal: view.state.preferences.internal_topics,

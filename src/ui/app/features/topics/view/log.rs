@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use egui::{Rect, Response, Role, Sense, Ui, WidgetInfo, pos2};
+use crate::context::state::navigation::NavigationTarget;
 use klar_base::ids::{Offset, PartitionIndex};
 use klar_model::{FactKind, TopicSnapshot};
 use klar_query::reported;
@@ -180,7 +181,8 @@ impl LogTab {
         viewport: &mut LaneViewport,
         bounds: ViewportBounds,
     ) {
-        let SelectedItem::Record(name, partition, offset) = &context.state.selection else {
+        let SelectedItem::Record(name, partition, offset) = &context.state.location.selection
+        else {
             self.revealed = None;
             return;
         };
@@ -260,7 +262,7 @@ impl LogTab {
                 heat: self.heat.get(&partition.index.0).copied().unwrap_or(0.0),
             })
             .collect();
-        let selected = match &context.state.selection {
+        let selected = match &context.state.location.selection {
             SelectedItem::Record(name, partition, offset) if *name == topic.name => {
                 Some((*partition, *offset))
             }
@@ -477,7 +479,8 @@ fn draw_empty_state(ui: &mut Ui, view: &mut ViewContext<'_>, topic: &TopicSnapsh
         let can = view.abilities.produce.then_some("Produce a record");
         let sentence = "No records yet. They appear here as they are written.";
         if placeholder(ui, sentence, can) {
-            view.state.produce_into(&topic.name);
+            view.state
+                .navigate(NavigationTarget::ProduceInto(topic.name.clone()));
         }
     } else if partitions().any(|p| p.leader.is_none()) {
         placeholder(

@@ -25,7 +25,7 @@ pub fn lane_transactions<'a>(
     snapshot: &'a ClusterSnapshot,
     topic: &str,
 ) -> TransactionOverlay<'a> {
-    let selected_producer = match &view.state.selection {
+    let selected_producer = match &view.state.location.selection {
         SelectedItem::Transaction(id) => snapshot.transaction(id).map(|one| one.producer_id),
         SelectedItem::OrphanedTransaction(producer) => Some(*producer),
         _ => None,

@@ -10,7 +10,7 @@ mod log;
 mod log_legend;
 mod log_tooltip;
 mod log_transactions;
-mod page;
+pub mod page;
 mod segment_records;
 mod segments;
 
@@ -20,13 +20,19 @@ use klar_query::{format, reported};
 use crate::context::ViewContext;
 use crate::context::main_view::MainView;
 use crate::context::state::ViewKey;
-use crate::features::records;
 
-#[derive(Default)]
 pub struct TopicsView {
     list: list::TopicList,
     page: page::TopicPage,
-    all_topics: records::all_topics::AllTopicsPage,
+}
+
+impl TopicsView {
+    pub fn new(tabs: page::AddedTopicTabs) -> TopicsView {
+        TopicsView {
+            list: list::TopicList::default(),
+            page: page::TopicPage::new(tabs),
+        }
+    }
 }
 
 impl MainView for TopicsView {
@@ -52,19 +58,14 @@ impl MainView for TopicsView {
     }
 
     fn draw(&mut self, ui: &mut Ui, view: &mut ViewContext<'_>) {
-        if view.state.record_browser.shows_all_topics {
-            self.page.on_hidden(view);
-            return self.all_topics.draw(ui, view);
-        }
-        self.all_topics.close(view);
-        let open = view.state.open_topic.clone();
+        let open = view.state.location.open_topic.clone();
         match open.as_deref().and_then(|name| view.topic(name)) {
             Some(topic) => self.page.draw(ui, view, &topic),
             None => {
                 // If the open topic was deleted, go back to the list. In a past snapshot the topic may not exist yet,
                 // so its page stays open until the user returns to the present.
                 if view.present.is_none() {
-                    view.state.open_topic = None;
+                    view.state.location.open_topic = None;
                     self.page.close();
                 }
                 self.page.on_hidden(view);

@@ -3,6 +3,8 @@
 use std::sync::Arc;
 
 use egui::{Align, Layout, Ui};
+use crate::context::state::navigation::NavigationTarget;
+use crate::context::main_view::TopicTabContent;
 use klar_model::{ClusterSnapshot, Command, TopicSnapshot};
 use klar_query::compaction::{is_compacted, is_deleting, max_dirty_ratio, percent};
 use klar_query::format;
@@ -12,7 +14,7 @@ use klar_widgets::input::file_drop::register_drop_target;
 use klar_widgets::theme::{self, ColorTheme, space};
 use klar_widgets::{
     self as widgets, button, button_unless, danger_button, elided, fewer_phrases, first_that_fits,
-    primary_button, step_index, tabs,
+    primary_button, tabs,
 };
 
 use super::isolation_selector;
@@ -21,29 +23,40 @@ use super::segments::SegmentsTab;
 use crate::components::colour_legend;
 use crate::components::config_tab::ConfigTab;
 use crate::components::partition_table::{self, PartitionTableKind};
-use crate::components::registry_address::draw_confirmation_request;
 use crate::components::transfer_offers::{SLICE, can_copy, can_export, can_import};
 use crate::context::ViewContext;
 use crate::context::state::{CopyDialogMode, DialogKind, SelectedItem, TopicTab};
-use crate::features::records::tab::RecordsTab;
-use crate::features::schemas::view::SchemaTab;
-use crate::features::transactions;
 
 /// The share of the line beside the tabs that the key legend may take.
 const LEGEND_SHARE: f32 = 0.6;
 
+/// The tabs that other features add to the page.
+pub struct AddedTopicTabs {
+    pub records: Box<dyn TopicTabContent>,
+    pub transactions: Box<dyn TopicTabContent>,
+    pub schema: Box<dyn TopicTabContent>,
+}
+
 /// What each tab keeps from frame to frame.
-#[derive(Default)]
 pub struct TopicPage {
     topic_name: Option<String>,
     log: LogTab,
-    records: RecordsTab,
     segments: SegmentsTab,
-    schema: SchemaTab,
     config: ConfigTab,
+    added: AddedTopicTabs,
 }
 
 impl TopicPage {
+    pub fn new(added: AddedTopicTabs) -> TopicPage {
+        TopicPage {
+            topic_name: None,
+            log: LogTab::default(),
+            segments: SegmentsTab::default(),
+            config: ConfigTab::default(),
+            added,
+        }
+    }
+
     /// Draws the page into the rest of the space.
     pub fn draw(&mut self, ui: &mut Ui, view: &mut ViewContext<'_>, topic: &Arc<TopicSnapshot>) {
         view.mark_topic_visible(&topic.name);
@@ -52,13 +65,8 @@ impl TopicPage {
             self.topic_name = Some(topic.name.clone());
         }
         register_drop_target(ui, ui.available_rect_before_wrap(), &topic.name);
-        let formats = view.state.topic_formats(view.snapshot, &topic.name);
-        draw_header(
-            ui,
-            view,
-            topic,
-            &self.records.format_phrases(topic, &formats),
-        );
+        let phrases = self.added.records.header_phrases(view, topic);
+        draw_header(ui, view, topic, &phrases);
         let mut choices = view.state.topic_options(&topic.name);
         let files = if view.profile().knows_logs {
             "Segments"
@@ -92,11 +100,8 @@ impl TopicPage {
         ui.add_space(space::XS);
         match choices.tab {
             TopicTab::Log => self.log.draw(ui, view, topic),
-            TopicTab::Records => {
-                draw_confirmation_request(ui, view);
-                self.records.draw(ui, view, topic);
-            }
-            TopicTab::Transactions => transactions::topic_tab::draw(ui, view, topic),
+            TopicTab::Records => self.added.records.draw_tab(ui, view, topic),
+            TopicTab::Transactions => self.added.transactions.draw_tab(ui, view, topic),
             TopicTab::Segments if !view.profile().knows_logs => partition_table::draw(
                 ui,
                 view,
@@ -105,26 +110,24 @@ impl TopicPage {
                 |index| Some((topic.name.as_str(), topic.partitions.get(index)?)),
             ),
             TopicTab::Segments => self.segments.draw(ui, view, topic),
-            TopicTab::Schema => self.schema.draw(ui, view, &topic.name),
+            TopicTab::Schema => self.added.schema.draw_tab(ui, view, topic),
             TopicTab::Config => self.config.draw(ui, view, topic),
         }
         if choices.tab != TopicTab::Records {
-            self.records.on_hidden(view);
+            self.added.records.on_hidden(view);
         }
     }
 
     /// Call in every frame that does not show the page.
     pub fn on_hidden(&mut self, view: &mut ViewContext<'_>) {
-        self.records.on_hidden(view);
+        self.added.records.on_hidden(view);
     }
 
     /// Forgets the topic shown so far, except for its search.
     pub fn close(&mut self) {
-        if self.topic_name.is_some() {
-            *self = TopicPage {
-                records: std::mem::take(&mut self.records),
-                ..TopicPage::default()
-            };
+        if self.topic_name.take().is_some() {
+            (self.log, self.segments, self.config) = Default::default();
+            self.added.schema.on_topic_closed();
         }
     }
 }
@@ -319,12 +322,14 @@ fn draw_actions(ui: &mut Ui, view: &mut ViewContext<'_>, topic: &TopicSnapshot) 
     if view.shows_write_controls()
         && button_unless(ui, view.read_only_reason(), primary_button, "Produce").clicked()
     {
-        view.state.produce_into(&topic.name);
+        view.state
+            .navigate(NavigationTarget::ProduceInto(topic.name.clone()));
     }
     if view.shows_write_controls()
         && button_unless(ui, view.read_only_reason(), button, "Consume").clicked()
     {
-        view.state.consume_from(&topic.name);
+        view.state
+            .navigate(NavigationTarget::ConsumeFrom(topic.name.clone()));
     }
     if !view.shows_write_controls() {
         return;
@@ -375,7 +380,7 @@ fn draw_actions(ui: &mut Ui, view: &mut ViewContext<'_>, topic: &TopicSnapshot) 
             });
             if !view.is_awaiting_confirmation() {
                 view.state.select(SelectedItem::Nothing);
-                view.state.open_topic = None;
+                view.state.location.open_topic = None;
             }
             ui.close();
         }

@@ -123,9 +123,9 @@ impl SegmentsTab {
             }
             return;
         }
-        let selected = opened_segment(&view.state.selection, topic);
-        let reveal = self.revealed.as_ref() != Some(&view.state.selection);
-        self.revealed = Some(view.state.selection.clone());
+        let selected = opened_segment(&view.state.location.selection, topic);
+        let reveal = self.revealed.as_ref() != Some(&view.state.location.selection);
+        self.revealed = Some(view.state.location.selection.clone());
         draw_summary(ui, topic, segments.len());
         let partition = selected.as_ref().and_then(|(at, _)| topic.partition(*at));
         if let Some(partition) = partition {
@@ -190,8 +190,8 @@ impl SegmentsTab {
         self.draw_listing_selector(ui, &detail, segment, partition, from);
         match self.listing {
             SegmentListing::Batches => {
-                let reveal = self.revealed_batch.as_ref() != Some(&view.state.selection);
-                self.revealed_batch = Some(view.state.selection.clone());
+                let reveal = self.revealed_batch.as_ref() != Some(&view.state.location.selection);
+                self.revealed_batch = Some(view.state.location.selection.clone());
                 draw_batches(ui, view, topic, &detail, reveal);
             }
             SegmentListing::Index => draw_offset_index(ui, &detail),
@@ -343,7 +343,7 @@ fn draw_batches(
     }
     let table = DataTable::ruled(&BATCH_COLUMNS);
     table.header(ui);
-    let selected = match &view.state.selection {
+    let selected = match &view.state.location.selection {
         SelectedItem::Record(name, partition, offset)
             if *name == topic.name && *partition == detail.partition =>
         {

@@ -1,14 +1,14 @@
 //! The filter and the buttons above the requests, and the line that says whether they are live and what is missing.
 
 use egui::{Align, Layout, RichText, Role, Sense, Ui, Vec2, WidgetInfo};
+use crate::features::traffic::state::TrafficViewState;
 use klar_query::requests::{page_summary, query_limits};
 use klar_widgets as widgets;
 use klar_widgets::theme::requests::{PAUSE_BUTTON, WIDE_VIEW};
 use klar_widgets::theme::{self, ColorTheme, size, space};
 
 use crate::context::ViewContext;
-use crate::context::state::DialogKind;
-use crate::context::state::tabs::TrafficTab;
+use crate::context::state::{DialogKind, TrafficTab};
 use crate::features::traffic::actions::{clear, lists_requests};
 
 const FILTER_HINT: &str = "api:Produce client:billing error:any >5ms";
@@ -28,6 +28,8 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
     }
     if let Some(failure) = view
         .state
+        .location
+        .filters
         .traffic
         .filter_error()
         .filter(|_| view.is_tracing())
@@ -61,7 +63,7 @@ fn draw_buttons(ui: &mut Ui, view: &mut ViewContext<'_>) {
     if widgets::button(ui, "Clear").on_hover_text(hint).clicked() {
         clear(view);
     }
-    let is_paused = &mut view.state.traffic.is_paused;
+    let is_paused = &mut view.state.features.get_mut::<TrafficViewState>().is_paused;
     let pause = ui.add_sized([PAUSE_BUTTON, size::CONTROL], |ui: &mut Ui| {
         if *is_paused {
             widgets::primary_button(ui, "Resume").accessible_name("Resume the list")
@@ -74,7 +76,7 @@ fn draw_buttons(ui: &mut Ui, view: &mut ViewContext<'_>) {
 }
 
 fn draw_filter(ui: &mut Ui, view: &mut ViewContext<'_>) {
-    let traffic = &mut view.state.traffic;
+    let traffic = &mut view.state.location.filters.traffic;
     let hint = "Also shows the requests between brokers, and those of klar's own administration.";
     if switch(ui, traffic.filter().includes_internal, "Internal", hint) {
         traffic.toggle_internal();
@@ -106,7 +108,10 @@ fn switch(ui: &mut Ui, is_on: bool, name: &str, hint: &str) -> bool {
 
 fn draw_status(ui: &mut Ui, view: &ViewContext<'_>) {
     let theme = ColorTheme::of(ui);
-    let (state, color) = match (view.is_tracing(), view.state.traffic.is_paused) {
+    let (state, color) = match (
+        view.is_tracing(),
+        view.state.features.get::<TrafficViewState>().is_paused,
+    ) {
         (false, _) if view.recording.appendix().traffic.is_some() => ("When saved", theme.muted),
         (false, _) => ("Recorded", theme.muted),
         (true, true) => ("Paused", theme.warning),
@@ -143,7 +148,9 @@ fn draw_legend(ui: &mut Ui, view: &ViewContext<'_>) {
         .traffic_page()
         .into_iter()
         .flat_map(|page| &page.requests);
-    if view.state.traffic.tab == TrafficTab::Requests && listed.any(|one| one.injection.is_some()) {
+    if view.state.location.traffic_tab == TrafficTab::Requests
+        && listed.any(|one| one.injection.is_some())
+    {
         widgets::small(ui, "injected");
         ui.add_space(-space::XS);
         let (mark, _) = ui.allocate_exact_size(Vec2::splat(size::KEY_MARK), Sense::hover());

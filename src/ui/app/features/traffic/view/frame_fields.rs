@@ -4,6 +4,7 @@
 use std::collections::BTreeSet;
 
 use egui::{Rect, Ui, vec2};
+use crate::features::traffic::state::TrafficViewState;
 use klar_model::{FrameDetail, FrameField, RequestDetail, RequestEnding, TraceId};
 use klar_query::record_text::SyntaxStyle;
 use klar_query::requests::{FrameSide, api_text, has_children, is_folded, unfolded_fields};
@@ -41,7 +42,7 @@ impl FrameFieldsPane {
         if self.request.replace(detail.summary.id) != Some(detail.summary.id) {
             self.trees = Default::default();
         }
-        let pointer = &mut view.state.traffic.pointer;
+        let pointer = &mut view.state.features.get_mut::<TrafficViewState>().pointer;
         pointer.in_tree = None;
         if ui.available_width() >= WIDE_VIEW {
             ui.columns(2, |columns| {

@@ -7,9 +7,9 @@ use klar_query::injections::{arm_again, requests_filter, rule_title};
 use klar_widgets as widgets;
 use klar_widgets::theme::{self, ColorTheme, size, space};
 
-use crate::components::armed_rules::{MAKE_REQUESTS_FAIL, open_dialog};
+use crate::components::armed_rules::{MAKE_REQUESTS_FAIL, open_injection_dialog};
 use crate::context::ViewContext;
-use crate::context::state::tabs::TrafficTab;
+use crate::context::state::TrafficTab;
 use crate::features::traffic::injection_actions::why_unavailable;
 
 pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
@@ -19,7 +19,7 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
         if widgets::button_unless(ui, why_not, widgets::primary_button, MAKE_REQUESTS_FAIL)
             .clicked()
         {
-            open_dialog(view);
+            open_injection_dialog(view);
         }
         if rules.len() > 1
             && widgets::button_unless(ui, why_not, widgets::button, "Remove all").clicked()

@@ -9,14 +9,14 @@ mod sequence;
 mod sequence_paint;
 
 use egui::Ui;
+use crate::features::traffic::state::TrafficViewState;
 use klar_query::format;
 use klar_widgets as widgets;
 use klar_widgets::theme::space;
 
 use crate::context::ViewContext;
 use crate::context::main_view::MainView;
-use crate::context::state::ViewKey;
-use crate::context::state::tabs::TrafficTab;
+use crate::context::state::{TrafficTab, ViewKey};
 
 #[derive(Default)]
 pub struct TrafficView {
@@ -46,12 +46,15 @@ impl MainView for TrafficView {
             widgets::placeholder(ui, why, None);
             return;
         }
-        view.state.traffic.is_drawn_this_frame = true;
+        view.state
+            .features
+            .get_mut::<TrafficViewState>()
+            .is_drawn_this_frame = true;
         draw_title_and_tabs(ui, view);
-        if view.state.traffic.tab.shows_requests() {
+        if view.state.location.traffic_tab.shows_requests() {
             controls::draw(ui, view);
         }
-        match view.state.traffic.tab {
+        match view.state.location.traffic_tab {
             TrafficTab::Requests => self.requests.draw(ui, view),
             TrafficTab::Sequence => sequence::draw(ui, view),
             TrafficTab::Injections => injections::draw(ui, view),
@@ -83,7 +86,7 @@ fn draw_title_and_tabs(ui: &mut Ui, view: &mut ViewContext<'_>) {
     ui.horizontal(|ui| {
         widgets::title(ui, "Traffic");
         ui.add_space(space::L);
-        widgets::tabs(ui, &mut view.state.traffic.tab, &tabs);
+        widgets::tabs(ui, &mut view.state.location.traffic_tab, &tabs);
         // The top bar does not count advice, so this is its way to the list.
         if advice > 0 && widgets::link(ui, &counted("Advice", advice)).clicked() {
             view.state.problems.shows_advice = true;

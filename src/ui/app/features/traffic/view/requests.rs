@@ -5,6 +5,7 @@
 use std::sync::Arc;
 
 use egui::{Frame, Panel, Rangef, Rect, Response, ScrollArea, Ui};
+use crate::features::traffic::state::TrafficViewState;
 use klar_model::{
     RequestEnding, RequestSelection, TraceId, TracedRequest, TrafficFilter, TrafficPage,
 };
@@ -127,7 +128,7 @@ impl RequestTable {
         let selected = follow_selection(view, rows);
         let height = ui.available_height();
         let end = (rows.len() as f32 * size::ROW - height).max(0.0);
-        if !view.state.traffic.is_paused {
+        if !view.state.features.get::<TrafficViewState>().is_paused {
             self.offset = end;
         } else if let Some(row) = selected.filter(|row| self.revealed != Some(rows[*row].id)) {
             // The neighbouring rows show what came before and after.
@@ -162,7 +163,8 @@ impl RequestTable {
             }
         });
         self.offset = output.state.clamped_offset().y;
-        view.state.traffic.is_paused |= self.offset < wanted - size::LINE;
+        view.state.features.get_mut::<TrafficViewState>().is_paused |=
+            self.offset < wanted - size::LINE;
     }
 }
 
@@ -273,7 +275,7 @@ fn draw_empty_state(ui: &mut Ui, view: &mut ViewContext<'_>) {
         return;
     }
     let is_loading = view.traffic_page().is_none();
-    let traffic = &mut view.state.traffic;
+    let traffic = &mut view.state.location.filters.traffic;
     let everything = TrafficFilter {
         includes_internal: traffic.filter().includes_internal,
         ..TrafficFilter::default()
@@ -288,9 +290,10 @@ fn draw_empty_state(ui: &mut Ui, view: &mut ViewContext<'_>) {
         if widgets::placeholder(ui, &sentence, Some("Clear the filter")) {
             traffic.set_filter(everything);
         }
-    } else if traffic.is_paused {
+    } else if view.state.features.get::<TrafficViewState>().is_paused {
         let sentence = "The list was paused before any request arrived.";
-        traffic.is_paused = !widgets::placeholder(ui, sentence, Some("Show new requests"));
+        view.state.features.get_mut::<TrafficViewState>().is_paused =
+            !widgets::placeholder(ui, sentence, Some("Show new requests"));
     } else {
         let sentence = "No requests yet: they appear here as soon as a client connects.";
         if widgets::placeholder(ui, sentence, Some("Connect a client")) {

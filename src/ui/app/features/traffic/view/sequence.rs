@@ -6,6 +6,7 @@
 use std::collections::BTreeSet;
 
 use egui::{Role, ScrollArea, Sense, Ui, WidgetInfo, vec2};
+use crate::features::traffic::state::TrafficViewState;
 use klar_model::{RequestSelection, TraceId, TracedRequest, TrafficFilter, is_broker_name};
 use klar_query::injections::connected_clients;
 use klar_query::requests::client_name;
@@ -27,7 +28,7 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
         widgets::placeholder(ui, "No requests were recorded for this moment.", None);
         return;
     }
-    let Some(client) = view.state.traffic.filter().client.clone() else {
+    let Some(client) = view.state.location.filters.traffic.filter().client.clone() else {
         return draw_client_choice(ui, view);
     };
     // Just after the client was chosen, the page still has the requests of all clients.
@@ -60,9 +61,9 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
 fn set_client(view: &mut ViewContext<'_>, client: Option<&str>) {
     let filter = TrafficFilter {
         client: client.map(str::to_owned),
-        ..view.state.traffic.filter().clone()
+        ..view.state.location.filters.traffic.filter().clone()
     };
-    view.state.traffic.set_filter(filter);
+    view.state.location.filters.traffic.set_filter(filter);
 }
 
 /// Lists the clients that are connected or have requests in the buffer.
@@ -73,7 +74,14 @@ fn draw_client_choice(ui: &mut Ui, view: &mut ViewContext<'_>) {
         .flat_map(|page| &page.requests);
     let mut clients: BTreeSet<&str> = page.map(|request| request.client_id.as_str()).collect();
     clients.extend(connected_clients(view.snapshot));
-    if !view.state.traffic.filter().includes_internal {
+    if !view
+        .state
+        .location
+        .filters
+        .traffic
+        .filter()
+        .includes_internal
+    {
         clients.retain(|client| !is_broker_name(client));
     }
     if clients.is_empty() {
@@ -161,7 +169,7 @@ fn draw_rows(
     };
     let id = ui.scope_id().with("sequence viewport");
     let before = ui.data(|kept| kept.get_temp::<SequenceViewport>(id));
-    let is_paused = view.state.traffic.is_paused;
+    let is_paused = view.state.features.get::<TrafficViewState>().is_paused;
     let target = if before.is_some_and(|before| before.is_paused) && !is_paused {
         Some((requests.len() as f32 * sequence_measures::ROW - ui.available_height()).max(0.0))
     } else {

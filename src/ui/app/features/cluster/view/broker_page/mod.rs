@@ -24,7 +24,6 @@ use crate::context::state::{BrokerTab, DialogKind};
 /// What a broker's page keeps from frame to frame.
 #[derive(Default)]
 pub struct BrokerPage {
-    filter: String,
     replica_index: remote::BrokerReplicaIndex,
 }
 
@@ -44,15 +43,15 @@ impl BrokerPage {
         self.draw_tabs(ui, view, broker);
         draw_offline_notice(ui, view, broker);
         ui.add_space(space::XS);
-        let wanted = self.filter.trim().to_lowercase();
-        let clear = match view.state.broker_tab {
+        let wanted = view.state.location.filters.broker.trim().to_lowercase();
+        let clear = match view.state.location.broker_tab {
             BrokerTab::Replicas => replicas::draw(ui, view, broker, &wanted),
             BrokerTab::Config => config::draw(ui, broker, &wanted),
             BrokerTab::Connections => draw_connections(ui, view, broker, &wanted),
             BrokerTab::Files => files::draw(ui, view, broker, &wanted),
         };
         if clear {
-            self.filter.clear();
+            view.state.location.filters.broker.clear();
         }
     }
 
@@ -78,10 +77,10 @@ impl BrokerPage {
         all: &[(BrokerTab, String)],
     ) {
         ui.horizontal(|ui| {
-            if widgets::tabs(ui, &mut view.state.broker_tab, all) {
-                self.filter.clear();
+            if widgets::tabs(ui, &mut view.state.location.broker_tab, all) {
+                view.state.location.filters.broker.clear();
             }
-            let hint = match view.state.broker_tab {
+            let hint = match view.state.location.broker_tab {
                 BrokerTab::Replicas => "Filter by topic",
                 BrokerTab::Config => "Filter configs",
                 BrokerTab::Connections => "Filter by client",
@@ -90,7 +89,8 @@ impl BrokerPage {
             };
             ui.with_layout(Place::right_to_left(Align::Center), |ui| {
                 let width = (ui.available_width() - space::L).clamp(0.0, 180.0);
-                let field = widgets::search_field(ui, &mut self.filter, hint, width);
+                let field =
+                    widgets::search_field(ui, &mut view.state.location.filters.broker, hint, width);
                 if std::mem::take(&mut view.state.focus_filter) {
                     field.request_focus();
                 }
@@ -113,7 +113,7 @@ fn draw_page_header(ui: &mut Ui, view: &mut ViewContext<'_>, broker: &BrokerSnap
     ui.horizontal(|ui| {
         let back = widgets::link(ui, "Cluster");
         if back.on_hover_text("Back to all brokers (Esc)").clicked() {
-            view.state.open_broker = None;
+            view.state.location.open_broker = None;
         }
         widgets::muted(ui, "/");
         card_header::draw_state_icon(ui, view, broker);

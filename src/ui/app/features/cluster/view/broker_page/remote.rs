@@ -35,8 +35,8 @@ impl BrokerPage {
             widgets::paragraph(ui, &one_line(&address));
         }
         draw_broker_problem(ui, view.snapshot, broker);
-        if view.state.broker_tab == BrokerTab::Connections {
-            view.state.broker_tab = BrokerTab::Replicas;
+        if view.state.location.broker_tab == BrokerTab::Connections {
+            view.state.location.broker_tab = BrokerTab::Replicas;
         }
         let held = format::signed(view.partition_stats().replicas_on(broker.id).replicas);
         let all = [
@@ -45,9 +45,9 @@ impl BrokerPage {
             (BrokerTab::Files, "Log directories".to_owned()),
         ];
         self.draw_tab_bar(ui, view, &all);
-        let wanted = self.filter.trim().to_lowercase();
-        view.visible_rows.settings |= view.state.broker_tab == BrokerTab::Config;
-        let clear = match view.state.broker_tab {
+        let wanted = view.state.location.filters.broker.trim().to_lowercase();
+        view.visible_rows.settings |= view.state.location.broker_tab == BrokerTab::Config;
+        let clear = match view.state.location.broker_tab {
             BrokerTab::Config if broker.settings.is_empty() => {
                 draw_missing_fact(ui, view, broker, FactKind::BrokerSettings)
             }
@@ -56,7 +56,7 @@ impl BrokerPage {
             _ => self.replica_index.draw(ui, view, broker.id, &wanted),
         };
         if clear {
-            self.filter.clear();
+            view.state.location.filters.broker.clear();
         }
     }
 }

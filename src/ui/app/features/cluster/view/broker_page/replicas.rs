@@ -48,7 +48,7 @@ pub fn draw(
         return false;
     };
     let is_selected = |row: &ReplicaRow<'_>| {
-        let selection = &view.state.selection;
+        let selection = &view.state.location.selection;
         selection.topic() == Some(row.topic_name())
             && selection.partition() == Some(row.partition.index)
     };

@@ -1,0 +1,64 @@
+//! Passes snapshots and navigation requests to the features that keep state.
+
+use klar_base::ids::Time;
+use crate::context::state::UiState;
+use crate::context::ViewContext;
+use crate::features::copying::state::CopyList;
+use crate::features::records::state::RecordsRequest;
+use klar_model::ClusterSnapshot;
+use crate::context::state::tabs::TrafficTab;
+use crate::features::flow::state::FlowViewState;
+use crate::context::state::navigation::NavigationTarget;
+use crate::features::{cluster, consume, groups, schemas, transfers};
+
+/// Lets each feature pick up the results that it waits for. Call once per frame, before drawing.
+pub fn observe(state: &mut UiState, now: Time, snapshot: &ClusterSnapshot) {
+    cluster::reassignment_actions::observe(state, now, snapshot);
+    groups::state::observe(state, now, snapshot);
+    consume::state::observe(state, snapshot);
+    schemas::state::observe(state, snapshot);
+    transfers::state::observe(state, snapshot);
+    state
+        .features
+        .get_mut::<CopyList>()
+        .observe(&state.clusters, snapshot);
+    state.observe_scene_command(now, snapshot);
+
+    state.observe(now, snapshot);
+}
+
+/// Opens what features have asked for with [`UiState::navigate`].
+pub fn open_requested(view: &mut ViewContext<'_>) {
+    for target in view.state.take_navigation_targets() {
+        open(view.state, view.snapshot, target);
+        view.ctx.request_repaint();
+    }
+}
+
+fn open(state: &mut UiState, snapshot: &ClusterSnapshot, target: NavigationTarget) {
+    match target {
+        NavigationTarget::Produce => state.open_produce_panel(),
+        NavigationTarget::ProduceInto(topic) => state.produce_into(&topic),
+        NavigationTarget::ProduceInTransactions(topic) => {
+            state.write_in_transactions(topic.as_deref())
+        }
+        NavigationTarget::ResendRecord(resent) => {
+            let (record, subjects) = *resent;
+            state.open_produce_encoded(record, subjects);
+        }
+        NavigationTarget::Consume => state.open_consume_panel(snapshot),
+        NavigationTarget::ConsumeFrom(topic) => state.consume_from(&topic),
+        NavigationTarget::AddMember(group) => state.add_member(snapshot, &group),
+        NavigationTarget::ResetOffsets(group) => state.open_reset(&group),
+        NavigationTarget::ResetOffsetsToStart(group) => state.open_reset_to_start(&group),
+        NavigationTarget::FreshRecords(topic) => {
+            state.request_from_records(&topic, RecordsRequest::Restart)
+        }
+        NavigationTarget::FreshPathSearch => {
+            state.features.get_mut::<FlowViewState>().searches_again = true
+        }
+        NavigationTarget::Request(request) => state.open_request(request),
+        NavigationTarget::Requests(filter) => state.open_traffic(*filter, TrafficTab::Requests),
+        NavigationTarget::PresenterMode => state.toggle_presenter_mode(),
+    }
+}
