@@ -174,7 +174,10 @@ pub fn run(dir: &Path, command: ShareGroupsCommand) -> Result<(), CtlError> {
             let set = configs.into_iter().map(|(key, value)| (key, Some(value)));
             let configs = set.chain(unset.into_iter().map(|key| (key, None)));
             let configs = configs.collect();
-            execute_and_print(dir, share(ShareCommand::AlterGroup { group, configs }))?;
+            execute_and_print(
+                dir,
+                Command::share(ShareCommand::AlterGroup { group, configs }),
+            )?;
             print_notes(note);
             Ok(())
         }
@@ -198,7 +201,10 @@ pub fn run(dir: &Path, command: ShareGroupsCommand) -> Result<(), CtlError> {
                 "this would delete the start offsets and record states of share group {group} for {names}"
             );
             require_confirmation(&what, yes)?;
-            execute_and_print(dir, share(ShareCommand::DeleteOffsets { group, topics }))
+            execute_and_print(
+                dir,
+                Command::share(ShareCommand::DeleteOffsets { group, topics }),
+            )
         }
         ShareGroupsCommand::Start(arguments) => {
             let snapshot = fetch_snapshot(dir)?;
@@ -216,14 +222,10 @@ pub fn run(dir: &Path, command: ShareGroupsCommand) -> Result<(), CtlError> {
     }
 }
 
-fn share(command: ShareCommand) -> Command {
-    Command::Share(Box::new(command))
-}
-
 impl ShareConsumerAction {
     fn command(self) -> Command {
-        let acknowledge = |id, how| share(ShareCommand::Acknowledge { id, how });
-        let behave = |id, behaviour| share(ShareCommand::SetBehaviour { id, behaviour });
+        let acknowledge = |id, how| Command::share(ShareCommand::Acknowledge { id, how });
+        let behave = |id, behaviour| Command::share(ShareCommand::SetBehaviour { id, behaviour });
         match self {
             Self::Accept { consumer } => acknowledge(consumer, AcknowledgeType::Accept),
             Self::Release { consumer } => acknowledge(consumer, AcknowledgeType::Release),
@@ -250,7 +252,7 @@ impl StartShareConsumersArguments {
             max_poll_records: self.max_poll_records,
         };
         let members = self.members;
-        let start = share(ShareCommand::StartConsumers { plan, members });
+        let start = Command::share(ShareCommand::StartConsumers { plan, members });
         match self.as_user {
             None => start,
             Some(user) => Command::AsUser {
@@ -304,7 +306,10 @@ fn reset(
     if offsets.is_empty() {
         print("Nothing changes.")
     } else if yes {
-        let done = execute(dir, share(ShareCommand::ResetOffsets { group, offsets }))?;
+        let done = execute(
+            dir,
+            Command::share(ShareCommand::ResetOffsets { group, offsets }),
+        )?;
         print(&done.sentence)
     } else if dry_run {
         print("Nothing was changed: this was a dry run.")?;
@@ -319,6 +324,9 @@ fn reset(
             "this would reset share group {group} and forget the states of its records in flight"
         );
         require_confirmation(&what, yes)?;
-        execute_and_print(dir, share(ShareCommand::ResetOffsets { group, offsets }))
+        execute_and_print(
+            dir,
+            Command::share(ShareCommand::ResetOffsets { group, offsets }),
+        )
     }
 }

@@ -344,6 +344,13 @@ pub enum Command {
     Stop,
 }
 
+impl Command {
+    #[doc(hidden)]
+    pub fn share(command: ShareCommand) -> Command {
+        Command::Share(Box::new(command))
+    }
+}
+
 /// How long a remote cluster may stay unlocked, minutes.
 pub const MAX_UNLOCKED_MIN: u32 = 60;
 

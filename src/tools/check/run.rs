@@ -392,7 +392,7 @@ impl<'a> ScenarioRun<'a> {
                 let link = &self.context.cluster.link;
                 // If this is rejected, the group has members already, and its own setting decides.
                 let _ = link.run(if are_share_groups {
-                    Command::Share(Box::new(ShareCommand::ResetOffsets { group, offsets }))
+                    Command::share(ShareCommand::ResetOffsets { group, offsets })
                 } else {
                     Command::CommitOffsets { group, offsets }
                 });

@@ -216,7 +216,7 @@ fn the_plan_says_that_share_groups_are_not_copied() {
             group: group.into(),
             offsets: vec![("orders".into(), PartitionIndex(0), Offset(0))],
         };
-        cluster.run(Command::Share(Box::new(reset))).unwrap();
+        cluster.run(Command::share(reset)).unwrap();
     };
     create_share_group(&pair.source, "workers");
     let named = pair.request(|plan| plan.groups = CopyGroups::Named(vec!["workers".into()]));

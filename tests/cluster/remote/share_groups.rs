@@ -10,10 +10,6 @@ use super::harness::groups;
 use super::outside::open;
 use crate::share_groups::SETTINGS;
 
-fn share(command: ShareCommand) -> Command {
-    Command::Share(Box::new(command))
-}
-
 fn start_cluster() -> Cluster {
     let settings = SETTINGS.map(|(name, value)| (name.to_owned(), value.to_owned()));
     let config = ClusterConfig {
@@ -52,7 +48,7 @@ fn a_remote_share_group_is_shown_and_changed_only_while_unlocked() {
         },
         ShareCommand::StartConsumers { plan, members: 1 },
     ]
-    .map(share);
+    .map(Command::share);
     for command in &commands {
         assert_eq!(watcher.run(command.clone()).unwrap_err().name, "LOCKED");
     }
@@ -65,7 +61,7 @@ fn a_remote_share_group_is_shown_and_changed_only_while_unlocked() {
         seen.share_consumers.iter().any(|one| one.held_count == 1)
     });
     let how = AcknowledgeType::Accept;
-    let accept = share(ShareCommand::Acknowledge { id: 1, how });
+    let accept = Command::share(ShareCommand::Acknowledge { id: 1, how });
     watcher.run(accept).unwrap();
 
     let seen = watcher.until("it shows what the brokers know", |seen| {

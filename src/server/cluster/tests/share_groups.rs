@@ -36,12 +36,8 @@ pub fn start_cluster(brokers: u32) -> Cluster {
     Cluster::start(config).unwrap().with_time_limit(TIMEOUT)
 }
 
-pub fn share(command: ShareCommand) -> Command {
-    Command::Share(Box::new(command))
-}
-
 fn reset_to(group: &str, offset: i64) -> Command {
-    share(ShareCommand::ResetOffsets {
+    Command::share(ShareCommand::ResetOffsets {
         group: group.into(),
         offsets: vec![("jobs".into(), FIRST, Offset(offset))],
     })
@@ -68,7 +64,7 @@ fn plan(behaviour: ShareBehaviour) -> ShareConsumerPlan {
 }
 
 fn start_one(plan: ShareConsumerPlan) -> Command {
-    share(ShareCommand::StartConsumers { plan, members: 1 })
+    Command::share(ShareCommand::StartConsumers { plan, members: 1 })
 }
 
 fn start(cluster: &Cluster, behaviour: ShareBehaviour) -> u64 {
@@ -122,7 +118,7 @@ fn assert_fails(cluster: &Cluster, command: Command, expected: &str) {
 fn a_manual_consumer_accepts_releases_renews_and_rejects() {
     let cluster = with_jobs(1, 2);
     let id = start(&cluster, ShareBehaviour::Manual);
-    let acknowledge = |how| share(ShareCommand::Acknowledge { id, how });
+    let acknowledge = |how| Command::share(ShareCommand::Acknowledge { id, how });
     let run = |how| cluster.run(acknowledge(how)).unwrap().sentence;
     let first = await_held(&cluster, id, 0, 1);
     let group = first.share_group("workers").unwrap();
@@ -171,7 +167,7 @@ fn the_records_of_a_crashed_or_stopped_consumer_go_to_another() {
 
     cluster.run(Command::PauseConsumer { id: last }).unwrap();
     let behaviour = ShareBehaviour::Accept;
-    let accept_all = share(ShareCommand::SetBehaviour {
+    let accept_all = Command::share(ShareCommand::SetBehaviour {
         id: last,
         behaviour,
     });
@@ -186,7 +182,7 @@ fn the_lock_of_a_hanging_consumer_expires_and_it_acknowledges_too_late() {
     let cluster = with_jobs(1, 1);
     let configs = vec![("share.record.lock.duration.ms".into(), Some("1000".into()))];
     let group = "workers".into();
-    let shorten = share(ShareCommand::AlterGroup { group, configs });
+    let shorten = Command::share(ShareCommand::AlterGroup { group, configs });
     cluster.run(shorten).unwrap();
     let id = start(&cluster, ShareBehaviour::Hang);
     let expired = ShareRecordState::Available {
@@ -200,7 +196,7 @@ fn the_lock_of_a_hanging_consumer_expires_and_it_acknowledges_too_late() {
     let how = AcknowledgeType::Accept;
     assert_fails(
         &cluster,
-        share(ShareCommand::Acknowledge { id, how }),
+        Command::share(ShareCommand::Acknowledge { id, how }),
         "cannot accept offset 0 of jobs-0: the consumer no longer has its lock",
     );
     let counts = consumer(&cluster.snapshot().unwrap(), id).counts;
@@ -213,7 +209,7 @@ fn offsets_are_reset_and_deleted_only_while_the_group_is_empty() {
     let id = start(&cluster, ShareBehaviour::Accept);
     await_start_offset(&cluster, 3);
     let group = || "workers".to_owned();
-    let delete_offsets = share(ShareCommand::DeleteOffsets {
+    let delete_offsets = Command::share(ShareCommand::DeleteOffsets {
         group: group(),
         topics: vec!["jobs".into()],
     });
@@ -260,7 +256,7 @@ fn commands_explain_a_group_or_consumer_of_the_other_kind() {
     };
     let id = cluster.run(regular).unwrap().consumers[0];
     let how = AcknowledgeType::Accept;
-    let accept = share(ShareCommand::Acknowledge { id, how });
+    let accept = Command::share(ShareCommand::Acknowledge { id, how });
     assert_fails(&cluster, accept, "consumer 1 is not a share consumer");
 
     let misplaced = start_one(ShareConsumerPlan {
@@ -272,7 +268,7 @@ fn commands_explain_a_group_or_consumer_of_the_other_kind() {
     let error = consumer(&failed, 2).last_error.clone().unwrap().sentence();
     assert!(error.contains("cannot have the same id"), "{error}");
 
-    let too_many = share(ShareCommand::StartConsumers {
+    let too_many = Command::share(ShareCommand::StartConsumers {
         plan: plan(ShareBehaviour::Accept),
         members: 64,
     });

@@ -4,7 +4,7 @@ use klar_cluster::Cluster;
 use klar_model::{ClusterSnapshot, Command, ConsumerState, ShareCommand, StartFrom};
 use klar_start_file::StartFile;
 
-use crate::share_groups::{await_start_offset, jobs, share, start_cluster};
+use crate::share_groups::{await_start_offset, jobs, start_cluster};
 
 const JOBS: &str = "[[topic]]\nname = \"jobs\"\nrecords = [\"a\", \"b\", \"c\"]\n";
 const WORKERS: &str = r#"
@@ -88,7 +88,7 @@ fn a_reset_returns_to_the_start_offsets_and_settings_of_the_file() {
     assert!(apply(&cluster, other).starts_with("Nothing to change"));
     for id in [1, 2] {
         let behaviour = klar_model::ShareBehaviour::Accept;
-        let accept_all = share(ShareCommand::SetBehaviour { id, behaviour });
+        let accept_all = Command::share(ShareCommand::SetBehaviour { id, behaviour });
         cluster.run(accept_all).unwrap();
     }
     await_start_offset(&cluster, 3);

@@ -76,11 +76,7 @@ fn set_lock_duration(run: &ScenarioRun<'_>, group: &str, duration_ms: Option<Str
         configs: vec![(LOCK_SETTING.to_owned(), duration_ms)],
     };
     // If the start file allows no lock this short, the scenario waits for the usual one.
-    let _ = run
-        .context
-        .cluster
-        .link
-        .run(Command::Share(Box::new(alter)));
+    let _ = run.context.cluster.link.run(Command::share(alter));
 }
 
 pub(super) fn fail_acknowledgement(script: &mut ScenarioScript<'_, '_>) -> Result<(), ScriptStop> {

@@ -29,10 +29,6 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
 /// The configurations that groups set themselves, by group.
 type GroupConfigMap = BTreeMap<String, BTreeMap<String, String>>;
 
-fn share(command: ShareCommand) -> Command {
-    Command::Share(Box::new(command))
-}
-
 pub async fn connect(context: &JobContext) -> Result<AdminConnection, Failure> {
     let timeout = CallTimeout {
         duration: REQUEST_TIMEOUT,
@@ -132,7 +128,7 @@ async fn configure(
         return false;
     }
     let group = wanted.name.clone();
-    let altered = context.run(share(ShareCommand::AlterGroup { group, configs }));
+    let altered = context.run(Command::share(ShareCommand::AlterGroup { group, configs }));
     let subject = format!("share group {}", wanted.name);
     let done = report.record(&subject, "configured", altered.await);
     done.is_some()
@@ -153,7 +149,7 @@ async fn set_start_offsets(
     if offsets.is_empty() || existing.is_some_and(|group| !group.members.is_empty()) {
         return Ok(false);
     }
-    let reset = context.run(share(ShareCommand::ResetOffsets {
+    let reset = context.run(Command::share(ShareCommand::ResetOffsets {
         group: wanted.name.clone(),
         offsets: offsets.clone(),
     }));
@@ -193,7 +189,10 @@ pub async fn start_share_consumers(
         }
         let subject = format!("{members} × consumer of share group {}", plan.group);
         let plan = plan.clone();
-        let started = context.run(share(ShareCommand::StartConsumers { plan, members }));
+        let started = context.run(Command::share(ShareCommand::StartConsumers {
+            plan,
+            members,
+        }));
         if let Some(done) = report.record(&subject, "started", started.await) {
             report.created.consumers.extend(done.consumers);
         }
@@ -244,7 +243,7 @@ pub async fn remove_share_groups(
         let configs: Vec<_> = unwanted.map(|name| (name, None)).collect();
         if !configs.is_empty() {
             let subject = format!("settings of share group {group}");
-            let altered = context.run(share(ShareCommand::AlterGroup { group, configs }));
+            let altered = context.run(Command::share(ShareCommand::AlterGroup { group, configs }));
             report.record(&subject, "removed", altered.await);
         }
     }
