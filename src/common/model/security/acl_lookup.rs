@@ -4,8 +4,8 @@
 //! list.
 
 use crate::{
-    ACL_WILDCARD, AccessDenial, AclBinding, AclOperation, AclPatternType, AclPermission,
-    AclResourceType, DenialCause, SecuritySnapshot, WILDCARD_PRINCIPAL, acl_host_matches,
+    ACL_WILDCARD, AccessDenial, AclBinding, AclPatternType, AclPermission, AclResourceType,
+    DenialCause, SecuritySnapshot, WILDCARD_PRINCIPAL, acl_host_matches,
 };
 
 impl SecuritySnapshot {
@@ -64,12 +64,7 @@ impl SecuritySnapshot {
 impl AclBinding {
     /// Whether its principal, host and operation match the denied request. The caller has checked the resource.
     pub fn matches_request(&self, denial: &AccessDenial) -> bool {
-        let operation = denial.action.operation;
-        let covers_operation = match self.permission {
-            AclPermission::Allow => self.operation.implies(operation),
-            AclPermission::Deny => [AclOperation::All, operation].contains(&self.operation),
-        };
-        covers_operation
+        self.covers_operation(denial.action.operation)
             && (self.principal == denial.principal || self.principal == WILDCARD_PRINCIPAL)
             && (self.host == ACL_WILDCARD
                 || denial

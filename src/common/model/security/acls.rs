@@ -123,6 +123,15 @@ impl AclBinding {
         }
     }
 
+    /// An allow also covers the operations that its own implies, such as Describe for Read. A deny does not.
+    #[doc(hidden)]
+    pub fn covers_operation(&self, operation: AclOperation) -> bool {
+        match self.permission {
+            AclPermission::Allow => self.operation.implies(operation),
+            AclPermission::Deny => [AclOperation::All, operation].contains(&self.operation),
+        }
+    }
+
     /// The resources that it applies to: `topic orders`, `every group`, `topics that start with pay`.
     pub fn resource_text(&self) -> String {
         let (noun, name) = (self.resource_type.noun(), &self.resource_name);

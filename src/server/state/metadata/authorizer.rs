@@ -101,21 +101,19 @@ impl ClientAccess {
         if self.is_super_user {
             return Ok(());
         }
+
         let (mut has_acls, mut is_allowed) = (false, false);
         for acls in self.acls.covering(resource_type, name) {
             has_acls = true;
-            for acl in self.own_acls(acls) {
+            let own = self.own_acls(acls);
+            for acl in own.filter(|acl| acl.covers_operation(operation)) {
                 match acl.permission {
-                    AclPermission::Allow => is_allowed |= acl.operation.implies(operation),
-                    AclPermission::Deny
-                        if [operation, AclOperation::All].contains(&acl.operation) =>
-                    {
-                        return Err(DenialCause::DenyAcl(Box::new(acl.clone())));
-                    }
-                    AclPermission::Deny => {}
+                    AclPermission::Allow => is_allowed = true,
+                    AclPermission::Deny => return Err(DenialCause::DenyAcl(Box::new(acl.clone()))),
                 }
             }
         }
+
         match (is_allowed, has_acls) {
             (true, _) => Ok(()),
             (false, true) => Err(DenialCause::NoAllowAcl),
