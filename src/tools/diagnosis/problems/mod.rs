@@ -46,19 +46,24 @@ pub struct ProblemReport {
 
 impl ProblemReport {
     pub fn of(snapshot: &ClusterSnapshot, now: Time, scope: DiagnosisScope) -> ProblemReport {
-        let search = ProblemSearch::new(snapshot, now, scope);
-        let diagnoses = snapshot.client_diagnoses(now);
+        ProblemReport::from_search(&ProblemSearch::new(snapshot, now, scope))
+    }
+
+    fn from_search(search: &ProblemSearch<'_>) -> ProblemReport {
+        let diagnoses = search.snapshot.client_diagnoses(search.now);
         let mut problems = Vec::new();
-        unavailable::find(&search, &mut problems);
-        stuck::find(&search, &mut problems);
-        waiting::find(&search, &mut problems);
-        topics::find(&search, &diagnoses, &mut problems);
-        reported::find(&search, &diagnoses, &mut problems);
+        unavailable::find(search, &mut problems);
+        stuck::find(search, &mut problems);
+        waiting::find(search, &mut problems);
+        topics::find(search, &diagnoses, &mut problems);
+        reported::find(search, &diagnoses, &mut problems);
+
         problems.iter_mut().for_each(Problem::escape_texts);
         problems.sort_by(|a, b| (&a.id, a.severity).cmp(&(&b.id, b.severity)));
         problems.dedup_by(|later, kept| later.id == kept.id);
         problems.sort_by_key(|problem| problem.severity);
         problems.truncate(MAX_PROBLEMS);
+
         ProblemReport {
             problems,
             next_check: search.next_check(),
@@ -74,8 +79,9 @@ pub fn find_problems(snapshot: &ClusterSnapshot, now: Time) -> Vec<Problem> {
 /// The problems, and the `missing-topic` findings that none of them covers any more. Scripts read those long after the
 /// client has exited.
 pub fn find_problems_and_past_findings(snapshot: &ClusterSnapshot, now: Time) -> Vec<Problem> {
-    let mut problems = find_problems(snapshot, now);
     let search = ProblemSearch::new(snapshot, now, DiagnosisScope::External);
+    let mut problems = ProblemReport::from_search(&search).problems;
+
     reported::add_past_missing_topics(&search, &mut problems);
     problems.sort_by_key(|problem| problem.severity);
     problems
