@@ -354,10 +354,7 @@ impl ClusterLoop {
         let result = match route(command) {
             RoutedCommand::Client(command) => return self.run_on_clients(id, command),
             RoutedCommand::Search(query) => {
-                let all_topics = query
-                    .topic
-                    .is_empty()
-                    .then(|| TopicQueue::of_all_topics(&self.build_snapshot()));
+                let all_topics = TopicQueue::for_query(&query, || self.build_snapshot().into());
                 let plan = SearchPlan::decoded(query, self.schemas.formats(), all_topics);
                 return self.run_on_clients(id, ClientCommand::Browse(BrowseCommand::Start(plan)));
             }

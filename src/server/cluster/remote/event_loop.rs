@@ -307,10 +307,7 @@ impl RemoteLoop {
                 None
             }
             RoutedCommand::Search(query) => {
-                let all_topics = query
-                    .topic
-                    .is_empty()
-                    .then(|| TopicQueue::of_all_topics(&self.snapshot(now)));
+                let all_topics = TopicQueue::for_query(&query, || self.snapshot(now));
                 let plan = SearchPlan::decoded(query, self.schemas.formats(), all_topics);
                 self.commands
                     .run(now, id, ClientCommand::Browse(BrowseCommand::Start(plan)));
