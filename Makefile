@@ -19,7 +19,7 @@ LINTS := $(if $(DENY_WARNINGS),-Dwarnings,--cap-lints=warn)
 TEST_BUILD = RUSTC_WORKSPACE_WRAPPER=$$(cargo clippy --version >/dev/null 2>&1 && echo clippy-driver) CLIPPY_ARGS=$(LINTS) \
   CARGO_INCREMENTAL=$(or $(CARGO_INCREMENTAL),0) CARGO_PROFILE_DEV_DEBUG=$(or $(CARGO_PROFILE_DEV_DEBUG),false)
 
-.PHONY: help run test check check-targets pictures sim plant clients compare failover failover-time soak slow-motion resets bench frames fuzz manual looks screenshots dist licences cargo build-packages
+.PHONY: help run test test-build check check-targets pictures sim plant clients compare failover failover-time soak slow-motion resets bench frames fuzz manual looks screenshots dist licences cargo build-packages
 
 help:
 	@echo 'make run      build klar and open the window (without a display: serve)'
@@ -63,6 +63,10 @@ test: build-packages
 	@for packages in --all $(OTHER_WORKSPACES:%=--manifest-path=%/Cargo.toml); do cargo fmt $$packages --check \
 	  || $(if $(DENY_WARNINGS),exit,echo "warning: cargo fmt $$packages --check failed" >&2); done
 	@$(TEST_BUILD) .ci/test-workspace
+
+# The build of `make test` alone, which .ci/run times and overlaps with downloads.
+test-build: build-packages
+	$(TEST_BUILD) cargo test --locked --workspace --tests --no-run
 
 # What `make test` does not compile. A check needs neither librdkafka nor libFuzzer, so their C and C++ are not built.
 check: export CARGO_TARGET_DIR := $(TARGET_DIR)
