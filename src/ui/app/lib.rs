@@ -34,8 +34,6 @@ use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use jiff::tz::TimeZone;
-use crate::features::traffic::state::TrafficViewState;
-use crate::features::lessons::state::LessonController;
 use klar_base::ids::Time;
 use klar_base::wall_clock::WallTime;
 use klar_model::{ClusterSnapshot, Command, Failure, RegistryCommand, SnapshotFocus, VisibleRows};
@@ -59,7 +57,8 @@ use self::desktop::child_instance::ChildInstances;
 pub use self::desktop::run::{WindowOpenError, WindowOptions, run, run_with_quit_handler};
 use self::desktop::settings::SettingsFile;
 use self::features::lessons::client_filter::LessonClientFilter;
-use self::features::lessons::state::LessonInput;
+use self::features::lessons::state::{LessonController, LessonInput};
+use self::features::traffic::state::TrafficViewState;
 use self::features::transfers;
 pub use self::shell::clusters::MainWindow;
 pub use self::shell::clusters::saved::{ClusterConnectionConfig, SavedClusters};

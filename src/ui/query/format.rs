@@ -368,7 +368,7 @@ mod tests {
         assert_eq!(short_moment(now, at(1_795_000_000_000)), "2026-11-18 11:06");
         assert_eq!(short_moment(now, at(-1)), "–");
         assert_eq!(ago(Time(5_000_000), Time(800_000)), "4.2 s ago");
-        assert_eq!(ago(now, now.plus_ms(-3_600_000 * 47)), "1 d ago");
+        assert_eq!(ago(Time::from_ms(3_600_000 * 47), Time(0)), "1 d ago");
     }
 
     #[test]

@@ -190,3 +190,22 @@ pub fn step_index(selected: Option<usize>, step: i32, count: usize) -> usize {
         Some(at) => at.saturating_add_signed(step as isize).min(last),
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn steps_stay_within_the_rows() {
+        for (selected, step, count, expected) in [
+            (None, 1, 3, 0),
+            (None, -1, 3, 2),
+            (Some(1), 1, 3, 2),
+            (Some(2), 1, 3, 2),
+            (Some(0), -1, 3, 0),
+            (Some(9), 1, 3, 2),
+        ] {
+            assert_eq!(step_index(selected, step, count), expected);
+        }
+    }
+}

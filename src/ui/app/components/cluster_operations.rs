@@ -25,7 +25,9 @@ pub fn perform(view: &mut ViewContext<'_>, offer: &ClusterOperation) {
 }
 
 /// The partition that is selected or contains the selection, if its replicas can be reassigned.
-pub fn reassignable_partition<'a>(view: &'a ViewContext<'_>) -> Option<(&'a str, &'a PartitionSnapshot)> {
+pub fn reassignable_partition<'a>(
+    view: &'a ViewContext<'_>,
+) -> Option<(&'a str, &'a PartitionSnapshot)> {
     let selection = &view.state.location.selection;
     let (topic, index) = (selection.topic()?, selection.partition()?);
     let partition = view.snapshot.partition(topic, index)?;
@@ -41,7 +43,8 @@ pub fn open_reassign(view: &mut ViewContext<'_>) {
 
 /// Opens the dialog that moves the leader of the selected partition.
 pub fn open_move_leader(view: &mut ViewContext<'_>) {
-    let dialog = reassignable_partition(view).map(|(topic, p)| DialogKind::MoveLeader(topic.to_owned(), p.index));
+    let dialog = reassignable_partition(view)
+        .map(|(topic, p)| DialogKind::MoveLeader(topic.to_owned(), p.index));
     view.state.dialog = dialog.or(view.state.dialog.take());
 }
 

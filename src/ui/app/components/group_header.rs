@@ -5,7 +5,6 @@ use klar_query::history::LagTrend;
 use klar_widgets::theme::{self, ColorTheme, space};
 use klar_widgets::{self as widgets, elided, fewer_phrases, first_that_fits};
 
-
 /// The colour of a lag: a warning if it is rising, healthy if it is falling.
 pub fn lag_color(theme: &ColorTheme, lag: i64, trend: Option<LagTrend>) -> egui::Color32 {
     match (lag, trend) {

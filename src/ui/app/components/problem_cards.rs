@@ -1,7 +1,6 @@
 //! The Problems list: a card for each problem, with what was seen, what to do, and links to the evidence.
 
 use egui::{Color32, Label, Popup, RichText, Ui};
-use crate::context::state::navigation::NavigationTarget;
 use klar_base::ids::BrokerId;
 use klar_diagnosis::problems::{Problem, ProblemLink, ProblemSeverity};
 use klar_model::{RequestSelection, one_line};
@@ -12,7 +11,7 @@ use klar_widgets::theme::{self, ColorTheme, size, space};
 
 use super::cluster_operations::perform;
 use crate::context::ViewContext;
-use crate::context::state::{ClientsTab, SecurityTab, SelectedItem, ViewKey};
+use crate::context::state::{ClientsTab, NavigationTarget, SecurityTab, SelectedItem, ViewKey};
 
 /// Further cards appear as these are solved or dismissed.
 const MAX_CARDS: usize = 20;

@@ -1,13 +1,12 @@
 //! The remedies that an empty list offers below its explanation of why it is empty.
 
-use crate::context::state::navigation::NavigationTarget;
 use klar_model::{Command, ConsumerMode, ConsumerSnapshot, ReadFrom};
 use klar_query::any_group::AnyGroup;
 use klar_query::consumers::start_command;
 use klar_query::empty_state::EmptyStateRemedy;
 
 use crate::context::ViewContext;
-use crate::context::state::{DialogKind, GroupTab, TopicTab};
+use crate::context::state::{DialogKind, GroupTab, NavigationTarget, TopicTab};
 
 /// Whether the shown cluster allows this remedy.
 pub fn is_available(view: &ViewContext<'_>, help: &EmptyStateRemedy) -> bool {

@@ -1,8 +1,9 @@
 //! What a feature implements to be shown in the central area.
 
-use klar_model::TopicSnapshot;
 use std::sync::Arc;
+
 use egui::Ui;
+use klar_model::TopicSnapshot;
 
 use super::ViewContext;
 use super::state::ViewKey;

@@ -1,4 +1,4 @@
-//! What the window needs from the desktop and its disk: a native window, the settings file, the file dialog, 
+//! What the window needs from the desktop and its disk: a native window, the settings file, the file dialog,
 //! exports, starting a second klar, and a message box for when no window opens.
 
 pub mod background_task;

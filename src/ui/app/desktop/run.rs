@@ -4,7 +4,6 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::PathBuf;
 use std::time::Duration;
 
-use crate::features::copying::state::CopyList;
 use klar_connection::ClusterAccess;
 use klar_model::CommandId;
 use klar_os::{DesktopKeyring, ScreenPointer};
@@ -16,6 +15,7 @@ use klar_widgets::theme::{self, size};
 
 use super::placement::fit_to_screen;
 use crate::context::state::notices::NoticePolicy;
+use crate::features::copying::state::CopyList;
 use crate::{App, ClusterConnectionConfig, MainWindow, SavedClusters};
 
 /// What a Debian-like system needs for the window, beyond a display.

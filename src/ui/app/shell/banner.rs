@@ -5,7 +5,6 @@
 //! it gets none of those.
 
 use egui::Ui;
-use crate::features::lessons::state::LessonController;
 use klar_model::{BrokerSnapshot, BrokerState, PartitionSnapshot};
 use klar_query::compaction::percent;
 use klar_query::faults::{self, ClusterOperation, OperationKind};
@@ -16,6 +15,7 @@ use klar_widgets::theme::{ColorTheme, space};
 use crate::components::banner::{MAX_UNDO_BUTTONS, draw_banner};
 use crate::context::ViewContext;
 use crate::context::state::{ClusterTab, SelectedItem, ViewKey};
+use crate::features::lessons::state::LessonController;
 use crate::features::remote;
 
 const MAX_NAMED_REASSIGNMENTS: usize = 8;

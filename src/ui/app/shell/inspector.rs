@@ -1,6 +1,5 @@
 //! The inspector, the window's right panel: the selection's facts, recent events and actions.
 
-
 use egui::{ScrollArea, Ui};
 use klar_query::consumers::AnyConsumer;
 use klar_query::reported;

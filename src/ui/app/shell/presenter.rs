@@ -12,7 +12,6 @@ use egui::{
     Align, Button, Context, Frame, Id, LayerId, Layout, Margin, Order, Panel, RichText, Sense,
     Stroke, Ui, ViewportCommand, vec2,
 };
-use crate::features::lessons::state::LessonController;
 use klar_model::Command;
 use klar_query::time_control::speed_label;
 use klar_widgets as widgets;
@@ -26,6 +25,7 @@ use crate::context::ViewContext;
 use crate::context::main_view::MainView;
 use crate::context::replay::replay_from;
 use crate::context::state::{PLAYBACK_SLOWDOWNS, UiState, ViewKey};
+use crate::features::lessons::state::LessonController;
 use crate::features::timeline::replay_actions::last_failover;
 use crate::features::{lessons, timeline};
 

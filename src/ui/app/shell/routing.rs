@@ -1,14 +1,13 @@
 //! Passes snapshots and navigation requests to the features that keep state.
 
 use klar_base::ids::Time;
-use crate::context::state::UiState;
-use crate::context::ViewContext;
-use crate::features::copying::state::CopyList;
-use crate::features::records::state::RecordsRequest;
 use klar_model::ClusterSnapshot;
-use crate::context::state::tabs::TrafficTab;
+
+use crate::context::ViewContext;
+use crate::context::state::{NavigationTarget, TrafficTab, UiState};
+use crate::features::copying::state::CopyList;
 use crate::features::flow::state::FlowViewState;
-use crate::context::state::navigation::NavigationTarget;
+use crate::features::records::state::RecordsRequest;
 use crate::features::{cluster, consume, groups, schemas, transfers};
 
 /// Lets each feature pick up the results that it waits for. Call once per frame, before drawing.

@@ -1,9 +1,6 @@
 //! The top bar's time controls: pause or resume, single step, and speed.
 
-use egui::{
-    Align, Layout, Rect, Response, RichText, Role, Sense, Slider, Ui,
-    WidgetInfo, vec2,
-};
+use egui::{Align, Layout, Rect, Response, RichText, Role, Sense, Slider, Ui, WidgetInfo, vec2};
 use klar_model::Command;
 use klar_query::time_control::{self, SLOWDOWNS};
 use klar_widgets as widgets;

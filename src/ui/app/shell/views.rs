@@ -1,10 +1,9 @@
 //! The list of views, and the parts that features add to one another's views.
 
-use crate::context::main_view::CoveringPage;
 use egui::Ui;
 
 use crate::context::ViewContext;
-use crate::context::main_view::MainView;
+use crate::context::main_view::{CoveringPage, MainView};
 use crate::context::state::ViewKey;
 use crate::features::{
     clients, cluster, flow, groups, lessons, records, remote, schemas, security, share_groups,

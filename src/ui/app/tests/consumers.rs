@@ -5,9 +5,9 @@ use std::sync::Arc;
 
 use egui::Key;
 use egui_kittest::kittest::Queryable;
-use klar_app::features::consume::state::ConsumePanelState;
 use klar_app::context::state::{ClientsTab, FormPanel, SelectedItem, ViewKey};
 use klar_app::features::consume::form::ConsumePanelPage;
+use klar_app::features::consume::state::ConsumePanelState;
 use klar_base::ids::*;
 use klar_model::*;
 use klar_source::SnapshotSource as _;

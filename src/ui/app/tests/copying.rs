@@ -4,9 +4,8 @@ use std::net::SocketAddr;
 use std::num::NonZeroU32;
 
 use egui_kittest::kittest::Queryable as _;
-use klar_app::features::copying::state::CopyList;
 use klar_app::context::state::{CopyDialogMode, DialogKind, OpenCluster, ThemeChoice, UiState};
-use klar_app::features::copying::state::CopyStatusLine;
+use klar_app::features::copying::state::{CopyList, CopyStatusLine};
 use klar_base::ids::{Offset, PartitionIndex};
 use klar_cluster::Cluster;
 use klar_connection::ClusterAccess;

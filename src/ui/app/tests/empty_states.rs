@@ -4,11 +4,10 @@ use std::sync::Arc;
 
 use egui::Key;
 use egui_kittest::kittest::Queryable;
-use klar_app::features::consume::state::ConsumePanelState;
-use klar_app::features::groups::reset_form::OffsetResetForm;
 use klar_app::context::state::{FormPanel, TopicTab, TopicViewOptions, ViewKey};
 use klar_app::features::consume::form::ConsumePanelPage;
-use klar_app::features::groups::reset_form::ResetStrategy;
+use klar_app::features::consume::state::ConsumePanelState;
+use klar_app::features::groups::reset_form::{OffsetResetForm, ResetStrategy};
 use klar_base::ids::*;
 use klar_model::*;
 use klar_query::record_search::BrowseStart;

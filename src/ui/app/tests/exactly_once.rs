@@ -4,9 +4,9 @@
 use std::sync::Arc;
 
 use egui_kittest::kittest::Queryable;
-use klar_app::features::consume::state::ConsumePanelState;
 use klar_app::context::state::{GroupTab, SelectedItem, UiState, ViewKey};
 use klar_app::features::consume::form::ConsumerKind;
+use klar_app::features::consume::state::ConsumePanelState;
 use klar_app::features::produce::form::{BytesField, ProduceMode};
 use klar_app::features::produce::state::ProducePanelState;
 use klar_app::features::produce::transaction_form::TransactionEndMode;

@@ -180,7 +180,7 @@ fn every_label_is_explained_or_an_everyday_word() {
     let root = root.map_or_else(|| env!("CARGO_MANIFEST_DIR").into(), PathBuf::from);
     let mut sources = Vec::new();
     files(&root, &mut sources);
-files(&root.join("../widgets"), &mut sources);
+    files(&root.join("../widgets"), &mut sources);
     sources.retain(|path| {
         !path.starts_with(root.join("tests")) && !path.iter().any(|part| part == "assets")
     });

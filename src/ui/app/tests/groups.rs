@@ -4,9 +4,8 @@ use std::sync::Arc;
 
 use egui::Key;
 use egui_kittest::kittest::{NodeT as _, Queryable};
-use klar_app::features::groups::reset_form::OffsetResetForm;
 use klar_app::context::state::{ClientsTab, GroupTab, SelectedItem, ViewKey};
-use klar_app::features::groups::reset_form::ResetStrategy;
+use klar_app::features::groups::reset_form::{OffsetResetForm, ResetStrategy};
 use klar_base::ids::*;
 use klar_base::wall_clock::WallTime;
 use klar_diagnosis::{ResetRow, ResetTo};
@@ -648,15 +647,15 @@ fn a_reset_is_not_undone_while_the_group_has_members() {
         ..ClusterSnapshot::default()
     };
     let mut state = klar_app::context::state::UiState::default();
-state.undo = Some(undo::UndoOffer {
-            description: "Moved".into(),
-            command: Command::CommitOffsets {
-                group: "billing".into(),
-                offsets: Vec::new(),
-            },
-            expires_at: Time::from_ms(20_000),
-            reset_rows: Vec::new(),
-        });
+    state.undo = Some(undo::UndoOffer {
+        description: "Moved".into(),
+        command: Command::CommitOffsets {
+            group: "billing".into(),
+            offsets: Vec::new(),
+        },
+        expires_at: Time::from_ms(20_000),
+        reset_rows: Vec::new(),
+    });
     state.observe(Time(0), &with(Vec::new()));
     assert!(state.undo.is_some());
     state.observe(Time(1), &with(vec![member("c1", &["orders"], &[])]));

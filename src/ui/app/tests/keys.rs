@@ -6,9 +6,9 @@ use std::sync::Arc;
 
 use egui::{Color32, Key, Modifiers, Rect, Shape, pos2};
 use egui_kittest::kittest::{NodeT as _, Queryable};
-use klar_app::features::consume::state::ConsumePanelState;
 use klar_app::context::state::{FormPanel, SelectedItem, TopicTab, TopicViewOptions, ViewKey};
 use klar_app::features::consume::form::ConsumePanelPage;
+use klar_app::features::consume::state::ConsumePanelState;
 use klar_base::ids::*;
 use klar_model::*;
 use klar_query::key_colours::RecordKey;

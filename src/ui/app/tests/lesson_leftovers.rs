@@ -2,10 +2,9 @@
 
 use std::sync::Arc;
 
-use klar_app::features::lessons::state::LessonController;
 use klar_app::context::state::{ClientsTab, ViewKey};
 use klar_app::features::lessons;
-use klar_app::features::lessons::state::LessonInput;
+use klar_app::features::lessons::state::{LessonController, LessonInput};
 use klar_lessons::{Lesson, LessonPhase};
 use klar_model::{Command, ProducerPlan};
 use klar_source::SnapshotSource as _;

@@ -4,12 +4,12 @@
 
 use egui::{Event, Key, Modifiers};
 use egui_kittest::kittest::Queryable as _;
-use klar_app::features::produce::state::ProducePanelState;
 use klar_app::App;
 use klar_app::context::shortcut_scope::ShortcutScope;
 use klar_app::context::state::{
     CopyDialogMode, DialogKind, FormPanel, SelectedItem, TopicTab, UiState, ViewKey,
 };
+use klar_app::features::produce::state::ProducePanelState;
 use klar_base::ids::{BrokerId, PartitionIndex, ProducerId};
 use klar_model::{Command, LinkSnapshot};
 
@@ -135,7 +135,7 @@ impl KeyTestSetup {
         for selection in selections() {
             for stroke in strokes {
                 self.state().clone_from(&begin);
-self.state().shortcut_scope = ShortcutScope::View;
+                self.state().shortcut_scope = ShortcutScope::View;
                 self.state().location.selection = selection.clone();
                 self.window.ctx.memory_mut(egui::Memory::stop_text_input);
                 sent.extend(self.send(stroke.clone()));

@@ -2,9 +2,9 @@
 
 use egui::{Key, Role};
 use egui_kittest::kittest::Queryable;
-use klar_app::features::produce::state::ProducePanelState;
 use klar_app::context::state::{DialogKind, SelectedItem};
 use klar_app::features::produce::form::{BytesField, FieldEncoding, HeaderInput, ProduceMode};
+use klar_app::features::produce::state::ProducePanelState;
 use klar_base::ids::{Offset, PartitionIndex, ProducerId};
 use klar_model::*;
 use klar_source::SnapshotSource as _;

@@ -2,8 +2,8 @@
 
 use egui::{Key, Modifiers, Shape, Vec2, pos2};
 use egui_kittest::kittest::Queryable;
-use klar_app::features::lessons::state::LessonController;
 use klar_app::context::state::{SelectedItem, ViewKey};
+use klar_app::features::lessons::state::LessonController;
 use klar_base::ids::BrokerId;
 use klar_model::Command;
 use klar_widgets::theme;

@@ -1,8 +1,8 @@
 //! *Edit and send again* writes the record that the form shows, to the topic and partition that it shows.
 
 use egui_kittest::kittest::Queryable as _;
-use klar_app::features::produce::state::ProducePanelState;
 use klar_app::context::state::SelectedItem;
+use klar_app::features::produce::state::ProducePanelState;
 use klar_base::ids::{Offset, PartitionIndex};
 use klar_model::{Command, PartitionBy, ProduceOne};
 

@@ -7,13 +7,13 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use egui::{Event, MouseWheelUnit, Pos2, RawInput, Rect, Vec2};
-use klar_app::features::flow::state::FlowViewState;
-use klar_app::features::traffic::state::TrafficViewState;
 use klar_app::App;
 use klar_app::context::state::{
     GroupTab, SecurityTab, SelectedItem, ShareGroupTab, TopicTab, UiState, ValueFormat, ViewKey,
 };
+use klar_app::features::flow::state::FlowViewState;
 use klar_app::features::records::state::RecordsRequest;
+use klar_app::features::traffic::state::TrafficViewState;
 use klar_base::ids::{Offset, PartitionIndex};
 use klar_model::{FocusedRecordFields, MAX_BROWSE_ROWS, RecordLookup};
 use klar_query::isolation::LogPerspective;

@@ -5,11 +5,11 @@ use std::sync::Arc;
 
 use egui::{Key, Modifiers, Vec2};
 use egui_kittest::kittest::{NodeT as _, Queryable};
-use klar_app::features::produce::state::ProducePanelState;
 use klar_app::context::state::{
     ClientsTab, DialogKind, FormPanel, PlaybackPosition, SelectedItem, TopicTab, TopicViewOptions,
     UiState, ViewKey,
 };
+use klar_app::features::produce::state::ProducePanelState;
 use klar_base::ids::*;
 use klar_model::*;
 use klar_query::isolation::LogPerspective;

@@ -2,12 +2,12 @@
 
 use egui::{Event, Key, Modifiers, Role, Shape};
 use egui_kittest::kittest::Queryable as _;
-use klar_app::features::produce::state::ProducePanelState;
 use klar_app::context::shortcut_scope::ShortcutScope;
 use klar_app::context::state::{
     BrokerTab, ClientsTab, DialogKind, GroupTab, SecurityTab, SelectedItem, TopicTab, TrafficTab,
     UiState, ViewKey,
 };
+use klar_app::features::produce::state::ProducePanelState;
 use klar_base::ids::{BrokerId, PartitionIndex};
 use klar_model::{Command, LinkSnapshot};
 use klar_widgets::theme::ColorTheme;

@@ -1,10 +1,9 @@
 //! The key or id that is followed through all views.
 
-use crate::context::state::navigation::NavigationTarget;
 use klar_query::followed_id::FollowedId;
 use klar_query::key_colours::RecordKey;
 
-use super::{SelectedItem, UiState};
+use super::{NavigationTarget, SelectedItem, UiState};
 
 impl UiState {
     /// What the Flow view follows: the key that is followed in every view, or else an id.

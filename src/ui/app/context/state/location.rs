@@ -1,22 +1,17 @@
 //! Where the user is: view, subject, tab, filter and selection, as one value that can be stored and restored.
 
-use crate::context::state::tabs::BrokerTab;
-use crate::context::state::tabs::ShareGroupTab;
-use crate::context::state::tabs::ClusterTab;
-use crate::context::state::tabs::TrafficTab;
-use crate::context::state::traffic_filter::TrafficFilterInput;
-use crate::context::state::tabs::SecurityTab;
-use klar_diagnosis::EventFilter;
 use klar_base::ids::BrokerId;
-use crate::context::state::selection::SecurityItem;
-use crate::context::state::tabs::GroupTab;
-use crate::context::state::selection::SelectedItem;
-use crate::context::state::preferences::TopicTab;
-use crate::context::state::tabs::ClientsTab;
-use klar_query::flow_nodes::FlowNodeId;
-use crate::context::state::preferences::ViewKey;
+use klar_diagnosis::EventFilter;
 use klar_model::NamedPartition;
+use klar_query::flow_nodes::FlowNodeId;
 use serde::{Deserialize, Serialize};
+
+use super::selection::SecurityItem;
+use super::traffic_filter::TrafficFilterInput;
+use super::{
+    BrokerTab, ClientsTab, ClusterTab, GroupTab, SecurityTab, SelectedItem, ShareGroupTab,
+    TopicTab, TrafficTab, ViewKey,
+};
 
 /// A place in the window. It includes the page, tab and filter on which each of the other views was left.
 ///
@@ -76,7 +71,6 @@ pub struct ViewFilters {
     pub security: String,
     pub flow: String,
     pub traffic: TrafficFilterInput,
-    #[serde(skip)]
     pub timeline: EventFilter,
 }
 

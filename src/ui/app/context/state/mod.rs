@@ -7,30 +7,29 @@ mod dialog_kind;
 mod fault_cards;
 mod feature_states;
 mod following;
-pub mod lesson_status;
+mod lesson_status;
 pub mod location;
-pub mod navigation;
+mod navigation;
 pub mod notices;
 mod playback_position;
-pub mod preferences;
+mod preferences;
 mod presenter;
 mod problems;
 mod record_colours;
 pub mod saved_lessons;
 pub mod selection;
 mod subjects;
-pub mod tabs;
+mod tabs;
 mod traffic_filter;
 
 use std::path::PathBuf;
 
-use crate::context::state::subjects::SubjectTracker;
-use klar_query::followed_id::FollowedId;
-use klar_diagnosis::ResetRow;
-use klar_model::TrafficQuery;
 use klar_base::ids::Time;
+use klar_diagnosis::ResetRow;
 use klar_model::TopicFormats;
+use klar_model::TrafficQuery;
 use klar_model::{ClusterSnapshot, Command};
+use klar_query::followed_id::FollowedId;
 use klar_query::key_colours::KeyPalette;
 use klar_query::undo::UndoOffer;
 use klar_widgets::input::click_guard::DuplicateCommandFilter;
@@ -48,6 +47,7 @@ pub use self::presenter::PresenterState;
 pub use self::problems::ProblemListState;
 pub use self::record_colours::RecordColoursState;
 pub use self::selection::SelectedItem;
+use self::subjects::SubjectTracker;
 pub use self::tabs::{
     BrokerTab, ClientsTab, ClusterTab, GroupTab, SecurityTab, ShareGroupTab, TrafficTab,
 };
@@ -276,7 +276,9 @@ impl UiState {
 
 #[cfg(test)]
 mod tests {
+    use klar_base::ids::BrokerId;
     use klar_base::ids::Offset;
+    use klar_base::ids::PartitionIndex;
     use klar_query::key_colours::RecordKey;
 
     use super::*;
@@ -320,7 +322,10 @@ mod tests {
         state.go_to(ViewKey::Groups);
         state.go_to(ViewKey::Start);
         assert_eq!(state.location.view, ViewKey::Start);
-        assert_eq!(UiState::new(state.preferences).view, ViewKey::Groups);
+        assert_eq!(
+            UiState::new(state.preferences).location.view,
+            ViewKey::Groups
+        );
     }
 
     #[test]

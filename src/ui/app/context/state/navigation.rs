@@ -1,15 +1,16 @@
 //! The ways from one place in the window to another.
 
-use crate::context::state::location::WindowLocation;
-use klar_model::RequestSelection;
-use klar_model::TrafficFilter;
+use klar_base::ids::BrokerId;
 use klar_model::ProduceOne;
 use klar_model::RecordSubjects;
-use klar_base::ids::BrokerId;
+use klar_model::RequestSelection;
+use klar_model::TrafficFilter;
 use klar_model::{ClusterEvent, ClusterSnapshot, EventKind};
 
 use super::location::VersionSelection;
-use super::{ClientsTab, SecurityTab, SelectedItem, TopicTab, TrafficTab, UiState, ViewKey};
+use super::{
+    ClientsTab, SecurityTab, SelectedItem, TopicTab, TrafficTab, UiState, ViewKey, WindowLocation,
+};
 
 /// The most targets that can wait for the shell, which opens them at least once per frame.
 const MAX_WAITING_TARGETS: usize = 16;

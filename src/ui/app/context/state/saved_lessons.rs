@@ -1,11 +1,13 @@
 //! What the preferences store for lessons.
 
+use std::collections::BTreeMap;
 use std::collections::BTreeSet;
+
 use klar_lessons::LessonFacts;
+use klar_model::AclBinding;
 use serde::Deserialize;
 use serde::Serialize;
-use std::collections::BTreeMap;
-use klar_model::AclBinding;
+
 /// The topics, groups and ACLs that lessons created in one cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(default)]

@@ -1,10 +1,9 @@
 //! The filter of the Traffic view, as it was typed and as it is applied.
 
-use serde::Deserialize;
-use serde::Serialize;
 use klar_model::{Failure, TrafficFilter};
 use klar_traffic::{filter_text, parse_filter};
-
+use serde::Deserialize;
+use serde::Serialize;
 
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
 #[serde(default)]

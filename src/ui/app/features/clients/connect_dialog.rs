@@ -3,9 +3,7 @@
 
 use std::sync::Arc;
 
-use egui::{
-    Align, Label, Layout, RichText, Role, ScrollArea, Ui, WidgetInfo,
-};
+use egui::{Align, Label, Layout, RichText, Role, ScrollArea, Ui, WidgetInfo};
 use klar_model::{ClientLocation, ClusterSnapshot, ListenerSnapshot, Route};
 use klar_query::security::{is_bootstrap_listener, open_without_login};
 use klar_query::snippets::{DEFAULT_TOPIC, SNIPPETS};

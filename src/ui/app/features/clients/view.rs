@@ -4,12 +4,9 @@ mod applications;
 mod doctor;
 mod share_consumers;
 
-
 use egui::Ui;
 use klar_diagnosis::flow::FlowApplication;
-use klar_model::{
-    ConnectionSnapshot, ConsumerSnapshot, ConsumerState, ProducerSnapshot,
-};
+use klar_model::{ConnectionSnapshot, ConsumerSnapshot, ConsumerState, ProducerSnapshot};
 use klar_query::empty_state::no_filter_match;
 use klar_query::replicas::is_inter_broker;
 use klar_query::{consumers, format};

@@ -1,13 +1,10 @@
 //! Actions that reassign the replicas or move the leader of the selected partition, or of all partitions.
 
 use egui::Key;
-use crate::context::state::UiState;
-use klar_base::ids::Time;
 use klar_base::ids::BrokerId;
+use klar_base::ids::Time;
 use klar_model::{ClusterSnapshot, Command, PartitionSnapshot};
-use klar_query::reassignment::{
-    self, TrackedReassignment, cancel, is_reassigning, track,
-};
+use klar_query::reassignment::{self, TrackedReassignment, cancel, is_reassigning, track};
 
 use crate::components::cluster_operations::{
     can_balance, can_replicate, open_move_leader, open_reassign, open_replicate_topics, perform,
@@ -16,7 +13,7 @@ use crate::components::cluster_operations::{
 use crate::context::ViewContext;
 use crate::context::action::UiAction;
 use crate::context::shortcut::{KeyEffect, KeyShortcut};
-use crate::context::state::DialogKind;
+use crate::context::state::{DialogKind, UiState};
 
 /// Reassignments started in this window that have not completed.
 #[derive(Debug, Clone, Default)]

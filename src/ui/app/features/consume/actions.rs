@@ -1,11 +1,9 @@
 //! Actions on one of klar's own share consumers. `consumers` has those that pause, crash and remove it.
 
-use crate::features::consume::state::ConsumePanelState;
-use klar_model::{
-    AcknowledgeType, Command, ShareBehaviour, ShareCommand, ShareConsumerSnapshot,
-};
+use klar_model::{AcknowledgeType, Command, ShareBehaviour, ShareCommand, ShareConsumerSnapshot};
 use klar_query::consumers::{share_command, share_consumer};
 
+use super::state::ConsumePanelState;
 use crate::components::own_consumer::{set_behaviour, takes_commands};
 use crate::context::ViewContext;
 use crate::context::action::{UiAction, without_shortcut};

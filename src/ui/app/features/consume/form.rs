@@ -451,12 +451,16 @@ mod tests {
         form.isolation = Isolation::ReadCommitted;
         form.members = "2".into();
         let command = form.command(Time(0), &snapshot()).unwrap();
-        let Command::StartIsolated { plan, members: 2 } = command else {
+        let Command::StartIsolated {
+            plan: isolated,
+            members: 2,
+        } = command
+        else {
             panic!("{command:?}");
         };
-        assert_eq!(plan.isolation, Isolation::ReadCommitted);
+        assert_eq!(isolated.isolation, Isolation::ReadCommitted);
         form.isolation = Isolation::ReadUncommitted;
-        assert_eq!(plan.consumer, plan(&form));
+        assert_eq!(isolated.consumer, plan(&form));
     }
 
     #[test]

@@ -4,7 +4,6 @@ use egui::{
     Color32, ComboBox, Frame, Label, Panel, Response, RichText, Role, ScrollArea, Ui, WidgetInfo,
     vec2,
 };
-use crate::features::consume::state::ConsumePanelState;
 use klar_model::{AutoOffsetReset, ClassicAssignor, Isolation};
 use klar_query::any_group::AnyGroup;
 use klar_query::consumers::{AnyConsumer, isolation_description};
@@ -14,6 +13,7 @@ use klar_widgets::drop_down::combo;
 use klar_widgets::theme::{self, ColorTheme, size, space};
 
 use super::form::{CommitChoice, ConsumeForm, ConsumeFrom, ConsumePanelPage, ConsumerKind};
+use super::state::ConsumePanelState;
 use super::{running, share_consumers};
 use crate::context::ViewContext;
 use crate::context::sent_command::SentCommand;

@@ -3,8 +3,7 @@
 use egui::{Align, Layout, Role, Ui, WidgetInfo};
 use klar_model::ConsumerSnapshot;
 use klar_query::consumers::{
-    AnyConsumer, ConsumerAction, assignment_text, available_actions, membership_text,
-    stats_text,
+    AnyConsumer, ConsumerAction, assignment_text, available_actions, membership_text, stats_text,
 };
 use klar_query::empty_state::no_records_consumed;
 use klar_widgets as widgets;

@@ -1,14 +1,14 @@
 //! The state of the consume panel, and the ways to open it.
 
 use std::collections::BTreeMap;
-use crate::context::state::preferences::ViewKey;
-use crate::features::consume::form::ConsumeForm;
-use klar_model::ShareBehaviour;
-use crate::context::sent_command::SentCommand;
+
 use klar_model::ClusterSnapshot;
+use klar_model::ShareBehaviour;
 use klar_query::any_group::AnyGroup;
 
-use crate::context::state::{FormPanel, UiState};
+use super::form::ConsumeForm;
+use crate::context::sent_command::SentCommand;
+use crate::context::state::{FormPanel, UiState, ViewKey};
 
 #[derive(Debug, Clone, Default)]
 pub struct ConsumePanelState {

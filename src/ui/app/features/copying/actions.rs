@@ -1,9 +1,8 @@
 //! Actions that start, cancel and resume copies between clusters.
 
-use crate::features::copying::state::CopyList;
 use klar_model::CopyState;
 
-use super::state::CopyStatusLine;
+use super::state::{CopyList, CopyStatusLine};
 use crate::components::transfer_offers::{SLICE, can_copy, current_topic};
 use crate::context::ViewContext;
 use crate::context::action::UiAction;

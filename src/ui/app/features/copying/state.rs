@@ -4,13 +4,12 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
-use crate::context::state::UiState;
 use klar_base::ids::Time;
 use klar_model::ClusterSnapshot;
 use klar_source::copying::{CopyHandle, CopyRequest};
 use klar_source::remote::RemoteBackend;
 
-use crate::context::state::OpenCluster;
+use crate::context::state::{OpenCluster, UiState};
 
 /// The maximum number of status lines above the view, and so of concurrent copies.
 pub const MAX_COPIES: usize = 3;

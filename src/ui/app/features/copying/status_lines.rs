@@ -1,7 +1,6 @@
 //! A line above the view for each copy between clusters: its progress, then how it ended.
 
 use egui::{Align, Color32, Layout, ScrollArea, Ui, vec2};
-use crate::features::copying::state::CopyList;
 use klar_model::{CopyProgress, CopyState, one_line};
 use klar_query::format;
 use klar_widgets as widgets;
@@ -9,7 +8,7 @@ use klar_widgets::status_line::{close_button, frame, progress_bar};
 use klar_widgets::theme::{self, ColorTheme, size, space};
 
 use super::actions::{is_unfinished, open};
-use super::state::CopyStatusLine;
+use super::state::{CopyList, CopyStatusLine};
 use crate::components::transfer_offers::can_copy;
 use crate::context::ViewContext;
 use crate::context::state::{ClusterListRequest, CopyDialogMode};
@@ -51,7 +50,11 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
         ui.add_space(space::S);
     }
     if let Some(index) = closed {
-        view.state.features.get_mut::<CopyList>().lines.remove(index);
+        view.state
+            .features
+            .get_mut::<CopyList>()
+            .lines
+            .remove(index);
     }
 }
 

@@ -1,9 +1,9 @@
 //! Actions of the Flow view.
 
 use egui::Key;
-use crate::features::flow::state::FlowViewState;
 use klar_query::flow_nodes::FlowNodeId;
 
+use super::state::FlowViewState;
 use crate::components::flow_neighbours::{selected_node, toggle_focus};
 use crate::context::ViewContext;
 use crate::context::action::{UiAction, with_shortcut};

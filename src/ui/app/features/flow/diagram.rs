@@ -298,6 +298,8 @@ impl<'a> GraphAdjacency<'a> {
 
 #[cfg(test)]
 pub mod tests {
+    use klar_diagnosis::flow::FlowDirection;
+    use klar_diagnosis::flow::FlowEdge;
     use klar_diagnosis::flow::{FlowApplication, FlowTopic};
 
     use super::*;

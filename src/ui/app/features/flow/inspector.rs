@@ -1,14 +1,14 @@
 //! The inspector beside the Flow view: the path of the followed key, the problems, and a node's neighbours.
 
 use egui::{Align, Label, Layout, RichText, Role, Sense, Ui, WidgetInfo, vec2};
-use crate::features::flow::state::FlowViewState;
 use klar_query::followed_id::FollowedId;
 use klar_query::format::{self, TimestampMs};
+use klar_widgets as widgets;
 use klar_widgets::theme::{self, ColorTheme, size, space};
-use klar_widgets::{self as widgets};
 
 use super::measures;
 use super::path::{KeyPath, PathStep};
+use super::state::FlowViewState;
 use crate::components::problem_cards;
 use crate::context::ViewContext;
 use crate::context::state::{SelectedItem, ViewKey};

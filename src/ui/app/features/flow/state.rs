@@ -1,6 +1,5 @@
 //! The state of the Flow view: its scale, and what it has found of the followed key.
 
-
 use super::path::KeyPath;
 
 #[derive(Debug, Clone, Default)]

@@ -1,7 +1,6 @@
 //! Actions of the Groups view.
 
 use egui::Key;
-use crate::context::state::navigation::NavigationTarget;
 use klar_base::ids::PartitionIndex;
 use klar_model::{Command, GroupSnapshot};
 use klar_query::any_group::AnyGroup;
@@ -10,7 +9,7 @@ use klar_query::consumers::stoppable_members;
 use crate::context::ViewContext;
 use crate::context::action::{UiAction, next_row, previous_row, without_shortcut};
 use crate::context::shortcut::KeyShortcut;
-use crate::context::state::{DialogKind, GroupTab, ShareGroupTab};
+use crate::context::state::{DialogKind, GroupTab, NavigationTarget, ShareGroupTab};
 
 const GROUP: &str = "Groups";
 

@@ -1,7 +1,8 @@
 //! Opens the panel that resets offsets, and follows its command.
 
-use klar_model::ClusterSnapshot;
 use klar_base::ids::Time;
+use klar_model::ClusterSnapshot;
+
 use super::reset_form::{OffsetResetForm, ResetStrategy};
 use crate::context::state::{FormPanel, UiState};
 

@@ -1,9 +1,8 @@
 //! Actions on the lesson in view.
 
-use crate::features::lessons::state::LessonController;
 use egui::Key;
 
-use super::state::LessonInput;
+use super::state::{LessonController, LessonInput};
 use crate::context::ViewContext;
 use crate::context::action::UiAction;
 use crate::context::shortcut::KeyShortcut;

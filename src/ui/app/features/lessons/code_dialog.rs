@@ -1,10 +1,10 @@
 //! The dialog that shows the running experiment as a few lines for a real client.
 
 use egui::Ui;
-use crate::features::lessons::state::LessonController;
 use klar_lessons::CONSOLE_TOOLS;
 use klar_widgets as widgets;
 
+use super::state::LessonController;
 use crate::components::sample_program::{self, draw_code};
 use crate::context::ViewContext;
 

@@ -2,18 +2,17 @@
 //! The navigation, the timeline and the cluster's health are left out.
 
 use egui::{Align, CentralPanel, Frame, Label, Layout, Margin, Panel, RichText, Ui};
-use crate::context::main_view::DrawPart;
-use crate::features::lessons::state::LessonController;
 use klar_lessons::StageLayout;
 use klar_query::time_control;
 use klar_widgets as widgets;
 use klar_widgets::theme::injections::CHIP_SHARE;
 use klar_widgets::theme::{self, ColorTheme, size, space};
 
-use super::state::{self, LessonInput};
+use super::state::{self, LessonController, LessonInput};
 use super::{stage, stage_measures};
 use crate::components::armed_rules;
 use crate::context::ViewContext;
+use crate::context::main_view::DrawPart;
 use crate::context::shortcut::finish_key_requests;
 
 /// Draws the whole window except for dialogs and notices.

@@ -2,12 +2,10 @@
 //!
 //! An incident is set up and cleaned up behind the stage, like any lesson. In between it is open, in the ordinary views.
 
-use crate::features::lessons::state::LessonController;
-use crate::context::state::lesson_status::LessonStatus;
 use klar_lessons::LessonPhase;
 
-use super::state::ActiveLesson;
-use crate::context::state::{SelectedItem, UiState};
+use super::state::{ActiveLesson, LessonController};
+use crate::context::state::{LessonStatus, SelectedItem, UiState};
 
 #[derive(Debug, Clone, Default)]
 pub struct IncidentState {

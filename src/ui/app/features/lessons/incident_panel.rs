@@ -5,12 +5,12 @@ use egui::{
     Align, Button, Color32, Frame, Layout, Margin, Panel, Popup, Rect, ScrollArea, Ui, UiBuilder,
     vec2,
 };
-use crate::features::lessons::incident::IncidentState;
 use klar_lessons::{LessonPhase, LessonRun};
 use klar_widgets::theme::{self, ColorTheme, size, space};
 use klar_widgets::{self as widgets, inline_code_paragraph};
 
 use super::actions::lesson_accepts;
+use super::incident::IncidentState;
 use super::incident_measures;
 use super::state::LessonInput;
 use crate::context::ViewContext;

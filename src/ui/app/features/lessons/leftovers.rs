@@ -3,7 +3,6 @@
 //! A lesson removes what it created when the user leaves it. If klar exited in the middle of a lesson, the next window
 //! on that cluster cleans up.
 
-
 use klar_base::ids::Time;
 use klar_lessons::{Lesson, SendCommand};
 use klar_model::{ClusterSnapshot, Command, SecurityCommand, ShareCommand};
@@ -216,7 +215,9 @@ fn topic_exists(snapshot: &ClusterSnapshot, name: &str, id: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use crate::context::state::UiState;
-    use crate::features::lessons::state;
+    use crate::features::lessons::state::{self, LessonController};
+    use std::collections::BTreeMap;
+    use std::collections::BTreeSet;
     use std::sync::Arc;
 
     use klar_base::ids::{BrokerId, LeaderEpoch, Offset, PartitionIndex, Time, TopicId};

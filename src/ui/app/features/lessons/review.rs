@@ -2,10 +2,9 @@
 
 use std::sync::Arc;
 
-use crate::features::lessons::state::LessonController;
 use klar_lessons::{Lesson, LessonPhase};
 
-use super::state::{LessonInput, next_in_course};
+use super::state::{LessonController, LessonInput, next_in_course};
 use super::transcript::StepTranscript;
 use crate::context::state::{UiState, ViewKey};
 
@@ -111,7 +110,10 @@ impl UiState {
                     .get_mut::<LessonController>()
                     .handle_input(LessonInput::Leave);
             }
-            _ => self.features.get_mut::<LessonController>().handle_input(input),
+            _ => self
+                .features
+                .get_mut::<LessonController>()
+                .handle_input(input),
         }
     }
 

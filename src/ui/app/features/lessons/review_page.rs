@@ -1,8 +1,6 @@
 //! A chapter's review in the Start view: one missed question at a time, after a reminder of its experiment.
 
 use egui::{Align, Frame, Layout, Margin, Panel, ScrollArea, Ui};
-use crate::context::main_view::CoveringPage;
-use crate::context::ViewContext;
 use klar_widgets::theme::{self, ColorTheme, space};
 use klar_widgets::{self as widgets, inline_code_paragraph};
 
@@ -10,6 +8,8 @@ use super::review::ChapterReview;
 use super::state::LessonInput;
 use super::step;
 use super::transcript::StepTranscript;
+use crate::context::ViewContext;
+use crate::context::main_view::CoveringPage;
 use crate::context::state::{UiPreferences, UiState};
 
 pub struct ReviewPage;

@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use klar_base::ids::PartitionIndex;
 use klar_model::{
-    Acks, Command, DETAIL_BYTES, MAX_PRODUCER_RATE, PartitionBy, ProduceOne,
-    ProducerPlan, ProducerSettings, RecordSubjects,
+    Acks, Command, DETAIL_BYTES, MAX_PRODUCER_RATE, PartitionBy, ProduceOne, ProducerPlan,
+    ProducerSettings, RecordSubjects,
 };
 use klar_query::typed_number::parse_within;
 

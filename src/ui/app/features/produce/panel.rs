@@ -1,7 +1,6 @@
 //! The produce panel: one record or a stream of them, sent by klar's own producer.
 
 use egui::{ComboBox, Frame, Label, Panel, RichText, ScrollArea, Ui};
-use crate::features::produce::state::ProducePanelState;
 use klar_base::ids::{PartitionIndex, partition_by_librdkafka, partition_for_key};
 use klar_model::{Acks, PartitionBy, RecordPart, TopicSnapshot};
 use klar_query::format::{self, TimestampMs};
@@ -12,6 +11,7 @@ use klar_widgets::theme::{self, ColorTheme, size, space};
 use super::form::{
     BytesField, FieldEncoding, HeaderInput, MAX_HEADER_ROWS, ProduceForm, ProduceMode,
 };
+use super::state::ProducePanelState;
 use super::templates::{PLACEHOLDERS, TEMPLATES};
 use super::{field, footer, schema_fields, transaction_fields};
 use crate::components::forms::compression::COMPRESSIONS;

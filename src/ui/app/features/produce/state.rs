@@ -1,10 +1,9 @@
 //! The state of the produce panel, and the ways to open it.
 
-use crate::features::produce::form::ProduceForm;
 use klar_model::ProduceOne;
 use klar_model::RecordSubjects;
 
-use super::form::ProduceMode;
+use super::form::{ProduceForm, ProduceMode};
 use crate::context::state::{FormPanel, UiState};
 
 #[derive(Debug, Clone, Default)]

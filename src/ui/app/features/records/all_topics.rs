@@ -3,17 +3,17 @@
 //! It reads every record of the cluster, so it starts only on `Enter`, and ends when its page is closed.
 
 use egui::{Align, Layout, Ui};
-use crate::features::records::state::RecordBrowserState;
-use crate::context::main_view::CoveringPage;
 use klar_model::{BrowseState, RecordPart, TopicFormats};
 use klar_query::record_columns::RecordColumn;
 use klar_query::record_search::{BrowseStart, RecordSearchOptions, query};
 use klar_widgets::theme::records::WIDE_TABLE;
 use klar_widgets::{button, placeholder, title};
 
+use super::state::RecordBrowserState;
 use super::table::RecordTable;
 use crate::components::record_search::{RecordSearch, draw_replay_notice};
 use crate::context::ViewContext;
+use crate::context::main_view::CoveringPage;
 
 #[derive(Default)]
 pub struct AllTopicsPage {

@@ -1,7 +1,6 @@
 //! The inspector for a record: its contents, who wrote and read it, its batch and position on disk, and its actions.
 
 use egui::{Id, RichText, Ui};
-use crate::context::state::navigation::NavigationTarget;
 use klar_base::ids::{Offset, PartitionIndex};
 use klar_model::{
     CellKind, DecodedPart, FocusedRecordFields, PartitionBy, ProduceOne, ProducerSettings,
@@ -20,6 +19,7 @@ use super::fields::{self, InspectedRecord};
 use super::follow_key::follow_record;
 use super::written_by;
 use crate::context::ViewContext;
+use crate::context::state::NavigationTarget;
 
 /// The most groups that are listed under "Read by".
 const MAX_LISTED_GROUPS: usize = 5;

@@ -3,12 +3,9 @@
 //! The tab keeps its search, its filter and its scroll position until it shows another topic. Its other options are
 //! remembered per topic. The inspector shows a record in full.
 
-use egui::{Align, Layout, Ui};
-use crate::features::records::state::RecordBrowserState;
-use crate::components::registry_address::draw_confirmation_request;
 use std::sync::Arc;
-use crate::context::state::navigation::NavigationTarget;
-use crate::context::main_view::TopicTabContent;
+
+use egui::{Align, Layout, Ui};
 use klar_base::ids::TopicId;
 use klar_decode::FilterKind;
 use klar_model::{
@@ -25,12 +22,15 @@ use klar_widgets::theme::space;
 use klar_widgets::{empty_state, placeholder, small_link};
 
 use super::controls;
-use super::state::RecordsRequest;
+use super::state::{RecordBrowserState, RecordsRequest};
 use super::table::RecordTable;
 use crate::components::record_search::{RecordSearch, draw_replay_notice};
+use crate::components::registry_address::draw_confirmation_request;
 use crate::components::remedies;
 use crate::components::transfer_offers::can_export;
 use crate::context::ViewContext;
+use crate::context::main_view::TopicTabContent;
+use crate::context::state::NavigationTarget;
 
 /// A filtered search that took longer than this is not repeated because of a send.
 const MAX_REPEATED_SEARCH_MS: u64 = 5_000;

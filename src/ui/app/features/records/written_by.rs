@@ -3,12 +3,12 @@
 use std::time::Duration;
 
 use egui::{Id, Ui};
-use crate::context::state::navigation::NavigationTarget;
 use klar_model::{CellKind, RecordDetail, RequestSelection, one_line};
 use klar_widgets as widgets;
 use klar_widgets::theme::{size, space};
 
 use crate::context::ViewContext;
+use crate::context::state::NavigationTarget;
 
 /// How long the search goes on after a miss. A request is traced a moment after its records have become visible.
 const SEARCH_AFTER_MISS: Duration = Duration::from_secs(1);

@@ -46,7 +46,9 @@ pub fn replace_simple_confirmation(view: &mut ViewContext<'_>) {
         Some(DialogKind::AbortTransaction(transactional_id)) => {
             Command::AbortTransaction { transactional_id }
         }
-        Some(DialogKind::DeleteSchema(name, version)) => schemas::delete_schema_command(&name, version),
+        Some(DialogKind::DeleteSchema(name, version)) => {
+            schemas::delete_schema_command(&name, version)
+        }
         Some(DialogKind::DeleteUser(name)) => {
             Command::Security(Box::new(SecurityCommand::DeleteUser { name }))
         }

@@ -1,7 +1,6 @@
 //! The first view of a remote cluster: how klar is connected, the load it causes, and what it cannot see.
 
 use egui::{Label, RichText, ScrollArea, Ui};
-use crate::context::main_view::CoveringPage;
 use klar_model::{FactKind, RemoteSnapshot, RemoteState, one_line};
 use klar_query::format;
 use klar_query::reported::{fact_name, has_never_connected};
@@ -9,6 +8,7 @@ use klar_widgets as widgets;
 use klar_widgets::theme::{self, ColorTheme, size, space};
 
 use crate::context::ViewContext;
+use crate::context::main_view::CoveringPage;
 use crate::context::state::ClusterListRequest;
 
 /// Takes the place of the Start view on a remote cluster.

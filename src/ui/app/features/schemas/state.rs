@@ -1,6 +1,5 @@
 //! The schema that is being written in the editor.
 
-
 use klar_model::ClusterSnapshot;
 
 use super::draft::SchemaDraft;

@@ -2,9 +2,9 @@
 //! created.
 
 use egui::Key;
-use crate::features::start::state::DemoSceneState;
 use klar_query::scenes::{DemoScene, SCENES};
 
+use super::state::DemoSceneState;
 use crate::context::ViewContext;
 use crate::context::action::UiAction;
 use crate::context::shortcut::KeyShortcut;

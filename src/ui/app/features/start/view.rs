@@ -5,8 +5,6 @@
 use egui::{
     Align, CornerRadius, Layout, Rect, ScrollArea, Sense, StrokeKind, Ui, UiBuilder, Vec2, vec2,
 };
-use crate::context::main_view::DrawPart;
-use crate::features::start::state::DemoSceneState;
 use klar_base::ids::Time;
 use klar_model::{BrokerState, ClusterSnapshot};
 use klar_query::scenes::SCENES;
@@ -16,8 +14,9 @@ use klar_widgets::theme::{self, ColorTheme, radius, space};
 use klar_widgets::titled_card::{ROW_LAYOUT_MIN_WIDTH, draw_card_content};
 
 use super::actions::{fill, is_idle, remove, supports_scenes};
+use super::state::DemoSceneState;
 use crate::context::ViewContext;
-use crate::context::main_view::MainView;
+use crate::context::main_view::{DrawPart, MainView};
 use crate::context::replay::play_all;
 use crate::context::state::{DialogKind, ViewKey};
 

@@ -1,9 +1,9 @@
 //! Actions of the Traffic view and of a selected request.
 
 use egui::Key;
-use crate::features::traffic::state::TrafficViewState;
 use klar_model::{Command, TracedRequest, TrafficCommand, TrafficFilter};
 
+use super::state::TrafficViewState;
 use crate::context::ViewContext;
 use crate::context::action::{UiAction, next_row, previous_row, with_shortcut, without_shortcut};
 use crate::context::shortcut::KeyShortcut;

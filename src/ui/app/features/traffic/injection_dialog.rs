@@ -1,7 +1,6 @@
 //! The dialog "Make requests fail". It arms one injection rule, and says in a sentence what that rule will do.
 
 use egui::{Popup, ScrollArea, Ui};
-use crate::features::traffic::state::TrafficViewState;
 use klar_model::{ClusterSnapshot, Command};
 use klar_query::any_group::AnyGroup;
 use klar_query::injections::{connected_clients, prediction};
@@ -10,6 +9,7 @@ use klar_widgets::{self as widgets, PropertyList};
 
 use super::injection_actions::why_unavailable;
 use super::injection_form::{FaultChoice, FrequencyChoice, InjectionForm, ctl_arguments};
+use super::state::TrafficViewState;
 use crate::components::armed_rules::MAKE_REQUESTS_FAIL;
 use crate::components::dialog_buttons::{draw_command_failure, is_command_pending};
 use crate::context::ViewContext;

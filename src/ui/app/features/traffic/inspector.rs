@@ -1,7 +1,6 @@
 //! The inspector for a traced request: its bytes, why it failed, where it spent its time, and what it concerns.
 
 use egui::{Button, Label, RichText, Sense, Ui, vec2};
-use crate::features::traffic::state::TrafficViewState;
 use klar_model::{ErrorExplanation, RequestSelection, TracedPartition, TracedRequest, one_line};
 use klar_query::any_group::AnyGroup;
 use klar_query::format;
@@ -13,6 +12,7 @@ use klar_widgets::{self as widgets, header, missing_item_panel};
 use super::actions::{follow_client, inject_like_selected};
 use super::request_bytes;
 use super::stage_bar::{paint_stage_bar, stage_list};
+use super::state::TrafficViewState;
 use crate::context::ViewContext;
 use crate::context::state::{ClientsTab, SelectedItem, ViewKey};
 

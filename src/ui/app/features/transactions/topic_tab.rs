@@ -1,8 +1,8 @@
 //! The Transactions tab: a topic's open transactions, and those that ended recently.
 
-use egui::Ui;
 use std::sync::Arc;
-use crate::context::main_view::TopicTabContent;
+
+use egui::Ui;
 use klar_base::ids::Offset;
 use klar_model::{FactKind, LaneFocus, TopicSnapshot};
 use klar_query::empty_state::no_transactions;
@@ -13,6 +13,7 @@ use klar_widgets::{empty_state, placeholder};
 use super::table::{TransactionTableRow, draw_table};
 use crate::components::remedies;
 use crate::context::ViewContext;
+use crate::context::main_view::TopicTabContent;
 
 pub struct TopicTransactionsTab;
 

@@ -1,17 +1,16 @@
 //! Actions that start, end and show imports and exports of records.
 
 use egui::Key;
-use crate::features::transfers::state::DismissedTransfers;
-use crate::context::state::navigation::NavigationTarget;
 use klar_model::{Command, TransferDirection, TransferSnapshot, TransferState};
 use klar_query::record_search::BrowseStart;
 
 use super::query::visible_transfers;
+use super::state::DismissedTransfers;
 use crate::components::transfer_offers::{can_export, can_import, current_topic};
 use crate::context::ViewContext;
 use crate::context::action::{UiAction, with_shortcut};
 use crate::context::shortcut::KeyShortcut;
-use crate::context::state::DialogKind;
+use crate::context::state::{DialogKind, NavigationTarget};
 
 const GROUP: &str = "Import and export";
 

@@ -1,8 +1,11 @@
 //! Which status lines the user has dismissed.
 
 use std::collections::BTreeSet;
+
 use klar_model::ClusterSnapshot;
+
 use crate::context::state::UiState;
+
 #[derive(Debug, Clone, Default)]
 pub struct DismissedTransfers {
     pub ids: BTreeSet<u64>,

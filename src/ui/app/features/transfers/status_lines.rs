@@ -1,10 +1,7 @@
 //! A line above the view for each import and export: its progress, then how it ended. In the past it shows the progress
 //! at that moment.
 
-use egui::{
-    Align, Label, Layout, RichText, Ui, vec2,
-};
-use crate::features::transfers::state::DismissedTransfers;
+use egui::{Align, Label, Layout, RichText, Ui, vec2};
 use klar_model::{TransferDirection, TransferSnapshot, TransferState};
 use klar_query::format;
 use klar_widgets as widgets;
@@ -13,6 +10,7 @@ use klar_widgets::theme::{self, ColorTheme, size, space};
 
 use super::actions::{cancel, copy_path, show_imported_records};
 use super::query::{file_name, fraction_done, progress, title, visible_transfers};
+use super::state::DismissedTransfers;
 use crate::context::ViewContext;
 
 /// The button that was clicked on a transfer's line.

@@ -268,10 +268,11 @@ mod tests {
                 action.name
             );
         }
-        let after = |shortcut_scope| UiState {
-            shortcut_scope,
-            view: ViewKey::Cluster,
-            ..UiState::default()
+        let after = |shortcut_scope| {
+            let mut state = UiState::default();
+            state.go_to(ViewKey::Cluster);
+            state.shortcut_scope = shortcut_scope;
+            state
         };
         let kill = KeyShortcut::plain(Key::K).destructive();
         assert!(kill.may_fire(&after(ShortcutScope::View)));

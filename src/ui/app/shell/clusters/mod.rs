@@ -15,7 +15,6 @@ mod tabs;
 use std::time::Duration;
 
 use egui::{Context, Ui, ViewportCommand};
-use crate::features::copying::state::CopyList;
 use klar_base::ids::Time;
 use klar_connection::{ClusterAccess, Passwords, RegistryAccess, parse_addresses};
 use klar_model::{Command, EventSeverity, Failure, RegistryCommand, TransferState};
@@ -31,6 +30,7 @@ use crate::App;
 use crate::context::shortcut_scope::ShortcutScope;
 use crate::context::state::notices::CornerNotice;
 use crate::context::state::{ClusterListRequest, DialogKind, OpenCluster};
+use crate::features::copying::state::CopyList;
 
 /// The index of the tab of klar's own cluster.
 const OWN_TAB: usize = 0;

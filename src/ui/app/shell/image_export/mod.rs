@@ -13,7 +13,6 @@ use std::io::{self, Write};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
-use crate::features::cluster::featured_topic::FeaturedTopic;
 use klar_base::ids::Time;
 use klar_diagnosis::failover::Failover;
 use klar_model::ClusterSnapshot;
@@ -28,6 +27,7 @@ use super::playback::rate_snapshot_indices;
 use crate::context::ViewContext;
 use crate::context::state::{FaultCards, ThemeChoice, UiState, ViewKey};
 use crate::desktop::export::ContentWriter;
+use crate::features::cluster::featured_topic::FeaturedTopic;
 
 /// The sizes of the images in pixels. Both fill a 16:9 slide.
 pub const DIAGRAM_SIZE: [u16; 2] = [1920, 1080];

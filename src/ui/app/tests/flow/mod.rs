@@ -7,9 +7,9 @@ use std::rc::Rc;
 
 use egui::{Key, Rect, Shape, Vec2};
 use egui_kittest::kittest::{NodeT as _, Queryable};
-use klar_app::features::flow::state::FlowViewState;
 use klar_app::context::state::{DialogKind, SelectedItem, UiState, ViewKey};
 use klar_app::features::flow::diagram::MAX_NODES;
+use klar_app::features::flow::state::FlowViewState;
 use klar_model::{BrowseQuery, Command, CreatedResources};
 use klar_query::scenes::SCENES;
 use klar_widgets::theme::size;

@@ -8,10 +8,10 @@ use std::sync::Arc;
 
 use egui::{Key, Role};
 use egui_kittest::kittest::{NodeT as _, Queryable as _};
-use klar_app::features::schemas::state::SchemaEditorState;
 use klar_app::App;
 use klar_app::context::state::{DialogKind, TopicTab, UiState, ViewKey};
 use klar_app::features::schemas::query::{SchemaLineKind, check_new_version, list_version};
+use klar_app::features::schemas::state::SchemaEditorState;
 use klar_model::*;
 use klar_query::glossary::{self, ExampleContext};
 use klar_source::SnapshotSource as _;

@@ -1,8 +1,8 @@
 //! Producing, importing and exporting records with schemas.
 
-use klar_app::features::produce::state::ProducePanelState;
 use klar_app::components::forms::subjects::latest_of;
 use klar_app::features::produce::form::{FieldEncoding, ProduceMode};
+use klar_app::features::produce::state::ProducePanelState;
 
 use super::*;
 use crate::harness::step_until;
@@ -48,7 +48,10 @@ fn the_topics_subject_is_preselected_and_a_mismatch_is_named() {
         "Record value",
         r#"{"id": "o-{n}", "total": {int 1 9}}"#,
     );
-    let form = &mut state(&mut window).features.get_mut::<ProducePanelState>().form;
+    let form = &mut state(&mut window)
+        .features
+        .get_mut::<ProducePanelState>()
+        .form;
     (form.mode, form.transactions.enabled) = (ProduceMode::AtRate, true);
     window.run();
     click(&mut window, "Start sending to orders");

@@ -1,9 +1,9 @@
 //! Starting klar's own share consumers, and telling them what to do.
 
 use egui_kittest::kittest::{NodeT, Queryable};
-use klar_app::features::consume::state::ConsumePanelState;
 use klar_app::context::state::{ClientsTab, SelectedItem, ShareGroupTab, UiState, ViewKey};
 use klar_app::features::consume::form::{ConsumePanelPage, ConsumerKind};
+use klar_app::features::consume::state::ConsumePanelState;
 use klar_model::*;
 
 use super::fake::{self, GROUP, TOPIC};

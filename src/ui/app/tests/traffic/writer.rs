@@ -5,8 +5,8 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use egui_kittest::kittest::Queryable;
-use klar_app::features::traffic::state::TrafficViewState;
 use klar_app::context::state::{SelectedItem, ViewKey};
+use klar_app::features::traffic::state::TrafficViewState;
 use klar_base::ids::{Offset, PartitionIndex};
 use klar_model::TracedRequest;
 

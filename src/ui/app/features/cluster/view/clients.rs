@@ -6,7 +6,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use egui::{Rect, Ui};
-use crate::context::state::navigation::NavigationTarget;
 use klar_base::ids::BrokerId;
 use klar_diagnosis::flow::{FlowDirection, FlowGraph};
 use klar_diagnosis::{AvailabilityCheck, PartitionAvailability};
@@ -24,7 +23,7 @@ use super::diagram::DiagramScope;
 use super::external_clients::{ExternalClient, application_of, topic_activity};
 use super::groups;
 use crate::context::ViewContext;
-use crate::context::state::SelectedItem;
+use crate::context::state::{NavigationTarget, SelectedItem};
 
 /// A client drawn left of the brokers.
 enum LeftSideClient<'a> {

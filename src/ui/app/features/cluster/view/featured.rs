@@ -5,7 +5,6 @@
 //! the choice, so that the row never disappears under the pointer, nor on a fault.
 
 use egui::{Align, Layout, Rect, Role, Sense, Stroke, StrokeKind, Ui, UiBuilder, WidgetInfo, vec2};
-use crate::features::cluster::featured_topic::FeaturedTopic;
 use klar_diagnosis::AvailabilityCheck;
 use klar_model::{ClusterSnapshot, TopicSnapshot};
 use klar_query::replicas::PartitionProblems;
@@ -17,7 +16,7 @@ use klar_widgets::theme::{self, ColorTheme, cluster as measure, radius, size, sp
 use super::layout::{CardsLayout, MAX_LABELLED_LANES, ReplicaDetailLevel};
 use crate::context::ViewContext;
 use crate::context::state::SelectedItem;
-use crate::features::cluster::featured_topic::FeaturedChoice;
+use crate::features::cluster::featured_topic::{FeaturedChoice, FeaturedTopic};
 
 /// The height that the row takes from the diagram.
 pub const CHOOSER_HEIGHT: f32 = size::CONTROL + space::S;

@@ -4,7 +4,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use egui::{Rect, Ui};
-use crate::context::state::navigation::NavigationTarget;
 use klar_base::ids::{BrokerId, PartitionIndex};
 use klar_diagnosis::AvailabilityCheck;
 use klar_diagnosis::flow::{FlowDirection, FlowGraph};
@@ -21,7 +20,7 @@ use super::clients::{connections_to_broker, describe_pending_requests, has_produ
 use super::external_clients::{ExternalClient, application_of, live_rate, topic_activity};
 use crate::components::group_header::lag_color;
 use crate::context::ViewContext;
-use crate::context::state::SelectedItem;
+use crate::context::state::{NavigationTarget, SelectedItem};
 
 /// The most partitions whose leaders are looked up. Further partitions are led by the same few brokers.
 const MAX_PARTITIONS_CHECKED: usize = 1_000;

@@ -3,7 +3,6 @@
 //! [`header_buttons`] lists the buttons. Those that do not fit go into a *More* menu, so the header is always one row.
 
 use egui::{Align, Layout, Ui, UiBuilder, vec2};
-use crate::context::state::navigation::NavigationTarget;
 use klar_model::Command;
 use klar_query::format;
 use klar_widgets as widgets;
@@ -12,7 +11,7 @@ use klar_widgets::theme::{self, ColorTheme, cluster as measure, size, space};
 use super::ClusterOverview;
 use crate::components::{armed_rules, cluster_operations, colour_legend};
 use crate::context::ViewContext;
-use crate::context::state::DialogKind;
+use crate::context::state::{DialogKind, NavigationTarget};
 use crate::features::cluster::{image_actions, reassignment_actions};
 
 const MENU_LABEL: &str = "More";

@@ -11,7 +11,6 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use egui::{Color32, Label, RichText, ScrollArea, Ui};
-use crate::features::copying::state::CopyList;
 use klar_model::{Compression, CopyPlan, Failure, UnfinishedCopy, one_line};
 use klar_source::copying::{CopyEndpoint, CopyRequest};
 use klar_widgets as widgets;
@@ -20,7 +19,7 @@ use klar_widgets::theme::{self, ColorTheme, space};
 use self::plan::{CopyPlanReview, PlanReviewAction};
 use super::actions::MOVE;
 use super::form::{MoveTopicsForm, SliceForm};
-use super::state::CopyStatusLine;
+use super::state::{CopyList, CopyStatusLine};
 use crate::components::forms::filter_check::FilterSyntaxCheck;
 use crate::components::registry_address::draw_confirmation_request;
 use crate::context::ViewContext;
@@ -113,7 +112,10 @@ impl CopyDialogs {
                     self.start_planning(view, planned.line.order, true)
                 }
                 Some(PlanReviewAction::Start) => {
-                    view.state.features.get_mut::<CopyList>().begin(planned.line);
+                    view.state
+                        .features
+                        .get_mut::<CopyList>()
+                        .begin(planned.line);
                     view.state.dialog = None;
                 }
             }

@@ -1,7 +1,6 @@
 //! The plan of a copy, and the button that confirms it.
 
 use egui::{Button, Label, RichText, ScrollArea, Ui, vec2};
-use crate::features::copying::state::CopyList;
 use klar_model::{CopyForecast, CopyState, one_line};
 use klar_query::format;
 use klar_widgets as widgets;
@@ -11,7 +10,7 @@ use super::colored_line;
 use crate::components::dialog_buttons::show_failure;
 use crate::context::ViewContext;
 use crate::context::state::{ClusterListRequest, DialogKind};
-use crate::features::copying::state::{CopyStatusLine, MAX_COPIES};
+use crate::features::copying::state::{CopyList, CopyStatusLine, MAX_COPIES};
 
 /// The plan's height in points. It is reserved from the start, so that no button moves when the plan arrives.
 const HEIGHT: f32 = 240.0;

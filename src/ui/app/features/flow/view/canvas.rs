@@ -2,7 +2,6 @@
 
 use egui::scroll_area::{DragScroll, ScrollSource};
 use egui::{Align, Rect, Role, ScrollArea, Sense, Ui, WidgetInfo, vec2};
-use crate::features::flow::state::FlowViewState;
 use klar_query::flow_nodes::FlowNodeId;
 use klar_widgets::input::file_drop::register_drop_target;
 use klar_widgets::theme::space;
@@ -14,6 +13,7 @@ use crate::context::ViewContext;
 use crate::context::state::{LaneMove, SelectedItem};
 use crate::features::flow::actions::open;
 use crate::features::flow::diagram::{DiagramScope, FlowDiagram};
+use crate::features::flow::state::FlowViewState;
 
 #[derive(Default)]
 pub struct FlowCanvas {

@@ -1,7 +1,6 @@
 //! The lines above the diagram: what it shows, the field for a key, and the controls for a large or focused diagram.
 
 use egui::{Align, Key, Layout, Ui};
-use crate::features::flow::state::FlowViewState;
 use klar_query::flow_nodes::GraphIndex;
 use klar_query::followed_id::FollowedId;
 use klar_query::format;
@@ -11,6 +10,7 @@ use klar_widgets::{self as widgets, first_that_fits};
 use crate::context::ViewContext;
 use crate::features::flow::diagram::FlowDiagram;
 use crate::features::flow::measures;
+use crate::features::flow::state::FlowViewState;
 
 /// A smaller diagram needs no filter.
 const MIN_NODES_FOR_FILTER: usize = 25;

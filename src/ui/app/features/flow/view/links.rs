@@ -4,7 +4,6 @@
 use std::collections::BTreeMap;
 
 use egui::{Align2, Color32, Rangef, Rect, Shape, Stroke, Ui, vec2};
-use crate::features::flow::state::FlowViewState;
 use klar_diagnosis::flow::{FlowDirection, FlowEdge};
 use klar_diagnosis::problems::Problem;
 use klar_query::flow_edges::edge_text;
@@ -19,6 +18,7 @@ use crate::components::problem_cards::severity_color;
 use crate::context::ViewContext;
 use crate::features::flow::diagram::{DiagramLink, FlowDiagram};
 use crate::features::flow::measures;
+use crate::features::flow::state::FlowViewState;
 
 /// Automatic commits keep a healthy consumer up to five seconds behind, so only a longer delay is named.
 const MIN_NOTABLE_DELAY_S: f64 = 15.0;

@@ -14,13 +14,13 @@ mod path_search;
 use std::sync::Arc;
 
 use egui::Ui;
-use crate::features::flow::state::FlowViewState;
 use klar_query::flow_nodes::GraphIndex;
 use klar_query::reported;
 use klar_widgets::input::click_guard;
 use klar_widgets::placeholder;
 
 use super::diagram::{DiagramScope, FlowDiagram};
+use super::state::FlowViewState;
 use crate::context::ViewContext;
 use crate::context::main_view::MainView;
 use crate::context::state::{DialogKind, ViewKey};

@@ -8,7 +8,6 @@ use egui::{
     Color32, Galley, Id, Rect, Response, Role, Sense, Shape, Stroke, StrokeKind, Ui, WidgetInfo,
     pos2, vec2,
 };
-use crate::features::flow::state::FlowViewState;
 use klar_diagnosis::flow::{FlowApplication, FlowTopic};
 use klar_model::TopicSnapshot;
 use klar_query::flow_nodes::{FlowNodeId, GraphIndex};
@@ -23,6 +22,7 @@ use crate::components::problem_cards::severity_color;
 use crate::context::ViewContext;
 use crate::features::flow::diagram::{DiagramNode, FlowDiagram};
 use crate::features::flow::measures;
+use crate::features::flow::state::FlowViewState;
 
 /// The most partitions that a topic's sketch has, and the most cells in each.
 const SKETCH_ROWS: usize = 3;

@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use crate::features::flow::state::FlowViewState;
 use klar_diagnosis::flow::FlowGraph;
 use klar_model::{BrowseSnapshot, BrowseState, TopicFormats};
 use klar_query::followed_id::FollowedId;
@@ -11,7 +10,7 @@ use klar_query::record_search::progress_text;
 use crate::components::record_search::RecordSearch;
 use crate::context::ViewContext;
 use crate::features::flow::path::KeyPath;
-use crate::features::flow::state::PathReport;
+use crate::features::flow::state::{FlowViewState, PathReport};
 
 /// A search that took longer is repeated only when the user asks for it.
 const MAX_REPEATED_SEARCH_MS: u64 = 1_000;

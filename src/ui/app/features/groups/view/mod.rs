@@ -10,7 +10,7 @@ mod matrix;
 mod matrix_layout;
 mod offsets;
 mod ownership_bands;
-pub mod page;
+mod page;
 mod rebalances;
 
 use egui::Ui;

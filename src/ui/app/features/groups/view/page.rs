@@ -3,20 +3,18 @@
 use std::sync::Arc;
 
 use egui::{Align, Layout, Ui};
-use crate::context::state::navigation::NavigationTarget;
 use klar_model::{FactKind, GroupSnapshot, GroupType};
 use klar_query::groups::{can_join, rebalance_delay, subtitle};
 use klar_query::reported;
 use klar_widgets::theme::{ColorTheme, space};
 use klar_widgets::{
-    button, button_unless, danger_button, placeholder,
-    primary_button, small, small_wrapped, tabs,
+    button, button_unless, danger_button, placeholder, primary_button, small, small_wrapped, tabs,
 };
 
 use super::{assignment, offsets, rebalances};
 use crate::components::group_header::draw_header;
 use crate::context::ViewContext;
-use crate::context::state::{DialogKind, GroupTab};
+use crate::context::state::{DialogKind, GroupTab, NavigationTarget};
 use crate::features::groups::actions::selected_offset;
 
 /// Apache Kafka's default for `group.initial.rebalance.delay.ms`.

@@ -4,7 +4,6 @@
 use std::sync::Arc;
 
 use egui::Ui;
-use crate::context::state::navigation::NavigationTarget;
 use klar_model::GroupSnapshot;
 use klar_query::groups::can_join;
 use klar_query::history::RebalanceRecord;
@@ -14,6 +13,7 @@ use klar_widgets::{self as widgets, DataTable, TableCell, TableColumn, TableRows
 
 use super::ownership_bands;
 use crate::context::ViewContext;
+use crate::context::state::NavigationTarget;
 
 /// The largest share of the tab's height that the bands take.
 const MAX_BANDS_SHARE: f32 = 0.6;

@@ -21,7 +21,6 @@ mod schemas;
 use std::sync::Arc;
 
 use egui::Ui;
-use crate::features::lessons::state::LessonController;
 use klar_base::ids::Offset;
 use klar_lessons::{StageDetail, StageLayout};
 use klar_model::{LaneFocus, PREVIEWED_CELLS, TopicSnapshot};
@@ -31,6 +30,7 @@ use klar_widgets::theme::ColorTheme;
 use self::canvas::StageCanvas;
 use super::stage_measures;
 use super::stage_memory::MAX_STAGE_PARTITIONS;
+use super::state::LessonController;
 use crate::context::ViewContext;
 use crate::context::state::SelectedItem;
 
@@ -101,7 +101,10 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, draw_cluster: DrawClusterDi
         Some(diagram) => apply_diagram_output(view, diagram),
         None => view.focus.lanes.push(lane_request(topic)),
     }
-    view.state.features.get_mut::<LessonController>().set_form(form);
+    view.state
+        .features
+        .get_mut::<LessonController>()
+        .set_form(form);
     if let Some((partition, offset)) = clicked_record {
         view.state
             .select(SelectedItem::Record(topic.name.clone(), partition, offset));

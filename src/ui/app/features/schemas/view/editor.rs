@@ -4,7 +4,6 @@
 use std::sync::Arc;
 
 use egui::{Align, Event, Frame, Id, Label, Layout, Panel, ScrollArea, TextEdit, Ui};
-use crate::features::schemas::state::SchemaEditorState;
 use klar_model::{
     Command, MAX_SCHEMA_REFERENCES, RegistryCommand, RegistrySnapshot, SchemaSource, SchemaType,
 };
@@ -20,6 +19,7 @@ use crate::features::schemas::draft::{MAX_TYPED_SCHEMA_BYTES, ReferenceInput, Sc
 use crate::features::schemas::query::{
     CompatibilityVerdict, SchemaLine, check_new_version, numbered_lines,
 };
+use crate::features::schemas::state::SchemaEditorState;
 
 /// The share of the view's height that is reserved for the verdict, so that the text does not move while it changes.
 const VERDICT_SHARE: f32 = 0.34;
@@ -58,7 +58,13 @@ impl SchemaEditor {
         registry: &Arc<RegistrySnapshot>,
     ) {
         // The draft is taken out while it is drawn, so that the rest of the context can still be borrowed.
-        let Some(mut draft) = view.state.features.get_mut::<SchemaEditorState>().draft.take() else {
+        let Some(mut draft) = view
+            .state
+            .features
+            .get_mut::<SchemaEditorState>()
+            .draft
+            .take()
+        else {
             return;
         };
         view.state.has_inline_form = true;

@@ -13,11 +13,11 @@ mod subject;
 mod topic_tab;
 
 use egui::Ui;
-use crate::features::schemas::state::SchemaEditorState;
 use klar_query::format;
 use klar_widgets as widgets;
 
 pub use self::topic_tab::SchemaTab;
+use super::state::SchemaEditorState;
 use crate::context::ViewContext;
 use crate::context::main_view::MainView;
 use crate::context::state::ViewKey;

@@ -5,9 +5,7 @@ use klar_model::{Failure, RegistrySnapshot, RegistryStatus, one_line};
 use klar_widgets as widgets;
 use klar_widgets::theme::{self, ColorTheme, size, space};
 
-use crate::components::registry_address::{
-    copy_address, draw_confirmation_request,
-};
+use crate::components::registry_address::{copy_address, draw_confirmation_request};
 use crate::context::ViewContext;
 use crate::context::state::ClusterListRequest;
 use crate::features::schemas::actions::{can_refresh, can_switch, refresh, switch_registry};

@@ -1,8 +1,8 @@
 //! The Schema tab of a topic: the subjects that its keys and values use.
 
-use egui::{Align, Layout, Ui};
-use crate::context::main_view::TopicTabContent;
 use std::sync::Arc;
+
+use egui::{Align, Layout, Ui};
 use klar_model::TopicSnapshot;
 use klar_model::{RecordPart, one_line};
 use klar_widgets as widgets;
@@ -11,6 +11,7 @@ use klar_widgets::theme::size;
 use super::status;
 use super::subject::{self, SubjectPage};
 use crate::context::ViewContext;
+use crate::context::main_view::TopicTabContent;
 use crate::context::state::location::VersionSelection;
 use crate::features::schemas::draft::SchemaDraft;
 

@@ -4,8 +4,6 @@ mod records;
 mod tables;
 
 use egui::Ui;
-use crate::context::state::navigation::NavigationTarget;
-use crate::context::main_view::CoveringPage;
 use klar_model::{FactKind, ShareGroupSnapshot};
 use klar_query::reported;
 use klar_query::share_groups::{
@@ -17,7 +15,8 @@ use klar_widgets::{self as widgets, button, button_unless, danger_button, primar
 use crate::components::config_tab::{ConfigOwner, ConfigTab};
 use crate::components::group_header::draw_header;
 use crate::context::ViewContext;
-use crate::context::state::{DialogKind, ShareGroupTab};
+use crate::context::main_view::CoveringPage;
+use crate::context::state::{DialogKind, NavigationTarget, ShareGroupTab};
 
 /// The most topics whose offsets the menu offers to delete.
 const MAX_MENU_TOPICS: usize = 12;

@@ -1,7 +1,6 @@
 //! The Records tab of a share group: the choice of a partition, and its diagram.
 
 use egui::{ScrollArea, Sense, Ui};
-use crate::context::state::navigation::NavigationTarget;
 use klar_model::{ClusterSnapshot, ShareGroupSnapshot};
 use klar_query::format;
 use klar_query::reported::or_dash;
@@ -15,7 +14,7 @@ use klar_widgets::theme::{ColorTheme, share, space};
 
 use super::tables::draw_no_partitions;
 use crate::context::ViewContext;
-use crate::context::state::{SelectedItem, ShareGroupTab};
+use crate::context::state::{NavigationTarget, SelectedItem, ShareGroupTab};
 
 /// More partitions are chosen from a drop-down list.
 const MAX_PARTITION_CHIPS: usize = 4;

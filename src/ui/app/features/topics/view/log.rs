@@ -7,7 +7,6 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use egui::{Rect, Response, Role, Sense, Ui, WidgetInfo, pos2};
-use crate::context::state::navigation::NavigationTarget;
 use klar_base::ids::{Offset, PartitionIndex};
 use klar_model::{FactKind, TopicSnapshot};
 use klar_query::reported;
@@ -23,7 +22,7 @@ use klar_widgets::{button, placeholder, small, small_wrapped};
 
 use super::{log_legend, log_tooltip, log_transactions};
 use crate::context::ViewContext;
-use crate::context::state::{LaneMove, SelectedItem};
+use crate::context::state::{LaneMove, NavigationTarget, SelectedItem};
 
 const ZOOM_PER_SCROLL_POINT: f32 = 0.005;
 const ZOOM_PER_KEY_PRESS: f32 = 1.4;

@@ -3,8 +3,6 @@
 use std::sync::Arc;
 
 use egui::{Align, Layout, Ui};
-use crate::context::state::navigation::NavigationTarget;
-use crate::context::main_view::TopicTabContent;
 use klar_model::{ClusterSnapshot, Command, TopicSnapshot};
 use klar_query::compaction::{is_compacted, is_deleting, max_dirty_ratio, percent};
 use klar_query::format;
@@ -25,7 +23,8 @@ use crate::components::config_tab::ConfigTab;
 use crate::components::partition_table::{self, PartitionTableKind};
 use crate::components::transfer_offers::{SLICE, can_copy, can_export, can_import};
 use crate::context::ViewContext;
-use crate::context::state::{CopyDialogMode, DialogKind, SelectedItem, TopicTab};
+use crate::context::main_view::TopicTabContent;
+use crate::context::state::{CopyDialogMode, DialogKind, NavigationTarget, SelectedItem, TopicTab};
 
 /// The share of the line beside the tabs that the key legend may take.
 const LEGEND_SHARE: f32 = 0.6;
@@ -438,19 +437,5 @@ mod tests {
         );
         let shown = summary_text(&topic, 0);
         assert!(shown.starts_with("0 partitions · "), "{shown}");
-    }
-
-    #[test]
-    fn steps_stay_within_the_rows() {
-        for (selected, step, count, expected) in [
-            (None, 1, 3, 0),
-            (None, -1, 3, 2),
-            (Some(1), 1, 3, 2),
-            (Some(2), 1, 3, 2),
-            (Some(0), -1, 3, 0),
-            (Some(9), 1, 3, 2),
-        ] {
-            assert_eq!(step_index(selected, step, count), expected);
-        }
     }
 }

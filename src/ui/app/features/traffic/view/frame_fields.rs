@@ -4,7 +4,6 @@
 use std::collections::BTreeSet;
 
 use egui::{Rect, Ui, vec2};
-use crate::features::traffic::state::TrafficViewState;
 use klar_model::{FrameDetail, FrameField, RequestDetail, RequestEnding, TraceId};
 use klar_query::record_text::SyntaxStyle;
 use klar_query::requests::{FrameSide, api_text, has_children, is_folded, unfolded_fields};
@@ -15,7 +14,7 @@ use klar_widgets::theme::{size, space};
 use klar_widgets::{self as widgets, ScrollingRows};
 
 use crate::context::ViewContext;
-use crate::features::traffic::state::FieldPointer;
+use crate::features::traffic::state::{FieldPointer, TrafficViewState};
 
 #[derive(Default)]
 pub struct FrameFieldsPane {

@@ -9,11 +9,11 @@ mod sequence;
 mod sequence_paint;
 
 use egui::Ui;
-use crate::features::traffic::state::TrafficViewState;
 use klar_query::format;
 use klar_widgets as widgets;
 use klar_widgets::theme::space;
 
+use super::state::TrafficViewState;
 use crate::context::ViewContext;
 use crate::context::main_view::MainView;
 use crate::context::state::{TrafficTab, ViewKey};

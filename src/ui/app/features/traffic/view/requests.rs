@@ -5,7 +5,6 @@
 use std::sync::Arc;
 
 use egui::{Frame, Panel, Rangef, Rect, Response, ScrollArea, Ui};
-use crate::features::traffic::state::TrafficViewState;
 use klar_model::{
     RequestEnding, RequestSelection, TraceId, TracedRequest, TrafficFilter, TrafficPage,
 };
@@ -20,6 +19,7 @@ use super::frame_fields::FrameFieldsPane;
 use crate::context::ViewContext;
 use crate::context::state::DialogKind;
 use crate::features::traffic::stage_bar::{paint_stage_bar, stage_list};
+use crate::features::traffic::state::TrafficViewState;
 
 const FROM: TableColumn = TableColumn::text("from").at_least(CLIENT_COLUMN);
 const REQUEST: TableColumn = TableColumn::text("request").at_least(API_COLUMN);

@@ -6,7 +6,6 @@
 use std::collections::BTreeSet;
 
 use egui::{Role, ScrollArea, Sense, Ui, WidgetInfo, vec2};
-use crate::features::traffic::state::TrafficViewState;
 use klar_model::{RequestSelection, TraceId, TracedRequest, TrafficFilter, is_broker_name};
 use klar_query::injections::connected_clients;
 use klar_query::requests::client_name;
@@ -17,6 +16,7 @@ use klar_widgets::theme::{self, ColorTheme, radius, size, space};
 use super::sequence_paint::SequenceLifelines;
 use crate::context::ViewContext;
 use crate::features::traffic::sequence_measures;
+use crate::features::traffic::state::TrafficViewState;
 
 /// The most clients that are offered. The filter can name any other.
 const MAX_OFFERED_CLIENTS: usize = 200;
