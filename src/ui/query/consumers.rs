@@ -108,7 +108,7 @@ impl<'a> AnyConsumer<'a> {
                 };
                 plan.start_with_poll_interval(1, own.max_poll_interval_ms)
             }
-            AnyConsumer::Share(own) => share_command(ShareCommand::StartConsumers {
+            AnyConsumer::Share(own) => Command::share(ShareCommand::StartConsumers {
                 plan: own.plan.clone(),
                 members: 1,
             }),
@@ -134,10 +134,6 @@ impl<'a> AnyConsumer<'a> {
 
 pub fn share_consumer(snapshot: &ClusterSnapshot, id: u64) -> Option<&ShareConsumerSnapshot> {
     snapshot.share_consumers.iter().find(|own| own.id == id)
-}
-
-pub fn share_command(command: ShareCommand) -> Command {
-    Command::Share(Box::new(command))
 }
 
 /// The command that starts `members` consumers.

@@ -6,7 +6,6 @@ use egui::text::CCursorRange;
 use egui::{Key, ScrollArea, TextEdit, Ui, vec2};
 use klar_model::{Command, CommandId, ConfigValue, FactKind, ShareCommand, TopicSnapshot};
 use klar_query::config_value::{editable_text, no_limit_word, unit_examples, value_to_send};
-use klar_query::consumers::share_command;
 use klar_query::{format, reported};
 use klar_widgets::theme::{self, ColorTheme, size, space};
 use klar_widgets::{
@@ -279,7 +278,7 @@ fn send_alter_config(
             name: topic.to_owned(),
             configs,
         },
-        ConfigOwner::ShareGroup(group) => share_command(ShareCommand::AlterGroup {
+        ConfigOwner::ShareGroup(group) => Command::share(ShareCommand::AlterGroup {
             group: group.to_owned(),
             configs,
         }),

@@ -2,9 +2,9 @@
 
 use egui::Ui;
 use klar_model::ShareConsumerSnapshot;
-use klar_model::{ConsumedRecord, ConsumerState};
+use klar_model::{Command, ConsumedRecord, ConsumerState};
 use klar_model::{ShareBehaviour, ShareCommand};
-use klar_query::consumers::{share_command, state_label};
+use klar_query::consumers::state_label;
 use klar_query::format;
 use klar_query::share_groups::BEHAVIOURS;
 use klar_widgets as widgets;
@@ -71,5 +71,5 @@ pub fn takes_commands(own: &ShareConsumerSnapshot) -> bool {
 }
 
 pub fn set_behaviour(view: &mut ViewContext<'_>, id: u64, behaviour: ShareBehaviour) {
-    view.send(share_command(ShareCommand::SetBehaviour { id, behaviour }));
+    view.send(Command::share(ShareCommand::SetBehaviour { id, behaviour }));
 }

@@ -22,7 +22,6 @@ pub use self::records::{RecordLock, RecordPhase, ShareGroupRecord, seconds_text}
 pub use self::settings::{
     AUTO_OFFSET_RESET, DeadLetterProblem, config_values, dead_letter_problem, setting_choices,
 };
-use crate::consumers::share_command;
 use crate::empty_state::{EmptyState, EmptyStateRemedy};
 use crate::format;
 use crate::groups::state_label;
@@ -190,7 +189,7 @@ pub fn group_with_offsets(snapshot: &ClusterSnapshot, name: &str) -> Option<Arc<
 }
 
 pub fn delete_share_offsets_command(group: &str, topic: &str) -> Command {
-    share_command(ShareCommand::DeleteOffsets {
+    Command::share(ShareCommand::DeleteOffsets {
         group: group.to_owned(),
         topics: vec![topic.to_owned()],
     })

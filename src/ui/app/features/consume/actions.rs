@@ -1,7 +1,7 @@
 //! Actions on one of klar's own share consumers. `consumers` has those that pause, crash and remove it.
 
 use klar_model::{AcknowledgeType, Command, ShareBehaviour, ShareCommand, ShareConsumerSnapshot};
-use klar_query::consumers::{share_command, share_consumer};
+use klar_query::consumers::share_consumer;
 
 use super::state::ConsumePanelState;
 use crate::components::own_consumer::{set_behaviour, takes_commands};
@@ -66,7 +66,7 @@ fn acknowledge_selected(view: &mut ViewContext<'_>, how: AcknowledgeType) {
 }
 
 pub fn acknowledge_command(id: u64, how: AcknowledgeType) -> Command {
-    share_command(ShareCommand::Acknowledge { id, how })
+    Command::share(ShareCommand::Acknowledge { id, how })
 }
 
 fn toggle_hang_of_selected(view: &mut ViewContext<'_>) {

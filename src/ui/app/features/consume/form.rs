@@ -9,7 +9,7 @@ use klar_model::{
     TopicSubscription,
 };
 use klar_query::any_group::AnyGroup;
-use klar_query::consumers::{share_command, start_command};
+use klar_query::consumers::start_command;
 use klar_query::share_groups::shared_topics;
 use klar_query::time::parse_time;
 use klar_query::typed_number::{parse_number, parse_within};
@@ -241,7 +241,7 @@ impl ConsumeForm {
             ConsumerKind::Standalone => (self.standalone(now)?, 1),
             ConsumerKind::Share => {
                 let (plan, members) = (self.share_plan(snapshot)?, self.member_count()?);
-                return Ok(share_command(ShareCommand::StartConsumers {
+                return Ok(Command::share(ShareCommand::StartConsumers {
                     plan,
                     members,
                 }));

@@ -2,9 +2,9 @@
 
 use egui::{Align, Layout, Role, Ui, WidgetInfo};
 use klar_model::{
-    AcknowledgeType, HeldRecord, ShareBehaviour, ShareCommand, ShareConsumerSnapshot,
+    AcknowledgeType, Command, HeldRecord, ShareBehaviour, ShareCommand, ShareConsumerSnapshot,
 };
-use klar_query::consumers::{AnyConsumer, share_command};
+use klar_query::consumers::AnyConsumer;
 use klar_query::format;
 use klar_query::share_groups::{
     AUTO_OFFSET_RESET, BEHAVIOURS, behaviour_label, counts_text, has_lost_its_locks,
@@ -92,7 +92,7 @@ pub fn draw_start_note(ui: &mut Ui, view: &mut ViewContext<'_>, form: &mut Consu
     let link = widgets::button_unless(ui, why_not, widgets::link, "Start at the first record");
     let tooltip = format!("Sets {AUTO_OFFSET_RESET}=earliest for this group");
     if link.on_hover_text(tooltip).clicked() {
-        let sent = view.send(share_command(ShareCommand::AlterGroup {
+        let sent = view.send(Command::share(ShareCommand::AlterGroup {
             group: name.clone(),
             configs: vec![(AUTO_OFFSET_RESET.to_owned(), Some("earliest".to_owned()))],
         }));

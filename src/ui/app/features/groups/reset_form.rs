@@ -5,7 +5,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use klar_base::ids::{Offset, Time};
 use klar_diagnosis::{ResetRow, ResetTo};
 use klar_model::{ClusterSnapshot, Command, GroupSnapshot, NamedPartition, ShareCommand};
-use klar_query::consumers::share_command;
 use klar_query::groups::partitions;
 use klar_query::reported::has_offsets;
 use klar_query::share_groups::{group_with_offsets, shared_partitions};
@@ -186,7 +185,7 @@ pub fn reset_command(snapshot: &ClusterSnapshot, group: &str, rows: &[ResetRow])
     let offset = |row: &ResetRow| Some((row.topic.clone(), row.partition, row.becomes?));
     let (group, offsets) = (group.to_owned(), moved.filter_map(offset).collect());
     match snapshot.share_group(&group) {
-        Some(_) => share_command(ShareCommand::ResetOffsets { group, offsets }),
+        Some(_) => Command::share(ShareCommand::ResetOffsets { group, offsets }),
         None => Command::CommitOffsets { group, offsets },
     }
 }

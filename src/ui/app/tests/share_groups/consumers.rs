@@ -7,7 +7,7 @@ use klar_app::features::consume::state::ConsumePanelState;
 use klar_model::*;
 
 use super::fake::{self, GROUP, TOPIC};
-use super::{alter, check_screen, click, click_containing, on_tab, open, share, state};
+use super::{alter, check_screen, click, click_containing, on_tab, open, state};
 use crate::harness::type_over;
 
 fn new_share_group(state: &mut UiState) {
@@ -46,7 +46,7 @@ fn a_member_is_added_from_the_page() {
     click(&mut window, "Share group");
     click(&mut window, "Start a member");
     let (plan, members) = (fake::plan(ShareBehaviour::Accept), 1);
-    let start = share(ShareCommand::StartConsumers { plan, members });
+    let start = Command::share(ShareCommand::StartConsumers { plan, members });
     assert_eq!(fixture.commands(), [start]);
 }
 
@@ -87,8 +87,8 @@ fn a_click_on_a_member_offers_what_it_can_do() {
     click(&mut window, "Back to work, consumer 1");
     click(&mut window, "Crash consumer 1");
     click(&mut window, "Remove consumer 1");
-    let acknowledge = |how| share(ShareCommand::Acknowledge { id: 1, how });
-    let behave = |behaviour| share(ShareCommand::SetBehaviour { id: 1, behaviour });
+    let acknowledge = |how| Command::share(ShareCommand::Acknowledge { id: 1, how });
+    let behave = |behaviour| Command::share(ShareCommand::SetBehaviour { id: 1, behaviour });
     let expected = [
         acknowledge(AcknowledgeType::Accept),
         acknowledge(AcknowledgeType::Release),
@@ -113,7 +113,7 @@ fn clients_lists_share_consumers_and_a_crashed_one_can_be_restarted() {
     assert!(window.query_by_label("Accept, consumer 2").is_none());
     click(&mut window, "Restart consumer 2");
     let (plan, members) = (fake::plan(ShareBehaviour::Hang), 1);
-    let start = share(ShareCommand::StartConsumers { plan, members });
+    let start = Command::share(ShareCommand::StartConsumers { plan, members });
     assert_eq!(fixture.commands(), [start]);
     state(&mut window).open_group(GROUP);
     window.run();

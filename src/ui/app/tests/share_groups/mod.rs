@@ -71,12 +71,8 @@ fn state(window: &mut Window) -> &mut UiState {
     window.state_mut().state_mut()
 }
 
-fn share(command: ShareCommand) -> Command {
-    Command::Share(Box::new(command))
-}
-
 fn alter(name: &str, value: Option<&str>) -> Command {
-    share(ShareCommand::AlterGroup {
+    Command::share(ShareCommand::AlterGroup {
         group: fake::GROUP.into(),
         configs: vec![(name.into(), value.map(str::to_owned))],
     })

@@ -13,7 +13,7 @@ use klar_source::SnapshotSource;
 use klar_widgets::theme;
 
 use super::fake::{self, DEAD_LETTERS, FIRST, GROUP, TOPIC};
-use super::{alter, check_screen, click, click_containing, on_tab, open, open_as, share, state};
+use super::{alter, check_screen, click, click_containing, on_tab, open, open_as, state};
 use crate::fixture::Fixture;
 use crate::harness::{SIZES, type_over};
 use crate::legibility::is_fully_visible;
@@ -179,7 +179,7 @@ fn a_reset_to_the_same_start_offset_is_sent_because_it_forgets_the_states() {
         group: GROUP.to_owned(),
         offsets: vec![(TOPIC.to_owned(), FIRST, Offset(0))],
     };
-    assert_eq!(fixture.commands(), [share(reset)]);
+    assert_eq!(fixture.commands(), [Command::share(reset)]);
 }
 
 #[test]
@@ -204,11 +204,11 @@ fn offsets_are_reset_and_deleted_only_after_a_preview_or_a_question() {
     }
     let group = || GROUP.to_owned();
     let expected = [
-        share(ShareCommand::ResetOffsets {
+        Command::share(ShareCommand::ResetOffsets {
             group: group(),
             offsets: vec![(TOPIC.into(), FIRST, Offset(0))],
         }),
-        share(ShareCommand::DeleteOffsets {
+        Command::share(ShareCommand::DeleteOffsets {
             group: group(),
             topics: vec![TOPIC.into()],
         }),

@@ -11,7 +11,7 @@ use klar_query::destructive;
 use klar_source::SnapshotSource;
 
 use super::fake::{self, FIRST, GROUP, TOPIC};
-use super::{alter, check_screen, click, on_tab, open, share};
+use super::{alter, check_screen, click, on_tab, open};
 use crate::fixture::{Fixture, NOW_MS};
 use crate::harness::type_over;
 use crate::remote::fake::make_remote;
@@ -64,16 +64,16 @@ fn the_page_shows_what_is_reported_and_says_why_there_are_no_locks() {
 fn every_command_that_changes_the_group_waits_for_its_name() {
     let fixture = unlocked(DetailLevel::Sizes);
     let (snapshot, group) = (fixture.latest(), || GROUP.to_owned());
-    let delete_offsets = share(ShareCommand::DeleteOffsets {
+    let delete_offsets = Command::share(ShareCommand::DeleteOffsets {
         group: group(),
         topics: vec![TOPIC.into()],
     });
-    let reset = share(ShareCommand::ResetOffsets {
+    let reset = Command::share(ShareCommand::ResetOffsets {
         group: group(),
         offsets: vec![(TOPIC.into(), FIRST, Offset(50))],
     });
     let (plan, members) = (fake::plan(ShareBehaviour::Accept), 2);
-    let join = share(ShareCommand::StartConsumers { plan, members });
+    let join = Command::share(ShareCommand::StartConsumers { plan, members });
     let limit = "share.delivery.count.limit";
     for (command, row) in [
         (delete_offsets.clone(), ["emails-0", "42", "none"]),
@@ -90,7 +90,7 @@ fn every_command_that_changes_the_group_waits_for_its_name() {
         assert_eq!(preview.rows[0], row);
     }
     let (id, how) = (1, AcknowledgeType::Accept);
-    let accept = share(ShareCommand::Acknowledge { id, how });
+    let accept = Command::share(ShareCommand::Acknowledge { id, how });
     assert_eq!(destructive::preview(&snapshot, &accept), None);
 
     let mut window = open(&fixture, on_tab(ShareGroupTab::Partitions));
