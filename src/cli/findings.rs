@@ -4,7 +4,7 @@ use std::path::Path;
 
 use klar_base::ids::{Offset, PartitionIndex};
 use klar_diagnosis::problems::{
-    Problem, ProblemLink, ProblemSeverity, find_problems_and_past_findings,
+    DiagnosedProblem, ProblemLink, ProblemSeverity, find_problems_and_past_findings,
 };
 use klar_model::{TrafficFinding, one_line};
 use serde::Serialize;
@@ -32,7 +32,7 @@ struct LinkedRecord<'a> {
 }
 
 impl<'a> PrintedFinding<'a> {
-    fn new(problem: &'a Problem) -> PrintedFinding<'a> {
+    fn new(problem: &'a DiagnosedProblem) -> PrintedFinding<'a> {
         let (mut examples, mut records) = (Vec::new(), Vec::new());
         for link in &problem.links {
             match link {

@@ -2,7 +2,7 @@
 
 use clap::Args;
 use klar_diagnosis::flow::{FlowDirection, FlowEdge, FlowGraph, FlowTopic};
-use klar_diagnosis::problems::{Problem, ProblemSubject, find_problems};
+use klar_diagnosis::problems::{DiagnosedProblem, ProblemSubject, find_problems};
 use klar_model::amounts::{count, pluralize};
 use klar_model::{ClusterSnapshot, one_line};
 use serde_json::{Value, json};
@@ -23,8 +23,8 @@ pub struct FlowArguments {
 /// The graph, and the problems of each of its applications and topics.
 struct FlowReport {
     graph: FlowGraph,
-    application_problems: Vec<Vec<Problem>>,
-    topic_problems: Vec<Vec<Problem>>,
+    application_problems: Vec<Vec<DiagnosedProblem>>,
+    topic_problems: Vec<Vec<DiagnosedProblem>>,
 }
 
 pub fn print(snapshot: &ClusterSnapshot, arguments: &FlowArguments) -> Result<(), CtlError> {
@@ -51,10 +51,10 @@ pub fn print(snapshot: &ClusterSnapshot, arguments: &FlowArguments) -> Result<()
 }
 
 impl FlowReport {
-    fn new(graph: FlowGraph, problems: Vec<Problem>) -> FlowReport {
+    fn new(graph: FlowGraph, problems: Vec<DiagnosedProblem>) -> FlowReport {
         let mut application_problems = vec![Vec::new(); graph.applications.len()];
         let mut topic_problems = vec![Vec::new(); graph.topics.len()];
-        for mut problem in problems.into_iter().filter(Problem::is_counted) {
+        for mut problem in problems.into_iter().filter(DiagnosedProblem::is_counted) {
             if let Some(index) = application_of(&graph, &problem.subject) {
                 application_problems[index].push(problem);
             } else {
@@ -74,7 +74,7 @@ impl FlowReport {
 
     fn text(&self) -> Vec<String> {
         let graph = &self.graph;
-        let problem_line = |one: &Problem| {
+        let problem_line = |one: &DiagnosedProblem| {
             format!(
                 "  problem\t{}\t{}",
                 one_line(&one.title),
@@ -151,7 +151,7 @@ impl FlowReport {
                 && self.topic_problems[index].is_empty()
                 && graph.edges_of_topic(index).all(is_inner)
         };
-        let class = |problems: &[Problem]| {
+        let class = |problems: &[DiagnosedProblem]| {
             if problems.is_empty() {
                 ""
             } else {
@@ -213,8 +213,8 @@ impl FlowReport {
     /// Spelled out, because these names are a promise and the graph's own are not.
     fn json(&self) -> Value {
         let graph = &self.graph;
-        let problems = |problems: &[Problem]| -> Vec<Value> {
-            let fields = |one: &Problem| {
+        let problems = |problems: &[DiagnosedProblem]| -> Vec<Value> {
+            let fields = |one: &DiagnosedProblem| {
                 json!({
                     "id": one.id, "kind": one.kind, "severity": one.severity, "title": one.title, "text": one.text, "fix": one.fix,
                 })
@@ -266,7 +266,7 @@ fn topic_summary(topic: &FlowTopic) -> String {
     }
 }
 
-fn mermaid_label(name: &str, summary: &str, problems: &[Problem]) -> String {
+fn mermaid_label(name: &str, summary: &str, problems: &[DiagnosedProblem]) -> String {
     let labels = problems.iter().map(|one| one.label.as_str());
     let lines = [name, summary].into_iter().chain(labels);
     lines.map(mermaid_text).collect::<Vec<_>>().join("<br>")

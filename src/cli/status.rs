@@ -1,7 +1,7 @@
 //! `klar ctl status`: the brokers, a few counts, and the problems that the window counts. It succeeds whatever it finds.
 
 use klar_base::ids::BrokerId;
-use klar_diagnosis::problems::{Problem, ProblemSubject, find_problems};
+use klar_diagnosis::problems::{DiagnosedProblem, ProblemSubject, find_problems};
 use klar_model::amounts::pluralize;
 use klar_model::{
     BrokerSnapshot, BrokerState, ClusterSnapshot, SCHEMAS_TOPIC, TopicSnapshot, one_line,
@@ -22,7 +22,7 @@ struct PrintedBrokerStatus {
 
 pub fn print(snapshot: &ClusterSnapshot) -> Result<(), CtlError> {
     let mut problems = find_problems(snapshot, snapshot.time);
-    problems.retain(Problem::is_counted);
+    problems.retain(DiagnosedProblem::is_counted);
     let own_topics = || snapshot.topics.iter().filter(|topic| is_own(topic));
     let own_partitions = || own_topics().flat_map(|topic| &topic.partitions);
     let brokers = snapshot.brokers.iter().map(|broker| PrintedBrokerStatus {
@@ -125,7 +125,7 @@ fn title_with_subject(title: &str, subject: &ProblemSubject) -> String {
     format!("{title} ({})", missing.join(", "))
 }
 
-fn print_problems(outages: &[String], problems: &[Problem]) -> Result<(), CtlError> {
+fn print_problems(outages: &[String], problems: &[DiagnosedProblem]) -> Result<(), CtlError> {
     if !outages.is_empty() {
         print_line(&format!("\n{}", outages.join("\n")))?;
     } else if problems.is_empty() {
@@ -138,7 +138,7 @@ fn print_problems(outages: &[String], problems: &[Problem]) -> Result<(), CtlErr
     })
 }
 
-fn problem_json(problem: &Problem) -> Value {
+fn problem_json(problem: &DiagnosedProblem) -> Value {
     json!({
         "kind": problem.kind,
         "severity": problem.severity,

@@ -1,7 +1,7 @@
 //! Identifies an application or a topic in the graph of both.
 
 use klar_diagnosis::flow::{FlowDirection, FlowEdge, FlowGraph};
-use klar_diagnosis::problems::Problem;
+use klar_diagnosis::problems::DiagnosedProblem;
 use serde::{Deserialize, Serialize};
 
 /// Identifies a node across snapshots: an application by its id, a topic by its name.
@@ -28,7 +28,7 @@ impl GraphIndex {
     }
 
     /// The nodes on which a problem is shown: its application, or else its topics.
-    pub fn of_problem(graph: &FlowGraph, problem: &Problem) -> Vec<GraphIndex> {
+    pub fn of_problem(graph: &FlowGraph, problem: &DiagnosedProblem) -> Vec<GraphIndex> {
         let subject = &problem.subject;
         let mut connections = subject.connections.iter();
         let application = (subject.group.as_deref())

@@ -21,7 +21,7 @@ mod waiting;
 use klar_base::ids::Time;
 use klar_model::ClusterSnapshot;
 
-pub use problem::{Problem, ProblemLink, ProblemSeverity, ProblemSubject};
+pub use problem::{DiagnosedProblem, ProblemLink, ProblemSeverity, ProblemSubject};
 use search::ProblemSearch;
 
 /// The most problems in a list. The mildest are left out.
@@ -39,7 +39,7 @@ pub enum DiagnosisScope {
 #[derive(Debug, Clone, Default)]
 pub struct ProblemReport {
     /// The most severe first, and otherwise by id, so that they keep their places.
-    pub problems: Vec<Problem>,
+    pub problems: Vec<DiagnosedProblem>,
     /// When the list may change although the snapshot does not, in cluster time.
     pub next_check: Option<Time>,
 }
@@ -58,7 +58,7 @@ impl ProblemReport {
         topics::find(search, &diagnoses, &mut problems);
         reported::find(search, &diagnoses, &mut problems);
 
-        problems.iter_mut().for_each(Problem::escape_texts);
+        problems.iter_mut().for_each(DiagnosedProblem::escape_texts);
         problems.sort_by(|a, b| (&a.id, a.severity).cmp(&(&b.id, b.severity)));
         problems.dedup_by(|later, kept| later.id == kept.id);
         problems.sort_by_key(|problem| problem.severity);
@@ -72,13 +72,16 @@ impl ProblemReport {
 }
 
 /// Every problem that the snapshot shows at this cluster time, the most severe first.
-pub fn find_problems(snapshot: &ClusterSnapshot, now: Time) -> Vec<Problem> {
+pub fn find_problems(snapshot: &ClusterSnapshot, now: Time) -> Vec<DiagnosedProblem> {
     ProblemReport::of(snapshot, now, DiagnosisScope::External).problems
 }
 
 /// The problems, and the `missing-topic` findings that none of them covers any more. Scripts read those long after the
 /// client has exited.
-pub fn find_problems_and_past_findings(snapshot: &ClusterSnapshot, now: Time) -> Vec<Problem> {
+pub fn find_problems_and_past_findings(
+    snapshot: &ClusterSnapshot,
+    now: Time,
+) -> Vec<DiagnosedProblem> {
     let search = ProblemSearch::new(snapshot, now, DiagnosisScope::External);
     let mut problems = ProblemReport::from_search(&search).problems;
 

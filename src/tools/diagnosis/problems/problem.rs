@@ -28,7 +28,7 @@ impl ProblemSeverity {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Problem {
+pub struct DiagnosedProblem {
     /// The same in every snapshot while the problem lasts, such as `stuck-consumer/analytics/orders`.
     pub id: String,
     /// A stable name for scripts, such as `stuck-consumer`.
@@ -92,7 +92,7 @@ pub enum ProblemLink {
     FailedBroker(BrokerId),
 }
 
-impl Problem {
+impl DiagnosedProblem {
     /// Whether it is more than advice.
     pub fn is_counted(&self) -> bool {
         self.severity != ProblemSeverity::Advice

@@ -10,7 +10,7 @@ use klar_model::{
     SECOND_DIAL_TIMEOUT_MS, TrafficFilter, TrafficFinding,
 };
 
-use super::problem::{Problem, ProblemLink, ProblemSeverity, ProblemSubject};
+use super::problem::{DiagnosedProblem, ProblemLink, ProblemSeverity, ProblemSubject};
 use super::search::{ProblemSearch, client_name, client_subject};
 use super::topics::MISSING_TOPIC;
 
@@ -27,7 +27,7 @@ const ADVICE: &[&str] = &[
 pub(super) fn find(
     search: &ProblemSearch<'_>,
     diagnoses: &[ClientDiagnosis],
-    problems: &mut Vec<Problem>,
+    problems: &mut Vec<DiagnosedProblem>,
 ) {
     problems.extend(denials(search));
     for diagnosis in diagnoses {
@@ -39,7 +39,10 @@ pub(super) fn find(
     problems.extend(findings.map(|finding| from_finding(search, finding)));
 }
 
-pub(super) fn add_past_missing_topics(search: &ProblemSearch<'_>, problems: &mut Vec<Problem>) {
+pub(super) fn add_past_missing_topics(
+    search: &ProblemSearch<'_>,
+    problems: &mut Vec<DiagnosedProblem>,
+) {
     let traffic = search.snapshot.traffic.iter();
     let findings = traffic.flat_map(|traffic| traffic.findings.iter());
     for finding in findings.filter(|finding| finding.kind == MISSING_TOPIC) {
@@ -73,7 +76,7 @@ fn connections_of<'a>(
 }
 
 /// One problem for each client and principal, about the denials that the present ACLs would repeat.
-fn denials(search: &ProblemSearch<'_>) -> Vec<Problem> {
+fn denials(search: &ProblemSearch<'_>) -> Vec<DiagnosedProblem> {
     let security = &search.snapshot.security;
     let mut clients: BTreeMap<_, Vec<&AccessDenial>> = BTreeMap::new();
     for denial in security.denials.iter() {
@@ -117,7 +120,7 @@ fn denials(search: &ProblemSearch<'_>) -> Vec<Problem> {
         if connections.iter().any(|one| one.errors > 0) {
             connections.retain(|one| one.errors > 0);
         }
-        Some(Problem {
+        Some(DiagnosedProblem {
             severity: ProblemSeverity::Error,
             title: format!("{} is denied access", client_name(client_id)),
             label: format!("may not {}", denial.action),
@@ -139,8 +142,8 @@ fn denials(search: &ProblemSearch<'_>) -> Vec<Problem> {
 fn diagnosed(
     search: &ProblemSearch<'_>,
     diagnosis: &ClientDiagnosis,
-    known: &[Problem],
-) -> Option<Problem> {
+    known: &[DiagnosedProblem],
+) -> Option<DiagnosedProblem> {
     let (kind, severity, predicate) = match diagnosis.finding {
         ClientFinding::NeverArrived => (
             "unreachable-brokers",
@@ -163,7 +166,7 @@ fn diagnosed(
         &*diagnosis.host,
         &*diagnosis.listener,
     ];
-    (is_problem && search.is_current(&connections)).then(|| Problem {
+    (is_problem && search.is_current(&connections)).then(|| DiagnosedProblem {
         severity,
         title: format!("{} {predicate}", client_name(&diagnosis.client_id)),
         label: predicate.to_owned(),
@@ -187,7 +190,7 @@ fn is_local_program(connection: &ConnectionSnapshot) -> bool {
 fn is_rejected(
     diagnosis: &ClientDiagnosis,
     connections: &[&ConnectionSnapshot],
-    known: &[Problem],
+    known: &[DiagnosedProblem],
 ) -> bool {
     if connections
         .iter()
@@ -209,7 +212,7 @@ fn is_rejected(
         )
 }
 
-fn from_finding(search: &ProblemSearch<'_>, finding: &TrafficFinding) -> Problem {
+fn from_finding(search: &ProblemSearch<'_>, finding: &TrafficFinding) -> DiagnosedProblem {
     let (group, topic) = (finding.group.as_deref(), finding.topic.as_deref());
     let key = [
         &*finding.client_id,
@@ -225,7 +228,7 @@ fn from_finding(search: &ProblemSearch<'_>, finding: &TrafficFinding) -> Problem
     if let Some(initial) = label.get_mut(..1) {
         initial.make_ascii_lowercase();
     }
-    Problem {
+    DiagnosedProblem {
         severity: if ADVICE.contains(&finding.kind.as_str()) {
             ProblemSeverity::Advice
         } else {

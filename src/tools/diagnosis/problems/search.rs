@@ -9,7 +9,7 @@ use klar_model::{
 };
 
 use super::DiagnosisScope;
-use super::problem::{Problem, ProblemSeverity, ProblemSubject};
+use super::problem::{DiagnosedProblem, ProblemSeverity, ProblemSubject};
 
 /// How long a group or a client must have been in a state before it counts. Programs start in any order, and a rebalance
 /// takes several steps.
@@ -246,9 +246,9 @@ impl<'a> ProblemSearch<'a> {
     }
 
     /// A warning without texts. `key` tells it from others of its kind, and `since` is in cluster time.
-    pub fn problem(&self, kind: &str, key: &[&str], since: Time) -> Problem {
+    pub fn problem(&self, kind: &str, key: &[&str], since: Time) -> DiagnosedProblem {
         let wall_offset = self.snapshot.pace.wall_offset();
-        Problem {
+        DiagnosedProblem {
             id: format!("{kind}/{}", key.join("/")),
             kind: kind.to_owned(),
             severity: ProblemSeverity::Warning,

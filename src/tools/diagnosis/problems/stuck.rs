@@ -8,7 +8,7 @@ use klar_base::ids::{Offset, PartitionIndex, Time};
 use klar_model::amounts::{count, pluralize};
 use klar_model::{ConnectionSnapshot, GroupSnapshot, PartitionRead, RepeatedFetch};
 
-use super::problem::{Problem, ProblemLink, ProblemSeverity};
+use super::problem::{DiagnosedProblem, ProblemLink, ProblemSeverity};
 use super::search::{
     DiagnosedClient, MAX_RECONNECT_US, ProblemSearch, client_subject, duration_text,
     is_closed_by_client, subscribes_to,
@@ -28,7 +28,7 @@ const MIN_RESTART_SILENCE_US: u64 = 60_000_000;
 const MAX_LINKED_RECORDS: usize = 3;
 const FIX: &str = "Limit the retries, and then skip the record or send it to a dead-letter topic.";
 
-pub(super) fn find(search: &ProblemSearch<'_>, problems: &mut Vec<Problem>) {
+pub(super) fn find(search: &ProblemSearch<'_>, problems: &mut Vec<DiagnosedProblem>) {
     for client in &search.clients {
         find_retries(search, client, problems);
     }
@@ -43,7 +43,7 @@ pub(super) fn find(search: &ProblemSearch<'_>, problems: &mut Vec<Problem>) {
 fn find_retries(
     search: &ProblemSearch<'_>,
     client: &DiagnosedClient<'_>,
-    problems: &mut Vec<Problem>,
+    problems: &mut Vec<DiagnosedProblem>,
 ) {
     let mut records: BTreeMap<_, Vec<ConnectionRetries<'_>>> = BTreeMap::new();
     for connection in client.open_or_interrupted() {
@@ -144,7 +144,7 @@ fn retry_problem(
     client: &DiagnosedClient<'_>,
     read: &PartitionRead,
     repeated: &RepeatedFetch,
-) -> Option<Problem> {
+) -> Option<DiagnosedProblem> {
     let (topic, index, offset) = (&*read.topic, read.partition, repeated.offset);
     let partition = search.snapshot.partition(topic, index)?;
     let committed = |group: &GroupSnapshot| Some(group.offset(topic, index)?.committed);
@@ -183,7 +183,7 @@ fn retry_problem(
             pluralize(waiting, "offset")
         );
     }
-    Some(Problem {
+    Some(DiagnosedProblem {
         severity,
         title: format!("{name} is stuck"),
         label: format!("stuck at {place}"),
@@ -198,7 +198,11 @@ fn retry_problem(
 /// The partitions of one topic that several runs of a program began at the same offset, with the times of those runs.
 type RepeatedStarts = BTreeMap<(PartitionIndex, Offset), Vec<Time>>;
 
-fn find_restarts(search: &ProblemSearch<'_>, group: &GroupSnapshot, problems: &mut Vec<Problem>) {
+fn find_restarts(
+    search: &ProblemSearch<'_>,
+    group: &GroupSnapshot,
+    problems: &mut Vec<DiagnosedProblem>,
+) {
     let mut topics: BTreeMap<&str, RepeatedStarts> = BTreeMap::new();
     let mut exits = 0;
     for client in search.clients_of(group) {
@@ -246,7 +250,7 @@ fn restart_problem(
     group: &GroupSnapshot,
     topic: &str,
     starts: &RepeatedStarts,
-) -> Option<Problem> {
+) -> Option<DiagnosedProblem> {
     let (&(index, offset), times) = starts.first_key_value()?;
     let (name, place) = (&group.group, place_text(index, offset));
     let suspect = match starts.len() as u64 - 1 {
@@ -257,7 +261,7 @@ fn restart_problem(
         ),
     };
     let records = starts.keys().take(MAX_LINKED_RECORDS);
-    Some(Problem {
+    Some(DiagnosedProblem {
         // A program that never commits may be meant to read everything in each run.
         severity: if group.offsets.is_empty() { ProblemSeverity::Warning } else { ProblemSeverity::Error },
         title: format!("{name} keeps restarting at one record"),

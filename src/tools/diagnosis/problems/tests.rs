@@ -167,7 +167,7 @@ fn ids(snapshot: &ClusterSnapshot) -> Vec<String> {
 }
 
 #[track_caller]
-fn only(snapshot: &ClusterSnapshot) -> Problem {
+fn only(snapshot: &ClusterSnapshot) -> DiagnosedProblem {
     assert_eq!(ids(snapshot).len(), 1, "{:?}", ids(snapshot));
     find_problems(snapshot, NOW).remove(0)
 }

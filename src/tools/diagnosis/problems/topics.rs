@@ -9,7 +9,7 @@ use klar_model::{
 };
 
 use super::near_name::{is_misspelling, suggestion};
-use super::problem::{Problem, ProblemLink, ProblemSeverity, ProblemSubject};
+use super::problem::{DiagnosedProblem, ProblemLink, ProblemSeverity, ProblemSubject};
 use super::search::{
     DiagnosedClient, ProblemSearch, SETTLING_MS, client_subject, is_unwritten, subscriptions,
 };
@@ -24,7 +24,7 @@ const MAX_MISSING_TOPICS: usize = 64;
 pub(super) fn find(
     search: &ProblemSearch<'_>,
     diagnoses: &[ClientDiagnosis],
-    problems: &mut Vec<Problem>,
+    problems: &mut Vec<DiagnosedProblem>,
 ) {
     let mut missing = Vec::new();
     let mut subscribers: BTreeMap<&str, Vec<&GroupSnapshot>> = BTreeMap::new();
@@ -32,7 +32,7 @@ pub(super) fn find(
         for topic in subscriptions(group) {
             subscribers.entry(topic).or_default().push(group);
             if search.snapshot.topic(topic).is_none() && search.is_settled(group) {
-                missing.push(Problem {
+                missing.push(DiagnosedProblem {
                     title: format!("{} waits for a missing topic", group.group),
                     subject: search.group_subject(group, Some(topic)),
                     ..search.problem(MISSING_TOPIC, &[&group.group, topic], group.since)
@@ -72,7 +72,7 @@ fn find_failed_lookups(
     client: &DiagnosedClient<'_>,
     diagnoses: &[ClientDiagnosis],
     subscribers: &BTreeMap<&str, Vec<&GroupSnapshot>>,
-    missing: &mut Vec<Problem>,
+    missing: &mut Vec<DiagnosedProblem>,
 ) {
     let mut requesters: BTreeMap<&str, Vec<&ConnectionSnapshot>> = BTreeMap::new();
     let interrupted: Vec<_> = search.just_interrupted(client).collect();
@@ -126,7 +126,7 @@ fn find_failed_lookups(
         {
             let group = awaited_group(client, &connections);
             let name = group.unwrap_or(client.name());
-            missing.push(Problem {
+            missing.push(DiagnosedProblem {
                 title: format!("{name} waits for a missing topic"),
                 subject: ProblemSubject {
                     group: group.map(str::to_owned),
@@ -155,7 +155,10 @@ fn awaited_group<'a>(
 }
 
 /// Completes a problem that has its title and its subject.
-fn explain_missing(search: &ProblemSearch<'_>, problem: Problem) -> Option<Problem> {
+fn explain_missing(
+    search: &ProblemSearch<'_>,
+    problem: DiagnosedProblem,
+) -> Option<DiagnosedProblem> {
     let topic = problem.subject.topic.as_deref()?;
     let existing = search.snapshot.topics.iter().filter(|one| !one.internal);
     let near = suggestion(topic, existing.map(|one| one.name.as_str()));
@@ -174,7 +177,7 @@ fn explain_missing(search: &ProblemSearch<'_>, problem: Problem) -> Option<Probl
             .copied()
             .map(ProblemLink::Request),
     );
-    Some(Problem {
+    Some(DiagnosedProblem {
         severity: ProblemSeverity::Error,
         label: "waits for a missing topic".to_owned(),
         text: format!(
@@ -205,7 +208,7 @@ fn was_auto_created(search: &ProblemSearch<'_>, name: &str) -> Option<bool> {
 fn find_misspelt(
     search: &ProblemSearch<'_>,
     subscribers: &BTreeMap<&str, Vec<&GroupSnapshot>>,
-    problems: &mut Vec<Problem>,
+    problems: &mut Vec<DiagnosedProblem>,
 ) {
     let mut blamed_on_producer = BTreeSet::new();
     for client in &search.clients {
@@ -239,7 +242,7 @@ fn misspelt_by_producer<'a>(
     client: &DiagnosedClient<'_>,
     topic: &str,
     subscribers: &BTreeMap<&'a str, Vec<&GroupSnapshot>>,
-) -> Option<(Problem, &'a str)> {
+) -> Option<(DiagnosedProblem, &'a str)> {
     if subscribers.contains_key(topic) {
         return None;
     }
@@ -282,7 +285,7 @@ fn misspelt_by_producer<'a>(
         return None;
     }
     let name = client.name();
-    let problem = Problem {
+    let problem = DiagnosedProblem {
         title: format!("{name} may write to the wrong topic"),
         label: "writes to a topic that nobody reads".to_owned(),
         text: format!(
@@ -305,7 +308,7 @@ fn misspelt_by_group(
     search: &ProblemSearch<'_>,
     group: &GroupSnapshot,
     topic: &str,
-) -> Option<Problem> {
+) -> Option<DiagnosedProblem> {
     search
         .snapshot
         .topic(topic)
@@ -321,7 +324,7 @@ fn misspelt_by_group(
         return None;
     }
     let name = &group.group;
-    Some(Problem {
+    Some(DiagnosedProblem {
         title: format!("{name} may read the wrong topic"),
         label: "reads a topic that nobody writes".to_owned(),
         text: format!(

@@ -6,7 +6,7 @@ use klar_base::ids::{BrokerId, Time};
 use klar_model::amounts::pluralize;
 use klar_model::{BrokerState, ClusterSnapshot, EventKind, PartitionSnapshot, TopicSnapshot};
 
-use super::problem::{Problem, ProblemLink, ProblemSeverity, ProblemSubject};
+use super::problem::{DiagnosedProblem, ProblemLink, ProblemSeverity, ProblemSubject};
 use super::search::{ProblemSearch, SETTLING_MS};
 use crate::{AvailabilityCheck, PartitionAvailability};
 
@@ -17,7 +17,7 @@ const SESSIONS_PER_FAILOVER: i64 = 2;
 
 type AffectedPartition<'a> = (&'a TopicSnapshot, &'a PartitionSnapshot);
 
-pub(super) fn find(search: &ProblemSearch<'_>, problems: &mut Vec<Problem>) {
+pub(super) fn find(search: &ProblemSearch<'_>, problems: &mut Vec<DiagnosedProblem>) {
     // Nothing shows for how long a remote partition has been unavailable.
     if search.snapshot.remote.is_some() {
         return;
@@ -128,7 +128,7 @@ fn offline_problem(
     search: &ProblemSearch<'_>,
     causes: &OutageCauses<'_>,
     mut affected: Vec<AffectedPartition<'_>>,
-) -> Option<Problem> {
+) -> Option<DiagnosedProblem> {
     affected.retain(|one| {
         let failover_ms = if causes.has_successor(one.1) {
             causes.longest_failover_ms
@@ -162,7 +162,7 @@ fn offline_problem(
     };
     let partitions = pluralize(affected.len() as u64, "partition");
     let verb = if affected.len() == 1 { "is" } else { "are" };
-    Some(Problem {
+    Some(DiagnosedProblem {
         title: format!("{partitions} {verb} offline"),
         label: "has offline partitions".to_owned(),
         text: format!(
@@ -178,11 +178,11 @@ fn min_isr_problem(
     search: &ProblemSearch<'_>,
     causes: &OutageCauses<'_>,
     mut affected: Vec<AffectedPartition<'_>>,
-) -> Option<Problem> {
+) -> Option<DiagnosedProblem> {
     affected.retain(|one| search.has_reached(causes.since(one).plus_ms(SETTLING_MS)));
     let problem = topics_problem(search, causes, "under-min-isr", &affected)?;
     let partitions = pluralize(affected.len() as u64, "partition");
-    Some(Problem {
+    Some(DiagnosedProblem {
         title: format!("Writes to {partitions} are blocked"),
         label: "rejects writes with acks=all".to_owned(),
         text: format!(
@@ -203,7 +203,7 @@ fn topics_problem(
     causes: &OutageCauses<'_>,
     kind: &str,
     affected: &[AffectedPartition<'_>],
-) -> Option<Problem> {
+) -> Option<DiagnosedProblem> {
     let since = affected.iter().map(|one| causes.since(one)).min()?;
     let topics: BTreeSet<_> = affected
         .iter()
@@ -211,7 +211,7 @@ fn topics_problem(
         .collect();
     let topics: Vec<String> = topics.into_iter().map(|(_, name)| name.clone()).collect();
     let only_topic = topics.first().filter(|_| topics.len() == 1).cloned();
-    Some(Problem {
+    Some(DiagnosedProblem {
         severity: ProblemSeverity::Error,
         links: causes
             .failed_brokers(affected)

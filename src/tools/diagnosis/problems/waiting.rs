@@ -9,7 +9,7 @@ use klar_model::{
     PartitionSnapshot, TopicSnapshot, TransactionSnapshot,
 };
 
-use super::problem::{Problem, ProblemLink};
+use super::problem::{DiagnosedProblem, ProblemLink};
 use super::search::{
     DiagnosedClient, ProblemSearch, SETTLING_MS, client_subject, duration_text, subscribes_to,
     subscriptions,
@@ -20,7 +20,7 @@ const MAX_START_DELAY_MS: i64 = 30_000;
 /// Transactions that end sooner are ordinary.
 const MIN_TRANSACTION_AGE_MS: i64 = 10_000;
 
-pub(super) fn find(search: &ProblemSearch<'_>, problems: &mut Vec<Problem>) {
+pub(super) fn find(search: &ProblemSearch<'_>, problems: &mut Vec<DiagnosedProblem>) {
     for group in search.running_groups() {
         problems.extend(idle_members(search, group));
         let mut fresh_starts: BTreeMap<&str, Vec<Time>> = BTreeMap::new();
@@ -50,7 +50,7 @@ fn started_at_end(
     group: &GroupSnapshot,
     topic: &str,
     fresh_starts: &[Time],
-) -> Option<Problem> {
+) -> Option<DiagnosedProblem> {
     let connections = || {
         search
             .clients_of(group)
@@ -86,7 +86,7 @@ fn started_at_end(
         return None;
     }
     let name = &group.group;
-    Some(Problem {
+    Some(DiagnosedProblem {
         title: format!("{name} began at the end"),
         label: "began at the end, has received nothing".to_owned(),
         text: format!(
@@ -100,7 +100,7 @@ fn started_at_end(
     })
 }
 
-fn idle_members(search: &ProblemSearch<'_>, group: &GroupSnapshot) -> Option<Problem> {
+fn idle_members(search: &ProblemSearch<'_>, group: &GroupSnapshot) -> Option<DiagnosedProblem> {
     // A member whose topics are all missing has that problem instead.
     let is_idle = |member: &&GroupMember| {
         let mut topics = member.subscribed.iter();
@@ -142,7 +142,7 @@ fn idle_members(search: &ProblemSearch<'_>, group: &GroupSnapshot) -> Option<Pro
         ),
     };
     let (name, idle) = (&group.group, pluralize(idle, "member"));
-    Some(Problem {
+    Some(DiagnosedProblem {
         title: format!("{name} has {idle} without partitions"),
         label: format!("{idle} without partitions"),
         text,
@@ -190,7 +190,7 @@ fn blocking_transaction<'a>(
 fn find_open_transactions(
     search: &ProblemSearch<'_>,
     client: &DiagnosedClient<'_>,
-    problems: &mut Vec<Problem>,
+    problems: &mut Vec<DiagnosedProblem>,
 ) {
     let reads_committed =
         |one: &&ConnectionSnapshot| one.contact.isolation == Some(Isolation::ReadCommitted);
@@ -210,7 +210,7 @@ fn held_back(
     search: &ProblemSearch<'_>,
     client: &DiagnosedClient<'_>,
     blocking: &BlockingTransaction<'_>,
-) -> Problem {
+) -> DiagnosedProblem {
     let (topic, partition) = (blocking.topic.name.as_str(), blocking.partition);
     let groups = client
         .groups
@@ -251,7 +251,7 @@ fn held_back(
         ),
         None => "Commit or abort the transaction; no timeout will end it.".to_owned(),
     };
-    Problem {
+    DiagnosedProblem {
         title: format!("{name} waits for an open transaction"),
         label: "waits for an open transaction".to_owned(),
         text: format!(

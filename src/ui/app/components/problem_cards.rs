@@ -2,7 +2,7 @@
 
 use egui::{Color32, Label, Popup, RichText, Ui};
 use klar_base::ids::BrokerId;
-use klar_diagnosis::problems::{Problem, ProblemLink, ProblemSeverity};
+use klar_diagnosis::problems::{DiagnosedProblem, ProblemLink, ProblemSeverity};
 use klar_model::{RequestSelection, one_line};
 use klar_query::faults::{self, ClusterOperation, OperationKind};
 use klar_query::format;
@@ -50,7 +50,7 @@ pub fn draw_list(ui: &mut Ui, view: &mut ViewContext<'_>) {
         };
         widgets::paragraph(ui, text);
     }
-    draw_cards(ui, view, Problem::is_counted);
+    draw_cards(ui, view, DiagnosedProblem::is_counted);
     let advice = problems.len() - counted;
     if advice > 0 {
         let shows_advice = &mut view.state.problems.shows_advice;
@@ -66,7 +66,11 @@ pub fn draw_list(ui: &mut Ui, view: &mut ViewContext<'_>) {
 }
 
 /// Draws the cards of the wanted problems, and nothing if there is none.
-pub fn draw_cards(ui: &mut Ui, view: &mut ViewContext<'_>, is_wanted: impl Fn(&Problem) -> bool) {
+pub fn draw_cards(
+    ui: &mut Ui,
+    view: &mut ViewContext<'_>,
+    is_wanted: impl Fn(&DiagnosedProblem) -> bool,
+) {
     let problems = view.problems();
     let mut wanted = problems.iter().filter(|problem| is_wanted(problem));
     for problem in wanted.by_ref().take(MAX_CARDS) {
@@ -86,7 +90,7 @@ pub fn draw_cards(ui: &mut Ui, view: &mut ViewContext<'_>, is_wanted: impl Fn(&P
     }
 }
 
-fn draw_problem(ui: &mut Ui, view: &mut ViewContext<'_>, problem: &Problem) {
+fn draw_problem(ui: &mut Ui, view: &mut ViewContext<'_>, problem: &DiagnosedProblem) {
     let theme = ColorTheme::of(ui);
     ui.set_width(ui.available_width());
     ui.spacing_mut().item_spacing.y = space::XS;
@@ -141,7 +145,7 @@ fn draw_problem(ui: &mut Ui, view: &mut ViewContext<'_>, problem: &Problem) {
 
 /// `text` with topics named as in the Flow view, without the main namespace. If one of the problem's topics is outside
 /// that namespace, all names stay whole, because the namespace may be the mistake.
-fn with_short_topics(view: &ViewContext<'_>, problem: &Problem, text: &str) -> String {
+fn with_short_topics(view: &ViewContext<'_>, problem: &DiagnosedProblem, text: &str) -> String {
     let names = view.topic_names();
     let linked = problem.links.iter().filter_map(|link| match link {
         ProblemLink::Topic(topic) => Some(topic.as_str()),
@@ -163,7 +167,7 @@ fn with_short_topics(view: &ViewContext<'_>, problem: &Problem, text: &str) -> S
 }
 
 /// Whom the problem is about, unless its title says that.
-fn subject_line(problem: &Problem) -> Option<String> {
+fn subject_line(problem: &DiagnosedProblem) -> Option<String> {
     let subject = &problem.subject;
     let client = subject.client_id.as_ref().filter(|id| !id.is_empty());
     if subject
@@ -186,7 +190,11 @@ fn subject_line(problem: &Problem) -> Option<String> {
 }
 
 /// `None` for a link that is not offered.
-fn link_text(view: &ViewContext<'_>, problem: &Problem, link: &ProblemLink) -> Option<String> {
+fn link_text(
+    view: &ViewContext<'_>,
+    problem: &DiagnosedProblem,
+    link: &ProblemLink,
+) -> Option<String> {
     let is_alike =
         |other: &&ProblemLink| std::mem::discriminant(*other) == std::mem::discriminant(link);
     let alike: Vec<&ProblemLink> = problem.links.iter().filter(is_alike).collect();

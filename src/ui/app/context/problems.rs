@@ -4,13 +4,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use egui::{Id, Popup};
-use klar_diagnosis::problems::{DiagnosisScope, Problem};
+use klar_diagnosis::problems::{DiagnosedProblem, DiagnosisScope};
 
 use super::ViewContext;
 
 impl ViewContext<'_> {
     /// The problems to show, including advice.
-    pub fn problems(&self) -> Arc<[Problem]> {
+    pub fn problems(&self) -> Arc<[DiagnosedProblem]> {
         self.state.listed_problems()
     }
 

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, Weak};
 
 use klar_base::ids::Time;
-use klar_diagnosis::problems::{DiagnosisScope, Problem, ProblemReport};
+use klar_diagnosis::problems::{DiagnosedProblem, DiagnosisScope, ProblemReport};
 use klar_model::ClusterSnapshot;
 
 use super::UiState;
@@ -23,7 +23,7 @@ pub struct ProblemListState {
     report: ProblemReport,
     /// An id is forgotten when its problem ends, so that the problem is shown if it comes back.
     dismissed: BTreeSet<String>,
-    listed: Arc<[Problem]>,
+    listed: Arc<[DiagnosedProblem]>,
 }
 
 impl ProblemListState {
@@ -93,7 +93,7 @@ impl UiState {
     }
 
     /// The problems that have not been dismissed; none while problems are not shown.
-    pub fn listed_problems(&self) -> Arc<[Problem]> {
+    pub fn listed_problems(&self) -> Arc<[DiagnosedProblem]> {
         if self.shows_problems() {
             Arc::clone(&self.problems.listed)
         } else {

@@ -8,7 +8,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use klar_diagnosis::flow::FlowGraph;
-use klar_diagnosis::problems::Problem;
+use klar_diagnosis::problems::DiagnosedProblem;
 use klar_query::flow_nodes::{FlowNodeId, GraphIndex};
 
 use super::layout::{GridCell, GridLayout};
@@ -52,7 +52,7 @@ pub struct DiagramLink {
 #[derive(Debug, Clone)]
 pub struct FlowDiagram {
     pub graph: Arc<FlowGraph>,
-    pub problems: Arc<[Problem]>,
+    pub problems: Arc<[DiagnosedProblem]>,
     pub scope: DiagramScope,
     /// By id.
     pub nodes: Vec<DiagramNode>,
@@ -69,7 +69,7 @@ impl FlowDiagram {
     /// If not everything fits, the nodes with problems and the `preferred` ones are shown first.
     pub fn new(
         graph: Arc<FlowGraph>,
-        problems: Arc<[Problem]>,
+        problems: Arc<[DiagnosedProblem]>,
         scope: DiagramScope,
         preferred: &[GraphIndex],
         previous: Option<&FlowDiagram>,

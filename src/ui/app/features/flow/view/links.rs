@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use egui::{Align2, Color32, Rangef, Rect, Shape, Stroke, Ui, vec2};
 use klar_diagnosis::flow::{FlowDirection, FlowEdge};
-use klar_diagnosis::problems::Problem;
+use klar_diagnosis::problems::DiagnosedProblem;
 use klar_query::flow_edges::edge_text;
 use klar_query::groups::approx_seconds;
 use klar_query::history::LagTrend;
@@ -97,7 +97,7 @@ impl LinkPainter<'_, '_> {
     }
 
     /// The application's worst problem with this topic.
-    fn problem(&self, link: &DiagramLink) -> Option<&Problem> {
+    fn problem(&self, link: &DiagramLink) -> Option<&DiagnosedProblem> {
         let application = match self.edge(link).direction {
             FlowDirection::Read => link.to,
             FlowDirection::Write => link.from,
