@@ -397,6 +397,30 @@ fn the_modules_of_the_large_crates_have_no_import_cycles() {
     fail_on(broken, "import cycles:");
 }
 
+#[test]
+fn the_clients_and_jobs_of_a_cluster_have_no_import_cycles() {
+    let sources = sources();
+    for folder in ["clients", "jobs"] {
+        let mut graph = ImportGraph::new();
+        for source in sources.iter().filter(|source| source.folder == "cluster") {
+            let module = module_path(&source.path);
+            if module.len() < 2 || module[0] != folder {
+                continue;
+            }
+
+            // The folder is read as if it were the crate.
+            let code = source.code.replace("crate::", "outer::");
+            let code = code.replace(&format!("outer::{folder}::"), "crate::");
+            let imports = graph.entry(module[1].to_owned()).or_default();
+            imports.extend(imported_names(&module[1..], &code));
+            imports.remove(module[1]);
+        }
+
+        assert!(graph.values().any(|names| !names.is_empty()), "{folder}");
+        assert_eq!(cycles(graph), ImportGraph::new(), "cycles in {folder}");
+    }
+}
+
 /// `Time::iso` is released, so its signature cannot refuse cluster time.
 #[test]
 fn cluster_time_is_not_formatted_as_a_date() {
