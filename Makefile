@@ -53,9 +53,12 @@ cargo:
 build-packages: cargo
 	@command -v cc >/dev/null || .ci/packages $(BUILD_PACKAGES)
 
+# The program runs from a copy, because the tests put their own klar into target/debug.
 run: build-packages
 	@$(if $(HAS_DISPLAY),.ci/packages $(WINDOW_PACKAGES),true)
-	cargo run --profile quick --locked -- $(ARGS)
+	cargo build --locked --config .cargo/run.toml --target-dir "$(TARGET_DIR)"
+	@cd "$(TARGET_DIR)" && mkdir -p quick && rm -f quick/klar && cp debug/klar quick/
+	"$(TARGET_DIR)/quick/klar" $(ARGS)
 
 test: build-packages
 	@cargo fmt --version >/dev/null 2>&1 && cargo clippy --version >/dev/null 2>&1 || rustup component add rustfmt clippy \
