@@ -2,20 +2,20 @@
 //!
 //! All inputs are recorded events with their times, or settings that a broker reported, so a snapshot is enough. A step
 //! that was not recorded is left out, never guessed.
+//!
+//! This is the released view of the [`FailoverMilestone`]s. It shows the first partition that reaches each, while a
+//! fault's report waits for the last.
 
 mod outage_span;
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
 
 use klar_base::ids::{BrokerId, PartitionIndex, Time};
 use klar_model::{ClusterEvent, ClusterSnapshot, EventKind};
 use serde::Serialize;
 
-// These earlier names stay for programs that were written against a release.
 use self::outage_span::{OutageSpan, failover_trigger};
-
-const SESSION_TIMEOUT_KEY: &str = "broker.session.timeout.ms";
+use crate::faults::{FailoverMilestone, FailureDetection, SESSION_TIMEOUT_KEY};
 
 /// What triggered a failover.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
@@ -251,10 +251,23 @@ impl FailoverStepBuilder<'_> {
         steps
     }
 
+    /// The events that report a milestone of this failover, oldest first.
+    fn events_of(&self, milestone: FailoverMilestone) -> impl Iterator<Item = &ClusterEvent> {
+        let is_per_partition = matches!(
+            milestone,
+            FailoverMilestone::NewLeader | FailoverMilestone::WritesResume
+        );
+        let partition = self.partition.filter(|_| is_per_partition);
+
+        let events = self.span.events.iter().map(AsRef::as_ref);
+        events.filter(move |event| {
+            FailoverMilestone::reported_by(event) == Some((milestone, self.broker))
+                && partition.is_none_or(|partition| is_about_partition(&event.kind, partition))
+        })
+    }
+
     fn is_fenced(&self) -> bool {
-        let subject = self.broker;
-        let fenced = |kind: &EventKind| matches!(kind, EventKind::BrokerFenced { subject: of, .. } if *of == subject);
-        self.span.find(fenced).is_some()
+        self.events_of(FailoverMilestone::Fenced).next().is_some()
     }
 
     fn began(&self) -> FailoverStep {
@@ -271,10 +284,7 @@ impl FailoverStepBuilder<'_> {
 
     /// Returns a step only if the failed broker was the controller.
     fn controller_elected(&self) -> Option<FailoverStep> {
-        let before = self.broker;
-        let event = self.span.find(|kind| {
-            matches!(kind, EventKind::ControllerChanged { from, .. } if *from == Some(before))
-        })?;
+        let event = self.events_of(FailoverMilestone::NewController).next()?;
         let reset = matches!(
             self.span.cause,
             FailoverCause::Killed | FailoverCause::Crashed
@@ -294,23 +304,15 @@ impl FailoverStepBuilder<'_> {
     }
 
     /// The event in which the controller declared the broker dead.
-    fn declared_dead(&self) -> Option<(&ClusterEvent, Option<Time>, u64)> {
-        let mut events = self.span.events.iter();
-        events.find_map(|event| match event.kind {
-            EventKind::BrokerUnheard {
-                subject,
-                lost,
-                waited_ms,
-                ..
-            } if subject == self.broker => Some((event.as_ref(), lost, waited_ms)),
-            _ => None,
-        })
+    fn declared_dead(&self) -> Option<(&ClusterEvent, FailureDetection)> {
+        let event = self.events_of(FailoverMilestone::DeclaredDead).next()?;
+        Some((event, FailureDetection::from_event(event)?))
     }
 
     fn detected(&self) -> FailoverStep {
-        if let Some((event, lost, waited_ms)) = self.declared_dead() {
-            let by = event.broker.map(|id| format!("controller {id}"));
-            let by = by.unwrap_or_else(|| "the controller".to_owned());
+        if let Some((event, detection)) = self.declared_dead() {
+            let (lost, waited_ms) = (detection.lost, detection.waited_ms);
+            let by = detection.controller_name();
             let what = match lost {
                 Some(_) => format!("{by} lost its connection"),
                 None => format!("{by} had no heartbeat for {waited_ms} ms"),
@@ -323,6 +325,7 @@ impl FailoverStepBuilder<'_> {
             };
             return step;
         }
+
         let back = self.span.find(|kind| {
             matches!(kind, EventKind::BrokerRegistered { subject, .. } if *subject == self.broker)
         });
@@ -334,10 +337,7 @@ impl FailoverStepBuilder<'_> {
     }
 
     fn fenced(&self) -> FailoverStep {
-        let event = self.span.find(|kind| {
-            matches!(kind, EventKind::BrokerFenced { subject, .. } if *subject == self.broker)
-        });
-        let Some(event) = event else {
+        let Some(event) = self.events_of(FailoverMilestone::Fenced).next() else {
             return step(FailoverStage::Fenced, None, "not yet".to_owned());
         };
         let what = match self.span.cause {
@@ -345,23 +345,17 @@ impl FailoverStepBuilder<'_> {
             _ => "it leads nothing and is in no ISR",
         };
         let mut step = step(FailoverStage::Fenced, Some(event), what.to_owned());
-        if let Some((unheard, Some(_), _)) = self.declared_dead() {
+        if let Some((unheard, detection)) = self.declared_dead()
+            && detection.lost.is_some()
+        {
             step.governs = self.setting(unheard, SESSION_TIMEOUT_KEY, "a third of");
         }
         step
     }
 
     fn elected(&self) -> FailoverStep {
-        let all = self.span.events.iter().filter(|event| match &event.kind {
-            EventKind::LeaderElected { from, to, .. } => {
-                let counts = self
-                    .partition
-                    .is_none_or(|place| is_about_partition(&event.kind, place));
-                *from == Some(self.broker) && to.is_some() && counts
-            }
-            _ => false,
-        });
-        let (internal, users): (Vec<&Arc<ClusterEvent>>, Vec<&Arc<ClusterEvent>>) =
+        let all = self.events_of(FailoverMilestone::NewLeader);
+        let (internal, users): (Vec<&ClusterEvent>, Vec<&ClusterEvent>) =
             all.partition(|event| self.is_internal(&event.kind));
         let Some(first) = users.first().or(internal.first()) else {
             let what = match (self.is_fenced(), self.leaderless()) {
@@ -371,6 +365,7 @@ impl FailoverStepBuilder<'_> {
             };
             return step(FailoverStage::Elected, None, what);
         };
+
         let mut what = describe_election(&first.kind);
         match (users.len(), internal.len()) {
             (0 | 1, 0) | (0, 1) => {}
@@ -409,22 +404,14 @@ impl FailoverStepBuilder<'_> {
     }
 
     fn acked(&self) -> FailoverStep {
-        let event = self.span.find(|kind| match kind {
-            EventKind::FirstProduceAcked { after, .. } => {
-                *after == Some(self.broker)
-                    && self
-                        .partition
-                        .is_none_or(|place| is_about_partition(kind, place))
-            }
-            _ => false,
-        });
-        let Some(event) = event else {
+        let Some(event) = self.events_of(FailoverMilestone::WritesResume).next() else {
             return step(
                 FailoverStage::Acked,
                 None,
                 "no write was acknowledged yet".to_owned(),
             );
         };
+
         let at = match event.kind.topic() {
             Some((topic, Some(index))) => format!("{topic}-{index}"),
             _ => String::new(),

@@ -6,6 +6,7 @@ use klar_base::ids::BrokerId;
 use klar_model::{ClusterEvent, ClusterSnapshot, EventKind};
 
 use super::FailoverCause;
+use crate::faults::FailoverMilestone;
 
 /// The events from a broker's failure until it was back in use, or until now.
 pub(super) struct OutageSpan<'a> {
@@ -43,16 +44,18 @@ impl<'a> OutageSpan<'a> {
                 }
                 continue;
             }
-            match &event.kind {
-                EventKind::BrokerFenced { subject, .. } if *subject == broker => {
+
+            let kind = &event.kind;
+            match FailoverMilestone::reported_by(event) {
+                Some((FailoverMilestone::Fenced, subject)) if subject == broker => {
                     if let Some(one) = &mut open {
                         one.fenced = true;
                     }
                 }
-                EventKind::BrokerUnfenced { subject, .. } if *subject == broker => {
+                Some((FailoverMilestone::Back, subject)) if subject == broker => {
                     last = open.take().map(|one| (one, at)).or(last);
                 }
-                kind if may_repair(kind, event.broker, broker) => {
+                _ if may_repair(kind, event.broker, broker) => {
                     open = open.filter(|one| one.fenced || !is_repaired_by(one.cause, kind));
                 }
                 _ => {}

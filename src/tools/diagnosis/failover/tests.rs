@@ -1,3 +1,5 @@
+use std::sync::Arc;
+
 use klar_base::ids::{BrokerEpoch, LeaderEpoch};
 use klar_model::{BrokerSnapshot, RegistrationSnapshot, TopicSnapshot};
 

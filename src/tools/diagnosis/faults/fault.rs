@@ -9,6 +9,7 @@ use klar_model::{ClusterEvent, ClusterSnapshot, Durability, EventKind, NamedPart
 
 use super::clients::ClientImpact;
 use super::losses::{DivergentTail, LostRange, ProducerAcks};
+use super::milestone::{FailoverMilestone, FailureDetection};
 use super::queries::{
     has_single_replica, is_external_producer, is_internal, led_by, min_insync_replicas,
 };
@@ -89,18 +90,6 @@ pub struct TrackedFault {
     superseded: bool,
     /// Time of the newest event that belongs to it.
     last_event_time: Time,
-}
-
-/// How and when the controller declared a broker dead.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct FailureDetection {
-    pub time: Time,
-    /// When its connection broke, if it did.
-    pub lost: Option<Time>,
-    /// broker.session.timeout.ms.
-    pub timeout_ms: i64,
-    /// The controller.
-    pub by: Option<BrokerId>,
 }
 
 /// A partition that lost its leader.
@@ -254,24 +243,9 @@ impl TrackedFault {
     pub(super) fn apply_event(&mut self, event: &ClusterEvent, snapshot: &ClusterSnapshot) -> bool {
         let own = event.broker.is_some_and(|broker| self.is_active_on(broker));
         let taken = match &event.kind {
-            EventKind::BrokerUnheard { subject, .. }
-            | EventKind::BrokerFenced { subject, .. }
-            | EventKind::BrokerUnfenced { subject, .. } => {
-                self.is_active_on(*subject) && self.on_registration_change(event)
-            }
             EventKind::BrokerResumed { .. } if own && self.kind == FaultKind::Paused => {
                 // A fenced broker is back only once the controller unfences it.
                 self.back = self.fenced.is_none().then_some(event.time);
-                true
-            }
-            EventKind::BrokerStopped { .. } if own && self.kind == FaultKind::Stopped => {
-                self.ended = Some(event.time);
-                true
-            }
-            EventKind::ControllerChanged {
-                from: Some(from), ..
-            } if self.is_active_on(*from) && self.controller.is_none() => {
-                self.controller = event.broker.map(|by| (event.time, by));
                 true
             }
             EventKind::MorePartitionsChanged { count, .. }
@@ -291,7 +265,7 @@ impl TrackedFault {
             EventKind::PlugPulled { .. } | EventKind::RecordsLost { .. } => {
                 self.on_power_loss(&event.kind, snapshot)
             }
-            _ => false,
+            _ => self.on_broker_milestone(event),
         };
         if taken {
             self.last_event_time = self.last_event_time.max(event.time);
@@ -299,27 +273,32 @@ impl TrackedFault {
         taken
     }
 
-    /// Handles an affected broker being declared dead, fenced or unfenced.
-    fn on_registration_change(&mut self, event: &ClusterEvent) -> bool {
-        match event.kind {
-            EventKind::BrokerUnheard {
-                lost, timeout_ms, ..
-            } => {
-                self.declared_dead.get_or_insert(FailureDetection {
-                    time: event.time,
-                    lost,
-                    timeout_ms,
-                    by: event.broker,
-                });
+    /// Records a milestone of an affected broker. Elections and writes are recorded per partition instead.
+    fn on_broker_milestone(&mut self, event: &ClusterEvent) -> bool {
+        let reported = FailoverMilestone::reported_by(event);
+        let Some((milestone, _)) = reported.filter(|(_, broker)| self.is_active_on(*broker)) else {
+            return false;
+        };
+
+        match milestone {
+            FailoverMilestone::NewController if self.controller.is_none() => {
+                self.controller = event.broker.map(|by| (event.time, by));
             }
-            EventKind::BrokerFenced { .. } => {
+            FailoverMilestone::DeclaredDead => {
+                self.declared_dead = self.declared_dead.or(FailureDetection::from_event(event));
+            }
+            FailoverMilestone::Fenced => {
                 // The first snapshot may show the broker as fenced before its events are processed.
                 let earlier = self.fenced.filter(|time| *time > self.began);
                 self.fenced = earlier.or(Some(event.time));
             }
+            FailoverMilestone::Stopped if self.kind == FaultKind::Stopped => {
+                self.ended = Some(event.time);
+            }
             // After a power loss, the fault ends only when all brokers are back.
-            _ if self.brokers.len() > 1 => {}
-            _ => self.back = Some(event.time),
+            FailoverMilestone::Back if self.brokers.len() > 1 => {}
+            FailoverMilestone::Back => self.back = Some(event.time),
+            _ => return false,
         }
         true
     }

@@ -8,6 +8,7 @@ mod clients;
 mod fault;
 mod leaderless;
 mod losses;
+mod milestone;
 mod phrases;
 mod progress;
 mod queries;
@@ -23,10 +24,11 @@ use klar_model::{ClusterEvent, ClusterSnapshot, EventKind};
 
 pub use fault::{FaultKind, TrackedFault};
 pub use losses::LostRange;
+pub use milestone::FailoverMilestone;
+pub(crate) use milestone::FailureDetection;
 pub use phrases::{format_elapsed, list};
-pub use progress::{
-    FailoverProgress, KILL_STEP_LABELS, ProgressState, ProgressStep, WRITES_RESUME,
-};
+pub use progress::{FailoverProgress, KILL_STEP_LABELS, ProgressState, ProgressStep};
+pub(crate) use report::SESSION_TIMEOUT_KEY;
 pub use report::{FaultReport, SETTINGS};
 pub use timeline::{AvailabilityPeriod, FaultStep, LeaderAvailability};
 

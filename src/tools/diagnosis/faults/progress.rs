@@ -6,6 +6,9 @@ use klar_base::ids::{BrokerId, PartitionIndex, Time};
 use klar_model::{BrokerSessionSnapshot, ClusterSnapshot};
 
 use super::fault::{FaultKind, TrackedFault};
+use super::milestone::FailoverMilestone::{
+    self, Back, Began, ConnectionLost, DeclaredDead, Fenced, NewLeader, WritesResume,
+};
 use super::phrases::{brokers, brokers_capitalized, format_elapsed};
 use crate::PartitionAvailability;
 
@@ -22,6 +25,7 @@ pub struct FailoverProgress {
 #[derive(Debug, Clone, Copy, PartialEq)]
 #[non_exhaustive]
 pub struct ProgressStep {
+    pub milestone: FailoverMilestone,
     pub label: &'static str,
     pub state: ProgressState,
 }
@@ -54,8 +58,7 @@ pub const KILL_STEP_LABELS: [&str; 5] = [
 const CONNECTION_LOST: &str = "Connection lost";
 const DECLARED_DEAD: &str = "Declared dead";
 const NEW_LEADER: &str = "New leader";
-/// The label of a failover's last step.
-pub const WRITES_RESUME: &str = "Writes resume";
+const WRITES_RESUME: &str = "Writes resume";
 
 #[doc(hidden)]
 impl TrackedFault {
@@ -63,18 +66,23 @@ impl TrackedFault {
     pub fn progress(&self, snapshot: &ClusterSnapshot, now: Time) -> FailoverProgress {
         let session = self.session(snapshot);
         let mut is_next = true;
-        let steps = self.step_times(session).into_iter().map(|(label, time)| {
-            let state = match time {
+        let steps = self.expected_steps().into_iter().map(|(milestone, label)| {
+            let state = match self.progress_time(milestone, session) {
                 Some(time) => ProgressState::Done {
                     after_us: time.since_us(self.began),
                 },
-                None if self.is_skipped(label) => ProgressState::Skipped,
-                None if std::mem::take(&mut is_next) => self.next_state(label, session, now),
+                None if self.is_skipped(milestone) => ProgressState::Skipped,
+                None if std::mem::take(&mut is_next) => self.next_state(milestone, session, now),
                 None => ProgressState::Pending,
             };
-            ProgressStep { label, state }
+            ProgressStep {
+                milestone,
+                label,
+                state,
+            }
         });
         let steps = steps.collect();
+
         let sentence = self.waiting_sentence(snapshot, session, now);
         FailoverProgress {
             sentence: sentence.unwrap_or_else(|| self.report().headline),
@@ -114,11 +122,8 @@ impl TrackedFault {
         sessions.find(|session| self.brokers.contains(&session.broker))
     }
 
-    /// The steps that this kind of fault has, each with its time if it has happened.
-    fn step_times(
-        &self,
-        session: Option<BrokerSessionSnapshot>,
-    ) -> Vec<(&'static str, Option<Time>)> {
+    /// The steps that this kind of fault has, each with its label.
+    fn expected_steps(&self) -> Vec<(FailoverMilestone, &'static str)> {
         let first = match self.kind {
             FaultKind::Killed => KILL_STEP_LABELS[0],
             FaultKind::Crashed { .. } => "Crashed",
@@ -129,33 +134,41 @@ impl TrackedFault {
             FaultKind::Silent => "No heartbeat",
             FaultKind::Plug { .. } => "Power cut",
         };
-        let mut steps = vec![(first, Some(self.began))];
         if self.single_broker || self.is_power_loss() {
-            steps.push(("Running again", self.back));
-            return steps;
+            return vec![(Began, first), (Back, "Running again")];
         }
+
+        let mut steps = vec![(Began, first)];
         if matches!(self.kind, FaultKind::Killed | FaultKind::Crashed { .. }) {
-            let reported = self.declared_dead.and_then(|detection| detection.lost);
-            let lost = reported.or(session.and_then(|session| session.disconnected_at));
-            steps.push((CONNECTION_LOST, lost));
+            steps.push((ConnectionLost, CONNECTION_LOST));
         }
         if self.kind != FaultKind::Stopped {
-            let declared = self.declared_dead.map(|detection| detection.time);
-            steps.push((DECLARED_DEAD, declared.or(self.fenced)));
+            steps.push((DeclaredDead, DECLARED_DEAD));
         }
-        steps.push((NEW_LEADER, self.last_election_time(self.user_outages())));
-        let resumed = self.write_resumed_time();
-        steps.push((WRITES_RESUME, resumed.map(|(time, _)| time)));
+        steps.extend([(NewLeader, NEW_LEADER), (WritesResume, WRITES_RESUME)]);
         steps
     }
 
+    /// When a step happened. Two steps can be known without an event of their own.
+    fn progress_time(
+        &self,
+        milestone: FailoverMilestone,
+        session: Option<BrokerSessionSnapshot>,
+    ) -> Option<Time> {
+        self.time_of(milestone).or_else(|| match milestone {
+            ConnectionLost => session?.disconnected_at,
+            DeclaredDead => self.time_of(Fenced),
+            _ => None,
+        })
+    }
+
     /// Whether a step that has not happened never will.
-    fn is_skipped(&self, label: &str) -> bool {
+    fn is_skipped(&self, milestone: FailoverMilestone) -> bool {
         let is_detected = self.declared_dead.is_some() || !self.is_undetected();
         let has_no_outage = self.user_outages().next().is_none();
-        match label {
-            CONNECTION_LOST | DECLARED_DEAD => is_detected || !self.is_open(),
-            NEW_LEADER | WRITES_RESUME => {
+        match milestone {
+            ConnectionLost | DeclaredDead => is_detected || !self.is_open(),
+            NewLeader | WritesResume => {
                 has_no_outage && (!self.is_open() || is_detected && self.led.is_empty())
             }
             _ => false,
@@ -165,7 +178,7 @@ impl TrackedFault {
     /// The state of the step that comes next.
     fn next_state(
         &self,
-        label: &str,
+        milestone: FailoverMilestone,
         session: Option<BrokerSessionSnapshot>,
         now: Time,
     ) -> ProgressState {
@@ -179,14 +192,14 @@ impl TrackedFault {
                     | PartitionAvailability::UnwritableDisk(_)
             )
         };
-        match (label, session) {
-            (CONNECTION_LOST | DECLARED_DEAD | NEW_LEADER, _)
+        match (milestone, session) {
+            (ConnectionLost | DeclaredDead | NewLeader, _)
                 if self.lacks_quorum() || is_leaderless =>
             {
                 ProgressState::Blocked
             }
-            (WRITES_RESUME, _) if availability.any(is_lasting) => ProgressState::Blocked,
-            (DECLARED_DEAD, Some(session)) => {
+            (WritesResume, _) if availability.any(is_lasting) => ProgressState::Blocked,
+            (DeclaredDead, Some(session)) => {
                 let since = session.disconnected_at.unwrap_or(self.began);
                 let total_us = session.expires_at.since_us(since).max(1);
                 let left_us = session.expires_at.since_us(now).min(total_us);

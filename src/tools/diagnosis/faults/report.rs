@@ -7,13 +7,14 @@ use klar_base::ids::{BrokerId, Time};
 use klar_model::amounts::pluralize;
 use klar_model::{Durability, NamedPartition, one_line};
 
-use super::fault::{FailureDetection, FaultKind, PartitionOutage, TrackedFault, UnderMinIsr};
+use super::fault::{FaultKind, PartitionOutage, TrackedFault, UnderMinIsr};
 use super::losses::{LostRange, ProducerAcks};
+use super::milestone::{FailoverMilestone, FailureDetection};
 use super::phrases::{brokers, brokers_capitalized, format_elapsed, list};
 use super::timeline::{AvailabilityPeriod, FaultStep};
 use crate::PartitionAvailability;
 
-const SESSION_TIMEOUT_KEY: &str = "broker.session.timeout.ms";
+pub(crate) const SESSION_TIMEOUT_KEY: &str = "broker.session.timeout.ms";
 pub(super) const UNCLEAN_ELECTION_KEY: &str = "unclean.leader.election.enable";
 const MIN_ISR_KEY: &str = "min.insync.replicas";
 /// The settings that fault reports mention.
@@ -199,7 +200,7 @@ impl TrackedFault {
         if !self.leaderless().is_empty() {
             return self.no_successor();
         }
-        match self.last_election_time(self.user_outages()) {
+        match self.time_of(FailoverMilestone::NewLeader) {
             Some(time) => self.takeover(&self.elapsed_text(time)),
             None => self.no_takeover(),
         }
@@ -489,11 +490,8 @@ impl TrackedFault {
                 "{SESSION_TIMEOUT_KEY} (here {ms}, Kafka\u{2019}s default {KAFKA_DEFAULT_SESSION_MS})"
             ),
         };
-        let by = match missed.by {
-            Some(id) => format!("controller {id}"),
-            None => "the controller".to_owned(),
-        };
-        let led = self.last_election_time(self.user_outages()).or(self.fenced);
+        let by = missed.controller_name();
+        let led = self.time_of(FailoverMilestone::NewLeader).or(self.fenced);
         let duration = self.elapsed_text(led.unwrap_or(missed.time));
         match missed.lost {
             Some(lost) => format!(

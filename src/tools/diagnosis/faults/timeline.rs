@@ -6,11 +6,13 @@ use klar_base::ids::Time;
 use klar_model::NamedPartition;
 
 use super::fault::{FaultKind, TrackedFault};
+use super::milestone::FailoverMilestone::{
+    self, Back, Began, ConnectionLost, DeclaredDead, Fenced, NewController, NewLeader, Stopped,
+    WritesResume,
+};
 
 /// Steps closer together than this are merged, in microseconds.
 const MERGE_WINDOW_US: u64 = 20_000;
-/// The label of the step that ends the outage, which is never merged into an earlier step.
-const FIRST_ACK_LABEL: &str = "writes resume";
 
 /// One point on a fault's timeline.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -51,36 +53,32 @@ impl TrackedFault {
             FaultKind::Plug { .. } => "power cut",
         };
         let stops = self.kind == FaultKind::Stopped;
-        let missed = self
-            .declared_dead
-            .filter(|_| self.kind != FaultKind::Silent);
-        let missed = missed.map(|missed| match missed.lost {
-            Some(lost) => (lost, "connection lost"),
-            None => (missed.time, "declared dead"),
-        });
-        let fenced = self.fenced.filter(|time| !stops && *time > self.began);
-        let elected = if stops { "handed over" } else { "elected" };
-        let led = self.last_election_time(self.user_outages());
-        let counts_back = self.single_broker || self.returned_undetected() || self.is_power_loss();
-        let all = [
-            Some((self.began, began)),
-            self.controller.map(|(time, _)| (time, "new controller")),
-            missed,
-            fenced.map(|time| (time, "fenced")),
-            led.map(|time| (time, elected)),
-            self.ended.map(|time| (time, "stopped")),
-            self.write_resumed_time()
-                .map(|(time, _)| (time, FIRST_ACK_LABEL)),
-            self.back.filter(|_| counts_back).map(|time| (time, "back")),
+        let labels = [
+            (Began, began),
+            (NewController, "new controller"),
+            (ConnectionLost, "connection lost"),
+            (DeclaredDead, "declared dead"),
+            (Fenced, "fenced"),
+            (NewLeader, if stops { "handed over" } else { "elected" }),
+            (Stopped, "stopped"),
+            (WritesResume, "writes resume"),
+            (Back, "back"),
         ];
-        let mut all: Vec<(Time, &str)> = all.into_iter().flatten().collect();
-        all.sort_by_key(|(time, _)| *time);
+
+        let mut reached: Vec<_> = labels
+            .into_iter()
+            .filter(|(milestone, _)| self.is_on_timeline(*milestone))
+            .filter_map(|(milestone, word)| Some((self.time_of(milestone)?, milestone, word)))
+            .collect();
+        reached.sort_by_key(|(time, ..)| *time);
+
         let mut steps: Vec<FaultStep> = Vec::new();
-        for (time, word) in all {
+        for (time, milestone, word) in reached {
             let at_us = time.since_us(self.began);
+            // The step that ends the outage is never merged into an earlier one.
             let last = steps
                 .last_mut()
-                .filter(|last| last.at_us > 0 && word != FIRST_ACK_LABEL);
+                .filter(|last| last.at_us > 0 && milestone != WritesResume);
             if let Some(last) = last.filter(|last| at_us - last.at_us < MERGE_WINDOW_US) {
                 let _ = write!(last.word, ", {word}");
                 last.at_us = at_us;
@@ -90,6 +88,17 @@ impl TrackedFault {
             }
         }
         steps
+    }
+
+    /// Whether a milestone adds anything to the others on this fault's timeline.
+    fn is_on_timeline(&self, milestone: FailoverMilestone) -> bool {
+        match milestone {
+            ConnectionLost | DeclaredDead if self.kind == FaultKind::Silent => false,
+            DeclaredDead => self.time_of(ConnectionLost).is_none(),
+            Fenced => self.kind != FaultKind::Stopped && self.fenced > Some(self.began),
+            Back => self.single_broker || self.returned_undetected() || self.is_power_loss(),
+            Began | NewController | ConnectionLost | NewLeader | Stopped | WritesResume => true,
+        }
     }
 
     /// The periods of the fault: without a leader, elected but not yet written to, and fully available.

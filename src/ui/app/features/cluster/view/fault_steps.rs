@@ -2,7 +2,7 @@
 
 use egui::{Color32, Rect, Role, Sense, Ui, WidgetInfo, pos2, vec2};
 use klar_diagnosis::faults::{
-    KILL_STEP_LABELS, ProgressState, ProgressStep, WRITES_RESUME, format_elapsed,
+    FailoverMilestone, KILL_STEP_LABELS, ProgressState, ProgressStep, format_elapsed,
 };
 use klar_query::format;
 use klar_query::requests::waiting_records;
@@ -65,14 +65,16 @@ impl StepAppearance {
                 };
                 current(detail, elapsed, theme.warning)
             }
-            ProgressState::Waiting if step.label == WRITES_RESUME => match waiting {
-                0 => unreached("none yet"),
-                _ => current(
-                    format!("{} waiting", format::count(waiting)),
-                    0.0,
-                    theme.warning,
-                ),
-            },
+            ProgressState::Waiting if step.milestone == FailoverMilestone::WritesResume => {
+                match waiting {
+                    0 => unreached("none yet"),
+                    _ => current(
+                        format!("{} waiting", format::count(waiting)),
+                        0.0,
+                        theme.warning,
+                    ),
+                }
+            }
             ProgressState::Waiting => current("waiting".to_owned(), 0.0, theme.warning),
             ProgressState::Blocked => current("blocked".to_owned(), 1.0, theme.bad),
             ProgressState::Skipped => unreached("skipped"),
