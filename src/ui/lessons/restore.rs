@@ -15,6 +15,11 @@ pub enum LeftoverGroup {
     Empty(Box<Command>),
 }
 
+/// Whether a consumer has neither ended nor begun to stop.
+pub(crate) fn can_stop(state: ConsumerState) -> bool {
+    matches!(state, ConsumerState::Running | ConsumerState::Paused)
+}
+
 /// Finds a group with one of these names that did not exist in `first`. A group that other clients use is left alone.
 pub fn leftover(
     names: &BTreeSet<String>,
@@ -44,9 +49,7 @@ pub fn leftover(
             let consumers = now.consumers.iter().map(|one| (&one.client_id, one.state));
             let share_consumers = now.share_consumers.iter();
             let mut own = consumers.chain(share_consumers.map(|one| (&one.client_id, one.state)));
-            own.any(|(id, state)| {
-                id == client_id && (state == ConsumerState::Stopping || !state.is_alive())
-            })
+            own.any(|(id, state)| id == client_id && !can_stop(state))
         };
         // Sessions do not expire while time is paused.
         let are_all_leaving = client_ids.into_iter().all(is_leaving);

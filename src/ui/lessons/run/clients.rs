@@ -1,11 +1,11 @@
 //! Finds and stops klar's own clients that were started during a lesson.
 
 use klar_model::{
-    ClusterSnapshot, Command, ConsumerSnapshot, ConsumerState, ProducerSnapshot,
-    ShareConsumerSnapshot,
+    ClusterSnapshot, Command, ConsumerSnapshot, ProducerSnapshot, ShareConsumerSnapshot,
 };
 
 use super::{LessonRun, MAX_UNDO_COMMANDS, SendCommand};
+use crate::restore::can_stop;
 
 impl LessonRun {
     /// The producers that write to the stage's topic and were started during the lesson, oldest first.
@@ -53,7 +53,7 @@ impl LessonRun {
     /// Stops the group's next consumer. The pending action is complete once all have ended.
     pub(super) fn stop_consumers(&mut self, group: &str, send: SendCommand<'_>) {
         let consumers = self.consumers(&self.latest, group);
-        if let Some(one) = consumers.iter().find(|one| can_stop(one)) {
+        if let Some(one) = consumers.iter().find(|one| can_stop(one.state)) {
             self.sent = send(Command::StopConsumer { id: one.id });
             self.is_preparing_action = self.sent.is_some();
         } else if !consumers.iter().any(|one| one.state.is_alive()) {
@@ -74,7 +74,9 @@ impl LessonRun {
             .names
             .iter()
             .flat_map(|group| self.consumers(now, group))
-            .find(|one| can_stop(one) && !own.is_some_and(|made| made.consumers.contains(&one.id)));
+            .find(|one| {
+                can_stop(one.state) && !own.is_some_and(|made| made.consumers.contains(&one.id))
+            });
         if let Some(one) = consumer {
             return Some(Command::StopConsumer { id: one.id });
         }
@@ -84,11 +86,4 @@ impl LessonRun {
             .find(|one| one.running && !own.is_some_and(|made| made.producers.contains(&one.id)))?;
         Some(Command::StopProducer { id: producer.id })
     }
-}
-
-fn can_stop(consumer: &ConsumerSnapshot) -> bool {
-    matches!(
-        consumer.state,
-        ConsumerState::Running | ConsumerState::Paused
-    )
 }
