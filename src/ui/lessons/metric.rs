@@ -114,6 +114,8 @@ pub enum LessonMetric {
     Leader,
     /// The leader of a partition, once it has changed.
     NewLeader,
+    /// 1 if a broker leads a partition (`2 cars-0`), and otherwise 0.
+    Leads,
     /// An in-sync follower of a partition, if possible one that is not the controller.
     Follower,
     /// A follower of a partition that was killed, while the leader is unchanged and running.

@@ -42,6 +42,12 @@ pub fn parse_partition(name: &str) -> Option<(&str, PartitionIndex)> {
     Some((topic, PartitionIndex(number.parse().ok()?)))
 }
 
+/// Splits a subject such as `2 cars-1` into the broker and the partition's name.
+pub(super) fn parse_replica(subject: &str) -> Option<(BrokerId, &str)> {
+    let (broker, partition) = subject.split_once(' ')?;
+    Some((BrokerId(broker.parse().ok()?), partition))
+}
+
 pub(super) fn number(subject: impl TryInto<i64>) -> Option<LessonFact> {
     subject.try_into().ok().map(LessonFact::Number)
 }
@@ -92,6 +98,7 @@ impl<'a> SnapshotPair<'a> {
             Rejected => number(self.rejected(subject)?),
             Leader => number(leader(self.now, subject)?.0),
             NewLeader => self.new_leader(subject),
+            Leads => number(self.leads(subject)?),
             Follower => number(self.follower(subject)?.0),
             KilledFollower => number(self.killed_follower(subject)?.0),
             Isr => number(self.isr(subject)?),
@@ -139,6 +146,11 @@ impl<'a> SnapshotPair<'a> {
     fn new_leader(&self, subject: &str) -> Option<LessonFact> {
         let now = leader(self.now, subject)?;
         number(now.0).filter(|_| leader(self.before, subject) != Some(now))
+    }
+
+    pub(super) fn leads(&self, subject: &str) -> Option<bool> {
+        let (broker, partition) = parse_replica(subject)?;
+        Some(leader(self.now, partition) == Some(broker))
     }
 
     fn allow_everyone(&self) -> Option<LessonFact> {

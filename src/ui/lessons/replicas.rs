@@ -225,6 +225,20 @@ mod tests {
     }
 
     #[test]
+    fn a_broker_leads_even_if_it_led_when_the_step_began() {
+        let unchanged = cars(2, Vec::new());
+        let snapshots = SnapshotPair {
+            before: &unchanged,
+            now: &unchanged,
+            processed_offsets: &ProcessedOffsets::default(),
+        };
+
+        assert_eq!(snapshots.leads("2 cars-0"), Some(true));
+        assert_eq!(snapshots.leads("1 cars-0"), Some(false));
+        assert_eq!(snapshots.leads("cars-0"), None);
+    }
+
+    #[test]
     fn only_cleaner_runs_since_the_step_began_count() {
         let compacted = |time, cleaned| {
             let mut now = cars(1, Vec::new());

@@ -11,7 +11,7 @@ use klar_model::{Command, CommandProperty, InjectionRule, ShareCommand};
 use super::facts::{LessonFact, LessonFacts, placeholders};
 use super::file::{ButtonPlace, CLICKED, Lesson, LessonAction, LessonStep};
 use super::metric::{LessonMetric, LessonProbe};
-use super::probes::parse_partition;
+use super::probes::{parse_partition, parse_replica};
 use super::restore::LessonChanges;
 use super::share_groups::parse_share_record;
 use super::stage::StageLayout;
@@ -338,19 +338,16 @@ impl StepChecker<'_> {
             LastWriteAttempts | LastWriteCopies => self.lesson.stage.draws_writes_to(of),
             _ if of.contains('{') => true,
             Producer | Acked | Error => self.lesson.producer_names.contains(of),
-            InjectionHits | Denials | DenyAcls | Holders | Unattended | Rejected => {
-                names.contains(of)
-            }
+            InjectionHits | Denials | DenyAcls | Holders | Unattended | Rejected | Partitions
+            | Deleted | MinInsyncReplicas | Compacted | RetentionMs => names.contains(of),
             Holder => names.contains(of) || is_share_record,
             Deliveries => is_share_record,
             LogStart | LastOffset | KilledFollower => is_partition(of),
             MayRead => matches!(of.rsplit_once(' '), Some((_, topic)) if names.contains(topic)),
-            Partitions | Deleted | MinInsyncReplicas | Compacted | RetentionMs => {
-                names.contains(of)
-            }
             Owner | NewOwner => of
                 .rsplit_once(' ')
                 .is_some_and(|(group, partition)| names.contains(group) && is_partition(partition)),
+            Leads => parse_replica(of).is_some_and(|(_, partition)| is_partition(partition)),
             Leader | NewLeader | Follower | Isr | Copied | WriteOutageMs => is_partition(of),
             _ => names.contains(of) || is_partition(of),
         };
