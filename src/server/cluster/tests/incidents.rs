@@ -4,14 +4,14 @@
 use std::sync::Arc;
 
 use klar_base::ids::Offset;
+use klar_cluster::Cluster;
 use klar_cluster::sources::LiveSource;
-use klar_cluster::{Cluster, ClusterConfig};
 use klar_lessons::{LessonPhase, LessonRun};
 use klar_model::{
     AclBinding, AclPermission, BrokerState, ClusterSnapshot, Command, SecurityCommand,
 };
 use klar_source::SnapshotSource;
-use klar_testing::eventually_ok;
+use klar_testing::{TIMEOUT, eventually_ok};
 
 use crate::lessons::{config_for, leave, read, until};
 
@@ -35,13 +35,9 @@ struct IncidentFixture {
 impl IncidentFixture {
     fn begin(file: &str) -> IncidentFixture {
         let lesson = Arc::new(read(file));
-        // Only the default timeouts detect a dead broker soon.
-        let config = if lesson.is_disruptive {
-            ClusterConfig::default()
-        } else {
-            config_for(file)
-        };
-        let cluster = Cluster::start(config).unwrap();
+        let cluster = Cluster::start(config_for(file))
+            .unwrap()
+            .with_time_limit(TIMEOUT);
         let source = LiveSource::new(cluster.link.clone());
         let first = source.latest();
         let mut run = LessonRun::begin(lesson, &first);
@@ -106,10 +102,11 @@ impl IncidentFixture {
         }
         // A group is also empty for a moment while its members rejoin.
         self.unsolved_until(|now| now.consumers.iter().all(|one| !one.state.is_alive()));
-        klar_testing::wait_until("the group is empty", || {
-            let now = self.cluster.snapshot().unwrap();
-            now.group(group).unwrap().state == "Empty"
-        });
+        let is_empty = |now: &ClusterSnapshot| now.group(group).unwrap().state == "Empty";
+        self.cluster
+            .wait_until("the group is empty", is_empty)
+            .unwrap();
+
         let partitions = now.topic(&self.topic()).unwrap().partitions.iter();
         let mut offsets: Vec<_> = partitions
             .map(|one| (self.topic(), one.index, Offset::ZERO))

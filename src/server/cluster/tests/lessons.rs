@@ -12,7 +12,7 @@ use klar_cluster::{Cluster, ClusterConfig};
 use klar_lessons::{Lesson, LessonPhase, LessonRun};
 use klar_model::{
     AclBinding, AuthorizerSettings, BrokerState, ClusterSnapshot, Command, ConsumerState,
-    InjectionRule, PaceSnapshot,
+    Durability, InjectionRule, PaceSnapshot,
 };
 use klar_source::SnapshotSource;
 use klar_testing::{eventually_ok, steady_settings};
@@ -21,13 +21,12 @@ use crate::lesson_answers::{self as answers, CompletedStep};
 use crate::lesson_tasks::LearnerAction::{self, Send};
 use crate::lesson_tasks::{self as tasks, perform, watch_stage};
 
-/// These lessons stop brokers, so they need the default timeouts to detect that.
-const WITH_BROKER_FAILURES: [&str; 5] = [
+/// These lessons wait until a killed broker's session expires, so they need the short default session.
+const WITH_FAILOVER: [&str; 4] = [
     "05-failover",
     "06-acks",
     "07-min-insync-replicas",
-    "08-power-cut",
-    "13-growing",
+    "25-no-bookings",
 ];
 
 /// Checks the cluster and the measured values once a step is answered.
@@ -204,7 +203,10 @@ fn a_lesson_changes_only_the_acls_of_its_topic() {
 
 pub(crate) fn config_for(file: &str) -> ClusterConfig {
     let mut config = ClusterConfig::default();
-    if !WITH_BROKER_FAILURES.contains(&file) {
+    if WITH_FAILOVER.contains(&file) {
+        // Sessions are extended while a broker's thread is stalled. In memory, no sync can delay a broker either.
+        config.durability = Durability::Memory;
+    } else {
         config.settings = steady_settings();
     }
     config

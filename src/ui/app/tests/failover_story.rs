@@ -61,7 +61,7 @@ impl LiveWindow {
         LiveWindow::with_settings(brokers, Vec::new())
     }
 
-    fn with_settings(brokers: u32, settings: Vec<(String, String)>) -> LiveWindow {
+    pub fn with_settings(brokers: u32, settings: Vec<(String, String)>) -> LiveWindow {
         LiveWindow::on(ClusterConfig {
             data_dir: None,
             listen: Ipv4Addr::LOCALHOST.into(),

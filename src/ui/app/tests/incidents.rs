@@ -8,11 +8,12 @@ use std::time::Duration;
 use egui::accesskit::Role;
 use egui_kittest::kittest::{NodeT as _, Queryable};
 use klar_app::context::state::{SelectedItem, ThemeChoice, UiState, ViewKey};
-use klar_app::features::lessons::state::ALL_LESSONS;
+use klar_app::features::lessons::state::{ALL_LESSONS, find};
 use klar_lessons::Lesson;
 use klar_model::{BrokerState, Command, StartFrom};
 use klar_query::scenes::is_cluster_empty;
 use klar_source::SnapshotSource as _;
+use klar_testing::steady_settings;
 
 use crate::failover_story::LiveWindow;
 use crate::harness::{SIZES, a_second_later, save_screenshot, screen_text, themes_and_sizes};
@@ -24,10 +25,16 @@ fn state(live: &mut LiveWindow) -> &mut UiState {
 }
 
 fn open(lesson: &Arc<Lesson>) -> LiveWindow {
-    let mut live = LiveWindow::open(3);
+    // Only the short default session detects a killed broker soon.
+    let mut live = if lesson.is_disruptive {
+        LiveWindow::open(3)
+    } else {
+        LiveWindow::with_settings(3, steady_settings())
+    };
     live.wait_until("three brokers", |snapshot| {
         snapshot.brokers.iter().all(|one| one.is_in_use())
     });
+
     state(&mut live).begin_lesson(lesson);
     live.wait_for_text("Complaint");
     live
@@ -51,6 +58,14 @@ fn click(live: &mut LiveWindow, name: &str) {
 
 fn shows(live: &LiveWindow, text: &str) -> bool {
     screen_text(&live.window).contains(text)
+}
+
+/// Asks for the three hints of a built-in incident, and runs the check before each.
+fn show_all_hints(live: &mut LiveWindow, check: impl Fn(&mut LiveWindow)) {
+    for _ in 0..3 {
+        check(live);
+        click(live, "Show a hint");
+    }
 }
 
 fn save_screenshots(live: &mut LiveWindow, name: &str) {
@@ -96,15 +111,13 @@ fn the_diagnosis_is_hidden_until_the_last_hint_and_again_after_starting_over() {
 
 #[test]
 fn a_groups_page_gives_the_cause_away_only_after_the_last_hint() {
-    let lesson = ALL_LESSONS.iter().find(|one| one.number == Some(22));
-    let mut live = open(lesson.unwrap());
+    let mut live = open(&find("22").unwrap());
     state(&mut live).open_group("welcome");
     live.wait_for_window("the lag", |window| screen_text(window).contains("lag 0"));
     let clues = ["Recent events", "Reading from the start would return 6"];
-    for _ in 0..3 {
-        assert_eq!(clues.map(|clue| shows(&live, clue)), [false; 2]);
-        click(&mut live, "Show a hint");
-    }
+    show_all_hints(&mut live, |live| {
+        assert_eq!(clues.map(|clue| shows(live, clue)), [false; 2]);
+    });
     for clue in clues {
         live.wait_for_text(clue);
     }
@@ -113,8 +126,7 @@ fn a_groups_page_gives_the_cause_away_only_after_the_last_hint() {
 
 #[test]
 fn a_consumers_inspector_gives_the_cause_away_only_after_the_last_hint() {
-    let lesson = ALL_LESSONS.iter().find(|one| one.number == Some(22));
-    let mut live = open(lesson.unwrap());
+    let mut live = open(&find("22").unwrap());
     live.wait_until("the consumer has a position", |snapshot| {
         let mut partitions = snapshot.consumers.iter().flat_map(|one| &one.partitions);
         partitions.any(|one| one.position.is_some())
@@ -122,22 +134,19 @@ fn a_consumers_inspector_gives_the_cause_away_only_after_the_last_hint() {
     let id = live.source.latest().consumers[0].id;
     state(&mut live).select(SelectedItem::Consumer(id));
     let clue = "Reading from the start would return 6";
-    for _ in 0..3 {
-        assert!(!shows(&live, clue));
-        click(&mut live, "Show a hint");
-    }
+    show_all_hints(&mut live, |live| {
+        assert!(!shows(live, clue));
+    });
     live.wait_for_text(clue);
     live.close();
 }
 
 #[test]
 fn the_last_hint_shows_the_problems_of_the_incidents_consumers() {
-    let lesson = ALL_LESSONS.iter().find(|one| one.number == Some(26));
-    let mut live = open(lesson.unwrap());
-    for _ in 0..3 {
-        assert!(state(&mut live).listed_problems().is_empty());
-        click(&mut live, "Show a hint");
-    }
+    let mut live = open(&find("26").unwrap());
+    show_all_hints(&mut live, |live| {
+        assert!(state(live).listed_problems().is_empty());
+    });
     live.wait_for_text("statements waits for an open transaction");
     live.close();
 }

@@ -531,6 +531,7 @@ fn closing_the_window_cleans_up_its_lesson() {
     let dir = tempfile::tempdir().unwrap();
     let mut stage = LiveWindow::on(ClusterConfig {
         data_dir: Some(dir.path().to_owned()),
+        settings: klar_testing::steady_settings(),
         ..ClusterConfig::default()
     });
     state(&mut stage.window).go_to(ViewKey::Start);

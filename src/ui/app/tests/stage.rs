@@ -14,7 +14,7 @@ use klar_base::ids::PartitionIndex;
 use klar_cluster::ClusterConfig;
 use klar_lessons::LessonPhase;
 use klar_model::{
-    Command, InjectionRule, PartitionBy, ProduceOne, SecurityCommand, ShareCommand,
+    Command, Durability, InjectionRule, PartitionBy, ProduceOne, SecurityCommand, ShareCommand,
     ShareConsumerPlan,
 };
 use klar_query::scenes::is_cluster_empty;
@@ -66,17 +66,21 @@ fn task_of(number: u32) -> &'static [LearnerInput] {
     }
 }
 
+fn steady_config() -> ClusterConfig {
+    ClusterConfig {
+        settings: steady_settings(),
+        ..ClusterConfig::default()
+    }
+}
+
 /// A learner at a window on three real brokers.
 struct LessonTaker {
     live: LiveWindow,
 }
 
 impl LessonTaker {
-    fn new(settings: Vec<(String, String)>) -> LessonTaker {
-        let mut live = LiveWindow::on(ClusterConfig {
-            settings,
-            ..ClusterConfig::default()
-        });
+    fn new(config: ClusterConfig) -> LessonTaker {
+        let mut live = LiveWindow::on(config);
         live.wait_until("three brokers", |snapshot| {
             snapshot.brokers.iter().all(|one| one.is_in_use())
         });
@@ -85,12 +89,21 @@ impl LessonTaker {
     }
 
     fn at(lesson: &str) -> LessonTaker {
-        LessonTaker::with_settings(lesson, steady_settings())
+        LessonTaker::with_config(lesson, steady_config())
     }
 
-    /// A lesson that stops brokers needs the default settings, under which the controller notices that soon.
-    fn with_settings(lesson: &str, settings: Vec<(String, String)>) -> LessonTaker {
-        let mut learner = LessonTaker::new(settings);
+    /// A lesson that waits for a failover needs the short default session. It runs in memory, where no sync delays a
+    /// broker.
+    fn with_failover(lesson: &str) -> LessonTaker {
+        let config = ClusterConfig {
+            durability: Durability::Memory,
+            ..ClusterConfig::default()
+        };
+        LessonTaker::with_config(lesson, config)
+    }
+
+    fn with_config(lesson: &str, config: ClusterConfig) -> LessonTaker {
+        let mut learner = LessonTaker::new(config);
         learner
             .state()
             .begin_lesson(&lessons::state::find(lesson).unwrap());
@@ -258,7 +271,7 @@ impl LessonTaker {
 
 #[test]
 fn a_beginner_writes_a_record_opens_it_and_goes_on_to_the_next_lesson() {
-    let mut learner = LessonTaker::new(steady_settings());
+    let mut learner = LessonTaker::new(steady_config());
     learner.click("Start");
     learner.take_step();
     learner.sees("Partition 0, offset 2: car-4 93 km/h");
@@ -318,7 +331,7 @@ fn the_stage_shows_an_answer_only_after_the_guess() {
 
 #[test]
 fn the_first_failover_has_no_new_terms_and_no_times() {
-    let mut learner = LessonTaker::with_settings("Failover", Vec::new());
+    let mut learner = LessonTaker::with_failover("Failover");
     learner.take_step();
     learner.sees("before the failover");
     learner.sees("3 new records acknowledged");
@@ -331,7 +344,7 @@ fn the_first_failover_has_no_new_terms_and_no_times() {
 
 #[test]
 fn a_rejected_record_is_drawn_until_writes_work_again() {
-    let mut learner = LessonTaker::with_settings("7", Vec::new());
+    let mut learner = LessonTaker::with_failover("7");
     learner.take_step();
     learner.sees("Rejected, not stored");
     learner.check_legibility();
@@ -370,7 +383,7 @@ fn the_partitioner_shows_no_hash_that_leads_elsewhere() {
 
 #[test]
 fn a_chapter_asks_its_missed_questions_again_before_its_incident() {
-    let mut learner = LessonTaker::with_settings("Adding partitions", steady_settings());
+    let mut learner = LessonTaker::at("Adding partitions");
     learner.take_step();
     learner.click("Next");
     learner.wait_for_phase(LessonPhase::Asking);
@@ -386,7 +399,7 @@ fn a_chapter_asks_its_missed_questions_again_before_its_incident() {
 
 #[test]
 fn lost_records_stay_on_the_stage_with_their_labels() {
-    let mut learner = LessonTaker::with_settings("acks", Vec::new());
+    let mut learner = LessonTaker::with_failover("acks");
     learner.wait_for_phase(LessonPhase::Asking);
     learner.does_not_see("only on this broker");
     learner.take_step();
@@ -640,7 +653,7 @@ fn the_acls_of_an_interrupted_lesson_are_removed_before_the_next_one() {
 
 /// A window at the first answer of a lesson.
 pub fn at_first_answer(lesson: &str) -> LiveWindow {
-    let mut learner = LessonTaker::with_settings(lesson, Vec::new());
+    let mut learner = LessonTaker::with_config(lesson, ClusterConfig::default());
     learner.take_step();
     learner.live
 }
@@ -654,7 +667,7 @@ fn every_step_of_every_lesson() {
         if !wanted.is_empty() && !wanted.split(',').any(|one| one == number) {
             continue;
         }
-        let mut learner = LessonTaker::with_settings(&number, Vec::new());
+        let mut learner = LessonTaker::with_config(&number, ClusterConfig::default());
         learner.take_step();
         while !learner.active().is_last_step() {
             learner.click("Next");
