@@ -71,6 +71,9 @@ test: build-packages
 test-build: build-packages
 	$(TEST_BUILD) cargo test --locked --workspace --tests --no-run
 
+# Online, this updates the index once per crate, so `make check` tries it offline first.
+PACKAGE_CRATES := cargo package --locked --workspace --exclude klar-testing --no-verify --allow-dirty --quiet
+
 # What `make test` does not compile. A check needs neither librdkafka nor libFuzzer, so their C and C++ are not built.
 check: export CARGO_TARGET_DIR := $(TARGET_DIR)
 check: build-packages
@@ -79,7 +82,7 @@ check: build-packages
 	$(TEST_BUILD) cargo check --locked --manifest-path tests/bench/Cargo.toml --all-targets \
 	  --config "target.$$(rustc --print host-tuple).rdkafka.rustc-link-lib=[]"
 	$(TEST_BUILD) CUSTOM_LIBFUZZER_PATH=/libunused.a cargo check --locked --manifest-path tests/fuzz/Cargo.toml
-	cargo package --locked --workspace --exclude klar-testing --no-verify --allow-dirty --quiet
+	$(PACKAGE_CRATES) --offline || $(PACKAGE_CRATES)
 
 # ARGS names the tests whose pictures are wanted: ARGS=groups.
 pictures: build-packages
