@@ -39,7 +39,7 @@ struct OutlinedSchema {
 }
 
 pub struct MaskedVersion {
-    /// What the user knows it as, and where its first record is.
+    /// The version's name in messages, with the position of its first record.
     label: String,
     pub has_schema: bool,
     pub is_planned: bool,

@@ -58,7 +58,7 @@ pub enum DialogKind {
     OpenStartFile,
     /// A start file to write.
     SaveStartFile,
-    /// Arms the injection rule that [`UiState::injection_form`] describes.
+    /// Arms the injection rule that the traffic feature's `InjectionForm` describes.
     Inject,
     /// Confirms a power loss, which discards everything that is not synced.
     PowerLoss,
@@ -66,7 +66,7 @@ pub enum DialogKind {
     RemoveBroker(BrokerId),
     /// Confirms deleting this group with its offsets.
     DeleteGroup(String),
-    /// Asks for a name before [`UiState::awaiting_confirmation`] is sent to the remote cluster with this bootstrap
+    /// Asks for a name before `UiState::awaiting_confirmation` is sent to the remote cluster with this bootstrap
     /// string.
     ConfirmDestructive(String),
     /// Asks for how long a remote cluster may be changed.

@@ -1,4 +1,4 @@
-//! The UI state shared by all views: what the user has selected, opened, typed and chosen.
+//! The UI state shared by all features: the location, the open dialog or panel, and the preferences.
 //!
 //! Views change it through their `ViewContext`.
 

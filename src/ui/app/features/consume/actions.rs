@@ -1,4 +1,4 @@
-//! Actions on one of klar's own share consumers. `consumers` has those that pause, crash and remove it.
+//! Actions on one of klar's own share consumers. `components::consumer_operations` pauses, crashes and removes it.
 
 use klar_model::{AcknowledgeType, Command, ShareBehaviour, ShareCommand, ShareConsumerSnapshot};
 use klar_query::consumers::share_consumer;

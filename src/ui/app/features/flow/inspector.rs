@@ -1,4 +1,4 @@
-//! The inspector beside the Flow view: the path of the followed key, the problems, and a node's neighbours.
+//! The inspector beside the Flow view: the path of the followed key, and the problems.
 
 use egui::{Align, Label, Layout, RichText, Role, Sense, Ui, WidgetInfo, vec2};
 use klar_query::followed_id::FollowedId;

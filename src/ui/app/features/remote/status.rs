@@ -1,4 +1,4 @@
-//! The shell's parts for a remote cluster: the lock, the budget, and banners about the connection.
+//! The shell's parts for a remote cluster: the lock, the throttling notice, and banners about the connection.
 
 use egui::{Button, Color32, RichText, Stroke, Ui, vec2};
 use klar_base::ids::BrokerId;

@@ -23,7 +23,7 @@ use crate::context::state::{DialogKind, ViewKey};
 const CARD_HEIGHT_IN_ROW: f32 = 136.0;
 const CARD_HEIGHT_FULL_WIDTH: f32 = 112.0;
 
-/// The lessons feature draws the course.
+/// The shell fills these fields with the lessons feature's functions, which draw the course.
 pub struct StartView {
     pub course_progress: fn(&ViewContext<'_>) -> String,
     pub draw_next_lesson: DrawPart,

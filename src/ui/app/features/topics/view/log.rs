@@ -1,7 +1,7 @@
 //! The Log tab: every partition as a lane of records that can be zoomed, dragged and followed.
 //!
 //! This module turns pointer and key input into viewport moves, requests the visible records for the next snapshots,
-//! and shows a tooltip for what is under the pointer. `widgets::lane` decides what is drawn.
+//! and shows a tooltip for what is under the pointer. `klar_widgets::lane` decides what is drawn.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
