@@ -147,6 +147,14 @@ struct HangingTransactionRow<'a> {
     last_timestamp: Time,
 }
 
+#[derive(Serialize)]
+struct DatedTransaction<'a> {
+    #[serde(flatten)]
+    transaction: &'a TransactionSnapshot,
+    /// `began` on the wall clock, in milliseconds since the Unix epoch.
+    start_time_ms: Option<i64>,
+}
+
 /// Runs a `transactions` subcommand and prints its result.
 pub fn run(dir: &Path, transactions: TransactionsCommand) -> Result<(), CtlError> {
     match transactions {
@@ -232,6 +240,16 @@ fn start_time_ms(snapshot: &ClusterSnapshot, transaction: &TransactionSnapshot) 
     Some(snapshot.wall_time_at(transaction.began?).as_ms())
 }
 
+fn print_dated(
+    snapshot: &ClusterSnapshot,
+    transaction: &TransactionSnapshot,
+) -> Result<(), CtlError> {
+    print_as_json(&DatedTransaction {
+        transaction,
+        start_time_ms: start_time_ms(snapshot, transaction),
+    })
+}
+
 fn duration_ms(snapshot: &ClusterSnapshot, transaction: &TransactionSnapshot) -> Option<i64> {
     let began = transaction.began?;
     Some(snapshot.time.as_ms() - began.as_ms())
@@ -292,7 +310,7 @@ fn list(
     let all = snapshot.transactions.iter().map(Arc::as_ref);
     let mut matching = all.filter(matches_filter);
     if json {
-        return matching.try_for_each(print_as_json);
+        return matching.try_for_each(|transaction| print_dated(snapshot, transaction));
     }
     let rows = matching.map(|one| {
         vec![
@@ -325,7 +343,7 @@ fn describe(snapshot: &ClusterSnapshot, id: &str, json: bool) -> Result<(), CtlE
         ));
     };
     if json {
-        return print_as_json(one);
+        return print_dated(snapshot, one);
     }
     let number = |number: Option<i64>| number.map_or("None".to_owned(), |n| n.to_string());
     let partitions = one.partitions.iter().map(|(t, p)| format!("{t}-{p}"));

@@ -395,4 +395,11 @@ fn after_a_pause_timestamps_and_traffic_have_the_wall_clock() {
         rest.split_whitespace().next()?.parse().ok()
     });
     assert!(began_ms >= earliest_ms, "{began_ms} < {earliest_ms}");
+
+    let described = klar.ctl_ok(&["transactions", "describe", "pay", "--json"]);
+    let described: serde_json::Value = described.parse().unwrap();
+    assert!(
+        described["start_time_ms"].as_i64().unwrap() >= earliest_ms,
+        "{described}"
+    );
 }

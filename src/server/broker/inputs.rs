@@ -103,8 +103,8 @@ impl Broker {
     }
 
     /// Records how far the wall clock is ahead of `now`. Call it before the first input after that has changed.
-    pub fn set_wall_offset(&mut self, offset: WallOffset) {
-        self.node.wall_offset = offset;
+    pub fn set_wall_offset(&mut self, now: Time, offset: WallOffset) {
+        self.node.wall_history.set(now, offset);
     }
 
     /// Handles one request: a frame without its length prefix. The response is an effect of this call or, for a long

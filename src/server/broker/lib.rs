@@ -72,6 +72,7 @@ mod syncs;
 mod ticks;
 mod timers;
 mod txn_verification;
+mod wall_history;
 
 pub use api::{acl_rules, supported_apis};
 pub use config::{

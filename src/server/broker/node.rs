@@ -20,6 +20,7 @@ use crate::config::BrokerConfig;
 use crate::effect::BrokerEffect;
 use crate::loopback::{LoopbackQueue, loopback_channel};
 use crate::peers::{PeerRequestPurpose, PeerRequests};
+use crate::wall_history::WallHistory;
 
 /// Prefix of the message of a deliberate panic: a broker stops itself when its disk cannot guarantee durability.
 pub const FATAL_STOP_PREFIX: &str = "the broker stops itself: ";
@@ -37,8 +38,8 @@ pub(super) struct BrokerNode {
     /// Whether `replica.selector.class` is set, so that consumers may fetch from followers (KIP-392).
     pub has_replica_selector: bool,
     pub rng: SmallRng,
-    /// How far the wall clock is ahead of cluster time, as the driver last reported it.
-    pub wall_offset: WallOffset,
+    /// How far the wall clock is ahead of cluster time, as the driver has reported it.
+    pub wall_history: WallHistory,
     /// The requests in flight to other brokers.
     pub peers: PeerRequests,
     /// The requests to this broker itself.
@@ -72,7 +73,7 @@ impl BrokerNode {
             folds_case,
             has_replica_selector: selector.is_some_and(|class| !class.trim().is_empty()),
             rng,
-            wall_offset,
+            wall_history: WallHistory::new(wall_offset),
             peers: PeerRequests::default(),
             loopback: LoopbackQueue::default(),
             epoch: None,
@@ -82,7 +83,7 @@ impl BrokerNode {
 
     /// What the wall clock shows now.
     pub fn wall_time(&self, now: Time) -> WallTime {
-        self.wall_offset.wall_time(now)
+        self.wall_history.present().wall_time(now)
     }
 
     /// The value of a numeric broker configuration.

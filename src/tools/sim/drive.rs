@@ -34,7 +34,7 @@ impl SimWorld {
             return;
         };
         let called = catch_unwind(AssertUnwindSafe(|| {
-            broker.set_wall_offset(self.wall_clock.offset_at(now));
+            broker.set_wall_offset(now, self.wall_clock.offset_at(now));
             call(broker, now);
             broker.check_invariants();
             (broker.take_effects(), broker.next_wakeup())

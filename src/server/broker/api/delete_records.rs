@@ -117,7 +117,7 @@ fn delete_partition_records(
     let start = log.log_start();
     // Whole segments are deleted at once, or by the next retention check if that fails.
     if moved.is_ok() {
-        let wall_time = broker.node.wall_offset.wall_time(context.now);
+        let wall_time = broker.node.wall_history.present().wall_time(context.now);
         let _ = log.apply_retention(&mut *broker.node.disk, wall_time, target);
     }
     broker.replicas.snapshot_changes.mark_topic_changed(key.0);

@@ -2,7 +2,6 @@
 //!
 //! Differs from Apache Kafka: a request may name 10 ids twice; further duplicates get INVALID_REQUEST.
 
-use klar_base::wall_clock::WallOffset;
 use klar_protocol::messages::describe_transactions::{
     DescribeTransactionsRequest, DescribeTransactionsResponse, TopicData, TransactionState,
 };
@@ -14,6 +13,7 @@ use crate::coordinators::groups::DuplicateLimiter;
 use crate::coordinators::txn_responses::TxnResponse;
 use crate::request::{Disposition, HandlerResult, RequestContext, check_entry_count};
 use crate::state::Broker;
+use crate::wall_history::WallHistory;
 
 pub(super) fn handle(
     broker: &mut Broker,
@@ -37,7 +37,7 @@ pub(super) fn handle(
                     let known = shard.ids().get(&id).ok_or(TxnError::UnknownId)?;
                     Ok(transaction_state(
                         &known.transaction,
-                        broker.node.wall_offset,
+                        &broker.node.wall_history,
                     ))
                 },
             )
@@ -64,7 +64,7 @@ pub(super) fn handle(
 
 fn transaction_state(
     transaction: &TransactionMetadata,
-    wall_offset: WallOffset,
+    wall_history: &WallHistory,
 ) -> TransactionState {
     let topics = transaction.partitions.iter();
     let topics = topics.map(|(topic, indexes)| TopicData {
@@ -74,7 +74,7 @@ fn transaction_state(
     TransactionState {
         transaction_state: transaction.state.name().to_owned(),
         transaction_timeout_ms: transaction.timeout_ms,
-        transaction_start_time_ms: wall_offset.to_timestamp_ms(transaction.began_ms),
+        transaction_start_time_ms: wall_history.to_timestamp_ms(transaction.began_ms),
         producer_id: transaction.producer.id.0,
         producer_epoch: transaction.producer.epoch.0,
         topics: topics.collect(),

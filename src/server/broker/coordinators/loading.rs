@@ -336,8 +336,8 @@ impl<S: ShardState> CoordinatorPartition<S> {
         let mut bytes_read = 0;
         let mut next = at;
         let mut first_error = None;
-        let wall_offset = node.wall_offset;
-        let to_cluster_ms = |ms| wall_offset.to_past_cluster_ms(now, ms);
+        let wall_history = &node.wall_history;
+        let to_cluster_ms = |ms| wall_history.to_past_cluster_ms(now, ms);
         if at < end {
             match log.read(&mut *node.disk, at, end, budget, true) {
                 Ok(chunks) => {

@@ -2,7 +2,6 @@
 
 use bytes::Bytes;
 use klar_base::ids::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, Time};
-use klar_base::wall_clock::WallOffset;
 use klar_protocol::EncodeError;
 use klar_protocol::records::BatchBuilder;
 use klar_state::group::GroupRecord;
@@ -14,6 +13,7 @@ use crate::node::BrokerNode;
 use crate::partition_key::PartitionKey;
 use crate::replicas::ReplicaManager;
 use crate::replicas::partition::PartitionRole;
+use crate::wall_history::WallHistory;
 
 /// The size after which a batch ends at the next allowed record.
 const BATCH_BYTES: usize = 512 * 1024;
@@ -37,7 +37,7 @@ pub(super) trait CoordinatorRecord: Clone {
     fn key_and_value(&self) -> Result<KeyValue, EncodeError>;
 
     /// Moves the timestamps in the value from cluster time to the wall clock.
-    fn move_to_wall_clock(&mut self, offset: WallOffset);
+    fn move_to_wall_clock(&mut self, history: &WallHistory);
 }
 
 impl CoordinatorRecord for GroupRecord {
@@ -45,8 +45,8 @@ impl CoordinatorRecord for GroupRecord {
         self.encode()
     }
 
-    fn move_to_wall_clock(&mut self, offset: WallOffset) {
-        self.convert_timestamps(|ms| offset.to_timestamp_ms(ms));
+    fn move_to_wall_clock(&mut self, history: &WallHistory) {
+        self.convert_timestamps(|ms| history.to_timestamp_ms(ms));
     }
 }
 
@@ -55,8 +55,8 @@ impl CoordinatorRecord for TxnRecord {
         self.encode()
     }
 
-    fn move_to_wall_clock(&mut self, offset: WallOffset) {
-        self.convert_timestamps(|ms| offset.to_timestamp_ms(ms));
+    fn move_to_wall_clock(&mut self, history: &WallHistory) {
+        self.convert_timestamps(|ms| history.to_timestamp_ms(ms));
     }
 }
 
@@ -65,20 +65,20 @@ impl CoordinatorRecord for ShareStateRecord {
         self.encode()
     }
 
-    fn move_to_wall_clock(&mut self, offset: WallOffset) {
-        self.convert_timestamps(|ms| offset.to_timestamp_ms(ms));
+    fn move_to_wall_clock(&mut self, history: &WallHistory) {
+        self.convert_timestamps(|ms| history.to_timestamp_ms(ms));
     }
 }
 
 fn encode_record(
     record: &impl CoordinatorRecord,
-    offset: WallOffset,
+    history: &WallHistory,
 ) -> Result<KeyValue, EncodeError> {
-    if offset == WallOffset::ZERO {
+    if history.is_always_zero() {
         return record.key_and_value();
     }
     let mut record = record.clone();
-    record.move_to_wall_clock(offset);
+    record.move_to_wall_clock(history);
     record.key_and_value()
 }
 
@@ -120,7 +120,7 @@ pub(super) fn write_coordinator_records(
         let mut taken = 0;
         for record in &records[from..] {
             let (key, value) =
-                encode_record(record, node.wall_offset).map_err(|error| error.to_string())?;
+                encode_record(record, &node.wall_history).map_err(|error| error.to_string())?;
             batch.push(timestamp_ms, Some(&key), value.as_deref(), &[]);
             taken += 1;
             if batch.bytes() >= BATCH_BYTES && may_end(from + taken) {

@@ -130,7 +130,7 @@ impl TestCluster {
     pub fn set_wall_offset_ms(&mut self, ms: i64) {
         self.wall_offset = WallOffset::from_ms(ms);
         for broker in self.nodes.values_mut().flat_map(|node| &mut node.broker) {
-            broker.set_wall_offset(self.wall_offset);
+            broker.set_wall_offset(self.now, self.wall_offset);
         }
     }
 

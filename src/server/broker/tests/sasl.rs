@@ -449,7 +449,8 @@ fn tokens_expire_by_the_wall_clock() {
     );
     assert!(is_served(&mut rig, id));
     // Cluster time stands still for a minute.
-    rig.broker.set_wall_offset(WallOffset::from_ms(60_000));
+    rig.broker
+        .set_wall_offset(rig.now, WallOffset::from_ms(60_000));
     assert!(!is_served(&mut rig, id));
 
     let id = rig.connect_to(SECURE);
@@ -464,7 +465,8 @@ fn tokens_expire_by_the_wall_clock() {
 #[test]
 fn a_fresh_token_is_valid_after_the_wall_clock_was_set_back() {
     let mut rig = sasl_broker(&[SHORT_SESSIONS]);
-    rig.broker.set_wall_offset(WallOffset::from_ms(-7_200_000));
+    rig.broker
+        .set_wall_offset(rig.now, WallOffset::from_ms(-7_200_000));
     let expires_s = START.as_ms() / 1_000 - 7_200 + 5;
     let token = unsecured(&format!(r#"{{"sub":"alice","exp":{expires_s}}}"#));
     let (id, response) = log_in(&mut rig, "OAUTHBEARER", &token);

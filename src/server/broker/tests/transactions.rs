@@ -552,6 +552,20 @@ fn a_transaction_times_out_by_cluster_time_wherever_the_wall_clock_goes() {
 }
 
 #[test]
+fn a_transaction_keeps_its_start_through_a_pause() {
+    let mut cluster = with_an_open_transaction(0);
+    let client = cluster.connect(BrokerId(1));
+    let began_ms = cluster.described(client).transaction_start_time_ms;
+
+    cluster.pass_ms(10);
+    cluster.set_wall_offset_ms(HOUR_MS);
+    assert_eq!(
+        cluster.described(client).transaction_start_time_ms,
+        began_ms
+    );
+}
+
+#[test]
 fn the_next_coordinator_counts_a_timeout_from_the_stored_wall_clock_time() {
     // The wall clock at the transaction's start, at the restart 20 s later, and what is left of the timeout.
     for (first_ms, second_ms, left_ms) in [

@@ -17,7 +17,8 @@ pub const OFFSETS_MS: [i64; 2] = [2 * HOUR_MS, -2 * HOUR_MS];
 fn broker_at(offset_ms: i64, configs: &[(&str, &str)]) -> (TestBroker, Time) {
     let mut rig = TestBroker::new();
     rig.create("t", 1, configs);
-    rig.broker.set_wall_offset(WallOffset::from_ms(offset_ms));
+    rig.broker
+        .set_wall_offset(rig.now, WallOffset::from_ms(offset_ms));
     let wall_time = rig.now.plus_ms(offset_ms);
     (rig, wall_time)
 }
@@ -66,7 +67,7 @@ fn retention_counts_by_the_wall_clock() {
         assert_eq!(produce_at(&mut rig, wall_time).0, 0);
         for (age_ms, is_deleted) in [(0, false), (HOUR_MS, false), (HOUR_MS + 1, true)] {
             rig.broker
-                .set_wall_offset(WallOffset::from_ms(offset_ms + age_ms));
+                .set_wall_offset(rig.now, WallOffset::from_ms(offset_ms + age_ms));
             let deleted = rig.broker.apply_retention_now(rig.now, Some("t")).unwrap();
             assert_eq!(deleted > 0, is_deleted, "{offset_ms}, {age_ms}");
         }
@@ -92,7 +93,7 @@ fn the_compaction_lag_counts_by_the_wall_clock() {
         }
         for (age_ms, cleanable) in [(0, 0), (HOUR_MS, 1)] {
             rig.broker
-                .set_wall_offset(WallOffset::from_ms(offset_ms + age_ms));
+                .set_wall_offset(rig.now, WallOffset::from_ms(offset_ms + age_ms));
             rig.broker.invalidate_topic_snapshots();
             let snapshot = rig
                 .broker
