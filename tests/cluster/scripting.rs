@@ -75,6 +75,25 @@ fn piped_lines_keep_their_bytes_and_the_null_device_gives_a_null_record() {
 }
 
 #[test]
+fn a_pipe_from_consume_keeps_the_bytes_or_is_refused() {
+    let klar = serve("1");
+    let lines = "\x10\"a\\nb\"\n\x10null\n\x10\"\"\n\x10{\"base64\":\"/wA=\"}\nplain\n";
+    for produce in ["produce t", "produce t --key=k"] {
+        assert!(pipe(&klar, produce, lines.as_bytes()).status.success());
+    }
+
+    assert_eq!(run(&klar, "consume t")[0]["value"], "a\nb");
+    let records = klar.ctl_ok(&["consume", "t"]);
+    assert_fails(
+        &pipe(&klar, "produce t", records.as_bytes()),
+        "copy them with `--file -`",
+    );
+
+    let printed = klar.ctl_ok(&["consume", "t", "--format=lines"]);
+    assert_eq!(printed.trim_end(), lines.repeat(2).trim_end());
+}
+
+#[test]
 fn a_rejected_line_is_numbered_across_batches() {
     let klar = serve("1");
     let mut producer = spawn(&klar, "produce t");

@@ -1,7 +1,9 @@
 //! `klar ctl produce` with piped or typed input: each line that is not empty is a value, byte for byte.
+//! Only a line that `ctl consume` has escaped with U+0010 is decoded.
 //!
 //! The lines that have arrived are sent as one import, while the next ones are read. Memory use is bounded.
 
+use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::{self, BufRead as _, BufReader, BufWriter, IsTerminal as _, Read as _, Write as _};
 use std::path::Path;
@@ -9,9 +11,10 @@ use std::sync::mpsc::{self, Receiver};
 use std::time::{Duration, Instant};
 
 use klar_base::ids::Offset;
-use klar_files::{FileRecord, RecordWriter};
+use klar_files::{FileRecord, RecordWriter, decode_line};
 use klar_model::amounts::pluralize;
 use klar_model::{CommandSuccess, Failure, FileFormat, FileReadSettings, RecordSubjects};
+use serde::de::IgnoredAny;
 
 use super::{ProduceArguments, RecordTransactionEnd, SpooledStdin, buffer_error};
 use crate::cli::control::{CtlError, execute, fetch_snapshot};
@@ -21,6 +24,7 @@ const MAX_LINE_BYTES: usize = 16 * 1024 * 1024;
 const READ_BYTES: usize = 64 * 1024;
 /// How long a batch collects lines after its first.
 const LINGER: Duration = Duration::from_millis(100);
+const EXPORT_REFUSAL: &str = "standard input holds whole records as `ctl consume` prints them; copy them with `--file -`, or write each line as a value with `--file - --format lines`";
 
 /// The lines that arrived together, without their endings, or why the next one cannot be read.
 type LineChunk = Result<Vec<Vec<u8>>, String>;
@@ -69,7 +73,7 @@ pub fn run(
         lines: 0,
         records: 0,
     };
-    let chunks = spawn_reader();
+    let chunks = spawn_reader(arguments.file.is_none());
     while let Ok(chunk) = chunks.recv() {
         if is_one_by_one {
             sender.send_each(chunk)?;
@@ -87,7 +91,7 @@ pub fn run(
     })
 }
 
-fn spawn_reader() -> Receiver<LineChunk> {
+fn spawn_reader(refuses_exports: bool) -> Receiver<LineChunk> {
     let (sender, chunks) = mpsc::sync_channel(1);
     std::thread::spawn(move || {
         let mut input = BufReader::with_capacity(READ_BYTES, io::stdin());
@@ -95,6 +99,9 @@ fn spawn_reader() -> Receiver<LineChunk> {
         for number in 1_u64.. {
             let chunk = match read_line(&mut input, number == 1) {
                 Ok(None) => return,
+                Ok(Some(line)) if refuses_exports && number == 1 && is_exported_record(&line) => {
+                    Err(EXPORT_REFUSAL.to_owned())
+                }
                 Ok(Some(line)) => {
                     lines.push(line);
                     if input.buffer().contains(&b'\n') {
@@ -135,6 +142,21 @@ fn read_line(input: &mut BufReader<io::Stdin>, is_first: bool) -> Result<Option<
     }
 }
 
+/// Whether a line is a record in the default format of `ctl consume`.
+fn is_exported_record(line: &[u8]) -> bool {
+    line.starts_with(b"{\"partition\":")
+        && serde_json::from_slice::<BTreeMap<String, IgnoredAny>>(line).is_ok_and(|members| {
+            let has = |name: &str| members.contains_key(name);
+            has("offset")
+                && (has("key") || has("key_base64"))
+                && (has("value") || has("value_base64"))
+        })
+}
+
+fn line_value(line: Vec<u8>) -> Option<Vec<u8>> {
+    String::from_utf8(line).map_or_else(|not_text| Some(not_text.into_bytes()), decode_line)
+}
+
 struct PipedLineSender<'a> {
     dir: &'a Path,
     arguments: &'a ProduceArguments,
@@ -150,7 +172,7 @@ impl PipedLineSender<'_> {
             if !line.is_empty() {
                 let command = self
                     .arguments
-                    .record_command(Some(line), self.subjects.clone());
+                    .record_command(line_value(line), self.subjects.clone());
                 execute(self.dir, command).map_err(|error| self.locate(error))?;
                 self.records += 1;
             }
@@ -186,7 +208,7 @@ impl PipedLineSender<'_> {
                 }
                 records += 1;
                 let record = FileRecord {
-                    value: Some(line),
+                    value: line_value(line),
                     ..FileRecord::default()
                 };
                 writer.write(&record, Offset::ZERO, &mut text);

@@ -47,6 +47,7 @@ pub use encoders::{
 };
 pub use fields::{FieldRules, RuleOutcome, connect_schema};
 use klar_base::ids::PartitionIndex;
+pub use lines::decode_value as decode_line;
 pub use mapping::SINGLE_COLUMN_USES;
 pub use names::BASE64_SUFFIX;
 pub use options::{
