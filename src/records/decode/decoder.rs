@@ -49,6 +49,11 @@ impl RecordDecoder {
         self.recognizer.keys.add(key);
     }
 
+    /// Starts a new sample of keys.
+    pub fn forget_keys(&mut self) {
+        self.recognizer.keys = KeySample::default();
+    }
+
     /// Replaces the sample with the guess of another decoder of this topic.
     pub fn assume_key_format(&mut self, format: Option<RecordFormat>) {
         self.recognizer.keys = KeySample::decided(format);

@@ -5,8 +5,9 @@ use std::sync::Arc;
 
 use klar_decode::{RecordDecoder, RecordInput, SchemaLookup, SchemaNeeded};
 use klar_model::{
-    BrowseSnapshot, CellKind, DETAIL_BYTES, DecodedPart, DecodedRecord, FieldTreeLimit,
-    FocusedRecordFields, RecordDetail, RecordFormat, RecordLookup, TopicFormats,
+    BrowseSnapshot, CellKind, ClusterSnapshot, DETAIL_BYTES, DecodedPart, DecodedRecord,
+    FieldTreeLimit, FocusedRecordFields, RecordDetail, RecordFormat, RecordLane, RecordLookup,
+    TopicFormats,
 };
 
 use super::SchemaResult;
@@ -32,7 +33,7 @@ impl FocusedRecordDecoder {
         &mut self,
         lookup: Option<&Arc<RecordLookup>>,
         formats: &BTreeMap<String, TopicFormats>,
-        browse: Option<&BrowseSnapshot>,
+        snapshot: &ClusterSnapshot,
         look_up: impl FnMut(&SchemaLookup) -> Option<SchemaResult>,
     ) -> Option<Arc<FocusedRecordFields>> {
         self.decoded.take_if(|(known, _)| Some(&*known) != lookup);
@@ -44,7 +45,7 @@ impl FocusedRecordDecoder {
         }
         // Outdated fields stay visible until their replacement is ready, so the inspector does not flicker.
         if (self.decoded.is_none() || self.is_stale)
-            && let Some(decoded) = self.decode_record(record, formats, browse, look_up)
+            && let Some(decoded) = self.decode_record(record, formats, snapshot, look_up)
         {
             let fields = FocusedRecordFields {
                 topic: record.topic.clone(),
@@ -62,7 +63,7 @@ impl FocusedRecordDecoder {
         &mut self,
         record: &RecordDetail,
         formats: &BTreeMap<String, TopicFormats>,
-        browse: Option<&BrowseSnapshot>,
+        snapshot: &ClusterSnapshot,
         mut look_up: impl FnMut(&SchemaLookup) -> Option<SchemaResult>,
     ) -> Option<DecodedRecord> {
         let known = self
@@ -76,7 +77,16 @@ impl FocusedRecordDecoder {
                 RecordDecoder::new(&record.topic, formats),
             )
         });
-        decoder.assume_key_format(browse.and_then(|browse| listed_key_format(browse, record)));
+        let browse = snapshot.browse.as_deref();
+        match browse.and_then(|browse| listed_key_format(browse, record)) {
+            None => {
+                decoder.forget_keys();
+                for key in lane_keys(&snapshot.lanes, &record.topic) {
+                    decoder.sample_key(Some(key));
+                }
+            }
+            listed => decoder.assume_key_format(listed),
+        }
 
         let mut has_every_schema = true;
         let mut decoded = loop {
@@ -116,11 +126,41 @@ fn listed_key_format(browse: &BrowseSnapshot, record: &RecordDetail) -> Option<R
     Some(row.decoded.as_ref()?.key.as_ref()?.format)
 }
 
+/// The keys that a topic's lanes hold in full.
+fn lane_keys<'a>(lanes: &'a [Arc<RecordLane>], topic: &str) -> Vec<&'a [u8]> {
+    lanes
+        .iter()
+        .filter(|lane| lane.topic == topic)
+        .flat_map(|lane| &lane.keys)
+        .filter(|key| key.start.len() == key.len as usize)
+        .map(|key| key.start.as_slice())
+        .collect()
+}
+
 /// A snapshot has only the beginning of a very large key or value.
 fn mark_as_cut(part: &mut DecodedPart) {
     match &mut part.fields {
         Ok(tree) => tree.truncated = true,
         Err(_) if part.format == RecordFormat::Registry(None) => {}
         Err(why) => *why = format!("the window shows only the first {} MiB", DETAIL_BYTES >> 20),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn only_whole_keys_of_the_same_topic_are_sampled() {
+        let lanes = [("t", 1, 1), ("t", 2, 40), ("u", 3, 1)].map(|(topic, byte, len)| {
+            let lane = json!({
+                "topic": topic, "partition": 0, "from": 0, "to": 1, "cells": [], "batches": [],
+                "keys": [{"hash": 0, "start": [byte], "len": len}],
+            });
+            Arc::new(serde_json::from_value::<RecordLane>(lane).unwrap())
+        });
+        assert_eq!(lane_keys(&lanes, "t").concat(), [1_u8]);
     }
 }

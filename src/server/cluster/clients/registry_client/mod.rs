@@ -237,7 +237,7 @@ impl SchemaService {
             record_fields: self.focused.decode(
                 snapshot.record.as_ref(),
                 &self.formats,
-                snapshot.browse.as_deref(),
+                &snapshot,
                 look_up,
             ),
             registry: match source {
