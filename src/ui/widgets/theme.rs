@@ -17,7 +17,7 @@ use egui::{
     TextStyle, Vec2, Visuals,
 };
 
-use crate::input::click_guard;
+use crate::input::{click_guard, edit_order};
 
 /// The colours of one theme.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -549,6 +549,8 @@ pub fn install(ctx: &egui::Context) {
     ctx.set_fonts(fonts());
     ctx.set_style_of(egui::Theme::Dark, style(&DARK));
     ctx.set_style_of(egui::Theme::Light, style(&LIGHT));
+    // In this order, the guard sees a delayed click only once.
+    ctx.add_plugin(edit_order::EditOrder::default());
     ctx.add_plugin(click_guard::ClickGuard::default());
 }
 

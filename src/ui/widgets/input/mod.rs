@@ -1,6 +1,7 @@
 //! Interprets keys, clicks and dropped files, and guards against accidental input.
 
 pub mod click_guard;
+pub mod edit_order;
 pub mod enter_key;
 pub mod file_drop;
 pub mod key_press;

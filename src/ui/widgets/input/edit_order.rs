@@ -1,0 +1,110 @@
+//! Makes a click or `Ctrl Enter` act on everything that was typed before it.
+//!
+//! A panel's footer is drawn before its fields, so within one frame its button would see their previous text.
+
+use egui::{Context, Event, Key, Plugin, RawInput};
+
+/// An egui plugin that holds back a click or `Ctrl Enter`, and all later events, if it follows an edit in its frame.
+#[derive(Default)]
+pub struct EditOrder {
+    held: Vec<Event>,
+    /// egui tests a click against the previous frame's buttons, so one frame must draw them for the edited text.
+    awaits_redraw: bool,
+}
+
+impl EditOrder {
+    fn schedule(&mut self, events: &mut Vec<Event>) {
+        self.held.append(events);
+        if std::mem::take(&mut self.awaits_redraw) {
+            return;
+        }
+
+        let mut from_edit = self
+            .held
+            .iter()
+            .enumerate()
+            .skip_while(|(_, event)| !is_edit(event));
+        let action = from_edit.find(|(_, event)| is_action(event));
+        let end = action.map_or(self.held.len(), |(index, _)| index);
+        events.extend(self.held.drain(..end));
+        self.awaits_redraw = !self.held.is_empty();
+    }
+}
+
+impl Plugin for EditOrder {
+    fn debug_name(&self) -> &'static str {
+        "edit order"
+    }
+
+    fn input_hook(&mut self, ctx: &Context, input: &mut RawInput) {
+        self.schedule(&mut input.events);
+        if !self.held.is_empty() {
+            ctx.request_repaint();
+        }
+    }
+}
+
+fn is_edit(event: &Event) -> bool {
+    match event {
+        Event::Text(_) | Event::Paste(_) | Event::Cut | Event::Ime(_) => true,
+        Event::Key {
+            key,
+            pressed: true,
+            modifiers,
+            ..
+        } => match key {
+            Key::Backspace | Key::Delete => true,
+            Key::Enter => !modifiers.command,
+            Key::Y | Key::Z => modifiers.command,
+            _ => false,
+        },
+        _ => false,
+    }
+}
+
+fn is_action(event: &Event) -> bool {
+    match event {
+        Event::PointerButton { .. } => true,
+        Event::Key {
+            key: Key::Enter,
+            pressed: true,
+            modifiers,
+            ..
+        } => modifiers.command,
+        _ => false,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use egui::{Modifiers, PointerButton, Pos2};
+
+    use super::*;
+
+    #[test]
+    fn an_action_waits_only_for_the_edits_before_it() {
+        let send = Event::Key {
+            key: Key::Enter,
+            physical_key: None,
+            pressed: true,
+            repeat: false,
+            modifiers: Modifiers::COMMAND,
+        };
+        let click = Event::PointerButton {
+            pos: Pos2::ZERO,
+            button: PointerButton::Primary,
+            pressed: true,
+            modifiers: Modifiers::NONE,
+        };
+        let text = |text: &str| Event::Text(text.into());
+
+        for action in [send, click] {
+            let mut order = EditOrder::default();
+            let mut frames = [vec![text("a"), action.clone()], vec![text("b")], vec![]];
+            for events in &mut frames {
+                order.schedule(events);
+            }
+            assert_eq!(frames, [vec![text("a")], vec![], vec![action, text("b")]]);
+        }
+    }
+}
