@@ -280,7 +280,7 @@ fn a_finished_move_can_be_undone() {
 
 #[test]
 fn a_real_replica_moves_and_comes_back() {
-    let mut stage = LiveWindow::open(4);
+    let mut stage = LiveWindow::with_settings(4, klar_testing::steady_settings());
     stage.send(Command::CreateTopic {
         name: TOPIC.into(),
         partitions: 1,
