@@ -4,7 +4,7 @@
 //! version of a schema may behave differently.
 
 use klar_base::ids::{Offset, PartitionIndex};
-use klar_files::{FileRecord, RuleOutcome};
+use klar_files::FileRecord;
 use klar_model::amounts::{count, pluralize};
 use klar_model::{CopyPlan, CopyState, Failure, FieldRuleReport, TopicForecast, one_line};
 
@@ -95,28 +95,14 @@ fn forecast_rules(
 }
 
 /// The obstacles for schema versions in which a rule matches nothing.
-///
-/// Rules do not name their topic. So a topic with a field rule of its own is not held to those of other topics.
 fn unmatched_versions(plan: &CopyPlan, trials: &[TopicTrial]) -> Vec<String> {
-    let fits = |trial: &TopicTrial, rule: usize| {
-        trial
-            .versions
-            .iter()
-            .any(|version| version.outcomes[rule] == RuleOutcome::Matched)
-    };
-    let is_exclusive = |rule: &usize| trials.iter().filter(|trial| fits(trial, *rule)).count() == 1;
-    let exclusive: Vec<usize> = (0..plan.rules.len()).filter(is_exclusive).collect();
-
     let mut obstacles = Vec::new();
     for trial in trials {
         if !trial.versions.iter().any(|version| version.has_schema) {
             continue;
         }
-        let has_own_rule = exclusive.iter().any(|rule| fits(trial, *rule));
         for version in &trial.versions {
-            let rules = version
-                .unmatched()
-                .filter(|rule| !has_own_rule || fits(trial, *rule));
+            let rules = version.unmatched();
             obstacles.extend(rules.map(|rule| version.refusal(&plan.rules[rule]).sentence()));
         }
     }
