@@ -17,7 +17,7 @@ pub trait MainView {
     fn name(&self) -> &'static str;
 
     /// Its name for the cluster that is shown.
-    fn name_for_cluster(&self, _scene: &ViewContext<'_>) -> &'static str {
+    fn name_for_cluster(&self, _view: &ViewContext<'_>) -> &'static str {
         self.name()
     }
 
@@ -28,7 +28,7 @@ pub trait MainView {
     fn draw(&mut self, ui: &mut Ui, view: &mut ViewContext<'_>);
 
     /// Stops work that is only needed while the view is visible. Called in every frame that shows another view.
-    fn on_hidden(&mut self, _scene: &mut ViewContext<'_>) {}
+    fn on_hidden(&mut self, _view: &mut ViewContext<'_>) {}
 }
 
 /// A page that takes the place of another feature's view while it is open.

@@ -31,7 +31,7 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>) {
         return;
     }
     time_scale_banner(ui, view);
-    if view.state.hides_diagnosis() {
+    if view.state.lesson.hides_diagnosis {
         return loading_banner(ui, view);
     }
     // With a single broker, the top bar already shows its state.

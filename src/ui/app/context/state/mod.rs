@@ -129,7 +129,7 @@ pub struct UiState {
     /// The state of presenter mode.
     pub presenter: PresenterState,
     /// Keeps a double click from sending a command twice.
-    pub duplicate_filter: DuplicateCommandFilter,
+    pub(super) duplicate_filter: DuplicateCommandFilter,
     /// The clusters that are open in this window, this one included.
     pub clusters: Vec<OpenCluster>,
     pub cluster_request: Option<ClusterListRequest>,

@@ -30,10 +30,7 @@ impl UiState {
 
     /// Opens the produce panel on this topic, with what is typed in it.
     pub fn produce_into(&mut self, topic: &str) {
-        self.features
-            .get_mut::<ProducePanelState>()
-            .form
-            .set_topic(topic);
+        self.produce_form().set_topic(topic);
         self.show_produce_panel();
     }
 
@@ -43,12 +40,12 @@ impl UiState {
             Some(topic) => self.produce_into(topic),
             None => self.open_produce_panel(),
         }
-        self.features.get_mut::<ProducePanelState>().form.mode = ProduceMode::AtRate;
-        self.features
-            .get_mut::<ProducePanelState>()
-            .form
-            .transactions
-            .enabled = true;
+        self.produce_form().mode = ProduceMode::AtRate;
+        self.produce_form().transactions.enabled = true;
+    }
+
+    fn produce_form(&mut self) -> &mut ProduceForm {
+        &mut self.features.get_mut::<ProducePanelState>().form
     }
 
     fn show_produce_panel(&mut self) {
@@ -58,10 +55,7 @@ impl UiState {
 
     /// Opens the produce panel filled with this record.
     pub fn open_produce(&mut self, record: ProduceOne) {
-        self.features
-            .get_mut::<ProducePanelState>()
-            .form
-            .load_record(record);
+        self.produce_form().load_record(record);
         self.produce_sent = None;
         self.show_produce_panel();
     }
@@ -69,9 +63,6 @@ impl UiState {
     /// Opens the produce panel filled with a record whose key or value is JSON, to be encoded with these subjects.
     pub fn open_produce_encoded(&mut self, record: ProduceOne, subjects: RecordSubjects) {
         self.open_produce(record);
-        self.features
-            .get_mut::<ProducePanelState>()
-            .form
-            .load_subjects(subjects);
+        self.produce_form().load_subjects(subjects);
     }
 }

@@ -38,7 +38,7 @@ pub const ACTIONS: &[UiAction] = &[
         name: "Events: show all",
         group: "Timeline",
         shortcut: None,
-        is_enabled: |scene| !scene.state.location.filters.timeline.is_open(),
-        run: |scene| scene.state.location.filters.timeline = EventFilter::default(),
+        is_enabled: |view| !view.state.location.filters.timeline.is_open(),
+        run: |view| view.state.location.filters.timeline = EventFilter::default(),
     },
 ];

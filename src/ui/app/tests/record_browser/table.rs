@@ -77,7 +77,7 @@ fn chosen_columns_are_remembered_until_they_are_reset() {
     assert_eq!(field_columns(&window), chosen);
     let saved = serde_json::to_string(&state(&mut window).preferences).unwrap();
     let mut window = open(&fixture, SIZES[0], true, |state| {
-        state.preferences = serde_json::from_str(&saved).unwrap();
+        *state = UiState::new(serde_json::from_str(&saved).unwrap());
         state.open_topic("orders");
     });
     a_second_later(&mut window);

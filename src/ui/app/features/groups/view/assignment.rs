@@ -47,7 +47,7 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, group: &Arc<GroupSnapshot>)
     let idle_note = idle_members_explanation(group, &snapshot, &names);
     // The offer to read from the start would give away the cause of an incident.
     let caught_up_note = caught_up(&snapshot, group).filter(|_| {
-        !view.state.hides_diagnosis()
+        !view.state.lesson.hides_diagnosis
             && reported::has_lag(&snapshot, group)
             && has_no_incoming_records(view, &shown)
     });

@@ -126,6 +126,8 @@ impl TopicPage {
     pub fn close(&mut self) {
         if self.topic_name.take().is_some() {
             (self.log, self.segments, self.config) = Default::default();
+            self.added.records.on_topic_closed();
+            self.added.transactions.on_topic_closed();
             self.added.schema.on_topic_closed();
         }
     }
