@@ -183,17 +183,23 @@ fn the_filter_and_the_rules_work_on_decoded_fields() {
         "--value",
         r#"{"page": "/", "ip": "secret"}"#,
     ]);
+    // Neither topic has the other's field, which klar cannot tell from a field with another name.
+    let rules = [
+        "pay",
+        "visits",
+        "--pseudonym",
+        "value.card",
+        "--drop",
+        "value.ip",
+    ];
+    assert_has(
+        &error_of(&try_copy(&source, &target, &rules)),
+        &["--allow-unmatched"],
+    );
     printed(try_copy(
         &source,
         &target,
-        &[
-            "pay",
-            "visits",
-            "--pseudonym",
-            "value.card",
-            "--drop",
-            "value.ip",
-        ],
+        &[&rules[..], &["--allow-unmatched"]].concat(),
     ));
     let payment = &target.decoded_values("pay")[0];
     assert_eq!(
