@@ -40,14 +40,12 @@ use klar_model::{ClusterSnapshot, Command, Failure, RegistryCommand, SnapshotFoc
 use klar_query::history::MetricsHistory;
 use klar_query::history::request_animations::RequestAnimations;
 use klar_query::internal_topics::SchemasTopicMarker;
-use klar_query::replicas::has_session_countdown;
 use klar_query::source_profile::SourceProfile;
 use klar_query::{format, scenes};
 use klar_source::SnapshotSource;
 use klar_source::attached::AttachStatus;
 use klar_source::recording::{SnapshotRecorder, SnapshotRecording};
 use klar_widgets::input::click_guard;
-use klar_widgets::share_diagram;
 
 use self::context::main_view::MainView;
 use self::context::state::notices::{NoticePolicy, NoticeQueue};
@@ -56,6 +54,7 @@ use self::context::{LatestState, ViewContext};
 use self::desktop::child_instance::ChildInstances;
 pub use self::desktop::run::{WindowOpenError, WindowOptions, run, run_with_quit_handler};
 use self::desktop::settings::SettingsFile;
+use self::features::copying::state::CopyList;
 use self::features::lessons::client_filter::LessonClientFilter;
 use self::features::lessons::state::{LessonController, LessonInput};
 use self::features::traffic::state::TrafficViewState;
@@ -65,16 +64,6 @@ pub use self::shell::clusters::saved::{ClusterConnectionConfig, SavedClusters};
 use self::shell::playback::SnapshotPlayer;
 use self::shell::{actions, dialogs, views};
 
-/// Repaint interval while rates decay or a notice is shown.
-const SLOW_REPAINT_MS: u64 = 250;
-/// Repaint interval while only the clock changes.
-const CLOCK_FRAME_MS: u64 = 1_000;
-/// Repaint interval while requests are animated.
-const ANIMATION_FRAME_MS: u64 = 33;
-/// Repaint interval while a lesson is executing a step.
-const LESSON_FRAME_MS: u64 = 100;
-/// Repaint interval while the lock of a record runs down at full speed.
-const LOCK_FRAME_MS: u64 = 100;
 /// How long a closing window waits for a lesson's changes to be rolled back. The next window removes what is left.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
 /// How often the cluster is polled during that wait.
@@ -217,6 +206,11 @@ impl App {
         let ctx = ctx.clone();
         self.source
             .on_news(Box::new(move || ctx.request_repaint_after(pace)));
+    }
+
+    /// Sets where copies between two remote clusters keep their journals.
+    fn set_remote_journal_dir(&mut self, dir: Option<PathBuf>) {
+        self.state.features.get_mut::<CopyList>().remote_journal_dir = dir;
     }
 
     pub fn state_mut(&mut self) -> &mut UiState {
@@ -533,91 +527,6 @@ impl App {
             WindowClock::Frozen => snapshot,
             WindowClock::Running { opened_at, .. } => Time(0).plus_us(micros(opened_at.elapsed())),
         }
-    }
-
-    /// Requests another frame only while something on screen changes with time alone.
-    fn schedule_repaint(&self, ctx: &egui::Context, wall: Time) {
-        if self.state.playback.is_some() != self.past.current().is_some() {
-            // The switch between past and present was made in this frame and is drawn in the next.
-            ctx.request_repaint();
-        }
-        if self.history.partition_stats().is_behind() {
-            ctx.request_repaint();
-        }
-        if matches!(self.clock, WindowClock::Frozen) {
-            return;
-        }
-        let snapshot = self.source.latest();
-        let wires_shown = self.state.location.view == ViewKey::Cluster
-            && self.state.location.open_broker.is_none();
-        let flights = self
-            .past
-            .current()
-            .map_or(&self.request_animations, |past| &past.request_animations);
-        if self
-            .state
-            .playback
-            .is_some_and(|position| position.is_playing)
-        {
-            ctx.request_repaint_after(Duration::from_millis(ANIMATION_FRAME_MS));
-        }
-        if wires_shown && flights.is_animating() {
-            let pause = if self.state.preferences.reduce_motion {
-                SLOW_REPAINT_MS
-            } else {
-                ANIMATION_FRAME_MS
-            };
-            ctx.request_repaint_after(Duration::from_millis(pause));
-        }
-        let time_advances = self.is_live && !snapshot.pace.paused && !self.state.is_detached();
-        if has_session_countdown(&snapshot) && time_advances {
-            ctx.request_repaint_after(Duration::from_millis(ANIMATION_FRAME_MS));
-        }
-        if self.state.features.get::<LessonController>().is_busy() && self.state.playback.is_none()
-        {
-            ctx.request_repaint_after(Duration::from_millis(LESSON_FRAME_MS));
-        }
-        // Nothing counts down while time is paused.
-        let mut known = snapshot.transactions.iter();
-        let ages = self.state.shows_transactions() && known.any(|one| one.state.is_under_way());
-        let counts = ages
-            || !snapshot.deleting.is_empty()
-            || self
-                .history
-                .partition_stats()
-                .topic_stats()
-                .iter()
-                .any(|tally| tally.has_countdown);
-        let settles = self.is_live && self.history.is_settling(wall, &snapshot);
-        if settles
-            || self.notices.has_expiring_notice()
-            || self.state.undo.is_some()
-            || self.settings.has_pending_write()
-            || counts && time_advances
-        {
-            ctx.request_repaint_after(Duration::from_millis(SLOW_REPAINT_MS));
-        }
-        // While the pointer is in the window, keep the timeline and relative times ("3 s ago") current.
-        let has_pointer = ctx.input(|input| input.pointer.has_pointer());
-        // A remote cluster's lock counts down, and its rates fade between snapshots.
-        if (has_pointer || SourceProfile::of(&snapshot).guards_writes) && time_advances {
-            ctx.request_repaint_after(Duration::from_millis(CLOCK_FRAME_MS));
-        }
-    }
-
-    /// Requests another frame if this one showed a share group's lock running down. Playback has its own frames.
-    fn schedule_lock_repaint(&self, ctx: &egui::Context, snapshot: &ClusterSnapshot) {
-        let is_shown = share_diagram::take_countdown(ctx);
-        let is_running = matches!(self.clock, WindowClock::Running { .. });
-        if !is_shown || !is_running || self.state.playback.is_some() || snapshot.pace.paused {
-            return;
-        }
-        let pause = if self.state.preferences.reduce_motion {
-            CLOCK_FRAME_MS
-        } else {
-            (LOCK_FRAME_MS * u64::from(snapshot.pace.slowdown.max(1))).min(CLOCK_FRAME_MS)
-        };
-        ctx.request_repaint_after(Duration::from_millis(pause));
     }
 }
 

@@ -15,7 +15,6 @@ use klar_widgets::theme::{self, size};
 
 use super::placement::fit_to_screen;
 use crate::context::state::notices::NoticePolicy;
-use crate::features::copying::state::CopyList;
 use crate::{App, ClusterConnectionConfig, MainWindow, SavedClusters};
 
 /// What a Debian-like system needs for the window, beyond a display.
@@ -155,10 +154,7 @@ pub fn run_with_quit_handler(
     let saved = SavedClusters::load_beside(options.settings.as_deref());
     let mut app = App::new(source, options.settings);
     app.state_mut().data_dir = options.data_dir;
-    app.state_mut()
-        .features
-        .get_mut::<CopyList>()
-        .remote_journal_dir = options.remote_journal_dir;
+    app.set_remote_journal_dir(options.remote_journal_dir);
     match (options.pending_command, options.recording) {
         (_, Some(recording)) => app.replay(recording),
         // The command fills the cluster, so the Start view is not needed.

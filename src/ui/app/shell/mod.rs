@@ -14,6 +14,7 @@ mod nav;
 mod notices;
 pub mod playback;
 mod presenter;
+mod repaint;
 pub mod routing;
 mod time_controls;
 mod topbar;

@@ -8,7 +8,7 @@ use crate::context::state::{NavigationTarget, TrafficTab, UiState};
 use crate::features::copying::state::CopyList;
 use crate::features::flow::state::FlowViewState;
 use crate::features::records::state::RecordsRequest;
-use crate::features::{cluster, consume, groups, schemas, transfers};
+use crate::features::{cluster, consume, groups, schemas, start, transfers};
 
 /// Lets each feature pick up the results that it waits for. Call once per frame, before drawing.
 pub fn observe(state: &mut UiState, now: Time, snapshot: &ClusterSnapshot) {
@@ -21,7 +21,7 @@ pub fn observe(state: &mut UiState, now: Time, snapshot: &ClusterSnapshot) {
         .features
         .get_mut::<CopyList>()
         .observe(&state.clusters, snapshot);
-    state.observe_scene_command(now, snapshot);
+    start::state::observe(state, now, snapshot);
 
     state.observe(now, snapshot);
 }

@@ -4,7 +4,7 @@
 use egui::Key;
 use klar_query::scenes::{DemoScene, SCENES};
 
-use super::state::DemoSceneState;
+use super::state::{self, DemoSceneState};
 use crate::context::ViewContext;
 use crate::context::action::UiAction;
 use crate::context::shortcut::KeyShortcut;
@@ -16,14 +16,14 @@ pub fn fill(view: &mut ViewContext<'_>, start: &'static DemoScene) {
     // Its undo chip reports the success.
     if let Some(id) = view.send_quietly(start.apply_command()) {
         view.notices.await_outcome(id, NoticePolicy::FailuresOnly);
-        view.state.await_scene(start, id);
+        state::await_scene(view.state, start, id);
     }
 }
 
 /// Removes what a demo scene created.
 pub fn remove(view: &mut ViewContext<'_>, start: &'static DemoScene) {
     if let Some(id) = view.send(start.remove_command()) {
-        view.state.await_scene(start, id);
+        state::await_scene(view.state, start, id);
     }
 }
 

@@ -3,5 +3,5 @@
 pub mod actions;
 pub mod basic_terms;
 pub mod dialogs;
-mod state;
+pub mod state;
 pub mod view;

@@ -7,8 +7,8 @@ use klar_model::Failure;
 use klar_widgets::input::file_drop;
 use klar_widgets::theme::size;
 
-use super::form::{ConnectionForm, ConnectionFormOutcome, ConnectionFormStatus};
 use super::list::{self, ClusterListAction, ClusterListRow};
+use super::open_dialog::{ConnectionForm, ConnectionFormOutcome, ConnectionFormStatus};
 use super::passwords::{self, KeyringChange};
 use super::saved::ClusterConnectionConfig;
 use super::{MainWindow, OWN_TAB, access_summary};

@@ -6,8 +6,8 @@
 mod attempt;
 mod cluster_dialogs;
 mod fields;
-mod form;
 mod list;
+mod open_dialog;
 mod passwords;
 pub mod saved;
 mod tabs;

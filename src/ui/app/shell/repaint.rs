@@ -1,0 +1,115 @@
+//! Decides when the window needs another frame although no snapshot and no input has arrived.
+
+use std::time::Duration;
+
+use klar_base::ids::Time;
+use klar_model::ClusterSnapshot;
+use klar_query::replicas::has_session_countdown;
+use klar_query::source_profile::SourceProfile;
+use klar_widgets::share_diagram;
+
+use crate::context::state::ViewKey;
+use crate::features::lessons::state::LessonController;
+use crate::{App, WindowClock};
+
+/// Repaint interval while rates decay or a notice is shown.
+const SLOW_REPAINT_MS: u64 = 250;
+
+/// Repaint interval while only the clock changes.
+const CLOCK_FRAME_MS: u64 = 1_000;
+
+/// Repaint interval while requests are animated.
+const ANIMATION_FRAME_MS: u64 = 33;
+
+/// Repaint interval while a lesson is executing a step.
+const LESSON_FRAME_MS: u64 = 100;
+
+/// Repaint interval while the lock of a record runs down at full speed.
+const LOCK_FRAME_MS: u64 = 100;
+
+impl App {
+    /// Requests another frame only while something on screen changes with time alone.
+    pub(crate) fn schedule_repaint(&self, ctx: &egui::Context, wall: Time) {
+        if self.state.playback.is_some() != self.past.current().is_some() {
+            // The switch between past and present was made in this frame and is drawn in the next.
+            ctx.request_repaint();
+        }
+        if self.history.partition_stats().is_behind() {
+            ctx.request_repaint();
+        }
+        if matches!(self.clock, WindowClock::Frozen) {
+            return;
+        }
+        let snapshot = self.source.latest();
+        let wires_shown = self.state.location.view == ViewKey::Cluster
+            && self.state.location.open_broker.is_none();
+        let flights = self
+            .past
+            .current()
+            .map_or(&self.request_animations, |past| &past.request_animations);
+        if self
+            .state
+            .playback
+            .is_some_and(|position| position.is_playing)
+        {
+            ctx.request_repaint_after(Duration::from_millis(ANIMATION_FRAME_MS));
+        }
+        if wires_shown && flights.is_animating() {
+            let pause = if self.state.preferences.reduce_motion {
+                SLOW_REPAINT_MS
+            } else {
+                ANIMATION_FRAME_MS
+            };
+            ctx.request_repaint_after(Duration::from_millis(pause));
+        }
+        let time_advances = self.is_live && !snapshot.pace.paused && !self.state.is_detached();
+        if has_session_countdown(&snapshot) && time_advances {
+            ctx.request_repaint_after(Duration::from_millis(ANIMATION_FRAME_MS));
+        }
+        if self.state.features.get::<LessonController>().is_busy() && self.state.playback.is_none()
+        {
+            ctx.request_repaint_after(Duration::from_millis(LESSON_FRAME_MS));
+        }
+        // Nothing counts down while time is paused.
+        let mut known = snapshot.transactions.iter();
+        let ages = self.state.shows_transactions() && known.any(|one| one.state.is_under_way());
+        let counts = ages
+            || !snapshot.deleting.is_empty()
+            || self
+                .history
+                .partition_stats()
+                .topic_stats()
+                .iter()
+                .any(|tally| tally.has_countdown);
+        let settles = self.is_live && self.history.is_settling(wall, &snapshot);
+        if settles
+            || self.notices.has_expiring_notice()
+            || self.state.undo.is_some()
+            || self.settings.has_pending_write()
+            || counts && time_advances
+        {
+            ctx.request_repaint_after(Duration::from_millis(SLOW_REPAINT_MS));
+        }
+        // While the pointer is in the window, keep the timeline and relative times ("3 s ago") current.
+        let has_pointer = ctx.input(|input| input.pointer.has_pointer());
+        // A remote cluster's lock counts down, and its rates fade between snapshots.
+        if (has_pointer || SourceProfile::of(&snapshot).guards_writes) && time_advances {
+            ctx.request_repaint_after(Duration::from_millis(CLOCK_FRAME_MS));
+        }
+    }
+
+    /// Requests another frame if this one showed a share group's lock running down. Playback has its own frames.
+    pub(crate) fn schedule_lock_repaint(&self, ctx: &egui::Context, snapshot: &ClusterSnapshot) {
+        let is_shown = share_diagram::take_countdown(ctx);
+        let is_running = matches!(self.clock, WindowClock::Running { .. });
+        if !is_shown || !is_running || self.state.playback.is_some() || snapshot.pace.paused {
+            return;
+        }
+        let pause = if self.state.preferences.reduce_motion {
+            CLOCK_FRAME_MS
+        } else {
+            (LOCK_FRAME_MS * u64::from(snapshot.pace.slowdown.max(1))).min(CLOCK_FRAME_MS)
+        };
+        ctx.request_repaint_after(Duration::from_millis(pause));
+    }
+}
