@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use klar_base::ids::{BrokerId, Offset, PartitionIndex, Time};
+use klar_base::word_lists::join_at_most;
 use klar_protocol::messages::create_partitions::{
     CreatePartitionsRequest, CreatePartitionsResponse, CreatePartitionsTopic,
 };
@@ -29,6 +30,9 @@ use crate::admin_requests::{
 };
 use crate::connections::{ClientRequestId, ClientResponse};
 use crate::{ClientError, LinkId};
+
+/// How many partitions without a leader an error names.
+const MAX_NAMED_PARTITIONS: usize = 6;
 
 /// The wait before a retry, in milliseconds.
 pub(super) const RETRY_BACKOFF_MS: i64 = 100;
@@ -113,10 +117,14 @@ impl AdminClient {
             .operations
             .get_mut(&id)
             .expect("the caller checked that the operation exists");
+        let is_emptying = matches!(
+            operation.task,
+            AdminTask::Request(AdminRequest::EmptyTopic { .. })
+        );
         let all = || (0..count).map(|p| (PartitionIndex(p), Offset::NONE));
         let before = operation.before.get_or_insert_with(|| all().collect());
         let mut by_leader: BTreeMap<BrokerId, Vec<DeleteRecordsPartition>> = BTreeMap::new();
-        let mut leaderless = None;
+        let mut leaderless = Vec::new();
         for (partition, offset) in before {
             match self.links.cluster.leader(name, *partition) {
                 Some(leader) => by_leader
@@ -126,12 +134,19 @@ impl AdminClient {
                         partition_index: partition.0,
                         offset: offset.0,
                     }),
-                None => leaderless = leaderless.or(Some(*partition)),
+                None => leaderless.push(format!("{name}-{partition}")),
             }
         }
-        if let Some(partition) = leaderless {
-            self.schedule_retry(now, id, &format!("{name}-{partition} has no leader"));
+
+        if !leaderless.is_empty() {
+            let named = join_at_most(&leaderless, MAX_NAMED_PARTITIONS);
+            self.schedule_retry(now, id, &format!("there is no leader for {named}"));
+            // Otherwise the operation would fail after it has emptied the other partitions.
+            if is_emptying {
+                return;
+            }
         }
+
         for (leader, partitions) in by_leader {
             let Some(link) = self.links.link_to(now, leader) else {
                 continue;

@@ -125,3 +125,36 @@ fn emptying_a_compacted_topic_frees_its_segments() {
     cluster.produce("a", "new", "v").unwrap();
     assert_eq!(cluster.records("a").unwrap()[0].key_text(), "new");
 }
+
+#[test]
+fn a_topic_with_an_offline_partition_is_not_emptied_in_part() {
+    let (cluster, leader) = unreplicated_cluster();
+    cluster.stop(leader).unwrap();
+    let offline = cluster.wait_until("a-1 has no leader", |snapshot| {
+        snapshot
+            .partition("a", PartitionIndex(1))
+            .is_some_and(|partition| partition.leader.is_none())
+    });
+    offline.unwrap();
+
+    // Once both brokers have a record of a newer topic, their metadata shows a-1 as offline too.
+    let create = Command::CreateTopic {
+        name: "b".into(),
+        partitions: 1,
+        replication_factor: 2,
+        configs: Vec::new(),
+    };
+    cluster.run(create).unwrap();
+    produce(&cluster, "b", 0, 0);
+
+    let refused = cluster
+        .run(Command::EmptyTopic { name: "a".into() })
+        .unwrap_err();
+    assert!(
+        refused.to_string().contains("no leader for a-1"),
+        "{refused}"
+    );
+
+    cluster.restart(leader).unwrap();
+    assert_eq!(cluster.records("a").unwrap().len(), 6);
+}
