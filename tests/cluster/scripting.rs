@@ -83,11 +83,17 @@ fn a_pipe_from_consume_keeps_the_bytes_or_is_refused() {
     }
 
     assert_eq!(run(&klar, "consume t")[0]["value"], "a\nb");
-    let records = klar.ctl_ok(&["consume", "t"]);
-    assert_fails(
-        &pipe(&klar, "produce t", records.as_bytes()),
-        "copy them with `--file -`",
-    );
+    for format in ["jsonl", "json", "csv", "tsv"] {
+        let records = klar.ctl_ok(&["consume", "t", "--format", format]);
+        for produce in ["produce t", "produce t --file=- --key=k"] {
+            assert_fails(
+                &pipe(&klar, produce, records.as_bytes()),
+                "copy them with `--file -`",
+            );
+        }
+    }
+    assert!(pipe(&klar, "produce bracket", b"[\n").status.success());
+    assert_eq!(run(&klar, "consume bracket")[0]["value"], "[");
 
     let printed = klar.ctl_ok(&["consume", "t", "--format=lines"]);
     assert_eq!(printed.trim_end(), lines.repeat(2).trim_end());

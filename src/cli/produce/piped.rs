@@ -73,7 +73,7 @@ pub fn run(
         lines: 0,
         records: 0,
     };
-    let chunks = spawn_reader(arguments.file.is_none());
+    let chunks = spawn_reader(arguments.reading.format.is_none());
     while let Ok(chunk) = chunks.recv() {
         if is_one_by_one {
             sender.send_each(chunk)?;
@@ -95,16 +95,19 @@ fn spawn_reader(refuses_exports: bool) -> Receiver<LineChunk> {
     let (sender, chunks) = mpsc::sync_channel(1);
     std::thread::spawn(move || {
         let mut input = BufReader::with_capacity(READ_BYTES, io::stdin());
-        let mut lines = Vec::new();
+        let (mut lines, mut may_begin_export) = (Vec::new(), true);
         for number in 1_u64.. {
             let chunk = match read_line(&mut input, number == 1) {
-                Ok(None) => return,
-                Ok(Some(line)) if refuses_exports && number == 1 && is_exported_record(&line) => {
+                Ok(None) if lines.is_empty() => return,
+                Ok(None) => Ok(std::mem::take(&mut lines)),
+                Ok(Some(line)) if refuses_exports && may_begin_export && is_export_line(&line) => {
                     Err(EXPORT_REFUSAL.to_owned())
                 }
                 Ok(Some(line)) => {
+                    // Only the second line shows whether a JSON array is an export.
+                    may_begin_export = number == 1 && line == b"[";
                     lines.push(line);
-                    if input.buffer().contains(&b'\n') {
+                    if may_begin_export || input.buffer().contains(&b'\n') {
                         continue;
                     }
                     Ok(std::mem::take(&mut lines))
@@ -142,8 +145,17 @@ fn read_line(input: &mut BufReader<io::Stdin>, is_first: bool) -> Result<Option<
     }
 }
 
-/// Whether a line is a record in the default format of `ctl consume`.
-fn is_exported_record(line: &[u8]) -> bool {
+/// Whether a line is a record in the JSON formats of `ctl consume`, or the header of its tables.
+fn is_export_line(line: &[u8]) -> bool {
+    let columns = line.split(|byte| b",;\t".contains(byte));
+    if columns
+        .take(3)
+        .eq(["partition", "offset", "timestamp"].map(str::as_bytes))
+    {
+        return true;
+    }
+
+    let line = line.strip_suffix(b",").unwrap_or(line).trim_ascii_start();
     line.starts_with(b"{\"partition\":")
         && serde_json::from_slice::<BTreeMap<String, IgnoredAny>>(line).is_ok_and(|members| {
             let has = |name: &str| members.contains_key(name);
