@@ -184,6 +184,12 @@ impl ConsumeForm {
 
     /// Prefills the form for a consumer of this topic.
     pub fn prefill_for_topic(&mut self, topic: &str) {
+        // A member on another topic would make an unrelated group rebalance.
+        if !self.topics.is_empty() && !self.topics.split(',').any(|name| name.trim() == topic) {
+            self.group.clear();
+            self.instance_id.clear();
+        }
+
         self.page = ConsumePanelPage::New;
         topic.clone_into(&mut self.topic);
         topic.clone_into(&mut self.topics);
@@ -416,6 +422,21 @@ mod tests {
             Ok(Command::StartConsumer { plan, .. }) => plan,
             other => panic!("{other:?}"),
         }
+    }
+
+    #[test]
+    fn another_topic_does_not_inherit_the_group() {
+        let mut form = ConsumeForm {
+            group: "billing".into(),
+            topics: "orders, refunds".into(),
+            ..ConsumeForm::default()
+        };
+
+        form.prefill_for_topic("refunds");
+        assert_eq!(form.group, "billing");
+
+        form.prefill_for_topic("clicks");
+        assert_eq!(form.group, "");
     }
 
     #[test]

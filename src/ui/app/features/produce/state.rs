@@ -30,6 +30,11 @@ impl UiState {
 
     /// Opens the produce panel on this topic, with what is typed in it.
     pub fn produce_into(&mut self, topic: &str) {
+        if self.produce_form().topic != topic {
+            // The outcome is that of another topic. One that is still awaited may be a failure.
+            self.produce_sent.take_if(|sent| !sent.is_pending());
+        }
+
         self.produce_form().set_topic(topic);
         self.show_produce_panel();
     }

@@ -64,7 +64,7 @@ impl BrokerCard<'_> {
             ReplicaDetailLevel::Heatmap(grid) => heatmap::draw(self, ui, view, &grid),
         }
         if !self.draw_spread_offer(ui, view) {
-            self.draw_overflow_note(ui);
+            self.draw_overflow_note(ui, view);
         }
         self.draw_other_topics(ui, view);
     }
@@ -356,11 +356,14 @@ impl BrokerCard<'_> {
     }
 
     /// Shows how many replicas do not fit (the legend says what to do about that), or that the broker has none.
-    fn draw_overflow_note(&self, ui: &Ui) {
+    fn draw_overflow_note(&self, ui: &Ui, view: &ViewContext<'_>) {
         let theme = ColorTheme::of(ui);
         let body = card_body(self.rect);
+        let is_filtered =
+            !self.is_presenting && !view.state.location.filters.cluster.trim().is_empty();
         let text = match self.rows.len().checked_sub(self.replica_layout.capacity) {
             Some(more) if more > 0 => format!("+{}", format::count(more as u64)),
+            _ if self.rows.is_empty() && is_filtered => "no matching replica".to_owned(),
             _ if self.rows.is_empty() && self.other_rows.is_empty() => "no replicas".to_owned(),
             _ if self.rows.is_empty() => "no replica of this topic".to_owned(),
             _ => return,
