@@ -102,62 +102,60 @@ impl MainView for ClientsView {
         let wanted = filter.to_lowercase();
         draw_tabs(ui, view, (self.transactions.hanging_count)(view));
         ui.add_space(space::S);
-        if view.state.location.clients_tab == ClientsTab::Applications {
-            if !self.applications.draw(ui, view, wanted.trim())
-                && draw_no_applications(ui, view, &filter)
-            {
-                view.state.location.filters.clients.clear();
+
+        let clears_filter = match view.state.location.clients_tab {
+            ClientsTab::Applications => {
+                !self.applications.draw(ui, view, wanted.trim())
+                    && draw_no_applications(ui, view, &filter)
             }
-            return;
-        }
-        if view.state.location.clients_tab == ClientsTab::Doctor {
-            if doctor::draw(ui, view, wanted.trim()) {
-                view.state.location.filters.clients.clear();
-            }
-            return;
-        }
-        if view.state.location.clients_tab == ClientsTab::Transactions {
-            if (self.transactions.draw)(ui, view, wanted.trim()) {
-                view.state.location.filters.clients.clear();
-            }
-            return;
-        }
-        draw_producers(ui, view);
-        draw_own_consumers(ui, view);
-        share_consumers::draw(ui, view);
-        if !view.profile().knows_requests {
-            let sentence = "Kafka's protocol does not list connections. Consumers appear as members of their groups.";
-            if widgets::placeholder(ui, sentence, Some("Show groups")) {
-                view.state.go_to(ViewKey::Groups);
-            }
-            return;
-        }
-        let snapshot = view.snapshot.clone();
-        let groups = groups_by_client_id(&snapshot);
-        let in_group = |connection: &ConnectionSnapshot| {
-            let names = groups.get(connection.client_id.as_str());
-            names.is_some_and(|names| {
-                names
-                    .iter()
-                    .any(|name| name.to_lowercase().contains(&wanted))
-            })
+            ClientsTab::Connections => draw_connections_tab(ui, view, &filter),
+            ClientsTab::Transactions => (self.transactions.draw)(ui, view, wanted.trim()),
+            ClientsTab::Doctor => doctor::draw(ui, view, wanted.trim()),
         };
-        let mut shown: Vec<&ConnectionSnapshot> = snapshot
-            .connections
-            .iter()
-            .filter(|connection| !is_inter_broker(&snapshot, connection))
-            .filter(|connection| matches_filter(connection, &wanted) || in_group(connection))
-            .collect();
-        // Keep the connections of each client together.
-        shown.sort_by_key(|connection| (&connection.client_id, connection.broker, connection.id));
-        if shown.is_empty() {
-            if draw_empty_state(ui, view, &filter) {
-                view.state.location.filters.clients.clear();
-            }
-            return;
+        if clears_filter {
+            view.state.location.filters.clients.clear();
         }
-        draw_connections(ui, view, &shown);
     }
+}
+
+/// Returns true if the user asks to clear the filter.
+fn draw_connections_tab(ui: &mut Ui, view: &mut ViewContext<'_>, filter: &str) -> bool {
+    draw_producers(ui, view);
+    draw_own_consumers(ui, view);
+    share_consumers::draw(ui, view);
+    if !view.profile().knows_requests {
+        let sentence = "Kafka's protocol does not list connections. Consumers appear as members of their groups.";
+        if widgets::placeholder(ui, sentence, Some("Show groups")) {
+            view.state.go_to(ViewKey::Groups);
+        }
+        return false;
+    }
+
+    let wanted = filter.to_lowercase();
+    let snapshot = view.snapshot.clone();
+    let groups = groups_by_client_id(&snapshot);
+    let in_group = |connection: &ConnectionSnapshot| {
+        let names = groups.get(connection.client_id.as_str());
+        names.is_some_and(|names| {
+            names
+                .iter()
+                .any(|name| name.to_lowercase().contains(&wanted))
+        })
+    };
+    let mut shown: Vec<&ConnectionSnapshot> = snapshot
+        .connections
+        .iter()
+        .filter(|connection| !is_inter_broker(&snapshot, connection))
+        .filter(|connection| matches_filter(connection, &wanted) || in_group(connection))
+        .collect();
+    // Keep the connections of each client together.
+    shown.sort_by_key(|connection| (&connection.client_id, connection.broker, connection.id));
+    if shown.is_empty() {
+        return draw_empty_state(ui, view, filter);
+    }
+
+    draw_connections(ui, view, &shown);
+    false
 }
 
 fn draw_tabs(ui: &mut Ui, view: &mut ViewContext<'_>, hanging_count: usize) {

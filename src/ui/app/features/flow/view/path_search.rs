@@ -49,13 +49,9 @@ impl PathSearch {
             };
             return publish(view, note(reason));
         };
-        if std::mem::take(
-            &mut view
-                .state
-                .features
-                .get_mut::<FlowViewState>()
-                .searches_again,
-        ) {
+
+        let flow = view.state.features.get_mut::<FlowViewState>();
+        if std::mem::take(&mut flow.searches_again) {
             self.search.restart();
         }
         self.search.update(view, query, TopicFormats::default());
@@ -79,20 +75,11 @@ impl PathSearch {
         }
         let path = KeyPath::new(&followed, &results, &graph, view.snapshot);
         // An application that has read the record may have written the next one.
-        let mut waits = view
-            .state
-            .features
-            .get::<FlowViewState>()
-            .report
-            .path
-            .waits
-            .iter();
-        let has_moved_on = waits.any(|wait| !path.waits_for(&wait.topic, &wait.application_id));
         let is_cheap = results.elapsed_ms <= MAX_REPEATED_SEARCH_MS && !view.profile().is_polled;
-        view.state
-            .features
-            .get_mut::<FlowViewState>()
-            .searches_again = has_moved_on && is_cheap && has_finished;
+        let flow = view.state.features.get_mut::<FlowViewState>();
+        let mut waits = flow.report.path.waits.iter();
+        let has_moved_on = waits.any(|wait| !path.waits_for(&wait.topic, &wait.application_id));
+        flow.searches_again = has_moved_on && is_cheap && has_finished;
         let report = PathReport {
             path,
             status: status_text(view, &results),
