@@ -78,7 +78,7 @@ fn piped_lines_keep_their_bytes_and_the_null_device_gives_a_null_record() {
 fn a_pipe_from_consume_keeps_the_bytes_or_is_refused() {
     let klar = serve("1");
     let lines = "\x10\"a\\nb\"\n\x10null\n\x10\"\"\n\x10{\"base64\":\"/wA=\"}\nplain\n";
-    for produce in ["produce t", "produce t --key=k"] {
+    for produce in ["produce t", "produce t --file=- --key=k"] {
         assert!(pipe(&klar, produce, lines.as_bytes()).status.success());
     }
 
