@@ -11,7 +11,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::Receiver;
 use std::time::{Duration, Instant, UNIX_EPOCH};
 
-use klar_base::ids::{BrokerId, Offset, Time, TopicId};
+use klar_base::ids::{BrokerId, Offset, TopicId};
+use klar_base::wall_clock::WallTime;
 use klar_cluster::{Cluster, ClusterError};
 use klar_model::{
     ClusterSnapshot, Command, CommandSuccess, EventKind, PartitionSnapshot, ShareCommand,
@@ -199,7 +200,7 @@ impl<'a> ScenarioRun<'a> {
     /// With `is_last`, the recorder keeps the snapshots that it has not decided on yet.
     pub fn record_snapshot(&mut self, is_last: bool) {
         let wall_us = UNIX_EPOCH.elapsed().unwrap_or_default().as_micros();
-        let wall = Time(i64::try_from(wall_us).unwrap_or(i64::MAX));
+        let wall = WallTime(i64::try_from(wall_us).unwrap_or(i64::MAX));
         self.recorder.observe(wall, 0, &self.snapshot, is_last);
     }
 

@@ -189,7 +189,7 @@ impl App {
                 what: format!("Showing it up to {last}, because {damage}"),
                 what_to_do: String::new(),
             };
-            self.notices.show_failure(Time(0), &failure);
+            self.notices.show_failure(WallTime(0), &failure);
         }
         // The view is chosen for this recording only and is not saved as a preference.
         self.state.location.view = ViewKey::Cluster;
@@ -359,7 +359,7 @@ impl App {
         &mut self,
         ctx: &egui::Context,
         now: Time,
-        wall: Time,
+        wall: WallTime,
         snapshot: &Arc<ClusterSnapshot>,
     ) {
         if !self.is_live {
@@ -433,7 +433,12 @@ impl App {
     }
 
     /// Advances the running lesson with the snapshot. Its commands raise no notices.
-    fn advance_lesson(&mut self, ctx: &egui::Context, wall: Time, snapshot: &Arc<ClusterSnapshot>) {
+    fn advance_lesson(
+        &mut self,
+        ctx: &egui::Context,
+        wall: WallTime,
+        snapshot: &Arc<ClusterSnapshot>,
+    ) {
         // Lessons send commands without asking, so they never run on a remote cluster.
         if !SourceProfile::of(snapshot).controls_brokers {
             return;
@@ -522,10 +527,12 @@ impl App {
     }
 
     /// Wall-clock time since the window opened. Pause and slow motion do not affect it.
-    fn wall_time(&self, snapshot: Time) -> Time {
+    fn wall_time(&self, snapshot: Time) -> WallTime {
         match self.clock {
-            WindowClock::Frozen => snapshot,
-            WindowClock::Running { opened_at, .. } => Time(0).plus_us(micros(opened_at.elapsed())),
+            WindowClock::Frozen => WallTime(snapshot.0),
+            WindowClock::Running { opened_at, .. } => {
+                WallTime(0).plus_us(micros(opened_at.elapsed()))
+            }
         }
     }
 }

@@ -4,7 +4,8 @@
 //! In a reassignment the new replicas are added, copy the leader's log and join the ISR. Only then are the old ones
 //! deleted.
 
-use klar_base::ids::{BrokerId, Offset, PartitionIndex, Time};
+use klar_base::ids::{BrokerId, Offset, PartitionIndex};
+use klar_base::wall_clock::WallTime;
 use klar_model::{
     BrokerState, ClusterSnapshot, Command, CommandId, PartitionSnapshot, TopicSnapshot,
 };
@@ -458,7 +459,7 @@ impl TrackedReassignment {
     }
 
     /// The reverse reassignment, which copies the deleted replicas again.
-    fn undo(&self, now: Time) -> UndoOffer {
+    fn undo(&self, now: WallTime) -> UndoOffer {
         UndoOffer {
             description: format!(
                 "Moved {}-{} to {}",
@@ -489,7 +490,7 @@ pub fn track(tracked: &mut Vec<TrackedReassignment>, new: TrackedReassignment) {
 /// Updates the tracked reassignments. Returns the undo of the last one that completed.
 pub fn observe_tracked(
     tracked: &mut Vec<TrackedReassignment>,
-    now: Time,
+    now: WallTime,
     snapshot: &ClusterSnapshot,
 ) -> Option<UndoOffer> {
     let mut undo = None;

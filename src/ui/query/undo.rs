@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use klar_base::ids::Time;
+use klar_base::wall_clock::WallTime;
 use klar_diagnosis::ResetRow;
 use klar_model::{ClusterSnapshot, Command, GroupSnapshot};
 
@@ -25,7 +25,7 @@ pub type GroupReset = (String, Vec<ResetRow>);
 pub struct UndoOffer {
     pub description: String,
     pub command: Command,
-    pub expires_at: Time,
+    pub expires_at: WallTime,
     /// The offsets that a reset moved; empty for anything else.
     pub reset_rows: Vec<ResetRow>,
 }
@@ -60,7 +60,7 @@ impl UndoOffer {
     pub fn for_election(
         snapshot: &ClusterSnapshot,
         command: &Command,
-        now: Time,
+        now: WallTime,
     ) -> Option<UndoOffer> {
         let Command::ElectLeader {
             topic,

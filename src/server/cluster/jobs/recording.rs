@@ -8,7 +8,6 @@ use std::io;
 use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
 
-use klar_base::ids::Time;
 use klar_base::wall_clock::WallTime;
 use klar_client::{Consumer, ConsumerConfig};
 use klar_model::{
@@ -79,7 +78,7 @@ impl ClusterRecorder {
         let events = &mut snapshot.events;
         events.retain(|event| event.number > self.earlier_events);
         let wall_us = UNIX_EPOCH.elapsed().unwrap_or_default().as_micros();
-        let wall = Time(i64::try_from(wall_us).unwrap_or(i64::MAX));
+        let wall = WallTime(i64::try_from(wall_us).unwrap_or(i64::MAX));
         let snapshot = Arc::new(snapshot);
         self.recorder.observe(wall, 0, &snapshot, false);
         if keeps_pending {

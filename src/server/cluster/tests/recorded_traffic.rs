@@ -70,7 +70,7 @@ fn record(snapshot: impl Fn(u64) -> ClusterSnapshot) -> SnapshotRecording {
     let mut recorder = SnapshotRecorder::default();
     for nth in 0..SNAPSHOTS {
         let snapshot = Arc::new(snapshot(nth));
-        recorder.observe(snapshot.time, 0, &snapshot, nth + 1 == SNAPSHOTS);
+        recorder.observe(snapshot.wall_time(), 0, &snapshot, nth + 1 == SNAPSHOTS);
     }
     assert_eq!(recorder.recording().len() as u64, SNAPSHOTS);
     recorder.recording().clone()

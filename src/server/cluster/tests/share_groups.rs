@@ -383,7 +383,7 @@ fn a_recording_keeps_share_groups_and_writes_an_unchanged_part_once() {
                 share_groups: groups.filter(|_| has_groups).collect(),
                 ..ClusterSnapshot::default()
             });
-            recorder.observe(snapshot.time, 0, &snapshot, false);
+            recorder.observe(snapshot.wall_time(), 0, &snapshot, false);
             shown.push(snapshot);
         }
         (recorder.recording().clone(), shown)

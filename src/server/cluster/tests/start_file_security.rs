@@ -269,7 +269,7 @@ fn a_recording_has_unchanged_acls_once() {
             time,
             ..(*first).clone()
         };
-        recorder.observe(time, 0, &Arc::new(snapshot), false);
+        recorder.observe(snapshot.wall_time(), 0, &Arc::new(snapshot), false);
     }
     let mut file = Vec::new();
     recorder.recording().write(&mut file).unwrap();

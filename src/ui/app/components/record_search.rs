@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use egui::{Align, Label, Layout, RichText, Ui};
-use klar_base::ids::Time;
+use klar_base::wall_clock::WallTime;
 use klar_model::{
     BrowseFrom, BrowseQuery, BrowseRow, BrowseSnapshot, BrowseState, Command, FieldPath,
     TopicFormats, TopicSnapshot,
@@ -35,7 +35,7 @@ const MAX_MESSAGE_CHARS: usize = 300;
 pub struct RecordSearch {
     input: FilterBox,
     /// When the input last changed, until it is applied or found to be unfinished.
-    edited_at: Option<Time>,
+    edited_at: Option<WallTime>,
     /// The filter to search for. It lags behind the input while that is invalid.
     filter: String,
     sent: Option<(BrowseQuery, TopicFormats)>,

@@ -53,10 +53,10 @@ pub struct ViewContext<'a> {
     pub visible_rows: &'a mut VisibleRows,
     /// This frame's time on the cluster's clock.
     pub now: Time,
-    /// This frame's wall-clock time, for the window's own timers. Slow motion does not affect it.
-    pub wall: Time,
+    /// Wall-clock time since the window opened, for its own timers. For a date, use [`Self::wall_time`].
+    pub wall: WallTime,
     /// The wall-clock time at which the shown snapshot was observed. Rates are measured against it.
-    pub rate_time: Time,
+    pub rate_time: WallTime,
     pub abilities: SourceCapabilities,
     pub is_dark: bool,
     pub ctx: &'a egui::Context,

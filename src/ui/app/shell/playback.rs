@@ -6,6 +6,7 @@
 use std::sync::Arc;
 
 use klar_base::ids::Time;
+use klar_base::wall_clock::WallTime;
 use klar_model::ClusterSnapshot;
 use klar_query::history::MetricsHistory;
 use klar_query::history::request_animations::RequestAnimations;
@@ -26,7 +27,7 @@ const MAX_CATCH_UP_US: u64 = 2_000_000;
 pub struct SnapshotPlayer {
     current: Option<PastMoment>,
     /// The wall time of the last frame.
-    last_frame_at: Option<Time>,
+    last_frame_at: Option<WallTime>,
 }
 
 /// One past moment, with everything that a view needs to draw it.
@@ -37,7 +38,7 @@ pub struct PastMoment {
     /// Cluster time.
     pub now: Time,
     /// The wall time at that moment, against which rates are measured.
-    pub recorded_wall_time: Time,
+    pub recorded_wall_time: WallTime,
     pub source: RecordedSource,
     /// The time of `snapshot`.
     snapshot_time: Time,
@@ -51,7 +52,7 @@ impl SnapshotPlayer {
         looking: &mut Option<PlaybackPosition>,
         recording: &SnapshotRecording,
         present: &MetricsHistory,
-        wall: Time,
+        wall: WallTime,
     ) -> Option<&PastMoment> {
         let passed_us = self.last_frame_at.map_or(0, |drawn| wall.since_us(drawn));
         self.last_frame_at = Some(wall);
@@ -163,7 +164,11 @@ fn advance_position(
 /// The indices of the snapshots from which rates are computed, newest first. Always includes `nth`.
 pub fn rate_snapshot_indices(recording: &SnapshotRecording, nth: usize) -> Vec<usize> {
     let mut leading = vec![nth];
-    let seen = |nth: usize| recording.frame(nth).map_or(Time(0), |moment| moment.seen);
+    let seen = |nth: usize| {
+        recording
+            .frame(nth)
+            .map_or(WallTime(0), |moment| moment.seen)
+    };
     let mut last = seen(nth);
     for before in (0..nth).rev() {
         if last.since_us(seen(before)) >= RATE_SAMPLE_INTERVAL_US {
@@ -178,9 +183,9 @@ pub fn rate_snapshot_indices(recording: &SnapshotRecording, nth: usize) -> Vec<u
 }
 
 /// The wall time that corresponds to `at`, between snapshot `nth` and the next one.
-fn wall_time_at(recording: &SnapshotRecording, nth: usize, at: Time) -> Time {
+fn wall_time_at(recording: &SnapshotRecording, nth: usize, at: Time) -> WallTime {
     let Some(moment) = recording.frame(nth) else {
-        return at;
+        return WallTime::default();
     };
     let seen = moment.seen.plus_us(at.since_us(moment.at));
     let next = recording.frame(nth + 1);

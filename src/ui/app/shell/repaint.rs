@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use klar_base::ids::Time;
+use klar_base::wall_clock::WallTime;
 use klar_model::ClusterSnapshot;
 use klar_query::replicas::has_session_countdown;
 use klar_query::source_profile::SourceProfile;
@@ -29,7 +29,7 @@ const LOCK_FRAME_MS: u64 = 100;
 
 impl App {
     /// Requests another frame only while something on screen changes with time alone.
-    pub(crate) fn schedule_repaint(&self, ctx: &egui::Context, wall: Time) {
+    pub(crate) fn schedule_repaint(&self, ctx: &egui::Context, wall: WallTime) {
         if self.state.playback.is_some() != self.past.current().is_some() {
             // The switch between past and present was made in this frame and is drawn in the next.
             ctx.request_repaint();

@@ -1,6 +1,6 @@
 //! Passes snapshots and navigation requests to the features that keep state.
 
-use klar_base::ids::Time;
+use klar_base::wall_clock::WallTime;
 use klar_model::ClusterSnapshot;
 
 use crate::context::ViewContext;
@@ -11,7 +11,7 @@ use crate::features::records::state::RecordsRequest;
 use crate::features::{cluster, consume, groups, schemas, start, transfers};
 
 /// Lets each feature pick up the results that it waits for. Call once per frame, before drawing.
-pub fn observe(state: &mut UiState, now: Time, snapshot: &ClusterSnapshot) {
+pub fn observe(state: &mut UiState, now: WallTime, snapshot: &ClusterSnapshot) {
     cluster::reassignment_actions::observe(state, now, snapshot);
     groups::state::observe(state, now, snapshot);
     consume::state::observe(state, snapshot);

@@ -12,6 +12,7 @@ use egui_kittest::kittest::{NodeT as _, Queryable};
 use klar_app::App;
 use klar_app::context::state::{PlaybackPosition, ThemeChoice, ViewKey};
 use klar_base::ids::{BrokerId, PartitionIndex, ProducerId, Time};
+use klar_base::wall_clock::WallTime;
 use klar_diagnosis::failover::{Failover, FailoverStage};
 use klar_model::*;
 use klar_query::scenes::SCENES;
@@ -115,7 +116,7 @@ impl RecordedFailover {
         let mut window = window_on(app, size, dark);
         for seen in &self.before {
             let history = window.state_mut().history_mut();
-            history.observe(seen.time, seen.time, seen);
+            history.observe(seen.time, WallTime(seen.time.0), seen);
         }
         *source.0.borrow_mut() = Arc::clone(self.before.last().unwrap());
         window.run_steps(3);

@@ -12,6 +12,7 @@ use egui_kittest::kittest::Queryable;
 use klar_app::App;
 use klar_app::context::state::{SelectedItem, ThemeChoice, ViewKey};
 use klar_base::ids::{BrokerId, PartitionIndex};
+use klar_base::wall_clock::WallTime;
 use klar_cluster::sources::LiveSource;
 use klar_cluster::{Cluster, ClusterConfig, ClusterEnd};
 use klar_diagnosis::failover::{self, Failover};
@@ -139,7 +140,8 @@ impl LiveWindow {
             let mut app = App::new(Box::new(FixedSnapshotSource(Arc::clone(&snapshot))), None)
                 .with_frozen_clock();
             for seen in &self.seen {
-                app.history_mut().observe(seen.time, seen.time, seen);
+                app.history_mut()
+                    .observe(seen.time, WallTime(seen.time.0), seen);
             }
             let state = app.state_mut();
             state.go_to(ViewKey::Cluster);

@@ -653,13 +653,13 @@ fn a_reset_is_not_undone_while_the_group_has_members() {
             group: "billing".into(),
             offsets: Vec::new(),
         },
-        expires_at: Time::from_ms(20_000),
+        expires_at: WallTime::from_ms(20_000),
         reset_rows: Vec::new(),
     });
-    state.observe(Time(0), &with(Vec::new()));
+    state.observe(WallTime(0), &with(Vec::new()));
     assert!(state.undo.is_some());
-    state.observe(Time(1), &with(vec![member("c1", &["orders"], &[])]));
-    state.observe(Time(2), &with(Vec::new()));
+    state.observe(WallTime(1), &with(vec![member("c1", &["orders"], &[])]));
+    state.observe(WallTime(2), &with(Vec::new()));
     assert_eq!(state.undo, None, "nor once the member has left again");
 }
 
@@ -688,7 +688,7 @@ fn a_reset_is_not_undone_after_a_later_commit() {
             "billing",
             std::slice::from_ref(&row),
         ),
-        expires_at: Time::from_ms(20_000),
+        expires_at: WallTime::from_ms(20_000),
         reset_rows: vec![row],
     };
     assert!(

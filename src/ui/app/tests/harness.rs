@@ -8,6 +8,7 @@ use egui_kittest::kittest::Queryable as _;
 use klar_app::App;
 use klar_app::context::state::{ThemeChoice, UiState, ViewKey};
 use klar_base::ids::Time;
+use klar_base::wall_clock::WallTime;
 use klar_query::format;
 use klar_widgets::theme;
 
@@ -64,7 +65,7 @@ pub fn open(fixture: &Fixture, size: Vec2, dark: bool, setup: impl FnOnce(&mut U
         let ms = NOW_MS - age_ms;
         let snapshot = std::sync::Arc::new(fixture.at(ms));
         let at = Time::from_ms(ms);
-        app.history_mut().observe(at, at, &snapshot);
+        app.history_mut().observe(at, WallTime(at.0), &snapshot);
     }
     let state = app.state_mut();
     state.preferences.theme = if dark {

@@ -6,6 +6,7 @@ use egui::{Key, Modifiers};
 use egui_kittest::kittest::Queryable;
 use klar_app::context::state::{ClientsTab, DialogKind, SelectedItem, ThemeChoice, ViewKey};
 use klar_base::ids::{BrokerId, ConnectionId, PartitionIndex, Time};
+use klar_base::wall_clock::WallTime;
 use klar_model::{Command, Failure, ListenerPort, ListenerSnapshot};
 
 use crate::fixture::{Fixture, NOW_MS};
@@ -123,7 +124,7 @@ fn notices_and_undo_across_themes_and_sizes() {
             .collect();
     });
     check_themes_and_sizes("notices", &fixture, |window| {
-        let now = Time::from_ms(NOW_MS);
+        let now = WallTime::from_ms(NOW_MS);
         let notices = window.state_mut().notices_mut();
         notices.confirm(now, "Topic returns created with 6 partitions.");
         notices.show_failure(

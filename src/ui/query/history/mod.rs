@@ -12,6 +12,7 @@ use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
 
 use klar_base::ids::{BrokerId, ConnectionId, Time, TopicId};
+use klar_base::wall_clock::WallTime;
 use klar_model::{
     ClusterSnapshot, ClusterTotals, ConnectionSnapshot, ConsumerSnapshot, ProducerSnapshot,
     TopicSnapshot, VisibleRows,
@@ -59,7 +60,7 @@ pub struct ClusterRates {
 #[derive(Debug)]
 struct CounterSample {
     /// Wall-clock time: rates are per real second, however much the cluster's time is slowed.
-    wall: Time,
+    wall: WallTime,
     totals: ClusterTotals,
     topics: HashMap<TopicId, TopicWriteTotals>,
     /// Request counts of the first [`MAX_COUNTED_CONNECTIONS`] connections.
@@ -104,13 +105,13 @@ pub struct MetricsHistory {
 #[derive(Debug, Clone, Copy)]
 struct CurveBaseline {
     now: Time,
-    wall: Time,
+    wall: WallTime,
     totals: ClusterTotals,
 }
 
 impl MetricsHistory {
     /// Records a snapshot of the past, or one that is drawn only once.
-    pub fn observe(&mut self, now: Time, wall: Time, snapshot: &Arc<ClusterSnapshot>) {
+    pub fn observe(&mut self, now: Time, wall: WallTime, snapshot: &Arc<ClusterSnapshot>) {
         self.observe_live(now, wall, snapshot);
         while self.partition_stats.is_behind() {
             self.partition_stats.observe(snapshot);
@@ -119,7 +120,7 @@ impl MetricsHistory {
 
     /// Records the newest snapshot. Call once per frame, even if it is unchanged: rates decay to zero when nothing new
     /// arrives, and the totals of many partitions take several frames.
-    pub fn observe_live(&mut self, now: Time, wall: Time, snapshot: &Arc<ClusterSnapshot>) {
+    pub fn observe_live(&mut self, now: Time, wall: WallTime, snapshot: &Arc<ClusterSnapshot>) {
         let due = match self.samples.back() {
             None => true,
             Some(last) => wall.since_us(last.wall) >= SAMPLE_INTERVAL_US,
@@ -189,7 +190,7 @@ impl MetricsHistory {
     }
 
     /// Records per second written to a remote topic; `None` until measured.
-    pub fn inferred_rate(&self, wall: Time, topic: &TopicSnapshot) -> Option<f64> {
+    pub fn inferred_rate(&self, wall: WallTime, topic: &TopicSnapshot) -> Option<f64> {
         self.remote_write_rates.rate(wall, &topic.name)
     }
 
@@ -208,7 +209,7 @@ impl MetricsHistory {
         &self.groups
     }
 
-    fn extend_curve(&mut self, now: Time, wall: Time, totals: ClusterTotals) {
+    fn extend_curve(&mut self, now: Time, wall: WallTime, totals: ClusterTotals) {
         let next = CurveBaseline { now, wall, totals };
         let Some(last) = self.last_point else {
             self.last_point = Some(next);
@@ -248,7 +249,7 @@ impl MetricsHistory {
     }
 
     /// Cluster-wide rates over about the last second.
-    pub fn rates(&self, wall: Time, newest: &ClusterSnapshot) -> ClusterRates {
+    pub fn rates(&self, wall: WallTime, newest: &ClusterSnapshot) -> ClusterRates {
         let Some(before) = self.baseline_sample(wall) else {
             return ClusterRates::default();
         };
@@ -264,7 +265,7 @@ impl MetricsHistory {
     }
 
     /// Records and bytes per second written to one topic, over about the last second.
-    pub fn topic_rate(&self, wall: Time, topic: &TopicSnapshot) -> (f64, f64) {
+    pub fn topic_rate(&self, wall: WallTime, topic: &TopicSnapshot) -> (f64, f64) {
         if let Some(records) = self.inferred_rate(wall, topic) {
             return (records, 0.0);
         }
@@ -281,7 +282,7 @@ impl MetricsHistory {
     }
 
     /// Requests per second on one connection, over about the last second; `None` if it is not counted.
-    pub fn connection_rate(&self, wall: Time, connection: &ConnectionSnapshot) -> Option<f64> {
+    pub fn connection_rate(&self, wall: WallTime, connection: &ConnectionSnapshot) -> Option<f64> {
         let before = self.baseline_sample(wall)?;
         let key = (connection.broker, connection.id);
         let previous = *before.connections.get(&key)?;
@@ -290,7 +291,7 @@ impl MetricsHistory {
     }
 
     /// Records per second processed by a built-in consumer, over about the last second.
-    pub fn consumer_rate(&self, wall: Time, consumer: &ConsumerSnapshot) -> f64 {
+    pub fn consumer_rate(&self, wall: WallTime, consumer: &ConsumerSnapshot) -> f64 {
         let Some(before) = self.baseline_sample(wall) else {
             return 0.0;
         };
@@ -300,7 +301,7 @@ impl MetricsHistory {
     }
 
     /// Acknowledged records per second of a built-in producer, over about the last second.
-    pub fn producer_rate(&self, wall: Time, producer: &ProducerSnapshot) -> f64 {
+    pub fn producer_rate(&self, wall: WallTime, producer: &ProducerSnapshot) -> f64 {
         let Some(before) = self.baseline_sample(wall) else {
             return 0.0;
         };
@@ -309,12 +310,12 @@ impl MetricsHistory {
     }
 
     /// True while any rate is above zero. Rates decay with time alone, so the window must keep repainting.
-    pub fn is_settling(&self, wall: Time, newest: &ClusterSnapshot) -> bool {
+    pub fn is_settling(&self, wall: WallTime, newest: &ClusterSnapshot) -> bool {
         self.rates(wall, newest) != ClusterRates::default()
     }
 
     /// The sample that rates are measured against: the newest that is old enough, else the oldest.
-    fn baseline_sample(&self, wall: Time) -> Option<&CounterSample> {
+    fn baseline_sample(&self, wall: WallTime) -> Option<&CounterSample> {
         let old_enough = |counters: &&CounterSample| wall.since_us(counters.wall) >= RATE_WINDOW_US;
         let youngest = self.samples.iter().rev().find(old_enough);
         youngest.or_else(|| self.samples.front())

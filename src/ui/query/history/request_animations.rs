@@ -7,7 +7,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use klar_base::ids::{BrokerId, ConnectionId, Time};
+use klar_base::ids::{BrokerId, ConnectionId};
+use klar_base::wall_clock::WallTime;
 use klar_model::ClusterSnapshot;
 
 use crate::replicas::peer_broker;
@@ -31,7 +32,7 @@ pub struct RequestAnimation {
     pub is_reversed: bool,
     /// Requests it stands for.
     pub count: u64,
-    started_at: Time,
+    started_at: WallTime,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -40,7 +41,7 @@ struct ConnectionRequestCounts {
     requests: u64,
     /// Requests that have not been animated yet.
     waiting: u64,
-    last_started_at: Option<Time>,
+    last_started_at: Option<WallTime>,
 }
 
 /// All request animations of the window.
@@ -54,14 +55,14 @@ pub struct RequestAnimations {
 
 impl RequestAnimation {
     /// The animation's progress, from 0 to 1.
-    pub fn progress(&self, wall: Time) -> f32 {
+    pub fn progress(&self, wall: WallTime) -> f32 {
         (wall.since_us(self.started_at) as f32 / ANIMATION_DURATION_US as f32).clamp(0.0, 1.0)
     }
 }
 
 impl RequestAnimations {
     /// Records the newest snapshot. Call once per frame, even if it is unchanged.
-    pub fn observe(&mut self, wall: Time, snapshot: &Arc<ClusterSnapshot>) {
+    pub fn observe(&mut self, wall: WallTime, snapshot: &Arc<ClusterSnapshot>) {
         self.active
             .retain(|flight| wall.since_us(flight.started_at) < ANIMATION_DURATION_US);
         let looked = self.last_snapshot.as_ref();
@@ -129,24 +130,25 @@ impl RequestAnimations {
 
 #[cfg(test)]
 mod tests {
+    use klar_base::ids::Time;
     use klar_model::{ConnectionSnapshot, IdleRequestCount};
 
     use super::*;
 
-    fn ms(ms: i64) -> Time {
-        Time::from_ms(ms)
+    fn ms(ms: i64) -> WallTime {
+        WallTime::from_ms(ms)
     }
 
     fn snapshot(at_ms: i64, requests: u64, last_api: &str) -> Arc<ClusterSnapshot> {
         Arc::new(ClusterSnapshot {
-            time: ms(at_ms),
+            time: Time::from_ms(at_ms),
             connections: vec![ConnectionSnapshot {
                 id: ConnectionId(7),
                 broker: BrokerId(1),
                 peer: String::new(),
                 client_id: "python app".into(),
                 software: "librdkafka".into(),
-                since: ms(0),
+                since: Time::from_ms(0),
                 requests,
                 errors: 0,
                 last_api: last_api.into(),

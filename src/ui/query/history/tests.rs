@@ -27,7 +27,7 @@ fn snapshot(records: u64) -> Arc<ClusterSnapshot> {
 
 /// Observes a snapshot with cluster time equal to wall time.
 fn observe(history: &mut MetricsHistory, at: Time, snapshot: &Arc<ClusterSnapshot>) {
-    history.observe(at, at, snapshot);
+    history.observe(at, WallTime(at.0), snapshot);
 }
 
 #[test]
@@ -40,7 +40,7 @@ fn rates_are_differences_over_about_a_second_and_fall_to_zero() {
             &snapshot(quarter as u64 * 25),
         );
     }
-    let now = Time(11 * 250_000);
+    let now = WallTime(11 * 250_000);
     let newest = snapshot(11 * 25);
     assert_eq!(history.rates(now, &newest).records_in, 100.0);
     assert_eq!(
@@ -53,10 +53,10 @@ fn rates_are_differences_over_about_a_second_and_fall_to_zero() {
         observe(&mut history, Time(quarter * 250_000), &newest);
     }
     assert_eq!(
-        history.rates(Time(19 * 250_000), &newest),
+        history.rates(WallTime(19 * 250_000), &newest),
         ClusterRates::default()
     );
-    assert!(!history.is_settling(Time(19 * 250_000), &newest));
+    assert!(!history.is_settling(WallTime(19 * 250_000), &newest));
 }
 
 #[test]
@@ -64,8 +64,11 @@ fn the_first_snapshot_has_no_rate() {
     let mut history = MetricsHistory::default();
     let first = snapshot(1_000);
     observe(&mut history, Time(5), &first);
-    assert_eq!(history.rates(Time(5), &first), ClusterRates::default());
-    assert_eq!(history.topic_rate(Time(5), &first.topics[0]), (0.0, 0.0));
+    assert_eq!(history.rates(WallTime(5), &first), ClusterRates::default());
+    assert_eq!(
+        history.topic_rate(WallTime(5), &first.topics[0]),
+        (0.0, 0.0)
+    );
 }
 
 #[test]

@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-use klar_base::ids::Time;
+use klar_base::wall_clock::WallTime;
 use klar_model::{MAX_VISIBLE_ROWS, TopicSnapshot};
 
 /// A rate is averaged over about this window.
@@ -19,15 +19,15 @@ const ROUND_US: u64 = 400_000;
 /// bound each list.
 #[derive(Debug, Default)]
 pub struct RemoteWriteRates {
-    changes: BTreeMap<String, VecDeque<(Time, u64)>>,
-    last_observed_at: Time,
+    changes: BTreeMap<String, VecDeque<(WallTime, u64)>>,
+    last_observed_at: WallTime,
 }
 
 impl RemoteWriteRates {
     /// Tracks these topics and forgets all others.
     pub fn observe<'a>(
         &mut self,
-        wall: Time,
+        wall: WallTime,
         topics: impl Iterator<Item = &'a Arc<TopicSnapshot>>,
     ) {
         let mut before = std::mem::take(&mut self.changes);
@@ -59,7 +59,7 @@ impl RemoteWriteRates {
     }
 
     /// Records per second; `None` until the topic has been in view long enough.
-    pub fn rate(&self, wall: Time, topic: &str) -> Option<f64> {
+    pub fn rate(&self, wall: WallTime, topic: &str) -> Option<f64> {
         let changes = self.changes.get(topic)?;
         let ((first, was), (last, is)) = (*changes.front()?, *changes.back()?);
         let quiet_us = wall.since_us(last);

@@ -234,9 +234,9 @@ fn a_completed_reassignment_can_be_undone() {
     let after = snapshot(partition(&[(1, 100), (4, 100)], &[1, 4]));
     let mut all = tracked();
     for under_way in [&before, &snapshot(moving())] {
-        assert_eq!(observe_tracked(&mut all, Time(0), under_way), None);
+        assert_eq!(observe_tracked(&mut all, WallTime(0), under_way), None);
     }
-    let undo = observe_tracked(&mut all, Time::from_ms(5), &after).expect("it has ended");
+    let undo = observe_tracked(&mut all, WallTime::from_ms(5), &after).expect("it has ended");
     let back = Command::MoveReplicas {
         topic: "orders".into(),
         partition: PartitionIndex(0),
@@ -244,7 +244,7 @@ fn a_completed_reassignment_can_be_undone() {
     };
     assert_eq!(
         (undo.command, undo.expires_at),
-        (back, Time::from_ms(10_005))
+        (back, WallTime::from_ms(10_005))
     );
     assert_eq!(undo.description, "Moved orders-0 to brokers 1 and 4");
     assert!(all.is_empty());
@@ -254,8 +254,8 @@ fn a_completed_reassignment_can_be_undone() {
 fn a_cancelled_or_refused_reassignment_cannot_be_undone() {
     let before = || snapshot(partition(&[(1, 100), (2, 100)], &[1, 2]));
     let mut all = tracked();
-    observe_tracked(&mut all, Time(0), &snapshot(moving()));
-    assert_eq!(observe_tracked(&mut all, Time(0), &before()), None);
+    observe_tracked(&mut all, WallTime(0), &snapshot(moving()));
+    assert_eq!(observe_tracked(&mut all, WallTime(0), &before()), None);
     assert!(all.is_empty(), "cancelled");
     let mut all = tracked();
     let mut refused = before();
@@ -267,6 +267,6 @@ fn a_cancelled_or_refused_reassignment_cannot_be_undone() {
             what_to_do: String::new(),
         }),
     });
-    assert_eq!(observe_tracked(&mut all, Time(0), &refused), None);
+    assert_eq!(observe_tracked(&mut all, WallTime(0), &refused), None);
     assert!(all.is_empty(), "refused");
 }

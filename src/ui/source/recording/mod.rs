@@ -19,6 +19,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use klar_base::ids::Time;
+use klar_base::wall_clock::WallTime;
 use klar_model::{ClusterEvent, ClusterSnapshot, EVENTS_KEPT, EventCategory, EventSeverity};
 
 pub use self::appendix::{MAX_SAVED_PARTITIONS, MAX_SAVED_REQUEST_DETAILS, RecordingAppendix};
@@ -37,7 +38,7 @@ pub struct RecordedFrame {
     /// while messages are released one by one.
     pub at: Time,
     /// The wall-clock time at which the window saw it.
-    pub seen: Time,
+    pub seen: WallTime,
     /// Whether the recording has a gap before this snapshot.
     pub unseen_before: bool,
     /// The snapshot without its events, which the recording stores once for all, and without broker settings.
@@ -147,13 +148,14 @@ impl SnapshotRecording {
     }
 
     /// Appends a snapshot, which must be newer than all others.
-    fn push(&mut self, snapshot: Arc<ClusterSnapshot>, seen: Time, unseen_before: bool) {
+    fn push(&mut self, snapshot: Arc<ClusterSnapshot>, seen: WallTime, unseen_before: bool) {
         self.append_events(&snapshot.events);
         let last = self.frames.back();
         let mut snapshot = Arc::unwrap_or_clone(snapshot);
         snapshot.events = Vec::new();
         snapshot.browse = None;
         snapshot.record_labels = Vec::new();
+        snapshot.key_names = Default::default();
         traffic::keep_newest_requests(&mut snapshot);
         let settings = snapshot.brokers.iter_mut();
         let settings: Vec<BrokerSettingList> = settings

@@ -6,6 +6,7 @@ use std::io::{self, BufRead, Read as _};
 use std::sync::Arc;
 
 use klar_base::ids::Time;
+use klar_base::wall_clock::WallTime;
 use klar_model::{
     BrokerFiles, BrowseRow, ClusterEvent, ClusterSnapshot, FocusedRecordFields, GroupSnapshot,
     MAX_TRAFFIC_ROWS, PREVIEWED_CELLS, RecordLane, RecordLookup, RegistrySnapshot, RequestDetail,
@@ -293,7 +294,7 @@ impl RecordingLoader {
         self.bytes += own_bytes;
         self.recording.add(RecordedFrame {
             at: snapshot.at,
-            seen: snapshot.seen,
+            seen: WallTime(snapshot.seen.0),
             unseen_before: snapshot.unseen_before,
             settings: resolve(&self.settings, snapshot.settings, "list of settings")?,
             snapshot: rest,

@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use klar_base::ids::Time;
+use klar_base::wall_clock::WallTime;
 use klar_model::{ClusterEvent, ClusterSnapshot, EventCategory};
 
 use super::SnapshotRecording;
@@ -32,7 +32,7 @@ pub struct SnapshotRecorder {
     pending: VecDeque<PendingSnapshot>,
     newest: Option<Arc<ClusterSnapshot>>,
     /// When the last notable event was seen, among the snapshots already decided.
-    last_notable: Option<Time>,
+    last_notable: Option<WallTime>,
     /// Whether a gap follows the newest snapshot.
     unseen: bool,
     /// Whether a snapshot was dropped for lack of memory.
@@ -50,7 +50,7 @@ pub struct SnapshotRecorder {
 #[derive(Debug)]
 struct PendingSnapshot {
     snapshot: Arc<ClusterSnapshot>,
-    seen: Time,
+    seen: WallTime,
     unseen_before: bool,
     /// Whether it is the first snapshot with a notable event.
     has_notable_event: bool,
@@ -99,7 +99,7 @@ impl SnapshotRecorder {
     /// `held`: nothing is evicted, and new snapshots that do not fit are dropped.
     pub fn observe(
         &mut self,
-        wall: Time,
+        wall: WallTime,
         late_us: u64,
         snapshot: &Arc<ClusterSnapshot>,
         held: bool,
@@ -122,7 +122,7 @@ impl SnapshotRecorder {
         }
     }
 
-    fn enqueue(&mut self, wall: Time, late_us: u64, snapshot: &Arc<ClusterSnapshot>) {
+    fn enqueue(&mut self, wall: WallTime, late_us: u64, snapshot: &Arc<ClusterSnapshot>) {
         if let Some(newest) = &self.newest
             && (snapshot.time < newest.time || snapshot.event_number < newest.event_number)
         {
@@ -135,7 +135,7 @@ impl SnapshotRecorder {
         let late_us = if late_us < LATE_US { 0 } else { late_us };
         self.pending.push_back(PendingSnapshot {
             snapshot: Arc::clone(snapshot),
-            seen: Time(wall.0.saturating_sub_unsigned(late_us)),
+            seen: WallTime(wall.0.saturating_sub_unsigned(late_us)),
             unseen_before: std::mem::replace(&mut self.unseen, late_us > 0),
             has_notable_event: new.any(|event| is_notable(event)),
         });
@@ -150,10 +150,10 @@ impl SnapshotRecorder {
         if one.has_notable_event {
             self.last_notable = Some(one.seen);
         }
-        let is_after = |notable_at: Time| one.seen.since_us(notable_at) <= AFTER_US;
+        let is_after = |notable_at: WallTime| one.seen.since_us(notable_at) <= AFTER_US;
         let near = self.last_notable.is_some_and(is_after)
             || self.pending.iter().any(|next| next.has_notable_event);
-        let apart = |from: Time, to: Time| to.since_us(from) >= SPARSE_US;
+        let apart = |from: WallTime, to: WallTime| to.since_us(from) >= SPARSE_US;
         let last = self.kept.frames.back();
         let is_due = last.is_none_or(|last| apart(last.seen, one.seen));
         // Keep the last snapshot before a quiet period, because it stands for all of that period.
@@ -173,7 +173,7 @@ impl SnapshotRecorder {
 
     /// Evicts snapshots beyond the limits of age and memory. The one that was current at the start of the kept period
     /// stays.
-    fn evict(&mut self, wall: Time) {
+    fn evict(&mut self, wall: WallTime) {
         let is_old = |kept: &SnapshotRecording| {
             let second = kept.frame(1);
             second.is_some_and(|second| wall.since_us(second.seen) >= self.max_age_us)

@@ -7,6 +7,7 @@ use std::io::{self, BufRead, Write};
 use std::sync::Arc;
 
 use klar_base::ids::Time;
+use klar_base::wall_clock::WallTime;
 use klar_model::ClusterSnapshot;
 
 use super::lines::{RecordingError, RecordingLine, RecordingLineWriter, open_lines};
@@ -67,7 +68,7 @@ impl<'a> SnapshotStreamWriter<'a> {
         self.last_time = snapshot.time.max(self.last_time.plus_us(1));
         let frame = RecordedFrame {
             at: self.last_time,
-            seen: self.last_time,
+            seen: WallTime(self.last_time.0),
             unseen_before: false,
             snapshot,
             settings: Arc::clone(&self.settings),

@@ -52,7 +52,7 @@ impl RecorderFixture {
 
     fn observe(&mut self, late_us: u64, held: bool) -> Arc<ClusterSnapshot> {
         let snapshot = Arc::new(self.snapshot.clone());
-        let wall = snapshot.time.plus_us(late_us);
+        let wall = snapshot.wall_time().plus_us(late_us);
         self.recorder.observe(wall, late_us, &snapshot, held);
         snapshot
     }

@@ -96,7 +96,7 @@ impl PartIndex {
             repeated_security,
             details: None,
             at: frame.at,
-            seen: frame.seen,
+            seen: frame.seen.as_time(),
             unseen_before: frame.unseen_before,
             settings: self.index_of(&frame.settings, RecordingLine::Settings, lines)?,
             topics: self.index_all(&snapshot.topics, RecordingLine::Topic, lines)?,

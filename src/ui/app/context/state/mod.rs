@@ -24,7 +24,7 @@ mod traffic_filter;
 
 use std::path::PathBuf;
 
-use klar_base::ids::Time;
+use klar_base::wall_clock::WallTime;
 use klar_diagnosis::ResetRow;
 use klar_model::TopicFormats;
 use klar_model::TrafficQuery;
@@ -167,7 +167,7 @@ impl UiState {
     }
 
     /// Picks up awaited results from the snapshot. Call once per frame, before drawing.
-    pub fn observe(&mut self, now: Time, snapshot: &ClusterSnapshot) {
+    pub fn observe(&mut self, now: WallTime, snapshot: &ClusterSnapshot) {
         self.undo
             .take_if(|undo| now >= undo.expires_at || !undo.is_still_valid(snapshot));
         for sent in [&mut self.produce_sent, &mut self.dialog_sent]

@@ -6,7 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use klar_base::ids::Time;
+use klar_base::wall_clock::WallTime;
 use klar_model::{
     ClusterSnapshot, CommandId, ConsumerState, EventKind, EventSeverity, Failure, OUTCOMES_KEPT,
 };
@@ -24,7 +24,7 @@ pub struct CornerNotice {
     pub title: String,
     /// What happened here and what to do; empty for a success.
     pub text: String,
-    pub since: Time,
+    pub since: WallTime,
 }
 
 /// Notices on screen and commands whose outcome is awaited.
@@ -72,7 +72,7 @@ impl NoticeQueue {
         self.queue_full = true;
     }
 
-    pub fn notify_detached(&mut self, now: Time) {
+    pub fn notify_detached(&mut self, now: WallTime) {
         let failure = Failure {
             name: "Detached".into(),
             what: "The window has lost its cluster.".into(),
@@ -82,7 +82,7 @@ impl NoticeQueue {
     }
 
     /// Tells the user that a command cannot be sent while the past or a recording is shown.
-    pub fn notify_past_is_read_only(&mut self, now: Time, is_live: bool) {
+    pub fn notify_past_is_read_only(&mut self, now: WallTime, is_live: bool) {
         let (what, what_to_do) = if is_live {
             (
                 "The past cannot be changed.",
@@ -109,7 +109,7 @@ impl NoticeQueue {
     }
 
     /// Shows a short confirmation, such as "Copied".
-    pub fn confirm(&mut self, now: Time, title: impl Into<String>) {
+    pub fn confirm(&mut self, now: WallTime, title: impl Into<String>) {
         self.show(CornerNotice {
             severity: EventSeverity::Good,
             title: title.into(),
@@ -118,7 +118,7 @@ impl NoticeQueue {
         });
     }
 
-    pub fn show_failure(&mut self, now: Time, failure: &Failure) {
+    pub fn show_failure(&mut self, now: WallTime, failure: &Failure) {
         self.show(CornerNotice {
             severity: EventSeverity::Bad,
             title: failure.name.clone(),
@@ -128,7 +128,7 @@ impl NoticeQueue {
     }
 
     /// Picks up outcomes from the snapshot and drops expired notices. Call once per frame.
-    pub fn observe(&mut self, now: Time, snapshot: &ClusterSnapshot) {
+    pub fn observe(&mut self, now: WallTime, snapshot: &ClusterSnapshot) {
         for outcome in &snapshot.outcomes {
             let Some(policy) = self.awaited.remove(&outcome.id) else {
                 continue;
@@ -161,7 +161,7 @@ impl NoticeQueue {
     }
 
     /// A window that was not drawn for a while may find only outcomes newer than one it awaits.
-    fn check_missed_outcomes(&mut self, now: Time, snapshot: &ClusterSnapshot) {
+    fn check_missed_outcomes(&mut self, now: WallTime, snapshot: &ClusterSnapshot) {
         if snapshot.outcomes.len() < OUTCOMES_KEPT {
             return;
         }
@@ -183,7 +183,7 @@ impl NoticeQueue {
     }
 
     /// Reports once that a producer's records fail, because the producer may not be in view.
-    fn check_producers(&mut self, now: Time, snapshot: &ClusterSnapshot) {
+    fn check_producers(&mut self, now: WallTime, snapshot: &ClusterSnapshot) {
         for producer in &snapshot.producers {
             let (true, Some(error)) = (producer.failed > 0, &producer.last_error) else {
                 continue;
@@ -203,7 +203,7 @@ impl NoticeQueue {
     }
 
     /// Reports once that a consumer has failed.
-    fn check_consumers(&mut self, now: Time, snapshot: &ClusterSnapshot) {
+    fn check_consumers(&mut self, now: WallTime, snapshot: &ClusterSnapshot) {
         for consumer in AnyConsumer::all(snapshot) {
             let (ConsumerState::Failed, Some(error)) = (consumer.state(), consumer.last_error())
             else {
@@ -225,7 +225,7 @@ impl NoticeQueue {
     }
 
     /// Reports once that the requested ports were taken. That happens before the window exists.
-    fn check_ports(&mut self, now: Time, snapshot: &ClusterSnapshot) {
+    fn check_ports(&mut self, now: WallTime, snapshot: &ClusterSnapshot) {
         let taken = |event: &&std::sync::Arc<klar_model::ClusterEvent>| {
             matches!(event.kind, EventKind::PortsTaken { .. })
         };
@@ -268,6 +268,7 @@ fn is_shown_by_transfer(failure: &Failure, snapshot: &ClusterSnapshot) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use klar_base::ids::Time;
     use klar_model::ClusterEvent;
 
     use super::*;
@@ -286,8 +287,8 @@ mod tests {
         };
         snapshot.events.push(event.into());
         let mut notices = NoticeQueue::default();
-        notices.observe(Time(0), &snapshot);
-        notices.observe(Time::from_ms(60_000), &snapshot);
+        notices.observe(WallTime(0), &snapshot);
+        notices.observe(WallTime::from_ms(60_000), &snapshot);
         let [notice] = notices.shown() else {
             panic!("one notice: {:?}", notices.shown());
         };
@@ -296,7 +297,7 @@ mod tests {
             "Port 9092 is in use by another program, so clients connect to 127.0.0.1:9093."
         );
         notices.close(0);
-        notices.observe(Time::from_ms(60_000), &snapshot);
+        notices.observe(WallTime::from_ms(60_000), &snapshot);
         assert!(notices.shown().is_empty());
     }
 }

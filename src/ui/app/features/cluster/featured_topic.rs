@@ -5,7 +5,8 @@
 
 use std::collections::HashMap;
 
-use klar_base::ids::{Time, TopicId};
+use klar_base::ids::TopicId;
+use klar_base::wall_clock::WallTime;
 use klar_model::TopicSnapshot;
 
 /// The least time between two samples of the high watermarks.
@@ -33,7 +34,7 @@ pub struct FeaturedTopic {
     busiest: Option<String>,
     /// One entry for each topic of the last sample.
     averages: HashMap<String, AverageWriteRate>,
-    sampled_at: Option<Time>,
+    sampled_at: Option<WallTime>,
 }
 
 #[derive(Debug, Clone, Copy, Default)]
@@ -48,7 +49,7 @@ impl FeaturedTopic {
     /// Updates the averages if a sample is due. `recent_rate` gives the starting value for a topic that is new.
     pub fn sample(
         &mut self,
-        wall: Time,
+        wall: WallTime,
         topics: &[&TopicSnapshot],
         recent_rate: impl Fn(&TopicSnapshot) -> f64,
     ) {
@@ -154,7 +155,7 @@ mod tests {
                 }
             });
             let topics = topics.each_ref();
-            state.sample(Time::from_ms(second * 1_000), &topics, |_| 0.0);
+            state.sample(WallTime::from_ms(second * 1_000), &topics, |_| 0.0);
             state.busiest(&topics, is_held).unwrap().name.clone()
         };
         (0..).zip(seconds).map(second).collect()

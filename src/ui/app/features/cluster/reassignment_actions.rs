@@ -2,7 +2,7 @@
 
 use egui::Key;
 use klar_base::ids::BrokerId;
-use klar_base::ids::Time;
+use klar_base::wall_clock::WallTime;
 use klar_model::{ClusterSnapshot, Command, PartitionSnapshot};
 use klar_query::reassignment::{self, TrackedReassignment, cancel, is_reassigning, track};
 
@@ -20,7 +20,7 @@ use crate::context::state::{DialogKind, UiState};
 struct StartedReassignments(Vec<TrackedReassignment>);
 
 /// Offers to undo a reassignment once it has completed.
-pub fn observe(state: &mut UiState, now: Time, snapshot: &ClusterSnapshot) {
+pub fn observe(state: &mut UiState, now: WallTime, snapshot: &ClusterSnapshot) {
     let started = &mut state.features.get_mut::<StartedReassignments>().0;
     state.undo = reassignment::observe_tracked(started, now, snapshot).or(state.undo.take());
 }

@@ -1,6 +1,7 @@
 //! The form of the consume panel, which starts a group member, a share consumer or a standalone consumer.
 
-use klar_base::ids::{Offset, PartitionIndex, Time};
+use klar_base::ids::{Offset, PartitionIndex};
+use klar_base::wall_clock::WallTime;
 use klar_model::{
     AutoOffsetReset, ClassicAssignor, ClusterSnapshot, Command, CommitWhen, ConsumerMode,
     ConsumerPlan, GroupSnapshot, GroupType, Isolation, MAX_CONSUMER_RATE, MAX_POLL_RECORDS,
@@ -238,7 +239,7 @@ impl ConsumeForm {
     }
 
     /// The command that the panel's main button sends.
-    pub fn command(&self, now: Time, snapshot: &ClusterSnapshot) -> Result<Command, String> {
+    pub fn command(&self, now: WallTime, snapshot: &ClusterSnapshot) -> Result<Command, String> {
         let (reads, members) = match self.kind {
             ConsumerKind::Group => (
                 ConsumerMode::Group(self.member_plan(snapshot)?),
@@ -355,7 +356,7 @@ impl ConsumeForm {
         })
     }
 
-    fn standalone(&self, now: Time) -> Result<ConsumerMode, String> {
+    fn standalone(&self, now: WallTime) -> Result<ConsumerMode, String> {
         let topic = self.topic.trim().to_owned();
         if topic.is_empty() {
             return Err("Topic: choose one".to_owned());
@@ -418,7 +419,7 @@ mod tests {
     }
 
     fn plan(form: &ConsumeForm) -> ConsumerPlan {
-        match form.command(Time::from_ms(1_700_000_000_000), &snapshot()) {
+        match form.command(WallTime::from_ms(1_700_000_000_000), &snapshot()) {
             Ok(Command::StartConsumer { plan, .. }) => plan,
             other => panic!("{other:?}"),
         }
@@ -443,7 +444,7 @@ mod tests {
     fn fields_become_a_plan() {
         let mut form = form();
         form.members = "3".into();
-        let command = form.command(Time(0), &snapshot()).unwrap();
+        let command = form.command(WallTime(0), &snapshot()).unwrap();
         assert!(matches!(command, Command::StartConsumer { members: 3, .. }));
         let ConsumerMode::Group(member) = plan(&form).reads else {
             panic!("a member");
@@ -462,7 +463,7 @@ mod tests {
         };
         assert_eq!(plan(&form).reads, reads);
         // Several standalone consumers of the same records would teach nothing.
-        let command = form.command(Time(0), &snapshot()).unwrap();
+        let command = form.command(WallTime(0), &snapshot()).unwrap();
         assert!(matches!(command, Command::StartConsumer { members: 1, .. }));
     }
 
@@ -471,7 +472,7 @@ mod tests {
         let mut form = form();
         form.isolation = Isolation::ReadCommitted;
         form.members = "2".into();
-        let command = form.command(Time(0), &snapshot()).unwrap();
+        let command = form.command(WallTime(0), &snapshot()).unwrap();
         let Command::StartIsolated {
             plan: isolated,
             members: 2,
@@ -489,7 +490,7 @@ mod tests {
         let refusal = |change: &dyn Fn(&mut ConsumeForm)| {
             let mut form = form();
             change(&mut form);
-            form.command(Time(0), &snapshot()).unwrap_err()
+            form.command(WallTime(0), &snapshot()).unwrap_err()
         };
         assert!(refusal(&|f| f.group.clear()).starts_with("Group:"));
         assert!(refusal(&|f| f.topics = " , ".into()).starts_with("Topics:"));

@@ -416,7 +416,7 @@ fn start_position_fields(ui: &mut Ui, form: &mut ConsumeForm) {
 fn draw_buttons(ui: &mut Ui, view: &mut ViewContext<'_>, form: &mut ConsumeForm) {
     let command = match view.read_only_reason() {
         Some(why) => Err(why.to_owned()),
-        None => form.command(view.wall_time().as_time(), view.snapshot),
+        None => form.command(view.wall_time(), view.snapshot),
     };
     if form.page == ConsumePanelPage::New
         && let Err(error) = &command

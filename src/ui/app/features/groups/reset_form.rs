@@ -2,7 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use klar_base::ids::{Offset, Time};
+use klar_base::ids::Offset;
+use klar_base::wall_clock::WallTime;
 use klar_diagnosis::{ResetRow, ResetTo};
 use klar_model::{ClusterSnapshot, Command, GroupSnapshot, NamedPartition, ShareCommand};
 use klar_query::groups::partitions;
@@ -61,12 +62,16 @@ impl OffsetResetForm {
     }
 
     /// The entered timestamp.
-    pub fn time_ms(&self, now: Time) -> Option<i64> {
+    pub fn time_ms(&self, now: WallTime) -> Option<i64> {
         parse_time(&self.time, now.as_ms()).ok()
     }
 
     /// The reset target, or an error that says what is missing.
-    pub fn target(&self, now: Time, snapshot: &ClusterSnapshot) -> Result<ResetTo, &'static str> {
+    pub fn target(
+        &self,
+        now: WallTime,
+        snapshot: &ClusterSnapshot,
+    ) -> Result<ResetTo, &'static str> {
         Ok(match self.strategy {
             ResetStrategy::Earliest => ResetTo::Earliest,
             ResetStrategy::Latest => ResetTo::Latest,
@@ -106,7 +111,7 @@ impl OffsetResetForm {
     /// One row for each selectable partition, with its new offset unless it is excluded.
     pub fn rows(
         &self,
-        now: Time,
+        now: WallTime,
         group: &GroupSnapshot,
         snapshot: &ClusterSnapshot,
     ) -> Vec<ResetRow> {
@@ -125,7 +130,7 @@ impl OffsetResetForm {
     }
 
     /// Picks up command results from the snapshot. Returns the undo once the offsets have been reset.
-    pub fn observe(&mut self, now: Time, snapshot: &ClusterSnapshot) -> Option<UndoOffer> {
+    pub fn observe(&mut self, now: WallTime, snapshot: &ClusterSnapshot) -> Option<UndoOffer> {
         if let Some((.., sent)) = &mut self.time_lookup {
             sent.observe(snapshot);
         }

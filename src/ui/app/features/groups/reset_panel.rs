@@ -4,7 +4,8 @@
 use std::sync::Arc;
 
 use egui::{ComboBox, Frame, Label, Panel, RichText, Role, ScrollArea, Ui, WidgetInfo, vec2};
-use klar_base::ids::{Offset, Time};
+use klar_base::ids::Offset;
+use klar_base::wall_clock::WallTime;
 use klar_base::word_lists::join_at_most;
 use klar_diagnosis::{ResetRow, ResetTo, reset_effect};
 use klar_model::{
@@ -51,7 +52,7 @@ fn draw_form(
         view.mark_group_visible(&form.source_group);
     }
     let before = form.clone();
-    let now = view.wall_time().as_time();
+    let now = view.wall_time();
     let rows = form.rows(now, group, view.snapshot);
     Panel::bottom("reset buttons")
         .frame(Frame::new())
@@ -185,7 +186,7 @@ fn request_offsets_for_time(
     form: &mut OffsetResetForm,
     rows: &[ResetRow],
 ) {
-    let Some(time_ms) = form.time_ms(view.wall_time().as_time()) else {
+    let Some(time_ms) = form.time_ms(view.wall_time()) else {
         return;
     };
     let wanted: Vec<NamedPartition> = rows
@@ -416,7 +417,7 @@ fn draw_buttons(
         .as_ref()
         .is_some_and(|(sent, _)| sent.is_pending());
     let is_share = view.snapshot.share_group(&group.group).is_some();
-    let now = view.wall_time().as_time();
+    let now = view.wall_time();
     // A command that lists no partition would reset all of them.
     let is_excluded = |row: &ResetRow| form.excluded.contains(&(row.topic.clone(), row.partition));
     let none_chosen = rows
@@ -455,7 +456,7 @@ fn draw_buttons(
 }
 
 /// The `klar ctl` arguments for the same reset. Partitions are listed only if some are excluded.
-fn ctl_arguments(now: Time, form: &OffsetResetForm, rows: &[ResetRow]) -> String {
+fn ctl_arguments(now: WallTime, form: &OffsetResetForm, rows: &[ResetRow]) -> String {
     let (option, value) = match form.strategy {
         ResetStrategy::Earliest => ("--to-earliest", None),
         ResetStrategy::Latest => ("--to-latest", None),
@@ -498,7 +499,7 @@ mod tests {
         let place = |index| ("orders".to_owned(), PartitionIndex(index));
         let rows = [0, 1].map(|index| ResetRow::new(place(index), None, Offset(0), Offset(9)));
         let check = |form: &OffsetResetForm, command: &str| {
-            assert_eq!(ctl_arguments(Time(0), form, &rows), command)
+            assert_eq!(ctl_arguments(WallTime(0), form, &rows), command)
         };
         let mut form = OffsetResetForm {
             group: "billing".into(),

@@ -1,6 +1,6 @@
 //! Opens the panel that resets offsets, and follows its command.
 
-use klar_base::ids::Time;
+use klar_base::wall_clock::WallTime;
 use klar_model::ClusterSnapshot;
 
 use super::reset_form::{OffsetResetForm, ResetStrategy};
@@ -23,7 +23,7 @@ impl UiState {
 }
 
 /// Offers to undo a reset once it has completed.
-pub fn observe(state: &mut UiState, now: Time, snapshot: &ClusterSnapshot) {
+pub fn observe(state: &mut UiState, now: WallTime, snapshot: &ClusterSnapshot) {
     let form = state.features.get_mut::<OffsetResetForm>();
     if let Some((sent, moved)) = state.confirmed_reset.take() {
         form.sent = Some((sent, Some(moved)));

@@ -3,7 +3,7 @@
 //! A lesson removes what it created when the user leaves it. If klar exited in the middle of a lesson, the next window
 //! on that cluster cleans up.
 
-use klar_base::ids::Time;
+use klar_base::wall_clock::WallTime;
 use klar_lessons::{Lesson, SendCommand};
 use klar_model::{ClusterSnapshot, Command, SecurityCommand, ShareCommand};
 
@@ -25,7 +25,7 @@ pub struct ConfirmedDeletions {
     commands: Vec<Command>,
     sent: Vec<SentCommand>,
     attempts: usize,
-    retry_at: Option<Time>,
+    retry_at: Option<WallTime>,
 }
 
 impl ConfirmedDeletions {
@@ -40,7 +40,7 @@ impl ConfirmedDeletions {
     /// confirmation then expires.
     pub fn advance(
         &mut self,
-        now: Time,
+        now: WallTime,
         lesson: &Lesson,
         snapshot: &ClusterSnapshot,
         send: SendCommand<'_>,
@@ -361,7 +361,7 @@ mod tests {
         state.begin_lesson(&state::ALL_LESSONS[0]);
         let mut begun = None;
         for second in 0..i64::from(3 * MAX_CLEANUP_ATTEMPTS) {
-            let now = Time(0).plus_ms(1_000 * second);
+            let now = WallTime(0).plus_ms(1_000 * second);
             state.advance_lesson(now, &snapshot, false, &mut |_| Some(CommandId(1)));
             if state.features.get::<LessonController>().active().is_some() {
                 begun = begun.or(Some(second));
@@ -375,7 +375,7 @@ mod tests {
         state.begin_lesson(&state::find("Groups").unwrap());
         let (second, obstacle) = (0..i64::from(3 * MAX_CLEANUP_ATTEMPTS))
             .find_map(|second| {
-                let now = Time(0).plus_ms(1_000 * second);
+                let now = WallTime(0).plus_ms(1_000 * second);
                 state.advance_lesson(now, &snapshot, false, &mut |_| Some(CommandId(1)));
                 Some((
                     second,
@@ -404,7 +404,7 @@ mod tests {
         });
         let mut state = UiState::default();
         state.begin_lesson(&state::ALL_LESSONS[0]);
-        state.advance_lesson(Time(0), &empty, false, &mut |_| None);
+        state.advance_lesson(WallTime(0), &empty, false, &mut |_| None);
         assert!(state.features.get::<LessonController>().active().is_some());
         let created = klar_model::ClusterEvent {
             number: 1,
@@ -422,7 +422,7 @@ mod tests {
             ..ClusterSnapshot::clone(&empty)
         });
         for second in 0..10 {
-            let now = Time(0).plus_ms(1_000 * second);
+            let now = WallTime(0).plus_ms(1_000 * second);
             state.advance_lesson(now, &taken, false, &mut |sent| panic!("{sent:?}"));
         }
         let obstacle = state
@@ -448,7 +448,7 @@ mod tests {
                 groups: vec![alerts(&[], Vec::new())],
                 ..with_cars(second)
             };
-            let now = Time(0).plus_ms(DELETION_RETRY_MS * i64::from(second));
+            let now = WallTime(0).plus_ms(DELETION_RETRY_MS * i64::from(second));
             let is_over = deletions.advance(now, &lesson, &snapshot, &mut |command| {
                 sent.push(command);
                 None

@@ -5,7 +5,7 @@
 
 use std::sync::{Arc, LazyLock};
 
-use klar_base::ids::Time;
+use klar_base::wall_clock::WallTime;
 use klar_lessons::{Lesson, LessonPhase, LessonRecord, LessonRun, SendCommand, StageLayout};
 use klar_model::{ClusterSnapshot, Command};
 
@@ -134,7 +134,7 @@ pub struct LessonController {
     /// The pending command that removes a lesson's leftovers.
     removal: Option<(Command, SentCommand)>,
     /// The time from which the window removes leftovers itself.
-    settled_at: Time,
+    settled_at: WallTime,
     /// How often groups that could not be removed yet were checked.
     cleanup_attempts: u32,
     /// The selection may refer to something that the last lesson removed.
@@ -373,7 +373,7 @@ impl LessonController {
     /// Removes the leftovers of lessons, one command at a time.
     fn remove_leftovers(
         &mut self,
-        now: Time,
+        now: WallTime,
         leftovers: &mut LessonLeftovers,
         snapshot: &ClusterSnapshot,
         send: SendCommand<'_>,
@@ -495,7 +495,7 @@ impl UiState {
     /// Advances the running lesson. Call once per frame; `is_guarded` is true within a second of a click.
     pub fn advance_lesson(
         &mut self,
-        now: Time,
+        now: WallTime,
         snapshot: &Arc<ClusterSnapshot>,
         is_guarded: bool,
         send: SendCommand<'_>,
@@ -560,7 +560,7 @@ impl UiState {
     }
 
     /// Saves the learner's progress, and closes the lesson once it is left.
-    fn track_lesson_end(&mut self, now: Time, is_guarded: bool) {
+    fn track_lesson_end(&mut self, now: WallTime, is_guarded: bool) {
         let Some(active) = &self.features.get::<LessonController>().active else {
             return;
         };

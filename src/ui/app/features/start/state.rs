@@ -1,6 +1,6 @@
 //! Tracks the demo scene that is being loaded or removed.
 
-use klar_base::ids::Time;
+use klar_base::wall_clock::WallTime;
 use klar_model::{ClusterSnapshot, CommandId};
 use klar_query::scenes::DemoScene;
 use klar_query::undo::{self, UndoOffer};
@@ -20,7 +20,7 @@ pub fn await_scene(state: &mut UiState, scene: &'static DemoScene, command: Comm
 }
 
 /// Once a demo scene has loaded, shows the cluster and offers to undo it.
-pub fn observe(state: &mut UiState, now: Time, snapshot: &ClusterSnapshot) {
+pub fn observe(state: &mut UiState, now: WallTime, snapshot: &ClusterSnapshot) {
     let Some((scene, sent)) = &mut state.features.get_mut::<DemoSceneState>().sent else {
         return;
     };

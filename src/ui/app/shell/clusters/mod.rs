@@ -15,7 +15,7 @@ mod tabs;
 use std::time::Duration;
 
 use egui::{Context, Ui, ViewportCommand};
-use klar_base::ids::Time;
+use klar_base::wall_clock::WallTime;
 use klar_connection::{ClusterAccess, Passwords, RegistryAccess, parse_addresses};
 use klar_model::{Command, EventSeverity, Failure, RegistryCommand, TransferState};
 use klar_os::DesktopKeyring;
@@ -311,7 +311,7 @@ impl MainWindow {
                 severity: EventSeverity::Warning,
                 title: "klar ignores some settings".into(),
                 text: access.ignored().join("\n"),
-                since: Time(0),
+                since: WallTime(0),
             });
         }
         let tab = ClusterTabState {

@@ -13,7 +13,7 @@ use std::io::{self, Write};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
-use klar_base::ids::Time;
+use klar_base::wall_clock::WallTime;
 use klar_diagnosis::failover::Failover;
 use klar_model::ClusterSnapshot;
 use klar_query::format;
@@ -151,7 +151,7 @@ fn presenting_state(view: &ViewContext<'_>) -> UiState {
 fn rate_snapshots(
     recording: &SnapshotRecording,
     index: usize,
-) -> impl Iterator<Item = (Arc<ClusterSnapshot>, Time)> {
+) -> impl Iterator<Item = (Arc<ClusterSnapshot>, WallTime)> {
     let indices = rate_snapshot_indices(recording, index).into_iter().rev();
     indices.filter_map(|index| Some((recording.snapshot(index)?, recording.frame(index)?.seen)))
 }
@@ -181,7 +181,7 @@ mod tests {
             ..ClusterSnapshot::default()
         };
         let mut recorder = SnapshotRecorder::default();
-        recorder.observe(Time(0), 0, &Arc::new(snapshot), true);
+        recorder.observe(WallTime(0), 0, &Arc::new(snapshot), true);
         let recording = recorder.recording().clone();
         let progress = ExportProgress::default();
         progress.cancel();

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use egui::{Context, FullOutput, Pos2, RawInput, Rect, Theme, Vec2};
 use klar_base::ids::Time;
+use klar_base::wall_clock::WallTime;
 use klar_model::{ClusterSnapshot, SnapshotFocus, VisibleRows};
 use klar_query::history::MetricsHistory;
 use klar_query::history::request_animations::RequestAnimations;
@@ -55,7 +56,7 @@ impl OffscreenWindow {
     }
 
     /// Takes note of a snapshot's counters without drawing it. `seen` is the wall-clock time when it was observed.
-    pub fn observe_rates(&mut self, snapshot: &Arc<ClusterSnapshot>, seen: Time) {
+    pub fn observe_rates(&mut self, snapshot: &Arc<ClusterSnapshot>, seen: WallTime) {
         self.history.observe(snapshot.time, seen, snapshot);
     }
 
@@ -63,7 +64,7 @@ impl OffscreenWindow {
         &mut self,
         snapshot: &Arc<ClusterSnapshot>,
         now: Time,
-        seen: Time,
+        seen: WallTime,
     ) -> RasterImage {
         self.observe_rates(snapshot, seen);
         self.state.key_palette.observe(snapshot);
@@ -75,7 +76,12 @@ impl OffscreenWindow {
         self.rasterizer.paint(&self.ctx, output.shapes, scale)
     }
 
-    fn run_pass(&mut self, snapshot: &Arc<ClusterSnapshot>, now: Time, seen: Time) -> FullOutput {
+    fn run_pass(
+        &mut self,
+        snapshot: &Arc<ClusterSnapshot>,
+        now: Time,
+        seen: WallTime,
+    ) -> FullOutput {
         self.passes += 1;
         let points = self.pixels / self.ctx.zoom_factor();
         let input = RawInput {

@@ -3,7 +3,8 @@
 use egui::{Key, Modifiers};
 use egui_kittest::kittest::{NodeT, Queryable};
 use klar_app::context::state::{DialogKind, ViewKey};
-use klar_base::ids::{BrokerId, Offset, PartitionIndex, Time};
+use klar_base::ids::{BrokerId, Offset, PartitionIndex};
+use klar_base::wall_clock::WallTime;
 use klar_model::{Command, DetailLevel};
 use klar_query::destructive;
 use klar_query::undo::UndoOffer;
@@ -186,7 +187,7 @@ fn assert_needs_name(name: &str, command: Command) {
         reset_rows: Vec::new(),
         description: "it".into(),
         command: command.clone(),
-        expires_at: Time::from_ms(NOW_MS + 1),
+        expires_at: WallTime::from_ms(NOW_MS + 1),
     });
     click(&mut window, "Undo: it");
     confirm(&mut window, &name.to_uppercase());

@@ -11,6 +11,7 @@ use egui_kittest::kittest::Queryable;
 use klar_app::App;
 use klar_app::context::state::*;
 use klar_base::ids::{BrokerId, PartitionIndex, Time};
+use klar_base::wall_clock::WallTime;
 use klar_model::{ClusterSnapshot, DetailLevel, FactKind, MissingFact, RemoteState, VisibleRows};
 use klar_query::glossary::{self, ExampleContext};
 use klar_query::history::MetricsHistory;
@@ -171,7 +172,7 @@ fn no_page_shows_an_unknown_number_or_a_kill_switch() {
 fn a_recording_of_a_remote_cluster_shows_only_what_that_cluster_reported() {
     let snapshot = shop(DetailLevel::Sizes, |_| {}).latest();
     let mut recorder = SnapshotRecorder::default();
-    recorder.observe(snapshot.time, 0, &snapshot, true);
+    recorder.observe(snapshot.wall_time(), 0, &snapshot, true);
     let source = RecordedSource::new(snapshot);
     let mut app = App::new(Box::new(source), None).with_frozen_clock();
     app.replay(recorder.recording().clone());
@@ -295,8 +296,8 @@ fn a_rate_from_offsets_read_every_two_seconds_is_steady_and_fades() {
                 200;
         }
         let now = Time::from_ms(NOW_MS + ms);
-        history.observe(now, now, &snapshot);
-        let rate = history.inferred_rate(now, &snapshot.topics[1]);
+        history.observe(now, WallTime(now.0), &snapshot);
+        let rate = history.inferred_rate(WallTime(now.0), &snapshot.topics[1]);
         match ms {
             ..2_000 => assert_eq!(rate, None),
             2_000..=35_000 => assert_eq!(rate, Some(100.0), "{ms}"),
