@@ -237,7 +237,8 @@ impl StartProducerArguments {
 }
 
 fn start_time_ms(snapshot: &ClusterSnapshot, transaction: &TransactionSnapshot) -> Option<i64> {
-    Some(snapshot.wall_time_at(transaction.began?).as_ms())
+    let start = snapshot.coordinator_wall_time(transaction.coordinator, transaction.began?);
+    Some(start.as_ms())
 }
 
 fn print_dated(

@@ -110,6 +110,10 @@ pub struct ClusterSnapshot {
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[doc(hidden)]
     pub topic_formats: Arc<BTreeMap<String, super::TopicFormats>>,
+    /// The decoded text of the binary keys in view: by topic, and then sorted by the key's hash.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    #[doc(hidden)]
+    pub key_names: Arc<BTreeMap<String, Vec<(u32, String)>>>,
     /// The rules that make requests fail, oldest first. A finished rule stays until it is removed.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub injections: Vec<super::InjectionSnapshot>,
@@ -221,6 +225,10 @@ pub struct BrokerSnapshot {
     /// Why it takes no records, and what helps: its disk is full, or its directory was deleted.
     #[serde(default)]
     pub disk_problem: Option<String>,
+    /// How far the wall clock was ahead of cluster time at `started`, if the two differed.
+    #[doc(hidden)]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub start_wall_offset_ms: Option<i64>,
     /// Effective broker settings by Kafka's names: name, value, whether it is the default.
     pub settings: Vec<(String, String, bool)>,
 }
@@ -245,6 +253,7 @@ impl BrokerSnapshot {
             connections: 0,
             log_bytes: 0,
             disk_problem: None,
+            start_wall_offset_ms: None,
             settings: Vec::new(),
         }
     }

@@ -25,6 +25,13 @@ impl WallHistory {
         self.present
     }
 
+    /// The offset with which the broker started.
+    pub fn first(&self) -> WallOffset {
+        self.earlier
+            .first()
+            .map_or(self.present, |(_, offset)| *offset)
+    }
+
     pub fn is_always_zero(&self) -> bool {
         self.earlier.is_empty() && self.present == WallOffset::ZERO
     }
@@ -90,6 +97,7 @@ mod tests {
             );
         }
         assert_eq!(history.earlier.len(), MAX_CHANGES);
+        assert_eq!(history.first(), WallOffset::ZERO);
 
         let now = Time::from_ms(30_000);
         for (cluster_ms, wall_ms) in [(-1, -1), (5_000, 5_000), (11_000, 71_000), (25_000, 86_000)]

@@ -110,6 +110,7 @@ fn offline_broker(id: BrokerId) -> SurveyedBroker {
         connections: 0,
         log_bytes: 0,
         disk_problem: None,
+        start_wall_offset_ms: None,
         settings: Vec::new(),
     };
     set_listed(&mut snapshot, false);

@@ -1,6 +1,6 @@
 //! Relates a snapshot's cluster time to the wall clock.
 
-use klar_base::ids::Time;
+use klar_base::ids::{BrokerId, Time};
 use klar_base::wall_clock::{WallOffset, WallTime};
 
 use super::pace_period::PacePeriod;
@@ -58,6 +58,19 @@ impl ClusterSnapshot {
         if has_jumped { from_end } else { from_start }
     }
 
+    /// The date of a time in a group or a transaction. A coordinator knows no pause before its own start, and loads all
+    /// older timestamps with the offset that it started with. This gives the stored timestamp back.
+    #[doc(hidden)]
+    pub fn coordinator_wall_time(&self, coordinator: BrokerId, time: Time) -> WallTime {
+        let started_later = self
+            .broker(coordinator)
+            .filter(|broker| time < broker.started);
+        match started_later.and_then(|broker| broker.start_wall_offset_ms) {
+            Some(offset_ms) => WallOffset::from_ms(offset_ms).wall_time(time),
+            None => self.wall_time_at(time),
+        }
+    }
+
     fn present_period(&self) -> PacePeriod {
         PacePeriod {
             ended: self.time,
@@ -92,6 +105,7 @@ impl PaceSnapshot {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::BrokerSnapshot;
 
     /// Time ran for 10 s, stood still for 60 s, ran for 10 s, and has then taken 40 s for 2 s.
     fn slowed_after_a_pause() -> ClusterSnapshot {
@@ -137,6 +151,23 @@ mod tests {
                 snapshot.wall_time_at(Time::from_ms(21_000)).as_ms(),
                 wall_ms
             );
+        }
+    }
+
+    #[test]
+    fn only_times_before_a_coordinator_started_are_dated_by_its_offset() {
+        let mut snapshot = slowed_after_a_pause();
+        let restarted = BrokerSnapshot {
+            started: Time::from_ms(15_000),
+            start_wall_offset_ms: Some(60_000),
+            ..BrokerSnapshot::running(BrokerId(2))
+        };
+        snapshot.brokers = vec![BrokerSnapshot::running(BrokerId(1)), restarted];
+
+        for (id, cluster_s, wall_s) in [(1, 5, 5), (2, -55, 5), (2, 11, 71), (2, 21, 100)] {
+            let time = Time::from_ms(cluster_s * 1_000);
+            let date = snapshot.coordinator_wall_time(BrokerId(id), time);
+            assert_eq!(date.as_ms(), wall_s * 1_000, "{id}, {cluster_s}");
         }
     }
 

@@ -233,6 +233,7 @@ impl SnapshotCache {
             connections,
             log_bytes,
             disk_problem: node.disk.problem(),
+            start_wall_offset_ms: Some(node.wall_history.first().as_ms()).filter(|ms| *ms != 0),
             settings,
         });
         self.broker = Some(Arc::clone(&cached));

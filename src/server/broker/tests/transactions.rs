@@ -2,7 +2,7 @@
 //! coordinator finishes.
 
 use klar_base::ids::{BrokerId, ProducerEpoch, ProducerId};
-use klar_model::{Durability, EventKind, TransactionState};
+use klar_model::{ClusterSnapshot, Durability, EventKind, TransactionState};
 use klar_protocol::ErrorCode;
 use klar_protocol::messages::add_offsets_to_txn::{
     AddOffsetsToTxnRequest, AddOffsetsToTxnResponse,
@@ -563,6 +563,29 @@ fn a_transaction_keeps_its_start_through_a_pause() {
         cluster.described(client).transaction_start_time_ms,
         began_ms
     );
+}
+
+#[test]
+fn a_snapshot_dates_a_loaded_transaction_by_its_stored_start() {
+    let (mut cluster, id) = (with_an_open_transaction(0), BrokerId(1));
+    let client = cluster.connect(id);
+    let began_ms = cluster.described(client).transaction_start_time_ms;
+
+    cluster.pass_ms(10);
+    cluster.set_wall_offset_ms(8_000);
+    cluster.kill(id);
+    cluster.start(id);
+    cluster.wait_for("the transaction is loaded", |cluster| {
+        !cluster.snapshot(id).transactions.is_empty()
+    });
+
+    let loaded = cluster.snapshot(id);
+    let snapshot = ClusterSnapshot {
+        brokers: vec![(*loaded.broker).clone()],
+        ..ClusterSnapshot::default()
+    };
+    let began = loaded.transactions[0].1.began.unwrap();
+    assert_eq!(snapshot.coordinator_wall_time(id, began).as_ms(), began_ms);
 }
 
 #[test]

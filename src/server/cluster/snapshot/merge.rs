@@ -299,6 +299,7 @@ fn broker_snapshot(now: Time, views: &BrokerView<'_>) -> BrokerSnapshot {
             connections: 0,
             log_bytes: 0,
             disk_problem: None,
+            start_wall_offset_ms: None,
             settings: Vec::new(),
         },
     };

@@ -263,6 +263,21 @@ impl<'a> ProblemSearch<'a> {
         }
     }
 
+    /// A [`Self::problem`] that has lasted since the group entered its state.
+    pub fn group_problem(
+        &self,
+        kind: &str,
+        key: &[&str],
+        group: &GroupSnapshot,
+    ) -> DiagnosedProblem {
+        DiagnosedProblem {
+            first_seen: self
+                .snapshot
+                .coordinator_wall_time(group.coordinator, group.since),
+            ..self.problem(kind, key, group.since)
+        }
+    }
+
     pub fn group_subject(&self, group: &GroupSnapshot, topic: Option<&str>) -> ProblemSubject {
         // Without a process, a client of several groups may be several programs.
         let clients = self.clients_of(group).filter(|one| one.groups.len() == 1);

@@ -35,7 +35,7 @@ pub(super) fn find(
                 missing.push(DiagnosedProblem {
                     title: format!("{} waits for a missing topic", group.group),
                     subject: search.group_subject(group, Some(topic)),
-                    ..search.problem(MISSING_TOPIC, &[&group.group, topic], group.since)
+                    ..search.group_problem(MISSING_TOPIC, &[&group.group, topic], group)
                 });
             }
         }
@@ -336,7 +336,7 @@ fn misspelt_by_group(
         links: [near, topic]
             .map(|name| ProblemLink::Topic(name.to_owned()))
             .into(),
-        ..search.problem(MISSPELT_TOPIC, &[name, topic], group.since)
+        ..search.group_problem(MISSPELT_TOPIC, &[name, topic], group)
     })
 }
 

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use klar_base::ids::Time;
+use klar_base::wall_clock::WallTime;
 use klar_model::amounts::{count, pluralize};
 use klar_model::{
     ConnectionSnapshot, GroupMember, GroupSnapshot, Isolation, OpenTransaction, PartitionRead,
@@ -149,7 +150,7 @@ fn idle_members(search: &ProblemSearch<'_>, group: &GroupSnapshot) -> Option<Dia
         fix: fix.to_owned(),
         subject: search.group_subject(group, None),
         links: vec![ProblemLink::Group(name.clone())],
-        ..search.problem("idle-member", &[name], group.since)
+        ..search.group_problem("idle-member", &[name], group)
     })
 }
 
@@ -161,6 +162,17 @@ struct BlockingTransaction<'a> {
     /// `None` if no coordinator knows it.
     coordinated: Option<&'a TransactionSnapshot>,
     since: Time,
+}
+
+impl BlockingTransaction<'_> {
+    fn start_date(&self, search: &ProblemSearch<'_>) -> WallTime {
+        match self.coordinated {
+            Some(transaction) => search
+                .snapshot
+                .coordinator_wall_time(transaction.coordinator, self.since),
+            None => self.open.last_written_at(),
+        }
+    }
 }
 
 fn blocking_transaction<'a>(
@@ -267,6 +279,7 @@ fn held_back(
         fix,
         subject,
         links: link.into_iter().chain([first_record]).collect(),
+        first_seen: blocking.start_date(search),
         ..search.problem("open-transaction", &[name, topic], blocking.since)
     }
 }

@@ -353,6 +353,7 @@ fn broker(log_bytes: u64) -> BrokerSnapshot {
         connections: 3,
         log_bytes,
         disk_problem: None,
+        start_wall_offset_ms: None,
         settings: vec![
             ("auto.create.topics.enable".into(), "true".into(), true),
             ("broker.heartbeat.interval.ms".into(), "200".into(), true),

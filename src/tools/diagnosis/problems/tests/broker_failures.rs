@@ -19,6 +19,7 @@ fn kill_broker(snapshot: &mut ClusterSnapshot) {
         connections: 0,
         log_bytes: 0,
         disk_problem: None,
+        start_wall_offset_ms: None,
         settings: Vec::new(),
     };
     snapshot.brokers = vec![

@@ -34,7 +34,10 @@ pub fn draw(ui: &mut Ui, view: &mut ViewContext<'_>, name: &str) {
         facts.text("Type", group_type_label(group.kind));
         facts.text("State", &state_label(&group.state));
         if let Some(since) = group.changed() {
-            facts.mono("Since", &view.moment(since));
+            let since = view
+                .snapshot
+                .coordinator_wall_time(group.coordinator, since);
+            facts.mono("Since", &format::moment(view.wall_time(), since));
         }
         facts.mono("Generation", &group.generation.to_string());
         if !group.assignor.is_empty() {

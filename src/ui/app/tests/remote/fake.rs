@@ -165,6 +165,7 @@ fn broker(own: &BrokerSnapshot, id: BrokerId, answers: bool) -> BrokerSnapshot {
         connections: 0,
         log_bytes: if answers { own.log_bytes } else { 0 },
         disk_problem: None,
+        start_wall_offset_ms: None,
         settings: if answers {
             own.settings.clone()
         } else {

@@ -179,7 +179,10 @@ fn fill_row(
     match group.offset(lag.topic, lag.partition) {
         Some(offset) => {
             if view.profile().knows_coordinator_state {
-                let at = view.short_moment(offset.at);
+                let at = view
+                    .snapshot
+                    .coordinator_wall_time(group.coordinator, offset.at);
+                let at = format::short_moment(view.wall_time(), at);
                 cells.push(TableCell::mono(at).color(theme.muted));
             }
             cells.push(TableCell::text(&offset.metadata).color(theme.muted));
