@@ -3,7 +3,7 @@
 use egui::OutputCommand;
 use egui_kittest::kittest::Queryable as _;
 use klar_app::context::state::UiState;
-use klar_base::ids::Time;
+use klar_base::wall_clock::WallTime;
 use klar_model::{Failure, shell_word};
 
 use crate::groups;
@@ -39,7 +39,7 @@ fn a_command_that_a_notice_suggests_names_the_data_directory() {
     };
     check_themes_and_sizes("notice-command", &groups::shop(), |window: &mut Window| {
         in_data_dir(window.state_mut().state_mut());
-        let now = Time::from_ms(crate::fixture::NOW_MS);
+        let now = WallTime::from_ms(crate::fixture::NOW_MS);
         window.state_mut().notices_mut().show_failure(now, &failure);
         window.run();
         let dir = shell_word(DATA_DIR);

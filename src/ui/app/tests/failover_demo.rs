@@ -341,7 +341,7 @@ fn presenter_mode_opens_by_button_slows_time_and_shows_keys_in_its_status_line()
 fn a_notice_does_not_cover_the_fault_card() {
     let mut window = open(&counting_down(BrokerState::Killed), SIZES[0], true, |_| {});
     show(&mut window);
-    let now = Time::from_ms(NOW_MS);
+    let now = WallTime::from_ms(NOW_MS);
     window.state_mut().notices_mut().confirm(now, "Copied");
     window.run_steps(3);
     let notice = window.get_by_label("Copied").rect();

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use egui::{Key, Modifiers};
 use egui_kittest::kittest::Queryable;
 use klar_app::context::state::{ClientsTab, DialogKind, SelectedItem, ThemeChoice, ViewKey};
-use klar_base::ids::{BrokerId, ConnectionId, PartitionIndex, Time};
+use klar_base::ids::{BrokerId, ConnectionId, PartitionIndex};
 use klar_base::wall_clock::WallTime;
 use klar_model::{Command, Failure, ListenerPort, ListenerSnapshot};
 
@@ -360,7 +360,7 @@ fn notices_leave_the_inspectors_buttons_free() {
             state.open_topic("orders");
             state.open_produce_panel();
         });
-        let now = Time::from_ms(NOW_MS);
+        let now = WallTime::from_ms(NOW_MS);
         for _ in 0..3 {
             window.state_mut().notices_mut().confirm(now, "Copied");
         }
