@@ -91,7 +91,7 @@ pub struct CopyArguments {
     /// Leave out records whose fields cannot be read, instead of stopping
     #[arg(long)]
     skip_unreadable: bool,
-    /// Copy the records of a schema version in which a rule matches nothing, instead of stopping
+    /// Copy schema versions, and records without a schema, in which a rule matches nothing, instead of stopping
     #[arg(long)]
     allow_unmatched: bool,
     /// Place records by their keys: murmur2 as the Java client does, or crc32 as librdkafka does [default: each keeps its partition]

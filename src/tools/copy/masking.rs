@@ -27,7 +27,7 @@ pub struct MaskedRecord {
     /// The record after the rules and before it was encoded again, if it was decoded.
     pub decoded: Option<FileRecord>,
     pub outcomes: Vec<RuleOutcome>,
-    /// Set if the plan has not seen the record's schema version, and a rule has matched nothing in it so far.
+    /// Set if a rule matches nothing in a record without a schema, or so far in a version that the plan has not seen.
     pub refusal: Option<Failure>,
 }
 
@@ -82,7 +82,7 @@ impl RecordMasker {
         original: FileRecord,
     ) -> Result<Result<MaskedRecord, String>, Failure> {
         if self.parts.is_empty() {
-            return Ok(self.apply_in_versions(original, &[]));
+            return Ok(self.apply_in_versions(offset, original, &[]));
         }
 
         let (input, mut decoded) = (record_input(offset, &original), original.clone());
@@ -113,7 +113,7 @@ impl RecordMasker {
             ));
         }
 
-        let mut masked = match self.apply_in_versions(decoded, &versions) {
+        let mut masked = match self.apply_in_versions(offset, decoded, &versions) {
             Ok(masked) => masked,
             Err(why) => return Ok(Err(why + &undecodable)),
         };
@@ -140,6 +140,7 @@ impl RecordMasker {
     /// Applies the rules to a decoded record whose parts have these versions, and notes the outcomes there.
     fn apply_in_versions(
         &mut self,
+        offset: Offset,
         record: FileRecord,
         versions: &[(RecordPart, String)],
     ) -> Result<MaskedRecord, String> {
@@ -148,6 +149,8 @@ impl RecordMasker {
                 .iter()
                 .find_map(|(part, name)| path_in(rule, *part).and(Some(name)))
         };
+        let (topic, partition) = (&self.versions.topic, record.partition.unwrap_or_default());
+        let place = || format!("{topic}-{partition} at offset {offset}");
         let seen = &mut self.versions.seen;
         let renamed = self.rules.iter().enumerate().map(|(index, rule)| {
             version_of(rule).map_or(&[][..], |name| &seen[name].renamed[index][..])
@@ -159,10 +162,8 @@ impl RecordMasker {
             let Some(version) = version_of(rule).and_then(|name| seen.get_mut(name)) else {
                 continue;
             };
-            let best = version.outcomes[index].max(outcomes[index]);
-            version.outcomes[index] = best;
-            if best == RuleOutcome::Missing && version.has_schema && !version.is_planned {
-                refusal.get_or_insert_with(|| version.refusal(rule));
+            if version.note(index, outcomes[index], place) {
+                refusal.get_or_insert_with(|| version.refusal(index, rule));
             }
         }
         Ok(MaskedRecord {

@@ -1,7 +1,7 @@
 //! Tries a copy on the source's records without writing: applies the filter and the field rules, and finds the schemas.
 //!
-//! A sample suffices for rules on plain JSON. A filter and anything with schemas need every record, because each
-//! version of a schema may behave differently.
+//! A sample suffices for rules on plain JSON, since the copy itself stops before a record that lacks a field. A filter
+//! and anything with schemas need every record, because each version of a schema may behave differently.
 
 use klar_base::ids::{Offset, PartitionIndex};
 use klar_files::FileRecord;
@@ -94,16 +94,13 @@ fn forecast_rules(
     topic.forecast.rules = rules;
 }
 
-/// The obstacles for schema versions in which a rule matches nothing.
+/// The obstacles for schema versions, and records without a schema, in which a rule matches nothing.
 fn unmatched_versions(plan: &CopyPlan, trials: &[TopicTrial]) -> Vec<String> {
     let mut obstacles = Vec::new();
     for trial in trials {
-        if !trial.versions.iter().any(|version| version.has_schema) {
-            continue;
-        }
         for version in &trial.versions {
             let rules = version.unmatched();
-            obstacles.extend(rules.map(|rule| version.refusal(&plan.rules[rule]).sentence()));
+            obstacles.extend(rules.map(|rule| version.refusal(rule, &plan.rules[rule]).sentence()));
         }
     }
 

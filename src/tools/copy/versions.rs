@@ -19,7 +19,7 @@ use super::{CopyJob, failure};
 const MAX_MASKED_VERSIONS: usize = 10_000;
 
 pub struct TopicVersions {
-    topic: String,
+    pub topic: String,
     rules: Vec<FieldRule>,
     finder: SchemaFinder,
     subject_ids: SubjectIds,
@@ -41,26 +41,47 @@ struct OutlinedSchema {
 pub struct MaskedVersion {
     /// The version's name in messages, with the position of its first record.
     label: String,
-    pub has_schema: bool,
-    pub is_planned: bool,
+    has_schema: bool,
+    is_planned: bool,
     /// For each rule, its field's other paths.
     pub renamed: Vec<Vec<String>>,
     /// For each rule, the best outcome so far. A declared field counts as matched, since records may leave it unset.
-    pub outcomes: Vec<RuleOutcome>,
+    outcomes: Vec<RuleOutcome>,
+    /// By rule, the first record that lacks its field. Without a schema, nothing tells an optional field from a
+    /// renamed one, so a match in other records does not help.
+    first_lacking: BTreeMap<usize, String>,
 }
 
 impl MaskedVersion {
-    /// The indexes of the rules that match nothing in this version.
-    pub fn unmatched(&self) -> impl Iterator<Item = usize> {
-        (0..self.outcomes.len()).filter(|rule| self.outcomes[*rule] == RuleOutcome::Missing)
+    /// Notes a rule's outcome in the record at `place`. Returns whether a running copy must stop before that record.
+    pub fn note(
+        &mut self,
+        rule: usize,
+        outcome: RuleOutcome,
+        place: impl FnOnce() -> String,
+    ) -> bool {
+        self.outcomes[rule] = self.outcomes[rule].max(outcome);
+        if !self.has_schema && outcome == RuleOutcome::Missing {
+            self.first_lacking.entry(rule).or_insert_with(place);
+            return true;
+        }
+        self.outcomes[rule] == RuleOutcome::Missing && !self.is_planned
     }
 
-    pub fn refusal(&self, rule: &FieldRule) -> Failure {
-        let what = format!(
-            "the rule for {} matches nothing in {}",
-            rule.field, self.label
-        );
-        let what_to_do = "Add a rule if the field has another name there, and allow versions without the field (--allow-unmatched)";
+    /// The indexes of the rules that match nothing in this version, or in one of its records if it has no schema.
+    pub fn unmatched(&self) -> impl Iterator<Item = usize> {
+        (0..self.outcomes.len()).filter(|rule| {
+            self.outcomes[*rule] == RuleOutcome::Missing || self.first_lacking.contains_key(rule)
+        })
+    }
+
+    pub fn refusal(&self, index: usize, rule: &FieldRule) -> Failure {
+        let place = match self.first_lacking.get(&index) {
+            Some(record) => format!("the JSON without a schema in {record}"),
+            None => self.label.clone(),
+        };
+        let what = format!("the rule for {} matches nothing in {place}", rule.field);
+        let what_to_do = "Add a rule if the field has another name there, and allow records without the field (--allow-unmatched)";
         failure("RULE_NOT_APPLIED", what, what_to_do)
     }
 }
@@ -142,7 +163,8 @@ impl TopicVersions {
         let (topic, partition, offset) = (&self.topic, record.partition, record.offset);
         let mut version = MaskedVersion {
             label: format!("{prefix}{label}, first used in {topic}-{partition} at offset {offset}"),
-            has_schema: !id.is_empty(),
+            has_schema: key.is_some() || envelope.is_some_and(|schema| schema != "null"),
+            first_lacking: BTreeMap::new(),
             is_planned: self.planned.contains_key(&name),
             renamed: vec![Vec::new(); self.rules.len()],
             outcomes: vec![RuleOutcome::Empty; self.rules.len()],

@@ -97,8 +97,8 @@ fn an_envelope_is_masked_and_one_without_the_field_stops_a_running_copy() {
         0,
         [
             envelope("email"),
-            json!({"id": 1}),
             envelope("city"),
+            json!({"id": 1}),
             json!(null),
         ]
         .map(record),
@@ -110,7 +110,7 @@ fn an_envelope_is_masked_and_one_without_the_field_stops_a_running_copy() {
     });
     assert_fails(
         &request,
-        "Kafka Connect, first used in orders-0 at offset 1002",
+        "Kafka Connect, first used in orders-0 at offset 1001",
     );
 
     request.plan.allow_unmatched = true;
@@ -122,4 +122,46 @@ fn an_envelope_is_masked_and_one_without_the_field_stops_a_running_copy() {
         &values(&pair.target, "orders")[1_000],
         r#""payload":{"email":"x"}"#,
     );
+}
+
+#[test]
+fn a_field_that_was_renamed_without_a_schema_never_arrives_in_clear() {
+    // The plan's sample ends before offset 1,001, so there the running copy stops.
+    for (before, is_wrapped) in [(2, false), (2, true), (1_001, false)] {
+        let pair = ClusterPair::new(1, &[]);
+        let record = |name: &str| {
+            let mut value = json!({name: "ada", "id": 1});
+            if is_wrapped {
+                value = json!({"schema": null, "payload": value});
+            }
+            (0, "k".to_owned(), value.to_string())
+        };
+        pair.write(0, vec![record("email"); before]);
+        pair.write(0, ["mail", "email"].map(record));
+
+        let mut request =
+            pair.request(|plan| plan.rules = vec![rule("value.email", FieldChange::Drop)]);
+        assert_eq!(forecast(&request).obstacles.is_empty(), before > 1_000);
+        assert_fails(
+            &request,
+            &format!("without a schema in orders-0 at offset {before}"),
+        );
+        let arrived = pair.target.records("orders").unwrap_or_default();
+        assert!(
+            arrived
+                .iter()
+                .all(|record| !record.value_text().contains("ada"))
+        );
+
+        request.plan.topics[0].to = "both".into();
+        request
+            .plan
+            .rules
+            .push(rule("value.mail", FieldChange::Drop));
+        request.plan.allow_unmatched = true;
+        complete(&request);
+        let copied = values(&pair.target, "both");
+        assert_eq!(copied.len(), before + 2);
+        assert!(!copied.concat().contains("ada"));
+    }
 }

@@ -189,10 +189,7 @@ fn draw_rules(ui: &mut Ui, form: &mut SliceForm) {
     });
     ui.horizontal_wrapped(|ui| {
         ui.checkbox(&mut form.skip_unreadable, "Skip unreadable records");
-        ui.checkbox(
-            &mut form.allow_unmatched,
-            "Allow versions without the field",
-        );
+        ui.checkbox(&mut form.allow_unmatched, "Allow records without the field");
     });
 }
 

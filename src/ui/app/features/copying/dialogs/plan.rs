@@ -27,10 +27,18 @@ pub enum PlanReviewAction {
     Start,
 }
 
+fn plan_title(from: &str, to: &str) -> String {
+    if from == to {
+        "Plan: within one cluster, ".to_owned() + from
+    } else {
+        format!("Plan: from {from} to {to}")
+    }
+}
+
 impl CopyPlanReview {
     pub fn draw(&mut self, ui: &mut Ui, view: &mut ViewContext<'_>) -> Option<PlanReviewAction> {
         let (order, state) = (&self.line.order, self.line.copying.state());
-        let title = format!("Plan: from {} to {}", order.from.name, order.to.name);
+        let title = plan_title(&order.from.name, &order.to.name);
         widgets::title(ui, &one_line(&title));
         ui.add_space(space::XS);
         let area = ScrollArea::vertical().id_salt("plan").auto_shrink(false);
@@ -173,5 +181,16 @@ fn draw_entry(ui: &mut Ui, name: &str, summary: &str, warnings: &[String]) {
     });
     for warning in warnings {
         colored_line(ui, warning, ColorTheme::of(ui).warning);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::plan_title;
+
+    #[test]
+    fn the_title_names_each_cluster_once() {
+        assert_eq!(plan_title("prod", "test"), "Plan: from prod to test");
+        assert_eq!(plan_title("prod", "prod"), "Plan: within one cluster, prod");
     }
 }
