@@ -3,7 +3,6 @@
 //!
 //! The lines that have arrived are sent as one import, while the next ones are read. Memory use is bounded.
 
-use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::{self, BufRead as _, BufReader, BufWriter, IsTerminal as _, Read as _, Write as _};
 use std::path::Path;
@@ -11,10 +10,9 @@ use std::sync::mpsc::{self, Receiver};
 use std::time::{Duration, Instant};
 
 use klar_base::ids::Offset;
-use klar_files::{FileRecord, RecordWriter, decode_line};
+use klar_files::{FileRecord, RecordWriter, decode_line, is_export_line};
 use klar_model::amounts::pluralize;
 use klar_model::{CommandSuccess, Failure, FileFormat, FileReadSettings, RecordSubjects};
-use serde::de::IgnoredAny;
 
 use super::{ProduceArguments, RecordTransactionEnd, SpooledStdin, buffer_error};
 use crate::cli::control::{CtlError, execute, fetch_snapshot};
@@ -143,26 +141,6 @@ fn read_line(input: &mut BufReader<io::Stdin>, is_first: bool) -> Result<Option<
         }
         _ => Ok(Some(line)),
     }
-}
-
-/// Whether a line is a record in the JSON formats of `ctl consume`, or the header of its tables.
-fn is_export_line(line: &[u8]) -> bool {
-    let columns = line.split(|byte| b",;\t".contains(byte));
-    if columns
-        .take(3)
-        .eq(["partition", "offset", "timestamp"].map(str::as_bytes))
-    {
-        return true;
-    }
-
-    let line = line.strip_suffix(b",").unwrap_or(line).trim_ascii_start();
-    line.starts_with(b"{\"partition\":")
-        && serde_json::from_slice::<BTreeMap<String, IgnoredAny>>(line).is_ok_and(|members| {
-            let has = |name: &str| members.contains_key(name);
-            has("offset")
-                && (has("key") || has("key_base64"))
-                && (has("value") || has("value_base64"))
-        })
 }
 
 fn line_value(line: Vec<u8>) -> Option<Vec<u8>> {

@@ -49,9 +49,9 @@ impl RecordDecoder {
         self.recognizer.keys.add(key);
     }
 
-    /// Starts a new sample of keys.
-    pub fn forget_keys(&mut self) {
-        self.recognizer.keys = KeySample::default();
+    /// The sample itself, for sharing it between the decoders of a topic.
+    pub fn key_sample(&mut self) -> &mut KeySample {
+        &mut self.recognizer.keys
     }
 
     /// Replaces the sample with the guess of another decoder of this topic.

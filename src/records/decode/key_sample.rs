@@ -15,7 +15,7 @@ const MAX_SAMPLED_RECORDS: usize = 256;
 /// Keys of eight bytes that seem to name more schemas than this are longs.
 const MAX_KEY_SCHEMAS: usize = 8;
 
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub struct KeySample {
     records: usize,
     /// Each key counts once, because records may be sampled again when they are read.
@@ -42,6 +42,31 @@ impl KeySample {
 
     pub fn is_full(&self) -> bool {
         self.records == MAX_SAMPLED_RECORDS
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.hashes.is_empty()
+    }
+
+    /// Whether both samples make every key read the same.
+    pub fn agrees_with(&self, other: &KeySample) -> bool {
+        (self.format, self.has_only_longs) == (other.format, other.has_only_longs)
+    }
+
+    /// Makes two samples of a topic agree. The one with more keys wins, and else this one.
+    pub fn share_with(&mut self, other: &mut KeySample) {
+        if other.hashes.len() > self.hashes.len() {
+            self.clone_from(other);
+        } else if other.hashes.len() < self.hashes.len() || !self.agrees_with(other) {
+            other.clone_from(self);
+        }
+    }
+
+    /// Adds a key that is offered again and again while it is in view.
+    pub fn add_if_new(&mut self, key: &[u8]) {
+        if !self.hashes.contains(&murmur2(key)) {
+            self.add(Some(key));
+        }
     }
 
     pub fn add(&mut self, key: Option<&[u8]>) {
@@ -79,5 +104,25 @@ impl KeySample {
             RecordFormat::Bytes => key.len() <= 8 || as_plain_text(key).is_none(),
             _ => false,
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn shared_samples_agree_on_the_guess_from_more_keys() {
+        let (mut few, mut many) = (KeySample::default(), KeySample::default());
+        few.add(Some(b"abcd"));
+        for number in [1_i32, 2] {
+            many.add(Some(&number.to_be_bytes()));
+        }
+
+        for (mut first, mut second) in [(few.clone(), many.clone()), (many, few)] {
+            first.share_with(&mut second);
+            assert_eq!(first.format_of(b"abcd"), Some(RecordFormat::Integer));
+            assert_eq!(second.format_of(b"abcd"), Some(RecordFormat::Integer));
+        }
     }
 }

@@ -39,6 +39,7 @@ pub use filter::{
     FilterCompletion, FilterError, FilterKind, FilterTokenKind, FilterVerdict, RecordExpression,
     RecordFilter, SearchScope, complete_filter, equality_filter, filter_tokens, literal_filter,
 };
+pub use key_sample::KeySample;
 pub use marker::{SchemaMarker, schema_id_header, schema_marker};
 pub use primitive::encode_fixed_width;
 pub use renames::{FollowedField, SchemaOutline};

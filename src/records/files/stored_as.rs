@@ -83,7 +83,11 @@ impl DecodedJson {
     }
 
     /// The JSON for a plain line, which has no column to name a Protobuf message in.
-    pub fn line(&self) -> String {
+    pub fn line(&self, bytes: &[u8]) -> String {
+        if let Some(stored) = self.stored_line(bytes) {
+            return stored.to_owned();
+        }
+
         let schema = self
             .schema
             .as_ref()
@@ -98,13 +102,24 @@ impl DecodedJson {
         }
     }
 
+    /// The stored text, if it is one line that differs from the JSON only in spelling, such as spaces or escapes.
+    fn stored_line<'a>(&self, bytes: &'a [u8]) -> Option<&'a str> {
+        let text = str::from_utf8(bytes).ok()?;
+        let parse = |text| serde_json::from_str::<serde_json::Value>(text).ok();
+        let is_same = text == self.json
+            || self.format == RecordFormat::Uuid && text == self.json.trim_matches('"')
+            || self.format == RecordFormat::Json
+                && !text.contains(char::is_control)
+                && parse(text)? == parse(&self.json)?;
+        is_same.then_some(text)
+    }
+
     /// Whether an import of [`DecodedJson::line`] gives these bytes, with their schema if they have one.
     pub fn survives_as_line(&self, bytes: &[u8]) -> bool {
-        self.schema
-            .as_ref()
-            .map_or(self.json.as_bytes() == bytes, |schema| {
-                schema.is_reproducible
-            })
+        match &self.schema {
+            Some(schema) => schema.is_reproducible,
+            None => self.stored_line(bytes).is_some(),
+        }
     }
 }
 

@@ -1,10 +1,13 @@
 //! Writes records to a file so that they read back unchanged.
 
+use std::collections::BTreeMap;
+
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use klar_base::ids::{Offset, Time};
 use klar_decode::{RecordDecoder, RecordInput, SchemaNeeded};
 use klar_model::{FileFormat, RecordFormat, RecordPart};
+use serde::de::IgnoredAny;
 
 use super::field_columns::{FieldColumns, needs_apostrophe};
 use super::stored_as::DecodedJson;
@@ -71,7 +74,8 @@ pub struct RecordWriter {
     /// The first records of a decoded table, until its columns are known.
     held: Vec<(FileRecord, Offset, [DecodedPayload; 2])>,
     held_bytes: usize,
-    inexact_lines: u64,
+    /// The fingerprint of the first decoded line's schema, if it has one. An import encodes all lines alike.
+    line_schema: Option<Option<u32>>,
 }
 
 impl RecordWriter {
@@ -83,7 +87,7 @@ impl RecordWriter {
             fields: None,
             held: Vec::new(),
             held_bytes: 0,
-            inexact_lines: 0,
+            line_schema: None,
         }
     }
 
@@ -118,12 +122,6 @@ impl RecordWriter {
         parts: [DecodedPayload; 2],
         to: &mut Vec<u8>,
     ) {
-        if let (FileFormat::Lines, DecodedPayload::Json(decoded), Some(bytes)) =
-            (self.format, &parts[1], &record.value)
-        {
-            self.inexact_lines += u64::from(!decoded.survives_as_line(bytes));
-        }
-
         let Some(fields) = self.fields.as_mut().filter(|_| !self.has_begun) else {
             return self.put(&record, offset, &parts, to);
         };
@@ -140,9 +138,32 @@ impl RecordWriter {
         }
     }
 
-    /// How many decoded values were written as plain lines from which no import can restore their bytes.
-    pub fn inexact_lines(&self) -> u64 {
-        self.inexact_lines
+    /// Checks that an import can restore the next value. Only plain lines have no place for how it was stored.
+    ///
+    /// # Errors
+    /// A clause that says what the line would lose.
+    pub fn check_exact(
+        &mut self,
+        record: &FileRecord,
+        value: &DecodedPayload,
+    ) -> Result<(), String> {
+        let (FileFormat::Lines, DecodedPayload::Json(decoded), Some(bytes)) =
+            (self.format, value, &record.value)
+        else {
+            return Ok(());
+        };
+        if !decoded.survives_as_line(bytes) {
+            return Err(format!(
+                "it cannot say how the value was stored ({})",
+                decoded.format.label()
+            ));
+        }
+
+        let schema = decoded.schema.as_ref().map(|schema| schema.fingerprint);
+        if *self.line_schema.get_or_insert(schema) != schema {
+            return Err("the value has another schema than those before it".into());
+        }
+        Ok(())
     }
 
     fn write_held(&mut self, to: &mut Vec<u8>) {
@@ -289,6 +310,26 @@ impl RecordWriter {
     }
 }
 
+/// Whether a line is a record in the JSON formats of [`RecordWriter`], or the header of its tables.
+pub fn is_export_line(line: &[u8]) -> bool {
+    let columns = line.split(|byte| b",;\t".contains(byte));
+    if columns
+        .take(3)
+        .eq(["partition", "offset", "timestamp"].map(str::as_bytes))
+    {
+        return true;
+    }
+
+    let line = line.strip_suffix(b",").unwrap_or(line).trim_ascii_start();
+    line.starts_with(b"{\"partition\":")
+        && serde_json::from_slice::<BTreeMap<String, IgnoredAny>>(line).is_ok_and(|members| {
+            let has = |name: &str| members.contains_key(name);
+            has("offset")
+                && (has("key") || has("key_base64"))
+                && (has("value") || has("value_base64"))
+        })
+}
+
 /// A key or value for a table: as text, or else as base64. An apostrophe marks empty text, and text that a spreadsheet
 /// would run as a formula.
 fn cell(bytes: Option<&[u8]>) -> (String, String) {
@@ -304,7 +345,7 @@ fn cell(bytes: Option<&[u8]>) -> (String, String) {
 
 fn line(value: Option<&[u8]>, part: &DecodedPayload) -> String {
     match (part, value) {
-        (DecodedPayload::Json(decoded), _) => decoded.line(),
+        (DecodedPayload::Json(decoded), _) => decoded.line(value.unwrap_or_default()),
         (DecodedPayload::Bytes, Some(bytes)) => lines::encode_bytes(bytes, None),
         (DecodedPayload::Undecodable(why), Some(bytes)) => lines::encode_bytes(bytes, Some(why)),
         _ => lines::encode_value(value),

@@ -96,6 +96,9 @@ pub struct ExportRequest {
     pub limit: Option<u64>,
     /// At the end of the topic, the export waits for more records.
     pub follow: bool,
+    /// The output is only looked at, so plain lines need not import as the same bytes.
+    #[serde(default)]
+    pub is_for_terminal: bool,
 }
 
 impl ExportRequest {
@@ -106,6 +109,7 @@ impl ExportRequest {
             decoding,
             limit: None,
             follow: false,
+            is_for_terminal: false,
         }
     }
 }
@@ -133,6 +137,8 @@ pub enum SchemaUpdate {
         result: Result<Arc<ResolvedSchema>, RegistryClientError>,
     },
     Finished(CommandResult, Vec<RegistryChange>),
+    /// The first keys of this topic were read.
+    KeysSampled(String, Box<klar_decode::KeySample>),
     /// A job needs the registry for the schema that the text describes.
     ClientNeeded(String, oneshot::Sender<Result<RegistryClient, Failure>>),
 }

@@ -40,7 +40,12 @@ impl FollowedId {
 
     /// A key of a legend, of which only the beginning may be known.
     pub fn of_key(key: &RecordKey) -> FollowedId {
-        let is_text = |start: &&str| !start.starts_with("0x") && !start.contains('\\');
+        // A name that is longer than the known bytes was decoded.
+        let is_text = |start: &&str| {
+            start.len() <= klar_model::KEY_BYTES
+                && !start.starts_with("0x")
+                && !start.contains('\\')
+        };
         let filter = match key.name.strip_suffix('…').filter(is_text) {
             _ if murmur2(key.name.as_bytes()) == key.hash => Some(word_filter(&key.name, true)),
             start => start.map(|start| word_filter(start, false)),

@@ -130,6 +130,8 @@ pub struct KeyPalette {
     repetition: BTreeMap<String, Option<ValueRepetition>>,
     colours_unique_keys: bool,
     values: BTreeMap<String, ValuePalette>,
+    /// [`ClusterSnapshot::key_names`] of the latest snapshot.
+    names: Arc<BTreeMap<String, Vec<(u32, String)>>>,
 }
 
 #[derive(Debug, Clone)]
@@ -142,15 +144,51 @@ struct KeyWithHue {
 impl KeyPalette {
     /// Counts the keys in view. Call once per frame, even if the snapshot is unchanged.
     pub fn observe(&mut self, snapshot: &ClusterSnapshot) {
-        self.observe_records(RecordsInView::in_view(snapshot, true));
+        self.observe_records(snapshot, true);
     }
 
     /// Like [`KeyPalette::observe`], while the results of the search are not shown.
     pub fn observe_without_search(&mut self, snapshot: &ClusterSnapshot) {
-        self.observe_records(RecordsInView::in_view(snapshot, false));
+        self.observe_records(snapshot, false);
     }
 
-    fn observe_records(&mut self, records: RecordsInView) {
+    /// A binary key as the table and the inspector decode it. `None` if its bytes are shown.
+    pub fn decoded_key(&self, topic: &str, hash: u32) -> Option<RecordKey> {
+        let names = self.names.get(topic)?;
+        let index = names.binary_search_by_key(&hash, |(hash, _)| *hash).ok()?;
+        let text = &names[index].1;
+        let name = preview(text.as_bytes(), text.len() as u64, MAX_NAME_CHARS);
+        Some(RecordKey { hash, name })
+    }
+
+    /// The name of a key in a lane, if it is decoded or among the lane's most frequent.
+    pub fn name_in_lane(&self, lane: &RecordLane, hash: u32) -> Option<String> {
+        let stored = || {
+            lane.keys
+                .iter()
+                .find(|key| key.hash == hash)
+                .map(RecordKey::from)
+        };
+        Some(self.decoded_key(&lane.topic, hash).or_else(stored)?.name)
+    }
+
+    /// Updates a key that has a hue. Its name changes when its schema arrives or its topic gets another format.
+    fn rename(&mut self, key: &RecordKey) {
+        let hued = self.by_hue.iter_mut().flatten().map(|hued| &mut hued.key);
+        for known in hued
+            .chain(&mut self.followed)
+            .filter(|known| known.hash == key.hash)
+        {
+            known.name.clone_from(&key.name);
+        }
+    }
+
+    fn observe_records(&mut self, snapshot: &ClusterSnapshot, shows_search: bool) {
+        if std::mem::replace(&mut self.names, Arc::clone(&snapshot.key_names)) != self.names {
+            self.records = RecordsInView::None;
+        }
+
+        let records = RecordsInView::in_view(snapshot, shows_search);
         // A view without records has no use for hues, and the next one may show the same keys again.
         if matches!(records, RecordsInView::None) || records.is_same_as(&self.records) {
             return;
@@ -177,15 +215,14 @@ impl KeyPalette {
         named.sort_by_cached_key(|named| (Reverse(occurrences(named.hash)), named.hash));
         named.dedup_by_key(|named| named.hash);
         self.others.clear();
-        for KeyPrefixRef {
-            hash, start, len, ..
-        } in named
-        {
-            let occurrences = occurrences(hash);
+        for prefix in named {
+            let (hash, occurrences) = (prefix.hash, occurrences(prefix.hash));
+            let stored = || RecordKey::from_prefix(hash, prefix.start, prefix.len);
+            let key = self.decoded_key(prefix.topic, hash).unwrap_or_else(stored);
+            self.rename(&key);
             if self.hue(hash).is_some() && occurrences > 0 {
                 continue;
             }
-            let key = RecordKey::from_prefix(hash, start, len);
             match self.free_hue().filter(|_| occurrences >= least) {
                 Some(hue) => self.by_hue[hue] = Some(KeyWithHue { key, occurrences }),
                 None if self.is_followed(&key) => {}

@@ -6,7 +6,7 @@ use egui::{Color32, FontId, Rect, Shape, Stroke, StrokeKind, Ui, pos2};
 use klar_model::{
     CONSUMED_BYTES, CellKind, ConsumedRecord, RecordCell, RecordLane, TransactionOutcome,
 };
-use klar_query::key_colours::{KeyPalette, KeyShade, RecordKey};
+use klar_query::key_colours::{KeyPalette, KeyShade};
 use klar_query::record_text::preview;
 
 use crate::elided;
@@ -70,11 +70,10 @@ impl RecordCard {
         let known = lane.preview(cell.offset);
         let key = match (cell.key_hash, known) {
             (None, _) => NO_KEY.to_owned(),
-            (Some(_), Some(known)) => label(&known.key, known.key_len.into()),
-            (Some(hash), None) => {
-                let prefix = lane.keys.iter().find(|key| key.hash == hash);
-                prefix.map_or_else(String::new, |key| RecordKey::from(key).name)
-            }
+            (Some(hash), Some(known)) => keys
+                .decoded_key(&lane.topic, hash)
+                .map_or_else(|| label(&known.key, known.key_len.into()), |key| key.name),
+            (Some(hash), None) => keys.name_in_lane(lane, hash).unwrap_or_default(),
         };
         let value = match known {
             _ if cell.kind == CellKind::Tombstone => NO_VALUE.to_owned(),
@@ -103,8 +102,11 @@ impl RecordCard {
             Some(bytes) => label(bytes, bytes.len() as u64),
             None => null.to_owned(),
         };
+        let decoded = record
+            .key_hash
+            .and_then(|hash| keys.decoded_key(&record.topic, hash));
         RecordCard {
-            key: text(&record.key, NO_KEY),
+            key: decoded.map_or_else(|| text(&record.key, NO_KEY), |key| key.name),
             value: text(&record.value, NO_VALUE),
             shade: keys.shade_of(
                 &record.topic,

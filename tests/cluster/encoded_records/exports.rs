@@ -373,3 +373,17 @@ fn a_remote_cluster_encodes_once_it_is_unlocked_and_fails_an_export_without_its_
     assert_has(&failure.what, &["cannot look up schema id 1", &one.url]);
     assert!(!one.files.path().join("second.txt").exists());
 }
+
+#[test]
+fn a_plain_line_that_would_come_back_as_other_bytes_is_refused() {
+    let one = RegistryKlar::start();
+    one.produce_bytes("counts", b"k", &7_i64.to_be_bytes(), &[]);
+    let file = one.path("counts.txt");
+    for [option, value] in [["--file", file.as_str()], ["--format", "lines"]] {
+        assert_has(
+            &one.error(&["consume", "counts", "--decode", option, value]),
+            &["counts-0, offset 0", "(long)", "--format jsonl"],
+        );
+    }
+    assert!(!std::fs::exists(file).unwrap());
+}

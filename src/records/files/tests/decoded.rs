@@ -73,20 +73,18 @@ fn decode(decoder: &mut RecordDecoder, record: &FileRecord) -> [DecodedPayload; 
     })
 }
 
-/// The file, and how many of its lines are reported as inexact.
+/// The file, and how many of its lines are refused.
 fn export(name: &str, decoder: &mut RecordDecoder, records: &[FileRecord]) -> (String, u64) {
     let (format, separator) = RecordWriter::for_name(name);
     let (mut writer, mut file) = (RecordWriter::decoded(format, separator), Vec::new());
+    let mut refused = 0;
     for record in records {
-        writer.write_decoded(
-            record.clone(),
-            Offset(0),
-            decode(decoder, record),
-            &mut file,
-        );
+        let parts = decode(decoder, record);
+        refused += u64::from(writer.check_exact(record, &parts[1]).is_err());
+        writer.write_decoded(record.clone(), Offset(0), parts, &mut file);
     }
     writer.finish(&mut file);
-    (String::from_utf8(file).unwrap(), writer.inexact_lines())
+    (String::from_utf8(file).unwrap(), refused)
 }
 
 fn import(
@@ -260,6 +258,38 @@ fn check_round_trip((key, key_id, keys): &FormatCase, (value, value_id, values):
         let is_same =
             import("r.txt", &line, &encoders).is_ok_and(|back| back[0].value == record[0].value);
         assert_eq!(is_same, inexact == 0, "{line}");
+    }
+}
+
+#[test]
+fn plain_lines_keep_the_spelling_of_json_and_refuse_a_second_schema() {
+    let decoder = &mut RecordDecoder::new("t", TopicFormats::default());
+    for text in [r#"{"a": "\u00e9"}"#, "3f2b8c1e-7a4d-4e9b-8c55-0d6f1a2b3c4d"] {
+        let records = [record(None, Some(text.as_bytes()))];
+        assert_eq!(export("r.txt", decoder, &records), (format!("{text}\n"), 0));
+    }
+
+    let records = [CLOSED, CLOSED, b"\0\0\0\0\x03{}"].map(|value| record(None, Some(value)));
+    assert_eq!(export("r.txt", decoder, &records).1, 1);
+    assert_eq!(export("r.txt", decoder, &records[2..]).1, 0);
+    assert_eq!(export("r.jsonl", decoder, &records).1, 0);
+}
+
+#[test]
+fn every_format_with_whole_records_is_recognized_as_an_export() {
+    let decoder = &mut RecordDecoder::new("t", TopicFormats::default());
+    let records = [record(None, Some(br#"{"partition":1,"value":2}"#))];
+    for name in ["r.csv", "r.tsv", "r.json", "r.jsonl", "r.txt"] {
+        let (file, _) = export(name, decoder, &records);
+        let line = file
+            .trim_start_matches(['\u{feff}', '[', '\n'])
+            .lines()
+            .next();
+        assert_eq!(
+            crate::is_export_line(line.unwrap().as_bytes()),
+            name != "r.txt",
+            "{name}"
+        );
     }
 }
 

@@ -11,8 +11,8 @@ use std::sync::Arc;
 use klar_base::ids::Offset;
 use klar_client::FetchedRecords;
 use klar_decode::{
-    FilterError, FilterKind, FilterVerdict, InputHeaders, RecordDecoder, RecordFilter, RecordInput,
-    SchemaLookup, SchemaNeeded,
+    FilterError, FilterKind, FilterVerdict, InputHeaders, KeySample, RecordDecoder, RecordFilter,
+    RecordInput, SchemaLookup, SchemaNeeded,
 };
 use klar_files::FileRecord;
 use klar_model::amounts::pluralize;
@@ -127,6 +127,10 @@ impl TopicDecoder {
 
     pub fn wants_keys(&self) -> bool {
         self.decoder.wants_keys()
+    }
+
+    pub fn key_sample(&mut self) -> &mut KeySample {
+        self.decoder.key_sample()
     }
 
     /// See [`RecordDecoder::sample_key`].

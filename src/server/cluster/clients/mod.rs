@@ -13,6 +13,7 @@ pub(crate) mod connections;
 pub(crate) mod consumers;
 pub(crate) mod decoding;
 pub(crate) mod driver;
+pub(crate) mod key_sampling;
 mod labels;
 mod merge;
 pub(crate) mod producers;

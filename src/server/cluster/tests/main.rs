@@ -9,6 +9,7 @@ mod embedded;
 mod http_call;
 mod incidents;
 mod injection_rules;
+mod key_formats;
 mod lesson_answers;
 mod lesson_tasks;
 mod lessons;

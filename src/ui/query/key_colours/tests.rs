@@ -230,3 +230,21 @@ fn among_many_keys_only_those_that_repeat_get_a_hue() {
     keys.observe(&snapshot(&shown));
     assert_eq!(legend(&keys), "hot - - - - - - -");
 }
+
+#[test]
+fn a_decoded_key_has_one_name_in_the_legend_and_in_lanes() {
+    let (mut keys, mut shown) = (KeyPalette::default(), snapshot(&[("abcd", 9)]));
+    keys.follow(RecordKey::from_bytes(b"abcd"));
+    keys.observe(&shown);
+
+    let hash = murmur2(b"abcd");
+    let decoded = BTreeMap::from([("cars".into(), vec![(hash, "1633837924".into())])]);
+    for (names, expected) in [(decoded, "1633837924"), (BTreeMap::new(), "abcd")] {
+        shown.key_names = Arc::new(names);
+        keys.observe(&shown);
+        assert_eq!(keys.legend().next().unwrap().1.name, expected);
+        assert_eq!(keys.followed().unwrap().name, expected);
+        assert_eq!(keys.name_in_lane(&shown.lanes[0], hash).unwrap(), expected);
+        assert_eq!(keys.decoded_key("bikes", hash), None);
+    }
+}

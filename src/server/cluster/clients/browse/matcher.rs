@@ -30,7 +30,7 @@ pub enum SearchMode {
 pub struct RecordMatcher {
     mode: SearchMode,
     filter: RecordFilter,
-    decoder: RecordDecoder,
+    pub decoder: RecordDecoder,
     /// The topic that rows name, in a search of all topics.
     row_topic: Option<Arc<str>>,
     pub undecodable: u64,

@@ -32,7 +32,7 @@ use scan::PartitionScan;
 pub use topic_queue::TopicQueue;
 
 use crate::clients::range_reader::{RangeChunk, RangeEvent, RangeReader};
-use crate::clients::registry_client::SchemaResult;
+use crate::clients::registry_client::{SchemaResult, TopicKeys};
 
 /// A step ends with the batch in which it has scanned this many bytes of records.
 const STEP_BYTES: u64 = 256 * 1024;
@@ -153,6 +153,19 @@ impl RecordBrowser {
             self.matcher.has_missed_schemas() && self.query.from != BrowseFrom::LiveTail;
         let is_outdated = self.matcher.is_decoding() && (has_other_formats || may_find_more);
         (is_outdated && self.all_topics.is_none()).then(|| self.query.clone())
+    }
+
+    /// Exchanges sampled keys with the other views. A search that has stopped hands its sample over, since it may
+    /// outlive its topic.
+    pub fn share_keys(&mut self, keys: &mut TopicKeys) {
+        let is_running = self.state() == BrowseState::Running;
+        let own = self.matcher.decoder.key_sample();
+        if is_running {
+            keys.sample(&self.topic).share_with(own);
+        } else if !own.is_empty() {
+            keys.sample(&self.topic)
+                .share_with(&mut std::mem::take(own));
+        }
     }
 
     fn reset_decoder(&mut self) {

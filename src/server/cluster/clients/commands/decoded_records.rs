@@ -77,6 +77,9 @@ impl CommandRunner {
             // The filter was already parsed once, so this cannot fail.
             let _ = self.browse(now, SearchPlan::decoded(query, schemas.formats(), None));
         }
+        if let Some(browser) = &mut self.browser {
+            browser.share_keys(&mut schemas.keys);
+        }
         while let Some(browser) = &mut self.browser
             && let Some(schema) = browser
                 .needed_schema()

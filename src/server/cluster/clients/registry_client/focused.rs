@@ -3,20 +3,22 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use klar_decode::{RecordDecoder, RecordInput, SchemaLookup, SchemaNeeded};
+use klar_decode::{KeySample, RecordDecoder, RecordInput, SchemaLookup, SchemaNeeded};
 use klar_model::{
     BrowseSnapshot, CellKind, ClusterSnapshot, DETAIL_BYTES, DecodedPart, DecodedRecord,
-    FieldTreeLimit, FocusedRecordFields, RecordDetail, RecordFormat, RecordLane, RecordLookup,
-    TopicFormats,
+    FieldTreeLimit, FocusedRecordFields, RecordDetail, RecordFormat, RecordLookup, TopicFormats,
 };
 
 use super::SchemaResult;
+use super::topic_keys::TopicKeys;
 
 #[derive(Default)]
 pub struct FocusedRecordDecoder {
     /// The record that was last decoded, and the result.
     decoded: Option<(Arc<RecordLookup>, Arc<FocusedRecordFields>)>,
     is_stale: bool,
+    /// The sample that its key was decoded with.
+    sample: KeySample,
     /// The decoder of the last record's topic, which has already parsed that topic's schemas.
     decoder: Option<(String, RecordDecoder)>,
 }
@@ -31,11 +33,12 @@ impl FocusedRecordDecoder {
     /// Returns `None` while the record's schema is being looked up.
     pub fn decode(
         &mut self,
-        lookup: Option<&Arc<RecordLookup>>,
+        keys: &mut TopicKeys,
         formats: &BTreeMap<String, TopicFormats>,
         snapshot: &ClusterSnapshot,
         look_up: impl FnMut(&SchemaLookup) -> Option<SchemaResult>,
     ) -> Option<Arc<FocusedRecordFields>> {
+        let lookup = snapshot.record.as_ref();
         self.decoded.take_if(|(known, _)| Some(&*known) != lookup);
         let RecordLookup::Found(record) = &**lookup? else {
             return None;
@@ -43,6 +46,12 @@ impl FocusedRecordDecoder {
         if !matches!(record.kind, CellKind::Record | CellKind::Tombstone) {
             return None;
         }
+
+        let sample = keys.sample(&record.topic);
+        if !self.sample.agrees_with(sample) {
+            (self.sample, self.is_stale) = (sample.clone(), true);
+        }
+
         // Outdated fields stay visible until their replacement is ready, so the inspector does not flicker.
         if (self.decoded.is_none() || self.is_stale)
             && let Some(decoded) = self.decode_record(record, formats, snapshot, look_up)
@@ -79,12 +88,7 @@ impl FocusedRecordDecoder {
         });
         let browse = snapshot.browse.as_deref();
         match browse.and_then(|browse| listed_key_format(browse, record)) {
-            None => {
-                decoder.forget_keys();
-                for key in lane_keys(&snapshot.lanes, &record.topic) {
-                    decoder.sample_key(Some(key));
-                }
-            }
+            None => decoder.key_sample().clone_from(&self.sample),
             listed => decoder.assume_key_format(listed),
         }
 
@@ -113,28 +117,14 @@ impl FocusedRecordDecoder {
     }
 }
 
-/// The format that a search has guessed for this key, or else for the topic's other keys of its length.
+/// The format in which a search lists this key. A row keeps it when later keys change the guess.
 fn listed_key_format(browse: &BrowseSnapshot, record: &RecordDetail) -> Option<RecordFormat> {
-    let mut alike = browse.rows.iter().filter(|row| {
+    let row = browse.rows.iter().find(|row| {
         row.topic.as_deref().unwrap_or(&browse.query.topic) == record.topic
             && row.key_len == record.key_len
-    });
-    let row = alike
-        .clone()
-        .find(|row| row.key == record.key)
-        .or_else(|| alike.next())?;
+            && row.key == record.key
+    })?;
     Some(row.decoded.as_ref()?.key.as_ref()?.format)
-}
-
-/// The keys that a topic's lanes hold in full.
-fn lane_keys<'a>(lanes: &'a [Arc<RecordLane>], topic: &str) -> Vec<&'a [u8]> {
-    lanes
-        .iter()
-        .filter(|lane| lane.topic == topic)
-        .flat_map(|lane| &lane.keys)
-        .filter(|key| key.start.len() == key.len as usize)
-        .map(|key| key.start.as_slice())
-        .collect()
 }
 
 /// A snapshot has only the beginning of a very large key or value.
@@ -143,24 +133,5 @@ fn mark_as_cut(part: &mut DecodedPart) {
         Ok(tree) => tree.truncated = true,
         Err(_) if part.format == RecordFormat::Registry(None) => {}
         Err(why) => *why = format!("the window shows only the first {} MiB", DETAIL_BYTES >> 20),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use serde_json::json;
-
-    use super::*;
-
-    #[test]
-    fn only_whole_keys_of_the_same_topic_are_sampled() {
-        let lanes = [("t", 1, 1), ("t", 2, 40), ("u", 3, 1)].map(|(topic, byte, len)| {
-            let lane = json!({
-                "topic": topic, "partition": 0, "from": 0, "to": 1, "cells": [], "batches": [],
-                "keys": [{"hash": 0, "start": [byte], "len": len}],
-            });
-            Arc::new(serde_json::from_value::<RecordLane>(lane).unwrap())
-        });
-        assert_eq!(lane_keys(&lanes, "t").concat(), [1_u8]);
     }
 }

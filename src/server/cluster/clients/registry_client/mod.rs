@@ -7,6 +7,7 @@ mod focused;
 mod lookups;
 mod remote_registry;
 mod tasks;
+mod topic_keys;
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -16,8 +17,8 @@ use klar_broker::ConnectionIdentity;
 use klar_connection::RegistryAccess;
 use klar_decode::SchemaLookup;
 use klar_model::{
-    ClusterSnapshot, CommandId, Failure, FailureKind, RegistryCommand, RegistrySnapshot,
-    TopicFormats,
+    ClusterSnapshot, CommandId, ExportPlan, Failure, FailureKind, RegistryCommand,
+    RegistrySnapshot, TopicFormats,
 };
 use klar_registry::{RegistryClient, describe_query};
 use klar_runtime::connect_internally;
@@ -29,13 +30,17 @@ use self::lookups::SchemaLookups;
 pub use self::lookups::SchemaResult;
 use self::remote_registry::RemoteRegistry;
 pub use self::tasks::find as find_schema;
+pub use self::topic_keys::TopicKeys;
+use crate::clients::driver::ClientDriver;
+use crate::clients::key_sampling::sample_keys;
 use crate::command_result::CommandResult;
-use crate::link::{ClusterRequest, RegistryChange, SchemaUpdate};
+use crate::link::{ClusterRequest, RegistryChange, SchemaUpdate, call};
 
 /// The most topics whose formats the user can override.
 const MAX_TOPIC_FORMATS: usize = 10_000;
 /// The most commands that may wait for the registry at once.
 const MAX_RUNNING_COMMANDS: usize = 64;
+const SAMPLING_CLIENT_ID: &str = "klar-export";
 
 pub enum SchemaCommand {
     Registry(RegistryCommand),
@@ -48,6 +53,7 @@ pub struct SchemaService {
     lookups: SchemaLookups,
     formats: Arc<BTreeMap<String, TopicFormats>>,
     focused: FocusedRecordDecoder,
+    pub keys: TopicKeys,
     running_commands: usize,
     /// Whether decoders must forget what they were given, because the registry or the formats have changed.
     decoders_are_stale: bool,
@@ -81,6 +87,7 @@ impl SchemaService {
             source,
             formats: Arc::default(),
             focused: FocusedRecordDecoder::default(),
+            keys: TopicKeys::default(),
             running_commands: 0,
             decoders_are_stale: false,
         }
@@ -206,6 +213,10 @@ impl SchemaService {
                 self.lookups.complete(generation, lookup, result);
                 None
             }
+            SchemaUpdate::KeysSampled(topic, mut sample) => {
+                self.keys.sample(&topic).share_with(&mut sample);
+                None
+            }
             SchemaUpdate::ClientNeeded(needed_by, reply) => {
                 // The job may have been cancelled.
                 let _ = reply.send(self.source.client(&needed_by));
@@ -227,19 +238,23 @@ impl SchemaService {
         }
     }
 
-    /// Adds the registry, the formats and the decoded focused record.
+    /// Adds the registry, the formats, the names of keys and the decoded focused record.
     pub fn complete_snapshot(&mut self, snapshot: ClusterSnapshot) -> ClusterSnapshot {
         let (source, lookups) = (&self.source, &mut self.lookups);
-        let look_up = |lookup: &SchemaLookup| {
+        let mut look_up = |lookup: &SchemaLookup| {
             lookups.get(lookup, || source.client(&describe_query(&lookup.query)))
         };
+        let key_names = self.keys.observe(&snapshot, &self.formats, &mut look_up);
+        if let Some(topic) = self.keys.take_topic_to_read(&snapshot) {
+            let requests = self.requests.clone();
+            tokio::task::spawn_local(report_key_sample(requests, topic));
+        }
+
         ClusterSnapshot {
-            record_fields: self.focused.decode(
-                snapshot.record.as_ref(),
-                &self.formats,
-                &snapshot,
-                look_up,
-            ),
+            key_names,
+            record_fields: self
+                .focused
+                .decode(&mut self.keys, &self.formats, &snapshot, look_up),
             registry: match source {
                 RegistrySource::Own(own) => own.clone(),
                 RegistrySource::Remote(remote) => remote.as_ref().map(RemoteRegistry::snapshot),
@@ -252,7 +267,26 @@ impl SchemaService {
     fn forget_schemas(&mut self) {
         self.lookups.clear();
         self.focused.invalidate();
+        self.keys.forget_decoders();
         self.decoders_are_stale = true;
+    }
+}
+
+/// If the topic cannot be read, the inspected key is guessed by itself.
+async fn report_key_sample(requests: mpsc::Sender<ClusterRequest>, topic: String) {
+    let Some(connect_info) = call(&requests, ClusterRequest::ConnectInfo).await else {
+        return;
+    };
+    let driver = ClientDriver::new(connect_info).in_cluster_time();
+
+    let plan = ExportPlan {
+        topic,
+        ..ExportPlan::default()
+    };
+    if let Ok(sample) = sample_keys(driver, SAMPLING_CLIENT_ID, &plan).await {
+        let update = SchemaUpdate::KeysSampled(plan.topic, Box::new(sample));
+        // This fails only if the cluster has stopped.
+        let _ = requests.send(ClusterRequest::Schemas(update)).await;
     }
 }
 

@@ -9,8 +9,7 @@ use klar_decode::{FilterKind, RecordEncoder, RecordFilter, SchemaLookup, SearchS
 use klar_files::{DecodedPayload, FileRecord, RecordWriter};
 use klar_model::amounts::pluralize;
 use klar_model::{
-    CommandSuccess, ExportEnd, ExportPlan, Failure, FileFormat, FormatChoice, Isolation,
-    RecordPart, SchemaQuery,
+    CommandSuccess, ExportPlan, Failure, FileFormat, FormatChoice, RecordPart, SchemaQuery,
 };
 use klar_os::AtomicFile;
 use tokio::sync::mpsc;
@@ -20,6 +19,7 @@ use super::{CancelSignal, ProgressReporter, cancelled_failure};
 use crate::clients::decoding::{
     RangeFilter, SchemaFinder, TopicDecoder, filter_failure, record_input,
 };
+use crate::clients::key_sampling::sample_keys;
 use crate::clients::topic_reader::{TopicRangeReader, find_spans};
 use crate::jobs::JobContext;
 use crate::link::{ExportRequest, TransferProgress, TransferResult};
@@ -27,8 +27,6 @@ use crate::link::{ExportRequest, TransferProgress, TransferResult};
 const CLIENT_ID: &str = "klar-export";
 /// Bytes written at a time.
 const WRITE_BYTES: usize = 512 * 1024;
-/// The format of keys is guessed from the first records of this many partitions.
-const MAX_SAMPLED_PARTITIONS: usize = 8;
 
 /// The destination of an export.
 pub enum ExportSink {
@@ -166,7 +164,11 @@ impl RunningExport {
         let mut decoders = [decoder(), decoder()];
         if decoders[0].wants_keys() && (decoding.decode || filter.kind() != FilterKind::Everything)
         {
-            sample_keys(context, plan, &mut decoders).await?;
+            let driver = context.driver().await?.in_cluster_time();
+            let sample = sample_keys(driver, CLIENT_ID, plan).await?;
+            for decoder in &mut decoders {
+                decoder.key_sample().clone_from(&sample);
+            }
         }
         let [for_filter, for_output] = decoders;
 
@@ -239,6 +241,10 @@ impl RunningExport {
             ];
             let is_undecodable = |part: &_| matches!(part, DecodedPayload::Undecodable(_));
             self.undecodable += u64::from(parts.iter().any(is_undecodable));
+            if !request.is_for_terminal {
+                let checked = self.writer.check_exact(&record, &parts[1]);
+                checked.map_err(|why| inexact_failure(&request.plan, &record, offset, &why))?;
+            }
             self.writer.write_decoded(record, offset, parts, text);
         }
         Ok(true)
@@ -252,10 +258,6 @@ impl RunningExport {
             sentences.push(format!(
                 "{undecodable} could not be decoded; the output has the reason and the bytes."
             ));
-        }
-        if self.writer.inexact_lines() > 0 {
-            let values = pluralize(self.writer.inexact_lines(), "value");
-            sentences.push(format!("An import of these lines would change the bytes of {values}; JSON and tables keep them."));
         }
         sentences.extend(self.source.undecided().sentences());
         if self.records == 0 && self.filter_kind == FilterKind::Text {
@@ -276,6 +278,17 @@ impl RunningExport {
     }
 }
 
+fn inexact_failure(plan: &ExportPlan, record: &FileRecord, offset: Offset, why: &str) -> Failure {
+    let (topic, partition) = (&plan.topic, record.partition.unwrap_or_default());
+    Failure::new(
+        "INEXACT_EXPORT",
+        format!(
+            "{topic}-{partition}, offset {offset}: a plain line would be imported as other bytes, because {why}"
+        ),
+        "Export as JSON lines (--format jsonl) or as a table, or without decoding",
+    )
+}
+
 async fn decode(
     decoder: &mut TopicDecoder,
     offset: Offset,
@@ -286,35 +299,6 @@ async fn decode(
     decoder
         .call(|decoder| DecodedPayload::new(decoder, &input, part))
         .await
-}
-
-/// Shows the decoders the first keys of the topic, so that the format of a key depends on neither range nor filter.
-async fn sample_keys(
-    context: &JobContext,
-    plan: &ExportPlan,
-    decoders: &mut [TopicDecoder; 2],
-) -> Result<(), Failure> {
-    let whole = ExportPlan {
-        from: ExportEnd::Log,
-        until: ExportEnd::Log,
-        ..plan.clone()
-    };
-    let isolation = Isolation::ReadUncommitted;
-    let mut driver = context.driver().await?.in_cluster_time();
-    let spans = find_spans(&mut driver, CLIENT_ID, &whole, isolation).await?;
-    let filled = spans.into_iter().filter(|(_, (start, end))| start < end);
-    let spans = filled.take(MAX_SAMPLED_PARTITIONS).collect();
-
-    let mut source = TopicRangeReader::new(driver, CLIENT_ID, (&plan.topic, spans), isolation);
-    // A damaged batch only ends the sample: it may be outside the range to export.
-    while decoders[0].wants_keys() && source.wait(|_| {}).await.unwrap_or(false) {
-        while let Some((_, record)) = source.next() {
-            for decoder in &mut *decoders {
-                decoder.sample_key(record.key.as_deref());
-            }
-        }
-    }
-    Ok(())
 }
 
 /// A wrong file or message fails the export, because it would make every record undecodable.

@@ -62,6 +62,8 @@ pub fn follow_record(view: &mut ViewContext<'_>, record: &RecordDetail) {
     let Some(key) = key_of(record) else {
         return;
     };
+    let decoded = view.state.key_palette.decoded_key(&record.topic, key.hash);
+    let key = decoded.unwrap_or(key);
     if view.present.is_some() {
         return view.state.key_palette.follow(key);
     }

@@ -439,7 +439,8 @@ fn handle_click_and_hover(
         lost.partition == partition.index && hit.offset.is_some_and(|at| range.contains(&at))
     });
     response.clone().on_hover_ui_at_pointer(|ui| {
-        log_tooltip::draw(ui, topic, partition, lane, hit, record);
+        let keys = &context.state.key_palette;
+        log_tooltip::draw(ui, topic, partition, lane, hit, record, keys);
         if let Some(lost) = lost {
             small(
                 ui,

@@ -5,7 +5,7 @@ use egui::Ui;
 use klar_base::ids::Offset;
 use klar_model::{CellKind, PartitionSnapshot, RecordLane, TopicSnapshot};
 use klar_query::compaction::{is_compacted, obsolete_offsets};
-use klar_query::key_colours::RecordKey;
+use klar_query::key_colours::KeyPalette;
 use klar_query::replicas::ReplicaDisplayRole;
 use klar_query::{format, reported};
 use klar_widgets::lane::LaneHit;
@@ -18,6 +18,7 @@ pub fn draw(
     lane: Option<&RecordLane>,
     hit: LaneHit,
     record: Option<Offset>,
+    keys: &KeyPalette,
 ) {
     let Some(offset) = record else {
         draw_partition_summary(ui, topic, partition);
@@ -32,7 +33,7 @@ pub fn draw(
             format::signed(offset.0)
         ),
     );
-    if let Some(sentence) = lane.and_then(|lane| describe_cell(topic, lane, offset)) {
+    if let Some(sentence) = lane.and_then(|lane| describe_cell(topic, lane, offset, keys)) {
         small(ui, &sentence);
     }
     if lane.is_some_and(|lane| obsolete_offsets(partition, lane, offset).contains(&offset)) {
@@ -92,7 +93,12 @@ fn draw_replicas(ui: &mut Ui, partition: &PartitionSnapshot) {
     }
 }
 
-fn describe_cell(topic: &TopicSnapshot, lane: &RecordLane, offset: Offset) -> Option<String> {
+fn describe_cell(
+    topic: &TopicSnapshot,
+    lane: &RecordLane,
+    offset: Offset,
+    keys: &KeyPalette,
+) -> Option<String> {
     if offset < lane.from || offset >= lane.to {
         return None;
     }
@@ -113,8 +119,8 @@ fn describe_cell(topic: &TopicSnapshot, lane: &RecordLane, offset: Offset) -> Op
         CellKind::OtherControl => "control record",
     };
     let key = match cell.key_hash {
-        Some(hash) => match lane.keys.iter().find(|key| key.hash == hash) {
-            Some(start) => format!("key {}", RecordKey::from(start).name),
+        Some(hash) => match keys.name_in_lane(lane, hash) {
+            Some(name) => format!("key {name}"),
             None => format!("key murmur2 {hash:08x}"),
         },
         None => "no key".to_owned(),
