@@ -7,6 +7,7 @@
 //! | `faults` | What did a fault do? It reads successive snapshots, so its report outlives the fault's events. |
 //! | `flow` | Which applications are there, and which topics do they write and read? |
 //! | `event_filter` | Which events are about a broker, a topic or a group? |
+//! | `health` | How far has each application got with each topic? |
 //! | `problems` | Why does a client get nothing, or work badly? |
 //! | `reset` | Where would a reset put a group's offsets? |
 //! | `replica_spread` | Which moves would give every broker the same number of replicas? |
@@ -26,6 +27,8 @@ pub mod failover;
 pub mod faults;
 #[doc(hidden)]
 pub mod flow;
+#[doc(hidden)]
+pub mod health;
 pub mod problems;
 mod replica_spread;
 mod replication_plan;

@@ -10,6 +10,7 @@ mod elision;
 pub mod field_row;
 pub mod filter_box;
 pub mod glossary_label;
+pub mod health;
 mod inline_code;
 pub mod input;
 mod key_legend;

@@ -4,7 +4,8 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, Weak};
 
 use klar_base::ids::Time;
-use klar_diagnosis::problems::{DiagnosedProblem, DiagnosisScope, ProblemReport};
+use klar_diagnosis::health::HealthReport;
+use klar_diagnosis::problems::{DiagnosedProblem, DiagnosisScope};
 use klar_model::ClusterSnapshot;
 
 use super::UiState;
@@ -20,7 +21,7 @@ pub struct ProblemListState {
     /// In seconds of the window's own clock.
     searched_at: Option<f64>,
     scope: DiagnosisScope,
-    report: ProblemReport,
+    report: Arc<HealthReport>,
     /// An id is forgotten when its problem ends, so that the problem is shown if it comes back.
     dismissed: BTreeSet<String>,
     listed: Arc<[DiagnosedProblem]>,
@@ -48,7 +49,7 @@ impl ProblemListState {
             }
             (self.searched, self.searched_at) = (Arc::downgrade(snapshot), Some(frame_s));
             self.scope = scope;
-            self.report = ProblemReport::of(snapshot, now, scope);
+            self.report = Arc::new(HealthReport::of(snapshot, now, scope));
             if is_present {
                 let problems = &self.report.problems;
                 self.dismissed
@@ -61,6 +62,11 @@ impl ProblemListState {
             .next_check
             .filter(|_| is_present && !snapshot.pace.paused)?;
         Some((next.since_us(now) as f64 / 1e6).max(SEARCH_INTERVAL_S))
+    }
+
+    /// The health model of the shown snapshot. Its symptoms may be drawn even while problems are hidden.
+    pub fn health(&self) -> Arc<HealthReport> {
+        Arc::clone(&self.report)
     }
 
     pub fn dismiss(&mut self, id: &str) {

@@ -1,0 +1,106 @@
+//! How far one application has got with one topic, as plain data.
+
+use klar_base::ids::{Offset, PartitionIndex, Time};
+use serde::Serialize;
+
+use crate::flow::FlowDirection;
+
+/// Ordered from worst to best, so that the minimum of several states is the state of the whole.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub enum HealthState {
+    /// It does not get past one of its steps.
+    Blocked,
+    /// It makes progress, but its lag grows.
+    FallingBehind,
+    /// There is work, and no evidence yet of progress or of its absence.
+    Unknown,
+    /// It has made progress recently. Only this state is drawn green.
+    Working,
+    /// It has nothing to do, or has stopped.
+    Idle,
+}
+
+impl HealthState {
+    pub fn name(self) -> &'static str {
+        match self {
+            HealthState::Blocked => "blocked",
+            HealthState::FallingBehind => "falling behind",
+            HealthState::Unknown => "unknown",
+            HealthState::Working => "working",
+            HealthState::Idle => "idle",
+        }
+    }
+
+    pub fn needs_attention(self) -> bool {
+        self <= HealthState::FallingBehind
+    }
+}
+
+/// In the order in which a consumer, or a producer, takes them. Both begin with the first.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub enum ProgressStep {
+    ReachBrokers,
+    JoinGroup,
+    GetPartitions,
+    ReceiveRecords,
+    MoveOn,
+    ReachLeader,
+    GetAcknowledged,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub enum StepOutcome {
+    Passed,
+    /// There is no evidence either way.
+    Pending,
+    Slow,
+    Blocked,
+}
+
+/// One line of an application's checklist.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+pub struct StepReport {
+    pub step: ProgressStep,
+    pub outcome: StepOutcome,
+    /// The symptom without its cause, such as `Does not get past partition 2, offset 811`.
+    pub title: String,
+    /// The evidence, such as `no commit there for 2 min; 589 records wait`. It may be empty.
+    pub detail: String,
+    /// When it became blocked or slow.
+    #[serde(skip)]
+    pub since: Option<Time>,
+    /// The id of the problem that a blocked or slow step is listed as.
+    pub problem: Option<String>,
+}
+
+/// A group's progress in one partition.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+pub struct PartitionProgress {
+    pub partition: PartitionIndex,
+    pub state: HealthState,
+    /// The symptom in a few words, such as `keeps up`, `falls behind` or `stuck for 2 min`.
+    pub label: String,
+    /// The committed offset, or else where the group began to read, if that is known.
+    pub position: Option<Offset>,
+}
+
+/// One application's reading or writing of one topic.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+pub struct TopicProgress {
+    /// The id of its `FlowApplication`.
+    pub application: String,
+    /// `None` if the application has not got far enough to name one.
+    pub topic: Option<String>,
+    pub direction: FlowDirection,
+    pub group: Option<String>,
+    pub state: HealthState,
+    /// The symptom in a few words, such as `writes refused`.
+    pub label: String,
+    /// They end with the first blocked one. Steps that do not apply, or that the source cannot see, are left out.
+    pub steps: Vec<StepReport>,
+    /// By index, for a consumer group.
+    pub partitions: Vec<PartitionProgress>,
+}
