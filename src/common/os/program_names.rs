@@ -1,9 +1,10 @@
 //! Names a process after what it runs: its script, module, jar or main class, or else its executable.
 //!
 //! A command line can hold passwords. So only an interpreter's first operand can become the name, and only if it is an
-//! existing file or has the form of a module or class.
+//! existing file or has the form of a module or class. A launcher runs many programs, so it gives way to the existing
+//! file or the main class that it starts, or else is named with its folder.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 const MAX_NAME_CHARS: usize = 64;
 
@@ -58,9 +59,17 @@ const OPTIONS_WITH_VALUE: &[&str] = &[
     "--env-file",
 ];
 
-/// Many programs have a script of such a name, so its folder is named, too.
-const USUAL_SCRIPTS: &[&str] = &["main", "__main__", "index", "app", "server", "run"];
-const USUAL_FOLDERS: &[&str] = &["src", "dist", "build", "bin", "lib", "libs", "target"];
+/// Scripts, modules, jars and classes that start other programs.
+const LAUNCHERS: &str = "celery daphne fastapi faststream faust flask granian gunicorn hypercorn pytest streamlit \
+    unittest uvicorn babel-node jest mocha ts-node tsx vitest bundle karafka puma racecar rails rake sidekiq artisan \
+    ForkedBooter GradleDaemon GradleWorkerMain GradleWrapperMain JUnitStarter JarLauncher Launcher MavenWrapperMain \
+    PropertiesLauncher QuarkusEntryPoint WarLauncher surefirebooter";
+const SCRIPT_ENDINGS: &[&str] = &[".py", ".js", ".mjs", ".cjs", ".ts", ".rb"];
+
+/// Many programs have a script, jar, class or executable of such a name, so its folder is named, too.
+const USUAL_NAMES: &str = "__init__ __main__ app application asgi celery index main manage pom quarkus-run run server \
+    tasks wsgi www App AppKt Application ApplicationKt DemoApplication Main MainKt";
+const USUAL_FOLDERS: &str = "app bin build dist lib libs out quarkus-app src target";
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ProgramName {
@@ -73,51 +82,151 @@ pub(crate) fn is_proxy(executable: &str) -> bool {
     PROXIES.contains(&executable)
 }
 
-/// `find_file` returns the whole path of an argument that names an existing file.
-pub(crate) fn program_name(
-    executable: &str,
-    arguments: &[&str],
-    find_file: impl Fn(&str) -> Option<PathBuf>,
-) -> ProgramName {
-    let unversioned = executable.trim_end_matches(|c: char| c.is_ascii_digit() || c == '.');
-    let (name, language) = match INTERPRETERS.iter().find(|(name, _)| *name == unversioned) {
-        Some((interpreter, language)) => {
-            let script = first_operand(*language == "Java", arguments, find_file);
-            (
-                script.unwrap_or_else(|| (*interpreter).to_owned()),
-                *language,
-            )
-        }
-        None => (executable.to_owned(), ""),
-    };
-    let name = name.chars().take(MAX_NAME_CHARS).collect();
-    ProgramName { name, language }
+/// How a process was started.
+pub(crate) struct ProcessCommand<'a> {
+    pub executable: &'a str,
+    pub arguments: &'a [&'a str],
+    pub working_dir: &'a Path,
+    pub is_file: &'a dyn Fn(&Path) -> bool,
 }
 
-fn first_operand(
-    is_java: bool,
-    arguments: &[&str],
-    find_file: impl Fn(&str) -> Option<PathBuf>,
-) -> Option<String> {
-    let mut arguments = arguments.iter().copied();
-    loop {
-        match arguments.next()? {
-            "-c" | "-e" | "--eval" | "-" => return None,
-            "-m" | "--module" => {
-                let module = arguments.next()?.rsplit('/').next()?;
-                return is_dotted_name(module).then(|| module.to_owned());
+impl ProcessCommand<'_> {
+    pub fn program_name(&self) -> ProgramName {
+        let executable = self.executable;
+        let unversioned = executable.trim_end_matches(|c: char| c.is_ascii_digit() || c == '.');
+        let (name, language) = match INTERPRETERS.iter().find(|(name, _)| *name == unversioned) {
+            Some((interpreter, language)) => {
+                let script = self.first_operand(*language == "Java");
+                (
+                    script.unwrap_or_else(|| (*interpreter).to_owned()),
+                    *language,
+                )
             }
-            option if OPTIONS_WITH_VALUE.contains(&option) => _ = arguments.next(),
-            option if option.starts_with(['-', '@']) => {}
-            operand => {
-                let class = operand.rsplit('.').next().filter(|class| {
-                    is_java && is_dotted_name(operand) && class.starts_with(char::is_uppercase)
-                });
-                let script = find_file(operand).and_then(|path| script_name(&path));
-                return script.or(class.map(str::to_owned));
+            None if is_among(USUAL_NAMES, executable) => {
+                (in_folder(self.working_dir, executable), "")
             }
-        }
+            None => (executable.to_owned(), ""),
+        };
+
+        let name = name.chars().take(MAX_NAME_CHARS).collect();
+        ProgramName { name, language }
     }
+
+    fn first_operand(&self, is_java: bool) -> Option<String> {
+        let mut arguments = self.arguments.iter();
+        let (operand, name) = loop {
+            match *arguments.next()? {
+                "-c" | "-e" | "--eval" | "-" => return None,
+                "-m" | "--module" => {
+                    let module = arguments.next()?.rsplit('/').next()?;
+                    break (module, self.module_name(module)?);
+                }
+                option if OPTIONS_WITH_VALUE.contains(&option) => _ = arguments.next(),
+                option if option.starts_with(['-', '@']) => {}
+                operand => {
+                    let class = self.class_name(operand).filter(|_| is_java);
+                    break (operand, self.file_name(operand).or(class)?);
+                }
+            }
+        };
+
+        let own_name = name.rsplit('/').next()?;
+        if !is_among(LAUNCHERS, own_name) && !operand.contains("node_modules/") {
+            return Some(name);
+        }
+        let launched = self
+            .launched_class_or_jar(own_name)
+            .or_else(|| self.launched_script(arguments.as_slice()));
+        Some(launched.unwrap_or_else(|| in_folder(self.working_dir, own_name)))
+    }
+
+    fn launched_class_or_jar(&self, launcher: &str) -> Option<String> {
+        let class = self.arguments.iter().find_map(|argument| {
+            let (property, class) = argument.split_once('=')?;
+            matches!(property, "-Dexec.mainClass" | "-Dloader.main").then_some(class)
+        });
+        if let Some(class) = class {
+            return self.class_name(class);
+        }
+
+        // Spring Boot's launchers are in the application's own jar, or in the folder into which it was unpacked.
+        let is_spring = matches!(
+            launcher,
+            "JarLauncher" | "WarLauncher" | "PropertiesLauncher"
+        );
+        let mut pairs = self.arguments.windows(2);
+        let option = pairs
+            .find(|pair| is_spring && matches!(pair[0], "-cp" | "-classpath" | "--class-path"))?;
+        let entry = option[1].split(':').next()?;
+        self.file_name(entry)
+            .or_else(|| Some(in_folder(&self.working_dir.join(entry), launcher)))
+    }
+
+    /// The first of a launcher's arguments that is a script, a Python module as in `shop.api:app`, or a Maven module.
+    fn launched_script(&self, arguments: &[&str]) -> Option<String> {
+        let previous = std::iter::once(&"").chain(arguments);
+        previous.zip(arguments).find_map(|(previous, argument)| {
+            let (option, value) = argument.split_once('=').unwrap_or((previous, argument));
+            let target = value.split(':').next()?;
+            if target.is_empty()
+                || matches!(option, "-c" | "--config")
+                || OPTIONS_WITH_VALUE.contains(&option)
+            {
+                return None;
+            }
+            if SCRIPT_ENDINGS.iter().any(|ending| target.ends_with(ending)) {
+                return self.file_name(target);
+            }
+
+            let path = target.replace('.', "/");
+            let mut endings = [".py", "/__init__.py", "/pom.xml"].into_iter();
+            endings.find_map(|ending| self.file_name(&format!("{path}{ending}")))
+        })
+    }
+
+    fn module_name(&self, module: &str) -> Option<String> {
+        let is_usual = |part| is_among(USUAL_NAMES, part) || is_among(USUAL_FOLDERS, part);
+        if module.split('.').all(is_usual) {
+            return Some(in_folder(self.working_dir, module));
+        }
+        is_dotted_name(module).then(|| module.to_owned())
+    }
+
+    fn class_name(&self, qualified: &str) -> Option<String> {
+        let mut parts = qualified.rsplit('.');
+        let class = parts.next()?;
+        if !is_dotted_name(qualified) || !class.starts_with(char::is_uppercase) {
+            return None;
+        }
+
+        Some(match parts.next() {
+            _ if !is_among(USUAL_NAMES, class) => class.to_owned(),
+            Some(package) => in_folder(self.working_dir, &format!("{package}.{class}")),
+            None => in_folder(self.working_dir, class),
+        })
+    }
+
+    /// `None` unless the argument is an existing file.
+    fn file_name(&self, argument: &str) -> Option<String> {
+        let path = Some(self.working_dir.join(argument)).filter(|path| (self.is_file)(path))?;
+        let (file, stem) = (path.file_name()?.to_str()?, path.file_stem()?.to_str()?);
+        let is_jar = path.extension().is_some_and(|extension| extension == "jar");
+        let is_version =
+            |at: &usize| is_jar && stem[at + 1..].starts_with(|c: char| c.is_ascii_digit());
+        let version = stem.match_indices('-').map(|(at, _)| at).find(is_version);
+        let stem = &stem[..version.unwrap_or(stem.len())];
+
+        Some(match (is_among(USUAL_NAMES, stem), is_jar) {
+            (true, true) => in_folder(path.parent()?, &format!("{stem}.jar")),
+            (true, false) => in_folder(path.parent()?, file),
+            (false, true) => stem.to_owned(),
+            (false, false) => file.to_owned(),
+        })
+    }
+}
+
+fn is_among(words: &str, word: &str) -> bool {
+    words.split(' ').any(|known| known == word)
 }
 
 fn is_dotted_name(text: &str) -> bool {
@@ -127,39 +236,64 @@ fn is_dotted_name(text: &str) -> bool {
             .all(|c| c.is_alphanumeric() || matches!(c, '.' | '_'))
 }
 
-fn script_name(path: &Path) -> Option<String> {
-    let (file, stem) = (path.file_name()?.to_str()?, path.file_stem()?.to_str()?);
-    if USUAL_SCRIPTS.contains(&stem) {
-        let folders = path.ancestors().skip(1);
-        let mut folders = folders.filter_map(|folder| folder.file_name()?.to_str());
-        let folder = folders.find(|folder| !USUAL_FOLDERS.contains(folder));
-        return Some(folder.map_or(file.to_owned(), |folder| format!("{folder}/{file}")));
-    }
-    if path.extension().is_some_and(|extension| extension == "jar") {
-        let is_version = |at: &usize| stem[at + 1..].starts_with(|c: char| c.is_ascii_digit());
-        let version = stem.match_indices('-').map(|(at, _)| at).find(is_version);
-        return Some(stem[..version.unwrap_or(stem.len())].to_owned());
-    }
-    Some(file.to_owned())
+/// `name` after the nearest folder of `dir` that not every project has.
+fn in_folder(dir: &Path, name: &str) -> String {
+    let mut folders = dir
+        .ancestors()
+        .filter_map(|folder| folder.file_name()?.to_str());
+    let folder = folders.find(|folder| !is_among(USUAL_FOLDERS, folder));
+    folder.map_or(name.to_owned(), |folder| format!("{folder}/{name}"))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
+    fn name_of(line: &str) -> ProgramName {
+        let files = "shop.py dist/index.js target/order-service-0.1-SNAPSHOT.jar key.pem app/main.py conf.py \
+            /usr/bin/uvicorn /usr/bin/celery mail/__init__.py target/quarkus-app/quarkus-run.jar \
+            app/build/libs/app-1.0.jar node_modules/ts-node/dist/bin.js src/main.ts billing/pom.xml";
+        let (words, working_dir) = (Vec::from_iter(line.split(' ')), Path::new("/srv/web"));
+        let command = ProcessCommand {
+            executable: words[0],
+            arguments: &words[1..],
+            working_dir,
+            is_file: &|path| files.split(' ').any(|file| working_dir.join(file) == path),
+        };
+        command.program_name()
+    }
+
+    #[test]
+    fn a_launcher_or_a_usual_name_never_names_a_program_alone() {
+        for (line, name) in [
+            ("python /usr/bin/uvicorn app.main:app", "web/main.py"),
+            ("python -m gunicorn -c conf.py shop:app", "shop.py"),
+            ("python /usr/bin/celery --app=mail", "mail/__init__.py"),
+            ("python -m celery -b hunter2 key.pem", "web/celery"),
+            ("python -m app.main", "web/app.main"),
+            (
+                "node node_modules/ts-node/dist/bin.js src/main.ts",
+                "web/main.ts",
+            ),
+            ("java loader.JarLauncher", "web/JarLauncher"),
+            ("java -cp /opt/mail loader.JarLauncher", "mail/JarLauncher"),
+            ("java -jar app/build/libs/app-1.0.jar", "web/app.jar"),
+            (
+                "java -jar target/quarkus-app/quarkus-run.jar",
+                "web/quarkus-run.jar",
+            ),
+            ("java plexus.Launcher -Dexec.mainClass=acme.Mail", "Mail"),
+            ("java plexus.Launcher -pl billing", "billing/pom.xml"),
+            ("java worker.GradleWorkerMain", "web/GradleWorkerMain"),
+            ("java com.acme.mail.Main", "web/mail.Main"),
+            ("main hunter2", "web/main"),
+        ] {
+            assert_eq!(name_of(line).name, name, "{line}");
+        }
+    }
+
     #[test]
     fn a_program_is_named_after_what_it_runs_and_never_after_another_argument() {
-        let files = [
-            "shop.py",
-            "dist/index.js",
-            "target/order-service-0.1-SNAPSHOT.jar",
-            "key.pem",
-        ];
-        let find_file = |name: &str| {
-            files
-                .contains(&name)
-                .then(|| Path::new("/srv/web").join(name))
-        };
         for (line, name, language) in [
             ("python3.12 -u shop.py key.pem", "shop.py", "Python"),
             ("python3 -m shop.worker hunter2", "shop.worker", "Python"),
@@ -174,8 +308,7 @@ mod tests {
             ("java -cp Lib com.acme.Billing Hunter2", "Billing", "Java"),
             ("kcat -X sasl.password=hunter2 key.pem", "kcat", ""),
         ] {
-            let words: Vec<&str> = line.split(' ').collect();
-            let found = program_name(words[0], &words[1..], find_file);
+            let found = name_of(line);
             assert_eq!(
                 (found.name.as_str(), found.language),
                 (name, language),

@@ -10,7 +10,7 @@ use std::io::{BufRead as _, BufReader, Read as _};
 use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
 
-use crate::program_names::{ProgramName, is_proxy, program_name};
+use crate::program_names::{ProcessCommand, ProgramName, is_proxy};
 
 /// A class path can be long, and the main class comes after it.
 const MAX_COMMAND_LINE_BYTES: u64 = 256 * 1024;
@@ -56,7 +56,7 @@ pub fn socket_owners(connections: &[SocketEnds]) -> Vec<SocketOwner> {
     let describe = |(process_id, connections)| {
         Some(SocketOwner {
             process_id,
-            program: program_of(process_id)?,
+            program: program_of(process_id, MAX_ANCESTORS)?,
             connections,
         })
     };
@@ -175,7 +175,7 @@ fn parent_id(id: u32) -> Option<u32> {
     fields.split_ascii_whitespace().nth(1)?.parse().ok()
 }
 
-fn program_of(id: u32) -> Option<ProgramName> {
+fn program_of(id: u32, ancestors: usize) -> Option<ProgramName> {
     let dir = process_dir(id);
     let executable = fs::read_link(dir.join("exe")).ok()?;
     let executable = executable.file_name()?.to_string_lossy();
@@ -190,9 +190,23 @@ fn program_of(id: u32) -> Option<ProgramName> {
         .ok()?;
     let line = String::from_utf8_lossy(&line);
     let arguments: Vec<&str> = line.split('\0').skip(1).collect();
-    let working_dir = fs::read_link(dir.join("cwd")).unwrap_or_default();
-    let find_file = |argument: &str| Some(working_dir.join(argument)).filter(|path| path.is_file());
-    Some(program_name(executable, &arguments, find_file))
+
+    // Python's worker processes, such as those of `uvicorn --reload`, run their parent's program.
+    if ancestors > 0
+        && arguments.contains(&"--multiprocessing-fork")
+        && let Some(parent) = parent_id(id).and_then(|parent| program_of(parent, ancestors - 1))
+        && parent.language == "Python"
+    {
+        return Some(parent);
+    }
+
+    let command = ProcessCommand {
+        executable,
+        arguments: &arguments,
+        working_dir: &fs::read_link(dir.join("cwd")).unwrap_or_default(),
+        is_file: &Path::is_file,
+    };
+    Some(command.program_name())
 }
 
 #[cfg(all(test, target_os = "linux"))]
