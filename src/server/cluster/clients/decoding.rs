@@ -14,13 +14,12 @@ use klar_decode::{
     FilterError, FilterKind, FilterVerdict, InputHeaders, KeySample, RecordDecoder, RecordFilter,
     RecordInput, SchemaLookup, SchemaNeeded,
 };
-use klar_files::FileRecord;
+use klar_files::{FileRecord, read_schema_file};
 use klar_model::amounts::pluralize;
-use klar_model::{Failure, FailureKind, ResolvedSchema, TopicFormats};
+use klar_model::{Failure, FailureKind, ResolvedSchema, SchemaQuery, TopicFormats};
 use klar_registry::{FetchedReferences, RegistryClient, RegistryClientError, describe_query};
 use tokio::sync::mpsc;
 
-use crate::clients::registry_client::find_schema;
 use crate::link::{ClusterRequest, SchemaUpdate, call, stopping_failure};
 
 /// How many missing schemas one pass over fetched records collects.
@@ -108,6 +107,35 @@ impl SchemaFinder {
             }
             Err(RegistryClientError::Failed(failure)) => Err(failure),
         }
+    }
+}
+
+/// Looks up a schema in the registry or in a file.
+pub async fn find_schema(
+    client: Result<RegistryClient, Failure>,
+    SchemaLookup { query, subject }: &SchemaLookup,
+    references: &mut FetchedReferences,
+) -> Result<Arc<ResolvedSchema>, RegistryClientError> {
+    let SchemaQuery::ProtoFile(file) = query else {
+        let client = client.map_err(RegistryClientError::Failed)?;
+        let found = client.find_for_subject(query, subject.as_deref(), references);
+        return found.await.map(Arc::new);
+    };
+    let path = file.clone();
+    let load = move || {
+        klar_schema::load_proto_file(&path, read_schema_file).map_err(|error| error.to_string())
+    };
+    let loaded = tokio::task::spawn_blocking(load).await;
+    match loaded.unwrap_or_else(|error| Err(error.to_string())) {
+        Ok(bundle) => Ok(Arc::new(ResolvedSchema {
+            bundle,
+            ..ResolvedSchema::default()
+        })),
+        Err(why) => Err(RegistryClientError::Failed(Failure {
+            name: "INVALID_PROTO_FILE".into(),
+            what: format!("{}: {why}", file.display()),
+            what_to_do: "Correct the file, or choose another one.".into(),
+        })),
     }
 }
 

@@ -9,7 +9,7 @@ use klar_model::{Failure, ResolvedSchema, SchemaQuery};
 use klar_registry::{FetchedReferences, RegistryClient, RegistryClientError};
 use tokio::sync::mpsc;
 
-use super::tasks;
+use crate::clients::decoding::find_schema;
 use crate::link::{ClusterRequest, SchemaUpdate};
 
 /// When the cache is full, it starts again. A running decoder keeps its own schemas.
@@ -88,7 +88,7 @@ impl SchemaLookups {
         let (requests, lookup, generation) =
             (self.requests.clone(), lookup.clone(), self.generation);
         tokio::task::spawn_local(async move {
-            let result = tasks::find(client, &lookup, &mut FetchedReferences::default()).await;
+            let result = find_schema(client, &lookup, &mut FetchedReferences::default()).await;
             let update = SchemaUpdate::LookedUp {
                 generation,
                 lookup,

@@ -29,7 +29,6 @@ use self::focused::FocusedRecordDecoder;
 use self::lookups::SchemaLookups;
 pub use self::lookups::SchemaResult;
 use self::remote_registry::RemoteRegistry;
-pub use self::tasks::find as find_schema;
 pub use self::topic_keys::TopicKeys;
 use crate::clients::driver::ClientDriver;
 use crate::clients::key_sampling::sample_keys;

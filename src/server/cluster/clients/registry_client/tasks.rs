@@ -4,12 +4,12 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use klar_decode::SchemaLookup;
-use klar_files::read_schema_file;
 use klar_model::{
     CommandSuccess, Failure, MAX_SCHEMA_REFERENCES, RegistryCommand, ResolvedSchema, SchemaQuery,
 };
 use klar_registry::{FetchedReferences, RegistryClient, RegistryClientError};
 
+use crate::clients::decoding::find_schema;
 use crate::link::RegistryChange;
 
 /// Runs a command. For a remote registry, it also reads again what the command has changed.
@@ -23,7 +23,7 @@ pub async fn run_command(
     let result = match (client, &command) {
         (client, FindSchema { query }) => {
             let lookup = SchemaLookup::without_subject(query.clone());
-            let found = find(client, &lookup, &mut FetchedReferences::default()).await;
+            let found = find_schema(client, &lookup, &mut FetchedReferences::default()).await;
             let found = found.map_err(Failure::from);
             found.map(|schema| success("Found the schema.".into(), Some(schema)))
         }
@@ -53,35 +53,6 @@ pub async fn run_command(
         }
     };
     (result, changes)
-}
-
-/// Looks up a schema in the registry or in a file.
-pub async fn find(
-    client: Result<RegistryClient, Failure>,
-    SchemaLookup { query, subject }: &SchemaLookup,
-    references: &mut FetchedReferences,
-) -> Result<Arc<ResolvedSchema>, RegistryClientError> {
-    let SchemaQuery::ProtoFile(file) = query else {
-        let client = client.map_err(RegistryClientError::Failed)?;
-        let found = client.find_for_subject(query, subject.as_deref(), references);
-        return found.await.map(Arc::new);
-    };
-    let path = file.clone();
-    let load = move || {
-        klar_schema::load_proto_file(&path, read_schema_file).map_err(|error| error.to_string())
-    };
-    let loaded = tokio::task::spawn_blocking(load).await;
-    match loaded.unwrap_or_else(|error| Err(error.to_string())) {
-        Ok(bundle) => Ok(Arc::new(ResolvedSchema {
-            bundle,
-            ..ResolvedSchema::default()
-        })),
-        Err(why) => Err(RegistryClientError::Failed(Failure {
-            name: "INVALID_PROTO_FILE".into(),
-            what: format!("{}: {why}", file.display()),
-            what_to_do: "Correct the file, or choose another one.".into(),
-        })),
-    }
 }
 
 /// Runs a command that changes the registry. Returns its result and the subject that it has changed.
