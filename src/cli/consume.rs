@@ -102,8 +102,9 @@ pub fn run(dir: &Path, mut arguments: ConsumeArguments) -> Result<(), CtlError> 
     check_format(&arguments)?;
     let file = arguments.file.as_deref().map(absolute).transpose()?;
     let (isolation, is_printed) = (arguments.isolation, file.is_none());
-    let format = arguments.format.map(|form| form.format);
-    let is_json = !matches!(format, Some(FileFormat::Table | FileFormat::Lines));
+    let is_json = arguments
+        .format
+        .is_none_or(|form| !matches!(form.format, FileFormat::Table | FileFormat::Lines));
     let decoding = ExportDecoding {
         decode: arguments.decode,
         filter: arguments.filter.take().unwrap_or_default(),
@@ -113,9 +114,7 @@ pub fn run(dir: &Path, mut arguments: ConsumeArguments) -> Result<(), CtlError> 
         },
     };
     let (limit, follow) = (arguments.limit, arguments.follow);
-    let is_lines = format == Some(FileFormat::Lines);
-    let is_for_terminal = is_printed && io::stdout().is_terminal();
-    if follow || limit.is_some() || (is_for_terminal && is_lines && decoding.decode) {
+    if follow || limit.is_some() {
         let plan = plan(arguments, PathBuf::new());
         let export = ExportRequest {
             plan,
@@ -123,7 +122,6 @@ pub fn run(dir: &Path, mut arguments: ConsumeArguments) -> Result<(), CtlError> 
             decoding,
             limit,
             follow,
-            is_for_terminal,
         };
         return print(dir, &SocketRequest::Consume { export }, is_json)
             .map_err(|error| explain_older_klar(error, "--follow and --limit"));

@@ -379,11 +379,12 @@ fn a_plain_line_that_would_come_back_as_other_bytes_is_refused() {
     let one = RegistryKlar::start();
     one.produce_bytes("counts", b"k", &7_i64.to_be_bytes(), &[]);
     let file = one.path("counts.txt");
-    for [option, value] in [["--file", file.as_str()], ["--format", "lines"]] {
-        assert_has(
-            &one.error(&["consume", "counts", "--decode", option, value]),
-            &["counts-0, offset 0", "(long)", "--format jsonl"],
-        );
-    }
+    assert_has(
+        &one.error(&["consume", "counts", "--decode", "--file", &file]),
+        &["counts-0, offset 0", "(long)", "--format jsonl"],
+    );
     assert!(!std::fs::exists(file).unwrap());
+
+    let printed = one.ok(&["consume", "counts", "--decode", "--format", "lines"]);
+    assert_eq!(printed, "7\n");
 }

@@ -86,6 +86,9 @@ async fn write_file(
         has_more = export
             .next_text(context, request, &mut text, reporter)
             .await?;
+        if let Some(failure) = export.inexact_line {
+            return Err(failure);
+        }
         file.write_all(&text).map_err(failed)?;
         text.clear();
     }
@@ -134,6 +137,8 @@ struct RunningExport {
     records: u64,
     /// Records that were written with the bytes of their key or value.
     undecodable: u64,
+    /// The first line that an import would change. It fails a file, but not printed lines, which released scripts read.
+    inexact_line: Option<Failure>,
 }
 
 impl RunningExport {
@@ -198,6 +203,7 @@ impl RunningExport {
             filter_kind,
             records: 0,
             undecodable: 0,
+            inexact_line: None,
         })
     }
 
@@ -241,9 +247,10 @@ impl RunningExport {
             ];
             let is_undecodable = |part: &_| matches!(part, DecodedPayload::Undecodable(_));
             self.undecodable += u64::from(parts.iter().any(is_undecodable));
-            if !request.is_for_terminal {
-                let checked = self.writer.check_exact(&record, &parts[1]);
-                checked.map_err(|why| inexact_failure(&request.plan, &record, offset, &why))?;
+            if self.inexact_line.is_none()
+                && let Err(why) = self.writer.check_exact(&record, &parts[1])
+            {
+                self.inexact_line = Some(inexact_failure(&request.plan, &record, offset, &why));
             }
             self.writer.write_decoded(record, offset, parts, text);
         }
@@ -258,6 +265,9 @@ impl RunningExport {
             sentences.push(format!(
                 "{undecodable} could not be decoded; the output has the reason and the bytes."
             ));
+        }
+        if let Some(failure) = &self.inexact_line {
+            sentences.push(format!("{}; --format jsonl keeps the bytes.", failure.what));
         }
         sentences.extend(self.source.undecided().sentences());
         if self.records == 0 && self.filter_kind == FilterKind::Text {
