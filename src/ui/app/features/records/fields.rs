@@ -78,6 +78,19 @@ pub fn decoded(
     );
     Some(cached(ui, Id::unique("recorded fields"), key, || {
         let mut decoder = RecordDecoder::new(&record.topic, formats);
+
+        // One key says too little about its format, so the topic's other recorded keys decide.
+        let lanes = view
+            .snapshot
+            .lanes
+            .iter()
+            .filter(|lane| *lane.topic == *record.topic);
+        for preview in lanes.flat_map(|lane| &lane.previews) {
+            if preview.key_len > 0 && preview.key.len() == preview.key_len as usize {
+                decoder.key_sample().add_if_new(&preview.key);
+            }
+        }
+
         let decoded = loop {
             match decoder.decode(&RecordInput::from_detail(record), FieldTreeLimit::DETAIL) {
                 Ok(decoded) => break decoded,
