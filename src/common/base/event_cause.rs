@@ -61,6 +61,28 @@ impl EventCause {
     }
 }
 
+/// Why a group lost a member that did not mean to leave.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum MemberRemoval {
+    /// With the timeout in milliseconds.
+    SessionTimeout(u32),
+    PollTimeout,
+}
+
+impl MemberRemoval {
+    /// Reads the cause of a rebalance, which quotes the reason that a Java client or klar's own gave for leaving.
+    pub fn parse(cause: &str) -> Option<MemberRemoval> {
+        if let Some((_, rest)) = cause.rsplit_once(" sent no heartbeat ") {
+            let timeout_ms = rest.split(' ').find_map(|word| word.parse().ok());
+            return timeout_ms.map(Self::SessionTimeout);
+        }
+
+        let (_, reason) = cause.split_once(" left (")?;
+        let is_late = reason.contains("poll timeout") || reason.contains("max.poll.interval.ms");
+        is_late.then_some(Self::PollTimeout)
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::EventCause::{self, *};

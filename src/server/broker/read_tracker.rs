@@ -1,4 +1,4 @@
-//! Follows the fetches of one external connection: where they began, and whether they keep going back to one offset.
+//! Follows the fetches of one connection: where they began, what they passed over, and whether they keep going back to one offset.
 //!
 //! A consumer that retries a record seeks back to it and fetches it again, whatever it had prefetched. One that is slow or
 //! paused only stops fetching. The tracker records this and draws no conclusion.
@@ -7,7 +7,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use klar_base::ids::{Offset, PartitionIndex, Time};
-use klar_model::{FreshGroupStart, MAX_REPORTED_READS, PartitionRead, ReadHistory, RepeatedFetch};
+use klar_model::{
+    FreshGroupStart, MAX_REPORTED_READS, OffsetSpan, PartitionRead, ReadHistory, RepeatedFetch,
+    SKIP_REPORTED_MS,
+};
 
 use crate::partition_key::PartitionKey;
 
@@ -23,6 +26,9 @@ pub(crate) struct FetchedPartition {
     pub fetch_offset: Offset,
     pub log_start: Offset,
     pub has_records: bool,
+    pub trailing_markers: Option<(Offset, Offset)>,
+    /// klar's own clients go back whenever the user scrolls, so their starts and repeats are not followed.
+    pub is_own: bool,
 }
 
 #[derive(Debug)]
@@ -37,13 +43,39 @@ struct TrackedRead {
 pub(crate) struct ReadTracker {
     reads: BTreeMap<PartitionKey, TrackedRead>,
     fresh_starts: Vec<FreshGroupStart>,
+    marker_spans: BTreeMap<PartitionKey, OffsetSpan>,
+    /// The offsets that were out of range, until the partition's next successful fetch.
+    out_of_range: BTreeMap<PartitionKey, Offset>,
+    resets: BTreeMap<PartitionKey, OffsetSpan>,
+    end_lookups: BTreeMap<PartitionKey, OffsetSpan>,
+}
+
+fn has_room<T>(map: &BTreeMap<PartitionKey, T>, key: PartitionKey, limit: usize) -> bool {
+    map.len() < limit || map.contains_key(&key)
+}
+
+fn span(
+    time: Time,
+    topic: Arc<str>,
+    key: PartitionKey,
+    (from, to): (Offset, Offset),
+) -> OffsetSpan {
+    OffsetSpan {
+        topic,
+        partition: PartitionIndex(key.1),
+        from,
+        to,
+        time,
+    }
 }
 
 impl ReadTracker {
     pub fn on_fetch(&mut self, now: Time, topic: &Arc<str>, fetched: &FetchedPartition) {
-        if self.reads.len() >= MAX_TRACKED_READS && !self.reads.contains_key(&fetched.key) {
+        self.track_spans(now, topic, fetched);
+        if fetched.is_own || !has_room(&self.reads, fetched.key, MAX_TRACKED_READS) {
             return;
         }
+
         let offset = fetched.fetch_offset;
         let tracked = self
             .reads
@@ -62,6 +94,11 @@ impl ReadTracker {
             });
         if !fetched.has_records {
             return;
+        }
+
+        // The first records keep the start, because a group without a commit has no other position.
+        if tracked.read.has_received && now >= tracked.read.first_fetch.plus_ms(SKIP_REPORTED_MS) {
+            tracked.has_skipped_records = false;
         }
         tracked.read.has_received = true;
         let previous = tracked.last_delivered.replace(offset);
@@ -87,6 +124,51 @@ impl ReadTracker {
         }
     }
 
+    fn track_spans(&mut self, now: Time, topic: &Arc<str>, fetched: &FetchedPartition) {
+        let key = fetched.key;
+        if let Some(refused) = self.out_of_range.remove(&key)
+            && refused != fetched.fetch_offset
+            && has_room(&self.resets, key, MAX_REPORTED_READS)
+        {
+            let offsets = (refused, fetched.fetch_offset);
+            self.resets
+                .insert(key, span(now, Arc::clone(topic), key, offsets));
+        }
+        if !fetched.has_records {
+            return;
+        }
+
+        let earlier = self.marker_spans.remove(&key);
+        if let Some((from, to)) = fetched.trailing_markers
+            && has_room(&self.marker_spans, key, MAX_TRACKED_READS)
+        {
+            let continued = earlier.filter(|earlier| (earlier.from..=earlier.to).contains(&from));
+            let offsets = (continued.map_or(from, |earlier| earlier.from), to);
+            self.marker_spans
+                .insert(key, span(now, Arc::clone(topic), key, offsets));
+        }
+    }
+
+    pub fn on_out_of_range(&mut self, key: PartitionKey, offset: Offset) {
+        if has_room(&self.out_of_range, key, MAX_REPORTED_READS) {
+            self.out_of_range.entry(key).or_insert(offset);
+        }
+    }
+
+    /// Records that the client asked for the end of a log with this start and end.
+    pub fn on_end_lookup(
+        &mut self,
+        now: Time,
+        topic: &str,
+        key: PartitionKey,
+        log: (Offset, Offset),
+    ) {
+        if log.0 < log.1 && has_room(&self.end_lookups, key, MAX_REPORTED_READS) {
+            let lookup = self.end_lookups.entry(key);
+            lookup.or_insert_with(|| span(now, topic.into(), key, log));
+        }
+    }
+
     /// Records that the client asked for a group's offsets in a topic, and got none.
     pub fn on_no_committed_offsets(&mut self, now: Time, group: &str, topic: &str) {
         let mut known = self.fresh_starts.iter();
@@ -103,10 +185,7 @@ impl ReadTracker {
     }
 
     pub fn history_while_open(&self) -> ReadHistory {
-        self.history(|tracked| {
-            let read = &tracked.read;
-            read.repeated.is_some() || tracked.has_skipped_records && !read.has_received
-        })
+        self.history(|tracked| tracked.read.repeated.is_some() || tracked.has_skipped_records)
     }
 
     pub fn history_after_close(&self) -> ReadHistory {
@@ -115,10 +194,17 @@ impl ReadTracker {
 
     fn history(&self, is_reported: impl Fn(&TrackedRead) -> bool) -> ReadHistory {
         let reported = self.reads.values().filter(|tracked| is_reported(tracked));
-        let reported = reported.take(MAX_REPORTED_READS);
+        let mut reported: Vec<&TrackedRead> = reported.collect();
+        reported
+            .sort_by_key(|tracked| (tracked.read.repeated.is_none(), tracked.read.has_received));
+
+        let reported = reported.into_iter().take(MAX_REPORTED_READS);
         ReadHistory {
             partitions: reported.map(|tracked| tracked.read.clone()).collect(),
             fresh_starts: self.fresh_starts.clone(),
+            marker_spans: self.marker_spans.values().cloned().collect(),
+            resets: self.resets.values().cloned().collect(),
+            end_lookups: self.end_lookups.values().cloned().collect(),
         }
     }
 }

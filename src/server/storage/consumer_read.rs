@@ -33,6 +33,8 @@ pub struct ConsumerRead {
 pub struct ConsumerBatches {
     pub pieces: Vec<Bytes>,
     pub record_count: u64,
+    /// False only if the last batch has ordinary records.
+    pub may_end_with_marker: bool,
 }
 
 impl Log {
@@ -64,6 +66,7 @@ impl Log {
         Ok(ConsumerBatches {
             pieces: Vec::from_iter(fits.then(|| marker.into())),
             record_count: 0,
+            may_end_with_marker: true,
         })
     }
 
@@ -92,7 +95,7 @@ impl Log {
 
 /// The stored batches that have records, and where the last stored batch ends.
 fn non_empty_batches(stored: Vec<Bytes>, read: ConsumerRead) -> (ConsumerBatches, Option<Offset>) {
-    let (mut record_count, mut end) = (0, None);
+    let (mut record_count, mut end, mut may_end_with_marker) = (0, None, false);
     for batch in stored.iter().flat_map(|piece| batches(piece)).flatten() {
         let header = batch.header();
         if has_removed_records(header) {
@@ -100,10 +103,12 @@ fn non_empty_batches(stored: Vec<Bytes>, read: ConsumerRead) -> (ConsumerBatches
         }
         record_count += u64::try_from(header.record_count).unwrap_or(0);
         end = Some(header.next_offset());
+        may_end_with_marker = header.is_control();
     }
     let found = ConsumerBatches {
         pieces: stored,
         record_count,
+        may_end_with_marker,
     };
     (found, end)
 }
@@ -118,6 +123,7 @@ fn without_empty_batches(
     read: ConsumerRead,
 ) -> (ConsumerBatches, Option<Offset>) {
     let (mut found, mut end) = (ConsumerBatches::default(), None);
+    found.may_end_with_marker = true;
     for piece in stored {
         let (mut start, mut at) = (0, 0);
         for batch in batches(piece).flatten() {

@@ -62,6 +62,19 @@ pub struct GroupSnapshot {
     /// What open transactions will commit for it.
     #[serde(default)]
     pub pending: Vec<crate::PendingOffset>,
+    #[doc(hidden)]
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub awaited: Vec<AwaitedMember>,
+}
+
+/// A member that the current rebalance waits for. It is removed at the earlier of its deadlines.
+#[doc(hidden)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AwaitedMember {
+    pub id: String,
+    /// Each heartbeat moves it.
+    pub session_deadline: Time,
+    pub rebalance_deadline: Option<Time>,
 }
 
 /// One member of a group.

@@ -31,7 +31,7 @@ use klar_storage::ConsumerRead;
 
 use super::fetch_bytes::bytes_towards_min_bytes;
 use super::fetch_from_follower::redirect_to_rack;
-use super::fetch_log::read_log_for_fetch;
+use super::fetch_log::{read_log_for_fetch, trailing_markers};
 use super::fetch_response::build_fetch_response;
 use super::replica_fetch::{fetching_follower, validate_follower_fetch};
 use super::{check_is_leader, check_leader_epoch};
@@ -72,6 +72,7 @@ pub(super) struct PartitionFetchResult {
     pub records: RecordRanges,
     /// How many records a consumer gets. Those for followers are not counted.
     pub record_count: u64,
+    pub trailing_markers: Option<(Offset, Offset)>,
     /// The current leader, if it is another broker.
     pub current_leader: Option<(BrokerId, LeaderEpoch)>,
     /// Whether the response has a list of aborted transactions, as opposed to null.
@@ -405,11 +406,7 @@ fn read_fetch_partition(
     first: bool,
     (below, limits): (Option<Offset>, FetchReadLimits),
 ) -> PartitionFetchResult {
-    let Some(topic) = replicas.topics.get_mut(&key.0) else {
-        return PartitionFetchResult::unknown(ErrorCode::UnknownTopicOrPartition);
-    };
-    let index = usize::try_from(key.1).ok();
-    let Some(partition) = index.and_then(|index| topic.partitions.get_mut(index)) else {
+    let Some(partition) = find_partition_mut(&mut replicas.topics, key) else {
         return PartitionFetchResult::unknown(ErrorCode::UnknownTopicOrPartition);
     };
     let is_follower = below.is_some();
@@ -467,6 +464,7 @@ fn read_fetch_partition(
         };
     PartitionFetchResult {
         read_from: Some(key),
+        trailing_markers: trailing_markers(&batches, &aborted, read.from),
         records: RecordRanges::from(batches.pieces),
         record_count: batches.record_count,
         aborted,

@@ -2,7 +2,11 @@
 //!
 //! Differs from Apache Kafka: nothing known.
 
+use std::collections::BTreeMap;
+
+use klar_base::ids::Offset;
 use klar_protocol::ErrorCode;
+use klar_protocol::records::batches;
 use klar_storage::{AbortedTransaction, ConsumerBatches, ConsumerRead, Disk, Log};
 
 use super::read_error_code;
@@ -25,7 +29,7 @@ pub(super) fn read_log_for_fetch(
         );
         stored.map(|pieces| ConsumerBatches {
             pieces,
-            record_count: 0,
+            ..ConsumerBatches::default()
         })
     } else {
         log.read_for_consumer(disk, read)
@@ -37,4 +41,39 @@ pub(super) fn read_log_for_fetch(
     // Without this list the consumer could not filter out aborted records.
     let aborted = log.aborted_transactions_for(disk, read.from, &found.pieces);
     Ok((found, aborted.map_err(|_| ErrorCode::KafkaStorageError)?))
+}
+
+/// Where the markers and aborted records at the end of these batches begin and end. `from` is the fetch offset.
+pub(super) fn trailing_markers(
+    found: &ConsumerBatches,
+    aborted: &[AbortedTransaction],
+    mut from: Offset,
+) -> Option<(Offset, Offset)> {
+    if !found.may_end_with_marker && aborted.is_empty() {
+        return None;
+    }
+
+    let first_offsets: BTreeMap<_, _> = (aborted.iter())
+        .map(|txn| ((txn.producer, txn.marker_offset), txn.first_offset))
+        .collect();
+    let mut to = from;
+    for batch in found
+        .pieces
+        .iter()
+        .flat_map(|piece| batches(piece))
+        .flatten()
+    {
+        let header = batch.header();
+        let next_abort = first_offsets
+            .range((header.producer_id, header.base_offset)..)
+            .next();
+        let is_aborted = next_abort.is_some_and(|((producer, _), first)| {
+            *producer == header.producer_id && *first <= header.base_offset
+        });
+        to = header.next_offset();
+        if header.record_count > 0 && !header.is_control() && !is_aborted {
+            from = to;
+        }
+    }
+    (from < to).then_some((from, to))
 }

@@ -12,7 +12,7 @@ use klar_protocol::messages::fetch::{
     NodeEndpoint, PartitionData,
 };
 
-use super::fetch::PartitionFetchResult;
+use super::fetch::{PartitionFetchResult, resolve_fetch_topic};
 use super::metadata::{AdvertisedEndpoint, advertised_endpoints};
 use crate::fetch_sessions::{
     FetchContext, FetchTopicRef, PartitionResultSummary, RequestedPartition,
@@ -103,7 +103,7 @@ fn count_sent_records(
     }
 }
 
-/// Notes on a consumer's connection how many records it gets of each topic and, unless it is klar's own, where it reads.
+/// Notes on a consumer's connection how many records it gets of each topic, and where it reads.
 fn track_reads(
     broker: &mut Broker,
     context: &RequestContext,
@@ -121,18 +121,24 @@ fn track_reads(
             connection
                 .activity
                 .on_fetched(context.now, &topic.name, result.record_count);
-            if connection.is_own_client() {
-                continue;
-            }
             let fetched = FetchedPartition {
                 key,
                 fetch_offset: Offset(requested.fetch_offset),
                 log_start: Offset(result.log_start),
                 has_records: !result.records.is_empty(),
+                trailing_markers: result.trailing_markers,
+                is_own: connection.is_own_client(),
             };
             connection
                 .reads
                 .on_fetch(context.now, &topic.name, &fetched);
+        } else if result.error == Some(ErrorCode::OffsetOutOfRange)
+            && let Ok(id) = resolve_fetch_topic(&broker.node, &broker.replicas, &requested.topic)
+        {
+            let offset = Offset(requested.fetch_offset);
+            connection
+                .reads
+                .on_out_of_range((id, requested.partition), offset);
         }
     }
 }

@@ -82,6 +82,9 @@ pub(super) fn handle(
                 }
                 Some(_) => Err(ErrorCode::InvalidRequest),
             };
+            if let (LATEST, Ok((_, end, _))) = (wanted.timestamp, found) {
+                track_end_lookup(broker, context, &topic.name, wanted.partition_index, end);
+            }
             let position = *positions.entry(&topic.name).or_insert_with(|| {
                 response.topics.push(ListOffsetsTopicResponse {
                     name: topic.name.clone(),
@@ -95,6 +98,27 @@ pub(super) fn handle(
     }
     let parts = context.encode_response(|writer| response.encode(writer, context.version))?;
     Ok(Disposition::Reply(parts))
+}
+
+/// Notes the lookup on an external connection, because a consumer that starts at the end does so with this offset.
+fn track_end_lookup(
+    broker: &mut Broker,
+    context: &RequestContext,
+    topic: &str,
+    index: i32,
+    end: Offset,
+) {
+    if let Some(connection) = broker.connections.get_mut(context.connection)
+        && connection.is_external_client()
+        && let Some(known) = broker.node.image.topic_by_name(topic)
+        && let Some(partition) = broker.replicas.partition((known.id, index))
+        && let Some(log) = &partition.log
+    {
+        let offsets = (log.log_start(), end);
+        connection
+            .reads
+            .on_end_lookup(context.now, topic, (known.id, index), offsets);
+    }
 }
 
 /// First version whose clients know OFFSET_NOT_AVAILABLE (KIP-207).

@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use klar_base::ids::{BrokerId, PartitionIndex, ProducerId, Time};
 use klar_model::{
-    GroupMember, GroupOffset, GroupSnapshot, GroupType, MemberReconciliation, PendingOffset,
-    TopicPartitions,
+    AwaitedMember, GroupMember, GroupOffset, GroupSnapshot, GroupType, MemberReconciliation,
+    PendingOffset, TopicPartitions,
 };
 use klar_state::group::{
     ClassicGroup, ClassicMember, CommittedOffset, ConsumerGroup, ConsumerMember, GroupEntry,
@@ -39,9 +39,10 @@ impl SnapshotCache {
         let mut current = BTreeMap::new();
         for (index, shard) in groups.group_shards() {
             for (name, group) in shard.groups() {
+                // A heartbeat moves the deadline of an awaited member without a new revision.
                 let same = before
                     .remove(name)
-                    .filter(|(at, _)| *at == group.revision());
+                    .filter(|(at, built)| *at == group.revision() && built.awaited.is_empty());
                 let snapshot = match same {
                     Some((_, snapshot)) => snapshot,
                     None => {
@@ -110,6 +111,7 @@ fn base_group_snapshot(
         members: Vec::new(),
         offsets: group.offsets().iter().map(offset).collect(),
         pending: group.pending().iter().map(pending).collect(),
+        awaited: Vec::new(),
     }
 }
 
@@ -124,6 +126,7 @@ fn snapshot_classic_group(base: GroupSnapshot, classic: &ClassicGroup) -> GroupS
         leader: classic.leader().map(str::to_owned),
         cause: classic.rebalance_reason().to_owned(),
         members: snapshot_classic_members(classic),
+        awaited: classic.awaited_members().map(to_awaited).collect(),
         ..base
     }
 }
@@ -170,6 +173,7 @@ fn snapshot_consumer_group(
         generation: consumer.epoch(),
         cause: consumer.rebalance_reason().to_owned(),
         members: consumer.members().iter().map(to_member).collect(),
+        awaited: consumer.awaited_members().map(to_awaited).collect(),
         ..base
     }
 }
@@ -229,5 +233,15 @@ fn to_topic_partitions((topic, partitions): (String, Vec<i32>)) -> TopicPartitio
     TopicPartitions {
         topic,
         partitions: partitions.into_iter().map(PartitionIndex).collect(),
+    }
+}
+
+fn to_awaited(
+    (id, session_deadline, rebalance_deadline): (&str, Time, Option<Time>),
+) -> AwaitedMember {
+    AwaitedMember {
+        id: id.to_owned(),
+        session_deadline,
+        rebalance_deadline,
     }
 }

@@ -497,3 +497,26 @@ fn a_standalone_broker_runs_a_whole_transaction() {
         [(begun.producer_id, 2)]
     );
 }
+
+#[test]
+fn the_markers_and_aborted_records_after_a_consumers_last_record_are_reported() {
+    let mut rig = rig();
+    let connection = rig.connect();
+    for (producer, commits, expected) in [(7, true, (1, 2)), (8, false, (1, 4)), (9, true, (5, 6))]
+    {
+        let records = transactional(&rig, producer, 0, 0, &["a"]);
+        let request = committed(send(&mut rig, records).1, 0);
+        assert_eq!(mark(&mut rig, marker(producer, 0, commits)), 0);
+        ask!(rig, connection, Fetch, 12, request, FetchResponse);
+
+        let snapshot = rig
+            .broker
+            .build_snapshot(rig.now, &SnapshotFocus::default());
+        let consumer = snapshot
+            .connections
+            .iter()
+            .find(|open| open.id == connection);
+        let span = &consumer.unwrap().contact.reads.marker_spans[0];
+        assert_eq!((span.from.0, span.to.0), expected);
+    }
+}

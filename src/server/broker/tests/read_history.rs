@@ -51,10 +51,27 @@ fn reading_on_and_polling_at_the_end_are_not_reported() {
 }
 
 #[test]
-fn a_start_at_the_end_is_reported_until_a_record_arrives() {
+fn a_start_at_the_end_is_reported_for_a_while_after_records_arrive() {
     let (mut rig, connection) = with_orders();
     let read = &fetch_each(&mut rig, connection, &[5, 5]).partitions[0];
     assert_eq!((read.first_offset, read.has_received), (Offset(5), false));
     rig.produce("orders", 0, &["f"]);
-    assert!(fetch_each(&mut rig, connection, &[5]).is_empty());
+    assert!(fetch_each(&mut rig, connection, &[5]).partitions[0].has_received);
+
+    // The fetch in between keeps the connection from becoming idle.
+    rig.pass_ms(300_000);
+    assert!(!fetch_each(&mut rig, connection, &[6]).is_empty());
+    rig.pass_ms(300_000);
+    rig.produce("orders", 0, &["g"]);
+    assert!(fetch_each(&mut rig, connection, &[6]).is_empty());
+}
+
+#[test]
+fn the_fetch_after_an_offset_out_of_range_is_a_reset() {
+    let (mut rig, connection) = with_orders();
+    let request = fetch_request("orders", 0, 9);
+    ask!(rig, connection, Fetch, 12, request, FetchResponse);
+
+    let reset = &fetch_each(&mut rig, connection, &[4, 5]).resets[0];
+    assert_eq!((reset.from, reset.to), (Offset(9), Offset(4)));
 }

@@ -158,6 +158,23 @@ impl ClassicGroup {
         self.since_ms
     }
 
+    /// The members that have yet to rejoin, or the leader that has yet to assign, with the deadlines of the session and
+    /// of the rebalance.
+    pub fn awaited_members(&self) -> impl Iterator<Item = (&str, Time, Option<Time>)> {
+        let awaited = self.members.iter().filter(|(id, member)| match self.state {
+            ClassicState::PreparingRebalance => member.awaits_join.is_none(),
+            ClassicState::CompletingRebalance => self.leader.as_ref() == Some(id),
+            ClassicState::Empty | ClassicState::Stable | ClassicState::Dead => false,
+        });
+        awaited.map(|(id, member)| {
+            (
+                id.as_str(),
+                member.session_deadline,
+                self.rebalance_deadline,
+            )
+        })
+    }
+
     /// Whether it has never had members, and so only stores offsets.
     pub(super) fn is_simple(&self) -> bool {
         self.protocol_type.is_none() && self.members.is_empty() && self.pending.is_empty()
@@ -374,9 +391,13 @@ pub(super) fn protocols_bytes(protocols: &[(String, Bytes)]) -> usize {
         .sum()
 }
 
-/// The topics in a consumer's subscription metadata.
+/// The topics in a consumer's subscription metadata. Every version begins with the fields of version 0, and NestJS
+/// sends only those although it declares version 1.
 pub fn subscription(metadata: &Bytes) -> Option<Vec<String>> {
-    read_subscription(metadata).map(|read| read.topics)
+    let (_version, fields) = metadata.split_first_chunk::<2>()?;
+    let mut reader = WireReader::new(metadata.slice_ref(fields));
+    let subscription = ConsumerProtocolSubscription::decode(&mut reader, 0).ok()?;
+    Some(subscription.topics)
 }
 
 /// Parses a consumer's subscription metadata.

@@ -112,6 +112,18 @@ pub(super) struct MemberDeadlines {
 }
 
 impl ConsumerGroup {
+    /// The members that have not reached the group's epoch, with the deadlines of their session and of their revocation.
+    pub fn awaited_members(&self) -> impl Iterator<Item = (&str, Time, Option<Time>)> {
+        self.deadlines.iter().filter_map(|(id, deadlines)| {
+            let is_behind = self.members().get(id)?.current.epoch < self.epoch();
+            is_behind.then_some((
+                id.as_str(),
+                deadlines.session_deadline,
+                deadlines.rebalance_deadline,
+            ))
+        })
+    }
+
     pub fn state(&self) -> ConsumerGroupState {
         let stored = &self.stored;
         let is_reconciled = |member: &ConsumerMember| {

@@ -185,6 +185,7 @@ pub fn group_with_offsets(snapshot: &ClusterSnapshot, name: &str) -> Option<Arc<
         members: group.members.iter().map(member).collect(),
         offsets: group.partitions.iter().filter_map(offset).collect(),
         pending: Vec::new(),
+        awaited: Vec::new(),
     }))
 }
 

@@ -211,6 +211,7 @@ fn ledger(committed: i64) -> GroupSnapshot {
             partition: PartitionIndex(2),
             offset: Offset(881),
         }],
+        awaited: Vec::new(),
     }
 }
 

@@ -367,3 +367,12 @@ fn a_stall_of_the_coordinator_extends_sessions_and_a_rebalance() {
     fixture.joined(&mut b, joins[1]);
     fixture.joined(&mut c, newcomer);
 }
+
+#[test]
+fn a_subscription_of_version_1_with_only_the_fields_of_version_0_has_its_topics() {
+    let metadata = bytes::Bytes::from_static(b"\0\x01\0\0\0\x01\0\x03sum\0\0\0\0");
+    assert_eq!(
+        crate::group::subscribed(&metadata),
+        Some(vec!["sum".to_owned()])
+    );
+}

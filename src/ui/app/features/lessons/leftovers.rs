@@ -280,6 +280,7 @@ mod tests {
             cause: String::new(),
             members,
             offsets: committed.iter().map(offset).collect(),
+            awaited: Vec::new(),
         })
     }
 
