@@ -2,13 +2,36 @@
 //!
 //! Views and `klar ctl` only render a [`HealthReport`]; none of them has a threshold of its own.
 
+mod access;
+mod consumers;
+mod doctor;
+mod explanations;
+mod group_steps;
+mod lasting;
+mod monitor;
+mod offset_tracker;
+mod partitions;
+mod positions;
+mod producers;
 mod progress;
+mod refusals;
+
+use std::cmp::Ordering;
+use std::collections::{BTreeMap, BTreeSet};
 
 use klar_base::ids::{PartitionIndex, Time};
 use klar_model::ClusterSnapshot;
 
-use crate::flow::FlowDirection;
-use crate::problems::{DiagnosedProblem, DiagnosisScope, ProblemReport};
+use crate::flow::{FlowDirection, FlowGraph};
+use crate::problems::search::ProblemSearch;
+use crate::problems::{DiagnosedProblem, DiagnosisScope, detect, finish_list};
+use consumers::ConsumerSurvey;
+pub use doctor::ClientVerdict;
+use explanations::Explanations;
+pub use explanations::has_cause;
+pub use lasting::steps_of_problem;
+pub use monitor::*;
+use partitions::PartitionJudge;
 pub use progress::*;
 
 #[derive(Debug, Clone, Default)]
@@ -21,31 +44,121 @@ pub struct HealthReport {
     pub ended: Vec<DiagnosedProblem>,
     /// When the report may change although the snapshot does not, in cluster time.
     pub next_check: Option<Time>,
+    /// Indexes into `progress`, by group and topic.
+    by_group: Vec<usize>,
+    /// Indexes into `progress`, by topic.
+    by_topic: Vec<usize>,
 }
 
 impl HealthReport {
     pub fn of(snapshot: &ClusterSnapshot, now: Time, scope: DiagnosisScope) -> HealthReport {
-        let report = ProblemReport::of(snapshot, now, scope);
+        let mut report = HealthReport::of_moment(snapshot, now, scope);
+        lasting::apply(&mut report, snapshot, now);
+        report
+    }
+
+    /// The report without what is held over from earlier ones.
+    fn of_moment(snapshot: &ClusterSnapshot, now: Time, scope: DiagnosisScope) -> HealthReport {
+        let (search, graph) = (
+            ProblemSearch::new(snapshot, now, scope),
+            FlowGraph::of(snapshot, now),
+        );
+        let mut problems = detect(&search);
+        let access = access::ClientAccess::find(&search, &graph, &mut problems);
+
+        // klar's own consumers have their states even while their problems are not listed.
+        let wider = (scope == DiagnosisScope::External && !snapshot.consumers.is_empty())
+            .then(|| ProblemSearch::new(snapshot, now, DiagnosisScope::ExternalAndOwnConsumers));
+        let unlisted = wider.as_ref().map(detect).unwrap_or_default();
+
+        let mut owners = BTreeMap::new();
+        for (index, application) in graph.applications.iter().enumerate() {
+            owners.extend(application.connections.iter().map(|id| (*id, index)));
+        }
+        let mut connections = vec![Vec::new(); graph.applications.len()];
+        for connection in &snapshot.connections {
+            if let Some(index) = owners.get(&(connection.broker, connection.id)) {
+                connections[*index].push(connection);
+            }
+        }
+
+        let survey = ConsumerSurvey {
+            search: &search,
+            graph: &graph,
+            access: &access,
+            explanations: Explanations::new(problems.iter().chain(&unlisted), &owners),
+            judge: PartitionJudge::new(&search, &graph),
+            connections,
+        };
+        let (mut progress, mut candidates) = survey.progress();
+        producers::add_progress(&search, &graph, &access, &problems, &mut progress);
+        survey.add_remaining(&mut progress);
+
+        candidates.extend(unlisted);
+        let wanted = require_problems(&search, &graph, scope, &mut progress, &mut candidates);
+        problems.extend(
+            candidates
+                .into_iter()
+                .filter(|problem| wanted.contains(&problem.id)),
+        );
+        finish_list(&mut problems);
+
+        let next_checks = wider
+            .iter()
+            .chain([&search])
+            .filter_map(ProblemSearch::next_check);
+        HealthReport::indexed(progress, problems, next_checks.min())
+    }
+
+    fn indexed(
+        mut progress: Vec<TopicProgress>,
+        problems: Vec<DiagnosedProblem>,
+        next_check: Option<Time>,
+    ) -> HealthReport {
+        let listed: BTreeSet<&String> = problems.iter().map(|problem| &problem.id).collect();
+        for step in progress.iter_mut().flat_map(|entry| &mut entry.steps) {
+            step.problem.take_if(|id| !listed.contains(id));
+        }
+
+        progress.sort_by(|a, b| (edge_key(a), &a.group).cmp(&(edge_key(b), &b.group)));
+        let mut by_topic: Vec<usize> = (0..progress.len()).collect();
+        by_topic.sort_by_key(|index| &progress[*index].topic);
+        let mut by_group = by_topic.clone();
+        by_group.sort_by_key(|index| &progress[*index].group);
+
         HealthReport {
-            problems: report.problems,
-            next_check: report.next_check,
-            ..HealthReport::default()
+            progress,
+            problems,
+            ended: Vec::new(),
+            next_check,
+            by_group,
+            by_topic,
         }
     }
 
+    fn look_up<'a>(
+        &'a self,
+        indexes: &'a [usize],
+        compare: &dyn Fn(&TopicProgress) -> Ordering,
+    ) -> impl Iterator<Item = &'a TopicProgress> + use<'a> {
+        let found = equal_range(indexes, |index| compare(&self.progress[*index]));
+        found.iter().map(|index| &self.progress[*index])
+    }
+
     pub fn of_application(&self, id: &str) -> impl Iterator<Item = &TopicProgress> {
-        let all = self.progress.iter();
-        all.filter(move |progress| progress.application == id)
+        equal_range(&self.progress, |entry| entry.application.as_str().cmp(id)).iter()
     }
 
     pub fn of_group(&self, group: &str) -> impl Iterator<Item = &TopicProgress> {
-        let all = self.progress.iter();
-        all.filter(move |progress| progress.group.as_deref() == Some(group))
+        self.look_up(&self.by_group, &|entry| {
+            entry.group.as_deref().cmp(&Some(group))
+        })
     }
 
     pub fn of_topic(&self, topic: &str) -> impl Iterator<Item = &TopicProgress> {
-        let all = self.progress.iter();
-        all.filter(move |progress| progress.topic.as_deref() == Some(topic))
+        self.look_up(&self.by_topic, &|entry| {
+            entry.topic.as_deref().cmp(&Some(topic))
+        })
     }
 
     pub fn of_edge(
@@ -54,9 +167,8 @@ impl HealthReport {
         direction: FlowDirection,
         topic: &str,
     ) -> Option<&TopicProgress> {
-        worst(self.of_application(application).filter(|progress| {
-            progress.direction == direction && progress.topic.as_deref() == Some(topic)
-        }))
+        let wanted = (application, direction, Some(topic));
+        worst(equal_range(&self.progress, |entry| edge_key(entry).cmp(&wanted)).iter())
     }
 
     pub fn of_partition(
@@ -65,10 +177,12 @@ impl HealthReport {
         topic: &str,
         partition: PartitionIndex,
     ) -> Option<&PartitionProgress> {
-        self.of_group(group)
-            .filter(|progress| progress.topic.as_deref() == Some(topic))
-            .flat_map(|progress| &progress.partitions)
-            .find(|progress| progress.partition == partition)
+        let mut entries = self.look_up(&self.by_group, &|entry| {
+            (entry.group.as_deref(), entry.topic.as_deref()).cmp(&(Some(group), Some(topic)))
+        });
+        entries.find_map(|entry| {
+            equal_range(&entry.partitions, |known| known.partition.cmp(&partition)).first()
+        })
     }
 
     pub fn problem(&self, id: &str) -> Option<&DiagnosedProblem> {
@@ -79,4 +193,47 @@ impl HealthReport {
 /// The entry that decides the state of an application, a group or a topic.
 pub fn worst<'a>(progress: impl Iterator<Item = &'a TopicProgress>) -> Option<&'a TopicProgress> {
     progress.min_by_key(|progress| progress.state)
+}
+
+/// Gives every blocked step in scope a problem, and returns the ids of all problems that such steps name.
+fn require_problems(
+    search: &ProblemSearch<'_>,
+    graph: &FlowGraph,
+    scope: DiagnosisScope,
+    progress: &mut [TopicProgress],
+    candidates: &mut Vec<DiagnosedProblem>,
+) -> BTreeSet<String> {
+    let includes_own = scope == DiagnosisScope::ExternalAndOwnConsumers;
+    let in_scope: BTreeMap<_, _> = (graph.applications.iter())
+        .filter(|application| {
+            !application.is_own || includes_own && !application.own_consumers.is_empty()
+        })
+        .map(|application| (&application.id, application))
+        .collect();
+
+    let mut wanted = BTreeSet::new();
+    for entry in progress {
+        let Some(application) = in_scope.get(&entry.application) else {
+            continue;
+        };
+        let is_unexplained =
+            |step: &StepReport| step.outcome == StepOutcome::Blocked && step.problem.is_none();
+        if let Some(index) = entry.steps.iter().position(is_unexplained) {
+            let problem = explanations::symptom(search, application, entry, &entry.steps[index]);
+            entry.steps[index].problem = Some(problem.id.clone());
+            candidates.push(problem);
+        }
+        wanted.extend(entry.steps.iter().filter_map(|step| step.problem.clone()));
+    }
+    wanted
+}
+
+fn edge_key(entry: &TopicProgress) -> (&str, FlowDirection, Option<&str>) {
+    (&entry.application, entry.direction, entry.topic.as_deref())
+}
+
+/// The part of a sorted list that compares as equal.
+fn equal_range<T>(sorted: &[T], compare: impl Fn(&T) -> Ordering) -> &[T] {
+    let rest = &sorted[sorted.partition_point(|item| compare(item).is_lt())..];
+    &rest[..rest.partition_point(|item| compare(item).is_eq())]
 }

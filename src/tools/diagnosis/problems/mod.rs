@@ -1,16 +1,18 @@
 //! Why a client gets nothing, or works badly: one list from the traffic findings, the connection doctor, the denials and
 //! the state of groups and partitions. `docs/reference/findings.md` has the rules.
 //!
-//! Everything is derived from one snapshot, so a problem goes away with its cause, and a recording shows the problems of
-//! its moment. [`DiagnosisScope`] decides which clients can have problems.
+//! These detectors read one snapshot, and `health` uses what they find to explain blocked steps.
+//! [`DiagnosisScope`] decides which clients can have problems.
 //!
 //! `problem` has the types and `search` what the rules share. The rules are in `stuck`, `waiting`, `topics`,
-//! `unavailable` and `reported`.
+//! `members`, `skipped`, `unavailable` and `reported`.
 
+mod members;
 mod near_name;
 mod problem;
 mod reported;
-mod search;
+pub(crate) mod search;
+mod skipped;
 mod stuck;
 #[cfg(test)]
 mod tests;
@@ -24,6 +26,23 @@ use klar_model::ClusterSnapshot;
 pub use problem::{DiagnosedProblem, ProblemLink, ProblemSeverity, ProblemSubject};
 use search::ProblemSearch;
 
+use crate::health::HealthReport;
+
+// The kinds that explain a step of a consumer.
+pub(crate) const EXPELLED_MEMBER: &str = "expelled-member";
+pub(crate) const IDLE_MEMBER: &str = "idle-member";
+pub(crate) const MISSING_TOPIC: &str = "missing-topic";
+pub(crate) const MISSPELT_TOPIC: &str = "misspelt-topic";
+pub(crate) const OFFLINE_PARTITIONS: &str = "offline-partitions";
+pub(crate) const OPEN_TRANSACTION: &str = "open-transaction";
+pub(crate) const REBALANCE_LOOP: &str = "rebalance-loop";
+pub(crate) const REBALANCE_WAITS: &str = "rebalance-waits";
+pub(crate) const SKIPPED_RECORDS: &str = "skipped-records";
+pub(crate) const SLOW_PROCESSING: &str = "slow-processing";
+pub(crate) const STARTED_AT_END: &str = "started-at-end";
+pub(crate) const STUCK_CONSUMER: &str = "stuck-consumer";
+pub(crate) const UNDER_MIN_ISR: &str = "under-min-isr";
+
 /// The most problems in a list. The mildest are left out.
 const MAX_PROBLEMS: usize = 500;
 
@@ -36,44 +55,32 @@ pub enum DiagnosisScope {
     ExternalAndOwnConsumers,
 }
 
-#[derive(Debug, Clone, Default)]
-pub struct ProblemReport {
-    /// The most severe first, and otherwise by id, so that they keep their places.
-    pub problems: Vec<DiagnosedProblem>,
-    /// When the list may change although the snapshot does not, in cluster time.
-    pub next_check: Option<Time>,
+/// Runs every detector.
+pub(crate) fn detect(search: &ProblemSearch<'_>) -> Vec<DiagnosedProblem> {
+    let diagnoses = search.snapshot.client_diagnoses(search.now);
+    let mut problems = Vec::new();
+    unavailable::find(search, &mut problems);
+    stuck::find(search, &mut problems);
+    waiting::find(search, &mut problems);
+    skipped::find(search, &mut problems);
+    topics::find(search, &diagnoses, &mut problems);
+    reported::find(search, &diagnoses, &mut problems);
+    members::find(search, &mut problems);
+    problems
 }
 
-impl ProblemReport {
-    pub fn of(snapshot: &ClusterSnapshot, now: Time, scope: DiagnosisScope) -> ProblemReport {
-        ProblemReport::from_search(&ProblemSearch::new(snapshot, now, scope))
-    }
-
-    fn from_search(search: &ProblemSearch<'_>) -> ProblemReport {
-        let diagnoses = search.snapshot.client_diagnoses(search.now);
-        let mut problems = Vec::new();
-        unavailable::find(search, &mut problems);
-        stuck::find(search, &mut problems);
-        waiting::find(search, &mut problems);
-        topics::find(search, &diagnoses, &mut problems);
-        reported::find(search, &diagnoses, &mut problems);
-
-        problems.iter_mut().for_each(DiagnosedProblem::escape_texts);
-        problems.sort_by(|a, b| (&a.id, a.severity).cmp(&(&b.id, b.severity)));
-        problems.dedup_by(|later, kept| later.id == kept.id);
-        problems.sort_by_key(|problem| problem.severity);
-        problems.truncate(MAX_PROBLEMS);
-
-        ProblemReport {
-            problems,
-            next_check: search.next_check(),
-        }
-    }
+/// Keeps one problem for each id, and puts the most severe first.
+pub(crate) fn finish_list(problems: &mut Vec<DiagnosedProblem>) {
+    problems.sort_by(|a, b| (&a.id, a.severity).cmp(&(&b.id, b.severity)));
+    problems.dedup_by(|later, kept| later.id == kept.id);
+    problems.sort_by_key(|problem| problem.severity);
+    problems.truncate(MAX_PROBLEMS);
+    problems.iter_mut().for_each(DiagnosedProblem::escape_texts);
 }
 
 /// Every problem that the snapshot shows at this cluster time, the most severe first.
 pub fn find_problems(snapshot: &ClusterSnapshot, now: Time) -> Vec<DiagnosedProblem> {
-    ProblemReport::of(snapshot, now, DiagnosisScope::External).problems
+    HealthReport::of(snapshot, now, DiagnosisScope::External).problems
 }
 
 /// The problems, and the `missing-topic` findings that none of them covers any more. Scripts read those long after the
@@ -83,7 +90,7 @@ pub fn find_problems_and_past_findings(
     now: Time,
 ) -> Vec<DiagnosedProblem> {
     let search = ProblemSearch::new(snapshot, now, DiagnosisScope::External);
-    let mut problems = ProblemReport::from_search(&search).problems;
+    let mut problems = find_problems(snapshot, now);
 
     reported::add_past_missing_topics(&search, &mut problems);
     problems.sort_by_key(|problem| problem.severity);

@@ -3,9 +3,11 @@
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 
-use klar_base::ids::Time;
+use klar_base::ids::{Offset, PartitionIndex, Time};
+use klar_model::amounts::count;
 use klar_model::{
-    ClusterSnapshot, ConnectionSnapshot, GroupSnapshot, TopicSnapshot, is_broker_name,
+    ClientLibrary, ClusterSnapshot, ConnectionSnapshot, GroupSnapshot, OddRecord, TopicSnapshot,
+    is_broker_name,
 };
 
 use super::DiagnosisScope;
@@ -13,11 +15,11 @@ use super::problem::{DiagnosedProblem, ProblemSeverity, ProblemSubject};
 
 /// How long a group or a client must have been in a state before it counts. Programs start in any order, and a rebalance
 /// takes several steps.
-pub(super) const SETTLING_MS: i64 = 5_000;
+pub(crate) const SETTLING_MS: i64 = 5_000;
 /// How long the problem of a program stays after it has ended, so that a short one can be looked at.
 const AFTER_EXIT_MS: i64 = 60_000;
 /// The time for an election and for the client's reconnect backoff.
-pub(super) const MAX_RECONNECT_US: u64 = 30_000_000;
+pub(crate) const MAX_RECONNECT_US: u64 = 30_000_000;
 /// How the client ids begin that libraries choose if the program sets none.
 const DEFAULT_CLIENT_IDS: &[&str] = &[
     "rdkafka",
@@ -30,7 +32,7 @@ const DEFAULT_CLIENT_IDS: &[&str] = &[
 
 /// The connections with one client id from one process, or from one host where the process is not known.
 #[derive(Default)]
-pub(super) struct DiagnosedClient<'a> {
+pub(crate) struct DiagnosedClient<'a> {
     pub client_id: &'a str,
     pub host: &'a str,
     /// Open and recently closed ones.
@@ -78,19 +80,19 @@ impl<'a> DiagnosedClient<'a> {
     }
 }
 
-pub(super) fn is_closed_by_client(connection: &ConnectionSnapshot) -> bool {
+pub(crate) fn is_closed_by_client(connection: &ConnectionSnapshot) -> bool {
     let end = connection.contact.ended.as_ref();
     end.is_some_and(|end| end.is_by_client())
 }
 
-pub(super) fn client_name(client_id: &str) -> &str {
+pub(crate) fn client_name(client_id: &str) -> &str {
     match client_id {
         "" => "A client without an id",
         id => id,
     }
 }
 
-pub(super) struct ProblemSearch<'a> {
+pub(crate) struct ProblemSearch<'a> {
     pub snapshot: &'a ClusterSnapshot,
     pub now: Time,
     pub clients: Vec<DiagnosedClient<'a>>,
@@ -197,6 +199,21 @@ impl<'a> ProblemSearch<'a> {
         self.now >= moment
     }
 
+    /// Repeats the search in a second, for a text that counts down.
+    pub fn refresh_durations(&self) {
+        self.has_reached(self.now.plus_ms(1_000));
+    }
+
+    pub fn library_of(&self, group: &GroupSnapshot) -> ClientLibrary {
+        let connections = self
+            .clients_of(group)
+            .flat_map(DiagnosedClient::all_connections);
+        let mut libraries = connections.map(ClientLibrary::of);
+        libraries
+            .find(|library| *library != ClientLibrary::Unknown)
+            .unwrap_or_default()
+    }
+
     pub fn next_check(&self) -> Option<Time> {
         self.next_check.get()
     }
@@ -296,7 +313,7 @@ impl<'a> ProblemSearch<'a> {
 }
 
 /// The subject for connections that have one client id.
-pub(super) fn client_subject(
+pub(crate) fn client_subject(
     connections: &[&ConnectionSnapshot],
     topic: Option<&str>,
 ) -> ProblemSubject {
@@ -309,7 +326,7 @@ pub(super) fn client_subject(
     }
 }
 
-pub(super) fn subscriptions(group: &GroupSnapshot) -> BTreeSet<&str> {
+pub(crate) fn subscriptions(group: &GroupSnapshot) -> BTreeSet<&str> {
     let members = group.members.iter();
     members
         .flat_map(|member| &member.subscribed)
@@ -317,13 +334,13 @@ pub(super) fn subscriptions(group: &GroupSnapshot) -> BTreeSet<&str> {
         .collect()
 }
 
-pub(super) fn subscribes_to(group: &GroupSnapshot, topic: &str) -> bool {
+pub(crate) fn subscribes_to(group: &GroupSnapshot, topic: &str) -> bool {
     let mut members = group.members.iter();
     members.any(|member| member.subscribed.iter().any(|name| name == topic))
 }
 
 /// Whether nothing was ever written to the topic.
-pub(super) fn is_unwritten(topic: &TopicSnapshot) -> bool {
+pub(crate) fn is_unwritten(topic: &TopicSnapshot) -> bool {
     topic
         .partitions
         .iter()
@@ -331,9 +348,25 @@ pub(super) fn is_unwritten(topic: &TopicSnapshot) -> bool {
 }
 
 /// A duration in whole seconds, or in minutes from two on.
-pub(super) fn duration_text(us: u64) -> String {
+pub(crate) fn duration_text(us: u64) -> String {
     match us / 1_000_000 {
         seconds @ ..120 => format!("{seconds} s"),
         seconds => format!("{} min", seconds / 60),
     }
+}
+
+pub(crate) fn place_text(partition: PartitionIndex, offset: Offset) -> String {
+    format!(
+        "partition {partition}, offset {}",
+        count(offset.0.unsigned_abs())
+    )
+}
+
+pub(crate) fn odd_record_text(odd: &OddRecord) -> String {
+    format!(
+        "The record at offset {} is {}, while its neighbours are {}, so it probably cannot be deserialized.",
+        count(odd.offset.0.unsigned_abs()),
+        odd.format,
+        odd.usual_format
+    )
 }

@@ -8,14 +8,14 @@ use klar_base::ids::{Offset, PartitionIndex, Time};
 use klar_model::amounts::{count, pluralize};
 use klar_model::{ConnectionSnapshot, GroupSnapshot, PartitionRead, RepeatedFetch};
 
+use super::STUCK_CONSUMER;
 use super::problem::{DiagnosedProblem, ProblemLink, ProblemSeverity};
 use super::search::{
     DiagnosedClient, MAX_RECONNECT_US, ProblemSearch, client_subject, duration_text,
-    is_closed_by_client, subscribes_to,
+    is_closed_by_client, odd_record_text, place_text, subscribes_to,
 };
 use crate::AvailabilityCheck;
 
-const KIND: &str = "stuck-consumer";
 const MIN_DELIVERIES: u64 = 5;
 /// Spring's default error handler gives up after ten attempts, which take about five seconds.
 const MIN_RETRYING_US: u64 = 10_000_000;
@@ -46,7 +46,11 @@ fn find_retries(
     problems: &mut Vec<DiagnosedProblem>,
 ) {
     let mut records: BTreeMap<_, Vec<ConnectionRetries<'_>>> = BTreeMap::new();
-    for connection in client.open_or_interrupted() {
+    // kafkajs reconnects after a few retries, so the closed connections of a known process count too.
+    let closed = client.connections.iter().copied().filter(|connection| {
+        connection.contact.process.is_some() && is_closed_by_client(connection)
+    });
+    for connection in client.open_or_interrupted().chain(closed) {
         for read in &connection.contact.reads.partitions {
             if let Some(repeated) = read.repeated {
                 let record = records.entry((&read.topic, read.partition, repeated.offset));
@@ -91,13 +95,15 @@ fn ongoing_retries<'a>(
     mut retries: Vec<ConnectionRetries<'a>>,
 ) -> Option<(&'a PartitionRead, RepeatedFetch)> {
     retries.sort_by_key(|one| one.repeated.first);
-    // One connection must prove it, because short retries on several may be those of several programs.
-    let proof = retries
-        .iter()
-        .position(|ConnectionRetries { repeated, .. }| {
-            repeated.deliveries >= MIN_DELIVERIES
-                && repeated.last.since_us(repeated.first) >= MIN_RETRYING_US
-        })?;
+    let is_proof = |repeated: &RepeatedFetch| {
+        repeated.deliveries >= MIN_DELIVERIES
+            && repeated.last.since_us(repeated.first) >= MIN_RETRYING_US
+    };
+
+    // Without a process, one connection must prove it, because short retries on several may be those of several programs.
+    let proof = retries.iter().position(|retry| {
+        retry.connection.contact.process.is_some() || is_proof(&retry.repeated)
+    })?;
     let mut total = retries[proof].repeated;
     for later in &retries[proof + 1..] {
         total.deliveries = total.deliveries.saturating_add(later.repeated.deliveries);
@@ -107,11 +113,16 @@ fn ongoing_retries<'a>(
     let latest = retries.iter().max_by_key(|one| one.repeated.last)?;
     let silence_us = total.longest_pause_us.saturating_mul(PAUSES_UNTIL_ENDED);
     let expiry = total.last.plus_us(silence_us.max(MIN_RETRY_SILENCE_US));
-    let interruption = latest.connection.contact.ended.as_ref();
+    let interruption = latest
+        .connection
+        .contact
+        .ended
+        .as_ref()
+        .filter(|end| !end.is_by_client());
     let is_ongoing = !search.has_reached(expiry)
         || interruption
             .is_some_and(|end| end.at < expiry && awaits_leader(search, client, latest, end.at));
-    is_ongoing.then_some((latest.read, total))
+    (is_ongoing && is_proof(&total)).then_some((latest.read, total))
 }
 
 /// Whether the consumer may have had no chance to retry since its broker went down.
@@ -183,6 +194,11 @@ fn retry_problem(
             pluralize(waiting, "offset")
         );
     }
+    let memory = search.snapshot.health_memory.partition(name, topic, index);
+    if let Some(odd) = memory.and_then(|memory| memory.odd_record.as_ref()) {
+        text += &format!(" {}", odd_record_text(odd));
+    }
+
     Some(DiagnosedProblem {
         severity,
         title: format!("{name} is stuck"),
@@ -191,7 +207,7 @@ fn retry_problem(
         fix: FIX.to_owned(),
         subject,
         links: vec![record_link(topic, index, offset)],
-        ..search.problem(KIND, &[name, topic], repeated.first)
+        ..search.problem(STUCK_CONSUMER, &[name, topic], repeated.first)
     })
 }
 
@@ -224,12 +240,21 @@ fn find_restarts(
             }
         }
     }
-    if exits < MIN_RESTARTS {
-        return;
-    }
+
     for (topic, mut starts) in topics {
-        starts.retain(|(index, _), times| {
-            search.snapshot.partition(topic, *index).is_some() && is_still_restarting(search, times)
+        starts.retain(|(index, offset), times| {
+            // Brokers keep few closed connections, so one run is enough to show that a known loop goes on.
+            let is_proven = exits.min(times.len()) >= MIN_RESTARTS
+                || search.snapshot.health_memory.lasting.iter().any(|known| {
+                    known.problem.title == restart_title(group)
+                        && known
+                            .problem
+                            .links
+                            .contains(&record_link(topic, *index, *offset))
+                });
+            is_proven
+                && search.snapshot.partition(topic, *index).is_some()
+                && is_still_restarting(search, times)
         });
         problems.extend(restart_problem(search, group, topic, &starts));
     }
@@ -238,11 +263,13 @@ fn find_restarts(
 fn is_still_restarting(search: &ProblemSearch<'_>, times: &mut [Time]) -> bool {
     times.sort();
     let (first, last) = (times[0], times[times.len() - 1]);
-    times.len() >= MIN_RESTARTS && {
-        let pause_us = last.since_us(first) / (times.len() as u64 - 1);
-        let silence_us = pause_us.saturating_mul(PAUSES_UNTIL_ENDED);
-        !search.has_reached(last.plus_us(silence_us.max(MIN_RESTART_SILENCE_US)))
-    }
+    let pause_us = last.since_us(first) / (times.len() as u64 - 1).max(1);
+    let silence_us = pause_us.saturating_mul(PAUSES_UNTIL_ENDED);
+    !search.has_reached(last.plus_us(silence_us.max(MIN_RESTART_SILENCE_US)))
+}
+
+fn restart_title(group: &GroupSnapshot) -> String {
+    format!("{} keeps restarting at one record", group.group)
 }
 
 fn restart_problem(
@@ -264,24 +291,17 @@ fn restart_problem(
     Some(DiagnosedProblem {
         // A program that never commits may be meant to read everything in each run.
         severity: if group.offsets.is_empty() { ProblemSeverity::Warning } else { ProblemSeverity::Error },
-        title: format!("{name} keeps restarting at one record"),
+        title: restart_title(group),
         label: format!("restarts at {place}"),
         text: format!(
-            "It has started {} times at {place} of {topic}, received records and disconnected without committing them. {suspect}",
-            times.len()
+            "It has started at least {} times at {place} of {topic}, received records and disconnected without committing them. {suspect}",
+            times.len().max(MIN_RESTARTS)
         ),
         fix: "Catch the error, and skip the record or send it to a dead-letter topic. If the program ends normally, let it commit first.".to_owned(),
         subject: search.group_subject(group, Some(topic)),
         links: records.map(|(index, offset)| record_link(topic, *index, *offset)).collect(),
-        ..search.problem(KIND, &[name, topic], times[0])
+        ..search.problem(STUCK_CONSUMER, &[name, topic], times[0])
     })
-}
-
-fn place_text(partition: PartitionIndex, offset: Offset) -> String {
-    format!(
-        "partition {partition}, offset {}",
-        count(offset.0.unsigned_abs())
-    )
 }
 
 fn record_link(topic: &str, partition: PartitionIndex, offset: Offset) -> ProblemLink {

@@ -3,6 +3,9 @@
 #![allow(clippy::unwrap_used)]
 
 mod broker_failures;
+mod consumer_steps;
+mod monitor;
+mod refusals;
 
 use std::sync::Arc;
 
@@ -96,6 +99,7 @@ fn system(subscribed: &str) -> ClusterSnapshot {
         members: vec![member],
         offsets: Vec::new(),
         pending: Vec::new(),
+        awaited: Vec::new(),
     };
     ClusterSnapshot {
         time: NOW,
@@ -208,7 +212,7 @@ fn a_consumer_that_keeps_seeking_back_is_stuck_until_it_commits_further() {
     };
     assert_eq!(problem.links, [record]);
     assert_eq!(
-        ProblemReport::of(&snapshot, NOW, DiagnosisScope::External).next_check,
+        HealthReport::of(&snapshot, NOW, DiagnosisScope::External).next_check,
         Some(ago(-10))
     );
     commit(&mut snapshot, 8);
@@ -240,12 +244,18 @@ fn a_program_that_keeps_restarting_at_its_committed_offset_is_stuck() {
     }
     assert_eq!(only(&snapshot).label, "restarts at partition 0, offset 7");
     assert_eq!(find_problems(&snapshot, ago(-60)), []);
+
+    // It stays when the broker has forgotten the earlier runs.
+    crate::health::HealthMonitor::default().observe(&mut snapshot);
+    snapshot.gone.drain(..2);
+    group(&mut snapshot).members.clear();
+    assert_eq!(only(&snapshot).label, "restarts at partition 0, offset 7");
     commit(&mut snapshot, 8);
     assert_healthy(&snapshot);
 }
 
 #[test]
-fn only_a_new_group_begins_at_the_end_and_only_until_a_record_comes() {
+fn without_its_lookup_a_start_at_the_end_shows_only_until_a_record_comes() {
     let mut snapshot = system("payments");
     snapshot.connections[0].contact.reads.partitions = vec![read(50, ago(89), false)];
     // Java commits its position although it has received nothing, so this is also how a resumed group looks.
@@ -419,7 +429,7 @@ fn a_member_without_partitions_counts_once_the_group_has_settled() {
     snapshot.connections[0].own = true;
     assert_healthy(&snapshot);
     // An incident adds klar's own consumers, and none of its other clients.
-    let report = ProblemReport::of(&snapshot, NOW, DiagnosisScope::ExternalAndOwnConsumers);
+    let report = HealthReport::of(&snapshot, NOW, DiagnosisScope::ExternalAndOwnConsumers);
     assert_eq!(report.problems, []);
 }
 

@@ -13,9 +13,8 @@ use super::problem::{DiagnosedProblem, ProblemLink, ProblemSeverity, ProblemSubj
 use super::search::{
     DiagnosedClient, ProblemSearch, SETTLING_MS, client_subject, is_unwritten, subscriptions,
 };
+use super::{MISSING_TOPIC, MISSPELT_TOPIC};
 
-pub(super) const MISSING_TOPIC: &str = "missing-topic";
-const MISSPELT_TOPIC: &str = "misspelt-topic";
 /// A program that asks less often only checks whether the topic exists.
 const MIN_FAILED_LOOKUPS: u64 = 3;
 /// Each of these problems is compared with the names of all topics.

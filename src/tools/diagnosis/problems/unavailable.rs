@@ -8,6 +8,7 @@ use klar_model::{BrokerState, ClusterSnapshot, EventKind, PartitionSnapshot, Top
 
 use super::problem::{DiagnosedProblem, ProblemLink, ProblemSeverity, ProblemSubject};
 use super::search::{ProblemSearch, SETTLING_MS};
+use super::{OFFLINE_PARTITIONS, UNDER_MIN_ISR};
 use crate::{AvailabilityCheck, PartitionAvailability};
 
 const MAX_NAMED_TOPICS: usize = 3;
@@ -137,7 +138,7 @@ fn offline_problem(
         };
         search.has_reached(causes.since(one).plus_ms(failover_ms.max(SETTLING_MS)))
     });
-    let problem = topics_problem(search, causes, "offline-partitions", &affected)?;
+    let problem = topics_problem(search, causes, OFFLINE_PARTITIONS, &affected)?;
     let brokers = causes.broker_sentences(&affected);
     let (reason, fix) = if brokers.is_empty() {
         (
@@ -180,7 +181,7 @@ fn min_isr_problem(
     mut affected: Vec<AffectedPartition<'_>>,
 ) -> Option<DiagnosedProblem> {
     affected.retain(|one| search.has_reached(causes.since(one).plus_ms(SETTLING_MS)));
-    let problem = topics_problem(search, causes, "under-min-isr", &affected)?;
+    let problem = topics_problem(search, causes, UNDER_MIN_ISR, &affected)?;
     let partitions = pluralize(affected.len() as u64, "partition");
     Some(DiagnosedProblem {
         title: format!("Writes to {partitions} are blocked"),

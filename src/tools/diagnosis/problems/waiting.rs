@@ -6,8 +6,8 @@ use klar_base::ids::Time;
 use klar_base::wall_clock::WallTime;
 use klar_model::amounts::{count, pluralize};
 use klar_model::{
-    ConnectionSnapshot, GroupMember, GroupSnapshot, Isolation, OpenTransaction, PartitionRead,
-    PartitionSnapshot, TopicSnapshot, TransactionSnapshot,
+    ClientSetting, ConnectionSnapshot, GroupMember, GroupSnapshot, Isolation, OpenTransaction,
+    PartitionRead, PartitionSnapshot, TopicSnapshot, TransactionSnapshot,
 };
 
 use super::problem::{DiagnosedProblem, ProblemLink};
@@ -15,31 +15,35 @@ use super::search::{
     DiagnosedClient, ProblemSearch, SETTLING_MS, client_subject, duration_text, subscribes_to,
     subscriptions,
 };
+use super::{IDLE_MEMBER, OPEN_TRANSACTION, STARTED_AT_END};
 
 /// A first fetch that comes later than this after the group found no offsets has another reason, such as a new leader.
-const MAX_START_DELAY_MS: i64 = 30_000;
+pub(super) const MAX_START_DELAY_MS: i64 = 30_000;
 /// Transactions that end sooner are ordinary.
 const MIN_TRANSACTION_AGE_MS: i64 = 10_000;
 
 pub(super) fn find(search: &ProblemSearch<'_>, problems: &mut Vec<DiagnosedProblem>) {
+    let mut fresh_starts: BTreeMap<&str, BTreeMap<&str, Vec<Time>>> = BTreeMap::new();
+    for client in &search.clients {
+        let starts = client
+            .all_connections()
+            .flat_map(|connection| &connection.contact.reads.fresh_starts);
+        for start in starts.filter(|start| client.groups.contains(start.group.as_str())) {
+            let topics = fresh_starts.entry(&start.group).or_default();
+            topics.entry(&start.topic).or_default().push(start.time);
+        }
+    }
+
     for group in search.running_groups() {
         problems.extend(idle_members(search, group));
-        let mut fresh_starts: BTreeMap<&str, Vec<Time>> = BTreeMap::new();
-        let connections = search
-            .clients_of(group)
-            .flat_map(DiagnosedClient::all_connections);
-        for start in connections.flat_map(|one| &one.contact.reads.fresh_starts) {
-            if start.group == group.group {
-                fresh_starts
-                    .entry(&start.topic)
-                    .or_default()
-                    .push(start.time);
-            }
-        }
-        for (topic, times) in fresh_starts {
+        for (topic, times) in fresh_starts
+            .remove(group.group.as_str())
+            .unwrap_or_default()
+        {
             problems.extend(started_at_end(search, group, topic, &times));
         }
     }
+
     for client in &search.clients {
         find_open_transactions(search, client, problems);
     }
@@ -86,19 +90,40 @@ fn started_at_end(
     if skipped == 0 || has_read || !search.has_reached(since.plus_ms(SETTLING_MS)) {
         return None;
     }
+
+    let mut problem = start_at_end_problem(search, group, topic, skipped, since);
+    problem.label += ", has received nothing";
+    problem.text += " Nothing has been written there since.";
+    Some(problem)
+}
+
+pub(super) fn start_at_end_problem(
+    search: &ProblemSearch<'_>,
+    group: &GroupSnapshot,
+    topic: &str,
+    skipped: u64,
+    since: Time,
+) -> DiagnosedProblem {
     let name = &group.group;
-    Some(DiagnosedProblem {
+    let remedy = search.library_of(group).remedy(
+        "To read what is there, begin at the start",
+        ClientSetting::ReadFromStart,
+    );
+    DiagnosedProblem {
         title: format!("{name} began at the end"),
-        label: "began at the end, has received nothing".to_owned(),
+        label: "began at the end".to_owned(),
         text: format!(
-            "It had no committed offsets, so it began at the end of {topic} and skipped {}. Nothing has been written there since.",
+            "It had no committed offsets, so it began at the end of {topic} and skipped {}.",
             pluralize(skipped, "offset")
         ),
-        fix: "To read what is there, set auto.offset.reset=earliest. If the group has committed since, also reset its offsets.".to_owned(),
+        fix: format!("{remedy} If the group has committed since, also reset its offsets."),
         subject: search.group_subject(group, Some(topic)),
-        links: vec![ProblemLink::Topic(topic.to_owned()), ProblemLink::Group(name.clone())],
-        ..search.problem("started-at-end", &[name, topic], since)
-    })
+        links: vec![
+            ProblemLink::Topic(topic.to_owned()),
+            ProblemLink::Group(name.clone()),
+        ],
+        ..search.problem(STARTED_AT_END, &[name, topic], since)
+    }
 }
 
 fn idle_members(search: &ProblemSearch<'_>, group: &GroupSnapshot) -> Option<DiagnosedProblem> {
@@ -128,18 +153,18 @@ fn idle_members(search: &ProblemSearch<'_>, group: &GroupSnapshot) -> Option<Dia
     let (text, fix) = match partitions {
         0 => (
             "Its subscription matches no topic.".to_owned(),
-            "Correct the pattern, or create the topic.",
+            "Correct the pattern, or create the topic.".to_owned(),
         ),
         _ if partitions < members => (
             format!("{counts}, and each partition goes to only one member."),
-            "Add partitions or run fewer consumers. A consumer that needs every record needs a group.id of its own.",
+            format!("Add partitions or run fewer consumers. A consumer that needs every record needs a {} of its own.", search.library_of(group).setting(ClientSetting::GroupId)),
         ),
         _ => (
             format!(
                 "{counts}, but the {} assignor has not spread them over all members.",
                 group.assignor
             ),
-            "Give all members the same subscription, and use an assignor that balances across topics, such as cooperative-sticky.",
+            search.library_of(group).remedy("Give all members the same subscription, and use an assignor that balances across topics", ClientSetting::Assignor),
         ),
     };
     let (name, idle) = (&group.group, pluralize(idle, "member"));
@@ -147,10 +172,10 @@ fn idle_members(search: &ProblemSearch<'_>, group: &GroupSnapshot) -> Option<Dia
         title: format!("{name} has {idle} without partitions"),
         label: format!("{idle} without partitions"),
         text,
-        fix: fix.to_owned(),
+        fix,
         subject: search.group_subject(group, None),
         links: vec![ProblemLink::Group(name.clone())],
-        ..search.group_problem("idle-member", &[name], group)
+        ..search.group_problem(IDLE_MEMBER, &[name], group)
     })
 }
 
@@ -280,6 +305,6 @@ fn held_back(
         subject,
         links: link.into_iter().chain([first_record]).collect(),
         first_seen: blocking.start_date(search),
-        ..search.problem("open-transaction", &[name, topic], blocking.since)
+        ..search.problem(OPEN_TRANSACTION, &[name, topic], blocking.since)
     }
 }

@@ -118,7 +118,7 @@ fn the_offline_partitions_of_all_topics_are_one_problem() {
     kill_broker(&mut snapshot);
     assert_healthy(&snapshot);
     assert_eq!(
-        ProblemReport::of(&snapshot, NOW, DiagnosisScope::External).next_check,
+        HealthReport::of(&snapshot, NOW, DiagnosisScope::External).next_check,
         Some(ago(-5))
     );
     assert_eq!(kinds_after(&snapshot, 5), ["offline-partitions"]);
@@ -131,6 +131,28 @@ fn the_offline_partitions_of_all_topics_are_one_problem() {
     assert!(problem.subject.topics().eq(["payments", "shipments"]));
     snapshot.brokers[0].state = BrokerState::Running;
     assert_eq!(kinds_after(&snapshot, 5), [""; 0]);
+}
+
+#[test]
+fn an_outage_blocks_a_group_only_in_the_offline_partition() {
+    let mut snapshot = system("payments");
+    let mut online = partition(&mut snapshot).clone();
+    (online.index, online.leader) = (PartitionIndex(1), Some(BrokerId(2)));
+    (online.replicas[0].broker, online.isr) = (BrokerId(2), vec![BrokerId(2)]);
+    group(&mut snapshot).members[0].assigned[0]
+        .partitions
+        .push(online.index);
+    Arc::make_mut(&mut snapshot.topics[0])
+        .partitions
+        .push(online);
+    kill_broker(&mut snapshot);
+
+    let report = HealthReport::of(&snapshot, ago(-5), DiagnosisScope::External);
+    let partitions = report
+        .of_group("billing")
+        .flat_map(|entry| &entry.partitions);
+    let labels: Vec<_> = partitions.map(|partition| &partition.label).collect();
+    assert_eq!(labels, ["cannot read", "no recent commit"]);
 }
 
 #[test]

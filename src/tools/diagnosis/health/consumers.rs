@@ -1,0 +1,362 @@
+//! The progress of every consumer: what its kinds share, and the steps of those without a consumer group.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use klar_base::ids::Time;
+use klar_base::wall_clock::WallTime;
+use klar_model::amounts::pluralize;
+use klar_model::{ConnectionSnapshot, ShareGroupSnapshot};
+
+use super::HealthState::{Blocked, Idle, Unknown, Working};
+use super::ProgressStep::{GetPartitions, JoinGroup, MoveOn, ReceiveRecords};
+use super::StepOutcome::{Passed, Pending};
+use super::access::ClientAccess;
+use super::explanations::Explanations;
+use super::group_steps::GroupReading;
+use super::partitions::{PartitionJudge, RECENT_MS, STALL_MS};
+use super::{HealthState, ProgressStep, StepOutcome, StepReport, TopicProgress};
+use crate::flow::{FlowDirection, FlowEdge, FlowGraph};
+use crate::problems::search::{ProblemSearch, duration_text};
+use crate::problems::{
+    DiagnosedProblem, MISSING_TOPIC, MISSPELT_TOPIC, OFFLINE_PARTITIONS, OPEN_TRANSACTION,
+    STARTED_AT_END, STUCK_CONSUMER,
+};
+
+pub(super) struct ConsumerSurvey<'a> {
+    pub search: &'a ProblemSearch<'a>,
+    pub graph: &'a FlowGraph,
+    pub access: &'a ClientAccess<'a>,
+    pub explanations: Explanations<'a>,
+    pub judge: PartitionJudge<'a>,
+    /// The open connections of each application.
+    pub connections: Vec<Vec<&'a ConnectionSnapshot>>,
+}
+
+/// One entry while its steps are added. It ignores whatever follows a blocked step.
+pub(super) struct Checklist<'a> {
+    pub survey: &'a ConsumerSurvey<'a>,
+    pub application: usize,
+    pub group: Option<&'a str>,
+    pub topic: Option<&'a str>,
+    pub edge: Option<&'a FlowEdge>,
+    pub entry: TopicProgress,
+}
+
+impl<'a> ConsumerSurvey<'a> {
+    /// An entry for each read edge and each group without one, and the problems that only their steps reveal.
+    pub fn progress(&'a self) -> (Vec<TopicProgress>, Vec<DiagnosedProblem>) {
+        let mut by_group: BTreeMap<Option<&str>, Vec<Checklist<'_>>> = BTreeMap::new();
+        for edge in self
+            .graph
+            .edges
+            .iter()
+            .filter(|edge| edge.direction == FlowDirection::Read)
+        {
+            let group = edge.group.as_deref().or_else(|| self.vacated_group(edge));
+            let list = self.checklist(edge.application, group, Some(edge));
+            by_group.entry(list.group).or_default().push(list);
+        }
+        for (index, application) in self.graph.applications.iter().enumerate() {
+            for group in application.groups.iter().map(|group| Some(group.as_str())) {
+                by_group
+                    .entry(group)
+                    .or_insert_with(|| vec![self.checklist(index, group, None)]);
+            }
+        }
+
+        let (snapshot, mut progress, mut problems) = (self.search.snapshot, Vec::new(), Vec::new());
+        for (name, lists) in by_group {
+            let group = name.and_then(|name| snapshot.group(name));
+            let reading = group.map(|group| GroupReading::new(self, group, &lists));
+            for mut list in lists {
+                match (name.and_then(|name| snapshot.share_group(name)), &reading) {
+                    (Some(group), _) => list.add_share_steps(group),
+                    (None, Some(reading)) => reading.add_steps(&mut list, &mut problems),
+                    (None, None) => list.add_standalone_steps(),
+                }
+                progress.push(list.entry);
+            }
+        }
+        (progress, problems)
+    }
+
+    /// The application's only group, if that names no topic because its members have left before their first commit.
+    fn vacated_group(&self, edge: &FlowEdge) -> Option<&'a str> {
+        let [name] = &self.graph.applications[edge.application].groups[..] else {
+            return None;
+        };
+        let group = self.search.snapshot.group(name)?;
+        (group.members.is_empty() && group.offsets.is_empty()).then_some(name)
+    }
+
+    /// Gives an entry to each application that has named neither a topic nor a group.
+    pub fn add_remaining(&'a self, progress: &mut Vec<TopicProgress>) {
+        let listed: BTreeSet<&str> = progress
+            .iter()
+            .map(|entry| entry.application.as_str())
+            .collect();
+        let applications = self.graph.applications.iter().enumerate();
+        let remaining =
+            applications.filter(|(_, application)| !listed.contains(application.id.as_str()));
+        let entries: Vec<_> = remaining
+            .map(|(index, _)| self.checklist(index, None, None).entry)
+            .collect();
+        progress.extend(entries);
+    }
+
+    fn checklist(
+        &'a self,
+        application: usize,
+        group: Option<&'a str>,
+        edge: Option<&'a FlowEdge>,
+    ) -> Checklist<'a> {
+        let topic = edge.map(|edge| self.graph.topics[edge.topic].name.as_str());
+        let entry = TopicProgress {
+            application: self.graph.applications[application].id.clone(),
+            topic: topic.map(str::to_owned),
+            direction: FlowDirection::Read,
+            group: group.map(str::to_owned),
+            state: Idle,
+            label: "uses no topic".to_owned(),
+            steps: Vec::new(),
+            partitions: Vec::new(),
+        };
+
+        let mut list = Checklist {
+            survey: self,
+            application,
+            group,
+            topic,
+            edge,
+            entry,
+        };
+        if let Some((step, label)) = self.access.reach_step(application, group) {
+            list.push(step, &label);
+        }
+        list
+    }
+}
+
+pub(super) fn step(
+    step: ProgressStep,
+    outcome: StepOutcome,
+    title: &str,
+    detail: String,
+) -> StepReport {
+    StepReport {
+        step,
+        outcome,
+        title: title.to_owned(),
+        detail,
+        since: None,
+        problem: None,
+    }
+}
+
+impl<'a> Checklist<'a> {
+    pub fn is_blocked(&self) -> bool {
+        self.entry.state == Blocked
+    }
+
+    pub fn conclude(&mut self, state: HealthState, label: &str) {
+        if !self.is_blocked() {
+            (self.entry.state, self.entry.label) = (state, label.to_owned());
+        }
+    }
+
+    /// `label` counts only for a blocked step.
+    pub fn push(&mut self, step: StepReport, label: &str) {
+        if !self.is_blocked() {
+            if step.outcome == StepOutcome::Blocked {
+                self.conclude(Blocked, label);
+            }
+            self.entry.steps.push(step);
+        }
+    }
+
+    pub fn add(&mut self, kind: ProgressStep, outcome: StepOutcome, title: &str, detail: String) {
+        self.push(step(kind, outcome, title, detail), "");
+    }
+
+    /// Blocks a step. The title must be short enough for a label.
+    pub fn block(
+        &mut self,
+        kind: ProgressStep,
+        title: &str,
+        detail: String,
+        since: Time,
+        cause: Option<&DiagnosedProblem>,
+    ) {
+        let blocked = StepReport {
+            since: Some(since),
+            problem: cause.map(|cause| cause.id.clone()),
+            ..step(kind, StepOutcome::Blocked, title, detail)
+        };
+        self.push(blocked, &title.to_lowercase());
+    }
+
+    /// The problem of the first of these kinds that is about this consumer.
+    pub fn cause(&self, kinds: &[&'static str]) -> Option<&'a DiagnosedProblem> {
+        let explanations = &self.survey.explanations;
+        kinds
+            .iter()
+            .find_map(|kind| explanations.find(kind, self.application, self.group, self.topic))
+    }
+
+    /// Blocks a step if a detector has found a problem of one of these kinds.
+    pub fn block_by(&mut self, kinds: &[&'static str], kind: ProgressStep, title: &str) {
+        if let Some(cause) = self.cause(kinds) {
+            let search = self.survey.search;
+            let since = search.snapshot.cluster_time_at(cause.first_seen);
+            let detail = format!("for {}", duration_text(search.now.since_us(since)));
+            self.block(kind, title, detail, since, Some(cause));
+        }
+    }
+
+    pub fn check_refusals(&mut self, kind: ProgressStep) {
+        let refused =
+            self.survey
+                .access
+                .refused_step(self.application, kind, self.group, self.topic);
+        if let Some((step, label)) = refused {
+            self.push(step, &label);
+        }
+    }
+
+    pub fn has_received_nothing(&self) -> bool {
+        self.edge.is_some_and(|edge| edge.records == Some(0))
+    }
+
+    fn is_recent(&self, time: Option<Time>) -> bool {
+        time.is_some_and(|time| !self.survey.search.has_reached(time.plus_ms(RECENT_MS)))
+    }
+
+    /// `position` describes where it waits, in case it has received nothing.
+    pub fn add_receive_step(&mut self, position: String) {
+        let last_record = self.edge.and_then(|edge| edge.last_active);
+        self.check_refusals(ReceiveRecords);
+        if !self.survey.graph.applications[self.application].is_stopped {
+            self.block_by(
+                &[OFFLINE_PARTITIONS],
+                ReceiveRecords,
+                "Cannot read a partition",
+            );
+        }
+        self.block_by(&[OPEN_TRANSACTION], ReceiveRecords, "Gets no new records");
+
+        if let Some(time) = last_record {
+            let age = duration_text(self.survey.search.now.since_us(time));
+            let age = if self.is_recent(last_record) {
+                "just now".to_owned()
+            } else {
+                format!("{age} ago")
+            };
+            return self.add(
+                ReceiveRecords,
+                Passed,
+                "Receives records",
+                format!("the last one {age}"),
+            );
+        }
+
+        // A misspelling without a group is that of a producer.
+        if self.group.is_some() {
+            self.block_by(
+                &[STARTED_AT_END, MISSPELT_TOPIC],
+                ReceiveRecords,
+                "Has received nothing",
+            );
+        }
+        if self.has_received_nothing() {
+            self.add(ReceiveRecords, Pending, "Has received nothing", position);
+        }
+    }
+
+    /// Without commits, a consumer that has stopped reading on purpose looks like a stalled one. So silence is no alarm.
+    fn add_standalone_steps(&mut self) {
+        if self.group.is_some() {
+            self.check_refusals(JoinGroup);
+        }
+        self.block_by(&[MISSING_TOPIC], GetPartitions, "Gets no partitions");
+        self.add_receive_step(String::new());
+        self.block_by(&[STUCK_CONSUMER], MoveOn, "Repeats one record");
+
+        if self.survey.graph.applications[self.application].is_stopped {
+            self.conclude(Idle, "stopped");
+        } else if self.is_recent(self.edge.and_then(|edge| edge.last_active)) {
+            self.conclude(Working, "receives records");
+        } else {
+            self.conclude(Idle, "no new records");
+        }
+    }
+
+    fn add_share_steps(&mut self, group: &ShareGroupSnapshot) {
+        self.check_refusals(JoinGroup);
+        if group.members.is_empty() {
+            self.add(JoinGroup, Pending, "Has no members", String::new());
+            return self.conclude(Idle, "no members");
+        }
+        self.add(
+            JoinGroup,
+            Passed,
+            "Joined its group",
+            pluralize(group.members.len() as u64, "member"),
+        );
+        self.block_by(&[MISSING_TOPIC], GetPartitions, "Gets no partitions");
+        self.add_receive_step(String::new());
+        self.check_refusals(MoveOn);
+
+        let (search, topic) = (self.survey.search, self.topic);
+        let first = group
+            .partitions
+            .partition_point(|partition| Some(partition.topic.as_str()) < topic);
+        let partitions = group.partitions[first..]
+            .iter()
+            .take_while(|partition| Some(partition.topic.as_str()) == topic);
+        let members = partitions.clone().flat_map(|partition| &partition.members);
+        let finishing =
+            members.filter(|member| member.counts.accepted + member.counts.rejected > 0);
+        let last_finished = finishing.map(|member| member.last_active).max();
+        let has_returned = partitions
+            .clone()
+            .any(|partition| partition.counts.expired + partition.counts.released > 0);
+        let waiting = self
+            .edge
+            .and_then(|edge| edge.lag)
+            .unwrap_or(0)
+            .unsigned_abs();
+        let detail = format!("{} waiting", pluralize(waiting, "record"));
+
+        // Without returned records, only the newest record's timestamp says for how long there has been work.
+        let logs = partitions.filter_map(|partition| {
+            search
+                .snapshot
+                .partition(&partition.topic, partition.partition)
+        });
+        let written = logs
+            .map(|log| {
+                search
+                    .snapshot
+                    .cluster_time_at(WallTime::from_ms(log.max_timestamp_ms.max(0)))
+            })
+            .max();
+        let written = written.filter(|_| !has_returned || last_finished.is_some());
+        let connections = self.survey.connections[self.application].iter();
+        let connected = connections.map(|connection| connection.since).min();
+        let since = connected.and(connected.max(last_finished).max(written));
+
+        if self.is_recent(last_finished) {
+            self.add(MoveOn, Passed, "Acknowledges records", detail);
+            self.conclude(Working, "acknowledges records");
+        } else if waiting == 0 {
+            self.conclude(Idle, "nothing to read");
+        } else if let Some(since) =
+            since.filter(|since| search.has_reached(since.plus_ms(STALL_MS)))
+        {
+            self.block(MoveOn, "Finishes no records", detail, since, None);
+        } else {
+            self.add(MoveOn, Pending, "No recent acknowledgement", detail);
+            self.conclude(Unknown, "records wait");
+        }
+    }
+}

@@ -1,0 +1,222 @@
+//! Members that hold up their group: one that a rebalance waits for, and one that is expelled while it still runs.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use klar_base::event_cause::MemberRemoval;
+use klar_base::ids::Time;
+use klar_model::amounts::pluralize;
+use klar_model::{AwaitedMember, ClientSetting, EventKind, GroupSnapshot};
+
+use super::problem::{DiagnosedProblem, ProblemLink, ProblemSeverity};
+use super::search::{DiagnosedClient, ProblemSearch, client_name, duration_text};
+use super::{EXPELLED_MEMBER, REBALANCE_LOOP, REBALANCE_WAITS, SLOW_PROCESSING, STUCK_CONSUMER};
+
+/// Two heartbeat intervals of the consumer protocol, and three of the classic one.
+const MAX_HEARTBEAT_SILENCE_MS: i64 = 10_000;
+/// A member that sends heartbeats may first finish the records that it has.
+const MAX_ORDINARY_REBALANCE_MS: i64 = 30_000;
+/// The time that an expelled member has to rejoin and commit.
+const RECOVERY_MS: i64 = 10_000;
+const EXPULSION_REMEMBERED_MS: i64 = 180_000;
+
+/// Runs after the other rules, because an expulsion overrules some of them.
+pub(super) fn find(search: &ProblemSearch<'_>, problems: &mut Vec<DiagnosedProblem>) {
+    for group in search.running_groups() {
+        let mut awaited = group.awaited.iter().filter(|_| !group.orphaned);
+        problems.extend(awaited.find_map(|member| waiting_rebalance(search, group, member)));
+    }
+
+    let findings = problems
+        .iter()
+        .filter(|problem| problem.kind == SLOW_PROCESSING);
+    let mut slow: Vec<_> = findings
+        .filter_map(|problem| problem.subject.group.clone())
+        .collect();
+    for (group, removals) in expulsions(search).into_values() {
+        let is_reported = slow.contains(&group.group)
+            && removals
+                .iter()
+                .all(|(_, why)| *why == MemberRemoval::PollTimeout);
+        if !is_reported {
+            problems.extend(expelled(search, group, &removals));
+            slow.push(group.group.clone());
+        }
+    }
+
+    // An expelled member cannot commit, so it gets good records again and again.
+    problems.retain(|problem| {
+        let group = problem.subject.group.as_ref();
+        problem.kind != STUCK_CONSUMER || group.is_none_or(|group| !slow.contains(group))
+    });
+
+    // Expulsions and crashes cause rebalances, which a fixed member id would not cure.
+    let explained: BTreeSet<_> = (problems.iter())
+        .filter(|problem| match problem.kind.as_str() {
+            EXPELLED_MEMBER | SLOW_PROCESSING => true,
+            // A program that never commits may just open a new consumer for each poll.
+            STUCK_CONSUMER => problem.severity == ProblemSeverity::Error,
+            _ => false,
+        })
+        .map(|problem| problem.subject.group.clone())
+        .collect();
+    problems.retain(|problem| {
+        problem.kind != REBALANCE_LOOP || !explained.contains(&problem.subject.group)
+    });
+}
+
+fn waiting_rebalance(
+    search: &ProblemSearch<'_>,
+    group: &GroupSnapshot,
+    awaited: &AwaitedMember,
+) -> Option<DiagnosedProblem> {
+    let index = group
+        .members
+        .binary_search_by(|member| member.id.cmp(&awaited.id));
+    let member = &group.members[index.ok()?];
+    let heartbeat = awaited
+        .session_deadline
+        .plus_ms(-i64::from(member.session_timeout_ms));
+    let is_silent =
+        search.has_reached(heartbeat.max(group.since).plus_ms(MAX_HEARTBEAT_SILENCE_MS));
+
+    let (deadline, reason, fix) = if is_silent {
+        let session = awaited.session_deadline;
+        (
+            awaited
+                .rebalance_deadline
+                .map_or(session, |at| at.min(session)),
+            "It sends no heartbeats, so it was probably killed without leaving the group",
+            search.library_of(group).remedy(
+                "Close the consumer when the program ends, or shorten its session",
+                ClientSetting::SessionTimeout,
+            ),
+        )
+    } else if search.has_reached(group.since.plus_ms(MAX_ORDINARY_REBALANCE_MS)) {
+        (
+            awaited.rebalance_deadline?,
+            "It sends heartbeats but does not rejoin, so it is probably still processing",
+            "Find out what that member's handler waits for, or give it less work at a time."
+                .to_owned(),
+        )
+    } else {
+        return None;
+    };
+
+    search.refresh_durations();
+    let name = &group.group;
+    Some(DiagnosedProblem {
+        title: format!("{name} waits for a member"),
+        label: "waits for a member".to_owned(),
+        text: format!(
+            "The rebalance waits for {} (member {}). {reason}. The group goes on without it in {}.",
+            client_name(&member.client_id),
+            member.id,
+            duration_text(deadline.since_us(search.now))
+        ),
+        fix,
+        subject: search.group_subject(group, None),
+        links: vec![ProblemLink::Group(name.clone())],
+        ..search.problem(REBALANCE_WAITS, &[name], group.since)
+    })
+}
+
+type Expulsion = (Time, MemberRemoval);
+
+/// The recent removals of members that were still running, by group and oldest first.
+fn expulsions<'a>(
+    search: &ProblemSearch<'a>,
+) -> BTreeMap<&'a str, (&'a GroupSnapshot, Vec<Expulsion>)> {
+    let mut found = BTreeMap::new();
+    for event in &search.snapshot.events {
+        if let EventKind::GroupChanged {
+            group, from, cause, ..
+        } = &event.kind
+            && from == "Stable"
+            && let Some(removal) = MemberRemoval::parse(cause)
+            && let Some(group) = search.snapshot.group(group)
+            && (group.members.is_empty() && group.since <= event.time
+                || !search.has_reached(event.time.plus_ms(EXPULSION_REMEMBERED_MS)))
+            && was_running(search, group, (event.time, removal))
+        {
+            let entry = found
+                .entry(group.group.as_str())
+                .or_insert((&**group, Vec::new()));
+            entry.1.push((event.time, removal));
+        }
+    }
+    found
+}
+
+/// A crashed member's session expires too, but its connection has closed by then.
+fn was_running(
+    search: &ProblemSearch<'_>,
+    group: &GroupSnapshot,
+    (time, removal): Expulsion,
+) -> bool {
+    let mut survivors = search.clients_of(group).filter(|client| {
+        client.open_connections().next().is_some()
+            && client
+                .all_connections()
+                .any(|connection| connection.since < time)
+    });
+    let MemberRemoval::SessionTimeout(timeout_ms) = removal else {
+        return survivors.next().is_some();
+    };
+
+    let silence = time.plus_ms(-i64::from(timeout_ms))..=time;
+    let mut connections = (search.clients_of(group))
+        .flat_map(DiagnosedClient::all_connections)
+        .filter(|connection| connection.contact.activity.groups.contains(&group.group));
+    survivors.next().is_some()
+        && connections.all(|connection| {
+            let end = connection.contact.ended.as_ref();
+            !connection.own && end.is_none_or(|end| !silence.contains(&end.at))
+        })
+}
+
+/// A single expulsion is a problem only until the group commits again.
+fn expelled(
+    search: &ProblemSearch<'_>,
+    group: &GroupSnapshot,
+    removals: &[Expulsion],
+) -> Option<DiagnosedProblem> {
+    let (&(first, _), &(last, removal)) = (removals.first()?, removals.last()?);
+    let has_committed = group.offsets.iter().any(|offset| offset.at > last);
+    if removals.len() == 1 && (has_committed || !search.has_reached(last.plus_ms(RECOVERY_MS))) {
+        return None;
+    }
+
+    let library = search.library_of(group);
+    let (reason, fix) = match removal {
+        MemberRemoval::SessionTimeout(ms) => (
+            format!(
+                "sent no heartbeat within its session timeout of {}",
+                duration_text(u64::from(ms) * 1_000)
+            ),
+            library.remedy(
+                "Keep the heartbeats going while it works, or allow a longer session",
+                ClientSetting::SessionTimeout,
+            ),
+        ),
+        MemberRemoval::PollTimeout => (
+            "did not poll within max.poll.interval.ms".to_owned(),
+            library.remedy(
+                "Do less work between two polls, or allow more time",
+                ClientSetting::ProcessingTime,
+            ),
+        ),
+    };
+    let name = &group.group;
+    Some(DiagnosedProblem {
+        title: format!("{name} loses members that still run"),
+        label: "drops out of its group".to_owned(),
+        text: format!(
+            "A member was removed {} because it {reason}, probably while it was processing. What it had not committed is delivered again.",
+            pluralize(removals.len() as u64, "time")
+        ),
+        fix,
+        subject: search.group_subject(group, None),
+        links: vec![ProblemLink::Group(name.clone())],
+        ..search.problem(EXPELLED_MEMBER, &[name], first)
+    })
+}

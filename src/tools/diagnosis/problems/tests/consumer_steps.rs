@@ -1,0 +1,475 @@
+//! The states of consumers over time, with a monitor that samples every five seconds.
+
+use std::collections::BTreeMap;
+
+use super::*;
+use crate::health::HealthState::{self, *};
+use crate::health::{HealthMonitor, worst};
+
+/// Changes the snapshot in the given second.
+type Scenario = fn(&mut ClusterSnapshot, i64);
+
+/// Plays five minutes of a group that has received records. Returns the reports by second.
+fn play(scenario: impl Fn(&mut ClusterSnapshot, i64)) -> BTreeMap<i64, HealthReport> {
+    let (mut snapshot, mut monitor) = (system("payments"), HealthMonitor::default());
+    snapshot.connections[0].contact.activity.fetched = activity("payments");
+    let report = |second: i64| {
+        snapshot.time = ago(-second);
+        scenario(&mut snapshot, second);
+        monitor.observe(&mut snapshot);
+        let report = HealthReport::of(&snapshot, snapshot.time, DiagnosisScope::External);
+        (second, report)
+    };
+    (0..=300).step_by(5).map(report).collect()
+}
+
+fn state(report: &HealthReport) -> HealthState {
+    worst(report.of_group("billing")).unwrap().state
+}
+
+fn write_up_to(snapshot: &mut ClusterSnapshot, end: i64) {
+    snapshot.topics = vec![topic("payments", end)];
+}
+
+fn write_two_partitions(snapshot: &mut ClusterSnapshot, end: i64) {
+    write_up_to(snapshot, end);
+    let partitions = &mut Arc::make_mut(&mut snapshot.topics[0]).partitions;
+    partitions.push(PartitionSnapshot {
+        index: PartitionIndex(1),
+        ..partitions[0].clone()
+    });
+    group(snapshot).members[0].assigned[0].partitions = vec![PartitionIndex(0), PartitionIndex(1)];
+}
+
+fn commit_every(snapshot: &mut ClusterSnapshot, second: i64, interval: i64, offset: i64) {
+    if second > 0 && second % interval == 0 {
+        commit(snapshot, offset);
+        group(snapshot).offsets[0].at = ago(-second);
+    }
+}
+
+fn reads(snapshot: &mut ClusterSnapshot) -> &mut ReadHistory {
+    &mut snapshot.connections[0].contact.reads
+}
+
+fn span(from: i64, to: i64) -> Vec<OffsetSpan> {
+    vec![OffsetSpan {
+        topic: "payments".into(),
+        partition: PartitionIndex(0),
+        from: Offset(from),
+        to: Offset(to),
+        time: NOW,
+    }]
+}
+
+fn lose_member(snapshot: &mut ClusterSnapshot, time: Time, cause: &str) {
+    let kind = EventKind::GroupChanged {
+        group: "billing".into(),
+        from: "Stable".into(),
+        to: "PreparingRebalance".into(),
+        generation: 1,
+        members: 0,
+        cause: cause.into(),
+    };
+    snapshot.events.push(Arc::new(ClusterEvent {
+        number: 1,
+        time,
+        broker: None,
+        kind,
+    }));
+}
+
+const HEALTHY: &[(&str, HealthState, Scenario)] = &[
+    ("idle", Idle, |snapshot, _| commit(snapshot, 50)),
+    ("a commit once a minute", Working, |snapshot, second| {
+        write_up_to(snapshot, 50 + second);
+        commit_every(snapshot, second, 60, 50 + second);
+    }),
+    (
+        "rare records and a commit once a minute",
+        Working,
+        |snapshot, second| {
+            write_up_to(snapshot, 50 + (second + 5) / 63);
+            commit_every(snapshot, second, 60, 50 + (second + 5) / 63);
+        },
+    ),
+    (
+        "aborted records, and at last a real one",
+        Unknown,
+        |snapshot, second| {
+            commit(snapshot, 40);
+            reads(snapshot).marker_spans = span(40, 50);
+            write_up_to(snapshot, 50 + second / 295);
+        },
+    ),
+    ("a stopped group", Idle, |snapshot, _| {
+        commit(snapshot, 7);
+        group(snapshot).members.clear();
+        group(snapshot).state = "Empty".into();
+        snapshot.connections.clear();
+    }),
+    ("a retry topic's backoff", Unknown, |snapshot, _| {
+        snapshot.topics = vec![topic("payments-retry-600000", 1)];
+        snapshot.groups = system("payments-retry-600000").groups;
+    }),
+    (
+        "a backlog, one partition after the other",
+        Working,
+        |snapshot, second| {
+            write_two_partitions(snapshot, 1_000);
+            commit_every(snapshot, second, 5, second);
+        },
+    ),
+];
+
+#[test]
+fn healthy_consumers_raise_no_alarm_in_five_minutes() {
+    for (case, last_state, scenario) in HEALTHY {
+        let reports = play(scenario);
+        for (second, report) in &reports {
+            assert_eq!(report.problems, [], "{case}, second {second}");
+            assert!(!state(report).needs_attention(), "{case}, second {second}");
+        }
+        assert_eq!(state(&reports[&300]), *last_state, "{case}");
+    }
+}
+
+/// The kind, a part of its text, the second from which it is listed, and the state from then on.
+const MISTAKES: &[(&str, &str, i64, HealthState, Scenario)] = &[
+    (
+        "blocked",
+        "partition 0, offset 7",
+        75,
+        Blocked,
+        |snapshot, _| commit(snapshot, 7),
+    ),
+    ("blocked", "never committed", 75, Blocked, |_, _| {}),
+    (
+        "blocked",
+        "retry a record in memory",
+        25,
+        Blocked,
+        |snapshot, second| commit_every(snapshot, second, 5, 7),
+    ),
+    (
+        "blocked",
+        "Has left its group",
+        20,
+        Blocked,
+        |snapshot, _| {
+            commit(snapshot, 7);
+            let group = group(snapshot);
+            group.members.clear();
+            (group.state, group.since, group.cause) = ("Empty".into(), NOW, "rdkafka left".into());
+        },
+    ),
+    (
+        "falling-behind",
+        "partition 0",
+        20,
+        FallingBehind,
+        |snapshot, second| {
+            write_up_to(snapshot, 50 + 2 * second);
+            commit_every(snapshot, second, 5, second);
+        },
+    ),
+    (
+        "rebalance-waits",
+        "goes on without it in 35 s",
+        10,
+        Blocked,
+        |snapshot, _| {
+            let group = group(snapshot);
+            (group.state, group.since) = ("PreparingRebalance".into(), NOW);
+            group.awaited = vec![AwaitedMember {
+                id: "rdkafka-1".into(),
+                session_deadline: ago(-45),
+                rebalance_deadline: Some(ago(-300)),
+            }];
+        },
+    ),
+    (
+        "skipped-records",
+        "skipped 43 offsets",
+        0,
+        Idle,
+        |snapshot, _| {
+            commit(snapshot, 7);
+            Arc::make_mut(&mut snapshot.topics[0]).partitions[0].log_start = Offset(20);
+            reads(snapshot).resets = span(7, 50);
+        },
+    ),
+    (
+        "started-at-end",
+        "skipped 50 offsets",
+        5,
+        Working,
+        |snapshot, second| {
+            write_up_to(snapshot, 50 + second);
+            commit_every(snapshot, second, 1, 50 + second);
+            let reads = reads(snapshot);
+            (reads.partitions, reads.end_lookups) = (vec![read(50, NOW, true)], span(0, 50));
+            reads.fresh_starts = vec![FreshGroupStart {
+                group: "billing".into(),
+                topic: "payments".into(),
+                time: NOW,
+            }];
+        },
+    ),
+];
+
+#[test]
+fn each_mistake_is_one_problem_that_stays() {
+    for &(kind, text, first, expected, scenario) in MISTAKES {
+        let reports = play(scenario);
+        assert_eq!(
+            reports
+                .iter()
+                .find_map(|(second, report)| report.problems.first().map(|_| *second)),
+            Some(first),
+            "{text}"
+        );
+        let problem = &reports[&first].problems[0];
+        assert!(
+            problem.kind == kind && problem.text.contains(text),
+            "{problem:?}"
+        );
+
+        for (_, report) in reports.range(first..) {
+            assert_eq!(
+                Vec::from_iter(report.problems.iter().map(|listed| &listed.id)),
+                [&problem.id]
+            );
+            let partition = report
+                .of_partition("billing", "payments", PartitionIndex(0))
+                .unwrap();
+            assert_eq!(
+                (state(report), partition.state),
+                (expected, expected),
+                "{text}"
+            );
+            let step = report.progress[0].steps.last().unwrap();
+            assert_eq!(step.problem.is_some(), expected.needs_attention(), "{text}");
+        }
+    }
+}
+
+#[test]
+fn receiving_records_is_progress_only_without_a_group() {
+    let receive = |snapshot: &mut ClusterSnapshot, second: i64| {
+        snapshot.connections[0].contact.activity.fetched[0].add(ago(-second), 1);
+    };
+    assert!(
+        play(receive)
+            .values()
+            .all(|report| state(report) != Working)
+    );
+
+    let standalone = play(|snapshot, _| snapshot.groups.clear());
+    assert_eq!(
+        [0, 300].map(|second| standalone[&second].progress[0].state),
+        [Working, Idle]
+    );
+}
+
+#[test]
+fn a_record_in_another_format_explains_a_stall() {
+    let mut snapshot = system("payments");
+    commit(&mut snapshot, 7);
+    HealthMonitor::default().observe(&mut snapshot);
+    let memory = Arc::make_mut(&mut Arc::make_mut(&mut snapshot.health_memory).groups[0]);
+    memory.partitions[0].odd_record = Some(OddRecord {
+        offset: Offset(8),
+        format: "JSON".into(),
+        usual_format: "Avro".into(),
+    });
+
+    let problem = find_problems(&snapshot, ago(-20)).remove(0);
+    assert_eq!(problem.id, "stuck-consumer/billing/payments");
+    assert!(
+        problem
+            .text
+            .contains("offset 8 is JSON, while its neighbours are Avro")
+    );
+}
+
+#[test]
+fn an_expulsion_rules_out_a_bad_record_and_a_crash_does_not() {
+    for (cause, has_crashed, kind) in [
+        (
+            "a sent no heartbeat within session.timeout.ms = 6000",
+            false,
+            EXPELLED_MEMBER,
+        ),
+        ("a sent no heartbeat for 6000 ms", false, EXPELLED_MEMBER),
+        (
+            "a left (consumer poll timeout has expired.)",
+            false,
+            EXPELLED_MEMBER,
+        ),
+        ("a sent no heartbeat for 6000 ms", true, STUCK_CONSUMER),
+        (
+            "a left (the consumer is being closed)",
+            false,
+            STUCK_CONSUMER,
+        ),
+    ] {
+        let mut snapshot = retrying(5, ago(40), NOW);
+        group(&mut snapshot).offsets[0].at = ago(50);
+        lose_member(&mut snapshot, ago(10), cause);
+        let mut rebalances = finding(REBALANCE_LOOP, "payments");
+        rebalances.group = Some("billing".into());
+        with_findings(&mut snapshot, vec![rebalances]);
+        if has_crashed {
+            snapshot.gone.push(connection(2));
+            end(&mut snapshot.gone[0], ago(15), "");
+        }
+        assert_eq!(only(&snapshot).kind, kind, "{cause}");
+    }
+}
+
+fn process(id: u32, program: &str) -> Option<Arc<ClientProcess>> {
+    Some(Arc::new(ClientProcess {
+        id,
+        program: program.into(),
+        language: String::new(),
+    }))
+}
+
+#[test]
+fn the_retries_of_one_process_add_up_across_its_connections() {
+    let mut snapshot = retrying(3, ago(3), NOW);
+    snapshot.gone = retrying(6, ago(20), ago(12)).connections;
+    snapshot.gone[0].id = ConnectionId(2);
+    end(&mut snapshot.gone[0], ago(12), "");
+    assert_healthy(&snapshot);
+
+    snapshot.gone[0].contact.process = process(1, "worker.js");
+    snapshot.connections[0].contact.process = process(1, "worker.js");
+    assert!(only(&snapshot).text.contains("9 times in 20 s"));
+}
+
+#[test]
+fn two_programs_in_one_group_are_a_problem_and_two_instances_are_not() {
+    let mut snapshot = system("payments");
+    let mut second = snapshot.groups[0].members[0].clone();
+    (second.id, second.assigned[0].partitions) = ("rdkafka-2".into(), vec![PartitionIndex(1)]);
+    group(&mut snapshot).members.push(second);
+    snapshot.connections.push(connection(2));
+    snapshot.connections[0].contact.process = process(1, "billing.py");
+    snapshot.connections[1].contact.process = process(2, "billing.py");
+    assert_healthy(&snapshot);
+
+    snapshot.connections[1].contact.process = process(2, "shipping.py");
+    assert!(
+        only(&snapshot)
+            .text
+            .starts_with("billing.py and shipping.py read payments")
+    );
+}
+
+#[test]
+fn a_share_group_works_only_if_it_finishes_records() {
+    for (accepted, expected) in [(0, Blocked), (1, Working)] {
+        let counts = ShareDeliveryCounts {
+            accepted,
+            expired: 5,
+            ..ShareDeliveryCounts::default()
+        };
+        let partition = SharePartitionSnapshot {
+            group: "billing".into(),
+            topic: "payments".into(),
+            partition: PartitionIndex(0),
+            leader: Some(BrokerId(1)),
+            state_epoch: 0,
+            start_offset: Some(Offset(7)),
+            has_chosen_start: false,
+            completed_count: 0,
+            reported_lag: None,
+            ranges: Vec::new(),
+            truncated_from: None,
+            locked_count: 0,
+            counts,
+            members: vec![ShareMemberActivity {
+                member: "a".into(),
+                locked_count: 0,
+                counts,
+                last_active: NOW,
+            }],
+            archived: Vec::new(),
+        };
+        let mut snapshot = system("payments");
+        snapshot.groups.clear();
+        snapshot.share_groups = vec![Arc::new(ShareGroupSnapshot {
+            group: "billing".into(),
+            members: vec![ShareMemberSnapshot::default()],
+            partitions: vec![Arc::new(partition)],
+            ..ShareGroupSnapshot::default()
+        })];
+
+        let report = HealthReport::of(&snapshot, NOW, DiagnosisScope::External);
+        assert_eq!(
+            (state(&report), report.problems.is_empty()),
+            (expected, expected == Working)
+        );
+    }
+}
+
+#[test]
+fn a_remote_group_is_judged_by_its_offsets_alone() {
+    for (committed, expected) in [(Some(7), Blocked), (Some(49), Idle), (None, Unknown)] {
+        let reports = play(|snapshot, _| {
+            snapshot.connections.clear();
+            let remote = RemoteSnapshot {
+                name: String::new(),
+                marked: false,
+                security: String::new(),
+                state: RemoteState::Connected,
+                unlocked_until: None,
+                spent: BudgetUsage::default(),
+                absent: Vec::new(),
+                brokers: Vec::new(),
+                described: vec!["billing".into()],
+                listed: None,
+            };
+            snapshot.remote = Some(remote);
+            if let Some(offset) = committed {
+                commit(snapshot, offset);
+            }
+        });
+        assert_eq!(state(&reports[&300]), expected);
+    }
+}
+
+#[test]
+fn a_member_that_drops_out_before_its_first_commit_is_one_blocked_entry() {
+    let mut snapshot = system("payments");
+    snapshot.connections[0].contact.activity.fetched = activity("payments");
+    group(&mut snapshot).members.clear();
+    let mut slow = finding(SLOW_PROCESSING, "payments");
+    slow.group = Some("billing".into());
+    with_findings(&mut snapshot, vec![slow]);
+
+    let report = HealthReport::of(&snapshot, NOW, DiagnosisScope::External);
+    assert_eq!((report.progress.len(), state(&report)), (1, Blocked));
+}
+
+#[test]
+fn rare_records_in_one_partition_do_not_excuse_a_stall_in_another() {
+    let reports = play(|snapshot, second| {
+        write_two_partitions(snapshot, 50 + second / 15);
+        commit_every(snapshot, second, 15, 50 + second / 15);
+        let activity = &mut snapshot.connections[0].contact.activity;
+        activity.on_produced(
+            snapshot.time,
+            &"payments".into(),
+            (second % 15 == 0).into(),
+            ProducerId::NONE,
+        );
+    });
+    assert!(
+        reports
+            .range(30..)
+            .all(|(_, report)| state(report) == Blocked)
+    );
+}
