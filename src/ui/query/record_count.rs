@@ -34,7 +34,8 @@ pub fn offsets_as_records<'a>(
     }
 }
 
-fn may_have_gaps(snapshot: &ClusterSnapshot, topic: &TopicSnapshot) -> bool {
+/// Whether some of the topic's offsets may hold no record.
+pub fn may_have_gaps(snapshot: &ClusterSnapshot, topic: &TopicSnapshot) -> bool {
     // This topic exists from the cluster's first transaction on.
     let may_have_markers = snapshot.topic(TRANSACTION_STATE_TOPIC).is_some();
     may_have_markers || is_compacted(topic)

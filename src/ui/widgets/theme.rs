@@ -5,6 +5,7 @@
 
 pub mod group;
 pub mod injections;
+pub mod log;
 pub mod records;
 pub mod requests;
 pub mod share;
@@ -270,8 +271,6 @@ pub mod lane {
     pub const HEAT: f32 = 16.0;
     pub const HEAT_MAX: f32 = 40.0;
     pub const MARK_HEIGHT: f32 = 14.0;
-    /// Width that the legend leaves for the buttons beside it.
-    pub const LEGEND_BUTTONS_WIDTH: f32 = 308.0;
     /// A key's name in the legend of keys is cut to this.
     pub const KEY_NAME: f32 = 96.0;
     /// Width of the isolation level selector beside the tabs.

@@ -409,7 +409,7 @@ fn a_long_value_is_sent_unchanged_and_is_not_laid_out() {
 #[test]
 fn selecting_something_shows_it_in_place_of_the_produce_panel() {
     let mut window = open(&Fixture::shop(), SIZES[0], true, |state| {
-        state.open_topic("orders");
+        crate::topics::lanes_of("orders")(state);
         state.open_produce_panel();
         state.features.get_mut::<ProducePanelState>().form.value = BytesField::from_text("typed");
     });

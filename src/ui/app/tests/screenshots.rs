@@ -185,6 +185,7 @@ fn topic_log() {
         ..TopicViewOptions::default()
     };
     state.set_topic_options("orders", choices);
+    state.log_to_zoom_in = Some("orders".into());
     state.select(SelectedItem::Partition("orders".into(), PartitionIndex(1)));
     take_screenshot(&mut stage, "topic-log", ThemeChoice::Light);
     stage.close();

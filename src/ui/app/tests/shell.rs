@@ -366,7 +366,7 @@ fn notices_leave_the_inspectors_buttons_free() {
         }
         window.run();
         let send = window.get_by_label("Send to orders").rect();
-        let fit = window.get_by_label("Fit").rect();
+        let fit = window.get_by_label("Whole log").rect();
         for close in window.get_all_by_label("Close this notice") {
             assert!(close.rect().right() < send.left(), "{size:?}");
             assert!(close.rect().bottom() < fit.top(), "{size:?}");

@@ -24,7 +24,7 @@ use crate::fixture::{Fixture, NOW_MS, fake_topic};
 use crate::record_browser::shop;
 use crate::remote;
 use crate::share_groups::fake as share_fake;
-use crate::topics::at;
+use crate::topics::{at, lanes_of};
 use crate::traffic::fake::FAILED;
 
 /// Frames measured, after those that fill caches.
@@ -96,7 +96,7 @@ fn input(frame: usize) -> RawInput {
 fn frame_cost_while_100_000_records_a_second_arrive_on_50_partitions() {
     let busy = || Fixture::new(vec![fake_topic("orders", 50, 90_000, 100_000.0)]);
     measure(
-        "100,000 records/s on 50 lanes",
+        "100,000 records/s on the whole log of 50 partitions",
         &busy(),
         at("orders", TopicTab::Log),
     );
@@ -118,11 +118,16 @@ fn frame_cost_while_100_000_records_a_second_arrive_on_50_partitions() {
     measure(
         "100,000 records/s on 12 lanes of cells",
         &few,
-        at("orders", TopicTab::Log),
+        lanes_of("orders"),
     );
     let many = Fixture::new(vec![fake_topic("orders", 1_000, 900, 100_000.0)]);
     measure(
         "100,000 records/s on 1,000 squares",
+        &many,
+        lanes_of("orders"),
+    );
+    measure(
+        "100,000 records/s on the whole log of 1,000 partitions",
         &many,
         at("orders", TopicTab::Log),
     );

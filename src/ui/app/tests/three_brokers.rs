@@ -269,6 +269,7 @@ pub fn log_of(window: &mut Window, topic: &str, selected: SelectedItem) {
         ..TopicViewOptions::default()
     };
     state.set_topic_options(topic, choices);
+    state.log_to_zoom_in = Some(topic.into());
     state.select(selected);
     for _ in 0..4 {
         window.step();
@@ -335,7 +336,9 @@ fn problems_are_described_in_text() {
     let snapshot = fixture.latest();
     let mut window = open(&fixture, SIZES[0], true, |_| {});
     window.run();
-    window.get_by_label("Health: 2 of 3 brokers").click();
+    window
+        .get_by_label("Cluster status: 2 of 3 brokers")
+        .click();
     window.run();
     let selected = window.state_mut().state_mut().location.selection.clone();
     assert_eq!(selected, SelectedItem::Broker(DEAD));

@@ -35,6 +35,14 @@ pub fn at(topic: &'static str, tab: TopicTab) -> impl Fn(&mut UiState) {
     }
 }
 
+/// Opens a topic's log, zoomed in to its lanes.
+pub fn lanes_of(topic: &'static str) -> impl Fn(&mut UiState) {
+    move |state| {
+        state.open_log(topic);
+        state.log_to_zoom_in = Some(topic.into());
+    }
+}
+
 /// Saves screenshots of `view` in every theme and size.
 fn screenshots(
     view: &str,
@@ -94,28 +102,13 @@ fn log_lanes_across_themes_and_sizes() {
 
 #[test]
 fn twelve_lanes_and_many_bars_and_a_heatmap() {
-    screenshots(
-        "topic-log-12",
-        &Fixture::shop(),
-        at("clicks", TopicTab::Log),
-        |_| {},
-    );
+    screenshots("topic-log-12", &Fixture::shop(), lanes_of("clicks"), |_| {});
     let fixture = Fixture::new(vec![
         fake_topic("orders", 50, 9_400, 50.0),
         fake_topic("sensors", 400, 90, 900.0),
     ]);
-    screenshots(
-        "topic-log-50",
-        &fixture,
-        at("orders", TopicTab::Log),
-        |_| {},
-    );
-    screenshots(
-        "topic-log-400",
-        &fixture,
-        at("sensors", TopicTab::Log),
-        |_| {},
-    );
+    screenshots("topic-log-50", &fixture, lanes_of("orders"), |_| {});
+    screenshots("topic-log-400", &fixture, lanes_of("sensors"), |_| {});
 }
 
 #[test]
@@ -203,7 +196,7 @@ fn a_click_in_the_list_opens_the_topic_and_escape_goes_back() {
 #[test]
 fn lanes_request_only_what_they_draw_and_a_click_selects_a_record() {
     let fixture = Fixture::shop();
-    let mut window = open(&fixture, SIZES[0], true, at("orders", TopicTab::Log));
+    let mut window = open(&fixture, SIZES[0], true, lanes_of("orders"));
     settle(&mut window);
     let lanes = fixture.focus().lanes.remove(0);
     assert_eq!(lanes.topic, "orders");
@@ -229,7 +222,7 @@ fn lanes_request_only_what_they_draw_and_a_click_selects_a_record() {
 #[test]
 fn dragging_stops_following_and_f_follows_again() {
     let fixture = Fixture::shop();
-    let mut window = open(&fixture, SIZES[0], true, at("orders", TopicTab::Log));
+    let mut window = open(&fixture, SIZES[0], true, lanes_of("orders"));
     settle(&mut window);
     let first = |fixture: &Fixture| fixture.focus().lanes[0].ranges[0].1;
     let following = first(&fixture);
@@ -421,7 +414,7 @@ fn a_few_records_are_cards_with_key_and_value() {
 #[test]
 fn cells_shrink_as_the_log_grows_and_zooming_in_brings_the_cards_back() {
     let fixture = Fixture::new(vec![fake_topic("orders", 1, 12, 2.0)]);
-    let mut window = open(&fixture, SIZES[0], true, at("orders", TopicTab::Log));
+    let mut window = open(&fixture, SIZES[0], true, lanes_of("orders"));
     settle(&mut window);
     assert!(values_shown(&window) > 0);
     fixture.set_now_ms(crate::fixture::NOW_MS + 60_000);

@@ -249,6 +249,7 @@ fn at(tab: TopicTab, seen_by: LogPerspective) -> impl Fn(&mut UiState) {
             ..TopicViewOptions::default()
         };
         state.set_topic_options("payments", choices);
+        state.log_to_zoom_in = Some("payments".into());
     }
 }
 

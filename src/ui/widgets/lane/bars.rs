@@ -60,24 +60,25 @@ pub fn layout_row(
     for flag in row.flags {
         let at = x(flag.offset.0);
         if layout.lanes.x_range().contains(at) {
-            let behind = flag.offset < p.high_watermark;
             let pole = Rect::from_min_max(
                 pos2(at - m.line, top - m.line * 2.0),
                 pos2(at + m.line, top + m.bar_height),
             );
-            layout.add_quad(pole, ColorRole::Flag { behind }, QuadStyle::Filled);
+            layout.add_quad(pole, ColorRole::Flag, QuadStyle::Filled);
+            super::flags::add_small_banner(layout, pole, flag, m);
         }
     }
     if let Some((_, offset)) = canvas.selected.filter(|(index, _)| *index == p.index) {
         let cell = stretch(offset.0, offset.0 + 1).expand2(egui::vec2(m.line, m.line));
         layout.add_clipped(cell, ColorRole::Selected, QuadStyle::Outline);
     }
-    let numbers_at = x(p.log_end.0) + m.gap * 2.0;
-    if layout.lanes.x_range().contains(numbers_at) {
+    let numbers_at = x(p.log_end.0) + m.gap * 3.0;
+    let number = reported::or_dash(reported::number(p.log_end.0));
+    if (left..layout.lanes.right() - number.len() as f32 * m.mono_char).contains(&numbers_at) {
         layout.add_text(
             pos2(numbers_at, rect.center().y),
             Align2::LEFT_CENTER,
-            reported::or_dash(reported::number(p.log_end.0)),
+            number,
             LabelStyle::Mono,
         );
     }

@@ -76,7 +76,6 @@ pub fn layout_row(
         cells: parts.cells,
         cells_end: parts.cells_end,
         names: parts.placement().names_above,
-        high_watermark: row.partition.high_watermark,
         metrics,
     };
     let taken = flags::add_flags(layout, &flags, &place, |offset| scale.x(offset));

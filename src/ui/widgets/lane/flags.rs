@@ -83,8 +83,6 @@ pub struct FlagPlacement<'a> {
     pub cells_end: f32,
     /// There is room for names above the cells.
     pub names: bool,
-    /// A committed offset below this has lag.
-    pub high_watermark: Offset,
     pub metrics: &'a LaneMetrics,
 }
 
@@ -107,8 +105,7 @@ pub fn add_flags(
         let before = x(first.offset.0) < lanes.min;
         let (name, count) = merged_label(&flags[at..], left, m, &x, before);
         at += count;
-        let behind = first.offset < place.high_watermark;
-        let color_role = ColorRole::Flag { behind };
+        let color_role = ColorRole::Flag;
         let top = place.cells - m.text_height - m.line * 2.0;
         let end = if place.names {
             place.cells
@@ -123,8 +120,14 @@ pub fn add_flags(
         let pole = Rect::from_min_max(pos2(left, top), pos2(left + m.line * 2.0, end));
         layout.add_clipped(pole, color_role, QuadStyle::Filled);
         if !place.names {
+            add_small_banner(layout, pole, first, m);
             continue;
         }
+        // Near the right edge the banner moves left to keep its name, as far as the one before it allows.
+        let free_from = taken
+            .last()
+            .map_or(lanes.min, |before| before.right() + m.line);
+        let left = left.min((lanes.max - width(&name, m)).floor().max(free_from));
         let label_rect = Rect::from_min_max(
             pos2(left, top),
             pos2(left + width(&name, m), place.cells - m.line),
@@ -134,9 +137,22 @@ pub fn add_flags(
         if label_rect.right() <= lanes.max {
             layout.add_text(inner, Align2::LEFT_CENTER, name, LabelStyle::Glyph);
         }
+        layout.flags.push((label_rect, first.group.to_owned()));
         taken.push(label_rect);
     }
     taken
+}
+
+/// Adds a banner without a name to a pole, which would otherwise look like the high watermark.
+pub(super) fn add_small_banner(
+    layout: &mut LaneLayout,
+    pole: Rect,
+    flag: &CommitFlag<'_>,
+    m: &LaneMetrics,
+) {
+    let banner = Rect::from_min_size(pole.min, egui::vec2(m.gap * 2.0, m.bracket));
+    layout.add_clipped(banner, ColorRole::Flag, QuadStyle::Filled);
+    layout.flags.push((banner, flag.group.to_owned()));
 }
 
 /// What is written on a flag, and how many flags it stands for.

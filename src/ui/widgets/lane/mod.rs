@@ -119,6 +119,8 @@ pub struct LaneLayout {
     pub texts: Vec<LaneLabel>,
     /// The records whose cells are wide enough for a label.
     pub cards: Vec<(Rect, RecordCard)>,
+    /// The banner of each flag, and its group.
+    pub flags: Vec<(Rect, String)>,
     /// Where the records are: right of the labels, below the axis.
     pub lanes: Rect,
     rows: Vec<RowBox>,
@@ -272,6 +274,7 @@ pub fn layout(canvas: &LaneCanvas<'_>) -> LaneLayout {
         quads: Vec::new(),
         texts: Vec::new(),
         cards: Vec::new(),
+        flags: Vec::new(),
         lanes,
         rows: Vec::new(),
         hotspots: Vec::new(),
@@ -398,6 +401,14 @@ impl LaneLayout {
         Some((row.placed, row.anchor))
     }
 
+    /// Each visible row's partition and area, and the y coordinate of the middle of its records.
+    pub fn visible_rows(&self) -> impl Iterator<Item = (PartitionIndex, Rect, f32)> {
+        self.rows.iter().map(|row| {
+            let middle = (row.placed.cells + row.placed.cells_end) / 2.0;
+            (row.partition, row.rect, middle)
+        })
+    }
+
     /// Makes an area of a partition's row react to the pointer.
     pub(super) fn add_hotspot(
         &mut self,
@@ -421,7 +432,7 @@ impl LaneLayout {
     }
 
     /// Each record has a cell of its own.
-    pub(super) fn shows_cells(&self) -> bool {
+    pub fn shows_cells(&self) -> bool {
         self.detail == LaneDetail::Cells
     }
 

@@ -189,7 +189,7 @@ fn flag(rect: Rect, metrics: &LaneMetrics) -> Vec<LaneQuad> {
     let banner = vec2(rect.width(), rect.height() * 0.6);
     let part = |size: Vec2| LaneQuad {
         rect: Rect::from_min_size(rect.min, size),
-        color_role: ColorRole::Flag { behind: true },
+        color_role: ColorRole::Flag,
         style: QuadStyle::Filled,
     };
     vec![part(pole), part(banner)]
@@ -294,8 +294,7 @@ fn role_to_color(color_role: ColorRole, theme: &ColorTheme) -> Color32 {
         ColorRole::Grid => theme.hover,
         ColorRole::Bracket => theme.faint,
         ColorRole::Watermark => theme.watermark,
-        ColorRole::Flag { behind: true } => theme.warning,
-        ColorRole::Flag { behind: false } => theme.ok,
+        ColorRole::Flag => theme.leader,
         ColorRole::Epoch => theme.muted,
         ColorRole::Selected => theme.accent,
         ColorRole::Cut => theme.offline,

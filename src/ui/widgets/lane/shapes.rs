@@ -29,10 +29,8 @@ pub enum ColorRole {
     Grid,
     Bracket,
     Watermark,
-    /// A group's committed offset: behind the high watermark or not.
-    Flag {
-        behind: bool,
-    },
+    /// A group's committed offset. It has no health colour, because an offset alone says nothing about progress.
+    Flag,
     Epoch,
     Selected,
     Cut,

@@ -122,6 +122,8 @@ pub struct UiState {
     pub palette_only_finds: bool,
     /// Set by the keys that move the log lanes, or the selection in Flow sideways, for this frame.
     pub lane_move: Option<LaneMove>,
+    /// The topic whose Log tab zooms in on single records when it is next drawn, however large it is.
+    pub log_to_zoom_in: Option<String>,
     /// Set by the arrow keys: the visible list moves its selection by this many rows in this frame.
     pub row_step: i32,
     /// Where the user last interacted, which decides which shortcuts may fire.

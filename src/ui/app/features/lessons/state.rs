@@ -474,7 +474,10 @@ impl UiState {
         self.preferences.inspector_open = true;
         (self.location.open_broker, self.location.open_group) = (None, None);
         match stage.layout {
-            StageLayout::Log => self.open_log(&stage.topic),
+            StageLayout::Log => {
+                self.open_log(&stage.topic);
+                self.log_to_zoom_in = Some(stage.topic.clone());
+            }
             StageLayout::Views => self.go_to(ViewKey::Flow),
             StageLayout::Acls => self.go_to(ViewKey::Security),
             StageLayout::Schemas => self.go_to(ViewKey::Schemas),

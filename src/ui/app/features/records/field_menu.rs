@@ -158,6 +158,7 @@ fn draw_entries(ui: &mut Ui, view: &mut ViewContext<'_>, target: &FieldMenuTarge
         {
             view.state.colour_by(&target.topic, Some(attribute.clone()));
             view.state.open_log(&target.topic);
+            view.state.log_to_zoom_in = Some(target.topic.clone());
         }
         if let Some(text) = &target.search_text
             && entry("Find in all topics", false)

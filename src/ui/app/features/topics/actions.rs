@@ -63,6 +63,7 @@ pub const ACTIONS: &[UiAction] = &[
                 let mut choices = view.state.topic_options(&topic);
                 choices.seen_by = choices.seen_by.next();
                 view.state.set_topic_options(&topic, choices);
+                view.state.log_to_zoom_in = Some(topic);
             }
         },
     },

@@ -169,6 +169,24 @@ pub fn lanes(report: &mut ComparisonReport, frame: &FrameContent, json: &Printed
     let beginning = format!("Log lanes of {TOPIC}, ");
     let said = after(frame, &beginning).map(str::to_owned);
     report.expect_drawn("lanes", said, text);
+
+    // At every zoom, each partition's count is painted in its row. A rate may follow it.
+    let painted = frame
+        .painted
+        .iter()
+        .filter(|painted| MIDDLE.contains(painted.at.left()));
+    let counts = painted.filter_map(|painted| painted.text.split(" · ").next());
+    let counts = counts.filter(|text| text.ends_with(" record") || text.ends_with(" records"));
+    let counts = counts.filter(|text| *text != "newest records");
+    let drawn: Vec<String> = counts.map(|text| text.replace("no ", "0 ")).collect();
+    let known = partitions.iter().filter(|p| int(&p["log_end"]) >= 0);
+    let printed = known.map(|p| {
+        plural(
+            (int(&p["log_end"]) - int(&p["log_start"])) as usize,
+            "record",
+        )
+    });
+    report.expect_eq("records", drawn, printed.collect());
 }
 
 /// What logs take on disk.

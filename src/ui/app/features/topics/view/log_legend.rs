@@ -95,7 +95,7 @@ pub fn draw(
         let galley = ui
             .painter()
             .layout_no_wrap((*text).to_owned(), theme::small(), theme.muted);
-        let wanted = size.x + galley.size().x + theme::lane::LEGEND_BUTTONS_WIDTH;
+        let wanted = size.x + galley.size().x + space::L;
         if ui.available_width() < wanted {
             return;
         }

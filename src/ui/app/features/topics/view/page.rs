@@ -241,7 +241,7 @@ fn draw_header(ui: &mut Ui, view: &mut ViewContext<'_>, topic: &TopicSnapshot, f
 
 /// Draws what stands beside the tabs while the log is shown, from right to left.
 fn draw_log_controls(ui: &mut Ui, view: &mut ViewContext<'_>, topic: &TopicSnapshot, log: &LogTab) {
-    if log.has_transactions() {
+    if log.shows_transactions() {
         isolation_selector::draw(ui, view, &topic.name);
     }
     let by_key = view.state.key_palette.colouring(&topic.name).is_by_key();
@@ -254,7 +254,7 @@ fn draw_log_controls(ui: &mut Ui, view: &mut ViewContext<'_>, topic: &TopicSnaps
     let hints = if is_other_partitioner {
         OTHER_PARTITIONER_HINTS
     } else {
-        LogTab::hints(topic)
+        log.hints(topic)
     };
     let (color, available) = (ColorTheme::of(ui).muted, ui.available_width() - space::S);
     let galley = first_that_fits(

@@ -1,0 +1,235 @@
+//! What the Log tab says about a partition at every zoom: its record count, its write rate, and one group's progress.
+//!
+//! States and their labels come from the health model.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, VecDeque};
+
+use klar_base::ids::{Offset, Time};
+use klar_diagnosis::health::{HealthReport, HealthState, TopicProgress};
+use klar_model::{ClusterSnapshot, GroupLag, PartitionSnapshot, TopicSnapshot};
+use klar_query::any_group::AnyGroup;
+use klar_query::record_count::may_have_gaps;
+use klar_query::{format, reported};
+
+use super::log_skew::PartitionSkew;
+
+const SAMPLE_INTERVAL_US: u64 = 1_000_000;
+const GROWTH_WINDOW_US: u64 = 10_000_000;
+
+/// How many offsets a partition's log spans, if that is known.
+pub fn offset_count(partition: &PartitionSnapshot) -> Option<u64> {
+    let is_known = reported::has_offsets(partition) && partition.log_end.0 >= 0;
+    is_known.then(|| {
+        (partition.log_end - partition.log_start)
+            .max(0)
+            .unsigned_abs()
+    })
+}
+
+/// The log ends of a topic's partitions over the last seconds.
+#[derive(Default)]
+pub struct LogEndSamples(VecDeque<(Time, Vec<Offset>)>);
+
+impl LogEndSamples {
+    /// Takes a sample if one is due. Returns how far each partition has grown, once there are two.
+    pub fn observe(&mut self, now: Time, topic: &TopicSnapshot) -> Option<Vec<u64>> {
+        let samples = &mut self.0;
+        let ends = || topic.partitions.iter().map(|partition| partition.log_end);
+        samples.retain(|(time, sampled)| *time <= now && sampled.len() == ends().len());
+        if samples
+            .back()
+            .is_none_or(|(time, _)| now.since_us(*time) >= SAMPLE_INTERVAL_US)
+        {
+            samples.push_back((now, ends().collect()));
+        }
+        while samples.len() > 2 && now.since_us(samples[0].0) > GROWTH_WINDOW_US {
+            samples.pop_front();
+        }
+
+        let growth = ends()
+            .zip(&samples[0].1)
+            .map(|(end, before)| match before.0 {
+                ..0 => 0,
+                _ => (end - *before).max(0).unsigned_abs(),
+            });
+        (samples.len() > 1).then(|| growth.collect())
+    }
+}
+
+/// A group that reads the topic, with the health model's entries for that, the worst first.
+pub struct TopicGroup<'a> {
+    pub group: AnyGroup<'a>,
+    pub progress: Vec<&'a TopicProgress>,
+}
+
+impl<'a> TopicGroup<'a> {
+    pub fn all(
+        snapshot: &'a ClusterSnapshot,
+        health: &'a HealthReport,
+        topic: &'a str,
+    ) -> Vec<TopicGroup<'a>> {
+        let mut by_group: BTreeMap<_, Vec<_>> = BTreeMap::new();
+        for progress in health.of_topic(topic) {
+            by_group
+                .entry(progress.group.as_deref())
+                .or_default()
+                .push(progress);
+        }
+
+        let groups = AnyGroup::all(snapshot).filter_map(|group| {
+            let mut progress = by_group.remove(&Some(group.name())).unwrap_or_default();
+            progress.sort_by_key(|progress| progress.state);
+            let has_offsets = || match group {
+                AnyGroup::Consumer(group) => group
+                    .offsets
+                    .binary_search_by_key(&topic, |offset| &offset.topic)
+                    .is_ok(),
+                AnyGroup::Share(group) => group
+                    .partitions
+                    .binary_search_by_key(&topic, |state| &state.topic)
+                    .is_ok(),
+            };
+            (!progress.is_empty() || has_offsets()).then_some(TopicGroup { group, progress })
+        });
+        groups.collect()
+    }
+
+    pub fn name(&self) -> &'a str {
+        self.group.name()
+    }
+
+    pub fn state(&self) -> HealthState {
+        self.progress
+            .first()
+            .map_or(HealthState::Unknown, |progress| progress.state)
+    }
+}
+
+/// Which group the tab shows.
+#[derive(Default)]
+pub struct ShownGroup {
+    pub name: String,
+    pub is_chosen_by_user: bool,
+}
+
+impl ShownGroup {
+    /// Begins with the worst group, and leaves it only for a worse one that needs attention.
+    pub fn update<'a>(
+        &mut self,
+        snapshot: &ClusterSnapshot,
+        groups: &'a [TopicGroup<'a>],
+        may_switch: bool,
+    ) -> Option<&'a TopicGroup<'a>> {
+        let worst_state = groups.iter().map(TopicGroup::state).min()?;
+        if let Some(shown) = groups.iter().find(|group| group.name() == self.name) {
+            let is_outranked = worst_state.needs_attention() && worst_state < shown.state();
+            if self.is_chosen_by_user || !may_switch || !is_outranked {
+                return Some(shown);
+            }
+        }
+
+        let worst = groups.iter().filter(|group| group.state() == worst_state);
+        let worst = worst.min_by_key(|worst| Reverse(worst.group.lag(snapshot)))?;
+        (self.name, self.is_chosen_by_user) = (worst.name().to_owned(), false);
+        Some(worst)
+    }
+}
+
+/// Where the shown group is in one partition.
+pub struct GroupPosition<'a> {
+    pub group: &'a str,
+    pub offset: Option<Offset>,
+    pub lag: Option<i64>,
+    /// How many offsets were deleted before the group read them.
+    pub deleted_unread: i64,
+    pub state: HealthState,
+    pub label: &'a str,
+}
+
+/// One frame's facts about the topic.
+pub struct LogFacts<'a> {
+    pub snapshot: &'a ClusterSnapshot,
+    pub topic: &'a TopicSnapshot,
+    pub group: Option<&'a TopicGroup<'a>>,
+    pub skew: Option<PartitionSkew>,
+    /// Each partition's recent growth, in offsets.
+    pub growth: Option<Vec<u64>>,
+    pub topic_rate: f64,
+}
+
+impl<'a> LogFacts<'a> {
+    /// A number of offsets as a number of records, marked if it is an estimate or an upper bound.
+    pub fn count_text(&self, offsets: u64) -> String {
+        let prefix = match reported::approx_prefix(self.snapshot) {
+            _ if offsets == 0 => "",
+            "" if may_have_gaps(self.snapshot, self.topic) => "≤ ",
+            prefix => prefix,
+        };
+        format!("{prefix}{}", format::count(offsets))
+    }
+
+    /// The partition's share of the topic's rate, so that the rows add up to what other views show.
+    pub fn rate_text(&self, row: usize) -> Option<String> {
+        let growth = self.growth.as_ref()?;
+        let total: f64 = growth.iter().map(|offsets| *offsets as f64).sum();
+        let rate = self.topic_rate * growth[row] as f64 / total.max(1.0);
+        let prefix = reported::approx_prefix(self.snapshot);
+        (rate > 0.0).then(|| format!("{prefix}{}", format::rate(rate)))
+    }
+
+    /// How busy each partition is, from 0 to 1. Until that is measured, all records so far count.
+    pub fn heat(&self) -> Vec<f32> {
+        let totals = self
+            .topic
+            .partitions
+            .iter()
+            .map(|partition| partition.records_in);
+        let written = self.growth.clone().unwrap_or_else(|| totals.collect());
+        let most = written.iter().copied().max().unwrap_or(0).max(1) as f32;
+        written.iter().map(|count| *count as f32 / most).collect()
+    }
+
+    pub fn position(&self, partition: &PartitionSnapshot) -> Option<GroupPosition<'a>> {
+        let (shown, topic) = (self.group?, self.topic.name.as_str());
+        let progress = shown.progress.iter().find_map(|progress| {
+            let found = progress
+                .partitions
+                .binary_search_by_key(&partition.index, |entry| entry.partition);
+            progress.partitions.get(found.ok()?)
+        });
+
+        let (stored, share_lag) = match shown.group {
+            AnyGroup::Consumer(group) => {
+                let found = group
+                    .offsets
+                    .binary_search_by_key(&(topic, partition.index), |offset| {
+                        (&offset.topic, offset.partition)
+                    });
+                (found.ok().map(|at| group.offsets[at].committed), None)
+            }
+            AnyGroup::Share(group) => {
+                let state = group.partition(topic, partition.index)?;
+                (state.start_offset, state.lag(self.snapshot))
+            }
+        };
+        let offset = stored.or_else(|| progress?.position);
+        let lag = GroupLag::new(topic, partition, offset_count(partition).and(offset));
+
+        let (state, label) = match (progress, shown.progress.first()) {
+            (Some(progress), _) => (progress.state, progress.label.as_str()),
+            (None, Some(whole)) if whole.partitions.is_empty() => {
+                (whole.state, whole.label.as_str())
+            }
+            _ => offset.map(|_| (HealthState::Unknown, HealthState::Unknown.name()))?,
+        };
+        Some(GroupPosition {
+            group: shown.name(),
+            offset,
+            lag: share_lag.or(lag.lag()),
+            deleted_unread: lag.deleted().unwrap_or(0),
+            state,
+            label,
+        })
+    }
+}

@@ -1,0 +1,249 @@
+//! The parts of the Log tab around the records: the sentence and the group chooser above, names and numbers beside.
+
+use egui::{
+    Align, Color32, CursorIcon, FontId, Layout, Rangef, Rect, Role, Sense, Ui, UiBuilder,
+    WidgetInfo,
+};
+use klar_model::PartitionSnapshot;
+use klar_query::key_colours::KeyPalette;
+use klar_query::record_count::{record_count_text, with_record_noun};
+use klar_query::replicas::{is_under_replicated, replication_factor};
+use klar_query::{format, reported};
+use klar_widgets::health::health_colour;
+use klar_widgets::lane::LaneLayout;
+use klar_widgets::theme::{self, ColorTheme, log as measure, space};
+use klar_widgets::{
+    control_text, drop_down, elided_label, elided_to_two_lines, first_that_fits, paint_cell_text,
+};
+
+use super::log_facts::{GroupPosition, LogFacts, ShownGroup, TopicGroup, offset_count};
+use crate::context::ViewContext;
+use crate::context::state::SelectedItem;
+
+/// The place of one line of text.
+pub fn line_at(across: impl Into<Rangef>, middle: f32) -> Rect {
+    Rect::from_x_y_ranges(across, Rangef::point(middle).expand(measure::LINE / 2.0))
+}
+
+/// Paints the first wording that fits, and returns its width.
+pub fn paint_fitting(
+    ui: &Ui,
+    place: Rect,
+    align: Align,
+    wordings: &[String],
+    font: FontId,
+    color: Color32,
+) -> f32 {
+    let galley = first_that_fits(ui, wordings, font, color, place.width());
+    let rect = egui::Align2([align, Align::Center]).align_size_within_rect(galley.size(), place);
+    ui.painter().galley(rect.min, galley, color);
+    rect.width()
+}
+
+/// Draws the sentence about skew, or else the topic's size, and the group chooser.
+pub fn draw_header(
+    ui: &mut Ui,
+    rect: Rect,
+    facts: &LogFacts<'_>,
+    groups: &[TopicGroup<'_>],
+    shown: &mut ShownGroup,
+    keys: &KeyPalette,
+) {
+    let theme = ColorTheme::of(ui);
+    let layout = Layout::left_to_right(Align::Center);
+    let mut text_rect = rect;
+    if let Some(current) = facts.group {
+        let width = (rect.width() * measure::CHOOSER_SHARE).max(measure::CHOOSER_MIN);
+        let place = rect.with_min_x(rect.right() - width);
+        text_rect.max.x = place.left() - space::M;
+
+        let mut ui = ui.new_child(UiBuilder::new().max_rect(place).layout(layout));
+        let text = format!("Group: {}", current.name());
+        drop_down(&mut ui, "Shown group", &text, width, |ui| {
+            ui.set_max_width(theme::size::MENU);
+            for group in groups {
+                let text = format!("{} · {}", group.name(), group.state().name());
+                let is_shown = group.name() == current.name();
+                if ui
+                    .selectable_label(is_shown, control_text(ui, &text))
+                    .clicked()
+                {
+                    (shown.name, shown.is_chosen_by_user) = (group.name().to_owned(), true);
+                }
+            }
+        });
+    }
+
+    let (text, color) = match facts.skew {
+        Some(skew) => {
+            let sample = facts.snapshot.lane(&facts.topic.name, skew.largest);
+            (skew.sentence(facts.topic, sample, keys), theme.text)
+        }
+        None => (total_text(facts).unwrap_or_default(), theme.muted),
+    };
+    let mut ui = ui.new_child(UiBuilder::new().max_rect(text_rect).layout(layout));
+    ui.label(elided_to_two_lines(
+        &ui,
+        &text,
+        theme::body(),
+        color,
+        text_rect.width(),
+    ));
+}
+
+fn total_text(facts: &LogFacts<'_>) -> Option<String> {
+    let count = match facts.snapshot.remote {
+        Some(_) => reported::records(facts.topic)?,
+        None => record_count_text(facts.snapshot, facts.topic),
+    };
+    let partitions = facts.topic.partitions.iter().filter_map(offset_count);
+    let partitions = format::pluralize(partitions.count() as u64, "partition");
+    Some(format!("{} in {partitions}", with_record_noun(&count)))
+}
+
+/// Draws the group's lag and state in the whole topic, for the heatmap, which has no rows.
+pub fn draw_total_lag(ui: &mut Ui, facts: &LogFacts<'_>) {
+    let Some(group) = facts.group else {
+        return;
+    };
+
+    let partitions = facts.topic.partitions.iter();
+    let lags = partitions.filter_map(|partition| facts.position(partition)?.lag);
+    let lag = reported::or_dash(lags.reduce(i64::saturating_add).map(format::signed));
+    let text = format!("lag {lag} · {}", group.state().name());
+    let color = health_colour(ColorTheme::of(ui), group.state());
+    elided_label(ui, &text, theme::heading(), color);
+}
+
+/// Draws each visible lane's count, lag and state into `column`: below each other, or in one line beside a bar.
+pub fn draw_beside_lanes(
+    ui: &mut Ui,
+    view: &mut ViewContext<'_>,
+    facts: &LogFacts<'_>,
+    layout: &LaneLayout,
+    column: Rect,
+) {
+    let mut ui = ui.new_child(UiBuilder::new().max_rect(column));
+    ui.shrink_clip_rect(column.with_min_y(layout.lanes.top()));
+    let muted = ColorTheme::of(&ui).muted;
+
+    for (index, row, middle) in layout.visible_rows() {
+        let Some(partition) = facts.topic.partition(index) else {
+            continue;
+        };
+        let position = facts.position(partition);
+        let [count_place, lag_place, label_place] = [0.0, 1.0, 2.0].map(|nth| {
+            if facts.group.is_none() {
+                line_at(column.x_range(), middle)
+            } else if layout.shows_cells() {
+                let first = (middle - measure::LINE).max(row.top() + measure::LINE / 2.0);
+                line_at(column.x_range(), first + nth * measure::LINE)
+            } else {
+                let width = column.width() / 3.0;
+                let left = column.left() + nth * width;
+                line_at(left..=left + width, middle)
+            }
+        });
+
+        if let Some(offsets) = offset_count(partition) {
+            let count = facts.count_text(offsets);
+            let wordings = [with_record_noun(&count), count];
+            paint_fitting(
+                &ui,
+                count_place,
+                Align::Max,
+                &wordings,
+                theme::small(),
+                muted,
+            );
+        }
+        if let Some(position) = position {
+            draw_lag(&ui, view, partition, &position, [lag_place, label_place]);
+        }
+    }
+}
+
+/// Draws a group's lag and its label in the colour of its state.
+pub fn draw_lag(
+    ui: &Ui,
+    view: &mut ViewContext<'_>,
+    partition: &PartitionSnapshot,
+    position: &GroupPosition<'_>,
+    [lag_place, label_place]: [Rect; 2],
+) {
+    let color = health_colour(ColorTheme::of(ui), position.state);
+    let lag = reported::or_dash(position.lag.map(format::signed));
+    let wordings = [format!("lag {lag}"), lag];
+    paint_fitting(
+        ui,
+        lag_place,
+        Align::Max,
+        &wordings,
+        theme::heading(),
+        color,
+    );
+    paint_cell_text(
+        ui,
+        label_place,
+        Align::Max,
+        position.label,
+        theme::small(),
+        color,
+    );
+
+    let (group, index) = (position.group, partition.index);
+    let name = format!(
+        "{group} in partition {index}: {}, {}",
+        wordings[0], position.label
+    );
+    group_link(
+        ui,
+        view,
+        lag_place.union(label_place),
+        ("lag", index.0),
+        group,
+        &name,
+    );
+}
+
+/// Makes a click in `rect` select the group. `name` is the tooltip and the accessible name.
+pub fn group_link(
+    ui: &Ui,
+    view: &mut ViewContext<'_>,
+    rect: Rect,
+    id: (&str, i32),
+    group: &str,
+    name: &str,
+) {
+    let response = ui.interact(rect, ui.scope_id().with(id), Sense::click());
+    response.widget_info(|| WidgetInfo::labeled(Role::Link, true, name));
+    if response
+        .on_hover_cursor(CursorIcon::PointingHand)
+        .on_hover_text(name)
+        .clicked()
+    {
+        view.state.select(SelectedItem::Group(group.to_owned()));
+    }
+}
+
+/// Draws a partition's name, and below it its leader or what is wrong with its replicas.
+pub fn draw_name(ui: &Ui, partition: &PartitionSnapshot, [first, second]: [Rect; 2]) {
+    let theme = ColorTheme::of(ui);
+    let names = ["Partition ", "P"].map(|prefix| format!("{prefix}{}", partition.index));
+    paint_fitting(ui, first, Align::Min, &names, theme::heading(), theme.text);
+
+    let (text, color) = match partition.leader {
+        None => ("no leader".to_owned(), theme.bad),
+        Some(_) if partition.trouble.is_some() => ("damaged".to_owned(), theme.bad),
+        Some(_) if is_under_replicated(partition) => (
+            format!(
+                "ISR {}/{}",
+                partition.isr.len(),
+                replication_factor(partition)
+            ),
+            theme.warning,
+        ),
+        Some(leader) => (format!("leader {leader}"), theme.muted),
+    };
+    paint_cell_text(ui, second, Align::Min, &text, theme::small(), color);
+}

@@ -1,0 +1,265 @@
+//! The Log tab's view of the whole log, and the changes between it and the lanes.
+
+use std::sync::Arc;
+
+use egui::{Event, Key, Pos2, Rect, vec2};
+use egui_kittest::kittest::Queryable;
+use klar_app::context::state::SelectedItem;
+use klar_base::ids::{Offset, PartitionIndex, Time};
+use klar_model::{ClusterSnapshot, GroupMemory, HealthMemory, PartitionMemory, PartitionSnapshot};
+
+use crate::fixture::{Fixture, NOW_MS, fake_topic};
+use crate::groups::{commit, group, member};
+use crate::harness::{SIZES, Window, a_second_later, check_themes_and_sizes, click_at, open};
+use crate::legibility::is_fully_visible;
+
+fn partitions(snapshot: &mut ClusterSnapshot) -> &mut [PartitionSnapshot] {
+    &mut Arc::make_mut(&mut snapshot.topics[0]).partitions
+}
+
+/// Partitions of 81, 1,454 and 80 records in turn. `audit` has read them all, and `billing` is stuck in partition 1.
+fn skewed(partition_count: i32) -> Fixture {
+    Fixture::new(vec![fake_topic("orders", partition_count, 80, 0.0)]).with_groups(
+        move |snapshot| {
+            for (partition, end) in partitions(snapshot)
+                .iter_mut()
+                .zip([81, 1_454, 80].into_iter().cycle())
+            {
+                partition.log_start = Offset(0);
+                [
+                    partition.last_stable,
+                    partition.high_watermark,
+                    partition.log_end,
+                ] = [Offset(end); 3];
+            }
+
+            let long_ago = Time::from_ms(NOW_MS - 130_000);
+            let all: Vec<i32> = (0..partition_count).collect();
+            for (name, lag) in [("audit", 0), ("billing", 589)] {
+                let mut group = group(name, vec![member(name, &["orders"], &[("orders", &all)])]);
+                group.since = long_ago;
+                commit(snapshot, &mut group, "orders", |index| {
+                    if index == 1 { lag } else { 0 }
+                });
+                snapshot.groups.push(Arc::new(group));
+            }
+
+            let stuck = PartitionMemory {
+                topic: "orders".into(),
+                partition: PartitionIndex(1),
+                committed: Some(Offset(865)),
+                waiting_since: Some(long_ago),
+                ..PartitionMemory::default()
+            };
+            let billing = GroupMemory {
+                group: "billing".into(),
+                members_since: Some(long_ago),
+                partitions: vec![stuck],
+            };
+            snapshot.health_memory = Arc::new(HealthMemory {
+                groups: vec![Arc::new(billing)],
+                ..HealthMemory::default()
+            });
+        },
+    )
+}
+
+fn show_log(window: &mut Window) {
+    window.state_mut().state_mut().open_log("orders");
+    a_second_later(window);
+}
+
+fn open_log(fixture: &Fixture) -> Window {
+    let mut window = open(fixture, SIZES[0], true, |_| {});
+    show_log(&mut window);
+    window
+}
+
+fn bar(window: &Window, partition: i32) -> Option<Rect> {
+    let name = format!("Log of partition {partition}: ");
+    window.query_by_label_contains(&name).map(|bar| bar.rect())
+}
+
+fn click(window: &mut Window, label: &str) {
+    window.get_by_label_contains(label).click();
+    a_second_later(window);
+}
+
+fn scroll(window: &mut Window, at: Pos2, points: f32) {
+    window.hover_at(at);
+    window.step();
+    window.event(Event::MouseWheel {
+        unit: egui::MouseWheelUnit::Point,
+        delta: vec2(0.0, points),
+        phase: egui::TouchPhase::Move,
+        source: egui::MouseWheelSource::Wheel,
+        modifiers: egui::Modifiers::NONE,
+    });
+    a_second_later(window);
+}
+
+fn take_selection(window: &mut Window) -> SelectedItem {
+    std::mem::take(&mut window.state_mut().state_mut().location.selection)
+}
+
+#[test]
+fn all_partitions_and_the_worst_groups_lag_have_one_scale() {
+    check_themes_and_sizes("whole-log", &skewed(3), |window| {
+        show_log(window);
+        let per_record = bar(window, 1).unwrap().width() / 1_454.0;
+        assert!(per_record > 0.1);
+        for (partition, records) in [(0, 81.0), (2, 80.0)] {
+            assert!((bar(window, partition).unwrap().width() / per_record - records).abs() < 0.5);
+        }
+
+        let unread = window
+            .get_by_label("What billing has yet to read in partition 1")
+            .rect();
+        assert!((unread.width() - 589.0 * per_record).abs() <= 1.0);
+        for text in [
+            "1,454 records",
+            "865",
+            "lag 589",
+            "stuck for 2 min",
+            "Lag of billing",
+        ] {
+            assert!(is_fully_visible(window, text), "{text}");
+        }
+        window.get_by_label_contains("Partition 1 has 90 % of the records");
+    });
+}
+
+#[test]
+fn counts_and_lag_stay_visible_when_zoomed_in() {
+    for count in [3, 20] {
+        check_themes_and_sizes(
+            &format!("whole-log-zoomed-{count}"),
+            &skewed(count),
+            |window| {
+                show_log(window);
+                window.key_press(Key::Plus);
+                a_second_later(window);
+
+                assert_eq!(bar(window, 1), None);
+                assert!(is_fully_visible(window, "81 records"));
+                window.get_by_label("billing in partition 1: lag 589, stuck for 2 min");
+            },
+        );
+    }
+}
+
+#[test]
+fn a_flag_or_a_lag_selects_the_group_and_another_group_can_be_chosen() {
+    let mut window = open_log(&skewed(3));
+    for label in [
+        "billing is at offset 865",
+        "billing in partition 1: lag 589",
+    ] {
+        click(&mut window, label);
+        assert_eq!(
+            take_selection(&mut window),
+            SelectedItem::Group("billing".into())
+        );
+    }
+
+    click(&mut window, "Shown group");
+    click(&mut window, "audit · ");
+    window.hover_at(Pos2::ZERO);
+    a_second_later(&mut window);
+    window.get_by_label("audit is at offset 1,454 of partition 1");
+}
+
+#[test]
+fn scrolling_zooms_in_at_the_pointer_and_out_to_the_whole_log() {
+    let fixture = skewed(3);
+    let mut window = open_log(&fixture);
+    let longest = bar(&window, 1).unwrap();
+    click_at(&mut window, longest.right_center() + vec2(24.0, 0.0));
+    a_second_later(&mut window);
+    let newest = SelectedItem::Record("orders".into(), PartitionIndex(1), Offset(1_448));
+    assert_eq!(take_selection(&mut window), newest);
+    assert_eq!(bar(&window, 1), Some(longest));
+
+    scroll(&mut window, longest.center(), 5.0);
+    assert_eq!(bar(&window, 1), None);
+    let (_, from, count) = fixture.focus().lanes[0].ranges[1];
+    assert!((from.0..from.0 + i64::from(count)).contains(&727));
+
+    for _ in 0..3 {
+        scroll(&mut window, longest.center(), -600.0);
+    }
+    assert_eq!(bar(&window, 1), Some(longest));
+}
+
+#[test]
+fn a_growing_topic_changes_to_the_whole_log_only_away_from_the_pointer() {
+    let fixture = Fixture::new(vec![fake_topic("orders", 1, 12, 2.0)]);
+    let mut window = open_log(&fixture);
+    window.hover_at(
+        window
+            .get_by_label_contains("Log lanes of ")
+            .rect()
+            .center(),
+    );
+    window.step();
+    for seconds in 57..=60 {
+        fixture.set_now_ms(NOW_MS + seconds * 1_000);
+        window.step();
+    }
+    assert_eq!(bar(&window, 0), None);
+
+    window.hover_at(Pos2::ZERO);
+    a_second_later(&mut window);
+    let records = fixture.at(NOW_MS + 60_000).topics[0].offset_count();
+    window.get_by_label(&format!("Log of partition 0: {records} records · 2.0/s"));
+
+    window.get_by_label("+").click();
+    window.hover_at(Pos2::ZERO);
+    a_second_later(&mut window);
+    assert_eq!(bar(&window, 0), None);
+    click(&mut window, "Whole log");
+    assert!(bar(&window, 0).is_some());
+}
+
+#[test]
+fn what_a_log_lacks_is_named() {
+    let fixture = skewed(6);
+    fixture.edit(|snapshot| {
+        let partitions = partitions(snapshot);
+        partitions[0].log_start = Offset(30);
+        partitions[1].log_start = Offset(1_000);
+        partitions[2].leader = None;
+        partitions[4].last_stable = Offset(900);
+        let topic = Arc::make_mut(&mut snapshot.topics[0]);
+        Arc::make_mut(&mut topic.configs)[0].value = "compact,delete".into();
+    });
+
+    check_themes_and_sizes("whole-log-deleted", &fixture, |window| {
+        show_log(window);
+        window.get_by_label("Log of partition 0: ≤ 51 records · offsets below 30 deleted");
+        window
+            .get_by_label_contains("below 1,000 deleted · ≤ 135 deleted before billing got there");
+        window.get_by_label_contains("transaction open from offset 900");
+        assert!(is_fully_visible(window, "no leader"));
+    });
+}
+
+#[test]
+fn of_a_thousand_partitions_only_the_visible_ones_are_drawn_and_requested() {
+    let fixture = skewed(1_000);
+    check_themes_and_sizes("whole-log-1000", &fixture, |window| {
+        show_log(window);
+        let selection = SelectedItem::Partition("orders".into(), PartitionIndex(700));
+        window.state_mut().state_mut().select(selection);
+        a_second_later(window);
+
+        assert!(bar(window, 700).is_some());
+        assert!(
+            window
+                .query_all_by_label_contains("Log of partition ")
+                .count()
+                < 25
+        );
+        assert!(fixture.focus().lanes[0].ranges.len() < 25);
+    });
+}
